@@ -1,5 +1,6 @@
 using System.Diagnostics.CodeAnalysis;
 using System.Runtime.CompilerServices;
+using System.Text;
 
 namespace RaftKv.Raft;
 
@@ -26,22 +27,32 @@ public static class Invariant
 public sealed class InvariantViolatedException(string message) : Exception("invariant violated: " + message);
 
 /// <summary>Formats the message of an invariant only when it is violated, so that a check on the hot path costs one branch.</summary>
+/// <remarks>
+/// It is one reference, and formats out of line. So it stays in a register: a method with many checks has no stack to clear for them, and
+/// little code to compile.
+/// </remarks>
 [InterpolatedStringHandler]
-public ref struct InvariantMessage
+public readonly ref struct InvariantMessage
 {
-    private DefaultInterpolatedStringHandler _inner;
+    private readonly StringBuilder? _text;
 
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public InvariantMessage(int literalLength, int formattedCount, bool condition, out bool isEnabled)
     {
         isEnabled = !condition;
-        _inner = condition ? default : new DefaultInterpolatedStringHandler(literalLength, formattedCount);
+        _text = condition ? null : new StringBuilder(literalLength + formattedCount);
     }
 
-    public void AppendLiteral(string value) => _inner.AppendLiteral(value);
+    public void AppendLiteral(string value) => Append(_text, value, null);
 
-    public void AppendFormatted<T>(T value) => _inner.AppendFormatted(value);
+    public void AppendFormatted<T>(T value) => Append(_text, value, null);
 
-    public void AppendFormatted<T>(T value, string? format) => _inner.AppendFormatted(value, format);
+    public void AppendFormatted<T>(T value, string? format) => Append(_text, value, format);
 
-    public override string ToString() => _inner.ToString();
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
+    public override string ToString() => _text?.ToString() ?? "";
+
+    [MethodImpl(MethodImplOptions.NoInlining)]
+    private static void Append<T>(StringBuilder? text, T value, string? format) =>
+        text?.Append(value is IFormattable formattable ? formattable.ToString(format, null) : value?.ToString());
 }
