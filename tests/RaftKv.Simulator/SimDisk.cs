@@ -84,7 +84,7 @@ internal sealed class SimDisk(SplitMix random) : IDisk
             SimFile file = _names[name];
             long offset = chance.Below(file.Length);
             if (_recent.Any(write => write.File == file && offset >= write.Start && offset < write.End)) continue;
-            if (file.TryFlip(offset, 1 << (int)chance.Below(8), wantsContent)) return (name, offset);
+            if (file.TryFlip((int)offset, 1 << (int)chance.Below(8), wantsContent)) return (name, offset);
         }
 
         return null;
@@ -158,9 +158,10 @@ internal sealed class SimDisk(SplitMix random) : IDisk
 /// <summary>A file's bytes as they read now, and as a power cut would leave them.</summary>
 internal sealed class SimFile
 {
-    private readonly SortedSet<long> _dirty = [];
-    private byte[] _current = [];
-    private byte[] _durable = [];
+    /// <summary>The sectors written since the last sync, once for each write.</summary>
+    private readonly List<long> _dirty = [];
+    private readonly SparseBytes _durable = new();
+    private SparseBytes _current = new();
     private int _durableLength;
 
     public int Length { get; private set; }
@@ -169,22 +170,20 @@ internal sealed class SimFile
     {
         if (offset >= Length) return 0;
         int count = (int)Math.Min(into.Length, Length - offset);
-        _current.AsSpan((int)offset, count).CopyTo(into);
+        _current.Read((int)offset, into[..count]);
         return count;
     }
 
     public void Write(long offset, ReadOnlySpan<byte> bytes)
     {
         int end = (int)offset + bytes.Length;
-        Grow(ref _current, end);
-        bytes.CopyTo(_current.AsSpan((int)offset));
+        _current.Write((int)offset, bytes);
         Length = Math.Max(Length, end);
         for (long sector = offset / SimDisk.SectorBytes; sector * SimDisk.SectorBytes < end; sector++) _dirty.Add(sector);
     }
 
     public void Sync()
     {
-        Grow(ref _durable, Length);
         foreach (long sector in _dirty) Keep(sector, SimDisk.SectorBytes);
         _durableLength = Length;
         _dirty.Clear();
@@ -194,7 +193,7 @@ internal sealed class SimFile
     public void ForgetDirty() => _dirty.Clear();
 
     /// <summary>Flips bits of a byte, as it reads and on the disk. False if it is not synced, or, where content is wanted, zero.</summary>
-    public bool TryFlip(long offset, int bits, bool wantsContent)
+    public bool TryFlip(int offset, int bits, bool wantsContent)
     {
         if (offset >= _durableLength || _dirty.Contains(offset / SimDisk.SectorBytes) || _current[offset] != _durable[offset]) return false;
         if (wantsContent && _current[offset] == 0) return false;
@@ -205,7 +204,7 @@ internal sealed class SimFile
 
     public void CutPower(SplitMix random)
     {
-        foreach (long sector in _dirty)
+        foreach (long sector in _dirty.Distinct().Order())
         {
             int kept = random.Below(3) switch
             {
@@ -214,25 +213,19 @@ internal sealed class SimFile
                 _ => (int)random.Below(SimDisk.SectorBytes),
             };
             if (kept == 0) continue;
-            Grow(ref _durable, Length);
             Keep(sector, kept);
             _durableLength = Math.Max(_durableLength, (int)Math.Min(Length, sector * SimDisk.SectorBytes + kept));
         }
 
         _dirty.Clear();
         Length = _durableLength;
-        _current = _durable.AsSpan(0, _durableLength).ToArray();
+        _current = _durable.Clone();
     }
 
     private void Keep(long sector, int bytes)
     {
         int offset = (int)(sector * SimDisk.SectorBytes);
         int count = Math.Min(bytes, Length - offset);
-        if (count > 0) _current.AsSpan(offset, count).CopyTo(_durable.AsSpan(offset));
-    }
-
-    private static void Grow(ref byte[] bytes, int length)
-    {
-        if (length > bytes.Length) Array.Resize(ref bytes, Math.Max(length, bytes.Length * 2));
+        if (count > 0) _current.CopyTo(_durable, offset, count);
     }
 }

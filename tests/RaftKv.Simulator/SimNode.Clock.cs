@@ -17,7 +17,7 @@ internal sealed partial class SimNode
     /// <summary>What its clock showed at a time that is not in the future.</summary>
     public long ClockAt(long time)
     {
-        (long since, long at, long perMille) = time >= _clockSince ? (_clockSince, _clockAt, _clockPerMille) : _formerClocks.FindLast(clock => clock.Since <= time);
+        (long since, long at, long perMille) = time >= _clockSince ? (_clockSince, _clockAt, _clockPerMille) : FormerClockAt(time);
         return at + (time - since) * perMille / 1000;
     }
 
@@ -33,6 +33,13 @@ internal sealed partial class SimNode
     {
         SetClockRate(perMille);
         _world.After(forMicros, () => SetClockRate(_ownClockPerMille));
+    }
+
+    private (long Since, long At, long PerMille) FormerClockAt(long time)
+    {
+        for (int i = _formerClocks.Count - 1; i >= 0; i--)
+            if (_formerClocks[i].Since <= time) return _formerClocks[i];
+        return default;
     }
 
     private void SetClockRate(long perMille)
