@@ -16,4 +16,7 @@ Command run = new("run", "Run many seeds, from where an earlier run of this buil
 run.SetAction(result => Runs.RunMany(result.GetValue(start), result.GetValue(seeds), result.GetValue(seconds), result.GetValue(jobs), result.GetValue(mutant), result.GetValue(untilFailure), result.GetValue(theme), result.GetValue(fresh)));
 Command replay = new("replay", "Replay one seed exactly, with its trace") { seed, seconds, noTrace, mutant, theme };
 replay.SetAction(result => Runs.Replay(result.GetValue(seed), result.GetValue(seconds), !result.GetValue(noTrace), result.GetValue(mutant), result.GetValue(theme)));
-return new RootCommand("RaftKv's deterministic simulator: whole nodes under faults, one seed one run") { run, replay }.Parse(args).Invoke();
+Argument<FileInfo> noted = new Argument<FileInfo>("file") { Description = "Lines of: mutant, theme or -, seed" }.AcceptExistingOnly();
+Command mutants = new("mutants", "Run each mutant of a file under its seed, and say whether it is caught (mutants build only)") { noted, seconds };
+mutants.SetAction(result => MutantSeeds.Run(File.ReadLines(result.GetRequiredValue(noted).FullName), result.GetValue(seconds)));
+return new RootCommand("RaftKv's deterministic simulator: whole nodes under faults, one seed one run") { run, replay, mutants }.Parse(args).Invoke();

@@ -2,7 +2,7 @@ using System.Diagnostics;
 
 namespace RaftKv.Simulator;
 
-/// <summary>The simulator's two commands.</summary>
+/// <summary>The simulator's commands run and replay.</summary>
 internal static class Runs
 {
     /// <summary>artifacts/simulations of the repository that this build lies in.</summary>
@@ -98,7 +98,7 @@ internal static class Runs
         }
     }
 
-    private static void SelectMutant(string? name)
+    internal static void SelectMutant(string? name)
     {
         if (name is null) return;
 #if MUTANTS

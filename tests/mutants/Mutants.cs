@@ -195,7 +195,7 @@ public enum Mutant
     ListChunksOfDifferentStates,
 }
 
-/// <summary>The one mutant that is on in this process, set once at start.</summary>
+/// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>
 public static class Mutants
 {
     public static Mutant Active { get; set; }

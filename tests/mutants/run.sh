@@ -50,7 +50,9 @@ log=$(mktemp)
 found=$(mktemp)
 results=$(mktemp -d)
 trap 'rm -rf "$log" "$found" "$results"' EXIT
-if ! dotnet build tests/RaftKv.Simulator --configuration Release --verbosity quiet --property:Mutants=true --property:RestoreLockedMode=true >"$log" 2>&1; then
+# The usual build runs the analyzers.
+if ! dotnet build tests/RaftKv.Simulator --configuration Release --verbosity quiet --property:Mutants=true --property:RestoreLockedMode=true \
+  --property:RunAnalyzers=false --property:GenerateDocumentationFile=false >"$log" 2>&1; then
   cat "$log"
   echo "0 passed, 1 failed"
   exit 1
@@ -60,7 +62,8 @@ fi
 by_seed() {
   local name=$1 theme seed world about log first=""
   noted "$name"
-  if [ -n "$seed" ] && "$simulator" run --mutant "$name" --start "$seed" --seeds 1 --until-failure "${world[@]}" >/dev/null; then
+  if grep -qx "$name caught" "$results/together" ||
+    { [ -n "$seed" ] && "$simulator" run --mutant "$name" --start "$seed" --seeds 1 --until-failure "${world[@]}" >/dev/null; }; then
     echo "true caught by seed $seed$about"
     return
   fi
@@ -72,9 +75,10 @@ by_seed() {
   echo "$([ -n "$first" ] && echo true || echo false) seed ${seed:-(none noted)} is stale$about; $([ -n "$first" ] && echo "caught by $first" || echo "not caught in ${PATIENCE:-15} s")"
 }
 
-# A seed is one thread's work: one for each core.
+# One process runs all noted seeds, so the code is compiled once. A mutant that it does not catch gets a process of its own, one for each core.
 run_all() {
   local name verdict
+  DOTNET_TieredPGO=0 "$simulator" mutants "$seeds" >"$results/together" || true
   for name in $(names); do
     [ "$(jobs -r | wc -l)" -lt "$(nproc)" ] || wait -n
     by_seed "$name" >"$results/$name" &
