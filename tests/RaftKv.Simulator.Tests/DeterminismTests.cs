@@ -10,10 +10,11 @@ public sealed class DeterminismTests
     [Fact]
     public void Same_seed_gives_a_byte_identical_trace_in_one_process()
     {
-        foreach (ulong seed in new ulong[] { 8, 162, 330, 1952 })
+        foreach (ulong seed in new ulong[] { 8, 15, 162, 330, 1952 })
         {
             string first = TraceOf(seed);
             Assert.Contains("leads", first, StringComparison.Ordinal);
+            if (seed == 15) Assert.Contains("answer to EtcdTxn", first, StringComparison.Ordinal);
             if (seed == 1952) Assert.Contains(" plans: ", first, StringComparison.Ordinal);
             Assert.Equal(first, TraceOf(seed));
         }

@@ -56,6 +56,9 @@ internal sealed partial record SimOptions
     /// <summary>Clients whose batches, transactions and lists are on many keys.</summary>
     public int ManyKeysClients { get; private init; }
 
+    /// <summary>Clients of etcd's API: transactions, ranges and compactions.</summary>
+    public int EtcdClients { get; private init; }
+
     /// <summary>For each shard; little of it forgets all the time.</summary>
     public int VersionCacheBytes { get; private init; }
 
@@ -196,13 +199,15 @@ internal sealed partial record SimOptions
         SimOptions world = drawn.Within(chosen, random);
         // A replica without others would not know that it is old.
         world = world with { IsUpgraded = world.Replicas > 1 && new SplitMix(seed).Fork(17).Below(4) == 0 };
+        // One world in four. This fork picks none of the seeds that are noted for other mutants and for bugs.
+        if (chosen == SimTheme.Etcd || new SplitMix(seed).Fork(175_628).Below(4) == 0) world = world with { EtcdClients = 3 };
         SplitMix leases = new SplitMix(seed).Fork(5);
         bool hasLeases = chosen == SimTheme.Leases || (chosen != SimTheme.StaleLeaders && leases.Chance(250_000));
         return hasLeases ? world.WithLeases(leases) : world;
     }
 
     public string Describe() =>
-        $"seed {Seed}: {Nodes} nodes, {Shards} shards × {Replicas}, {Clients} clients ({PlannedClientPercent} % by plan, trouble {ClientTroubleChance} ppm) on {Keys} keys and {ManyKeysClients} on many, {DurationMicros / 1_000_000} s; " +
+        $"seed {Seed}: {Nodes} nodes, {Shards} shards × {Replicas}, {Clients} clients ({PlannedClientPercent} % by plan, trouble {ClientTroubleChance} ppm) on {Keys} keys and {ManyKeysClients} on many, {EtcdClients} of etcd's API, {DurationMicros / 1_000_000} s; " +
         $"network {NetworkBaseMicros}+{NetworkSpreadMicros} µs, drop {DropChance}, duplicate {DuplicateChance}, replay {ReplayChance}, corrupt {CorruptChance} ppm; " +
         $"sync {SyncMicros} µs, slow {SlowDiskChance} ppm, apply {ApplyMicros} µs; append {MaxAppendBytes} B, cache {MaxCachedBytes} B, uncommitted {MaxUncommittedBytes} B, segment {SegmentBytes} B × {LogBudgetSegments}, log {SnapshotEntries} entries and {CatchUpEntries}, chunk {SnapshotChunkBytes} B; " +
         $"clock ±{ClockRateSpreadPerMille} ‰{(HasLeases ? ", leases" : "")}{(IsUpgraded ? ", upgraded" : "")}; assassin {AssassinChance} ppm; a fault every {FaultIntervalMicros / 1000} ms of " +

@@ -23,6 +23,9 @@ internal enum SimTheme
 
     /// <summary>Drawn for one seed in twelve, whatever else it would have been about.</summary>
     HandOvers = 15,
+
+    /// <summary>Only asked for: a world about nothing in particular that is sure to have clients of etcd's API.</summary>
+    Etcd = 16,
 }
 
 /// <summary>What the nemesis does to the world.</summary>

@@ -193,6 +193,15 @@ public enum Mutant
 
     /// <summary>Each chunk of a list shows its shard as of another index.</summary>
     ListChunksOfDifferentStates,
+
+    /// <summary>A range in a transaction of etcd's API misses the rows that are applied and wait to be written to the store.</summary>
+    RangeMissesHeldRows,
+
+    /// <summary>Each write of a transaction of etcd's API takes a revision of its own.</summary>
+    RevisionForEachWrite,
+
+    /// <summary>A transaction of etcd's API reads at a revision that was compacted, from the rows that are left.</summary>
+    CompactedRangeAnswered,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

@@ -22,7 +22,11 @@ public sealed partial class KvStateMachine
     /// <summary>A transaction without writes, over the applied state; on the APPLY thread, between batches.</summary>
     internal EtcdApplied ReadEtcd(TxnRequest txn)
     {
-        if (EtcdTxn.ReadsStore(txn)) WriteHeld();
+        bool readsStore = EtcdTxn.ReadsStore(txn);
+#if MUTANTS
+        if (Mutants.On(Mutant.RangeMissesHeldRows)) readsStore = false;
+#endif
+        if (readsStore) WriteHeld();
         EtcdApplied result = RunEtcd(txn, revisionFloor: 0, wantsResult: true);
         CloseCursor();
         return result;
@@ -53,6 +57,11 @@ public sealed partial class KvStateMachine
         int written = run.Writes.Count;
 #if MUTANTS
         if (Mutants.On(Mutant.HalfATransaction)) written = Math.Min(1, written);
+        while (Mutants.On(Mutant.RevisionForEachWrite) && written > 1)
+        {
+            TxnWrite last = run.Writes[--written];
+            WriteVersion(last.Key.Span, last.Replaced, last.Version with { Revision = TakeRevision(revisionFloor) }, last.Value.Span);
+        }
 #endif
         for (int i = 0; i < written; i++) WriteVersion(run.Writes[i].Key.Span, run.Writes[i].Replaced, run.Writes[i].Version, run.Writes[i].Value.Span, (uint)i);
         return new EtcdApplied(null, _meta.Revision, _meta.Epoch, wantsResult ? response : null);
@@ -145,6 +154,9 @@ public sealed partial class KvStateMachine
         private void CheckRevision(RangeRequest range)
         {
             if (range.Revision <= 0) return;
+#if MUTANTS
+            if (Mutants.On(Mutant.CompactedRangeAnswered) && (ulong)range.Revision < shard._meta.CompactRevision) return;
+#endif
             if ((ulong)range.Revision > shard._meta.Revision) _rangeError ??= ErrorCode.BadRevision;
             else if ((ulong)range.Revision < shard._meta.CompactRevision) _rangeError ??= ErrorCode.RevisionCompacted;
         }
