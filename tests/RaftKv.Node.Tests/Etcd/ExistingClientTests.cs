@@ -25,6 +25,14 @@ public sealed class ExistingClientTests
         Assert.Equal(expected, await RunAsync(program, script, cluster.Nodes[0].Url));
     }
 
+    [Fact]
+    public async Task The_client_for_dotnet_is_told_the_same_by_RaftKv_as_by_etcd()
+    {
+        await using EtcdServer etcd = await EtcdServer.StartAsync();
+        await using TestCluster cluster = await TestCluster.StartAsync(1);
+        Assert.Equal(await DotnetEtcdScript.RunAsync(etcd.Url), await DotnetEtcdScript.RunAsync(cluster.Nodes[0].Url));
+    }
+
     private static async Task<string> RunAsync(string program, string script, Uri url)
     {
         ProcessStartInfo start = new(program, [DocumentExamples.PathOf($"tests/etcd-clients/{script}"), url.ToString().TrimEnd('/')]) { RedirectStandardOutput = true, RedirectStandardError = true };
