@@ -40,6 +40,9 @@ public static class EtcdTxn
     /// <summary>In all branches on all levels together. It bounds the work of <see cref="RefusalOf(TxnRequest)"/>.</summary>
     public const int MaxOperationsInAll = 1_000;
 
+    /// <summary>Transactions within one another. Protobuf parses 100 levels: each takes two, and the innermost answer one more.</summary>
+    public const int MaxDepth = 49;
+
     private static readonly MessageParser<TxnRequest> s_parser = TxnRequest.Parser.WithDiscardUnknownFields(true);
 
     /// <summary>A transaction that does one thing, whatever the state.</summary>
@@ -67,9 +70,9 @@ public static class EtcdTxn
 
     public static bool HasWrites(TxnRequest txn) => Operations(txn).Any(static operation => operation.RequestPut is not null || operation.RequestDeleteRange is not null);
 
-    /// <summary>Whether it is content with whatever the nearest replica has: all its reads say so.</summary>
+    /// <summary>Whether it is content with whatever the nearest replica has: it has reads, and all say so.</summary>
     public static bool IsSerializable(TxnRequest txn) =>
-        BranchesOf(txn).All(static operation => operation.RequestRange is { Serializable: true });
+        BranchesOf(txn).Any() && BranchesOf(txn).All(static operation => operation.RequestRange is { Serializable: true });
 
     public static IEnumerable<ByteString> KeysPut(TxnRequest txn) => Operations(txn).Where(static operation => operation.RequestPut is not null).Select(static operation => operation.RequestPut.Key);
 
@@ -84,6 +87,7 @@ public static class EtcdTxn
     public static EtcdRefusal? RefusalOf(TxnRequest txn)
     {
         int all = 0;
+        if (DepthOf(txn) > MaxDepth) return EtcdRefusal.TooManyOperations;
         return ShapeOf(txn, MaxOperations, ref all) ?? (IsKeyWrittenTwice(txn) ? EtcdRefusal.DuplicateKey : null);
     }
 
@@ -107,6 +111,8 @@ public static class EtcdTxn
 
     private static IEnumerable<TxnRequest> WithNested(TxnRequest txn) =>
         BranchesOf(txn).Where(static operation => operation.RequestTxn is not null).SelectMany(static operation => WithNested(operation.RequestTxn)).Prepend(txn);
+
+    private static int DepthOf(TxnRequest? txn) => txn is null ? 0 : 1 + BranchesOf(txn).Select(static operation => DepthOf(operation.RequestTxn)).DefaultIfEmpty().Max();
 
     private static IEnumerable<RequestOp> BranchesOf(TxnRequest txn) => txn.Success.Concat(txn.Failure);
 

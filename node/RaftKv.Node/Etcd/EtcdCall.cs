@@ -1,5 +1,7 @@
 using Grpc.Core;
 using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
 using RaftKv.Contracts;
 using RaftKv.Node.Http;
 using RaftKv.Node.Native;
@@ -27,6 +29,12 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, long? 
     {
         if (deadline == DateTime.MaxValue) return new EtcdCall(http, limits, null);
         return new EtcdCall(http, limits, BootClock.NowMicros + (long)Math.Max(1, (deadline - DateTime.UtcNow).TotalMicroseconds));
+    }
+
+    /// <summary>A call that may go on for long asks this between its steps. Otherwise it would hold up the node's stop.</summary>
+    public void ThrowIfStopping()
+    {
+        if (Http.RequestServices.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping.IsCancellationRequested) throw new RpcException(EtcdError.Stopped);
     }
 
     /// <summary>Disposes of it when the answer has been sent.</summary>

@@ -85,7 +85,7 @@ internal sealed class EtcdMethods(EtcdDoor door, KvCalls kv, ClusterCalls cluste
                 new EtcdMethod<PutRequest, PutResponse>(service, "Put", "/v3/kv/put", kv.PutAsync),
                 new EtcdMethod<DeleteRangeRequest, DeleteRangeResponse>(service, "DeleteRange", "/v3/kv/deleterange", kv.DeleteRangeAsync),
                 new EtcdMethod<TxnRequest, TxnResponse>(service, "Txn", "/v3/kv/txn", kv.TxnAsync),
-                new EtcdMethod<CompactionRequest, CompactionResponse>(service, "Compact", "/v3/kv/compaction", kv.CompactAsync),
+                new EtcdMethod<CompactionRequest, CompactionResponse>(service, "Compact", "/v3/kv/compaction", maintenance.CompactAsync),
             ]),
         .. Service(
             "Cluster",
@@ -104,7 +104,7 @@ internal sealed class EtcdMethods(EtcdDoor door, KvCalls kv, ClusterCalls cluste
                 new EtcdMethod<DefragmentRequest, DefragmentResponse>(service, "Defragment", "/v3/maintenance/defragment", maintenance.DefragmentAsync),
                 new EtcdMethod<HashRequest, HashResponse>(service, "Hash", "/v3/maintenance/hash", maintenance.HashAsync),
                 new EtcdMethod<HashKVRequest, HashKVResponse>(service, "HashKV", "/v3/maintenance/hashkv", maintenance.HashKvAsync),
-                new EtcdStreamMethod<SnapshotRequest, SnapshotResponse>(service, "Snapshot", MaintenanceCalls.SnapshotAsync),
+                new EtcdMethod<SnapshotRequest, SnapshotResponse>(service, "Snapshot", "/v3/maintenance/snapshot", MaintenanceCalls.SnapshotAsync),
                 new EtcdMethod<MoveLeaderRequest, MoveLeaderResponse>(service, "MoveLeader", "/v3/maintenance/transfer-leadership", maintenance.MoveLeaderAsync),
                 new EtcdMethod<DowngradeRequest, DowngradeResponse>(service, "Downgrade", "/v3/maintenance/downgrade", MaintenanceCalls.DowngradeAsync),
             ]),

@@ -5,9 +5,11 @@ using Grpc.Health.V1;
 using Grpc.Reflection;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Routing;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.DependencyInjection.Extensions;
+using Microsoft.Extensions.Hosting;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 
@@ -23,9 +25,23 @@ internal sealed class GrpcApi(EtcdMethods methods, HealthCalls health)
     /// <summary>A smaller answer leaves together with its trailers, which saves a packet.</summary>
     private const int MaxBufferedBytes = 64 * Limits.Kibi;
 
+    private readonly ArrivingMessages _arriving = new(methods.Limits.MaxArrivingBodyBytes);
+    private CancellationToken _stopping;
     private FrozenDictionary<string, RequestDelegate> _byPath = FrozenDictionary<string, RequestDelegate>.Empty;
 
     public static bool IsGrpc(HttpContext http) => http.Request.ContentType is { } type && type.StartsWith("application/grpc", StringComparison.Ordinal);
+
+    /// <summary>How a call has ended, as the JSON gateway would say it. On the wire gRPC answers 200 to errors too.</summary>
+    public static int HttpStatusOf(HttpContext http)
+    {
+        string? code = http.Response.Headers.GrpcStatus;
+        code ??= http.Features.Get<IHttpResponseTrailersFeature>()?.Trailers.GrpcStatus;
+        if (code == "0" || http.Response.StatusCode != StatusCodes.Status200OK) return http.Response.StatusCode;
+        StatusCode status = Enum.TryParse(code, out StatusCode told) ? told : StatusCode.Cancelled;
+        // The server also aborts a call whose deadline has passed.
+        bool isGone = status != StatusCode.DeadlineExceeded && http.RequestAborted.IsCancellationRequested;
+        return JsonGateway.HttpStatusOf(isGone ? StatusCode.Cancelled : status);
+    }
 
     public void AddTo(IServiceCollection services)
     {
@@ -33,8 +49,9 @@ internal sealed class GrpcApi(EtcdMethods methods, HealthCalls health)
         services.TryAddEnumerable(ServiceDescriptor.Singleton<IServiceMethodProvider<EtcdMethods>>(methods));
         services.AddSingleton(methods);
         services.AddSingleton(health);
-        services.AddSingleton(new ReflectionServiceImpl([
-            .. new[] { RpcReflection.Descriptor, ClusterReflection.Descriptor, MaintenanceReflection.Descriptor, AuthReflection.Descriptor, HealthReflection.Descriptor }.SelectMany(static file => file.Services)]));
+        var files = new[] { RpcReflection.Descriptor, ClusterReflection.Descriptor, MaintenanceReflection.Descriptor, AuthReflection.Descriptor, HealthReflection.Descriptor };
+        services.AddSingleton(new ReflectionServiceImpl(files.SelectMany(static file => file.Services)));
+        services.AddSingleton(new ReflectionV1ServiceImpl(files.SelectMany(static file => file.Services)));
     }
 
     /// <summary>Call this when the server was built.</summary>
@@ -44,6 +61,8 @@ internal sealed class GrpcApi(EtcdMethods methods, HealthCalls health)
         endpoints.MapGrpcService<EtcdMethods>();
         endpoints.MapGrpcService<HealthCalls>();
         endpoints.MapGrpcService<ReflectionServiceImpl>();
+        endpoints.MapGrpcService<ReflectionV1ServiceImpl>();
+        _stopping = services.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
         _byPath = endpoints.DataSources.SelectMany(source => source.Endpoints).OfType<RouteEndpoint>()
             .Where(endpoint => endpoint.RoutePattern.Parameters.Count == 0) // The others answer for unknown methods.
             .ToFrozenDictionary(endpoint => endpoint.RoutePattern.RawText!, endpoint => endpoint.RequestDelegate!, StringComparer.Ordinal);
@@ -57,7 +76,9 @@ internal sealed class GrpcApi(EtcdMethods methods, HealthCalls health)
             return;
         }
 
-        await method(http);
+        // Only clients of reflection keep their request open. Other requests end by themselves, and are answered before a stop.
+        bool staysOpen = path.StartsWith("/grpc.reflection.", StringComparison.Ordinal);
+        using (_arriving.Count(http, staysOpen ? _stopping : CancellationToken.None)) await method(http);
         // Without this, the request would end while the server still buffers its answer, and the answer would count no more.
         if (http.Response.BodyWriter.UnflushedBytes > MaxBufferedBytes) await http.Response.BodyWriter.FlushAsync(http.RequestAborted);
     }

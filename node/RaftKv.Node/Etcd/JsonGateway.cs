@@ -26,7 +26,7 @@ internal sealed class JsonGateway(EtcdMethods methods, BodyReader bodies)
             string answer = s_formatter.Format(await method.AnswerAsync(body.IsEmpty ? "{}" : Encoding.UTF8.GetString(body.Span), call));
             await ApiResponse.WriteBytesAsync(http, Encoding.UTF8.GetBytes(answer), "application/json");
         }
-        catch (Exception exception) when (exception is RpcException or InvalidProtocolBufferException or FormatException or ApiException)
+        catch (Exception exception) when (exception is RpcException or InvalidJsonException or InvalidProtocolBufferException or FormatException or ApiException)
         {
             Status status = exception switch
             {
@@ -39,7 +39,7 @@ internal sealed class JsonGateway(EtcdMethods methods, BodyReader bodies)
     }
 
     /// <summary>As every gateway from gRPC to JSON translates them.</summary>
-    private static int HttpStatusOf(StatusCode code) => code switch
+    public static int HttpStatusOf(StatusCode code) => code switch
     {
         StatusCode.OK => StatusCodes.Status200OK,
         StatusCode.Cancelled => StatusCodes.Status499ClientClosedRequest,

@@ -3,6 +3,7 @@ using Grpc.Core;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
+using RaftKv.Node.Native;
 
 namespace RaftKv.Node.Etcd;
 
@@ -26,6 +27,7 @@ internal sealed class KvCalls(EtcdDoor door)
         long left = request.Limit > 0 ? request.Limit : long.MaxValue;
         do
         {
+            call.ThrowIfStopping();
             List<KeyValue> rows = await reader.ReadAsync(left);
             left -= rows.Count;
             if (rows.Count > 0) await answers.WriteAsync(new RangeStreamResponse { RangeResponse = new RangeResponse { Kvs = { rows } } }, call.Gone);
@@ -44,8 +46,26 @@ internal sealed class KvCalls(EtcdDoor door)
         EtcdDoor.Check(request, EtcdTxn.RefusalOf(request));
         if (EtcdRange.Of(request.Key, request.RangeEnd).IsOneKey) return await GetAsync(request, call);
 
-        RangeReader reader = new(door, request, call);
-        call.Keep(reader);
+        long deadline = call.Deadline;
+        while (true)
+        {
+            RangeReader reader = new(door, request, call);
+            call.Keep(reader);
+            try
+            {
+                return await ReadWholeAsync(request, reader);
+            }
+            catch (RpcException overtaken) when (request.Revision <= 0 && overtaken.StatusCode == StatusCode.OutOfRange)
+            {
+                // A compaction has passed the revision of the first piece. The client has named none, so a newer one will do.
+                reader.GiveBack();
+                if (BootClock.NowMicros >= deadline) throw new RpcException(EtcdError.Of(ErrorCode.Deadline, ""));
+            }
+        }
+    }
+
+    private async Task<RangeResponse> ReadWholeAsync(RangeRequest request, RangeReader reader)
+    {
         long wanted = EtcdRows.WantedOf(request);
         List<KeyValue> rows = [];
         if (!request.CountOnly)
@@ -91,13 +111,6 @@ internal sealed class KvCalls(EtcdDoor door)
         TxnResponse response = TxnResponse.Parser.ParseFrom(answer.Value.Span);
         response.Header = door.HeaderOf(answer, answer.Revision);
         return response;
-    }
-
-    public async Task<CompactionResponse> CompactAsync(CompactionRequest request, EtcdCall call)
-    {
-        ShardDescription shard = door.OnlyShard("a compaction");
-        KvResponse answer = await door.AskAsync(KvRequest.CompactTo((ulong)Math.Max(0, request.Revision)), shard.Range.Start, call);
-        return new CompactionResponse { Header = door.HeaderOf(answer, answer.Revision) };
     }
 
     /// <summary>Runs one operation as a transaction. Its header becomes that of the whole.</summary>

@@ -17,6 +17,9 @@ internal sealed class MaintenanceCalls(EtcdDoor door, NodeView view)
     /// <summary>The release of etcd whose API this is. Clients look at it before they use what is newer.</summary>
     public const string EtcdVersion = "3.6.0";
 
+    /// <summary>How often a physical compaction looks whether the sweep is done.</summary>
+    private static readonly TimeSpan s_sweepInterval = TimeSpan.FromMilliseconds(10);
+
     public async Task<StatusResponse> StatusAsync(StatusRequest request, EtcdCall call)
     {
         StatusJson status = await AskAsync(call);
@@ -49,6 +52,23 @@ internal sealed class MaintenanceCalls(EtcdDoor door, NodeView view)
         return response;
     }
 
+    /// <summary>
+    /// The KV service's Compact. Later entries of the log sweep the rows. As in etcd, <c>physical</c> waits until that is done on this node,
+    /// for as long as the client does.
+    /// </summary>
+    public async Task<CompactionResponse> CompactAsync(CompactionRequest request, EtcdCall call)
+    {
+        ShardDescription shard = door.OnlyShard("a compaction");
+        KvResponse answer = await door.AskAsync(KvRequest.CompactTo((ulong)Math.Max(0, request.Revision)), shard.Range.Start, call);
+        while (request.Physical && await HistoryAsync(shard, call) is { } history && history.Swept < (ulong)request.Revision)
+        {
+            call.ThrowIfStopping();
+            await Task.Delay(s_sweepInterval, call.Gone);
+        }
+
+        return new CompactionResponse { Header = door.HeaderOf(answer, answer.Revision) };
+    }
+
     /// <summary>The store compacts its files by itself.</summary>
     public Task<DefragmentResponse> DefragmentAsync(DefragmentRequest request, EtcdCall call) => Task.FromResult(new DefragmentResponse { Header = door.Header() });
 
@@ -64,7 +84,7 @@ internal sealed class MaintenanceCalls(EtcdDoor door, NodeView view)
     /// </summary>
     public async Task<HashKVResponse> HashKvAsync(HashKVRequest request, EtcdCall call)
     {
-        door.OnlyShard("a hash of all keys");
+        ShardDescription shard = door.OnlyShard("a hash of all keys");
         ByteString all = ByteString.CopyFrom(0);
         using RangeReader reader = new(door, new RangeRequest { Key = all, RangeEnd = all, Revision = request.Revision, Serializable = true }, call);
         XxHash32 hash = new();
@@ -87,7 +107,13 @@ internal sealed class MaintenanceCalls(EtcdDoor door, NodeView view)
         }
         while (!reader.IsAtEnd);
         ulong newest = reader.First!.Revision;
-        return new HashKVResponse { Header = door.HeaderOf(reader.First, newest), Hash = hash.GetCurrentHashAsUInt32(), HashRevision = request.Revision > 0 ? request.Revision : (long)newest };
+        return new HashKVResponse
+        {
+            Header = door.HeaderOf(reader.First, newest),
+            Hash = hash.GetCurrentHashAsUInt32(),
+            HashRevision = request.Revision > 0 ? request.Revision : (long)newest,
+            CompactRevision = await HistoryAsync(shard, call) is { Compacted: > 0 } history ? (long)history.Compacted : -1,
+        };
     }
 
     public async Task<MoveLeaderResponse> MoveLeaderAsync(MoveLeaderRequest request, EtcdCall call)
@@ -97,15 +123,22 @@ internal sealed class MaintenanceCalls(EtcdDoor door, NodeView view)
         return new MoveLeaderResponse { Header = door.Header() };
     }
 
-    public static Task SnapshotAsync(SnapshotRequest request, IServerStreamWriter<SnapshotResponse> answers, EtcdCall call) => throw new RpcException(new Status(StatusCode.Unimplemented, "a snapshot would be a file of etcd's own storage engine. `shardctl export` copies all keys"));
+    /// <summary>A stream in etcd. Its refusal looks the same as that of a call with one answer, which the JSON gateway can give too.</summary>
+    public static Task<SnapshotResponse> SnapshotAsync(SnapshotRequest request, EtcdCall call) =>
+        throw new RpcException(new Status(StatusCode.Unimplemented, "a snapshot would be a file of etcd's own storage engine. `shardctl export` copies all keys"));
 
     public static Task<DowngradeResponse> DowngradeAsync(DowngradeRequest request, EtcdCall call) => throw new RpcException(new Status(StatusCode.Unimplemented, "see the manual's page on upgrades for how to go back to an older release"));
 
-    private async Task<StatusJson> AskAsync(EtcdCall call)
+    private Task<StatusJson> AskAsync(EtcdCall call) => AnswerOfAsync(view.StatusAsync(door.Limits.DefaultDeadlineMillis), call);
+
+    private Task<(ulong Compacted, ulong Swept)?> HistoryAsync(ShardDescription shard, EtcdCall call) =>
+        AnswerOfAsync(view.HistoryAsync(shard.Id, door.Limits.DefaultDeadlineMillis), call);
+
+    private static async Task<T> AnswerOfAsync<T>(Task<T> question, EtcdCall call)
     {
         try
         {
-            return await view.StatusAsync(door.Limits.DefaultDeadlineMillis).WaitAsync(call.Gone);
+            return await question.WaitAsync(call.Gone);
         }
         catch (ApiException problem)
         {

@@ -60,6 +60,10 @@ internal sealed class NodeView(
         }
     }
 
+    /// <summary>See <see cref="KvStateMachine.CommittedHistory"/>. Null if the shard has no replica here.</summary>
+    public Task<(ulong Compacted, ulong Swept)?> HistoryAsync(ulong shard, int timeoutMillis) =>
+        AskStepAsync(timeoutMillis, _ => host.Machines.OfType<KvStateMachine>().FirstOrDefault(machine => machine.Group.Value == shard)?.CommittedHistory);
+
     public NodesJson Nodes() => new([.. members.Select(NodeOf)]);
 
     public string NodeName => identity.Name;

@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
+using RaftKv.Node.Etcd;
 using RaftKv.Node.Http;
 
 namespace RaftKv.Node.Telemetry;
@@ -44,7 +45,7 @@ internal sealed partial class RequestTelemetry(NodeMetrics metrics, ILogger<Requ
     /// <param name="isClientGone">The client closed the connection before the answer was written.</param>
     public void End(in Request request, HttpContext http, bool isClientGone)
     {
-        int status = isClientGone ? ClientGone : http.Response.StatusCode;
+        int status = isClientGone ? ClientGone : request.Call is Call.EtcdKv or Call.Grpc ? GrpcApi.HttpStatusOf(http) : http.Response.StatusCode;
         TimeSpan elapsed = Stopwatch.GetElapsedTime(request.BeganAt);
         metrics.Requested(request.Call, status, elapsed);
         if (logger.IsEnabled(LogLevel.Debug)) Log(request.Call, http, status, elapsed);
@@ -89,10 +90,18 @@ internal sealed partial class RequestTelemetry(NodeMetrics metrics, ILogger<Requ
         foreach (var (header, tag) in s_position)
             if (ulong.TryParse(headers[header], out ulong number)) span.SetTag(tag, (long)number);
         if (status == ClientGone) span.SetTag(OutcomeTag, ErrorCode.OutcomeUnknown.OutcomeText);
-        else if (span.GetTagItem(OutcomeTag) is null) span.SetTag(OutcomeTag, "ok");
+        else if (span.GetTagItem(OutcomeTag) is null) span.SetTag(OutcomeTag, OutcomeOf(status));
         if (status >= StatusCodes.Status500InternalServerError) span.SetStatus(ActivityStatusCode.Error);
         span.Dispose();
     }
+
+    /// <summary>For an answer without a problem document. The errors of etcd's API have none.</summary>
+    private static string? OutcomeOf(int status) => status switch
+    {
+        < StatusCodes.Status400BadRequest => "ok",
+        StatusCodes.Status500InternalServerError or StatusCodes.Status504GatewayTimeout => ErrorCode.OutcomeUnknown.OutcomeText,
+        _ => ErrorCode.BadArgument.OutcomeText,
+    };
 
     [LoggerMessage(1, LogLevel.Debug, "{Call} answered {Status} in {Micros} µs, at shard {Shard}, term {Term}, index {Index} by node {Node}")]
     private partial void AnsweredAt(string call, int status, long micros, string node, ulong shard, ulong term, ulong index);

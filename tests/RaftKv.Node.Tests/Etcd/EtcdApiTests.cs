@@ -54,6 +54,9 @@ public sealed class EtcdApiTests
         }
 
         Assert.Single(hashes);
+        await first.CallAsync(new PutRequest { Key = Key("a"), Value = Key("2") });
+        await cluster.WaitLevelAsync();
+        Assert.DoesNotContain((await first.CallAsync<HashRequest, HashResponse>("Maintenance", "Hash", new HashRequest())).Hash, hashes);
         ulong target = members.Members.First(member => member.Name != "n1").ID;
         await first.CallAsync<MoveLeaderRequest, MoveLeaderResponse>("Maintenance", "MoveLeader", new MoveLeaderRequest { TargetID = target });
         await Wait.UntilAsync("the target leads", async () => (await first.CallAsync<StatusRequest, StatusResponse>("Maintenance", "Status", new StatusRequest())).Leader == target);
@@ -104,6 +107,43 @@ public sealed class EtcdApiTests
         Assert.Equal((5_001L, 3_000, true), (limited.Count, limited.Kvs.Count, limited.More));
         RangeResponse unlimited = await client.CallAsync<RangeRequest, RangeResponse>("KV", "Range", new RangeRequest(all) { Limit = long.MaxValue, KeysOnly = true });
         Assert.Equal((5_001L, 5_001, false), (unlimited.Count, unlimited.Kvs.Count, unlimited.More));
+
+        // A compaction overtakes some of these between their pieces. They have named no revision, so none may be refused for it.
+        Task ranges = Task.WhenAll(Enumerable.Range(0, 8).Select(_ => client.CallAsync<RangeRequest, RangeResponse>("KV", "Range", all)));
+        for (int i = 1; i <= 3; i++)
+        {
+            await client.CallAsync<PutRequest, PutResponse>("KV", "Put", new PutRequest { Key = Key("a") });
+            await client.CallAsync<CompactionRequest, CompactionResponse>("KV", "Compact", new CompactionRequest { Revision = 52 + i });
+        }
+
+        await ranges;
+    }
+
+    [Fact]
+    public async Task A_physical_compaction_is_answered_when_the_old_versions_are_swept()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(1);
+        using EtcdClient client = new(cluster.Nodes[0].Url);
+        TxnRequest puts = new() { Success = { Enumerable.Range(0, 100).Select(i => new RequestOp { RequestPut = new PutRequest { Key = Key($"{i}") } }) } };
+        await Task.WhenAll(Enumerable.Range(0, 200).Select(_ => client.CallAsync<TxnRequest, TxnResponse>("KV", "Txn", puts)));
+        ulong before = await CommitIndexAsync();
+        await client.CallAsync<CompactionRequest, CompactionResponse>("KV", "Compact", new CompactionRequest { Revision = 201, Physical = true });
+
+        Assert.InRange(await CommitIndexAsync() - before, 21ul, ulong.MaxValue); // The compaction, and an entry for each 1,000 changes.
+        Assert.Equal(201, (await client.CallAsync<HashKVRequest, HashKVResponse>("Maintenance", "HashKV", new HashKVRequest())).CompactRevision);
+
+        async Task<ulong> CommitIndexAsync() => (await client.CallAsync<StatusRequest, StatusResponse>("Maintenance", "Status", new StatusRequest())).RaftIndex;
+    }
+
+    [Fact]
+    public async Task A_full_disk_raises_the_alarm_and_its_refusals_count_as_errors()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(1, 1, "--min-free-disk-bytes", "1000000000000000");
+        using EtcdClient client = new(cluster.Nodes[0].Url);
+        Assert.Equal("ResourceExhausted: etcdserver: mvcc: database space exceeded", await client.CallAsync(new PutRequest { Key = Key("a") }));
+        AlarmResponse alarms = await client.CallAsync<AlarmRequest, AlarmResponse>("Maintenance", "Alarm", new AlarmRequest());
+        Assert.Equal(AlarmType.Nospace, Assert.Single(alarms.Alarms).Alarm);
+        await Wait.UntilAsync("the refusal is counted", async () => await CountOfCallsAsync(cluster.Nodes[0], 429) == 1);
     }
 
     [Fact]
@@ -127,7 +167,20 @@ public sealed class EtcdApiTests
         using HttpResponseMessage malformed = await old.PostAsync("/v3/kv/put", new StringContent("{\"key\": 7}"));
         Assert.Equal(HttpStatusCode.BadRequest, malformed.StatusCode);
 
+        // A deadline that cannot be read counts as none. One that has passed races with the answer.
+        foreach (string timeout in (string[])["99999999H", "99999999999999999999H", "-1S", "soon", "0n", "1n"])
+        {
+            using ByteArrayContent get = Message(new RangeRequest { Key = Key("a") }.ToByteArray());
+            get.Headers.Add("grpc-timeout", timeout);
+            int[] allowed = timeout is "0n" or "1n" ? [0, 4, 14] : [0];
+            Assert.Contains((await SendAsync(http, "/etcdserverpb.KV/Range", get)).Status, allowed);
+        }
+
         using EtcdClient client = new(cluster.Nodes[0].Url);
+        TxnRequest deep = new() { Success = { Delete("a") } };
+        for (int depth = 1; depth < Kv.EtcdTxn.MaxDepth; depth++) deep = new TxnRequest { Success = { new RequestOp { RequestTxn = deep } } };
+        await client.CallAsync<TxnRequest, TxnResponse>("KV", "Txn", deep);
+        Assert.StartsWith("InvalidArgument: ", await client.CallAsync(new TxnRequest { Success = { new RequestOp { RequestTxn = deep } } }), StringComparison.Ordinal);
         Assert.StartsWith("{", await client.CallAsync(new PutRequest { Key = Key("a") }), StringComparison.Ordinal);
     }
 
@@ -173,9 +226,19 @@ public sealed class EtcdApiTests
         await Wait.UntilAsync("the room is given back", async () => (await client.CallAsync(new RangeRequest { Key = Key("a") })).StartsWith('{'));
     }
 
-    private static async Task<(int Status, bool HasText)> SendAsync(HttpClient http, string path, byte[] message)
+    /// <summary>How many calls of the KV service the node has counted with this status of HTTP.</summary>
+    internal static async Task<double> CountOfCallsAsync(NodeUnderTest node, int status)
     {
-        using HttpResponseMessage response = await http.PostAsync(path, Message(message));
+        MetricsText metrics = await MetricsText.OfAsync(node);
+        string[] parts = ["raftkv_server_request_duration_seconds_count", "\"etcd-kv\"", $"\"{status}\""];
+        return metrics.Series.Where(series => parts.All(series.Contains)).Sum(series => metrics[series]);
+    }
+
+    private static Task<(int Status, bool HasText)> SendAsync(HttpClient http, string path, byte[] message) => SendAsync(http, path, Message(message));
+
+    private static async Task<(int Status, bool HasText)> SendAsync(HttpClient http, string path, HttpContent message)
+    {
+        using HttpResponseMessage response = await http.PostAsync(path, message);
         await response.Content.ReadAsByteArrayAsync();
         HttpResponseHeaders trailers = response.TrailingHeaders.Contains("grpc-status") ? response.TrailingHeaders : response.Headers;
         return (int.Parse(trailers.GetValues("grpc-status").Single(), System.Globalization.CultureInfo.InvariantCulture), trailers.Contains("grpc-message"));

@@ -49,11 +49,20 @@ internal sealed class EtcdClient(Uri url) : IDisposable
         where TRequest : class, IMessage<TRequest>, new()
         where TResponse : class, IMessage<TResponse>, new()
     {
-        Method<TRequest, TResponse> called = new(MethodType.ServerStreaming, $"etcdserverpb.{service}", method, MarshallerOf<TRequest>(), MarshallerOf<TResponse>());
-        using AsyncServerStreamingCall<TResponse> call = _channel.CreateCallInvoker().AsyncServerStreamingCall(called, null, new CallOptions(deadline: DateTime.UtcNow.AddSeconds(30)), request);
+        using AsyncServerStreamingCall<TResponse> call = Open<TRequest, TResponse>(service, method, request);
         List<TResponse> answers = [];
         await foreach (TResponse answer in call.ResponseStream.ReadAllAsync()) answers.Add(answer);
         return answers;
+    }
+
+    /// <summary>Begins a call, and leaves it to the caller to read its answers or to give it up.</summary>
+    public AsyncServerStreamingCall<TResponse> Open<TRequest, TResponse>(string service, string method, TRequest request, TimeSpan? patience = null)
+        where TRequest : class, IMessage<TRequest>, new()
+        where TResponse : class, IMessage<TResponse>, new()
+    {
+        Method<TRequest, TResponse> called = new(MethodType.ServerStreaming, $"etcdserverpb.{service}", method, MarshallerOf<TRequest>(), MarshallerOf<TResponse>());
+        CallOptions options = new(deadline: DateTime.UtcNow + (patience ?? TimeSpan.FromSeconds(30)));
+        return _channel.CreateCallInvoker().AsyncServerStreamingCall(called, null, options, request);
     }
 
     public void Dispose() => _channel.Dispose();

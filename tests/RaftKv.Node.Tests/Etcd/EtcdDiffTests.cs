@@ -43,7 +43,6 @@ public sealed class EtcdDiffTests
             string expected = await theirs.CallAsync(call);
             string actual = await ours.CallAsync(call);
             trace.Add($"{call.Descriptor.Name} {EtcdClient.Show(call)}\n  {expected}");
-            if (KnownDifferences.Explain(call, expected, actual)) continue;
             if (expected != actual) Assert.Fail($"seed {seed}, call {i + 1}, at revision {revision}:\n{string.Join('\n', trace.TakeLast(8))}\nRaftKv answered\n  {actual}");
         }
     }

@@ -1,0 +1,83 @@
+using System.IO.Pipelines;
+using Grpc.Core;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
+using RaftKv.Contracts;
+
+namespace RaftKv.Node.Etcd;
+
+/// <summary>
+/// Limits the memory of gRPC requests that have not arrived completely. The framework limits each message, but not how many it waits for.
+/// </summary>
+/// <remarks>On the hot path. Thread-safe.</remarks>
+internal sealed class ArrivingMessages(long maxBytes)
+{
+    /// <summary>A request up to this size takes one buffer of the server, as every call does. It is neither counted nor refused.</summary>
+    private const int FreeBytes = 4 * Limits.Kibi;
+
+    private long _bytes;
+
+    /// <summary>Counts what the call reads, until its request is complete or the result is disposed of.</summary>
+    /// <param name="stopping">Ends a wait for the client with etcd's "server stopped".</param>
+    public IDisposable Count(HttpContext http, CancellationToken stopping)
+    {
+        CountedBody body = new(this, http.Request.BodyReader, stopping);
+        http.Features.Set<IRequestBodyPipeFeature>(body);
+        return body;
+    }
+
+    /// <summary>Returns whether the sum is within the limit. The bytes count in either case.</summary>
+    private bool Add(long bytes) => Interlocked.Add(ref _bytes, bytes) <= maxBytes;
+
+    private sealed class CountedBody(ArrivingMessages all, PipeReader body, CancellationToken stopping) : PipeReader, IRequestBodyPipeFeature, IDisposable
+    {
+        /// <summary>The most that was buffered at once. A message that is parsed still takes that much while the end is awaited.</summary>
+        private long _counted;
+
+        public PipeReader Reader => this;
+
+        public override async ValueTask<ReadResult> ReadAsync(CancellationToken cancellationToken = default)
+        {
+            try
+            {
+                return Counted(await body.ReadAsync(cancellationToken.CanBeCanceled ? cancellationToken : stopping));
+            }
+            catch (OperationCanceledException) when (stopping.IsCancellationRequested)
+            {
+                throw new RpcException(EtcdError.Stopped);
+            }
+        }
+
+        public override bool TryRead(out ReadResult result)
+        {
+            if (!body.TryRead(out result)) return false;
+            result = Counted(result);
+            return true;
+        }
+
+        public override void AdvanceTo(SequencePosition consumed) => body.AdvanceTo(consumed);
+
+        public override void AdvanceTo(SequencePosition consumed, SequencePosition examined) => body.AdvanceTo(consumed, examined);
+
+        public override void CancelPendingRead() => body.CancelPendingRead();
+
+        public override void Complete(Exception? exception = null) => body.Complete(exception);
+
+        public void Dispose()
+        {
+            if (_counted > 0) all.Add(-_counted);
+            _counted = 0;
+        }
+
+        private ReadResult Counted(ReadResult read)
+        {
+            if (read.IsCompleted) Dispose();
+            long more = read.Buffer.Length - FreeBytes - _counted;
+            if (read.IsCompleted || more <= 0) return read;
+            _counted += more;
+            if (all.Add(more)) return read;
+            body.AdvanceTo(read.Buffer.End);
+            throw new RpcException(EtcdError.Of(ErrorCode.Overloaded, ""));
+        }
+    }
+}

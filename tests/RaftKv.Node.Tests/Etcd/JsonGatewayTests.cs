@@ -1,0 +1,62 @@
+using System.Text.Json.Nodes;
+using RaftKv.Node.Tests.Support;
+
+namespace RaftKv.Node.Tests.Etcd;
+
+public sealed class JsonGatewayTests
+{
+    private static readonly (string Path, string Body)[] s_calls =
+    [
+        ("kv/put", """{"key":"YQ==","value":"AP8="}"""),
+        ("kv/put", """{"key":"YQ==","value":"Mg==","prevKv":true,"unheard_of":1}"""),
+        ("kv/put", """{"key":"Yg==","prev_kv":true}"""),
+        ("kv/range", """{"key":"AA==","range_end":"AA==","limit":1,"sort_order":"DESCEND","sort_target":3}"""),
+        ("kv/range", """{"key":"YQ==","revision":"2"}"""),
+        ("kv/txn", """{"compare":[{"key":"YQ==","target":"CREATE","createRevision":"2"}],"success":[{"requestPut":{"key":"Yw=="}}]}"""),
+        ("kv/deleterange", """{"key":"YQ==","prev_kv":true}"""),
+        ("kv/compaction", """{"revision":4}"""),
+        ("kv/range", """{"key":"YQ==","revision":2}"""),
+        ("kv/range", ""),
+        ("kv/put", """{"key":"YQ==","lease":"7"}"""),
+        ("auth/enable", "{}"),
+        ("auth/authenticate", """{"name":"root","password":"x"}"""),
+        ("auth/user/get", """{"name":"nobody"}"""),
+        ("auth/role/get", """{"role":"none"}"""),
+        ("maintenance/transfer-leadership", """{"targetID":"7"}"""),
+    ];
+
+    private static readonly string[] s_malformed =
+    [
+        "{", "hello", "[]", "null", """{"key":"YQ==",}""", """{"key":"!"}""", """{"key":7}""", """{"limit":1e99}""", """{"limit":"99999999999999999999"}""",
+        """{"key":"\ud800"}""",
+    ];
+
+    [Fact]
+    public async Task Answers_as_the_gateway_of_etcd()
+    {
+        await using EtcdServer etcd = await EtcdServer.StartAsync();
+        await using TestCluster cluster = await TestCluster.StartAsync(1);
+        using HttpClient theirs = new() { BaseAddress = etcd.Url };
+        using HttpClient ours = new() { BaseAddress = cluster.Nodes[0].Url };
+        foreach (var (path, body) in s_calls) Assert.Equal((await PostAsync(theirs, path, body)).Answer, (await PostAsync(ours, path, body)).Answer);
+
+        foreach (string body in s_malformed) await ExpectRefusalAsync(ours, "kv/range", body, 400, "code=3");
+        await ExpectRefusalAsync(ours, "maintenance/snapshot", "{}", 501, "shardctl export");
+        foreach (string change in (string[])["add", "remove", "update", "promote"]) await ExpectRefusalAsync(ours, $"cluster/member/{change}", "{}", 400, "code=9");
+    }
+
+    private static async Task ExpectRefusalAsync(HttpClient http, string path, string body, int status, string text)
+    {
+        var told = await PostAsync(http, path, body);
+        Assert.True(told.Status == status && told.Answer.Contains(text, StringComparison.Ordinal), $"{path} {body}: {told}");
+    }
+
+    /// <summary>Without ids and terms, and without the fields of an error in which etcd 3.4 and 3.6 differ.</summary>
+    private static async Task<(int Status, string Answer)> PostAsync(HttpClient http, string path, string body)
+    {
+        using HttpResponseMessage response = await http.PostAsync($"/v3/{path}", new StringContent(body));
+        JsonObject answer = JsonNode.Parse(await response.Content.ReadAsStringAsync())!.AsObject();
+        if (answer["header"] is { } header) answer["header"] = header["revision"]?.DeepClone();
+        return ((int)response.StatusCode, response.IsSuccessStatusCode ? answer.ToJsonString() : $"code={answer["code"]} {answer["message"]}");
+    }
+}
