@@ -68,11 +68,14 @@ public sealed class ErrorCode
     public static readonly ErrorCode NoSuchRoute = NotApplied("no-such-route", 404, GrpcStatus.Unimplemented, "There is no call of this path.");
     public static readonly ErrorCode NoSuchShard = NotApplied("no-such-shard", 404, GrpcStatus.NotFound, "There is no shard of this id.");
     public static readonly ErrorCode NoSuchNode = NotApplied("no-such-node", 404, GrpcStatus.NotFound, "There is no node of this name, or it has no replica of the shard.");
+    public static readonly ErrorCode NoSuchOperation = NotApplied("no-such-operation", 404, GrpcStatus.NotFound, "There is no operation of this id.");
     public static readonly ErrorCode LeaseNotFound = NotApplied("lease-not-found", 404, GrpcStatus.NotFound, "There is no such lease.");
     public static readonly ErrorCode MethodNotAllowed = NotApplied("method-not-allowed", 405, GrpcStatus.Unimplemented, "The path does not know this method.");
 
     // 409, 410, 412: the data does not allow it.
     public static readonly ErrorCode SpansShards = NotApplied("spans-shards", 409, GrpcStatus.FailedPrecondition, "The keys of a transaction are in more than one shard.");
+    public static readonly ErrorCode ChangeRefused = NotApplied("change-refused", 409, GrpcStatus.FailedPrecondition, "The cluster cannot be changed in this way.");
+    public static readonly ErrorCode ShardBusy = NotApplied("shard-busy", 409, GrpcStatus.FailedPrecondition, "Another operation is changing the shard.");
     public static readonly ErrorCode IdempotencyWindowPassed = Unknown("idempotency-window-passed", 409, GrpcStatus.FailedPrecondition, retryable: false, "The key's record has expired: this attempt was not applied, an earlier one may have been.");
     public static readonly ErrorCode RevisionCompacted = Read("revision-compacted", 410, GrpcStatus.OutOfRange, "The revision is older than the history kept.");
     public static readonly ErrorCode PreconditionFailed = NotApplied("precondition-failed", 412, GrpcStatus.Ok, "The condition does not hold.");
@@ -119,8 +122,8 @@ public sealed class ErrorCode
         BadArgument, KeyEmpty, KeyTooLong, BadKeyEncoding, UnknownParameter, BadRevision, BadCondition, BadTtl,
         BadConsistency, BadCursor, BadDeadline, BadIdempotencyKey, IdempotencyKeyAhead,
         Unauthenticated, PermissionDenied,
-        KeyNotFound, NoSuchRoute, NoSuchShard, NoSuchNode, LeaseNotFound, MethodNotAllowed,
-        SpansShards, IdempotencyWindowPassed, RevisionCompacted, PreconditionFailed,
+        KeyNotFound, NoSuchRoute, NoSuchShard, NoSuchNode, NoSuchOperation, LeaseNotFound, MethodNotAllowed,
+        SpansShards, ChangeRefused, ShardBusy, IdempotencyWindowPassed, RevisionCompacted, PreconditionFailed,
         ValueTooLarge, BatchTooLarge,
         UnsupportedEncoding,
         IdempotencyKeyReused,

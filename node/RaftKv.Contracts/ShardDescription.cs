@@ -64,6 +64,9 @@ public sealed record ShardDescription
 
     public ShardEpoch Epoch { get; }
 
+    /// <summary>Always 0. Each keyspace will have a hash ring of its own.</summary>
+    public uint Keyspace { get; init; }
+
     public ImmutableArray<ShardReplica> Replicas { get; }
 
     /// <summary>The shard's replica on a node, or null when it has none there.</summary>

@@ -5,6 +5,12 @@ namespace RaftKv.MultiRaft;
 /// <content>The other nodes, the own disk, and the groups that sleep because both are known to be well.</content>
 public sealed partial class GroupWorker
 {
+    /// <summary>Exchanges heartbeats with a node from now on, also if it shares no group with this one. On the STEP thread.</summary>
+    public void Watch(NodeId node) => _nodes.Add(node);
+
+    /// <summary>Whether a node was heard within an election timeout, and its disk works. On the STEP thread.</summary>
+    public bool IsAlive(long now, NodeId node) => node == _options.Node || _nodes.IsAlive(now, node);
+
     /// <summary>Tells the other nodes that this one is alive, notices who is not any more, and whether the own disk works.</summary>
     private void WatchNodes(long now)
     {
@@ -26,7 +32,11 @@ public sealed partial class GroupWorker
     private void SendNodeHeartbeats(long now)
     {
         _nextNodeHeartbeat = now + (_isQuiet ? _options.QuietHeartbeatMicros : _options.HeartbeatIntervalMicros);
-        foreach (NodeId node in _nodes.Nodes) _links.Send(node, _nodes.HeartbeatTo(node, _options.BootId, _disk.IsStalled, _isLeaving, _stoppedVersion));
+        foreach (NodeId node in _nodes.Nodes)
+        {
+            if (_cluster?.HasRemoved(node) == true) continue;
+            _links.Send(node, _nodes.HeartbeatTo(node, _options.BootId, _disk.IsStalled, _isLeaving, _stoppedVersion, _cluster?.MapNumber ?? 0));
+        }
     }
 
     private void OnNodeHeartbeat(long now, NodeId from, byte[] body)
@@ -35,6 +45,7 @@ public sealed partial class GroupWorker
         if (news.IsGone) OnNodeGone(now, from);
         if (news.HasLostUs) OnNodeHasLostUs(now, from);
         if (news.HasStoppedReplica) OnNodeStoppedReplica(now, from);
+        _cluster?.OnHeartbeat(now, from, news.MapNumber);
     }
 
     /// <summary>Groups that this node led may have other leaders since, and other members; asleep they would never hear of it.</summary>

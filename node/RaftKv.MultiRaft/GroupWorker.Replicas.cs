@@ -22,8 +22,7 @@ public sealed partial class GroupWorker
     }
 
     /// <summary>
-    /// A leader speaks to a replica that is not here: it was added to the group, and begins empty, unless it was removed before. Whoever else speaks
-    /// to it is no reason to make it.
+    /// A message for a replica that is not here makes it, empty, unless it was removed before. Without a map only a leader's message does.
     /// </summary>
     private bool TryCreate(long now, GroupId group, NodeId from, in Message message, [NotNullWhen(true)] out HostedReplica? replica)
     {
@@ -34,12 +33,26 @@ public sealed partial class GroupWorker
             return false;
         }
 
-        if (message.Kind is not (MessageKind.Append or MessageKind.Heartbeat) || message.To.IsNone) return false;
-        if (_tombstones.TryGetValue(group, out ReplicaId removed) && message.To.CompareTo(removed) <= 0) return false;
-        replica = MultiRaftHost.CreateEmpty(_options, group, message.To, now);
+        bool isOfLeader = message.Kind is MessageKind.Append or MessageKind.Heartbeat;
+        if (!(isOfLeader || message.Kind == MessageKind.PreVote) || message.To.IsNone || HasTombstone(group, message.To)) return false;
+        if (!(_cluster?.MayCreate(now, group, message.To, isOfLeader) ?? isOfLeader)) return false;
+
+        replica = CreateEmpty(now, group, message.To);
+        return true;
+    }
+
+    private bool HasTombstone(GroupId group, ReplicaId replica) =>
+#if MUTANTS
+        !Mutants.On(Mutant.TombstoneForgotten) &&
+#endif
+        _tombstones.TryGetValue(group, out ReplicaId removed) && replica.CompareTo(removed) <= 0;
+
+    private HostedReplica CreateEmpty(long now, GroupId group, ReplicaId id)
+    {
+        HostedReplica replica = MultiRaftHost.CreateEmpty(_options, group, id, now);
         replica.IsNew = true;
         Add(replica);
-        return true;
+        return replica;
     }
 
     /// <summary>
@@ -88,7 +101,8 @@ public sealed partial class GroupWorker
             return;
         }
 
-        InstallStatus status = replica.Group.TryInstall(now, snapshot.Head);
+        bool mayInstall = _cluster?.MayInstall(replica.Id, snapshot.Point.EpochVersion) ?? true;
+        InstallStatus status = mayInstall ? replica.Group.TryInstall(now, snapshot.Head) : InstallStatus.Busy;
         replica.Staged = status == InstallStatus.Busy ? snapshot : null;
         if (status == InstallStatus.Stale) Refuse(snapshot);
         if (status == InstallStatus.Accepted)

@@ -19,8 +19,8 @@ internal sealed class HostedReplica(RaftGroup group, IStateMachine machine, Comm
 
     public RaftGroup Group { get; } = group;
 
-    /// <summary>What the observer hears of this group.</summary>
-    public StageClock Stages { get; } = new(observer ?? NoObserver.Instance);
+    /// <summary>What the observer hears of this group. It hears nothing of shard 0, which serves no requests.</summary>
+    public StageClock Stages { get; } = new(observer is null || group.Group.IsController ? NoObserver.Instance : observer);
 
     /// <summary>Proposals that wait for their outcome.</summary>
     public int PendingProposals => _older.Count + _pending.Count;
@@ -75,6 +75,12 @@ internal sealed class HostedReplica(RaftGroup group, IStateMachine machine, Comm
 
     /// <summary>APPLY's: reads that are confirmed but whose index is not applied yet.</summary>
     public List<GrantedRead> WaitingReads { get; } = [];
+
+    /// <summary>APPLY's: entries from a split on, which wait until its child is durable. Null when nothing waits.</summary>
+    public List<ApplyEntries>? BehindSplit { get; set; }
+
+    /// <summary>APPLY's: the last split whose child needs nothing more of this replica.</summary>
+    public LogIndex ClearedSplit { get; set; }
 
     /// <summary>It was made by a message, and the disk does not know of it yet.</summary>
     public bool IsNew { get; set; }

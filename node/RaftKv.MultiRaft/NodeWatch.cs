@@ -7,7 +7,8 @@ namespace RaftKv.MultiRaft;
 /// <param name="IsGone">The groups led from there must not trust in their leaders any more.</param>
 /// <param name="HasLostUs">It does not trust in the leaders here, or did not for a while.</param>
 /// <param name="HasStoppedReplica">A replica there does nothing any more, which may have led a group.</param>
-internal readonly record struct NodeNews(bool IsGone, bool HasLostUs, bool HasStoppedReplica);
+/// <param name="MapNumber">Of the newest state of the cluster that it has.</param>
+internal readonly record struct NodeNews(bool IsGone, bool HasLostUs, bool HasStoppedReplica, ulong MapNumber = 0);
 
 /// <summary>
 /// Failure detection between nodes, in the place of the heartbeats of groups that sleep: each node says every 100 ms (250 while all its groups sleep) that it is alive, in which life
@@ -20,7 +21,7 @@ internal readonly record struct NodeNews(bool IsGone, bool HasLostUs, bool HasSt
 /// heartbeats, if it could be reached or not: a leader that sleeps may have been replaced meanwhile, and even been removed.
 /// <code>
 /// frame NodeHeartbeat: boot id u64 | flags u8 (1 = disk stalled, 2 = about to stop) | how many of its replicas have stopped since it started u64
-///                    | how often it has taken the addressee for gone u32
+///                    | how often it has taken the addressee for gone u32 | number of its newest map u64 (absent: 0)
 /// </code>
 /// </remarks>
 internal sealed class NodeWatch(long timeoutMicros, ulong seed)
@@ -32,16 +33,17 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
 
     public IEnumerable<NodeId> Nodes => _peers.Keys;
 
-    public byte[] HeartbeatTo(NodeId node, ulong bootId, bool isStalled, bool isLeaving, ulong stoppedVersion = 0) => Heartbeat(bootId, isStalled, isLeaving, _peers[node].Losses, stoppedVersion);
+    public byte[] HeartbeatTo(NodeId node, ulong bootId, bool isStalled, bool isLeaving, ulong stoppedVersion = 0, ulong mapNumber = 0) => Heartbeat(bootId, isStalled, isLeaving, _peers[node].Losses, stoppedVersion, mapNumber);
 
-    public static byte[] Heartbeat(ulong bootId, bool isStalled, bool isLeaving, uint losses, ulong stoppedVersion = 0)
+    public static byte[] Heartbeat(ulong bootId, bool isStalled, bool isLeaving, uint losses, ulong stoppedVersion = 0, ulong mapNumber = 0)
     {
-        ByteWriter writer = new(32);
+        ByteWriter writer = new(48);
         PeerFrame.Begin(writer, FrameKind.NodeHeartbeat);
         writer.U64(bootId);
         writer.U8((byte)((isStalled ? StalledFlag : 0) | (isLeaving ? LeavingFlag : 0)));
         writer.U64(stoppedVersion);
         writer.U32(losses);
+        if (mapNumber != 0) writer.U64(mapNumber);
         PeerFrame.Finish(writer);
         return writer.ToArray();
     }
@@ -63,6 +65,7 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
         bool isStalled = (flags & StalledFlag) != 0;
         ulong stoppedVersion = reader.U64();
         uint losses = reader.Remaining >= 4 ? reader.U32() : 0;
+        ulong mapNumber = reader.Remaining >= 8 ? reader.U64() : 0;
         if (!_peers.TryGetValue(node, out Peer? peer)) return default;
         bool isReborn = peer.BootId != 0 && peer.BootId != bootId;
         bool isGone = isReborn || (isStalled && !peer.IsStalled);
@@ -71,7 +74,7 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
         if (isGone) peer.Losses++;
         peer.StoppedVersion = stoppedVersion;
         (peer.HeardAt, peer.BootId, peer.IsStalled, peer.IsLeaving, peer.SilentTicks, peer.LossesOfUs, peer.GoneAt) = (now, bootId, isStalled, (flags & LeavingFlag) != 0, 0, losses, long.MaxValue);
-        return new NodeNews(isGone, hasLostUs, hasStoppedReplica);
+        return new NodeNews(isGone, hasLostUs, hasStoppedReplica, mapNumber);
     }
 
     /// <summary>

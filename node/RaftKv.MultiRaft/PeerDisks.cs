@@ -48,11 +48,15 @@ public sealed class PeerDisks
             if (Mutants.On(Mutant.WipedDiskVotesAgain)) known = other.DiskId;
 #endif
             if (isKnown)
-                return known == other.DiskId ? null : $"node {other.Name} has disk {other.DiskId:x16}, it was met with disk {known:x16}: its data directory was lost or swapped, and it may not vote again under this name";
+                return known == other.DiskId ? null : OtherDisk(other, known);
             Append(other.Node, other.DiskId);
             return null;
         }
     }
+
+    /// <summary>The line that refuses a peer which is known with another disk.</summary>
+    public static string OtherDisk(Hello other, ulong known) =>
+        $"node {other.Name} has disk {other.DiskId:x16}, it was met with disk {known:x16}: its data directory was lost or swapped, and it may not vote again under this name";
 
     /// <summary>The disk with which the node was first met; 0 if it never was.</summary>
     public ulong DiskOf(NodeId node)

@@ -42,6 +42,8 @@ internal sealed class StepInbox(HostOptions options)
     public void PostLogRead(HostedReplica replica, LogReadRequest request, Entry[] entries) =>
         Post(StepEventKind.LogRead, replica, 0, new LogReadAnswer(request, entries));
 
+    public void PostSplitReached(HostedReplica parent, GroupId child, Entry split) => Post(StepEventKind.SplitReached, parent, child.Value, split);
+
     public void PostRemoved(HostedReplica replica) => Post(StepEventKind.Removed, replica);
 
     public void PostFlushed(HostedReplica replica, LogIndex index) => Post(StepEventKind.Flushed, replica, index.Value);
@@ -82,6 +84,7 @@ internal enum StepEventKind : byte
     CheckpointMade,
     SnapshotEnded,
     Removed,
+    SplitReached,
 }
 
 /// <summary>One thing that STEP is told. What number and payload are depends on the kind.</summary>

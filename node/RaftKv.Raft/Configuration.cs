@@ -68,6 +68,14 @@ public sealed record Configuration(ConfigurationHalf Incoming, ConfigurationHalf
 
     public bool Contains(ReplicaId replica) => Incoming.Has(replica) || Outgoing.Has(replica);
 
+    /// <summary>The member on <paramref name="node"/>, or none.</summary>
+    public ReplicaId ReplicaOn(NodeId node)
+    {
+        foreach (Member member in Members)
+            if (member.Node == node) return member.Replica;
+        return ReplicaId.None;
+    }
+
     /// <summary>The node of <paramref name="replica"/>, or null when it is no member.</summary>
     public NodeId? NodeOf(ReplicaId replica)
     {

@@ -52,6 +52,10 @@ public readonly record struct LogIndex(ulong Value) : IComparable<LogIndex>
 /// <summary>One Raft group. A shard and its group share the id; 0 is the controller's group.</summary>
 public readonly record struct GroupId(ulong Value) : IComparable<GroupId>
 {
+    public static GroupId Controller => default;
+
+    public bool IsController => Value == 0;
+
     public int CompareTo(GroupId other) => Value.CompareTo(other.Value);
 
     public override string ToString() => $"s{Value}";

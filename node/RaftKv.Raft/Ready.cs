@@ -25,6 +25,9 @@ public enum RoleChangeReason : byte
     NoLongerVoter,
     LeaderNodeGone,
     ConnectionLost,
+
+    /// <summary>A split has just made the group.</summary>
+    Born,
 }
 
 /// <summary>One role change, kept in the group's ring of the last 64.</summary>

@@ -65,6 +65,9 @@ public sealed unsafe class RocksCheckpoint : ICheckpoint
     /// <inheritdoc/>
     public IEnumerable<long> Verify() => StoreVerification.Run(_environment, _path);
 
+    /// <summary>Moves its directory, which then is a store. Disposing deletes nothing afterwards.</summary>
+    public void MoveTo(string path) => Directory.Move(_path, path);
+
     public void Dispose()
     {
         _open?.Dispose();

@@ -41,6 +41,19 @@ internal sealed class SimShardStores(SplitMix? random = null, int flushChance = 
         return new SimStagedStore(store);
     }
 
+    public void Adopt(ICheckpoint checkpoint, GroupId group, ulong generation)
+    {
+        using IStagedStore staged = Stage(group, generation);
+        foreach (CheckpointFile file in checkpoint.Files)
+        {
+            byte[] bytes = new byte[file.Length];
+            checkpoint.Read(file, 0, bytes);
+            staged.Write(file, 0, bytes);
+        }
+
+        staged.Finish();
+    }
+
     public void SyncDirectories() { }
 
     /// <summary>The process is gone: memtables with it.</summary>

@@ -165,6 +165,9 @@ public sealed record KvResponse
         return Items.Any(item => item.Error == ErrorCode.IdempotencyKeyAhead || item.ShardRevision is not null) ? known with { Items = [.. Items.Select(item => item.ForFirstRelease())] } : known;
     }
 
+    /// <summary>Whether a shard has refused it, or one of its items, because it does not own the key any more.</summary>
+    public bool IsMisrouted => Error == ErrorCode.WrongShard || Items.Any(static item => item.Error == ErrorCode.WrongShard);
+
     public void Write(ByteWriter writer)
     {
         writer.Text(Error?.Code ?? "");

@@ -213,6 +213,8 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
 /// <summary>A try for a client of this node.</summary>
 internal sealed class LocalAttempt(Front front, KvCall call) : Attempt(front, call.Request)
 {
+    private readonly int _number = call.Attempts;
+
     /// <inheritdoc/>
     public override void Refuse(KvResponse refusal) => call.TryComplete(refusal);
 
@@ -228,7 +230,8 @@ internal sealed class LocalAttempt(Front front, KvCall call) : Attempt(front, ca
     protected override void Complete(KvResponse response)
     {
         // A refusal may speak of this attempt only, and STEP may just be beginning another one.
-        if (call.IsWrite && call.IsRepeatable && (response.Error is not null || !response.Items.IsEmpty)) Front.PostCompletion(call, response);
+        bool mayBeOfOneAttempt = call.IsWrite && call.IsRepeatable && (response.Error is not null || !response.Items.IsEmpty);
+        if (mayBeOfOneAttempt || response.IsMisrouted) Front.PostCompletion(call, response, _number);
         else call.TryComplete(response);
     }
 }

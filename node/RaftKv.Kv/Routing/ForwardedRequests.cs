@@ -20,6 +20,7 @@ internal sealed class ForwardedRequests(Front front, ulong bootId, GroupWorker w
     {
         KvRequest request = KvRequest.DecodeWhole(frame.Request);
         if (request.Operation == KvOperation.Expire) throw new MalformedException("an expire from another node: only leaders propose it");
+        if (request.Operation == KvOperation.Split) throw new MalformedException("a split from another node: only leaders propose it");
         if (request.KeyAheadMillis != 0) throw new MalformedException("another node says how far an idempotency key is ahead: only leaders do");
         // For an earlier life of this process, or from an earlier life of that one: whoever asked has long given up.
         if (frame.AddresseeBoot != bootId || frame.OriginBoot != links.BootIdOf(from) || frame.RemainingMicros == 0) return;
@@ -35,6 +36,8 @@ internal sealed class ForwardedRequests(Front front, ulong bootId, GroupWorker w
         switch (runner.TryRun(now, group, request.Operation, request.Consistency, frame.Request, attempt, knownLevel))
         {
             case RunStatus.Begun:
+                front.Load.Count(group, request.Operation, frame.Request);
+                break;
             case RunStatus.Refused:
                 break;
             case RunStatus.NotHere:

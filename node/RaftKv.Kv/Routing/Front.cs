@@ -49,7 +49,7 @@ public sealed record FrontOptions(string NodeName, ulong BootId)
 public sealed class Front : IFront
 {
     private readonly FrontOptions _options;
-    private readonly ShardMap _map;
+    private readonly LiveMap _map;
     private readonly GroupWorker _worker;
     private readonly IPeerLinks _links;
     private readonly RequestRunner _runner;
@@ -64,17 +64,24 @@ public sealed class Front : IFront
 
     public Front(FrontOptions options, ShardMap map, GroupWorker worker, IPeerLinks links)
     {
+        Load = new LoadMeter(options.BootId);
         _options = options;
-        _map = map;
+        _map = new LiveMap(map);
         _worker = worker;
         _links = links;
         KeyClock = new KeyClock(options.NodeName, options.WallClock, options.MaxKeyAheadMillis);
         _runner = new RequestRunner(options.NodeName, worker, KeyClock);
         _forwardedHere = new ForwardedRequests(this, options.BootId, worker, links, _runner);
-        _leaders = new LeaderSearch(worker, links);
+        _leaders = new LeaderSearch(worker, links, _map);
     }
 
     public string NodeName => _options.NodeName;
+
+    /// <summary>The map that requests are routed by.</summary>
+    public LiveMap Map => _map;
+
+    /// <summary>Counts the requests that replicas of this node serve.</summary>
+    public LoadMeter Load { get; }
 
     internal KeyClock KeyClock { get; }
 
@@ -94,7 +101,9 @@ public sealed class Front : IFront
                 if (retry.Call.ForwardNumber == 0) Route(now, retry.Call);
                 break;
             case Completion completion:
-                completion.Call.TryComplete(completion.Response);
+                // An earlier attempt that reached the wrong shard says nothing of the one under way.
+                if (completion.Attempt == completion.Call.Attempts || !completion.Response.IsMisrouted)
+                    Complete(now, completion.Call, completion.Response);
                 break;
             case DiskSpace space:
                 _runner.Space = space;
@@ -142,7 +151,8 @@ public sealed class Front : IFront
         foreach (KvCall call in _active)
         {
             if (call.IsCompleted) continue;
-            if (now >= call.DeadlineMicros) Expire(call);
+            if (call.Misrouted is { } refusal) Complete(now, call, refusal);
+            else if (now >= call.DeadlineMicros) Expire(call);
             else if (call.IsParked) Route(now, call);
             else if (now - call.AttemptedAt >= call.RetryAfterMicros) OnSilence(now, call);
         }
@@ -165,7 +175,8 @@ public sealed class Front : IFront
     internal void PostRetry(KvCall call) => _worker.PostCompletion(new Retry(call));
 
     /// <summary>From any thread: completes a call on the STEP thread, which alone knows of its other attempts.</summary>
-    internal void PostCompletion(KvCall call, KvResponse response) => _worker.PostCompletion(new Completion(call, response));
+    internal void PostCompletion(KvCall call, KvResponse response, int attempt) =>
+        _worker.PostCompletion(new Completion(call, response, attempt));
 
     /// <summary>Tries again at the next tick, when more may be known.</summary>
     internal static void Park(KvCall call) => call.IsParked = true;
@@ -193,7 +204,6 @@ public sealed class Front : IFront
 
         call.PostedAt = now;
         _activeBytes += call.Request.Length;
-        call.Group = new GroupId(_map.ByHash(call.Hash).Id);
         _active.Add(call);
         Route(now, call);
     }
@@ -202,6 +212,9 @@ public sealed class Front : IFront
     private void Route(long now, KvCall call)
     {
         if (call.IsCompleted) return;
+        call.Group = new GroupId(_map.Current.ByHash(call.Hash).Id);
+        call.Attempts++;
+        call.Misrouted = null;
         call.IsParked = false;
         call.MayBeAppended = false;
         call.AttemptedAt = now;
@@ -211,7 +224,8 @@ public sealed class Front : IFront
         LocalAttempt attempt = new(this, call);
         switch (_runner.TryRun(now, call.Group, call.Operation, call.Consistency, call.Request, attempt))
         {
-            case RunStatus.Begun: call.MayBeAppended = call.HasEffects; break;
+            case RunStatus.Begun:
+                Load.Count(call.Group, call.Operation, call.Request); call.MayBeAppended = call.HasEffects; break;
             case RunStatus.Refused: break;
             case RunStatus.HandingOver: Park(call); break;
             case RunStatus.NotHere: AskElsewhere(now, call, attempt); break;
@@ -221,8 +235,14 @@ public sealed class Front : IFront
 
     private void AskElsewhere(long now, KvCall call, LocalAttempt attempt)
     {
-        if (MayFollowerRead(now, call) && _worker.TryRead(now, call.Group, attempt)) call.WasReadHere = true;
-        else if (_leaders.NodeToAsk(call, isLong: now - call.PostedAt >= _options.LeaderlessMicros) is var (node, boot)) Forward(now, call, node, boot);
+        if (MayFollowerRead(now, call) && _worker.TryRead(now, call.Group, attempt))
+        {
+            call.WasReadHere = true;
+            Load.Count(call.Group, call.Operation, call.Request);
+            return;
+        }
+
+        if (_leaders.NodeToAsk(call, isLong: now - call.PostedAt >= _options.LeaderlessMicros) is var (node, boot)) Forward(now, call, node, boot);
         else Park(call);
     }
 
@@ -304,7 +324,7 @@ public sealed class Front : IFront
         call.MayBeAppended = call.HasEffects;
         _forwarded.Add(number, call);
         ulong remaining = (ulong)Math.Max(0, call.DeadlineMicros - now);
-        ForwardFrame frame = new(_options.BootId, addresseeBoot, number, Hops: 1, remaining, call.Group, _map.ById(call.Group.Value)!.Epoch.Version, request);
+        ForwardFrame frame = new(_options.BootId, addresseeBoot, number, Hops: 1, remaining, call.Group, _map.Current.ById(call.Group.Value)!.Epoch.Version, request);
         SendStatus status = _links.Send(node, frame.ToFrame().Written);
         if (status != SendStatus.Queued) OnNotSent(call, node, status);
     }
@@ -344,7 +364,23 @@ public sealed class Front : IFront
 
         if (call.IsTransfer) _leaders.OnHint(call.Group, default); // Whoever led has just given that up.
         else if (!call.IsStaleRead && response.Error != ErrorCode.Overloaded) _leaders.OnHint(call.Group, from); // It leads, or it would have refused.
-        call.TryComplete(response);
+        Complete(now, call, response);
+    }
+
+    /// <summary>
+    /// Passes an answer on, unless it says that the shard has split. Then a call whose hash has gone to another shard follows it. A call
+    /// on keys of both halves is answered as soon as the map shows the split, and its maker plans anew.
+    /// </summary>
+    private void Complete(long now, KvCall call, KvResponse response)
+    {
+        bool isFinal = !response.IsMisrouted || now >= call.DeadlineMicros;
+#if MUTANTS
+        isFinal |= Mutants.On(Mutant.SplitShownToClients);
+#endif
+        if (isFinal) call.TryComplete(response);
+        else if (!_map.TryReach(response.Group, response.Epoch.Version)) call.Misrouted = response;
+        else if (response.Error is not null && _map.Current.ByHash(call.Hash).Id != response.Group.Value) Route(now, call);
+        else call.TryComplete(response);
     }
 
     /// <summary>Whether the shard has a leader, as far as is known here, and it is not where the call was forwarded to.</summary>
@@ -377,5 +413,5 @@ public sealed class Front : IFront
 
     private sealed record Retry(KvCall Call);
 
-    private sealed record Completion(KvCall Call, KvResponse Response);
+    private sealed record Completion(KvCall Call, KvResponse Response, int Attempt);
 }

@@ -22,8 +22,10 @@ public sealed class KvBatchPlan
     private readonly ReadOnlyMemory<byte> _idempotencyKey;
     private readonly uint _idempotencyWindowMillis;
     private readonly int _maxValueBytes;
-    private readonly List<KvBatchPart> _writes;
-    private readonly List<int[]> _gets;
+    private readonly LiveMap _map;
+    private readonly ulong _fingerprint;
+    private readonly List<KvBatchPart> _writes = [];
+    private readonly List<int[]> _gets = [];
     private readonly KvResponse?[] _results;
     private int _valueBytes;
     private bool _isOneByOne;
@@ -33,20 +35,22 @@ public sealed class KvBatchPlan
     /// <param name="idempotencyKey">Names every write, together with its position; empty for none.</param>
     /// <param name="idempotencyWindowMillis">See <see cref="KvRequest.IdempotencyWindowMillis"/>; 0 without a key.</param>
     /// <param name="maxValueBytes">Of what the gets return together.</param>
-    public KvBatchPlan(IReadOnlyList<KvRequest> items, ReadOnlyMemory<byte> idempotencyKey, uint idempotencyWindowMillis, ShardMap map, int maxValueBytes)
+    public KvBatchPlan(IReadOnlyList<KvRequest> items, ReadOnlyMemory<byte> idempotencyKey, uint idempotencyWindowMillis, LiveMap map, int maxValueBytes)
     {
         _idempotencyWindowMillis = idempotencyWindowMillis;
         _items = items;
         _idempotencyKey = idempotencyKey;
         _maxValueBytes = maxValueBytes;
         _results = new KvResponse?[items.Count];
-        ulong fingerprint = idempotencyKey.IsEmpty ? 0 : KvBatch.FingerprintOf(items);
-        _writes = [.. ByShard(isWrite: true).Select(positions => WritesOf(positions, fingerprint))];
-        _gets = [.. ByShard(isWrite: false)];
+        _map = map;
+        _fingerprint = idempotencyKey.IsEmpty ? 0 : KvBatch.FingerprintOf(items);
+        Plan([.. Enumerable.Range(0, items.Count)]);
+    }
 
-        IEnumerable<int[]> ByShard(bool isWrite) => Enumerable.Range(0, items.Count)
-            .Where(position => items[position].IsWrite == isWrite)
-            .GroupBy(position => map.ByKey(items[position].Key.Span).Id, (_, positions) => positions.ToArray());
+    /// <summary>The same over a map that never changes.</summary>
+    public KvBatchPlan(IReadOnlyList<KvRequest> items, ReadOnlyMemory<byte> idempotencyKey, uint idempotencyWindowMillis, ShardMap map, int maxValueBytes)
+        : this(items, idempotencyKey, idempotencyWindowMillis, new LiveMap(map), maxValueBytes)
+    {
     }
 
     /// <summary>One per item, in their order; complete once <see cref="TakeParts"/> has nothing more.</summary>
@@ -71,6 +75,27 @@ public sealed class KvBatchPlan
         if (answer.Error is not null) Array.ForEach(part.Positions, position => _results[position] = answer);
         else if (part.Operation == KvOperation.GetMany) OnGets(part.Positions, answer);
         else OnWrites(part.Positions, answer);
+        if (!answer.IsMisrouted) return;
+
+        int[] moved = Array.FindAll(part.Positions, HasMoved);
+        foreach (int position in moved) _results[position] = null;
+        Plan(moved);
+    }
+
+    /// <summary>Whether a split has taken an item's key from the shard that was asked. Nothing of the item was applied there.</summary>
+    private bool HasMoved(int position) =>
+        _results[position] is { } result && result.Error == ErrorCode.WrongShard
+        && _map.Current.ByKey(_items[position].Key.Span).Id != result.Group.Value;
+
+    private void Plan(int[] open)
+    {
+        ShardMap map = _map.Current;
+        _writes.AddRange(ByShard(isWrite: true).Select(positions => WritesOf(positions, _fingerprint)));
+        _gets.AddRange(ByShard(isWrite: false));
+
+        IEnumerable<int[]> ByShard(bool isWrite) => open
+            .Where(position => _items[position].IsWrite == isWrite)
+            .GroupBy(position => map.ByKey(_items[position].Key.Span).Id, (_, positions) => positions.ToArray());
     }
 
     private void OnWrites(int[] positions, KvResponse answer)

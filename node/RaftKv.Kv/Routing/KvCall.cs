@@ -82,6 +82,12 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
 
     internal GroupId Group { get; set; }
 
+    /// <summary>How many attempts were begun.</summary>
+    internal int Attempts { get; set; }
+
+    /// <summary>The answer of a shard that has split. The call waits until this node's map knows where the keys went.</summary>
+    internal KvResponse? Misrouted { get; set; }
+
     /// <summary>Waiting for a leader to be known.</summary>
     internal bool IsParked { get; set; }
 

@@ -1,3 +1,4 @@
+using RaftKv.Contracts;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
@@ -9,9 +10,8 @@ namespace RaftKv.Kv;
 /// have named; else any node that was ever reached, each in its turn.
 /// </summary>
 /// <remarks>Owned by <see cref="Front"/>; on the STEP thread.</remarks>
-internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links)
+internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap map)
 {
-    private readonly NodeId[] _others = [.. links.Nodes.Order()];
     private readonly Dictionary<GroupId, NodeId> _hints = [];
 
     /// <summary>Nodes to which a frame could not be sent since the last tick.</summary>
@@ -26,7 +26,7 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links)
     /// it.</param>
     public (NodeId Node, ulong BootId)? NodeToAsk(KvCall call, bool isLong)
     {
-        NodeId? node = call.IsStaleRead ? AnyOtherNode() : LeaderNodeOf(call.Group, isLong);
+        NodeId? node = call.IsStaleRead ? AnyOtherNode(call.Group, isLong) : LeaderNodeOf(call.Group, isLong);
         if (node is not { } asked || _unreachable.Contains(asked)) return null;
         ulong boot = links.BootIdOf(asked);
         return boot == 0 ? null : (asked, boot);
@@ -61,15 +61,17 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links)
     {
         if (worker.LeaderNodeOf(group) is { } known) return known;
         if (worker.Find(group) is { Configuration.Members.IsEmpty: false } && !isLong) return null;
-        return HintOf(group) is { } hint && links.BootIdOf(hint) != 0 ? hint : AnyOtherNode();
+        return HintOf(group) is { } hint && links.BootIdOf(hint) != 0 ? hint : AnyOtherNode(group, isLong);
     }
 
-    /// <summary>The map is not asked: it says who the members were once, and they may all have moved.</summary>
-    private NodeId? AnyOtherNode()
+    /// <summary>At first one of the members that the map names. Later any node: the map may be old, and they may all have moved.</summary>
+    private NodeId? AnyOtherNode(GroupId group, bool isLong)
     {
-        for (int i = 0; i < _others.Length; i++)
+        ShardDescription? shard = isLong || !map.IsKeptUp ? null : map.Current.ById(group.Value);
+        NodeId[] others = [.. links.Nodes.Where(node => shard is null || shard.ReplicaOn(node.Value) is not null).Order()];
+        for (int i = 0; i < others.Length; i++)
         {
-            NodeId node = _others[(int)(_nextProbe++ % (uint)_others.Length)];
+            NodeId node = others[(int)(_nextProbe++ % (uint)others.Length)];
             if (links.BootIdOf(node) != 0) return node;
         }
 

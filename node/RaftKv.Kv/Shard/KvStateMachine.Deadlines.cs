@@ -49,6 +49,12 @@ public sealed partial class KvStateMachine
         foreach (var (row, _) in _ttlDeadlines.Passed(_store, _meta.ShardTimeMillis, MaxExpiredPerEntry))
         {
             ReadOnlySpan<byte> key = RowLayout.TtlKeyOf(row);
+            if (!Owns(key))
+            {
+                _batch.Delete(row); // The key expires in the other half of a split.
+                continue;
+            }
+
             KeyVersion current = CurrentVersion(key);
             Invariant.Holds(current.HasValue && current.Revision == RowLayout.TtlRevisionOf(row), $"{_group}: a ttl deadline for a version that is not the key's newest");
             Delete(key, current, revisionFloor);

@@ -17,7 +17,8 @@ public sealed partial class KvStateMachine
     private readonly History _history;
 
     /// <inheritdoc/>
-    public ulong? NextCompactionMillis => _meta.SweptRevision < _meta.CompactRevision ? _meta.ShardTimeMillis : _history.DueMillis(_meta);
+    public ulong? NextCompactionMillis =>
+        _meta.SweptRevision < _meta.CompactRevision ? _meta.ShardTimeMillis : Earlier(_history.DueMillis(_meta), NextPurgeMillis);
 
     private void NoteHistory()
     {

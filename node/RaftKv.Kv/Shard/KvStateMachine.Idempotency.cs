@@ -28,7 +28,11 @@ public sealed partial class KvStateMachine
     {
         // The sender only guessed which shard owns the key. Here, at this index, it is decided.
         ulong hash = KeyHash.Of(request.Key.Span);
-        if (!_meta.Range.Contains(hash)) return Refused(ErrorCode.WrongShard);
+        bool isOwn = _meta.Range.Contains(hash);
+#if MUTANTS
+        isOwn |= Mutants.On(Mutant.RangeCheckedOnlyWhenProposed);
+#endif
+        if (!isOwn) return Refused(ErrorCode.WrongShard);
         if (name.IdempotencyKey.IsEmpty) return ApplyWrite(request, entry.RevisionFloor);
 
         Recollection recalled = Recall(hash, request.Key.Span, name);

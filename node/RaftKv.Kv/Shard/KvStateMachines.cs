@@ -12,22 +12,32 @@ namespace RaftKv.Kv;
 public sealed class KvStateMachines(IShardStores stores, Limits limits, long versionCacheBytes, int heldBytes) : IStateMachines
 {
     /// <inheritdoc/>
-    public IStateMachine Open(GroupId group, ulong generation)
+    public IStateMachine Open(GroupId group, ulong generation) => stores.Open(group, generation).GiveTo(store =>
     {
-        IOrderedStore store = stores.Open(group, generation);
-        try
+#if MUTANTS
+        if (Mutants.On(Mutant.DedupNotInSnapshot) && generation > 1) KvStateMachine.Forget(store, RowLayout.DedupTag, RowLayout.DedupDeadlineTag, RowLayout.RecordTag, RowLayout.RecordDeadlineTag);
+        if (Mutants.On(Mutant.ValuesNotInSnapshot) && generation > 1) KvStateMachine.Forget(store, RowLayout.VersionTag);
+#endif
+        return new KvStateMachine(group, store, limits, versionCacheBytes, heldBytes);
+    });
+
+    /// <inheritdoc/>
+    public IStateMachine MakeChild(IStateMachine parent, in Entry split, ulong generation)
+    {
+        Entry entry = split;
+        GroupId group = ShardSplit.In(entry)!.Value.Child;
+        using (ICheckpoint checkpoint = ((KvStateMachine)parent).FlushAndCheckpoint()) stores.Adopt(checkpoint, group, generation);
+        stores.SyncDirectories();
+        return stores.Open(group, generation).GiveTo(store =>
         {
 #if MUTANTS
-            if (Mutants.On(Mutant.DedupNotInSnapshot) && generation > 1) KvStateMachine.Forget(store, RowLayout.DedupTag, RowLayout.DedupDeadlineTag, RowLayout.RecordTag, RowLayout.RecordDeadlineTag);
-            if (Mutants.On(Mutant.ValuesNotInSnapshot) && generation > 1) KvStateMachine.Forget(store, RowLayout.VersionTag);
+            if (Mutants.On(Mutant.DedupLostOnSplit)) KvStateMachine.Forget(store, RowLayout.RecordTag, RowLayout.RecordDeadlineTag);
+            if (Mutants.On(Mutant.TtlLostOnSplit)) KvStateMachine.Forget(store, RowLayout.TtlDeadlineTag);
 #endif
-            return new KvStateMachine(group, store, limits, versionCacheBytes, heldBytes);
-        }
-        catch
-        {
-            store.Dispose();
-            throw;
-        }
+            KvStateMachine child = new(group, store, limits, versionCacheBytes, heldBytes);
+            child.BecomeChild(entry);
+            return child;
+        });
     }
 
     /// <inheritdoc/>

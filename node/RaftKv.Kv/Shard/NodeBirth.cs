@@ -36,6 +36,6 @@ public static class NodeBirth
         return new RecoveredLog(identity, groups);
     }
 
-    private static Configuration ConfigurationOf(ShardDescription shard) =>
+    public static Configuration ConfigurationOf(ShardDescription shard) =>
         Configuration.OfVoters([.. shard.Replicas.Select(replica => new Member(new ReplicaId(replica.ReplicaId), new NodeId(replica.NodeId)))]);
 }

@@ -10,6 +10,7 @@ namespace RaftKv.Kv;
 /// meta              01                                               see <see cref="ShardMeta"/>
 /// configuration     02                                               the group's members
 /// history           03                                               see <see cref="History"/>
+/// purge             04                                               after a split: the version row at which the purge goes on
 /// version           10 | escaped key | ~revision (u64 BE)            kind u8 (0 put, 1 delete) | created u64 LE | version u64 LE | deadline ms u64 LE | value
 /// change index      20 | revision (u64 BE) | item (u32 BE) | superseded (u64 BE) | kind u8 (0 put, 1 delete)          key
 ///                   (what it superseded: the key's revision before, 0 for none; meta formats 1 and 2 end behind the item)
@@ -29,6 +30,7 @@ internal static class RowLayout
     public const byte MetaTag = 0x01;
     public const byte ConfigurationTag = 0x02;
     public const byte HistoryTag = 0x03;
+    public const byte PurgeTag = 0x04;
     public const byte VersionTag = 0x10;
     public const byte ChangeTag = 0x20;
     public const byte DedupTag = 0x30;
@@ -49,6 +51,8 @@ internal static class RowLayout
     public static ReadOnlySpan<byte> ConfigurationKey => [ConfigurationTag];
 
     public static ReadOnlySpan<byte> HistoryKey => [HistoryTag];
+
+    public static ReadOnlySpan<byte> PurgeKey => [PurgeTag];
 
     /// <summary>Writes the prefix that all versions of <paramref name="key"/> share.</summary>
     public static void WriteKeyPrefix(ByteWriter writer, ReadOnlySpan<byte> key)

@@ -67,7 +67,7 @@ public readonly record struct ShardMeta(
         init => (DedupFloorMillis, DedupRecords, DedupBytes) = value;
     }
 
-    /// <summary>Where every shard's log begins: after a snapshot at index 10 of term 5.</summary>
+    /// <summary>Where the log of an initial shard begins: after a snapshot at index 10 of term 5.</summary>
     public static readonly LogIndex BirthIndex = new(10);
 
     public static readonly Term BirthTerm = new(5);
@@ -104,7 +104,8 @@ public readonly record struct ShardMeta(
         }
     }
 
-    private static HashRange ReadRange(ref ByteReader reader)
+    /// <summary>Reads start and end, u64 each. Throws <see cref="MalformedException"/>.</summary>
+    public static HashRange ReadRange(ref ByteReader reader)
     {
         ulong start = reader.U64();
         ulong end = reader.U64();

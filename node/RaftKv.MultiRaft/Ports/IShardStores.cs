@@ -17,6 +17,9 @@ public interface IShardStores
     /// <summary>Begins a store that is filled with the files of a snapshot. Fails when the directory exists.</summary>
     IStagedStore Stage(GroupId group, ulong generation);
 
+    /// <summary>Turns a checkpoint of one of these stores into a store of its own, without copying. Fails when the directory exists.</summary>
+    void Adopt(ICheckpoint checkpoint, GroupId group, ulong generation);
+
     /// <summary>What may be written here before the disk has less free than its floor; negative when it has. Throws <see cref="IOException"/> when nobody can say.</summary>
     long RoomBytes { get; }
 
@@ -24,4 +27,21 @@ public interface IShardStores
 
     /// <summary>Makes creations and deletions of directories durable.</summary>
     void SyncDirectories();
+}
+
+public static class StoreOwnership
+{
+    /// <summary>Makes the owner of a store. If that fails, the store is closed.</summary>
+    public static T GiveTo<T>(this IOrderedStore store, Func<IOrderedStore, T> makeOwner)
+    {
+        try
+        {
+            return makeOwner(store);
+        }
+        catch
+        {
+            store.Dispose();
+            throw;
+        }
+    }
 }

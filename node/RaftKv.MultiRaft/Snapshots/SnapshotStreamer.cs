@@ -17,7 +17,7 @@ namespace RaftKv.MultiRaft.Snapshots;
 /// Called by one thread. A failure to make, send, fetch or write a snapshot ends that snapshot only: nothing relied on it yet. What arrived damaged may have been so before: its
 /// sender verifies what it sent, and if it is not what was written, its replica stops.
 /// </remarks>
-public sealed class SnapshotStreamer : IDisposable
+public sealed partial class SnapshotStreamer : IDisposable
 {
     private const int MaxOutgoing = 4;
     private const int MaxIncoming = 2;
@@ -139,6 +139,7 @@ public sealed class SnapshotStreamer : IDisposable
                 break;
             case ReplicaAdded added: Add(added.Replica); break;
             case ReplicaRemoved removed: Forget(removed.Replica); break;
+            case MakeFirstStore make: Make(make.Birth); break;
             case SnapshotSettled settled: Settle(settled); break;
         }
     }
@@ -296,17 +297,22 @@ public sealed class SnapshotStreamer : IDisposable
         SnapshotOffer offer = incoming.Offer;
         IStateMachine machine = incoming.Open(_machines);
         if (offer.Term < machine.AppliedTerm) throw new StoreFailedException($"{offer.Id}: offered in {offer.Term}, but its last entry is of {machine.AppliedTerm}");
-        SnapshotHead head = new(offer.Term, machine.Applied, machine.AppliedTerm, machine.Configuration);
+        PostStaged(incoming.Replica, offer.Id, offer.Term, machine, incoming.Generation);
+    }
+
+    private void PostStaged(HostedReplica replica, SnapshotId id, Term term, IStateMachine machine, ulong generation)
+    {
+        SnapshotHead head = new(term, machine.Applied, machine.AppliedTerm, machine.Configuration);
         var (version, confVersion) = machine.EpochNumbers;
-        CommitPoint point = new(offer.Id.To, incoming.Generation, head.Index, head.LogTerm, head.Configuration, version, confVersion);
-        _step.PostStaged(new StagedSnapshot(incoming.Replica, offer.Id, head, machine, point));
+        CommitPoint point = new(id.To, generation, head.Index, head.LogTerm, head.Configuration, version, confVersion);
+        _step.PostStaged(new StagedSnapshot(replica, id, head, machine, point));
     }
 
     /// <summary>What became of a staged snapshot: the generation that is not needed any more goes, and the sender is told.</summary>
     private void Settle(SnapshotSettled settled)
     {
         StagedSnapshot staged = settled.Staged;
-        if (settled.IsInstalled)
+        if (settled.IsInstalled && staged.Id.From != staged.Id.To)
         {
             Interlocked.Increment(ref _installed);
             _options.Observer.OnSnapshotInstalled(staged.Replica.Id, staged.Head.Index, staged.Head.LogTerm);

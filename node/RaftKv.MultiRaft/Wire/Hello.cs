@@ -24,8 +24,10 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
 {
     public const ushort OldestProtocol = 1;
 
-    /// <summary>What each version brought stands at <see cref="FeatureLevel"/>.</summary>
-    public const ushort NewestProtocol = FeatureLevel.NewestProtocol;
+    /// <summary>Brought shard 0, its frames, and splits. What earlier versions brought stands at <see cref="FeatureLevel"/>.</summary>
+    public const ushort ControllerProtocol = 3;
+
+    public const ushort NewestProtocol = ControllerProtocol;
     private const uint Magic = 0x50564B52; // "RKVP"
 
     public void Write(ByteWriter writer)

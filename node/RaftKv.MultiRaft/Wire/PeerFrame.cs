@@ -32,6 +32,9 @@ public enum FrameKind : byte
 
     /// <summary>This node is alive: see NodeWatch.</summary>
     NodeHeartbeat = 9,
+
+    /// <summary>Between the controller and the nodes: see ControlLinks. Since protocol 3.</summary>
+    Control = 10,
 }
 
 /// <summary>What a connection between two nodes is for. The numbers are on the wire.</summary>

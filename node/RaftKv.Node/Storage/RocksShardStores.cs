@@ -43,6 +43,14 @@ internal sealed class RocksShardStores(string directory, RocksEnvironment enviro
         return new StagedDirectory(PosixDisk.OpenDirectory(path), environment, SyncDirectories);
     }
 
+    /// <inheritdoc/>
+    public void Adopt(ICheckpoint checkpoint, GroupId group, ulong generation)
+    {
+        Directory.CreateDirectory(_directories.OfGroup(group));
+        ((RocksCheckpoint)checkpoint).MoveTo(_directories.Of(group, generation));
+        NoteChange(group);
+    }
+
     /// <summary>Deletes what a crash left of checkpoints that were being sent.</summary>
     public void DeleteCheckpoints()
     {

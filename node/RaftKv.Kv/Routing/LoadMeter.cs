@@ -1,0 +1,96 @@
+using System.Runtime.InteropServices;
+using RaftKv.Contracts;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>Requests a second on one key, estimated from a sample.</summary>
+/// <param name="Key">Its first <see cref="LoadMeter.MaxKeyBytes"/> bytes.</param>
+public sealed record KeyLoad(ulong Hash, ReadOnlyMemory<byte> Key, long Reads, long Writes);
+
+/// <summary>Requests a second that one node's replica of a shard has served.</summary>
+/// <param name="Keys">Empty unless the shard is one of the node's busiest.</param>
+public sealed record ShardLoad(GroupId Shard, long Reads, long Writes, IReadOnlyList<KeyLoad> Keys);
+
+/// <summary>Counts requests by shard, and keeps an even sample of their keys (Vitter's algorithm R). Owned by STEP.</summary>
+/// <remarks>Hot path: only a request that enters the sample is decoded.</remarks>
+public sealed class LoadMeter(ulong seed)
+{
+    public const int MaxKeyBytes = 128;
+
+    private const int SampleSize = 128;
+    private const int MaxSampledShards = 16;
+
+    private readonly SplitMix _random = new(seed);
+    private readonly Dictionary<GroupId, Tally> _tallies = [];
+
+    /// <summary>The load since the last call, which was so long ago; the busiest shard first.</summary>
+    public IReadOnlyList<ShardLoad> Take(long elapsedMicros)
+    {
+        if (_tallies.Count == 0) return [];
+        double perSecond = 1e6 / Math.Max(1, elapsedMicros);
+        ShardLoad[] loads =
+        [
+            .. _tallies.OrderByDescending(pair => pair.Value.Requests).ThenBy(pair => pair.Key).Select((pair, rank) => new ShardLoad(
+                pair.Key,
+                Scaled(pair.Value.Requests - pair.Value.Writes, perSecond),
+                Scaled(pair.Value.Writes, perSecond),
+                rank < MaxSampledShards ? KeysOf(pair.Value, perSecond) : [])),
+        ];
+        _tallies.Clear();
+        return loads;
+    }
+
+    internal void Count(GroupId group, KvOperation operation, ReadOnlyMemory<byte> request)
+    {
+        Tally tally = CollectionsMarshal.GetValueRefOrAddDefault(_tallies, group, out _) ??= new Tally();
+        bool isWrite = KvRequest.IsWriteOperation(operation);
+        if (isWrite) tally.Writes++;
+        long slot = ++tally.Requests <= SampleSize ? tally.Sample.Count : _random.Below(tally.Requests);
+        if (slot >= SampleSize) return;
+
+        ReadOnlySpan<byte> key = AnyKeyOf(KvRequest.Decode(request)).Span;
+        Sampled sampled = new(KeyHash.Of(key), key[..Math.Min(key.Length, MaxKeyBytes)].ToArray(), isWrite);
+        if (slot == tally.Sample.Count) tally.Sample.Add(sampled);
+        else tally.Sample[(int)slot] = sampled;
+    }
+
+    /// <summary>Empty for a request that names no key.</summary>
+    private ReadOnlyMemory<byte> AnyKeyOf(in KvRequest request) => request.Operation switch
+    {
+        KvOperation.Batch => OneOf(KvBatch.Decode(request.Value).Items.Select(item => item.Request.Key)),
+        KvOperation.GetMany => OneOf(KvGets.Decode(request.Value).Gets.Select(get => get.Key)),
+        KvOperation.Txn or KvOperation.ReadTxn => OneOf(KvTxn.Decode(request.Value).Keys),
+        KvOperation.EtcdTxn or KvOperation.EtcdRead => OneOf(EtcdTxn.Ranges(EtcdTxn.Decode(request.Value)).Select(range => range.Start)),
+        _ => request.Key,
+    };
+
+    private ReadOnlyMemory<byte> OneOf(IEnumerable<ReadOnlyMemory<byte>> keys) =>
+        keys.ToArray() is { Length: > 0 } all ? all[_random.Below(all.Length)] : default;
+
+    private static KeyLoad[] KeysOf(Tally tally, double perSecond)
+    {
+        double weight = perSecond * tally.Requests / tally.Sample.Count;
+        return
+        [
+            .. from sampled in tally.Sample
+               where sampled.Key.Length > 0
+               group sampled by (sampled.Hash, XxHash64.Hash(sampled.Key)) into same
+               let writes = same.Count(one => one.IsWrite)
+               select new KeyLoad(same.Key.Hash, same.First().Key, Scaled(same.Count() - writes, weight), Scaled(writes, weight)),
+        ];
+    }
+
+    private static long Scaled(long count, double factor) => (long)Math.Round(count * factor);
+
+    private sealed record Sampled(ulong Hash, byte[] Key, bool IsWrite);
+
+    private sealed class Tally
+    {
+        public long Requests { get; set; }
+
+        public long Writes { get; set; }
+
+        public List<Sampled> Sample { get; } = [];
+    }
+}

@@ -1,0 +1,96 @@
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Snapshots;
+using RaftKv.Raft;
+
+namespace RaftKv.MultiRaft;
+
+/// <content>
+/// Groups that begin while the node runs: the child of a split, and shard 0. Such a replica begins empty like any new one, and installs a
+/// snapshot that this node makes itself. So a crash leaves nothing that it could not also leave of a snapshot from a leader.
+/// <code>
+/// APPLY stops before the split ─▶ STEP: empty child ─▶ PERSIST ─▶ SNAPSHOT: checkpoint ─▶ install ─▶ APPLY passes the split
+/// </code>
+/// </content>
+public sealed partial class GroupWorker
+{
+    private readonly List<Birth> _births = [];
+
+    /// <summary>Begins a group's replica with a store made here. Does nothing if that replica has state, or was removed.</summary>
+    /// <param name="makeStore">Makes that generation of the store, durably. Called on the SNAPSHOT thread.</param>
+    public void Found(long now, GroupId group, ReplicaId replica, Func<ulong, IStateMachine> makeStore)
+    {
+        if (Unborn(now, group, replica) is { } empty) _births.Add(new Birth(empty, (_, generation) => makeStore(generation), parent: null));
+    }
+
+    private void OnSplitReached(long now, HostedReplica parent, GroupId group, Entry split)
+    {
+        if (parent.IsRemoved) return;
+
+        // A replica that was added later may replay the split, and is no member of the child.
+        ReplicaId own = parent.Group.Replica;
+        IStateMachine machine = parent.Machine;
+        HostedReplica? child = parent.Group.ConfigurationAt(split.Index).Contains(own) ? Unborn(now, group, own) : null;
+#if MUTANTS
+        if (Mutants.On(Mutant.ParentPassesSplitBeforeChild) && parent.Group.Role != Role.Leader) child = null;
+#endif
+        if (child is null) _applier.Add(new PassSplit(parent), 0);
+        else _births.Add(new Birth(child, (machines, generation) => machines.MakeChild(machine, split, generation), parent));
+    }
+
+    /// <summary>The replica, made now if need be; null if it has durable state, is stopped, or was removed.</summary>
+    private HostedReplica? Unborn(long now, GroupId group, ReplicaId id)
+    {
+        if (_stopped.ContainsKey(group) || HasTombstone(group, id)) return null;
+#if MUTANTS
+        if (Mutants.On(Mutant.ChildMadeAgainOnReplay) && !group.IsController) _replicas.Remove(group);
+#endif
+        if (!_replicas.TryGetValue(group, out HostedReplica? replica)) return CreateEmpty(now, group, id);
+        return replica.Group.Replica == id && replica.Group.Applied == LogIndex.Zero ? replica : null;
+    }
+
+    private void AdvanceBirths(long now) => _births.RemoveAll(birth => birth.BornAtMicros is null ? AwaitStore(now, birth) : Campaign(now, birth));
+
+    /// <summary>True: the birth is over.</summary>
+    private bool AwaitStore(long now, Birth birth)
+    {
+        HostedReplica child = birth.Child;
+        if (birth.Parent is { IsRemoved: true } or { IsStopped: true }) return true;
+        bool isGone = child.IsRemoved || child.IsStopped;
+        if (!isGone && child.Group.Applied == LogIndex.Zero)
+        {
+            if (child.IsNew || birth.IsMaking || now < birth.DueAtMicros) return false;
+            (birth.IsMaking, birth.DueAtMicros) = (true, now + (2 * _options.ElectionTimeoutMicros));
+            _snapshots.Post(new MakeFirstStore(birth));
+            return false;
+        }
+
+        if (birth.Parent is { } parent) _applier.Add(new PassSplit(parent), 0);
+        if (isGone) return true;
+        (birth.BornAtMicros, birth.DueAtMicros, child.UsedAtMicros) = (now, now, now);
+        if (birth.HeldVote is { } vote) child.Group.Step(now, vote);
+        Touch(child);
+        return Campaign(now, birth);
+    }
+
+    /// <summary>The node that leads the parent campaigns at once, and at each tick while the others still make their children.</summary>
+    private bool Campaign(long now, Birth birth)
+    {
+        RaftGroup child = birth.Child.Group;
+        bool isOver = !child.Leader.IsNone || now - birth.BornAtMicros >= _options.ElectionTimeoutMicros;
+        if (isOver || birth.Parent?.Group.Role != Role.Leader) return true;
+        if (now < birth.DueAtMicros) return false;
+        birth.DueAtMicros = now + (_options.TickMicros / 2);
+        child.CampaignAtBirth(now);
+        Touch(birth.Child);
+        return false;
+    }
+
+    /// <summary>A replica whose store is being made does not answer: its leader would send it the whole shard.</summary>
+    private bool TryHold(HostedReplica replica, in Message message)
+    {
+        if (_births.Find(birth => birth.Child == replica) is not { BornAtMicros: null } unborn) return false;
+        if (message.To != replica.Group.Replica || !(unborn.IsMaking || unborn.DueAtMicros == 0)) return false;
+        if (message.Kind is MessageKind.PreVote or MessageKind.Vote) unborn.HeldVote = message;
+        return true;
+    }
+}

@@ -1,0 +1,38 @@
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.MultiRaft.Snapshots;
+
+/// <content>The first store of a new group: a snapshot from a replica to itself.</content>
+public sealed partial class SnapshotStreamer
+{
+    private void Make(Birth birth)
+    {
+        HostedReplica replica = birth.Child;
+        IncomingSnapshot? incoming = _incoming.GetValueOrDefault(replica.Id);
+        if (replica.IsRemoved || incoming is { IsStaged: true })
+        {
+            birth.IsMaking = false;
+            return;
+        }
+
+        if (incoming is not null) Abandon(incoming);
+        ulong generation = ++_lastGeneration[replica.Id];
+        try
+        {
+            IStateMachine machine = birth.MakeStore(_machines, generation);
+            ReplicaId own = replica.Group.Replica;
+            PostStaged(replica, new SnapshotId(replica.Id, own, own, 0), machine.AppliedTerm, machine, generation);
+        }
+        catch (Exception failure) when (IsFailureOfFiles(failure))
+        {
+            Interlocked.Increment(ref _failed);
+            TryDelete(replica.Id, generation);
+            if (failure is StoreDamagedException damage && birth.Parent is { } parent) _step.PostDamage(parent, damage);
+            birth.IsMaking = false;
+        }
+    }
+}
+
+internal sealed record MakeFirstStore(Birth Birth) : SnapshotWork;
