@@ -1,0 +1,22 @@
+namespace RaftKv.Controller;
+
+/// <summary>What a <see cref="ClusterAgent"/> needs of its shell.</summary>
+/// <param name="BootId">Random, made at each start of the process.</param>
+public sealed record AgentOptions(NodeFacts Own, ulong BootId)
+{
+    public Pace Pace { get; init; } = Pace.Default;
+
+    /// <summary>Dates operations.</summary>
+    public required TimeProvider WallClock { get; init; }
+
+    /// <summary>The cluster's initial state on a founder's first disk. Null on a disk that has joined: that founds nothing.</summary>
+    public required ClusterState? Initial { get; init; }
+
+    /// <summary>
+    /// Hears of each newer state, on the STEP thread, and must not block. The shell links to its nodes, and saves it for the next start.
+    /// A start may find an older one, but none from before this disk has joined.
+    /// </summary>
+    public required Action<ClusterState> OnState { get; init; }
+
+    internal long RoundMicros => Pace.RoundMillis * 1000;
+}

@@ -1,0 +1,170 @@
+using RaftKv.Kv;
+using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Controller;
+
+/// <summary>
+/// The controller's part of every node. It keeps the newest state of the cluster, reports, carries out the operations of the shards that
+/// are led here, and decides while this node leads shard 0. It stands before <see cref="Front"/>, and passes on what is not its own.
+/// </summary>
+/// <remarks>Runs on the STEP thread. No clock, I/O or randomness of its own.</remarks>
+public sealed partial class ClusterAgent : IFront, IClusterKnowledge
+{
+    private readonly AgentOptions _options;
+    private readonly Front _front;
+    private readonly GroupWorker _worker;
+    private readonly NodeMachines _machines;
+    private readonly ControlLinks _links;
+    private readonly Silences _peers;
+    private readonly OperationDriver _driver;
+    private readonly Reporter _reporter;
+    private readonly CommandClient _commands;
+    private volatile ClusterState _state;
+    private ControllerLeader? _leader;
+    private long _askStateAt;
+    private bool _hasFounded;
+
+    /// <param name="state">The newest that this node has saved, or the initial one.</param>
+    public ClusterAgent(AgentOptions options, ClusterState state, Front front, GroupWorker worker, NodeMachines machines, IPeerLinks links)
+    {
+        (_options, _state, _front, _worker, _machines) = (options, state, front, worker, machines);
+        _links = new ControlLinks(options.Own.Id, worker, links);
+        _peers = new Silences(options.Pace);
+        _driver = new OperationDriver(options, worker, _links);
+        _reporter = new Reporter(options, worker, front.Load, _driver, _peers, _links);
+        _commands = new CommandClient(options, _links);
+        Follow(state);
+    }
+
+    /// <summary>The newest state here. From any thread.</summary>
+    public ClusterState State => _state;
+
+    public ulong MapNumber => _state.Number;
+
+    public bool HasCalls => _front.HasCalls || _commands.HasCalls;
+
+    /// <summary>
+    /// Brings a command to the controller's leader. On the STEP thread, where <paramref name="onDone"/> is called too: once, by the
+    /// deadline. <see cref="State"/> then shows the command's effect.
+    /// </summary>
+    public void Ask(long now, Command command, long deadlineMicros, Action<CommandResult> onDone) =>
+        _commands.Ask(now, _state, command, deadlineMicros, onDone);
+
+    /// <summary>Besides what the front takes: a <see cref="ClusterState"/> that the shell has fetched.</summary>
+    public void OnPosted(long now, object work)
+    {
+        if (work is DiskSpace space) _reporter.RoomBytes = space.FreeBytes - space.FloorBytes;
+        if (work is ClusterState state) Adopt(state);
+        else _front.OnPosted(now, work);
+    }
+
+    public void OnPeerFrame(long now, NodeId from, FrameKind kind, ReadOnlyMemory<byte> body)
+    {
+        if (kind == FrameKind.Control) OnControl(now, from, new ByteReader(body));
+        else _front.OnPeerFrame(now, from, kind, body);
+    }
+
+    public byte[]? RefusalOf(FrameKind kind, ReadOnlyMemory<byte> body) => _front.RefusalOf(kind, body);
+
+    public void OnLeaderKnown(long now, GroupId group) => _front.OnLeaderKnown(now, group);
+
+    public void OnTick(long now)
+    {
+        _peers.OnTick(now);
+        Lead(now);
+        if (!_hasFounded) TryFound(now);
+        foreach (ClusterOperation open in _state.Open)
+            if (open.Kind == OperationKind.Split && _worker.MembersOf(open.Shard) is { } parent) _front.Map.TryReach(open.Shard, parent.Epoch.Version);
+
+        _driver.OnTick(now, _state);
+        _reporter.OnTick(now, _state);
+        _commands.OnTick(now, _state);
+        _front.OnTick(now);
+    }
+
+    public void OnHeartbeat(long now, NodeId from, ulong mapNumber)
+    {
+        _peers.OnHeard(now, from);
+        if (mapNumber <= _state.Number || now < _askStateAt) return;
+        _askStateAt = now + (_options.RoundMicros / 10);
+        _links.Send([from], ControlKind.AskState, static _ => { });
+    }
+
+    private void OnControl(long now, NodeId from, ByteReader reader)
+    {
+        switch (reader.OneOf<ControlKind>())
+        {
+            case ControlKind.AskState:
+                _links.Send([from], ControlKind.State, writer => StateCodec.Write(writer, _state));
+                break;
+            case ControlKind.State:
+                Adopt(StateCodec.ReadState(ref reader));
+                break;
+            case ControlKind.Report:
+                _leader?.OnReport(now, ReportCodec.ReadReport(ref reader));
+                break;
+            case ControlKind.Command:
+                _leader?.OnCommand(from, reader.U64(), Command.Read(ref reader));
+                break;
+            case ControlKind.Result:
+                (ulong id, CommandResult result) = (reader.U64(), CommandResult.Read(ref reader));
+                if (result.Census is { } census) Adopt(census.State);
+                _commands.OnResult(id, result);
+                break;
+            case ControlKind.MoveLeader:
+                _driver.MoveLeader(now, reader.Group(), new Term(reader.U64()), reader.Node());
+                break;
+        }
+    }
+
+    private void Lead(long now)
+    {
+        RaftGroup? group = _worker.Find(GroupId.Controller);
+        if (_worker.MachineOf(GroupId.Controller) is ControllerMachine machine) Adopt(machine.State);
+        if (group is not { Role: Role.Leader }) _leader = null;
+        else if (_leader?.Term != group.Term) _leader = new ControllerLeader(_options, _worker, group, _links, AllKnowController);
+        _leader?.OnTick(now, _state);
+    }
+
+    private void Adopt(ClusterState state)
+    {
+        bool isNewer = state.Number > _state.Number;
+#if MUTANTS
+        isNewer |= Mutants.On(Mutant.OlderMapAdopted) && state.Number != _state.Number;
+#endif
+        if (!isNewer) return;
+        _state = state;
+        Follow(state);
+        _options.OnState(state);
+    }
+
+    private void Follow(ClusterState state)
+    {
+        foreach (NodeRecord node in state.Members.Where(node => node.Id != _options.Own.Id)) _worker.Watch(node.Id);
+        _front.Map.Update(
+            state.Descriptions(),
+            state.Open.Where(open => open.Kind == OperationKind.Split).ToDictionary(split => split.Shard, OperationDriver.EntryOf));
+    }
+
+    /// <summary>
+    /// A cluster of the first release waits until all its nodes are upgraded. Until then nothing of shard 0 is on any disk, and each node
+    /// can go back. No node of that release can be part of a cluster that began at revision 1.
+    /// </summary>
+    private void TryFound(long now)
+    {
+        if (_front.Map.Current.FirstRevision == 0 && _state.Number == 0 && !AllKnowController(now)) return;
+        _hasFounded = true;
+        if (_options.Initial is not { } initial) return;
+        ReplicaId own = initial.Shards[GroupId.Controller].Members.ReplicaOn(_options.Own.Id);
+        if (_state.Shards[GroupId.Controller].Members.Contains(own))
+            _worker.Found(now, GroupId.Controller, own, generation => _machines.MakeController(initial, generation));
+    }
+
+    private bool AllKnowController(long now) =>
+#if MUTANTS
+        Mutants.On(Mutant.VersionRaisedBeforeAllUpgraded) ||
+#endif
+        _state.Members.All(node => _links.Understands(node.Id) || _peers.MillisOf(now, node.Id) >= _state.Settings.DownAfterMillis);
+}

@@ -1,0 +1,54 @@
+using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Controller;
+
+/// <summary>The first byte of a control frame. Every one may be lost, late or doubled.</summary>
+internal enum ControlKind : byte
+{
+    /// <summary>Send your state. Nothing follows.</summary>
+    AskState = 1,
+
+    /// <summary>See <see cref="StateCodec"/>.</summary>
+    State = 2,
+
+    /// <summary>See <see cref="ReportCodec"/>.</summary>
+    Report = 3,
+
+    /// <summary>request id u64 | <see cref="Controller.Command"/></summary>
+    Command = 4,
+
+    /// <summary>request id u64 | <see cref="CommandResult"/></summary>
+    Result = 5,
+
+    /// <summary>shard u64 | term u64 | node u64: the leader of that term should hand over to the node.</summary>
+    MoveLeader = 6,
+}
+
+/// <summary>Sends control frames, also to this node itself. On the STEP thread.</summary>
+internal sealed class ControlLinks(NodeId own, GroupWorker worker, IPeerLinks links)
+{
+    /// <summary>Whether a node has said that it knows the controller. An older build closes a connection at a frame it does not know.</summary>
+    public bool Understands(NodeId node) => node == own || links.ProtocolOf(node) >= Hello.ControllerProtocol;
+
+    /// <summary>The leader of shard 0 if the replica here knows it, else every node that may be.</summary>
+    public IEnumerable<NodeId> Controllers(ClusterState state) => worker.LeaderNodeOf(GroupId.Controller) is { } leader
+        ? [leader]
+        : state.Shards[GroupId.Controller].Members.Members.Select(member => member.Node)
+            .Union(state.OpenOn(GroupId.Controller) is { } move ? [move.To] : []).Where(node => node != default);
+
+    public void Send(IEnumerable<NodeId> nodes, ControlKind kind, Action<ByteWriter> writeBody)
+    {
+        ByteWriter frame = new();
+        PeerFrame.Begin(frame, FrameKind.Control);
+        frame.U8((byte)kind);
+        writeBody(frame);
+        PeerFrame.Finish(frame);
+        foreach (NodeId node in nodes)
+        {
+            if (node == own) worker.OnFrame(own, FrameKind.Control, frame.Written[PeerFrame.HeaderBytes..].ToArray());
+            else if (Understands(node)) links.Send(node, frame.Written);
+        }
+    }
+}

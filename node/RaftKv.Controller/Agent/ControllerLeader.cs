@@ -1,0 +1,131 @@
+using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Controller;
+
+/// <summary>
+/// One leadership of shard 0. It gathers reports, and makes one decision at a time: bookkeeping first, then commands, then what the
+/// scheduler plans. Only decisions are entries, so shard 0 sleeps in a steady cluster. On the STEP thread.
+/// </summary>
+/// <param name="allKnowController">Whether, at that time, every node that is not down runs a release with the controller.</param>
+internal sealed class ControllerLeader(
+    AgentOptions options, GroupWorker worker, RaftGroup group, ControlLinks links, Predicate<long> allKnowController)
+{
+    private const int MaxWaiting = 256;
+    private const int MaxRemembered = 256;
+
+    private readonly ReportBook _book = new(options);
+    private readonly Queue<Request> _waiting = [];
+
+    /// <summary>A command that was refused stays refused when its repetition arrives.</summary>
+    private readonly Queue<(ulong Id, CommandResult Result)> _answered = [];
+
+    private (LogIndex Index, Request? Request, CommandResult? Result)? _proposed;
+    private long _planAt;
+    private bool _hasNews;
+
+    public Term Term { get; } = group.Term;
+
+    public void OnReport(long now, NodeReport report)
+    {
+        _book.Add(now, report);
+        _hasNews = true;
+    }
+
+    public void OnCommand(NodeId from, ulong id, Command command)
+    {
+        if (_waiting.Count < MaxWaiting && _waiting.All(known => known.Id != id)) _waiting.Enqueue(new Request(from, id, command));
+    }
+
+    public void OnTick(long now, ClusterState state)
+    {
+        _book.OnTick(now);
+        bool isUnderWay = group.Applied < _proposed?.Index;
+#if MUTANTS
+        isUnderWay &= !Mutants.On(Mutant.DecisionOnOldStateApplied);
+#endif
+        bool isDue = now >= _planAt || _waiting.Count > 0 || _proposed is not null || (_hasNews && !state.Open.IsEmpty);
+        if (!isDue || isUnderWay || !group.IsSettledLeader || !HearsMajority(now) || !_book.IsComplete(now, state)) return;
+
+        _hasNews = false;
+        Census census = _book.Count(now, state);
+        if (_proposed is (var index, { } request, { } result) && state.Number == index.Value) Answer(request, result, census);
+        _proposed = null;
+        Decide(now, census, census.ToView());
+    }
+
+    /// <summary>A leader that sleeps does not notice otherwise that it is cut off.</summary>
+    private bool HearsMajority(long now) =>
+        group.Configuration.Incoming.Voters.Count(voter => worker.IsAlive(now, voter.Node)) >= group.Configuration.Incoming.Majority;
+
+    private void Decide(long now, Census census, ClusterView view)
+    {
+        bool isControlled = view.State.Version >= ClusterState.ControlledVersion;
+        ClusterChange books = Bookkeeping.Of(view);
+        if (!isControlled && allKnowController(now)) books.Version = ClusterState.ControlledVersion;
+        if (!books.IsEmpty)
+        {
+            Propose(now, books);
+            _planAt = now; // What has ended makes room for more.
+            return;
+        }
+
+        while (_waiting.TryDequeue(out Request? request))
+        {
+            CommandResult? earlier = _answered.FirstOrDefault(answered => answered.Id == request.Id).Result;
+            Decision? decision = earlier is null ? new Decision(view, request.Command, request.Id) : null;
+            if (decision is { Change.IsEmpty: false })
+            {
+                Propose(now, decision.Change, request, decision.Result);
+                return;
+            }
+
+            Answer(request, earlier ?? decision!.Result, census);
+        }
+
+        if (now < _planAt) return;
+        _planAt = now + options.RoundMicros;
+        _book.NoteTimes(now, view);
+        if (isControlled) Schedule(now, view);
+    }
+
+    private void Schedule(long now, ClusterView view)
+    {
+        Plan plan = Scheduler.Plan(view, seed: view.State.Number);
+        ClusterChange change = new(view.State.Number);
+        foreach (ClusterOperation planned in plan.Operations) change.Begin(view.State, planned, view.WallMillis);
+        if (!change.IsEmpty) Propose(now, change);
+        foreach (LeaderMove move in plan.Leaders)
+        {
+            _book.OnLeaderAsked(now, move.Shard);
+            links.Send([move.From], ControlKind.MoveLeader, writer =>
+            {
+                writer.U64(move.Shard.Value);
+                writer.U64(view.Shards[move.Shard].Report!.Term.Value);
+                writer.U64(move.To.Value);
+            });
+        }
+    }
+
+    /// <summary>If the change is not appended, its command comes again, and anything else is decided again.</summary>
+    private void Propose(long now, ClusterChange change, Request? request = null, CommandResult? result = null)
+    {
+        ByteWriter entry = new();
+        StateCodec.Write(entry, change);
+        ProposeResult proposal = worker.Propose(now, GroupId.Controller, FeatureLevel.Newest, entry.ToArray(), Nobody.Instance);
+        if (proposal.Status == ProposeStatus.Appended) _proposed = (proposal.Index, request, result);
+    }
+
+    private void Answer(Request request, CommandResult result, Census census)
+    {
+        if (request.Command.Kind != CommandKind.Look) _answered.Enqueue((request.Id, result));
+        if (_answered.Count > MaxRemembered) _answered.Dequeue();
+        links.Send([request.From], ControlKind.Result, writer =>
+        {
+            writer.U64(request.Id);
+            (result with { Census = census }).Write(writer);
+        });
+    }
+
+    private sealed record Request(NodeId From, ulong Id, Command Command);
+}

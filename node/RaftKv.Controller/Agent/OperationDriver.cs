@@ -1,0 +1,129 @@
+using RaftKv.Kv;
+using RaftKv.MultiRaft;
+
+namespace RaftKv.Controller;
+
+/// <summary>
+/// Takes the steps of open operations, for the shards that this node leads. It needs no word from the controller, and its copy of the
+/// state may be old: each step is valid at one epoch only. On the STEP thread.
+/// </summary>
+internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, ControlLinks links)
+{
+    private readonly SortedDictionary<GroupId, Run> _runs = [];
+
+    public static ShardSplit EntryOf(ClusterOperation split) => new(split.Epoch, split.At, split.Child);
+
+    /// <summary>See <see cref="ShardReport.WaitsFor"/>.</summary>
+    public string WaitsFor(GroupId shard) => _runs.GetValueOrDefault(shard)?.WaitsFor ?? "";
+
+    public void MoveLeader(long now, GroupId shard, Term term, NodeId to)
+    {
+        if (worker.Find(shard)?.Term == term) worker.TryTransfer(now, shard, to, Nobody.Instance);
+    }
+
+    public void OnTick(long now, ClusterState state)
+    {
+        if (_runs.Count == 0 && state.Open.IsEmpty) return;
+        foreach (GroupId ended in _runs.Where(pair => state.OpenOn(pair.Key)?.Id != pair.Value.Id).Select(pair => pair.Key).ToArray())
+            _runs.Remove(ended);
+
+        foreach (ClusterOperation operation in state.Open)
+        {
+            if (!operation.IsOnShard || worker.MembersOf(operation.Shard) is not { } applied) continue;
+            if (!_runs.TryGetValue(operation.Shard, out Run? run)) _runs[operation.Shard] = run = new Run(operation.Id, now);
+            RaftGroup group = worker.Find(operation.Shard)!;
+            run.WaitsFor = operation.Kind == OperationKind.Split
+                ? Split(now, operation, group, applied, run)
+                : Move(now, state, operation, group, applied, run);
+        }
+    }
+
+    /// <summary>
+    /// Writes stand still while the split flushes the store. So every replica flushes twice beforehand: what has gathered, and what came
+    /// during that flush.
+    /// </summary>
+    private string Split(long now, ClusterOperation split, RaftGroup group, AppliedMembers applied, Run run)
+    {
+        if (applied.Epoch != split.Epoch) return $"shard {split.Child.Value} to elect a leader";
+        long tenths = 10 * (now - run.SeenAt) / options.RoundMicros;
+        if (run.Flushes < (tenths < 8 ? 1 : 2))
+        {
+            run.Flushes++;
+            worker.BeginFlush(split.Shard);
+        }
+
+        if (tenths < 10) return "its stores to be flushed";
+        if (group.IsSettledLeader && now >= run.RetryAt)
+        {
+            run.RetryAt = now + options.RoundMicros;
+            worker.Propose(now, split.Shard, worker.FeatureLevelOf(split.Shard), EntryOf(split).ToCommand(), Nobody.Instance);
+        }
+
+        return "the split to be applied";
+    }
+
+    private string Move(long now, ClusterState state, ClusterOperation move, RaftGroup group, AppliedMembers applied, Run run)
+    {
+        MoveStage stage = move.StageAt(applied.Epoch, applied.Configuration);
+        if (!group.IsSettledLeader || stage is MoveStage.Done or MoveStage.Undone) return "";
+        worker.KeepAwake(now, move.Shard);
+        if (group.IsChangingMembers || stage == MoveStage.Between) return "a change of members to be committed";
+
+        Configuration members = applied.Configuration;
+        ReplicaId old = members.ReplicaOn(move.From);
+        ReplicaId target = members.ReplicaOn(move.To);
+
+        // With no learner to remove, the same members are proposed again. That raises the epoch behind the step that must not come.
+        if (move.State == OperationState.Cancelling) return Propose(now, move, stage == MoveStage.Swap ? [MemberChange.Remove(target)] : []);
+        if (stage == MoveStage.AddLearner)
+        {
+            bool isReachable = worker.IsAlive(now, move.To) && links.Understands(move.To);
+            return isReachable ? Propose(now, move, MemberChange.AddLearner(move.To)) : $"node {state.NameOf(move.To)} to answer";
+        }
+
+        if (stage == MoveStage.Swap && !group.KeepsUp(target)) return $"the new replica on {state.NameOf(move.To)} to catch up";
+
+        // An only voter has nobody to hand over to. It first makes the learner a voter beside itself.
+        if (stage == MoveStage.Swap && (old.IsNone || members.Members.Length == 2)) return Propose(now, move, MemberChange.Promote(target));
+        if (members.IsVoter(old) && !CanSpare(now, state, move, group, old, target)) return "enough other voters to be healthy";
+        if (old == group.Replica) return HandOver(now, group, run);
+        return Propose(now, move, stage == MoveStage.Swap ? [MemberChange.Promote(target), MemberChange.Remove(old)] : [MemberChange.Remove(old)]);
+    }
+
+    /// <summary>The voters that stay must have a healthy majority. A healthy one goes only for another, or if it is one too many.</summary>
+    private bool CanSpare(long now, ClusterState state, ClusterOperation move, RaftGroup group, ReplicaId old, ReplicaId target)
+    {
+        ReplicaId[] staying = [.. group.Configuration.Incoming.Voters.Select(voter => voter.Replica).Union([target]).Except([old, default])];
+        int healthy = staying.Count(group.KeepsUp);
+        bool isOldHealthy = group.KeepsUp(old) || (move.Reason != OperationReason.Damaged && worker.IsAlive(now, move.From));
+        return 2 * healthy > staying.Length && (!isOldHealthy || !target.IsNone || healthy >= state.WantedVoters(move.Shard));
+    }
+
+    /// <summary>A leader that removed itself could not tell its clients what became of their last writes.</summary>
+    private string HandOver(long now, RaftGroup group, Run run)
+    {
+        if (now >= run.RetryAt && group.Configuration.NodeOf(group.BestTransferTarget(group.KeepsUp)) is { } successor)
+        {
+            run.RetryAt = now + (2 * options.RoundMicros);
+            worker.TryTransfer(now, group.Group, successor, Nobody.Instance);
+        }
+
+        return "another voter to take over as leader";
+    }
+
+    private string Propose(long now, ClusterOperation move, params ReadOnlySpan<MemberChange> changes)
+    {
+        worker.ProposeMembers(now, move.Shard, changes);
+        return "";
+    }
+
+    /// <summary>What this node has done for an operation. Losing it does no harm.</summary>
+    private sealed record Run(ulong Id, long SeenAt)
+    {
+        public string WaitsFor { get; set; } = "";
+
+        public int Flushes { get; set; }
+
+        public long RetryAt { get; set; }
+    }
+}

@@ -1,0 +1,93 @@
+using RaftKv.Kv;
+using RaftKv.MultiRaft;
+
+namespace RaftKv.Controller;
+
+/// <summary>Sends this node's report once a round, and sooner when a leadership or an epoch here has changed. On the STEP thread.</summary>
+internal sealed class Reporter(
+    AgentOptions options, GroupWorker worker, LoadMeter meter, OperationDriver driver, Silences peers, ControlLinks links)
+{
+    private readonly ShardSizes _sizes = new(worker);
+    private readonly Dictionary<(GroupId, ReplicaId), long> _damagedAt = [];
+    private IReadOnlyList<ShardLoad> _loads = [];
+    private long _roundAt;
+    private ulong _sequence;
+    private ulong _reportedMark;
+    private long _controllerTermAt;
+    private Term? _controllerTerm;
+
+    public long RoomBytes { get; set; } = long.MaxValue;
+
+    public void OnTick(long now, ClusterState state)
+    {
+        _sizes.OnTick(now);
+        if (now - _roundAt >= options.RoundMicros)
+        {
+            _loads = meter.Take(now - _roundAt);
+            _roundAt = now;
+        }
+        else if (!HasNews(now, state))
+        {
+            return;
+        }
+
+        NodeReport report = Make(now, state);
+        links.Send(links.Controllers(state), ControlKind.Report, writer => ReportCodec.Write(writer, report));
+    }
+
+    private bool HasNews(long now, ClusterState state)
+    {
+        // A new leader of the controller decides nothing until it has heard everybody.
+        Term? term = worker.Find(GroupId.Controller) is { Leader.IsNone: false } controller ? controller.Term : null;
+        if (term != _controllerTerm) (_controllerTerm, _controllerTermAt) = (term, now);
+        if (term is not null && now - _controllerTermAt < options.RoundMicros / 5) return true;
+
+        ulong mark = 0;
+        foreach (ClusterOperation open in state.Open)
+        {
+            GroupId shard = open.Kind == OperationKind.Split ? open.Child : open.Shard;
+            if (worker.Find(shard) is { IsSettledLeader: true }) mark = (mark * 31) + open.Id + worker.MembersOf(shard)!.Epoch.ConfVersion;
+        }
+
+        bool isNew = mark != _reportedMark;
+        _reportedMark = mark;
+        return isNew;
+    }
+
+    private NodeReport Make(long now, ClusterState state) => new(options.Own, RoomBytes)
+    {
+        Sequence = ++_sequence,
+        BootId = options.BootId,
+        Led = [.. worker.Groups.Where(group => group.IsSettledLeader).Select(group => Describe(group, state))],
+        Loads = _loads,
+        Missed = [.. state.Members.Select(node => node.Id).Where(node => IsMissed(now, node, state))],
+        Damaged = [.. worker.Stopped.Select(stopped => Describe(now, stopped))],
+    };
+
+    private bool IsMissed(long now, NodeId node, ClusterState state) =>
+        node != options.Own.Id && peers.MillisOf(now, node) >= state.Settings.DownAfterMillis;
+
+    private DamagedReplica Describe(long now, StoppedReplica stopped)
+    {
+        _damagedAt.TryAdd((stopped.Group, stopped.Replica), now);
+        return new DamagedReplica(stopped.Group, stopped.Replica, (now - _damagedAt[(stopped.Group, stopped.Replica)]) / 1000);
+    }
+
+    private ShardReport Describe(RaftGroup group, ClusterState state)
+    {
+        AppliedMembers applied = worker.MembersOf(group.Group)!;
+        List<ReplicaLag> lags = [];
+        foreach (FollowerStatus follower in group.IsAsleep ? [] : group.Followers)
+        {
+            if (follower.Match < group.Commit && applied.Configuration.NodeOf(follower.Replica) is { } node)
+                lags.Add(new ReplicaLag(node, group.Commit.Value - follower.Match.Value));
+        }
+
+        ShardReport report = new(group.Group, group.Term, applied.Epoch, applied.Configuration)
+        {
+            Lags = lags,
+            WaitsFor = driver.WaitsFor(group.Group),
+        };
+        return worker.MachineOf(group.Group) is KvStateMachine machine ? _sizes.AddTo(report, machine, group.IsAsleep, state) : report;
+    }
+}

@@ -1,0 +1,79 @@
+using RaftKv.Kv;
+using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Ports;
+
+namespace RaftKv.Controller;
+
+/// <summary>
+/// The sizes of the shards that this node leads. Live bytes are counted only when a shard may have passed its limit: one shard at a time,
+/// one step each tick. On the STEP thread.
+/// </summary>
+internal sealed class ShardSizes(GroupWorker worker)
+{
+    /// <summary>The store of a shard that sleeps changes only by compactions, so it is asked for one report in so many.</summary>
+    private const int ReportsPerLookAsleep = 30;
+
+    private readonly Dictionary<GroupId, Known> _known = [];
+    private Counting? _counting;
+
+    public void OnTick(long now)
+    {
+        if (_counting is not { IsAsked: false } counting) return;
+        if (!counting.Count.IsDone && worker.Find(counting.Shard) is { IsSettledLeader: true })
+        {
+            counting.IsAsked = true;
+            worker.ReadAsIs(now, counting.Shard, counting);
+            return;
+        }
+
+        _counting = null;
+        if (!counting.Count.IsDone) return;
+        ulong middle = counting.Count.Middle();
+        counting.Into.Counted = (counting.Count.Bytes, middle - (middle % ShardRecord.CutStep), counting.WrittenBytes);
+    }
+
+    public ShardReport AddTo(ShardReport report, KvStateMachine machine, bool isAsleep, ClusterState state)
+    {
+        if (!_known.TryGetValue(report.Id, out Known? known) || known.Version != report.Epoch.Version)
+            _known[report.Id] = known = new Known(report.Epoch.Version);
+        if (known.Reports++ % ReportsPerLookAsleep == 0 || !isAsleep) known.Bytes = machine.Size.DataBytes;
+
+        // Live bytes grow by no more than what is written.
+        long limit = state.Settings.MaxShardBytes;
+        long written = (long)machine.CommittedBytes - known.Counted.WrittenBytes;
+        if (_counting is null && !state.HasOneShard && known.Counted.LiveBytes + written > limit && written > limit / 16)
+            _counting = new Counting(report.Id, known, new LiveBytesCount(machine.Members.Range), (long)machine.CommittedBytes);
+        return report with { Bytes = known.Bytes, LiveBytes = known.Counted.LiveBytes, MiddleHash = known.Counted.Middle };
+    }
+
+    private sealed record Known(ulong Version)
+    {
+        public long Reports { get; set; }
+
+        public long Bytes { get; set; }
+
+        public (long LiveBytes, ulong Middle, long WrittenBytes) Counted { get; set; }
+    }
+
+    /// <summary>The count belongs to APPLY while a step is asked for, and to STEP otherwise.</summary>
+    private sealed record Counting(GroupId Shard, Known Into, LiveBytesCount Count, long WrittenBytes) : IReadOwner
+    {
+        private volatile bool _isAsked;
+
+        public bool IsAsked
+        {
+            get => _isAsked;
+            set => _isAsked = value;
+        }
+
+        public bool IsWanted => true;
+
+        public void Serve(IStateMachine machine, GroupId group, Term term, bool isByLease)
+        {
+            ((KvStateMachine)machine).CountOn(Count);
+            IsAsked = false;
+        }
+
+        public void OnDropped() => IsAsked = false;
+    }
+}

@@ -1,0 +1,15 @@
+using RaftKv.Kv;
+using RaftKv.MultiRaft;
+
+namespace RaftKv.Controller;
+
+public static class WorkerExtensions
+{
+    /// <summary>What the replica on this node has applied; null if there is none, or it is empty. On the STEP thread.</summary>
+    public static AppliedMembers? MembersOf(this GroupWorker worker, GroupId group) => worker.MachineOf(group) switch
+    {
+        KvStateMachine shard => shard.Members,
+        ControllerMachine controller => controller.Members,
+        _ => null,
+    };
+}

@@ -1,0 +1,86 @@
+namespace RaftKv.Controller;
+
+/// <summary>Brings the cluster's state up to date with what nodes report: their facts, shards' members, the ends of operations. Pure.</summary>
+public static class Bookkeeping
+{
+    public static ClusterChange Of(ClusterView view)
+    {
+        ClusterChange change = new(view.State.Number);
+        foreach (NodeStatus node in view.Nodes.Values)
+        {
+            if (!node.IsUp || node.Report!.Facts == node.Record.Facts) continue;
+            bool hasMoved = node.Record.Facts.DiskId != 0 && node.Report.Facts.PeerAddress != node.Record.Facts.PeerAddress;
+            change.Nodes.Add(node.Record with { Facts = node.Report.Facts, HasMoved = node.Record.HasMoved || hasMoved });
+        }
+
+        foreach (ShardStatus shard in view.Shards.Values)
+        {
+            if (shard.Report is not { Members.IsJoint: false } report || report.Epoch == shard.Record.Epoch) continue;
+            if (report.Epoch.Version == shard.Record.Epoch.Version)
+                change.Shards.Add(shard.Record with { Epoch = report.Epoch, Members = report.Members });
+        }
+
+        foreach (ClusterOperation operation in view.State.Open)
+        {
+            ClusterOperation next = operation.Kind switch
+            {
+                OperationKind.Move => FollowMove(view, operation),
+                OperationKind.Split => FollowSplit(view, operation, change),
+                OperationKind.Drain or OperationKind.Remove => FollowDrain(view, operation, change),
+                _ => throw new InvariantViolatedException($"operation {operation.Id} is an open {operation.Kind}"),
+            };
+            if (next.State != operation.State) change.Operations.Add(next with { EndedMillis = next.IsOpen ? 0 : view.WallMillis });
+        }
+
+        return change;
+    }
+
+    private static ClusterOperation FollowMove(ClusterView view, ClusterOperation move)
+    {
+        ShardStatus shard = view.Shards[move.Shard];
+        if (shard.Report is not { } report) return move;
+        MoveStage stage = move.StageAt(report.Epoch, report.Members);
+        if (stage == MoveStage.Done) return move with { State = OperationState.Done, Note = "" };
+        if (stage == MoveStage.Undone) return move with { State = OperationState.Undone };
+#if MUTANTS
+        if (Mutants.On(Mutant.CancelledMoveForgottenAtOnce) && move.State == OperationState.Cancelling)
+            return move with { State = OperationState.Undone };
+#endif
+        if (move.State != OperationState.Running || stage == MoveStage.Between) return move;
+        return Obstacle(view, shard, move) is { } why ? move with { State = OperationState.Cancelling, Note = why } : move;
+    }
+
+    /// <summary>Why a move should be given up; null while it may still succeed.</summary>
+    private static string? Obstacle(ClusterView view, ShardStatus shard, ClusterOperation move)
+    {
+        bool isLong = view.WallMillis - move.StartedMillis > view.Pace.SettleMillis;
+        if (move.To == default) return isLong && shard.Report!.WaitsFor.Length > 0 ? $"waited in vain for {shard.Report.WaitsFor}" : null;
+
+        NodeStatus target = view.Nodes[move.To];
+        if (target.Record.State != NodeState.Active) return $"node {target.Name} is being emptied";
+        if (target.Health == NodeHealth.Down || target.SilentMillis > view.Pace.SettleMillis) return $"node {target.Name} is not heard from";
+        if (target.DamagedMillis(shard.Record) is not null) return $"the new store on node {target.Name} is damaged";
+        return target.Report is { RoomBytes: <= 0 } ? $"the disk of node {target.Name} has no room" : null;
+    }
+
+    /// <summary>A split is done when the child has a leader that has committed an entry: then a majority holds the child's data.</summary>
+    private static ClusterOperation FollowSplit(ClusterView view, ClusterOperation split, ClusterChange change)
+    {
+        if (!view.Nodes.Values.Any(node => node.Report is { } report && report.Led.Any(led => led.Id == split.Child))) return split;
+        var (parent, child) = view.State.Shards[split.Shard].Split(split.At, split.Child);
+        change.Shards.AddRange(parent, child);
+        return split with { State = OperationState.Done };
+    }
+
+    private static ClusterOperation FollowDrain(ClusterView view, ClusterOperation drain, ClusterChange change)
+    {
+        ClusterState state = view.State;
+        bool isInUse = state.Shards.Values.Any(shard => shard.IsOn(drain.From)) || state.Open.Any(move => move.To == drain.From);
+#if MUTANTS
+        isInUse &= !Mutants.On(Mutant.NodeRemovedWithReplicas);
+#endif
+        if (isInUse) return drain;
+        if (drain.Kind == OperationKind.Remove) change.Nodes.Add(state.Nodes[drain.From] with { State = NodeState.Removed });
+        return drain with { State = OperationState.Done };
+    }
+}

@@ -1,0 +1,105 @@
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Controller;
+
+/// <summary>The numbers are on the wire.</summary>
+public enum CommandKind : byte
+{
+    /// <summary>Changes nothing, and is answered with a <see cref="Census"/>.</summary>
+    Look,
+    Join,
+    Drain,
+    Undrain,
+    Remove,
+    Move,
+    Split,
+    Configure,
+    Cancel,
+}
+
+/// <summary>What an operator or a new node asks of the controller. Each kind reads only the members that name it.</summary>
+/// <remarks>On the wire: the kind, u8, and all members in their order.</remarks>
+public sealed record Command(CommandKind Kind)
+{
+    /// <summary>Drain, Undrain, Remove: the node's name. Move: from where.</summary>
+    public string Node { get; init; } = "";
+
+    /// <summary>Move.</summary>
+    public string To { get; init; } = "";
+
+    /// <summary>Move, Split.</summary>
+    public GroupId Shard { get; init; }
+
+    /// <summary>Split: rounded down to a multiple of <see cref="ShardRecord.CutStep"/>. Null: the middle of the range.</summary>
+    public ulong? At { get; init; }
+
+    /// <summary>Split: where the sampled load is halved.</summary>
+    public bool ByLoad { get; init; }
+
+    /// <summary>Split: also if it is the cluster's only shard.</summary>
+    public bool IsConfirmed { get; init; }
+
+    /// <summary>Cancel.</summary>
+    public ulong OperationId { get; init; }
+
+    /// <summary>Configure.</summary>
+    public IReadOnlyList<(Setting Setting, long Value)> Settings { get; init; } = [];
+
+    /// <summary>Join.</summary>
+    public NodeFacts? Joiner { get; init; }
+
+    internal void Write(ByteWriter writer)
+    {
+        writer.U8((byte)Kind);
+        writer.Text(Node);
+        writer.Text(To);
+        writer.U64(Shard.Value);
+        writer.Flag(At is not null);
+        if (At is { } at) writer.U64(at);
+        writer.Flag(ByLoad);
+        writer.Flag(IsConfirmed);
+        writer.U64(OperationId);
+        writer.List(Settings, static (to, pair) =>
+        {
+            to.U8((byte)pair.Setting);
+            to.I64(pair.Value);
+        });
+        writer.Optional(Joiner, StateCodec.Write);
+    }
+
+    internal static Command Read(ref ByteReader reader) => new(reader.OneOf<CommandKind>())
+    {
+        Node = reader.Text(),
+        To = reader.Text(),
+        Shard = reader.Group(),
+        At = reader.Flag() ? reader.U64() : null,
+        ByLoad = reader.Flag(),
+        IsConfirmed = reader.Flag(),
+        OperationId = reader.U64(),
+        Settings = reader.List(static (ref from) => (from.OneOf<Setting>(), from.I64())),
+        Joiner = reader.Optional(StateCodec.ReadFacts),
+    };
+}
+
+/// <summary>The answer to a <see cref="Command"/>.</summary>
+/// <param name="Operation">What the command began or changed. With <see cref="ErrorCode.ShardBusy"/>, the operation that is in its way.</param>
+/// <remarks>On the wire: error code (text; empty for none) | detail (text) | operation (optional) | census (optional).</remarks>
+public sealed record CommandResult(ErrorCode? Error, string Detail = "", ClusterOperation? Operation = null)
+{
+    /// <summary>What the controller knew when it answered, the command's effect included. Never null without an error.</summary>
+    public Census? Census { get; init; }
+
+    internal void Write(ByteWriter writer)
+    {
+        writer.Text(Error?.Code ?? "");
+        writer.Text(Detail);
+        writer.Optional(Operation, StateCodec.Write);
+        writer.Optional(Census, ReportCodec.Write);
+    }
+
+    internal static CommandResult Read(ref ByteReader reader)
+    {
+        ErrorCode? error = reader.Text() is { Length: > 0 } code ? ErrorCode.Find(code) ?? ErrorCode.Internal : null;
+        return new(error, reader.Text(), reader.Optional(StateCodec.ReadOperation)) { Census = reader.Optional(ReportCodec.ReadCensus) };
+    }
+}

@@ -1,0 +1,76 @@
+namespace RaftKv.Controller;
+
+/// <content>Nodes come and go.</content>
+public sealed partial class Decision
+{
+    private CommandResult OnNode(string name, Func<NodeStatus, CommandResult> decide) =>
+        _view.Nodes.Values.FirstOrDefault(node => node.Name == name) is { } found
+            ? decide(found)
+            : new CommandResult(ErrorCode.NoSuchNode, $"there is no node '{name}'");
+
+    /// <summary>
+    /// A new disk under a known name is admitted only when the old one is removed, so that no group counts on what the old one promised.
+    /// Until then the answer is the operation that removes it, and the node asks again.
+    /// </summary>
+    private CommandResult Join(NodeFacts joiner)
+    {
+        NodeRecord? known = State.Nodes.GetValueOrDefault(joiner.Id);
+        if (known is not null && known.Name != joiner.Name) return Refused($"'{joiner.Name}' and '{known.Name}' have the same node id");
+        if (known?.Facts.DiskId == joiner.DiskId)
+            return known.State == NodeState.Removed ? Refused($"node {known.Name} was removed: join with an empty directory") : Accepted(null);
+        if (State.Members.FirstOrDefault(node => node.Id != joiner.Id && node.Facts.PeerAddress == joiner.PeerAddress) is { } other)
+            return Refused($"{joiner.PeerAddress} is the peer address of node {other.Name}");
+
+        bool isTaken = known is { State: not NodeState.Removed };
+#if MUTANTS
+        isTaken &= !Mutants.On(Mutant.NewDiskAdmittedAtOnce);
+#endif
+        if (isTaken)
+        {
+            NodeStatus old = _view.Nodes[joiner.Id];
+            return old.IsUp ? Refused($"a node named {old.Name} is running with another disk") : Remove(old, OperationReason.NewDisk);
+        }
+
+        Change.Nodes.Add(new NodeRecord(joiner, JoinedAt: State.Number + 1));
+        return Begin(Recorded(OperationKind.Join) with { To = joiner.Id });
+    }
+
+    private CommandResult Drain(NodeStatus node)
+    {
+        if (Emptying(node) is { } open) return Accepted(open);
+        SetState(node, NodeState.Draining);
+        return Begin(new ClusterOperation(OperationKind.Drain, OperationReason.Operator) { From = node.Id });
+    }
+
+    private CommandResult Undrain(NodeStatus node)
+    {
+        SetState(node, NodeState.Active, "the node takes replicas again");
+        return Begin(Recorded(OperationKind.Undrain) with { To = node.Id });
+    }
+
+    private CommandResult Remove(NodeStatus node, OperationReason reason)
+    {
+        if (Emptying(node) is { Kind: OperationKind.Remove } open) return Accepted(open);
+        int others = _view.Nodes.Values.Count(other => other != node && other.TakesReplicas);
+        foreach (ShardRecord shard in State.Shards.Values.Where(shard => shard.VotesOn(node.Id)))
+        {
+            if (LostQuorum(shard) is { } lost) return Refused($"node {node.Name} cannot be removed: {lost}");
+            int needed = shard.Id.IsController ? 1 : State.Settings.Replicas;
+            if (node.IsUp && others < needed)
+                return Refused($"shard {shard.Id.Value} needs {needed} nodes, and without {node.Name} only {others} take replicas");
+        }
+
+        SetState(node, NodeState.Removing, "the node is being removed");
+        return Begin(new ClusterOperation(OperationKind.Remove, reason) { From = node.Id });
+    }
+
+    /// <param name="note">Why the node's open drain or removal ends, if it has one.</param>
+    private void SetState(NodeStatus node, NodeState state, string note = "")
+    {
+        Change.Nodes.Add(node.Record with { State = state });
+        if (Emptying(node) is { } open)
+            Change.Operations.Add(open with { State = OperationState.Undone, Note = note, EndedMillis = _view.WallMillis });
+    }
+
+    private ClusterOperation? Emptying(NodeStatus node) => State.Open.FirstOrDefault(open => !open.IsOnShard && open.From == node.Id);
+}

@@ -1,0 +1,147 @@
+namespace RaftKv.Controller;
+
+/// <summary>What a command would change, and its answer once that is committed. Pure, so a dry run is the same decision, unproposed.</summary>
+public sealed partial class Decision
+{
+    private readonly ClusterView _view;
+    private readonly ulong _requestId;
+
+    /// <param name="requestId">A repeated command with the same id finds the operation that it began. 0 for a dry run.</param>
+    public Decision(ClusterView view, Command command, ulong requestId = 0)
+    {
+        _view = view;
+        _requestId = requestId;
+        Change = new ClusterChange(view.State.Number);
+        Result = Decide(command);
+    }
+
+    /// <summary>Empty if the command is refused, or has nothing left to do.</summary>
+    public ClusterChange Change { get; }
+
+    public CommandResult Result { get; }
+
+    private ClusterState State => _view.State;
+
+    private CommandResult Decide(Command command)
+    {
+        if (command.Kind == CommandKind.Look) return Accepted(null);
+        bool mayBeRepeated = _requestId != 0;
+#if MUTANTS
+        mayBeRepeated &= !Mutants.On(Mutant.RepeatedCommandRunsTwice);
+#endif
+        if (mayBeRepeated && State.Operations.FirstOrDefault(known => known.RequestId == _requestId) is { } first) return Accepted(first);
+        if (State.Version < ClusterState.ControlledVersion)
+            return new CommandResult(ErrorCode.UpgradeUnfinished, "not every node is known to run a release with the controller");
+
+        return command.Kind switch
+        {
+            CommandKind.Join when command.Joiner is { DiskId: not 0 } joiner => Join(joiner),
+            CommandKind.Drain => OnNode(command.Node, Drain),
+            CommandKind.Undrain => OnNode(command.Node, Undrain),
+            CommandKind.Remove => OnNode(command.Node, node => Remove(node, OperationReason.Operator)),
+            CommandKind.Move => OnNode(command.Node, from => OnNode(command.To, to => OnShard(command, shard => Move(shard, from, to)))),
+            CommandKind.Split => OnShard(command, shard => Split(shard, command)),
+            CommandKind.Configure => Configure(command.Settings),
+            CommandKind.Cancel => Cancel(command.OperationId),
+            _ => new CommandResult(ErrorCode.BadArgument, $"a {command.Kind} without its arguments"),
+        };
+    }
+
+    private CommandResult OnShard(Command command, Func<ShardStatus, CommandResult> decide)
+    {
+        ulong id = command.Shard.Value;
+        if (!_view.Shards.TryGetValue(command.Shard, out ShardStatus? shard)) return new(ErrorCode.NoSuchShard, $"there is no shard {id}");
+        ClusterOperation? first = State.OpenOn(shard.Id);
+#if MUTANTS
+        if (Mutants.On(Mutant.TwoOperationsOnOneShard)) first = null;
+#endif
+        return first is null ? decide(shard) : new(ErrorCode.ShardBusy, $"shard {id} is busy with operation {first.Id}", first);
+    }
+
+    private CommandResult Move(ShardStatus status, NodeStatus from, NodeStatus to)
+    {
+        ShardRecord shard = status.Record;
+        ulong id = shard.Id.Value;
+        if (!shard.VotesOn(from.Id)) return Refused($"shard {id} has no voter on node {from.Name}");
+        if (shard.IsOn(to.Id)) return Refused($"shard {id} has a replica on node {to.Name} already");
+        if (!to.TakesReplicas) return Refused($"node {to.Name} is {(to.IsUp ? "being emptied" : "not heard from")}");
+        if (to.Report!.RoomBytes <= status.Bytes)
+            return Refused($"shard {id} takes {status.Bytes} bytes, and node {to.Name} has room for {Math.Max(0, to.Report.RoomBytes)}");
+        if (LostQuorum(shard) is { } lost) return Refused(lost);
+
+        NodeId[] voters = [.. shard.Voters.Select(voter => voter.Node)];
+        if (CountZones(voters.Select(node => node == from.Id ? to.Id : node)) < CountZones(voters))
+            return Refused($"shard {id} has a replica in zone {to.Record.Facts.Zone} already, and would be in fewer zones");
+        return Begin(ClusterOperation.Move(shard, from.Id, to.Id, OperationReason.Operator));
+    }
+
+    private int CountZones(IEnumerable<NodeId> nodes) =>
+        nodes.Select(node => State.Nodes[node].Facts).DistinctBy(facts => (facts.Zone, facts.Zone.Length == 0 ? facts.Name : "")).Count();
+
+    private CommandResult Split(ShardStatus status, Command command)
+    {
+        ShardRecord shard = status.Record;
+        ulong id = shard.Id.Value;
+        if (shard.Id.IsController) return Refused("shard 0 is the controller, and owns no keys");
+        ulong middle = shard.Range.Start + ((shard.Range.Last - shard.Range.Start) / 2) + 1;
+        if ((command.ByLoad ? LoadCut.Of(status)?.At : command.At ?? middle) is not { } wanted)
+            return Refused($"no cut divides the load of shard {id}: it has none, or that of one key");
+
+        ulong at = wanted - (wanted % ShardRecord.CutStep);
+        if (!shard.CanCutAt(at)) return Refused($"the cut {at:x16} is not inside {shard.Range} of shard {id}; cuts are multiples of 2^24");
+        if (LostQuorum(shard) is { } lost) return Refused(lost);
+        if (!State.HasOneShard || command.IsConfirmed) return Begin(ClusterOperation.Split(shard, at, OperationReason.Operator));
+        return Refused("this is the only shard, and a split cannot be undone. Afterwards transactions and etcd's Range, DeleteRange and "
+            + "Txn work only on one key or on keys with the same {tag}, and etcd's Compact and HashKV end. Confirm it with --confirm");
+    }
+
+    private string? LostQuorum(ShardRecord shard)
+    {
+        int healthy = shard.Voters.Count(voter => _view.IsHealthy(shard, voter.Node));
+        return healthy >= shard.Members.Incoming.Majority
+            ? null
+            : $"shard {shard.Id.Value} has no quorum: {healthy} of its {shard.Voters.Length} voters are healthy";
+    }
+
+    private CommandResult Configure(IReadOnlyList<(Setting Setting, long Value)> values)
+    {
+        ClusterSettings settings = State.Settings;
+        List<string> notes = [];
+        foreach (var (setting, value) in values)
+        {
+            var (name, min, max, unit) = ClusterSettings.Describe(setting);
+            if (value < min || value > max) return new(ErrorCode.BadArgument, $"{name} is {value}{unit}, and must be {min} to {max}{unit}");
+            settings = settings.With(setting, value);
+            notes.Add($"{name}={value}{unit}");
+        }
+
+        int active = State.Members.Count(node => node.State == NodeState.Active);
+        if (settings.Replicas > Math.Max(active, State.Settings.Replicas))
+            return Refused($"replicas is {settings.Replicas}, and only {active} nodes take replicas");
+        Change.Settings = settings;
+        return Begin(Recorded(OperationKind.Configure) with { Note = string.Join(", ", notes) });
+    }
+
+    private CommandResult Cancel(ulong id)
+    {
+        if (State.Operations.FirstOrDefault(known => known.Id == id) is not { } operation)
+            return new CommandResult(ErrorCode.NoSuchOperation, $"there is no operation {id}, or it ended long ago");
+        if (operation.State is OperationState.Cancelling or OperationState.Undone) return Accepted(operation);
+        if (operation.State == OperationState.Done) return Refused($"operation {id} is done");
+        if (operation.Kind == OperationKind.Split) return Refused($"operation {id} is a split, which only goes forward");
+
+        const string Note = "cancelled by an operator";
+        if (operation.Kind == OperationKind.Move) Change.Operations.Add(operation with { State = OperationState.Cancelling, Note = Note });
+        else SetState(_view.Nodes[operation.From], NodeState.Active, Note);
+        return Accepted(Change.Operations[^1]);
+    }
+
+    private CommandResult Begin(ClusterOperation planned) =>
+        Accepted(Change.Begin(State, planned with { RequestId = _requestId }, _view.WallMillis));
+
+    private static ClusterOperation Recorded(OperationKind kind) => new(kind, OperationReason.Operator) { State = OperationState.Done };
+
+    private static CommandResult Accepted(ClusterOperation? operation) => new(null, Operation: operation);
+
+    private static CommandResult Refused(string why) => new(ErrorCode.ChangeRefused, why);
+}

@@ -1,0 +1,54 @@
+using RaftKv.Kv;
+
+namespace RaftKv.Controller;
+
+/// <param name="Report">Null if the node has not reported to this leader.</param>
+public sealed record Heard(NodeId Node, long SilentMillis, NodeReport? Report);
+
+/// <summary>See <see cref="ShardStatus.LedMillis"/> and <see cref="ShardStatus.HotMillis"/>.</summary>
+public sealed record ShardTimes(GroupId Shard, Term Term, long LedMillis, long HotMillis);
+
+/// <summary>What the controller's leader knows at one moment, as it travels to a node that an operator asks.</summary>
+/// <param name="Nodes">One for each member.</param>
+public sealed record Census(ClusterState State, Pace Pace, long WallMillis, IReadOnlyList<Heard> Nodes, IReadOnlyList<ShardTimes> Times)
+{
+    public ClusterView ToView()
+    {
+        ClusterView view = new(State, Pace, WallMillis, [], []);
+        foreach (ShardRecord shard in State.Shards.Values) view.Shards.Add(shard.Id, new ShardStatus(shard, default, null));
+        foreach (Heard heard in Nodes)
+        {
+            NodeStatus node = new(State.Nodes[heard.Node], HealthOf(heard), heard.SilentMillis, heard.Report);
+            view.Nodes.Add(node.Id, node);
+            if (node.IsUp) Add(view.Shards, node.Report!);
+        }
+
+        foreach (ShardTimes times in Times)
+        {
+            if (!view.Shards.TryGetValue(times.Shard, out ShardStatus? shard)) continue;
+            long led = shard.Report?.Term == times.Term ? times.LedMillis : 0;
+            view.Shards[shard.Id] = shard with { LedMillis = led, HotMillis = times.HotMillis };
+        }
+
+        return view;
+    }
+
+    private NodeHealth HealthOf(Heard heard)
+    {
+        if (heard.SilentMillis < Pace.SuspectMillis) return heard.Report is null ? NodeHealth.Suspect : NodeHealth.Up;
+        return heard.SilentMillis < State.Settings.DownAfterMillis ? NodeHealth.Suspect : NodeHealth.Down;
+    }
+
+    private static void Add(SortedList<GroupId, ShardStatus> shards, NodeReport node)
+    {
+        foreach (ShardReport led in node.Led)
+        {
+            if (!shards.TryGetValue(led.Id, out ShardStatus? shard) || shard.Report?.Term > led.Term) continue;
+            bool isOld = led.Epoch.Version < shard.Record.Epoch.Version || led.Epoch.ConfVersion < shard.Record.Epoch.ConfVersion;
+            if (!isOld) shards[led.Id] = shard with { Leader = node.Facts.Id, Report = led };
+        }
+
+        foreach (ShardLoad load in node.Loads)
+            if (shards.TryGetValue(load.Shard, out ShardStatus? shard)) shards[load.Shard] = shard with { Loads = [.. shard.Loads, load] };
+    }
+}

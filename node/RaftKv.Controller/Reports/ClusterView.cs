@@ -1,0 +1,72 @@
+using RaftKv.Kv;
+
+namespace RaftKv.Controller;
+
+public enum NodeHealth
+{
+    Up,
+
+    /// <summary>No report for <see cref="Pace.SuspectMillis"/>, or none yet to this leader of the controller.</summary>
+    Suspect,
+
+    /// <summary>No report for <see cref="ClusterSettings.DownAfterMillis"/>.</summary>
+    Down,
+}
+
+/// <param name="SilentMillis">Since its last report, or since the controller's leader began to listen.</param>
+/// <param name="Report">Its last one; never null while it is up.</param>
+public sealed record NodeStatus(NodeRecord Record, NodeHealth Health, long SilentMillis, NodeReport? Report)
+{
+    public NodeId Id => Record.Id;
+
+    public string Name => Record.Name;
+
+    public bool IsUp => Health == NodeHealth.Up;
+
+    public bool TakesReplicas => IsUp && Record.State == NodeState.Active;
+
+    /// <summary>For how long the shard's member on this node has been stopped; null if it is not.</summary>
+    public long? DamagedMillis(ShardRecord shard) => Report is not { Damaged.Count: > 0 }
+        ? null
+        : Report.Damaged.FirstOrDefault(damaged => damaged.Shard == shard.Id && shard.Members.Contains(damaged.Replica))?.Millis;
+}
+
+/// <param name="Leader">Default if no node that is up says that it leads; then <paramref name="Report"/> is null.</param>
+public sealed record ShardStatus(ShardRecord Record, NodeId Leader, ShardReport? Report)
+{
+    public GroupId Id => Record.Id;
+
+    /// <summary>One for each node that serves requests of the shard.</summary>
+    public IReadOnlyList<ShardLoad> Loads { get; init; } = [];
+
+    /// <summary>For how long it is known to have had this leader.</summary>
+    public long LedMillis { get; init; }
+
+    /// <summary>For how long its load has been above <see cref="ClusterSettings.SplitLoad"/>.</summary>
+    public long HotMillis { get; init; }
+
+    public long Bytes => Report?.Bytes ?? 0;
+
+    /// <summary>Requests a second.</summary>
+    public long Load => Loads.Count == 0 ? 0 : Loads.Sum(load => load.Reads + load.Writes);
+}
+
+/// <summary>Everything that decisions are made from: the replicated state, and what nodes have reported.</summary>
+/// <param name="WallMillis">Unix time.</param>
+/// <param name="Nodes">All that are not removed.</param>
+/// <param name="Shards">Shard 0 too.</param>
+public sealed record ClusterView(
+    ClusterState State,
+    Pace Pace,
+    long WallMillis,
+    SortedList<NodeId, NodeStatus> Nodes,
+    SortedList<GroupId, ShardStatus> Shards)
+{
+    /// <summary>Whether a shard's member on that node can vote and store.</summary>
+    public bool IsHealthy(ShardRecord shard, NodeId node) =>
+        Nodes.TryGetValue(node, out NodeStatus? status) && status.IsUp && status.DamagedMillis(shard) is null;
+
+    /// <summary>Whether the controller's leader and the shard's leader have both missed the node for long enough to replace it.</summary>
+    public bool IsDead(ShardStatus shard, NodeId node) =>
+        Nodes[node].Health == NodeHealth.Down && shard.Report is not null && Nodes[shard.Leader].Report!.Missed.Contains(node);
+}

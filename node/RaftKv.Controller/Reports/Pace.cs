@@ -1,0 +1,17 @@
+namespace RaftKv.Controller;
+
+/// <summary>How fast the controller acts. All its times are multiples of a round.</summary>
+/// <param name="RoundMillis">How often nodes report, and the scheduler plans.</param>
+public readonly record struct Pace(long RoundMillis)
+{
+    public static Pace Default => new(1_000);
+
+    /// <summary>A node without a report for so long gets no replicas or leaders, and does not count as healthy.</summary>
+    public long SuspectMillis => 7 * RoundMillis / 2;
+
+    /// <summary>A leader stays for so long before it is moved for balance, and a move that was undone is not tried again.</summary>
+    public long SettleMillis => 30 * RoundMillis;
+
+    /// <summary>A shard is split when its load has been too high for so long.</summary>
+    public long HotMillis => 60 * RoundMillis;
+}

@@ -1,0 +1,100 @@
+using RaftKv.Kv;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Controller;
+
+/// <summary>Reports as bytes between nodes. They are never stored. Reading throws <see cref="MalformedException"/>.</summary>
+/// <remarks>
+/// <code>
+/// census: state | round ms u64 | wall ms u64 | list of (node u64 | silent ms u64 | report, optional)
+///         | list of (shard u64 | term u64 | led ms u64 | hot ms u64)
+/// report: facts | room u64 | sequence u64 | boot id u64 | shards led (list) | loads (list) | nodes missed (list of u64)
+///         | list of (shard u64 | replica u64 | damaged ms u64)
+/// shard:  id u64 | term u64 | epoch | configuration | bytes u64 | live bytes u64 | middle hash u64 | list of (node u64 | lag u64) | text
+/// load:   shard u64 | reads u64 | writes u64 | list of (hash u64 | key (block) | reads u64 | writes u64)
+/// </code>
+/// </remarks>
+internal static class ReportCodec
+{
+    public static void Write(ByteWriter writer, Census census)
+    {
+        StateCodec.Write(writer, census.State);
+        writer.I64(census.Pace.RoundMillis);
+        writer.I64(census.WallMillis);
+        writer.List(census.Nodes, static (to, heard) =>
+        {
+            Numbers(to, heard.Node.Value, (ulong)heard.SilentMillis);
+            to.Optional(heard.Report, Write);
+        });
+        writer.List(census.Times, static (to, of) => Numbers(to, of.Shard.Value, of.Term.Value, (ulong)of.LedMillis, (ulong)of.HotMillis));
+    }
+
+    public static Census ReadCensus(ref ByteReader reader) => new(
+        StateCodec.ReadState(ref reader),
+        new Pace(reader.I64()),
+        reader.I64(),
+        reader.List(static (ref from) => new Heard(from.Node(), from.I64(), from.Optional(ReadReport))),
+        reader.List(static (ref from) => new ShardTimes(from.Group(), new Term(from.U64()), from.I64(), from.I64())));
+
+    public static void Write(ByteWriter writer, NodeReport report)
+    {
+        StateCodec.Write(writer, report.Facts);
+        Numbers(writer, (ulong)report.RoomBytes, report.Sequence, report.BootId);
+        writer.List(report.Led, Write);
+        writer.List(report.Loads, Write);
+        writer.List(report.Missed, static (to, node) => to.U64(node.Value));
+        writer.List(report.Damaged, static (to, damaged) => Numbers(to, damaged.Shard.Value, damaged.Replica.Value, (ulong)damaged.Millis));
+    }
+
+    public static NodeReport ReadReport(ref ByteReader reader) => new(StateCodec.ReadFacts(ref reader), reader.I64())
+    {
+        Sequence = reader.U64(),
+        BootId = reader.U64(),
+        Led = reader.List(ReadShard),
+        Loads = reader.List(ReadLoad),
+        Missed = reader.List(Fields.Node),
+        Damaged = reader.List(static (ref from) => new DamagedReplica(from.Group(), new ReplicaId(from.U64()), from.I64())),
+    };
+
+    private static void Write(ByteWriter writer, ShardReport shard)
+    {
+        Numbers(writer, shard.Id.Value, shard.Term.Value);
+        writer.Epoch(shard.Epoch);
+        ConfigurationCodec.Write(writer, shard.Members);
+        Numbers(writer, (ulong)shard.Bytes, (ulong)shard.LiveBytes, shard.MiddleHash);
+        writer.List(shard.Lags, static (to, lag) => Numbers(to, lag.Node.Value, lag.Entries));
+        writer.Text(shard.WaitsFor);
+    }
+
+    private static ShardReport ReadShard(ref ByteReader reader) =>
+        new(reader.Group(), new Term(reader.U64()), reader.Epoch(), ConfigurationCodec.Read(ref reader))
+        {
+            Bytes = reader.I64(),
+            LiveBytes = reader.I64(),
+            MiddleHash = reader.U64(),
+            Lags = reader.List(static (ref from) => new ReplicaLag(from.Node(), from.U64())),
+            WaitsFor = reader.Text(),
+        };
+
+    private static void Write(ByteWriter writer, ShardLoad load)
+    {
+        Numbers(writer, load.Shard.Value, (ulong)load.Reads, (ulong)load.Writes);
+        writer.List(load.Keys, static (to, key) =>
+        {
+            to.U64(key.Hash);
+            to.Block(key.Key.Span);
+            Numbers(to, (ulong)key.Reads, (ulong)key.Writes);
+        });
+    }
+
+    private static ShardLoad ReadLoad(ref ByteReader reader) => new(
+        reader.Group(),
+        reader.I64(),
+        reader.I64(),
+        reader.List(static (ref from) => new KeyLoad(from.U64(), from.Block(), from.I64(), from.I64())));
+
+    private static void Numbers(ByteWriter writer, params ReadOnlySpan<ulong> numbers)
+    {
+        foreach (ulong number in numbers) writer.U64(number);
+    }
+}

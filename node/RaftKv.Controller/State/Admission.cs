@@ -1,0 +1,34 @@
+using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Controller;
+
+/// <summary>Which peers may take part, by the newest state of the cluster that this node has.</summary>
+public static class Admission
+{
+    /// <summary>Why the peer may not, in one line; null if it may. A first meeting is written to <paramref name="met"/>.</summary>
+    public static string? Refusal(ClusterState state, PeerDisks met, Hello other)
+    {
+        if (!state.Nodes.TryGetValue(other.Node, out NodeRecord? node)) return $"node {other.Name} is no member of this cluster";
+        if (node.State == NodeState.Removed) return $"node {other.Name} was removed from this cluster";
+        if (state.Version >= ClusterState.ControlledVersion && other.ProtocolMax < Hello.ControllerProtocol)
+            return $"node {other.Name} speaks protocol {other.ProtocolMax}, and this cluster needs {Hello.ControllerProtocol}: upgrade it";
+
+        // The controller has admitted a joined disk knowingly. A founder's disk it has only met, and perhaps later than this node.
+        if (node.Facts.DiskId != 0 && node.Facts.DiskId != other.DiskId) return PeerDisks.OtherDisk(other, node.Facts.DiskId);
+        return node.JoinedAt == 0 ? met.Refusal(other) : null;
+    }
+
+    /// <summary>The disk that this node knows a peer by; 0 if none.</summary>
+    public static ulong DiskOf(ClusterState state, PeerDisks met, NodeId peer)
+    {
+        NodeRecord? node = state.Nodes.GetValueOrDefault(peer);
+        ulong first = node is { JoinedAt: > 0 } ? 0 : met.DiskOf(peer);
+        return first != 0 ? first : node?.Facts.DiskId ?? 0;
+    }
+
+    /// <summary>Whether this node must end: it was removed, and perhaps another disk has joined under its name since.</summary>
+    public static bool HasRemoved(ClusterState state, NodeFacts own) =>
+        state.Nodes.TryGetValue(own.Id, out NodeRecord? node)
+        && (node.State == NodeState.Removed || (node.JoinedAt > 0 && node.Facts.DiskId != own.DiskId));
+}

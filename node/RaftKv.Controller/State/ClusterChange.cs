@@ -1,0 +1,40 @@
+namespace RaftKv.Controller;
+
+/// <summary>An entry of shard 0: the records that a decision adds or replaces.</summary>
+/// <param name="basis">The number of the state that it was decided on. Applied to any other state, it changes nothing.</param>
+public sealed class ClusterChange(ulong basis)
+{
+    public ulong Basis => basis;
+
+    /// <summary>0 leaves the cluster's version as it is.</summary>
+    public byte Version { get; set; }
+
+    public ClusterSettings? Settings { get; set; }
+
+    public List<NodeRecord> Nodes { get; init; } = [];
+
+    public List<ShardRecord> Shards { get; init; } = [];
+
+    public List<ClusterOperation> Operations { get; init; } = [];
+
+    public bool IsEmpty => Version == 0 && Settings is null && Nodes.Count + Shards.Count + Operations.Count == 0;
+
+    /// <summary>Adds a planned operation and gives it its ids.</summary>
+    public ClusterOperation Begin(ClusterState state, ClusterOperation planned, long wallMillis)
+    {
+        ulong lastId = state.LastOperationId;
+        ulong lastShard = state.LastShardId;
+        foreach (ClusterOperation other in Operations)
+            (lastId, lastShard) = (Math.Max(lastId, other.Id), Math.Max(lastShard, other.Child.Value));
+
+        ClusterOperation begun = planned with
+        {
+            Id = lastId + 1,
+            Child = planned.Kind == OperationKind.Split ? new GroupId(lastShard + 1) : default,
+            StartedMillis = wallMillis,
+            EndedMillis = planned.IsOpen ? 0 : wallMillis,
+        };
+        Operations.Add(begun);
+        return begun;
+    }
+}

@@ -1,0 +1,110 @@
+namespace RaftKv.Controller;
+
+/// <summary>The numbers are in log entries.</summary>
+public enum OperationKind : byte
+{
+    /// <summary>A shard gets a voter on <c>To</c>, loses its replica on <c>From</c>, or both.</summary>
+    Move,
+
+    /// <summary>A shard gives the hashes from <c>At</c> on to the new shard <c>Child</c>.</summary>
+    Split,
+
+    /// <summary>Node <c>From</c> is emptied, by moves that are operations of their own.</summary>
+    Drain,
+
+    /// <summary>Node <c>From</c> is emptied and then removed.</summary>
+    Remove,
+
+    /// <summary>Node <c>To</c> was admitted. This kind and the following ones are done when they are recorded.</summary>
+    Join,
+
+    /// <summary>Node <c>To</c> takes replicas again.</summary>
+    Undrain,
+    Configure,
+}
+
+/// <summary>Why an operation was begun. The numbers are in log entries.</summary>
+public enum OperationReason : byte
+{
+    Operator,
+
+    /// <summary>The replica's node is down.</summary>
+    Down,
+
+    /// <summary>The replica's store is damaged.</summary>
+    Damaged,
+
+    /// <summary>The replica's node is being drained or removed.</summary>
+    Drain,
+    TooFewReplicas,
+
+    /// <summary>Also a learner that no operation needs.</summary>
+    TooManyReplicas,
+    Zone,
+    Balance,
+    Size,
+    Load,
+    HotKey,
+
+    /// <summary>Another disk wants to join under the node's name.</summary>
+    NewDisk,
+}
+
+/// <summary>The numbers are in log entries.</summary>
+public enum OperationState : byte
+{
+    Running,
+
+    /// <summary>It is being taken back. A move whose voters are already being swapped still ends as done.</summary>
+    Cancelling,
+    Done,
+    Undone,
+}
+
+/// <summary>One change of the cluster. It is an entry of shard 0 before its first step, so it survives every crash.</summary>
+public sealed record ClusterOperation(OperationKind Kind, OperationReason Reason)
+{
+    /// <summary>Counts from 1, and is never used again. 0 in a plan.</summary>
+    public ulong Id { get; init; }
+
+    public OperationState State { get; init; }
+
+    public GroupId Shard { get; init; }
+
+    /// <summary>The shard's epoch when the operation was decided. Each step is valid at one epoch only, counted from here.</summary>
+    public ShardEpoch Epoch { get; init; }
+
+    /// <summary>Default: none.</summary>
+    public NodeId From { get; init; }
+
+    /// <summary>Default: none.</summary>
+    public NodeId To { get; init; }
+
+    public ulong At { get; init; }
+
+    /// <summary>Given together with <see cref="Id"/>, and never used again.</summary>
+    public GroupId Child { get; init; }
+
+    /// <summary>For people: why it was cancelled, or which settings it changed.</summary>
+    public string Note { get; init; } = "";
+
+    /// <summary>Names the command that began it, so that a repeated command finds it. 0 if the scheduler began it.</summary>
+    public ulong RequestId { get; init; }
+
+    /// <summary>Unix time, by the clock of the controller's leader.</summary>
+    public long StartedMillis { get; init; }
+
+    /// <summary>0 while it is open.</summary>
+    public long EndedMillis { get; init; }
+
+    public bool IsOpen => State is OperationState.Running or OperationState.Cancelling;
+
+    /// <summary>A shard has at most one such operation open.</summary>
+    public bool IsOnShard => Kind is OperationKind.Move or OperationKind.Split;
+
+    public static ClusterOperation Move(ShardRecord shard, NodeId from, NodeId to, OperationReason reason) =>
+        new(OperationKind.Move, reason) { Shard = shard.Id, Epoch = shard.Epoch, From = from, To = to };
+
+    public static ClusterOperation Split(ShardRecord shard, ulong at, OperationReason reason) =>
+        new(OperationKind.Split, reason) { Shard = shard.Id, Epoch = shard.Epoch, At = at };
+}

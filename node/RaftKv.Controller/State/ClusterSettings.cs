@@ -1,0 +1,50 @@
+namespace RaftKv.Controller;
+
+/// <summary>What an operator can change while the cluster runs. The numbers are on the wire.</summary>
+public enum Setting : byte
+{
+    Replicas,
+    MaxShardBytes,
+    SplitLoad,
+    DownAfterMillis,
+
+    /// <summary>0 or 1.</summary>
+    Balance,
+}
+
+/// <param name="Replicas">How many voters each shard should have.</param>
+public sealed record ClusterSettings(int Replicas)
+{
+    /// <summary>A shard with more bytes of live keys and values is split.</summary>
+    public long MaxShardBytes { get; init; } = Limits.Gibi;
+
+    /// <summary>A shard with more requests a second, for <see cref="Pace.HotMillis"/>, is split.</summary>
+    public long SplitLoad { get; init; } = 20_000;
+
+    /// <summary>Replicas of a node that is silent for so long are rebuilt elsewhere.</summary>
+    public long DownAfterMillis { get; init; } = 300_000;
+
+    /// <summary>Whether replicas and leaders move only to even out the nodes. Repairs and drains do not depend on it.</summary>
+    public bool Balance { get; init; } = true;
+
+    /// <summary>A setting's name for operators, and its limits, both included.</summary>
+    public static (string Name, long Min, long Max, string Unit) Describe(Setting setting) => setting switch
+    {
+        Setting.Replicas => ("replicas", 1, 9, ""),
+        Setting.MaxShardBytes => ("max-shard-size", 4 * Limits.Kibi, 1024L * Limits.Gibi, " bytes"),
+        Setting.SplitLoad => ("split-load", 10, 1_000_000_000, " requests/s"),
+        Setting.DownAfterMillis => ("down-after", 1_000, 365 * 86_400_000L, " ms"),
+        Setting.Balance => ("balance", 0, 1, ""),
+        _ => throw new ArgumentOutOfRangeException(nameof(setting)),
+    };
+
+    public ClusterSettings With(Setting setting, long value) => setting switch
+    {
+        Setting.Replicas => this with { Replicas = (int)value },
+        Setting.MaxShardBytes => this with { MaxShardBytes = value },
+        Setting.SplitLoad => this with { SplitLoad = value },
+        Setting.DownAfterMillis => this with { DownAfterMillis = value },
+        Setting.Balance => this with { Balance = value != 0 },
+        _ => throw new ArgumentOutOfRangeException(nameof(setting)),
+    };
+}

@@ -1,0 +1,105 @@
+namespace RaftKv.Controller;
+
+/// <summary>
+/// What shard 0 replicates: nodes, shards, operations and settings. Every node keeps a copy of the newest state that it has seen.
+/// Immutable.
+/// </summary>
+/// <remarks>Invariants: the ranges of all shards but 0 tile the hash space; no shard has a member on a removed node.</remarks>
+public sealed record ClusterState(ClusterSettings Settings)
+{
+    /// <summary>From this cluster version on, every node knows the controller, and shards may move and split.</summary>
+    public const byte ControlledVersion = 2;
+
+    /// <summary>Operations that have ended are forgotten when so many have ended after them.</summary>
+    public const int MaxEndedOperations = 200;
+
+    /// <summary>The index of the entry of shard 0 that made this state; 0 for the initial one.</summary>
+    public ulong Number { get; init; }
+
+    public byte Version { get; init; } = 1;
+
+    public ulong LastOperationId { get; init; }
+
+    public ulong LastShardId { get; init; }
+
+    /// <summary>Removed nodes too.</summary>
+    public ImmutableSortedDictionary<NodeId, NodeRecord> Nodes { get; init; } = ImmutableSortedDictionary<NodeId, NodeRecord>.Empty;
+
+    /// <summary>Shard 0 too.</summary>
+    public ImmutableSortedDictionary<GroupId, ShardRecord> Shards { get; init; } = ImmutableSortedDictionary<GroupId, ShardRecord>.Empty;
+
+    /// <summary>By id.</summary>
+    public ImmutableArray<ClusterOperation> Open { get; init; } = [];
+
+    /// <summary>In the order in which they ended.</summary>
+    public ImmutableArray<ClusterOperation> Ended { get; init; } = [];
+
+    public IEnumerable<ClusterOperation> Operations => Ended.Concat(Open);
+
+    public IEnumerable<NodeRecord> Members => Nodes.Values.Where(node => node.State != NodeState.Removed);
+
+    /// <summary>Such a cluster serves all of etcd's calls, so it never splits by itself.</summary>
+    public bool HasOneShard => Shards.Count == 2;
+
+    /// <summary>The state that every founder begins with. It depends on nothing but its arguments, and not on the order of names.</summary>
+    public static ClusterState Initial(ShardMap map, IEnumerable<string> founders)
+    {
+        List<NodeRecord> nodes = [.. founders.Order(StringComparer.Ordinal).Select(name => new NodeRecord(new NodeFacts(name)))];
+        Member[] voters = [.. nodes.Take(ControllersFor(nodes.Count)).Select((node, i) => new Member(new((ulong)i + 1), node.Id))];
+        List<ShardRecord> shards =
+        [
+            new(GroupId.Controller, HashRange.Full, ShardEpoch.Initial, Configuration.OfVoters(voters)),
+            .. map.Shards.Select(shard => new ShardRecord(new(shard.Id), shard.Range, shard.Epoch, Kv.NodeBirth.ConfigurationOf(shard))),
+        ];
+        ClusterState empty = new(new ClusterSettings(map.Shards[0].Replicas.Length));
+        return empty.With(new ClusterChange(0) { Nodes = nodes, Shards = shards }, 0);
+    }
+
+    /// <summary>How many voters shard 0 should have in a cluster of so many nodes.</summary>
+    public static int ControllersFor(int nodes) => nodes >= 5 ? 5 : nodes >= 3 ? 3 : 1;
+
+    /// <summary>How many voters a shard should have.</summary>
+    public int WantedVoters(GroupId shard) =>
+        shard.IsController ? ControllersFor(Nodes.Values.Count(node => node.State == NodeState.Active)) : Settings.Replicas;
+
+    public NodeRecord? NodeNamed(string name) => Nodes.Values.FirstOrDefault(node => node.Name == name);
+
+    /// <summary>The node's name, or its id if this state does not know it.</summary>
+    public string NameOf(NodeId node) => Nodes.GetValueOrDefault(node)?.Name ?? node.ToString();
+
+    public ClusterOperation? OpenOn(GroupId shard) => Open.FirstOrDefault(operation => operation.IsOnShard && operation.Shard == shard);
+
+    /// <summary>The record of a shard, also of one that an open split is about to make.</summary>
+    public ShardRecord? Expected(GroupId shard)
+    {
+        if (Shards.TryGetValue(shard, out ShardRecord? known)) return known;
+        ClusterOperation? split = Open.FirstOrDefault(operation => operation.Child == shard);
+        return split is null ? null : Shards[split.Shard].Split(split.At, shard).Child;
+    }
+
+    public ClusterState With(ClusterChange change, ulong number)
+    {
+        HashSet<ulong> changed = [.. change.Operations.Select(operation => operation.Id)];
+        IEnumerable<ClusterOperation> open = Open.Where(old => !changed.Contains(old.Id)).Concat(change.Operations.Where(o => o.IsOpen));
+        IEnumerable<GroupId> ids = change.Shards.Select(shard => shard.Id).Concat(change.Operations.Select(operation => operation.Child));
+        return new ClusterState(change.Settings ?? Settings)
+        {
+            Number = number,
+            Version = Math.Max(Version, change.Version),
+            LastOperationId = changed.Append(LastOperationId).Max(),
+            LastShardId = ids.Select(id => id.Value).Append(LastShardId).Max(),
+            Nodes = Nodes.SetItems(change.Nodes.Select(node => KeyValuePair.Create(node.Id, node))),
+            Shards = Shards.SetItems(change.Shards.Select(shard => KeyValuePair.Create(shard.Id, shard))),
+            Open = [.. open.OrderBy(operation => operation.Id)],
+            Ended = [.. Ended.Concat(change.Operations.Where(operation => !operation.IsOpen)).TakeLast(MaxEndedOperations)],
+        };
+    }
+
+    /// <summary>The shards that own keys, as requests are routed by them.</summary>
+    public IEnumerable<ShardDescription> Descriptions() =>
+        from shard in Shards.Values
+        where !shard.Id.IsController
+        let replicas = shard.Members.Members.Select(member => new ShardReplica(
+            member.Replica.Value, NameOf(member.Node), shard.Members.IsVoter(member.Replica) ? ReplicaRole.Voter : ReplicaRole.Learner))
+        select new ShardDescription(shard.Id.Value, shard.Range, shard.Epoch, [.. replicas]) { Keyspace = shard.Keyspace };
+}

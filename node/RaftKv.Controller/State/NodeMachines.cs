@@ -1,0 +1,31 @@
+using RaftKv.Kv;
+using RaftKv.MultiRaft.Ports;
+
+namespace RaftKv.Controller;
+
+/// <summary>Opens all state machines of a node: the controller's for shard 0, and key-value machines for the others.</summary>
+public sealed class NodeMachines(IShardStores stores, KvStateMachines shards) : IStateMachines
+{
+    public long RoomBytes => shards.RoomBytes;
+
+    public IStateMachine Open(GroupId group, ulong generation) =>
+        group.IsController ? stores.Open(group, generation).GiveTo(store => new ControllerMachine(store)) : shards.Open(group, generation);
+
+    public IStateMachine MakeChild(IStateMachine parent, in Entry split, ulong generation) => shards.MakeChild(parent, split, generation);
+
+    public void DeleteAllBut(IReadOnlyCollection<(GroupId Group, ulong Generation)> live, IReadOnlyCollection<GroupId> removed) =>
+        shards.DeleteAllBut(live, removed);
+
+    public IStagedStore Stage(GroupId group, ulong generation) => shards.Stage(group, generation);
+
+    public void Delete(GroupId group, ulong generation) => shards.Delete(group, generation);
+
+    /// <summary>Makes the first store of shard 0, durably.</summary>
+    internal IStateMachine MakeController(ClusterState initial, ulong generation) =>
+        stores.Create(GroupId.Controller, generation).GiveTo(store =>
+        {
+            ControllerMachine.Initialise(store, initial);
+            stores.SyncDirectories();
+            return new ControllerMachine(store);
+        });
+}

@@ -1,0 +1,45 @@
+namespace RaftKv.Controller;
+
+/// <summary>What the cluster means to do with a node. Whether the node is heard from is another matter: <see cref="NodeHealth"/>.</summary>
+public enum NodeState : byte
+{
+    Active,
+
+    /// <summary>Its replicas move away, and it gets no new ones.</summary>
+    Draining,
+
+    /// <summary>The same, and it is removed as soon as it has none.</summary>
+    Removing,
+
+    /// <summary>Its disk is refused for ever. Another disk may join under its name.</summary>
+    Removed,
+}
+
+/// <summary>What a node says of itself.</summary>
+/// <param name="DiskId">0 in the record of a founder that has not reported yet; everything else is empty then too.</param>
+/// <param name="PeerAddress">HOST:PORT.</param>
+public sealed record NodeFacts(string Name, ulong DiskId = 0, string PeerAddress = "")
+{
+    public NodeId Id { get; } = new(NodeIdentity.IdOf(Name));
+
+    public string ClientUrl { get; init; } = "";
+
+    /// <summary>Nodes of one zone may fail together. Empty: the node is a zone of its own.</summary>
+    public string Zone { get; init; } = "";
+
+    /// <summary>The size of its disk; 0 if unknown.</summary>
+    public long CapacityBytes { get; init; }
+
+    /// <summary>0 to 10. Of a shard's voters, only those with the highest priority are given its leadership.</summary>
+    public byte ElectionPriority { get; init; } = 10;
+}
+
+/// <summary>A node in the cluster's state.</summary>
+/// <param name="JoinedAt">States with this number or a higher one know this disk. 0 for a founder with its first disk.</param>
+/// <param name="HasMoved">Its peer address is not the first one that it reported.</param>
+public sealed record NodeRecord(NodeFacts Facts, NodeState State = NodeState.Active, ulong JoinedAt = 0, bool HasMoved = false)
+{
+    public NodeId Id => Facts.Id;
+
+    public string Name => Facts.Name;
+}

@@ -1,0 +1,30 @@
+namespace RaftKv.Controller;
+
+/// <summary>
+/// A shard in the cluster's state. It is a copy of something that the shard's group has applied, and never of a joint configuration.
+/// </summary>
+/// <param name="Range">Means nothing for shard 0, which owns no keys.</param>
+/// <param name="Keyspace">Always 0. Each keyspace will have a hash ring of its own.</param>
+public sealed record ShardRecord(GroupId Id, HashRange Range, ShardEpoch Epoch, Configuration Members, uint Keyspace = 0)
+{
+    /// <summary>Splits cut at multiples of this, so that the upper 40 bits of a hash are enough to find its shard.</summary>
+    public const ulong CutStep = 1 << 24;
+
+    public ImmutableArray<Member> Voters => Members.Incoming.Voters;
+
+    public ImmutableArray<Member> Learners => Members.Incoming.Learners;
+
+    public bool IsOn(NodeId node) => !Members.ReplicaOn(node).IsNone;
+
+    public bool VotesOn(NodeId node) => Members.IsVoter(Members.ReplicaOn(node));
+
+    /// <summary>Whether a split at this hash leaves something to both sides.</summary>
+    public bool CanCutAt(ulong hash) => !Id.IsController && hash % CutStep == 0 && hash != Range.Start && Range.Contains(hash);
+
+    /// <summary>The shard keeps the hashes below the cut. The child gets the others, and the same members.</summary>
+    public (ShardRecord Parent, ShardRecord Child) Split(ulong at, GroupId child)
+    {
+        ShardRecord next = this with { Epoch = Epoch with { Version = Epoch.Version + 1 } };
+        return (next with { Range = new HashRange(Range.Start, at) }, next with { Id = child, Range = new HashRange(at, Range.End) });
+    }
+}

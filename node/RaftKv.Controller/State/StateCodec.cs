@@ -1,0 +1,167 @@
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Controller;
+
+/// <summary>The cluster's state and its changes as bytes: in log, store, file and frames. Reading throws <see cref="MalformedException"/>.</summary>
+/// <remarks>
+/// <code>
+/// change:    format u8 (1) | basis u64 | version u8 | settings (optional) | nodes (list) | shards (list) | operations (list)
+/// state:     the change that makes it of nothing, with its number as the basis | last operation id u64 | last shard id u64
+/// settings:  replicas u32 | max shard bytes u64 | split load u64 | down after ms u64 | balance u8
+/// node:      facts | state u8 | joined at u64 | has moved u8
+/// facts:     name (text) | disk id u64 | peer address (text) | client url (text) | zone (text) | capacity u64 | election priority u8
+/// shard:     id u64 | start u64 | end u64 | epoch 2 × u64 | configuration | keyspace u32
+/// operation: kind u8 | reason u8 | id u64 | state u8 | shard u64 | epoch 2 × u64 | from u64 | to u64 | at u64 | child u64 | note (text)
+///            | request id u64 | started ms u64 | ended ms u64
+/// </code>
+/// </remarks>
+public static class StateCodec
+{
+    private const byte Format = 1;
+
+    public static void Write(ByteWriter writer, ClusterState state)
+    {
+        Write(writer, new ClusterChange(state.Number)
+        {
+            Version = state.Version,
+            Settings = state.Settings,
+            Nodes = [.. state.Nodes.Values],
+            Shards = [.. state.Shards.Values],
+            Operations = [.. state.Operations],
+        });
+        writer.U64(state.LastOperationId);
+        writer.U64(state.LastShardId);
+    }
+
+    public static ClusterState ReadState(ref ByteReader reader)
+    {
+        ClusterChange all = ReadChange(ref reader);
+        ClusterState empty = new(all.Settings ?? throw new MalformedException("a cluster's state without settings"));
+        return empty.With(all, all.Basis) with { LastOperationId = reader.U64(), LastShardId = reader.U64() };
+    }
+
+    public static void Write(ByteWriter writer, ClusterChange change)
+    {
+        writer.U8(Format);
+        writer.U64(change.Basis);
+        writer.U8(change.Version);
+        writer.Optional(change.Settings, Write);
+        writer.List(change.Nodes, Write);
+        writer.List(change.Shards, Write);
+        writer.List(change.Operations, Write);
+    }
+
+    public static ClusterChange ReadChange(ref ByteReader reader)
+    {
+        byte format = reader.U8();
+        if (format != Format) throw new MalformedException($"cluster state of format {format}, this build knows {Format}");
+        return new ClusterChange(reader.U64())
+        {
+            Version = reader.U8(),
+            Settings = reader.Optional(ReadSettings),
+            Nodes = reader.List(ReadNode),
+            Shards = reader.List(ReadShard),
+            Operations = reader.List(ReadOperation),
+        };
+    }
+
+    public static void Write(ByteWriter writer, NodeFacts facts)
+    {
+        writer.Text(facts.Name);
+        writer.U64(facts.DiskId);
+        writer.Text(facts.PeerAddress);
+        writer.Text(facts.ClientUrl);
+        writer.Text(facts.Zone);
+        writer.I64(facts.CapacityBytes);
+        writer.U8(facts.ElectionPriority);
+    }
+
+    public static NodeFacts ReadFacts(ref ByteReader reader)
+    {
+        string name = reader.Text();
+        if (!NodeIdentity.IsValidName(name)) throw new MalformedException("a node's name that is not valid");
+        return new NodeFacts(name, reader.U64(), reader.Text())
+        {
+            ClientUrl = reader.Text(),
+            Zone = reader.Text(),
+            CapacityBytes = reader.I64(),
+            ElectionPriority = reader.U8(),
+        };
+    }
+
+    internal static void Write(ByteWriter writer, ClusterOperation operation)
+    {
+        writer.U8((byte)operation.Kind);
+        writer.U8((byte)operation.Reason);
+        writer.U64(operation.Id);
+        writer.U8((byte)operation.State);
+        writer.U64(operation.Shard.Value);
+        writer.Epoch(operation.Epoch);
+        writer.U64(operation.From.Value);
+        writer.U64(operation.To.Value);
+        writer.U64(operation.At);
+        writer.U64(operation.Child.Value);
+        writer.Text(operation.Note);
+        writer.U64(operation.RequestId);
+        writer.I64(operation.StartedMillis);
+        writer.I64(operation.EndedMillis);
+    }
+
+    internal static ClusterOperation ReadOperation(ref ByteReader reader) =>
+        new(reader.OneOf<OperationKind>(), reader.OneOf<OperationReason>())
+        {
+            Id = reader.U64(),
+            State = reader.OneOf<OperationState>(),
+            Shard = reader.Group(),
+            Epoch = reader.Epoch(),
+            From = reader.Node(),
+            To = reader.Node(),
+            At = reader.U64(),
+            Child = reader.Group(),
+            Note = reader.Text(),
+            RequestId = reader.U64(),
+            StartedMillis = reader.I64(),
+            EndedMillis = reader.I64(),
+        };
+
+    private static void Write(ByteWriter writer, ClusterSettings settings)
+    {
+        writer.U32((uint)settings.Replicas);
+        writer.I64(settings.MaxShardBytes);
+        writer.I64(settings.SplitLoad);
+        writer.I64(settings.DownAfterMillis);
+        writer.Flag(settings.Balance);
+    }
+
+    private static ClusterSettings ReadSettings(ref ByteReader reader) => new((int)reader.U32())
+    {
+        MaxShardBytes = reader.I64(),
+        SplitLoad = reader.I64(),
+        DownAfterMillis = reader.I64(),
+        Balance = reader.Flag(),
+    };
+
+    private static void Write(ByteWriter writer, NodeRecord node)
+    {
+        Write(writer, node.Facts);
+        writer.U8((byte)node.State);
+        writer.U64(node.JoinedAt);
+        writer.Flag(node.HasMoved);
+    }
+
+    private static NodeRecord ReadNode(ref ByteReader reader) =>
+        new(ReadFacts(ref reader), reader.OneOf<NodeState>(), reader.U64(), reader.Flag());
+
+    private static void Write(ByteWriter writer, ShardRecord shard)
+    {
+        writer.U64(shard.Id.Value);
+        writer.U64(shard.Range.Start);
+        writer.U64(shard.Range.End);
+        writer.Epoch(shard.Epoch);
+        ConfigurationCodec.Write(writer, shard.Members);
+        writer.U32(shard.Keyspace);
+    }
+
+    private static ShardRecord ReadShard(ref ByteReader reader) =>
+        new(reader.Group(), Kv.ShardMeta.ReadRange(ref reader), reader.Epoch(), ConfigurationCodec.Read(ref reader), reader.U32());
+}
