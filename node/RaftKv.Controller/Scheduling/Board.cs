@@ -1,0 +1,93 @@
+namespace RaftKv.Controller;
+
+/// <summary>The working copy of one round: the cluster as if every open operation were done, and what has been planned so far.</summary>
+internal sealed partial class Board
+{
+    private readonly Dictionary<NodeId, BoardNode> _nodes = [];
+
+    public ClusterView View { get; }
+
+    public ClusterSettings Settings => View.State.Settings;
+
+    /// <summary>In an order that the seed decides. Of equally good nodes the first is chosen.</summary>
+    public BoardNode[] Nodes { get; }
+
+    /// <summary>The nodes that take replicas, in the same order.</summary>
+    public BoardNode[] Takers { get; }
+
+    /// <summary>By id.</summary>
+    public BoardShard[] Shards { get; }
+
+    public SplitMix Random { get; }
+
+    public List<ClusterOperation> Operations { get; } = [];
+
+    public List<LeaderMove> LeaderMoves { get; } = [];
+
+    /// <summary>For how long the balance leaves an operator's move alone: an hour at the default pace.</summary>
+    public long PinMillis => 120 * View.Pace.SettleMillis;
+
+    public BoardNode Node(NodeId id) => _nodes[id];
+
+    public BoardShard Shard(GroupId id) => Shards[View.Shards.IndexOfKey(id)];
+
+    public void Move(BoardShard shard, BoardNode? from, BoardNode? to, OperationReason reason)
+    {
+        Operations.Add(ClusterOperation.Move(shard.Record, from?.Id ?? default, to?.Id ?? default, reason));
+        Reserve(shard, to);
+        if (from is not null && shard.VotesOn(from)) CountReplica(shard, from, -1);
+        if (from is not null && from == shard.Leader) CountLeader(shard, from, -1);
+        if (to is not null) CountReplica(shard, to, 1);
+    }
+
+    public void Split(BoardShard shard, ulong at, OperationReason reason)
+    {
+        Operations.Add(ClusterOperation.Split(shard.Record, at, reason));
+        CountSplit(shard);
+    }
+
+    public void HandOver(BoardShard shard, BoardNode to)
+    {
+        BoardNode from = shard.Leader!;
+        LeaderMoves.Add(new LeaderMove(shard.Record.Id, from.Id, to.Id));
+        shard.Hold = Hold.Busy;
+        from.HandOvers++;
+        to.HandOvers++;
+        CountLeader(shard, from, -1);
+        CountLeader(shard, to, 1);
+    }
+
+    private static void Reserve(BoardShard shard, BoardNode? target)
+    {
+        shard.Hold = Hold.Busy;
+        if (shard.Leader is { } leader) leader.Outgoing++;
+        if (target is null) return;
+        target.Incoming++;
+        target.RoomBytes -= shard.Bytes;
+    }
+
+    private static void CountSplit(BoardShard shard)
+    {
+        shard.Hold = Hold.Busy;
+        if (shard.Leader is { } leader) leader.Leaders++;
+        foreach (BoardNode voter in shard.Voters)
+        {
+            voter.Splits++;
+            voter.Replicas++;
+        }
+    }
+
+    private static void CountReplica(BoardShard shard, BoardNode node, int sign)
+    {
+        if (shard.IsController) return;
+        node.Replicas += sign;
+        node.WeighedBytes += sign * shard.WeighedBytes;
+    }
+
+    private static void CountLeader(BoardShard shard, BoardNode node, int sign)
+    {
+        if (shard.IsController) return;
+        node.Leaders += sign;
+        node.Load += sign * shard.Load;
+    }
+}

@@ -1,0 +1,83 @@
+namespace RaftKv.Controller;
+
+/// <summary>A node as it will be when all open and planned operations are done. Shard 0 counts only against its limits.</summary>
+/// <param name="zone">Equal for nodes that may fail together.</param>
+internal sealed class BoardNode(NodeStatus status, int zone)
+{
+    public const int MaxReplicas = 4096;
+
+    /// <summary>As many snapshots as a node receives at once.</summary>
+    public const int MaxIncoming = 2;
+
+    /// <summary>As many snapshots as a node sends at once.</summary>
+    public const int MaxOutgoing = 4;
+
+    public const int MaxSplits = 2;
+
+    /// <summary>Leaderships given or taken in one round.</summary>
+    public const int MaxHandOvers = 8;
+
+    public NodeStatus Status => status;
+
+    public NodeId Id { get; } = status.Id;
+
+    public string Name => status.Name;
+
+    public int Zone => zone;
+
+    public bool TakesReplicas { get; } = status.TakesReplicas;
+
+    public bool IsLeaving { get; } = status.Record.State != NodeState.Active;
+
+    /// <summary>It is up, and none of its stores is damaged.</summary>
+    public bool IsSound { get; } = status.IsUp && status.Report!.Damaged.Count == 0;
+
+    public byte Priority { get; } = status.Record.Facts.ElectionPriority;
+
+    /// <summary>The shards that it votes in, before this round's plans.</summary>
+    public List<BoardShard> Shards { get; } = [];
+
+    /// <summary>The shards that it leads, before this round's plans.</summary>
+    public List<BoardShard> Led { get; } = [];
+
+    public int Replicas { get; set; }
+
+    /// <summary>The sum of <see cref="BoardShard.WeighedBytes"/>.</summary>
+    public long WeighedBytes { get; set; }
+
+    public long RoomBytes { get; set; } = status.Report?.RoomBytes ?? 0;
+
+    /// <summary>How many bytes it should hold, where the average node holds 1.</summary>
+    public double ByteShare { get; set; } = 1;
+
+    /// <summary>How many replicas it should hold, where the average node holds 1.</summary>
+    public double CountShare { get; set; } = 1;
+
+    public double CountLevel => Replicas / CountShare;
+
+    public double ByteLevel => WeighedBytes / ByteShare;
+
+    public int Leaders { get; set; }
+
+    /// <summary>Requests a second on the shards that it leads.</summary>
+    public long Load { get; set; }
+
+    public int Incoming { get; set; }
+
+    /// <summary>Moves of shards that it leads. The leader sends the snapshot, whichever replica moves.</summary>
+    public int Outgoing { get; set; }
+
+    public int Splits { get; set; }
+
+    public int HandOvers { get; set; }
+
+    /// <summary>A move to it was undone a moment ago.</summary>
+    public bool IsBackedOff { get; set; }
+
+    /// <summary>One of its shards is changing leaders, so the reports of its leaders, load and bytes may not add up.</summary>
+    public bool IsInFlux { get; set; }
+
+    public bool CanReceiveNow => Incoming < MaxIncoming && !IsBackedOff;
+
+    public bool HasRoomFor(long bytes) => RoomBytes > bytes && Replicas < MaxReplicas;
+}

@@ -1,0 +1,80 @@
+namespace RaftKv.Controller;
+
+/// <summary>Why nothing is planned for a shard, whatever it needs.</summary>
+internal enum Hold : byte
+{
+    None,
+
+    /// <summary>It has an open operation, or this round has planned something for it.</summary>
+    Busy,
+    NoLeader,
+    OtherEpoch,
+    NoQuorum,
+    BackedOff,
+}
+
+/// <summary>A shard in one round of the scheduler.</summary>
+internal sealed class BoardShard(ShardStatus status, BoardNode[] voters, BoardNode? leader)
+{
+    /// <summary>A store's size swings by about so much as its memtable fills and is flushed.</summary>
+    public const long NoiseBytes = 32L * Limits.Mebi;
+
+    public ShardStatus Status => status;
+
+    public ShardRecord Record => status.Record;
+
+    public bool IsController { get; } = status.Id.IsController;
+
+    /// <summary>As they will be when its open move is done.</summary>
+    public BoardNode[] Voters => voters;
+
+    /// <summary>Never null while it is free.</summary>
+    public BoardNode? Leader => leader;
+
+    public long Bytes { get; } = status.Bytes;
+
+    /// <summary>The bytes that count in the balance.</summary>
+    public long WeighedBytes => Math.Max(0, Bytes - NoiseBytes);
+
+    public long Load { get; } = status.Load;
+
+    public int HealthyVoters { get; set; }
+
+    public bool IsAllHealthy => HealthyVoters == voters.Length;
+
+    public Hold Hold { get; set; }
+
+    public bool IsFree => Hold == Hold.None;
+
+    /// <summary>The most urgent move that it needs and cannot begin.</summary>
+    public Need? Unmet { get; set; }
+
+    /// <summary>The last move that an operator made, if it is recent.</summary>
+    public ClusterOperation? OperatorsMove { get; set; }
+
+    /// <summary>The target of its last move that was undone.</summary>
+    public NodeId FailedTarget { get; set; }
+
+    public bool IsHealthyOn(BoardNode node) => node.IsSound || (node.Status.IsUp && node.Status.DamagedMillis(Record) is null);
+
+    public bool VotesOn(BoardNode node)
+    {
+        foreach (BoardNode voter in voters)
+            if (voter == node) return true;
+        return false;
+    }
+
+    public int VotersIn(int zone, BoardNode? except)
+    {
+        int count = 0;
+        foreach (BoardNode voter in voters)
+            if (voter.Zone == zone && voter != except) count++;
+        return count;
+    }
+
+    /// <summary>How many other voters are in this voter's zone.</summary>
+    public int Neighbours(BoardNode voter) => VotersIn(voter.Zone, voter);
+
+    /// <summary>Whether the voters are spread over zones at least as well after such a move.</summary>
+    public bool KeepsSpread(BoardNode from, int toZone) => from.Zone == toZone || VotersIn(toZone, from) <= Neighbours(from);
+}

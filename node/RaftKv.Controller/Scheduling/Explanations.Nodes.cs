@@ -1,0 +1,102 @@
+using static RaftKv.Controller.Phrases;
+
+namespace RaftKv.Controller;
+
+/// <content>What the scheduler does with a node.</content>
+public static partial class Explanations
+{
+    private const string BalanceIsOff = "The setting balance is off, so no replica or leader moves to even out the nodes.";
+    private const int MaxListedWaits = 10;
+
+    /// <summary>Whole sentences. The node must be in the view.</summary>
+    public static IReadOnlyList<string> OfNode(ClusterView view, NodeId id)
+    {
+        Board board = Scheduler.Round(view, view.State.Number);
+        BoardNode node = board.Node(id);
+        BoardShard[] held = Array.FindAll(board.Shards, shard => shard.Record.IsOn(id));
+        BoardShard[] data = Array.FindAll(held, shard => !shard.IsController);
+        BoardShard[] led = Array.FindAll(data, shard => shard.Leader == node);
+        List<string> lines =
+        [
+            $"Node {NameAndZone(node)} {Standing(board, node)}.",
+            $"It holds {Count(data.Length, "replica")} with {Size(data.Sum(shard => shard.Bytes))}, "
+                + $"and leads {Count(led.Length, "shard")} with {led.Sum(shard => shard.Load)} requests/s.",
+        ];
+        if (held.Length > data.Length) lines.Add("It also holds a replica of the controller, shard 0.");
+        lines.AddRange(Activity(board, move => move.From == id || move.To == id, move => move.From == id || move.To == id));
+
+        var waits = held.Where(shard => Wait(shard) is not null && (!shard.IsFree || shard.Unmet!.From == node)).GroupBy(Wait);
+        foreach (var same in waits.Take(MaxListedWaits))
+        {
+            string others = same.Count() > 1 ? $" The same holds for {Count(same.Count() - 1, "other shard")}." : "";
+            lines.Add($"Shard {same.First().Record.Id.Value} {same.Key}.{others}");
+        }
+
+        if (node.TakesReplicas) lines.Add(board.Settings.Balance ? Balancing(board, node) : BalanceIsOff);
+        return lines;
+    }
+
+    /// <summary>One for each replica of the node, by shard, as if the node were draining. The node must be in the view.</summary>
+    public static IReadOnlyList<ReplicaFate> Emptying(ClusterView view, NodeId id)
+    {
+        Board board = new(AsDraining(view, view.Nodes[id]), view.State.Number);
+        Placement placement = new(board, ignoresTurns: true);
+        return [.. board.Shards.Where(shard => shard.Record.IsOn(id)).Select(shard => Fate(board, placement, shard, board.Node(id)))];
+    }
+
+    private static ClusterView AsDraining(ClusterView view, NodeStatus node)
+    {
+        if (node.Record.State != NodeState.Active) return view;
+        NodeRecord record = node.Record with { State = NodeState.Draining };
+        return view with
+        {
+            State = view.State with { Nodes = view.State.Nodes.SetItem(node.Id, record) },
+            Nodes = new(view.Nodes) { [node.Id] = node with { Record = record } },
+        };
+    }
+
+    private static ReplicaFate Fate(Board board, Placement placement, BoardShard shard, BoardNode node)
+    {
+        GroupId id = shard.Record.Id;
+        if (board.View.State.OpenOn(id) is { } open)
+        {
+            return open.From == node.Id && open.State == OperationState.Running
+                ? new ReplicaFate(id, open.To, shard.Status.Report?.WaitsFor ?? "a leader to report")
+                : new ReplicaFate(id, default, $"operation {open.Id} to end");
+        }
+
+        if (!shard.IsFree) return new ReplicaFate(id, default, Awaited(shard));
+        if (!shard.VotesOn(node)) return new ReplicaFate(id, default, "");
+        Need need = placement.Evict(shard, node);
+        if (need.Lack == Lack.None) board.Move(shard, node, need.To, need.Reason);
+        return new ReplicaFate(id, need.To?.Id ?? default, Awaited(shard, need));
+    }
+
+    private static string Standing(Board board, BoardNode node) => node switch
+    {
+        { Status.IsUp: false, IsLeaving: true } => $"is being emptied, and has been silent for {Time(node.Status.SilentMillis)}",
+        { IsLeaving: true } => "is being emptied, so it gets no replicas or leaders",
+        { Status.IsUp: false } => $"has been silent for {Time(node.Status.SilentMillis)}, so it gets no replicas or leaders. "
+            + $"Its replicas are rebuilt elsewhere after down-after ({Time(board.Settings.DownAfterMillis)})",
+        { Status.Report.RoomBytes: <= 0 } => "has no room on its disk, so it gets no replicas or leaders",
+        { Replicas: >= BoardNode.MaxReplicas } => $"has reached the limit of {BoardNode.MaxReplicas} replicas",
+        { IsBackedOff: true } => $"gets no replicas for {Time(board.View.Pace.SettleMillis)}, because a move to it was undone",
+        _ => "is up and takes replicas",
+    };
+
+    private static string Balancing(Board board, BoardNode node)
+    {
+        if (Emptier(board, node).FirstOrDefault() is { } to) return $"It holds more than {to.Name}. {WhyNone(node, to)}";
+        if (board.Takers.Where(other => Differs(other, node)).MaxBy(other => other.CountLevel) is { } from)
+            return $"It holds less than {from.Name}. {WhyNone(from, node)}";
+        return $"Counting the moves under way, it is within {100 * ReplicaBalance.Margin:0} % or one replica of every other node.";
+    }
+
+    private static string WhyNone(BoardNode from, BoardNode to)
+    {
+        IEnumerable<string> reasons = from.Shards.CountBy(shard => WhyNot(shard, from, to))
+            .OrderByDescending(same => same.Value).ThenBy(same => same.Key, StringComparer.Ordinal)
+            .Select(same => $"{same.Key} ({Count(same.Value, "shard")})");
+        return $"Nothing more moves from {from.Name} to {to.Name} now: {string.Join("; ", reasons.DefaultIfEmpty("other moves come first"))}.";
+    }
+}

@@ -1,0 +1,106 @@
+using static RaftKv.Controller.Phrases;
+
+namespace RaftKv.Controller;
+
+/// <summary>What becomes of a replica when its node is emptied. With neither a target nor a wait, it goes without a successor.</summary>
+/// <param name="To">Default: none.</param>
+/// <param name="WaitsFor">Completes "waits for". Empty if only the limits on concurrent moves can delay it.</param>
+public sealed record ReplicaFate(GroupId Shard, NodeId To, string WaitsFor);
+
+/// <summary>Tells an operator what the scheduler does and why. It runs a round of the scheduler, and puts the findings in words.</summary>
+public static partial class Explanations
+{
+    /// <summary>Whole sentences. The shard must be in the view.</summary>
+    public static IReadOnlyList<string> OfShard(ClusterView view, GroupId id)
+    {
+        Board board = Scheduler.Round(view, view.State.Number);
+        BoardShard shard = board.Shard(id);
+        List<string> lines = [.. Voters(board, shard), .. Activity(board, on => on.Shard == id, move => move.Shard == id)];
+        if (Wait(shard) is { } wait) lines.Add($"It {wait}.");
+        if (shard.IsController) lines.Add("It is the controller: it never splits, and does not count in the balance.");
+        else if (shard.IsFree) lines.AddRange([Splitting(board, shard), .. Balancing(board, shard)]);
+        return lines;
+    }
+
+    private static IEnumerable<string> Voters(Board board, BoardShard shard)
+    {
+        BoardNode[] voters = [.. shard.Record.Voters.Select(voter => board.Node(voter.Node)).OrderBy(n => n.Name, StringComparer.Ordinal)];
+        yield return $"Shard {shard.Record.Id.Value} should have {Count(new Placement(board).Wanted(shard), "voter")}, "
+            + $"and has {voters.Length}: {string.Join(", ", voters.Select(NameAndZone))}.";
+        if (shard is { IsFree: true, IsAllHealthy: true, Unmet: null } && voters.Any(voter => shard.Neighbours(voter) > 0))
+            yield return "Some voters share a zone, because too few zones have a node that takes replicas.";
+
+        string limit = $"down-after ({Time(board.Settings.DownAfterMillis)})";
+        foreach (BoardNode voter in voters.Where(voter => !shard.IsHealthyOn(voter)))
+        {
+            yield return voter.Status.IsUp
+                ? $"Its store on {voter.Name} has been damaged for {Time(voter.Status.DamagedMillis(shard.Record)!.Value)}. "
+                    + $"A damaged replica is replaced after {limit}."
+                : $"Node {voter.Name} has been silent for {Time(voter.Status.SilentMillis)}. "
+                    + $"A replica is replaced when the controller and the shard's leader have both missed its node for {limit}.";
+        }
+    }
+
+    private static string NameAndZone(BoardNode node) =>
+        node.Status.Record.Facts.Zone is { Length: > 0 } zone ? $"{node.Name} (zone {zone})" : node.Name;
+
+    private static IEnumerable<string> Activity(Board board, Func<ClusterOperation, bool> concerns, Func<LeaderMove, bool> concernsLeader)
+    {
+        ClusterState state = board.View.State;
+        foreach (ClusterOperation open in state.Open.Where(open => open.IsOnShard && concerns(open)))
+        {
+            string wait = board.View.Shards[open.Shard].Report is { WaitsFor.Length: > 0 } said ? $" It waits for {said.WaitsFor}." : "";
+            yield return open.State == OperationState.Cancelling
+                ? $"Operation {open.Id} on shard {open.Shard.Value} is being taken back: {open.Note}.{wait}"
+                : $"Operation {open.Id} is under way to {Action(state, open)}.{wait}";
+        }
+
+        foreach (ClusterOperation planned in board.Operations.Where(concerns)) yield return $"The next round will {Action(state, planned)}.";
+        foreach (var (shard, from, to) in board.LeaderMoves.Where(concernsLeader))
+            yield return $"The next round will hand the leadership of shard {shard.Value} from {state.NameOf(from)} to {state.NameOf(to)}.";
+    }
+
+    private static string? Wait(BoardShard shard) => shard switch
+    {
+        { Hold: Hold.Busy } => null,
+        { IsFree: false } => $"waits for {Awaited(shard)}",
+        { Unmet: { } need } => $"needs a move, because {Cause(need.Reason, need.From?.Name)}. The move waits for {Awaited(shard, need)}",
+        _ => null,
+    };
+
+    private static string Splitting(Board board, BoardShard shard)
+    {
+        if (board.View.State.HasOneShard || Splits.IsOverLimit(board, shard))
+            return $"It is not split: {Splits.Judge(board, shard).Obstacle ?? "other changes come first"}.";
+        return $"It takes {Size(shard.Bytes)} and serves {shard.Load} requests/s. It splits above {Size(board.Settings.MaxShardBytes)} of "
+            + $"live data, or after {Time(board.View.Pace.HotMillis)} at {board.Settings.SplitLoad} requests/s.";
+    }
+
+    private static List<string> Balancing(Board board, BoardShard shard)
+    {
+        if (!board.Settings.Balance) return [BalanceIsOff];
+        List<string> lines = [];
+        foreach (BoardNode from in shard.Voters.Where(voter => voter.TakesReplicas))
+        {
+            if (Emptier(board, from).FirstOrDefault(node => !shard.VotesOn(node)) is { } to)
+                lines.Add($"It does not move from {from.Name} to the emptier {to.Name}: {WhyNot(shard, from, to)}.");
+        }
+
+        if (lines.Count == 0) lines.Add("No move of it would even out the nodes by more than the margin.");
+        lines.Add($"Node {shard.Leader!.Name} has led it for {Time(shard.Status.LedMillis)}. " + (Leaders.IsSettled(board, shard)
+            ? "A leader stays until a hand-over evens out load or leaders by more than the margin."
+            : $"The balance leaves a leader alone for {Time(board.View.Pace.SettleMillis)}."));
+        foreach (BoardNode voter in shard.Voters.Where(voter => voter != shard.Leader))
+            if (Leaders.Obstacle(shard, voter) is { } why) lines.Add($"Node {voter.Name} is not given the leadership: {why}.");
+        return lines;
+    }
+
+    private static string WhyNot(BoardShard shard, BoardNode from, BoardNode to) =>
+        ReplicaBalance.Obstacle(shard, from, to) ?? "the move would gain too little";
+
+    private static bool Differs(BoardNode from, BoardNode to) =>
+        ReplicaBalance.DiffersInCount(from, to) || ReplicaBalance.DiffersInBytes(from, to);
+
+    private static IEnumerable<BoardNode> Emptier(Board board, BoardNode from) =>
+        board.Takers.Where(to => Differs(from, to)).OrderBy(to => to.CountLevel);
+}

@@ -1,0 +1,68 @@
+namespace RaftKv.Controller;
+
+/// <summary>The scheduler's findings as parts of sentences.</summary>
+internal static class Phrases
+{
+    public static string Count(long count, string noun) => count == 1 ? $"1 {noun}" : $"{count} {noun}s";
+
+    public static string Time(long millis) => millis < 120_000 ? $"{millis / 1000.0:0.#} s" : $"{millis / 60_000.0:0.#} min";
+
+    public static string Size(long bytes) => bytes switch
+    {
+        >= Limits.Gibi => $"{(double)bytes / Limits.Gibi:0.#} GiB",
+        >= Limits.Mebi => $"{(double)bytes / Limits.Mebi:0.#} MiB",
+        _ => $"{(double)bytes / Limits.Kibi:0.#} KiB",
+    };
+
+    /// <summary>Follows "to" or "will".</summary>
+    public static string Action(ClusterState state, ClusterOperation operation)
+    {
+        string shard = $"shard {operation.Shard.Value}";
+        string action = operation switch
+        {
+            { Kind: OperationKind.Split } => $"split {shard} at {operation.At:x16}",
+            { From.Value: 0 } => $"add a replica of {shard} on {state.NameOf(operation.To)}",
+            { To.Value: 0 } => $"remove the replica of {shard} on {state.NameOf(operation.From)}",
+            _ => $"move {shard} from {state.NameOf(operation.From)} to {state.NameOf(operation.To)}",
+        };
+        return $"{action}, because {Cause(operation.Reason, state.NameOf(operation.From))}";
+    }
+
+    /// <summary>Follows "because".</summary>
+    public static string Cause(OperationReason reason, string? from) => reason switch
+    {
+        OperationReason.Operator => "an operator asked for it",
+        OperationReason.Down => $"{from} is down",
+        OperationReason.Damaged => $"its store on {from} is damaged",
+        OperationReason.Drain or OperationReason.NewDisk => $"{from} is being emptied",
+        OperationReason.TooFewReplicas => "it has too few replicas",
+        OperationReason.TooManyReplicas => "it has too many replicas",
+        OperationReason.Zone => $"{from} shares its zone with another voter",
+        OperationReason.Balance => "that evens out the nodes",
+        OperationReason.Size => "it is larger than max-shard-size",
+        OperationReason.Load => "its load is above split-load",
+        OperationReason.HotKey => "one key has most of its load",
+        _ => throw new ArgumentOutOfRangeException(nameof(reason)),
+    };
+
+    /// <summary>Follows "waits for". Empty if the shard is free or busy.</summary>
+    public static string Awaited(BoardShard shard) => shard.Hold switch
+    {
+        Hold.NoQuorum => $"a quorum: {shard.HealthyVoters} of its {Count(shard.Voters.Length, "voter")} can vote",
+        Hold.NoLeader => "a leader to report",
+        Hold.OtherEpoch => "its last change to be recorded",
+        Hold.BackedOff => "the end of the pause after a move that was undone",
+        _ => "",
+    };
+
+    /// <summary>Follows "waits for". Empty if nothing is lacking.</summary>
+    public static string Awaited(BoardShard shard, Need need) => need.Lack switch
+    {
+        Lack.Turn => "its turn: its leader or its targets are busy with other moves, or pause after one that was undone",
+        Lack.Node when need.Reason == OperationReason.Zone => "another node in a zone with fewer of its voters",
+        Lack.Node => "a node that takes replicas and has none of this shard",
+        Lack.Room => $"a node with room for {Size(shard.Bytes)} and fewer than {BoardNode.MaxReplicas} replicas",
+        Lack.HealthyVoters => "enough other voters to be healthy",
+        _ => "",
+    };
+}

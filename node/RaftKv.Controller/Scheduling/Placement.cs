@@ -1,0 +1,124 @@
+namespace RaftKv.Controller;
+
+/// <summary>The moves that do not depend on the balance setting: repairs, the number of voters, drains and zones.</summary>
+/// <param name="ignoresTurns">See <see cref="Targets"/>.</param>
+internal sealed class Placement(Board board, bool ignoresTurns = false)
+{
+    private readonly Targets _targets = new(board, ignoresTurns);
+    private readonly int[] _zones = [.. board.Takers.Select(node => node.Zone).Distinct()];
+
+    public void Plan()
+    {
+        BoardShard[] shards = Array.FindAll(board.Shards, shard => shard.IsFree && !IsInOrder(shard));
+        if (shards.Length == 0) return;
+        shards = ByUrgency(shards);
+        foreach (Func<BoardShard, Need?> rule in (Func<BoardShard, Need?>[])[StrayLearner, Surplus, Repair, Shortage, Drain, Spread])
+        {
+            foreach (BoardShard shard in shards)
+            {
+                if (!shard.IsFree || shard.Unmet?.Lack == Lack.Turn || rule(shard) is not { } need) continue;
+                if (need.Lack == Lack.None && shard.Leader!.Outgoing >= BoardNode.MaxOutgoing) need = need with { Lack = Lack.Turn };
+                if (need.Lack == Lack.None) board.Move(shard, need.From, need.To, need.Reason);
+                else if (shard.Unmet is null || need.Lack == Lack.Turn) shard.Unmet = need;
+            }
+        }
+    }
+
+    /// <summary>Two voters of shard 0 stay two: they survive no more failures than one, but they keep a second copy of the state.</summary>
+    public int Wanted(BoardShard shard) => shard.IsController
+        ? Math.Max(board.View.State.WantedVoters(GroupId.Controller), Math.Min(2, shard.Voters.Count(voter => !voter.IsLeaving)))
+        : board.Settings.Replicas;
+
+    /// <summary>How a voter that is lost, or whose node is being emptied, leaves the shard.</summary>
+    public Need Evict(BoardShard shard, BoardNode voter)
+    {
+        OperationReason reason = Loss(shard, voter) ?? OperationReason.Drain;
+        if (IsSpare(shard, voter)) return new Need(reason, voter);
+        Need need = _targets.Find(shard, voter, reason);
+
+        // A node that is merely down may come back with its data. These two never will.
+        return need.HasNoTarget && (reason == OperationReason.Damaged || IsGone(voter)) ? new Need(reason, voter) : need;
+    }
+
+    private bool IsInOrder(BoardShard shard)
+    {
+        foreach (BoardNode voter in shard.Voters)
+            if (voter.IsLeaving || IsCrowded(shard, voter)) return false;
+        return shard.IsAllHealthy && shard.Voters.Length == Wanted(shard) && shard.Record.Learners.IsEmpty;
+    }
+
+    /// <summary>If a round cannot search for all, each begins elsewhere. Otherwise shards without a target could starve the rest.</summary>
+    private BoardShard[] ByUrgency(BoardShard[] shards)
+    {
+        bool areMany = (long)shards.Length * board.Takers.Length > Targets.MaxLooks / 16;
+        int first = areMany ? (int)board.Random.Fork((ulong)board.View.WallMillis).Below(shards.Length) : 0;
+        IEnumerable<BoardShard> rotated = shards.Skip(first).Concat(shards.Take(first));
+        return [.. rotated.GroupBy(shard => shard.IsController ? 0 : shard.HealthyVoters).OrderBy(same => same.Key).SelectMany(same => same)];
+    }
+
+    private Need? StrayLearner(BoardShard shard) =>
+        shard.Record.Learners is [var learner, ..] ? new Need(OperationReason.TooManyReplicas, board.Node(learner.Node)) : null;
+
+    private Need? Surplus(BoardShard shard)
+    {
+        if (shard.Voters.Length <= Wanted(shard)) return null;
+        BoardNode? spare = shard.Voters.Where(voter => IsSpare(shard, voter)).MaxBy(voter =>
+            (!shard.IsHealthyOn(voter), voter.IsLeaving, shard.Neighbours(voter), shard.IsController ? 0 : voter.CountLevel,
+                voter != shard.Leader));
+        if (spare is null) return new Need(OperationReason.TooManyReplicas, null, Lack: Lack.HealthyVoters);
+        return new Need(Loss(shard, spare) ?? (spare.IsLeaving ? OperationReason.Drain : OperationReason.TooManyReplicas), spare);
+    }
+
+    private Need? Repair(BoardShard shard)
+    {
+        Need? need = null;
+        foreach (BoardNode voter in shard.Voters)
+            if (need is null or { HasNoTarget: true } && Loss(shard, voter) is not null) need = Evict(shard, voter);
+        return need;
+    }
+
+    private Need? Shortage(BoardShard shard) =>
+        shard.Voters.Length < Wanted(shard) ? _targets.Find(shard, null, OperationReason.TooFewReplicas) : null;
+
+    private Need? Drain(BoardShard shard) =>
+        shard.Voters.Where(voter => voter.IsLeaving).MinBy(shard.IsHealthyOn) is { } leaving ? Evict(shard, leaving) : null;
+
+    private Need? Spread(BoardShard shard)
+    {
+        if (!shard.IsAllHealthy) return null;
+        BoardNode? from = shard.Voters.Where(voter => IsCrowded(shard, voter))
+            .MaxBy(voter => (shard.Neighbours(voter), voter.Replicas, voter != shard.Leader));
+        return from is null ? null : _targets.Find(shard, from, OperationReason.Zone);
+    }
+
+    /// <summary>Whether the voter would have fewer neighbours in another zone.</summary>
+    private bool IsCrowded(BoardShard shard, BoardNode voter)
+    {
+        int neighbours = shard.Neighbours(voter);
+        if (neighbours == 0) return false;
+        foreach (int zone in _zones)
+            if (shard.VotersIn(zone, voter) < neighbours) return true;
+        return false;
+    }
+
+    /// <summary>Whether the voter is one too many, and may go without a successor. The shard's leader checks this again.</summary>
+    private bool IsSpare(BoardShard shard, BoardNode voter)
+    {
+        int wanted = Wanted(shard);
+        if (shard.Voters.Length <= wanted) return false;
+        if (Loss(shard, voter) is not null) return true;
+        BoardNode[] healthy = Array.FindAll(shard.Voters, other => other != voter && shard.IsHealthyOn(other));
+        return 2 * healthy.Length > shard.Voters.Length - 1 && healthy.Count(other => voter.IsLeaving || !other.IsLeaving) >= wanted;
+    }
+
+    /// <summary>Why the voter is given up; null if it is healthy, or may still recover.</summary>
+    private OperationReason? Loss(BoardShard shard, BoardNode voter)
+    {
+        if (voter.IsSound) return null;
+        if (IsGone(voter)) return OperationReason.Drain;
+        if (!voter.Status.IsUp) return board.View.IsDead(shard.Status, voter.Id) ? OperationReason.Down : null;
+        return voter.Status.DamagedMillis(shard.Record) >= board.Settings.DownAfterMillis ? OperationReason.Damaged : null;
+    }
+
+    private static bool IsGone(BoardNode node) => node.Status is { IsUp: false, Record.State: NodeState.Removing };
+}

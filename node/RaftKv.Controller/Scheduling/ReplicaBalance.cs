@@ -1,0 +1,123 @@
+namespace RaftKv.Controller;
+
+/// <summary>
+/// Evens out replicas, by count and then by bytes. It compares pairs of nodes between which the zones allow a move. When no such pair
+/// differs by more than the margin, every node is within the margin of the mean of those that it can be compared with.
+/// </summary>
+/// <remarks>
+/// It comes to rest: a move for count lowers Σ replicas² / share, and a move for bytes lowers Σ bytes² / share without raising the former.
+/// </remarks>
+internal static class ReplicaBalance
+{
+    public const double Margin = 0.1;
+
+    /// <summary>A node looks through its shards for so many targets. This bounds the time of a round.</summary>
+    private const int MaxTries = 8;
+
+    public static void Plan(Board board)
+    {
+        int before = board.Operations.Count;
+        for (int i = 0; i < BoardNode.MaxIncoming; i++)
+            if (!Pass(board, node => node.CountLevel, DiffersInCount, TryForCount)) break;
+
+        // Moves for count choose their shards by size, and often even out the bytes too.
+        if (board.Operations.Count == before) Pass(board, node => node.ByteLevel, DiffersInBytes, TryForBytes);
+    }
+
+    /// <summary>For equal shares, the first condition is a difference of two replicas.</summary>
+    public static bool DiffersInCount(BoardNode from, BoardNode to) =>
+        (from.Replicas - 0.75) * to.CountShare > (to.Replicas + 0.75) * from.CountShare && from.CountLevel > (1 + Margin) * to.CountLevel;
+
+    public static bool DiffersInBytes(BoardNode from, BoardNode to) =>
+        from.ByteLevel - to.ByteLevel > Math.Max(2 * BoardShard.NoiseBytes, Margin * to.ByteLevel);
+
+    /// <summary>Why the balance does not make this move; null if it may.</summary>
+    public static string? Obstacle(BoardShard shard, BoardNode from, BoardNode to)
+    {
+        if (shard.VotesOn(to)) return "the shard is on both nodes";
+        if (!shard.KeepsSpread(from, to.Zone)) return "the shard would be spread over zones less well";
+        if (!shard.IsAllHealthy) return "a voter of the shard is not healthy";
+        if (!shard.IsFree || shard.Unmet?.Lack == Lack.Turn) return "the shard waits for something else";
+        if (shard.OperatorsMove is { } move && (move.To == from.Id || move.From == to.Id)) return "it would take back an operator's move";
+        if (!to.HasRoomFor(2 * shard.Bytes)) return "the target has too little room";
+        if (to.IsBackedOff) return "a move to the target was undone a moment ago";
+        return to.CanReceiveNow && shard.Leader!.Outgoing < BoardNode.MaxOutgoing ? null : "other moves come first";
+    }
+
+    /// <summary>The fullest node gives to the emptiest, until each has received once. Returns whether anything moves.</summary>
+    private static bool Pass(
+        Board board, Func<BoardNode, double> level, Func<BoardNode, BoardNode, bool> differs, Func<Board, BoardNode, BoardNode, bool> tryMove)
+    {
+        if (board.Takers.Length == 0 || board.Takers.Max(level) <= (1 + Margin) * board.Takers.Min(level)) return false;
+        List<BoardNode> targets = [.. board.Takers.Where(node => node.CanReceiveNow && node.HasRoomFor(0)).OrderBy(level)];
+        PriorityQueue<int, (double, int)> sources = new(board.Takers.Select((node, i) => (i, (-level(node), i))));
+        int before = targets.Count;
+        while (targets.Count > 0 && sources.TryDequeue(out int index, out _))
+        {
+            BoardNode from = board.Takers[index];
+            IEnumerable<BoardNode> emptier = Reachable(from, targets.Where(to => differs(from, to)));
+            if (emptier.Take(MaxTries).FirstOrDefault(to => tryMove(board, from, to)) is not { } taken) continue;
+            targets.Remove(taken);
+            sources.Enqueue(index, (-level(from), index));
+        }
+
+        return targets.Count < before;
+    }
+
+    /// <summary>Those of the nodes whose zone could take one of this node's replicas.</summary>
+    public static IEnumerable<BoardNode> Reachable(BoardNode from, IEnumerable<BoardNode> nodes)
+    {
+        Dictionary<int, BoardShard?> fitting = [];
+        foreach (BoardNode node in nodes)
+        {
+            int zone = node.Zone;
+            if (!fitting.TryGetValue(zone, out BoardShard? shard)) fitting[zone] = shard = from.Shards.Find(s => s.KeepsSpread(from, zone));
+            if (shard is not null) yield return node;
+        }
+    }
+
+    private static bool TryForCount(Board board, BoardNode from, BoardNode to)
+    {
+        double moves = Math.Max(1, (from.CountLevel - to.CountLevel) / ((1 / from.CountShare) + (1 / to.CountShare)));
+        if (Nearest(from, to, EveningBytes(from, to) / moves, double.MaxValue) is not { } shard) return false;
+        board.Move(shard, from, to, OperationReason.Balance);
+        return true;
+    }
+
+    /// <summary>Where one move would upset the counts, a large replica is exchanged for a small one.</summary>
+    private static bool TryForBytes(Board board, BoardNode from, BoardNode to)
+    {
+        if (from.IsInFlux || to.IsInFlux) return false;
+        bool isExchange = (from.Replicas - 0.5) * to.CountShare < (to.Replicas + 0.5) * from.CountShare;
+        BoardShard? small = isExchange ? Nearest(to, from, 0, double.MaxValue) : null;
+        if (isExchange && small is null) return false;
+
+        double evening = EveningBytes(from, to);
+        long back = small?.WeighedBytes ?? 0;
+        if (Nearest(from, to, evening + back, 1.5 * evening) is not { } large) return false;
+        if (large.WeighedBytes - back < Math.Max(BoardShard.NoiseBytes, large.WeighedBytes / 4)) return false;
+        if (large.Leader == small?.Leader && large.Leader!.Outgoing + 2 > BoardNode.MaxOutgoing) return false;
+
+        board.Move(large, from, to, OperationReason.Balance);
+        if (small is not null) board.Move(small, to, from, OperationReason.Balance);
+        return true;
+    }
+
+    /// <summary>How many bytes must move for both nodes to be equally full.</summary>
+    private static double EveningBytes(BoardNode from, BoardNode to) =>
+        (from.ByteLevel - to.ByteLevel) / ((1 / from.ByteShare) + (1 / to.ByteShare));
+
+    /// <summary>The movable shard that is nearest to a size. A follower is preferred, because it moves without a hand-over.</summary>
+    private static BoardShard? Nearest(BoardNode from, BoardNode to, double bytes, double maxBytes)
+    {
+        BoardShard? best = null;
+        double least = double.MaxValue;
+        foreach (BoardShard shard in from.Shards)
+        {
+            double distance = Math.Abs(shard.WeighedBytes - bytes) + (shard.Leader == from ? BoardShard.NoiseBytes : 0);
+            if (distance < least && shard.WeighedBytes <= maxBytes && Obstacle(shard, from, to) is null) (best, least) = (shard, distance);
+        }
+
+        return best;
+    }
+}

@@ -1,0 +1,31 @@
+namespace RaftKv.Controller;
+
+/// <summary>A leadership that should move. It is a hint to the leader, and no entry of shard 0.</summary>
+public sealed record LeaderMove(GroupId Shard, NodeId From, NodeId To);
+
+/// <summary>What one round of the scheduler wants to begin.</summary>
+public sealed record Plan(IReadOnlyList<ClusterOperation> Operations, IReadOnlyList<LeaderMove> Leaders);
+
+/// <summary>Decides which replicas and leaders move, and which shards split. Pure. docs/internals/scheduler.md has the rules.</summary>
+public static class Scheduler
+{
+    /// <param name="seed">Chooses among nodes and shards that are equally good.</param>
+    public static Plan Plan(ClusterView view, ulong seed)
+    {
+        Board board = Round(view, seed);
+        return new Plan(board.Operations, board.LeaderMoves);
+    }
+
+    /// <summary>Each rule gets the shards, and the share of the nodes' limits, that the rules before it have left.</summary>
+    internal static Board Round(ClusterView view, ulong seed)
+    {
+        Board board = new(view, seed);
+        new Placement(board).Plan();
+        Leaders.PlanDrains(board);
+        Splits.Plan(board);
+        if (!view.State.Settings.Balance) return board;
+        ReplicaBalance.Plan(board);
+        Leaders.PlanBalance(board);
+        return board;
+    }
+}

@@ -1,0 +1,50 @@
+namespace RaftKv.Controller;
+
+/// <summary>Splits by size and by load.</summary>
+internal static class Splits
+{
+    public static void Plan(Board board)
+    {
+        // The few hot shards go first. Many large ones could keep them waiting for long.
+        foreach (BoardShard shard in board.Shards.Where(shard => shard.IsFree && IsOverLimit(board, shard)).OrderByDescending(s => s.Load))
+            if (Judge(board, shard) is { Obstacle: null } cut) board.Split(shard, cut.At, cut.Reason);
+    }
+
+    public static bool IsOverLimit(Board board, BoardShard shard) => !shard.IsController && (IsLarge(board, shard) || IsHot(board, shard));
+
+    /// <summary>For a free shard that is over a limit.</summary>
+    public static Cut Judge(Board board, BoardShard shard)
+    {
+        if (board.View.State.HasOneShard) return No("a cluster's only shard is split only by an operator");
+        if (shard.Unmet?.Lack == Lack.Turn) return No("a move comes first");
+        if (shard.Voters.Any(voter => voter.Replicas >= BoardNode.MaxReplicas))
+            return No($"one of its nodes has reached the limit of {BoardNode.MaxReplicas} replicas");
+        if (shard.Voters.Any(voter => voter.Splits >= BoardNode.MaxSplits)) return No("one of its nodes is busy with other splits");
+
+        ulong middle = shard.Status.Report!.MiddleHash;
+        if (IsLarge(board, shard) && shard.Record.CanCutAt(middle)) return new Cut(middle, OperationReason.Size);
+        if (!IsHot(board, shard)) return No("nearly all of its bytes have one hash");
+        if (LoadCut.Of(shard.Status) is not { } cut) return No("no cut divides its sampled load");
+        if (!CanShareLoad(board, shard)) return No("no other node has room to lead one half");
+        return new Cut(cut.At, cut.IsolatesHotKey ? OperationReason.HotKey : OperationReason.Load);
+    }
+
+    private static bool IsLarge(Board board, BoardShard shard) => shard.Status.Report?.LiveBytes > board.Settings.MaxShardBytes;
+
+    private static bool IsHot(Board board, BoardShard shard) => shard.Status.HotMillis >= board.View.Pace.HotMillis;
+
+    /// <summary>Half of a shard with a single voter gets another leader only if the balance moves it.</summary>
+    private static bool CanShareLoad(Board board, BoardShard shard)
+    {
+        BoardNode leader = shard.Leader!;
+        IEnumerable<BoardNode> others = shard.Voters.Length > 1
+            ? shard.Voters.Where(voter => Leaders.MayLead(shard, voter))
+            : board.Takers.Where(node => node.Replicas < leader.Replicas && node.HasRoomFor(shard.Bytes));
+        return others.Any(node => node != leader && node.Load + (shard.Load / 2) <= 0.9 * leader.Load);
+    }
+
+    private static Cut No(string obstacle) => new(0, default, obstacle);
+
+    /// <param name="Obstacle">Why the shard is not split now; null if it is.</param>
+    public readonly record struct Cut(ulong At, OperationReason Reason, string? Obstacle = null);
+}
