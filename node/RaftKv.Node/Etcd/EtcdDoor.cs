@@ -9,14 +9,14 @@ using RaftKv.Node.Http;
 namespace RaftKv.Node.Etcd;
 
 /// <summary>Brings the requests of etcd's API to the shards, and makes the headers of the answers.</summary>
-internal sealed class EtcdDoor(Door door, ShardMap map, DiskIdentity identity)
+internal sealed class EtcdDoor(Door door, LiveMap live, DiskIdentity identity)
 {
     /// <summary>As etcd's default, whatever the limits of the HTTP API are.</summary>
     public const int MaxRequestBytes = 3 * Limits.Mebi / 2;
 
     private const int MaxKeysNamed = 10;
 
-    public ShardMap Map => map;
+    public ShardMap Map => live.Current;
 
     public Limits Limits => door.Limits;
 
@@ -39,6 +39,7 @@ internal sealed class EtcdDoor(Door door, ShardMap map, DiskIdentity identity)
     /// </summary>
     public ShardDescription ShardOf(IEnumerable<EtcdRange> ranges)
     {
+        ShardMap map = Map;
         if (map.Shards.Length == 1) return map.Shards[0];
         ShardDescription? shard = null;
         List<string> named = [];
@@ -57,20 +58,30 @@ internal sealed class EtcdDoor(Door door, ShardMap map, DiskIdentity identity)
             $"{ErrorCode.SpansShards.Code}: {string.Join(", ", named)}. This cluster has {map.Shards.Length} shards, and a call of etcd's API needs all its keys in one. Give them the same {{tag}}, list them over HTTP, or use a cluster of one shard."));
     }
 
+    /// <summary>The hash that a call on these ranges is routed by. Throws as <see cref="ShardOf"/> does.</summary>
+    public ulong HashOf(IReadOnlyList<EtcdRange> ranges)
+    {
+        ShardDescription shard = ShardOf(ranges);
+        return ranges is [{ Hash: { } first }, ..] ? first : shard.Range.Start;
+    }
+
     /// <summary>The shard of a call that is about no key. Only a cluster of one shard has one.</summary>
-    public ShardDescription OnlyShard(string call) => map.Shards.Length == 1
-        ? map.Shards[0]
-        : throw new RpcException(new Status(StatusCode.FailedPrecondition, $"{ErrorCode.SpansShards.Code}: {call} needs a cluster of one shard. This one has {map.Shards.Length}, each with revisions of its own."));
+    public ShardDescription OnlyShard(string call) => Map.Shards is [var only]
+        ? only
+        : throw new RpcException(new Status(StatusCode.FailedPrecondition, $"{ErrorCode.SpansShards.Code}: {call} needs a cluster of one shard. This one has {Map.Shards.Length}, each with revisions of its own."));
 
     /// <summary>Throws <see cref="RpcException"/> for an answer that is an error.</summary>
     /// <param name="held">Takes the call, whose values count until it is disposed of. Null: they count until the request ends.</param>
-    public async ValueTask<KvResponse> AskAsync(KvRequest request, ulong hash, EtcdCall call, List<IDisposable>? held = null)
+    /// <param name="ranges">Of a call on several keys. It follows its hash through a split, but the split may have parted them.</param>
+    public async ValueTask<KvResponse> AskAsync(
+        KvRequest request, ulong hash, EtcdCall call, List<IDisposable>? held = null, IEnumerable<EtcdRange>? ranges = null)
     {
         PendingCall pending = door.Begin(request.Encode(), request.Operation, hash, call.Deadline);
         await using CancellationTokenRegistration registration = call.Gone.UnsafeRegister(static state => ((PendingCall)state!).Abandon(), pending);
         KvResponse answer = await pending.Completion;
         if (held is not null) held.Add(pending);
         else if (answer.ValueBytes > 0) call.Keep(pending);
+        if (answer.IsMisrouted && ranges is not null) _ = ShardOf(ranges);
         EtcdError.Checked(answer);
         if (pending.IsWrite) door.OnAnswered(pending, answer);
         return answer;

@@ -91,10 +91,10 @@ internal sealed class EtcdMethods(EtcdDoor door, KvCalls kv, ClusterCalls cluste
             "Cluster",
             service => [
                 new EtcdMethod<MemberListRequest, MemberListResponse>(service, "MemberList", "/v3/cluster/member/list", cluster.ListAsync),
-                new EtcdMethod<MemberAddRequest, MemberAddResponse>(service, "MemberAdd", "/v3/cluster/member/add", ClusterCalls.Refuse<MemberAddRequest, MemberAddResponse>),
-                new EtcdMethod<MemberRemoveRequest, MemberRemoveResponse>(service, "MemberRemove", "/v3/cluster/member/remove", ClusterCalls.Refuse<MemberRemoveRequest, MemberRemoveResponse>),
-                new EtcdMethod<MemberUpdateRequest, MemberUpdateResponse>(service, "MemberUpdate", "/v3/cluster/member/update", ClusterCalls.Refuse<MemberUpdateRequest, MemberUpdateResponse>),
-                new EtcdMethod<MemberPromoteRequest, MemberPromoteResponse>(service, "MemberPromote", "/v3/cluster/member/promote", ClusterCalls.Refuse<MemberPromoteRequest, MemberPromoteResponse>),
+                new EtcdMethod<MemberAddRequest, MemberAddResponse>(service, "MemberAdd", "/v3/cluster/member/add", ClusterCalls.AddAsync),
+                new EtcdMethod<MemberRemoveRequest, MemberRemoveResponse>(service, "MemberRemove", "/v3/cluster/member/remove", cluster.RemoveAsync),
+                new EtcdMethod<MemberUpdateRequest, MemberUpdateResponse>(service, "MemberUpdate", "/v3/cluster/member/update", ClusterCalls.UpdateAsync),
+                new EtcdMethod<MemberPromoteRequest, MemberPromoteResponse>(service, "MemberPromote", "/v3/cluster/member/promote", ClusterCalls.PromoteAsync),
             ]),
         .. Service(
             "Maintenance",

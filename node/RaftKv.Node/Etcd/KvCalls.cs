@@ -103,11 +103,11 @@ internal sealed class KvCalls(EtcdDoor door)
     {
         EtcdDoor.Check(request, EtcdTxn.RefusalOf(request));
         foreach (ByteString key in EtcdTxn.KeysPut(request)) door.CheckKey(key);
-        ShardDescription shard = door.ShardOf(EtcdTxn.Ranges(request));
+        EtcdRange[] ranges = [.. EtcdTxn.Ranges(request)];
         bool isWrite = EtcdTxn.HasWrites(request);
         KvConsistency consistency = !isWrite && EtcdTxn.IsSerializable(request) ? KvConsistency.Stale : KvConsistency.Linearizable;
         KvRequest txn = new(isWrite ? KvOperation.EtcdTxn : KvOperation.EtcdRead, default, request.ToByteArray(), Consistency: consistency);
-        KvResponse answer = await door.AskAsync(txn, shard.Range.Start, call);
+        KvResponse answer = await door.AskAsync(txn, door.HashOf(ranges), call, ranges: ranges);
         TxnResponse response = TxnResponse.Parser.ParseFrom(answer.Value.Span);
         response.Header = door.HeaderOf(answer, answer.Revision);
         return response;

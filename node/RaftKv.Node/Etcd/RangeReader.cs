@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using Grpc.Core;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
@@ -14,7 +15,7 @@ internal sealed class RangeReader(EtcdDoor door, RangeRequest asked, EtcdCall ca
     private const uint MaxChunkRows = 2_000;
     private const uint MaxChunkBytes = Limits.Mebi;
 
-    private readonly ShardDescription _shard = door.ShardOf([EtcdRange.Of(asked.Key, asked.RangeEnd)]);
+    private readonly ulong _hash = door.HashOf([EtcdRange.Of(asked.Key, asked.RangeEnd)]);
     private readonly EtcdRange _range = EtcdRange.Of(asked.Key, asked.RangeEnd);
     private ReadOnlyMemory<byte>? _next = asked.Key.Memory;
     private ulong _at = (ulong)Math.Max(0, asked.Revision);
@@ -61,9 +62,13 @@ internal sealed class RangeReader(EtcdDoor door, RangeRequest asked, EtcdCall ca
 
     private async ValueTask<KvListChunk> AskAsync(uint maxRows, bool keysOnly, bool countOnly)
     {
-        KvListRequest list = new(_shard.Range, _next!.Value, _range.End!.Value, _at, maxRows, MaxChunkBytes, keysOnly, countOnly);
-        KvResponse answer = await door.AskAsync(new KvRequest(KvOperation.List, default, list.Encode(), Consistency: ConsistencyOf(asked)), _shard.Range.Start, call, _held);
+        // A shard answers for those of the wanted hashes that it owns. Asked for one hash, it refuses after a split, and the call follows.
+        HashRange hashes = _range.Hash is null ? HashRange.Full : new HashRange(_hash, unchecked(_hash + 1));
+        KvListRequest list = new(hashes, _next!.Value, _range.End!.Value, _at, maxRows, MaxChunkBytes, keysOnly, countOnly);
+        KvResponse answer = await door.AskAsync(new KvRequest(KvOperation.List, default, list.Encode(), Consistency: ConsistencyOf(asked)), _hash, call, _held);
         KvListChunk chunk = KvListChunk.Decode(answer.Value);
+        if (chunk.Covered != hashes)
+            throw new RpcException(EtcdError.Of(ErrorCode.SpansShards, "the cluster's only shard was split while the range was read"));
         First ??= answer with { Value = default };
         (_at, _next) = (chunk.Revision, chunk.Next);
         Count += (long)chunk.Count;

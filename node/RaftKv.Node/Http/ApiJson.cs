@@ -55,7 +55,8 @@ internal sealed record ShardsJson(ShardJson[] Shards);
 
 /// <summary><c>leader</c> is null while this node knows none.</summary>
 internal sealed record ShardJson(
-    ulong Id, string Start, string End, ulong Version, ulong ConfVersion, [property: JsonIgnore(Condition = JsonIgnoreCondition.Never)] string? Leader, ReplicaJson[] Replicas);
+    ulong Id, string Start, string End, ulong Version, ulong ConfVersion, [property: JsonIgnore(Condition = JsonIgnoreCondition.Never)] string? Leader,
+    ReplicaJson[] Replicas, uint Keyspace);
 
 internal sealed record ReplicaJson(string Node, string ReplicaId, string Role);
 

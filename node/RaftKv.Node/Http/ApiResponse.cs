@@ -31,13 +31,13 @@ internal static class ApiResponse
     /// Says which node served the request, and at which position of which shard. If no shard served it, the headers name the shard that
     /// <paramref name="map"/> gives for the hash.
     /// </summary>
-    public static void SetPosition(HttpContext http, KvResponse response, string ownName, ShardMap map, ulong hash)
+    public static void SetPosition(HttpContext http, KvResponse response, string ownName, LiveMap map, ulong hash)
     {
         IHeaderDictionary headers = http.Response.Headers;
         headers["RaftKv-Node"] = response.Node.Length > 0 ? response.Node : ownName;
         if (response.Index.Value == 0)
         {
-            SetShard(http, map.ByHash(hash));
+            SetShard(http, map.Current.ByHash(hash));
             if (response.Term.Value != 0) headers["RaftKv-Term"] = Text(response.Term.Value);
             return;
         }

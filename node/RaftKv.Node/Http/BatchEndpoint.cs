@@ -8,7 +8,7 @@ namespace RaftKv.Node.Http;
 /// <summary>
 /// POST /v1/batch: sends puts, gets and deletes to their shards. Each has a result of its own, in the order of the request.
 /// </summary>
-internal sealed class BatchEndpoint(Door door, BodyReader bodies, ShardMap map)
+internal sealed class BatchEndpoint(Door door, BodyReader bodies, LiveMap map)
 {
     /// <summary>Throws <see cref="ApiException"/> for a batch that is refused as a whole, before any of it is appended anywhere.</summary>
     public async Task HandleAsync(HttpContext http)
@@ -58,7 +58,7 @@ internal sealed class BatchEndpoint(Door door, BodyReader bodies, ShardMap map)
     private KvResponse Placed(in KvRequest item, KvResponse result)
     {
         if (result.Index.Value != 0) return result;
-        ShardDescription shard = map.ByKey(item.Key.Span);
+        ShardDescription shard = map.Current.ByKey(item.Key.Span);
         return result with { Group = new GroupId(shard.Id), Epoch = shard.Epoch };
     }
 }

@@ -44,5 +44,5 @@ internal static class CallExtensions
     public static bool IsProbe(this Call call) => call is Call.Live or Call.Ready or Call.Metrics;
 
     /// <summary>Whether the call's endpoint reads the query itself. All other calls have no query parameters.</summary>
-    public static bool HasParameters(this Call call) => call is Call.Put or Call.Get or Call.Delete or Call.List;
+    public static bool HasParameters(this Call call) => call is Call.Put or Call.Get or Call.Delete or Call.List or Call.Shards;
 }

@@ -13,7 +13,8 @@ internal sealed partial class DebugEndpoint(NodeView view, GroupWorker worker, L
     /// <summary>Throws <see cref="ApiException"/>, like all methods here.</summary>
     public async Task AnswerGroupsAsync(HttpContext http)
     {
-        DebugGroupJson[] groups = await view.AskStepAsync(TimeoutMillisOf(http), now => worker.Groups.Select(group => Describe(now, group, withRoleChanges: false)).ToArray());
+        DebugGroupJson[] groups = await view.AskStepAsync(TimeoutMillisOf(http), now =>
+            worker.Groups.Where(group => !group.Group.IsController).Select(group => Describe(now, group, withRoleChanges: false)).ToArray());
         await ApiResponse.WriteJsonAsync(http, new DebugGroupsJson(view.NodeName, groups), DebugJson.Readable.DebugGroupsJson);
     }
 

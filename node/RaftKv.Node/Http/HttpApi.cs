@@ -29,6 +29,7 @@ internal sealed partial class HttpApi(
     private static readonly TimeSpan LongestDrain = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan Quiet = TimeSpan.FromMilliseconds(100);
     private static readonly byte[] s_live = "ok\n"u8.ToArray();
+    private readonly ShardsEndpoint _shards = new(view, door.Limits);
     private volatile bool _isDraining;
     private volatile bool _isStopping;
     private long _drained;
@@ -41,6 +42,7 @@ internal sealed partial class HttpApi(
     public async Task DrainAsync()
     {
         _isDraining = true;
+        _shards.EndWaits();
         Stopwatch watch = Stopwatch.StartNew();
         long before;
         do
@@ -115,7 +117,7 @@ internal sealed partial class HttpApi(
             Call.Txn => new(txn.HandleAsync(http)),
             Call.EtcdJson => new(etcdJson.HandleAsync(http, target.Path)),
             Call.EtcdKv or Call.Grpc => new(grpc.HandleAsync(http, target.Path)),
-            Call.Shards => new(AnswerShardsAsync(http)),
+            Call.Shards => new(_shards.HandleAsync(http, target)),
             Call.Nodes => new(ApiResponse.WriteJsonAsync(http, view.Nodes(), ApiJson.Readable.NodesJson)),
             Call.Status => new(AnswerStatusAsync(http)),
             Call.Limits => new(ApiResponse.WriteJsonAsync(http, door.Limits, ApiJson.Readable.Limits)),
@@ -145,18 +147,6 @@ internal sealed partial class HttpApi(
     }
 
     private async Task AnswerStatusAsync(HttpContext http) => await ApiResponse.WriteJsonAsync(http, await view.StatusAsync(TimeoutMillisOf(http)), ApiJson.Readable.StatusJson);
-
-    /// <summary>The ETag is a hash of the whole document, so it also changes when a shard gets another leader.</summary>
-    private async Task AnswerShardsAsync(HttpContext http)
-    {
-        byte[] document = System.Text.Json.JsonSerializer.SerializeToUtf8Bytes(await view.ShardsAsync(TimeoutMillisOf(http)), ApiJson.Readable.ShardsJson);
-        string etag = $"\"{NodeIdentity.FormatId(XxHash64.Hash(document))}\"";
-        http.Response.Headers.ETag = etag;
-        int status = Preconditions.Read(http.Request.Headers).StatusOfRead(etag);
-        if (status == StatusCodes.Status304NotModified) http.Response.StatusCode = status;
-        else if (status == StatusCodes.Status412PreconditionFailed) await ApiResponse.WriteProblemAsync(http, ErrorCode.PreconditionFailed, $"the document's ETag is {etag}");
-        else await ApiResponse.WriteBytesAsync(http, document, "application/json");
-    }
 
     private int TimeoutMillisOf(HttpContext http) => KvParameters.ReadTimeoutMillis(http.Request.Headers, door.Limits);
 

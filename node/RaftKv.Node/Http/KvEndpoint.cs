@@ -7,7 +7,7 @@ using RaftKv.Node.Native;
 namespace RaftKv.Node.Http;
 
 /// <summary>PUT, GET, HEAD and DELETE of one key: request in, <see cref="KvCall"/> through STEP, answer out.</summary>
-internal sealed class KvEndpoint(Door door, BodyReader bodies, ShardMap map)
+internal sealed class KvEndpoint(Door door, BodyReader bodies, LiveMap map)
 {
     /// <summary>Throws <see cref="ApiException"/> for a request that is refused before anything is appended anywhere.</summary>
     /// <param name="operation">Put, Get or Delete.</param>
@@ -42,7 +42,7 @@ internal sealed class KvEndpoint(Door door, BodyReader bodies, ShardMap map)
         }
         catch when (!http.Response.HasStarted)
         {
-            ApiResponse.SetShard(http, map.ByHash(hash)); // The code that answers this exception does not know the key.
+            ApiResponse.SetShard(http, map.Current.ByHash(hash)); // The code that answers this exception does not know the key.
             throw;
         }
     }

@@ -17,7 +17,7 @@ namespace RaftKv.Node.Http;
 /// ends with the keys that it has, and its cursor says where to go on. A stream or a count may take longer than any request, so their
 /// timeout holds for each question to the shards.</para>
 /// </remarks>
-internal sealed class ListEndpoint(Door door, ShardMap map)
+internal sealed class ListEndpoint(Door door, LiveMap map)
 {
     private const long MaxWaitingBytes = 4 * Limits.Mebi;
     private int _lists;
@@ -47,7 +47,7 @@ internal sealed class ListEndpoint(Door door, ShardMap map)
 
     private async Task CountAsync(HttpContext http, KvListQuery query, int timeoutMillis, bool isStream)
     {
-        KvListPlan plan = new(query, map, MaxWaitingBytes);
+        KvListPlan plan = new(query, map.Current, MaxWaitingBytes);
         while (await AskAsync(plan, long.MaxValue, () => Door.DeadlineIn(timeoutMillis)))
             if (http.RequestAborted.IsCancellationRequested) return; // Nobody waits for the answer any more.
 
@@ -61,7 +61,7 @@ internal sealed class ListEndpoint(Door door, ShardMap map)
 
     private async Task PageAsync(HttpContext http, ListParameters asked, int timeoutMillis)
     {
-        KvListPlan plan = new(asked.Query, map, MaxWaitingBytes, isPage: true);
+        KvListPlan plan = new(asked.Query, map.Current, MaxWaitingBytes, isPage: true);
         (long deadline, long half) = (Door.DeadlineIn(timeoutMillis), Door.DeadlineIn(timeoutMillis / 2));
         List<KvListItem> items = [];
         long bytes = 0;
@@ -98,7 +98,7 @@ internal sealed class ListEndpoint(Door door, ShardMap map)
 
     private async Task StreamAsync(HttpContext http, ListParameters asked, int timeoutMillis)
     {
-        KvListPlan plan = new(asked.Query, map, MaxWaitingBytes);
+        KvListPlan plan = new(asked.Query, map.Current, MaxWaitingBytes);
         KvListItem? next = await NextAsync(plan, asked.Limit, Deadline);
         ThrowIfFailed(http, plan.Failure);
         using JsonBody body = new(http, Negotiation.StreamType);
@@ -169,7 +169,7 @@ internal sealed class ListEndpoint(Door door, ShardMap map)
     private void ThrowIfFailed(HttpContext http, KvResponse? failure)
     {
         if (failure is null) return;
-        if (map.ById(failure.Group.Value) is { } shard) ApiResponse.SetPosition(http, failure, door.NodeName, map, shard.Range.Start);
+        if (map.Current.ById(failure.Group.Value) is { } shard) ApiResponse.SetPosition(http, failure, door.NodeName, map, shard.Range.Start);
         throw new ApiException(failure.Error!, failure.Detail, failure.Exceeded?.Limit, failure.Exceeded?.Actual);
     }
 }

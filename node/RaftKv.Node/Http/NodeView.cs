@@ -1,9 +1,10 @@
 using RaftKv.Contracts;
+using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.Node.Cluster;
 using RaftKv.Node.Native;
-using RaftKv.Node.Options;
 using RaftKv.Node.Storage;
 using RaftKv.Raft;
 using RaftKv.RaftLog.Posix;
@@ -14,11 +15,10 @@ namespace RaftKv.Node.Http;
 /// <summary>What this node tells about itself and its cluster.</summary>
 /// <remarks>The state of consensus belongs to the STEP thread, so questions about it are asked there, as a part of its next turn.</remarks>
 internal sealed class NodeView(
-    DiskIdentity identity, ulong bootId, ShardMap map, IReadOnlyList<ClusterMember> members, string clientUrl, string peerAddress, MultiRaftHost host, Front front, TcpPeerLinks links, DiskCounters logDisk,
-    IRaftLog log, DiskSpaceWatch space)
+    DiskIdentity identity, ulong bootId, ControllerDoor controller, AddressBook addresses, string clientUrl, string peerAddress,
+    MultiRaftHost host, Front front, TcpPeerLinks links, DiskCounters logDisk, IRaftLog log, DiskSpaceWatch space)
 {
     private readonly long _startedAt = BootClock.NowMicros;
-    private readonly Dictionary<NodeId, string> _names = members.ToDictionary(member => new NodeId(NodeIdentity.IdOf(member.Name)), member => member.Name);
 
     public async Task<StatusJson> StatusAsync(int timeoutMillis)
     {
@@ -35,13 +35,13 @@ internal sealed class NodeView(
     }
 
     /// <summary>
-    /// The shard map. Of shards with a replica here it shows what that replica has applied. Of the others it shows the members of the
-    /// cluster's first start, and the node that last answered a forwarded request.
+    /// The map that this node routes by, with the members that a replica here has applied if those are newer. The leader of a shard without
+    /// a replica here is the node that last answered a forwarded request.
     /// </summary>
     public Task<ShardsJson> ShardsAsync(int timeoutMillis) => AskStepAsync(timeoutMillis, _ =>
     {
         Dictionary<ulong, AppliedMembers> here = host.Machines.OfType<KvStateMachine>().ToDictionary(machine => machine.Group.Value, machine => machine.Members);
-        return new ShardsJson([.. map.Shards.Select(shard => ShardOf(shard, here.GetValueOrDefault(shard.Id)))]);
+        return new ShardsJson([.. front.Map.Current.Shards.Select(shard => ShardOf(shard, here.GetValueOrDefault(shard.Id)))]);
     });
 
     /// <summary>
@@ -64,12 +64,12 @@ internal sealed class NodeView(
     public Task<(ulong Compacted, ulong Swept)?> HistoryAsync(ulong shard, int timeoutMillis) =>
         AskStepAsync(timeoutMillis, _ => host.Machines.OfType<KvStateMachine>().FirstOrDefault(machine => machine.Group.Value == shard)?.CommittedHistory);
 
-    public NodesJson Nodes() => new([.. members.Select(NodeOf)]);
+    public NodesJson Nodes() => new([.. controller.State.Members.OrderBy(node => node.Name, StringComparer.Ordinal).Select(NodeOf)]);
 
     public string NodeName => identity.Name;
 
     /// <summary>The name of a node, or its id if this node does not know it as a member.</summary>
-    public string NameOf(NodeId node) => _names.GetValueOrDefault(node) ?? node.ToString();
+    public string NameOf(NodeId node) => controller.State.NameOf(node);
 
     /// <summary>
     /// Asks a question on the STEP thread, which owns the groups, as a part of its next turn. Throws <see cref="ApiException"/> if STEP is
@@ -109,11 +109,13 @@ internal sealed class NodeView(
     private ShardJson ShardOf(ShardDescription shard, AppliedMembers? here)
     {
         GroupId group = new(shard.Id);
+        if (here?.Epoch.Version != shard.Epoch.Version || here.Epoch.ConfVersion < shard.Epoch.ConfVersion) here = null;
         ShardEpoch epoch = here?.Epoch ?? shard.Epoch;
         NodeId? leader = host.Worker.Find(group) is null ? front.LeaderHintOf(group) : host.Worker.LeaderNodeOf(group);
         return new ShardJson(
             shard.Id, HashRange.FormatBound(shard.Range.Start), HashRange.FormatBound(shard.Range.End), epoch.Version, epoch.ConfVersion, leader is { } node ? NameOf(node) : null,
-            here is null ? [.. shard.Replicas.Select(replica => new ReplicaJson(replica.Node, ApiResponse.Text(replica.ReplicaId), RoleText(replica.Role == ReplicaRole.Voter)))] : ReplicasOf(here.Configuration, NameOf));
+            here is null ? [.. shard.Replicas.Select(replica => new ReplicaJson(replica.Node, ApiResponse.Text(replica.ReplicaId), RoleText(replica.Role == ReplicaRole.Voter)))] : ReplicasOf(here.Configuration, NameOf),
+            shard.Keyspace);
     }
 
     /// <summary>While members change, this lists those of both configurations. A member that votes in one of them is a voter.</summary>
@@ -122,20 +124,23 @@ internal sealed class NodeView(
 
     private static string RoleText(bool isVoter) => isVoter ? "voter" : "learner";
 
-    private NodeJson NodeOf(ClusterMember member)
+    private NodeJson NodeOf(NodeRecord node)
     {
-        NodeId id = new(NodeIdentity.IdOf(member.Name));
-        bool isSelf = id == identity.Node;
-        ulong boot = isSelf ? bootId : links.BootIdOf(id);
-        string address = isSelf ? peerAddress : member.ToString()[(member.Name.Length + 1)..];
-        return new NodeJson(member.Name, id.ToString(), address, isSelf ? clientUrl : links.ClientUrlOf(id), boot == 0 ? null : Hex(boot), isSelf);
+        if (node.Id == identity.Node) return new NodeJson(node.Name, node.Id.ToString(), peerAddress, clientUrl, Hex(bootId), IsSelf: true);
+        ulong boot = links.BootIdOf(node.Id);
+        string? url = links.ClientUrlOf(node.Id) ?? (node.Facts.ClientUrl.Length > 0 ? node.Facts.ClientUrl : null);
+        return new NodeJson(node.Name, node.Id.ToString(), addresses.AddressOf(node), url, boot == 0 ? null : Hex(boot), IsSelf: false);
     }
 
     private string? LeaderOf(RaftGroup group) =>
-        !group.Leader.IsNone && group.Configuration.NodeOf(group.Leader) is { } node ? _names.GetValueOrDefault(node) : null;
+        !group.Leader.IsNone && group.Configuration.NodeOf(group.Leader) is { } node ? NameOf(node) : null;
 
-    private static string? WhyNotReady(RaftGroup group)
+    /// <summary>Requests need neither shard 0, nor a replica that is still being filled or is on its way out.</summary>
+    private string? WhyNotReady(RaftGroup group)
     {
+        if (group.Group.IsController || group.Applied == LogIndex.Zero || !group.Configuration.IsVoter(group.Replica)) return null;
+        // The state names the child of a split once it has a leader. Otherwise each split would make all its nodes unready at once.
+        if (controller.State.Shards.GetValueOrDefault(group.Group) is not { } shard || shard.Members.HasRemoved(group.Replica)) return null;
         if (group.Leader.IsNone) return $"shard {group.Group.Value}: no leader is known in term {group.Term.Value}";
         return group.TermAt(group.Applied) == group.Term ? null : $"shard {group.Group.Value}: nothing of term {group.Term.Value} is applied yet, index {group.Applied.Value} of {group.LastIndex.Value}";
     }

@@ -2,7 +2,7 @@ using System.Globalization;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
 using RaftKv.Kv;
-using RaftKv.Node.Options;
+using RaftKv.Node.Cluster;
 using RaftKv.Raft;
 
 namespace RaftKv.Node.Http;
@@ -11,7 +11,7 @@ namespace RaftKv.Node.Http;
 /// POST /v1/admin/shards/{id}/transfer-leader: hands a shard's leadership to the node that the body names, or to the one that can take over
 /// soonest. Every node takes this call.
 /// </summary>
-internal sealed class TransferEndpoint(Door door, BodyReader bodies, ShardMap map, IReadOnlyList<ClusterMember> members)
+internal sealed class TransferEndpoint(Door door, BodyReader bodies, LiveMap map, ControllerDoor controller)
 {
     /// <summary>Throws <see cref="ApiException"/> for a request that is refused before the leader is asked.</summary>
     public async Task HandleAsync(HttpContext http, string id)
@@ -31,12 +31,16 @@ internal sealed class TransferEndpoint(Door door, BodyReader bodies, ShardMap ma
     private ShardDescription ShardOf(string text)
     {
         if (!ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong id)) throw new ApiException(ErrorCode.BadArgument, $"'{text}' is not the number of a shard");
-        return map.ById(id) ?? throw new ApiException(ErrorCode.NoSuchShard, $"there is no shard {id}");
+        return map.Current.ById(id) ?? throw new ApiException(ErrorCode.NoSuchShard, $"there is no shard {id}");
     }
 
-    private NodeId NodeOf(string name) => members.Any(member => member.Name == name)
-        ? new NodeId(NodeIdentity.IdOf(name))
-        : throw new ApiException(ErrorCode.NoSuchNode, $"there is no node '{name}'; there are {string.Join(", ", members.Select(member => member.Name))}");
+    private NodeId NodeOf(string name)
+    {
+        string[] names = [.. controller.State.Members.Select(node => node.Name).Order(StringComparer.Ordinal)];
+        return names.Contains(name)
+            ? new NodeId(NodeIdentity.IdOf(name))
+            : throw new ApiException(ErrorCode.NoSuchNode, $"there is no node '{name}'; there are {string.Join(", ", names)}");
+    }
 
-    private string NameOf(NodeId node) => members.Select(member => member.Name).FirstOrDefault(name => NodeIdentity.IdOf(name) == node.Value) ?? node.ToString();
+    private string NameOf(NodeId node) => controller.State.NameOf(node);
 }

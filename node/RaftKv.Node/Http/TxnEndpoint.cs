@@ -5,7 +5,7 @@ using RaftKv.Kv;
 namespace RaftKv.Node.Http;
 
 /// <summary>POST /v1/txn: compare, then, else on keys of one shard, atomic and in one revision.</summary>
-internal sealed class TxnEndpoint(Door door, BodyReader bodies, ShardMap map)
+internal sealed class TxnEndpoint(Door door, BodyReader bodies, LiveMap map)
 {
     private const int MaxKeysNamed = 20;
 
@@ -24,12 +24,20 @@ internal sealed class TxnEndpoint(Door door, BodyReader bodies, ShardMap map)
         byte[] encoded = request.Encode();
         ReadOnlyMemory<byte> smallest = txn.SmallestKey;
         ulong hash = KeyHash.Of(smallest.Span);
-        ILookup<ulong, ReadOnlyMemory<byte>> shards = txn.Keys.ToLookup(key => map.ByKey(key.Span).Id);
+        ILookup<ulong, ReadOnlyMemory<byte>> shards = ShardsOf(txn);
+        bool wasUnknown = false;
         if (shards.Count == 1)
         {
             using PendingCall call = door.Begin(encoded, operation, hash, deadline);
-            await AnswerAsync(http, txn, await call.Completion, hash);
-            return;
+            KvResponse answer = await call.Completion;
+            wasUnknown = answer.Error == ErrorCode.OutcomeUnknown && call.IsRepeatable;
+            // The call follows its smallest key through a split. But the split may have parted the keys.
+            if (answer.Error == ErrorCode.WrongShard || wasUnknown) shards = ShardsOf(txn);
+            if (shards.Count == 1)
+            {
+                await AnswerAsync(http, txn, answer, hash);
+                return;
+            }
         }
 
         // A transaction whose keys are in several shards cannot be applied. But it may have been applied earlier, while one shard still held
@@ -39,7 +47,13 @@ internal sealed class TxnEndpoint(Door door, BodyReader bodies, ShardMap map)
         using PendingCall recalled = door.Begin(recall.Encode(), recall.Operation, hash, deadline);
         KvResponse first = await recalled.Completion;
         if (first.Error is null && !first.IsReplay) throw new ApiException(ErrorCode.SpansShards, Describe(shards)); // It was never applied.
-        await AnswerAsync(http, txn, first, hash);
+        await AnswerAsync(http, txn, wasUnknown ? first.AfterUnknown() : first, hash);
+    }
+
+    private ILookup<ulong, ReadOnlyMemory<byte>> ShardsOf(KvTxn txn)
+    {
+        ShardMap now = map.Current;
+        return txn.Keys.ToLookup(key => now.ByKey(key.Span).Id);
     }
 
     private static string Describe(ILookup<ulong, ReadOnlyMemory<byte>> shards)

@@ -1,0 +1,67 @@
+using System.Globalization;
+using System.Text.Json;
+using Microsoft.AspNetCore.Http;
+using RaftKv.Contracts;
+using RaftKv.Node.Native;
+
+namespace RaftKv.Node.Http;
+
+/// <summary>GET /v1/shards. With <c>?wait</c>, an answer that would be 304 waits for a change.</summary>
+/// <remarks>The ETag is a hash of the whole document, so it also changes when a shard gets another leader.</remarks>
+internal sealed class ShardsEndpoint(NodeView view, Limits limits)
+{
+    private const int MaxWaitSeconds = 300;
+    private static readonly TimeSpan LookInterval = TimeSpan.FromMilliseconds(100);
+
+    private readonly Lock _lock = new();
+    private Task<Document>? _nextLook;
+    private volatile bool _isStopping;
+
+    /// <summary>The node is stopping: requests wait no longer.</summary>
+    public void EndWaits() => _isStopping = true;
+
+    /// <summary>Throws <see cref="ApiException"/>.</summary>
+    public async Task HandleAsync(HttpContext http, RequestTarget target)
+    {
+        long until = Door.DeadlineIn(1000 * WaitSecondsOf(target));
+        Preconditions asked = Preconditions.Read(http.Request.Headers);
+        Document document = await LookAsync(KvParameters.ReadTimeoutMillis(http.Request.Headers, limits));
+        while (asked.StatusOfRead(document.ETag) == StatusCodes.Status304NotModified && BootClock.NowMicros < until && !_isStopping)
+            document = await NextLookAsync().WaitAsync(http.RequestAborted);
+
+        http.Response.Headers.ETag = document.ETag;
+        int status = asked.StatusOfRead(document.ETag);
+        if (status == StatusCodes.Status304NotModified) http.Response.StatusCode = status;
+        else if (status != StatusCodes.Status412PreconditionFailed) await ApiResponse.WriteBytesAsync(http, document.Json, "application/json");
+        else await ApiResponse.WriteProblemAsync(http, ErrorCode.PreconditionFailed, $"the document's ETag is {document.ETag}");
+    }
+
+    private static int WaitSecondsOf(RequestTarget target)
+    {
+        if (!target.Parameters(["wait"]).TryGetValue("wait", out string? text)) return 0;
+        return int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int seconds) && seconds <= MaxWaitSeconds
+            ? seconds
+            : throw new ApiException(ErrorCode.BadArgument, $"wait '{text}' is not a number of seconds from 0 to {MaxWaitSeconds}");
+    }
+
+    /// <summary>All requests that wait share one look, so their number adds nothing to the work of STEP.</summary>
+    private Task<Document> NextLookAsync()
+    {
+        lock (_lock) return _nextLook ??= Task.Run(LookLaterAsync);
+    }
+
+    private async Task<Document> LookLaterAsync()
+    {
+        await Task.Delay(LookInterval);
+        lock (_lock) _nextLook = null; // Before the look: a request that comes later may have seen something newer.
+        return await LookAsync(limits.DefaultDeadlineMillis);
+    }
+
+    private async Task<Document> LookAsync(int timeoutMillis)
+    {
+        byte[] json = JsonSerializer.SerializeToUtf8Bytes(await view.ShardsAsync(timeoutMillis), ApiJson.Readable.ShardsJson);
+        return new Document(json, $"\"{NodeIdentity.FormatId(XxHash64.Hash(json))}\"");
+    }
+
+    private sealed record Document(byte[] Json, string ETag);
+}
