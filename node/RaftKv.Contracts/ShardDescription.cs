@@ -82,7 +82,8 @@ public sealed record ShardDescription
 
     // The compiler's own would compare the arrays by reference.
     public bool Equals(ShardDescription? other) =>
-        other is not null && Id == other.Id && Range == other.Range && Epoch == other.Epoch && Replicas.SequenceEqual(other.Replicas);
+        other is not null && Id == other.Id && Keyspace == other.Keyspace && Range == other.Range && Epoch == other.Epoch
+        && Replicas.SequenceEqual(other.Replicas);
 
     public override int GetHashCode() => HashCode.Combine(Id, Range, Epoch, Replicas.Length);
 

@@ -6,7 +6,9 @@ using RaftKv.Contracts;
 namespace RaftKv.Node.Http;
 
 /// <summary>A problem document (RFC 9457) with the members of this API. <c>type</c> is absent, which means about:blank.</summary>
-internal sealed record ProblemJson(string Title, int Status, string Detail, string Code, string? Outcome, bool Retryable, long? Limit = null, long? Actual = null);
+internal sealed record ProblemJson(
+    string Title, int Status, string Detail, string Code, string? Outcome, bool Retryable, long? Limit = null, long? Actual = null,
+    ulong? Operation = null);
 
 internal sealed record DeleteJson(bool Deleted, ulong Revision);
 

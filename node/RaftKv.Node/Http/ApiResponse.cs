@@ -68,16 +68,18 @@ internal static class ApiResponse
     public static Task WriteProblemAsync(HttpContext http, ApiException problem)
     {
         if (problem.Allow is not null) http.Response.Headers.Allow = problem.Allow;
-        return WriteProblemAsync(http, problem.Error, problem.Message, problem.Limit, problem.Actual);
+        return WriteProblemAsync(http, problem.Error, problem.Message, problem.Limit, problem.Actual, problem.Operation);
     }
 
-    public static async Task WriteProblemAsync(HttpContext http, ErrorCode error, string detail, long? limit = null, long? actual = null)
+    public static async Task WriteProblemAsync(
+        HttpContext http, ErrorCode error, string detail, long? limit = null, long? actual = null, ulong? operation = null)
     {
         http.Response.StatusCode = error.HttpStatus;
         RequestTelemetry.OnProblem(error);
         // A 503 has none: a shard without a leader mostly gets one within milliseconds, and clients would wait for a whole second.
         if (error.HttpStatus is StatusCodes.Status429TooManyRequests or StatusCodes.Status507InsufficientStorage) http.Response.Headers.RetryAfter = "1";
-        ProblemJson problem = new(error.Title, error.HttpStatus, detail, error.Code, error.OutcomeText, error.Retryable, limit, actual);
+        ProblemJson problem = new(
+            error.Title, error.HttpStatus, detail, error.Code, error.OutcomeText, error.Retryable, limit, actual, operation);
         await WriteBytesAsync(http, JsonSerializer.SerializeToUtf8Bytes(problem, ApiJson.Readable.ProblemJson), ProblemType);
     }
 

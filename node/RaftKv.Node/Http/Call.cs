@@ -18,6 +18,24 @@ internal enum Call
     Status,
     Limits,
     TransferLeader,
+
+    // The controller's calls. Switches name them as the range from AdminNodes to Cancel.
+    AdminNodes,
+    AdminNode,
+    AdminShards,
+    AdminShard,
+    TopKeys,
+    Config,
+    Operations,
+    Operation,
+    Drain,
+    Undrain,
+    Remove,
+    Split,
+    Move,
+    Configure,
+    Cancel,
+
     Live,
     Ready,
     Metrics,
@@ -44,5 +62,6 @@ internal static class CallExtensions
     public static bool IsProbe(this Call call) => call is Call.Live or Call.Ready or Call.Metrics;
 
     /// <summary>Whether the call's endpoint reads the query itself. All other calls have no query parameters.</summary>
-    public static bool HasParameters(this Call call) => call is Call.Put or Call.Get or Call.Delete or Call.List or Call.Shards;
+    public static bool HasParameters(this Call call) =>
+        call is Call.Put or Call.Get or Call.Delete or Call.List or Call.Shards or Call.TopKeys or Call.Operations;
 }

@@ -5,6 +5,7 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using RaftKv.Contracts;
 using RaftKv.Kv;
+using RaftKv.Node.Admin;
 using RaftKv.Node.Etcd;
 using RaftKv.Node.Telemetry;
 
@@ -18,7 +19,9 @@ namespace RaftKv.Node.Http;
 /// same.
 /// </remarks>
 internal sealed partial class HttpApi(
-    Door door, KvEndpoint kv, BatchEndpoint batch, TxnEndpoint txn, ListEndpoint list, TransferEndpoint transfer, DebugEndpoint debug, NodeView view, RequestTelemetry telemetry, Func<byte[]> metrics, GrpcApi grpc, JsonGateway etcdJson, ILogger<HttpApi> logger)
+    Door door, KvEndpoint kv, BatchEndpoint batch, TxnEndpoint txn, ListEndpoint list, TransferEndpoint transfer, AdminEndpoint admin,
+    DebugEndpoint debug, NodeView view, RequestTelemetry telemetry, Func<byte[]> metrics, GrpcApi grpc, JsonGateway etcdJson,
+    ILogger<HttpApi> logger)
 {
     /// <summary>
     /// No cache may answer in the node's place. It would serve a value as linearizable after another client has replaced it. A client that
@@ -122,6 +125,7 @@ internal sealed partial class HttpApi(
             Call.Status => new(AnswerStatusAsync(http)),
             Call.Limits => new(ApiResponse.WriteJsonAsync(http, door.Limits, ApiJson.Readable.Limits)),
             Call.TransferLeader => new(transfer.HandleAsync(http, route!.ParameterOf(target.Path))),
+            >= Call.AdminNodes and <= Call.Cancel => new(admin.HandleAsync(http, target, route!, call)),
             Call.Live => new(ApiResponse.WriteBytesAsync(http, s_live, "text/plain")),
             Call.Ready => new(AnswerReadyAsync(http)),
             Call.Metrics => new(ApiResponse.WriteBytesAsync(http, metrics(), PrometheusText.ContentType)),

@@ -1,6 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using RaftKv.Contracts;
+using RaftKv.Contracts.Admin;
 
 namespace RaftKv.Node.Http;
 
@@ -32,6 +33,10 @@ internal sealed record OperationJson(
 [JsonSerializable(typeof(BatchRequestJson))]
 [JsonSerializable(typeof(TxnRequestJson))]
 [JsonSerializable(typeof(TransferRequestJson))]
+[JsonSerializable(typeof(ChangeRequest))]
+[JsonSerializable(typeof(SplitRequest))]
+[JsonSerializable(typeof(MoveRequest))]
+[JsonSerializable(typeof(ConfigRequest))]
 internal sealed partial class RequestJson : JsonSerializerContext
 {
     /// <summary>Editors on Windows put it before the text. The parser would take it for a part of the document.</summary>

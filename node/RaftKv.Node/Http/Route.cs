@@ -24,6 +24,20 @@ internal sealed class Route
         new("/v1/status", ("GET", Call.Status)),
         new("/v1/limits", ("GET", Call.Limits)),
         new("/v1/admin/shards/{id}/transfer-leader", ("POST", Call.TransferLeader)),
+        Admin("nodes", ("GET", Call.AdminNodes)),
+        Admin("nodes/{name}", ("GET", Call.AdminNode)),
+        Admin("nodes/{name}/drain", ("POST", Call.Drain)),
+        Admin("nodes/{name}/undrain", ("POST", Call.Undrain)),
+        Admin("nodes/{name}/remove", ("POST", Call.Remove)),
+        Admin("shards", ("GET", Call.AdminShards)),
+        Admin("shards/{id}", ("GET", Call.AdminShard)),
+        Admin("shards/{id}/split", ("POST", Call.Split)),
+        Admin("shards/{id}/move", ("POST", Call.Move)),
+        Admin("top/keys", ("GET", Call.TopKeys)),
+        Admin("config", ("GET", Call.Config), ("PATCH", Call.Configure)),
+        Admin("operations", ("GET", Call.Operations)),
+        Admin("operations/{id}", ("GET", Call.Operation)),
+        Admin("operations/{id}/cancel", ("POST", Call.Cancel)),
         new("/livez", ("GET", Call.Live)),
         new("/readyz", ("GET", Call.Ready)),
         new("/metrics", ("GET", Call.Metrics)),
@@ -54,6 +68,9 @@ internal sealed class Route
     /// <summary>The methods that this path knows, as the header Allow lists them.</summary>
     public string Allow { get; }
 
+    /// <summary>The parameter has no slash, so a misspelt verb behind it is not taken for a part of it.</summary>
+    private bool HasOneSegment { get; init; }
+
     /// <summary>The route of a path that is still percent-encoded; null if there is none.</summary>
     public static Route? Find(string path)
     {
@@ -76,12 +93,17 @@ internal sealed class Route
         return Call.None;
     }
 
-    /// <summary>What stands in place of the template's parameter, still percent-encoded. The path must match.</summary>
-    public string ParameterOf(string path) => path[_before.Length..^_behind!.Length];
+    /// <summary>What stands in place of the template's parameter, still percent-encoded; empty without one. The path must match.</summary>
+    public string ParameterOf(string path) => _behind is null ? "" : path[_before.Length..^_behind.Length];
+
+    private static Route Admin(string path, params (string Method, Call Call)[] calls) =>
+        new("/v1/admin/" + path, calls) { HasOneSegment = true };
 
     private bool Matches(string path)
     {
         if (_behind is null) return path == _before;
-        return path.Length >= _before.Length + _behind.Length && path.StartsWith(_before, StringComparison.Ordinal) && path.EndsWith(_behind, StringComparison.Ordinal);
+        return path.Length >= _before.Length + _behind.Length && path.StartsWith(_before, StringComparison.Ordinal)
+            && path.EndsWith(_behind, StringComparison.Ordinal)
+            && !(HasOneSegment && ParameterOf(path).Contains('/', StringComparison.Ordinal));
     }
 }

@@ -25,7 +25,7 @@ internal static class CallTags
         Call.Grpc => "grpc",
         Call.EtcdJson => "etcd-json",
         Call.Shards or Call.Nodes or Call.Status or Call.Limits => "view",
-        Call.TransferLeader => "admin",
+        Call.TransferLeader or (>= Call.AdminNodes and <= Call.Cancel) => "admin",
         Call.Live or Call.Ready => "health",
         Call.Metrics => "metrics",
         Call.DebugGroups or Call.DebugGroup or Call.LogLevel or Call.SetLogLevel => "debug",

@@ -1,0 +1,97 @@
+using System.Text.Json.Serialization;
+
+namespace RaftKv.Contracts.Admin;
+
+// What /v1/admin answers. Clients demand every parameter of a constructor, so a member that is added later must be a property.
+
+/// <summary>A node as the controller sees it. Counts leave out shard 0.</summary>
+/// <param name="State">active, draining or removing.</param>
+/// <param name="Health">up; suspect: silent for a few seconds; down: silent for the setting down-after.</param>
+/// <param name="RoomBytes">What its disk can take before it reaches its floor. Null if the node has not said.</param>
+/// <param name="IsController">It has a voter of shard 0.</param>
+/// <param name="Bytes">About what its replicas take.</param>
+/// <param name="Lag">The most committed entries that one of its replicas lacks.</param>
+public sealed record NodeInfo(
+    string Name, string Id, string State, string Health, long SilentMillis, string? Zone, string? PeerAddress, string? ClientUrl,
+    long? CapacityBytes, long? RoomBytes, bool IsController, int Replicas, int Leaders, long Bytes, long ReadsPerSecond,
+    long WritesPerSecond, ulong Lag)
+{
+    /// <summary>For people: why it holds what it holds. Null in a list of nodes.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public IReadOnlyList<string>? Why { get; init; }
+}
+
+public sealed record NodeInfos(IReadOnlyList<NodeInfo> Nodes);
+
+/// <summary>A shard as the controller sees it.</summary>
+/// <param name="Start">16 hex digits, like <paramref name="End"/>. Both are null for shard 0, which owns no keys.</param>
+/// <param name="Bytes">About what one replica takes. Null without a leader.</param>
+/// <param name="Operation">The id of the move or split that is under way.</param>
+public sealed record ShardInfo(
+    ulong Id, uint Keyspace, string? Start, string? End, ulong Version, ulong ConfVersion, string? Leader, long? Bytes, long ReadsPerSecond,
+    long WritesPerSecond, ulong? Operation, IReadOnlyList<ReplicaInfo> Replicas)
+{
+    /// <summary>For people: why it is placed so, and what keeps it from moving. Null in a list of shards.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public IReadOnlyList<string>? Why { get; init; }
+}
+
+/// <param name="Role">voter or learner.</param>
+/// <param name="IsHealthy">Its node is up, and its store is not damaged.</param>
+/// <param name="Lag">Committed entries that it lacks. Null without a leader.</param>
+public sealed record ReplicaInfo(string Node, string ReplicaId, string Role, bool IsHealthy, ulong? Lag);
+
+public sealed record ShardInfos(IReadOnlyList<ShardInfo> Shards);
+
+/// <summary>The load on a key, estimated from a sample.</summary>
+/// <param name="Key">Its first 128 bytes. Null if they are not UTF-8; then they are in <paramref name="KeyBase64"/>.</param>
+/// <param name="PercentOfShard">Its share of the sampled requests of its shard.</param>
+public sealed record HotKey(
+    string? Key, string? KeyBase64, string Hash, ulong Shard, long ReadsPerSecond, long WritesPerSecond, int PercentOfShard);
+
+public sealed record HotKeys(IReadOnlyList<HotKey> Keys);
+
+/// <summary>The settings that can change while the cluster runs.</summary>
+/// <param name="SplitLoad">Requests a second.</param>
+public sealed record ClusterConfig(int Replicas, long MaxShardBytes, long SplitLoad, long DownAfterMillis, bool Balance);
+
+/// <summary>One change of the cluster.</summary>
+/// <param name="Id">Counts from 1. It is 0 for an operation that a dry run has only planned.</param>
+/// <param name="Kind">move, split, drain, remove, join, undrain or configure.</param>
+/// <param name="State">One of <see cref="OperationStates"/>.</param>
+/// <param name="Reason">operator, or why the controller began it.</param>
+/// <param name="Node">The node that is drained, removed, admitted or undrained.</param>
+/// <param name="From">Of a move: the node that loses its replica, if one does.</param>
+/// <param name="To">Of a move: the node that gets a replica, if one does.</param>
+/// <param name="At">Of a split: the first hash of the new shard <paramref name="Child"/>.</param>
+/// <param name="Note">For people: why it is undone, or which settings it changes.</param>
+/// <param name="Stage">Of an open move whose shard has a leader: add-learner, catch-up, change-voters or finish.</param>
+/// <param name="WaitsFor">For people: what an open move or split waits for.</param>
+/// <param name="Remaining">Of an open or planned drain or removal: the replicas that are still on the node.</param>
+public sealed record OperationInfo(
+    ulong Id, string Kind, string State, string Reason, string? Node, ulong? Shard, string? From, string? To, string? At, ulong? Child,
+    string? Note, DateTimeOffset StartedAt, DateTimeOffset? EndedAt, string? Stage, string? WaitsFor,
+    IReadOnlyList<RemainingReplica>? Remaining)
+{
+    [JsonIgnore]
+    public bool IsOpen => State is OperationStates.Running or OperationStates.Cancelling;
+}
+
+/// <param name="To">The node that it moves to, if there is one.</param>
+/// <param name="WaitsFor">For people: what keeps it from moving, if something does.</param>
+public sealed record RemainingReplica(ulong Shard, string? To, string? WaitsFor);
+
+public sealed record OperationInfos(IReadOnlyList<OperationInfo> Operations);
+
+/// <summary>The values of <see cref="OperationInfo.State"/>.</summary>
+public static class OperationStates
+{
+    /// <summary>A dry run would have begun it.</summary>
+    public const string Planned = "planned";
+    public const string Running = "running";
+
+    /// <summary>It is being taken back. A move whose voters are already being swapped still ends as done.</summary>
+    public const string Cancelling = "cancelling";
+    public const string Done = "done";
+    public const string Undone = "undone";
+}

@@ -1,0 +1,22 @@
+namespace RaftKv.Contracts.Admin;
+
+/// <summary>The body of a call that changes the cluster.</summary>
+public record ChangeRequest
+{
+    /// <summary>Answer with the plan or the refusal, and change nothing.</summary>
+    public bool DryRun { get; init; }
+}
+
+/// <summary>Without <paramref name="At"/> and <paramref name="ByLoad"/>, the cut is in the middle of the shard's range.</summary>
+/// <param name="At">The first hash of the new shard, as 16 hex digits. It is rounded down to a multiple of 2^24.</param>
+/// <param name="ByLoad">Cut where the sampled load is halved.</param>
+/// <param name="Confirm">Split even the cluster's only shard, which ends etcd's calls on several keys.</param>
+public sealed record SplitRequest(string? At = null, bool ByLoad = false, bool Confirm = false) : ChangeRequest;
+
+/// <summary>Names the node that gives up its replica, and the node that gets one.</summary>
+public sealed record MoveRequest(string From, string To) : ChangeRequest;
+
+/// <summary>New values for <see cref="ClusterConfig"/>. Null leaves a setting as it is.</summary>
+public sealed record ConfigRequest(
+    long? Replicas = null, long? MaxShardBytes = null, long? SplitLoad = null, long? DownAfterMillis = null, bool? Balance = null)
+    : ChangeRequest;
