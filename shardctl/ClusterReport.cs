@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using RaftKv.Client;
+using RaftKv.Contracts.Admin;
 
 namespace RaftKv.Shardctl;
 
@@ -13,6 +14,30 @@ internal static class ClusterReport
     public const string Down = "down";
     public const string Unknown = "unknown";
 
+    private const long LargeOnlyShardBytes = 8L << 30;
+
+    /// <summary>The status is needed most when the controller has no leader, so it does not wait for one.</summary>
+    private static readonly TimeSpan ControllerTimeout = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>The whole status. Throws <see cref="CommandException"/> if no endpoint answers.</summary>
+    public static async Task<StatusOutput> LookAsync(
+        NodeClient client, IReadOnlyList<ClientEndpoint> endpoints, CancellationToken cancellation)
+    {
+        IReadOnlyList<EndpointAnswer> answers = await AskAsync(client, endpoints, cancellation);
+        ClientEndpoint node = answers.First(answer => answer.Status is not null).Endpoint;
+        StatusOutput status = Compose(answers) with { Operations = await TryAskOperationsAsync(client, node, cancellation) };
+        if (status.Operations is not { Count: > 0 }) return status;
+
+        using RaftKvClient controller = KeyArgument.Connect([node], ControllerTimeout);
+        return (await controller.ListOperationsAsync(openOnly: true, cancellation)).Value is { } open
+            ? status with { Operations = open.Operations }
+            : status with { Warnings = status.Warnings.Add("the controller has not answered, so the progress of operations is unknown") };
+    }
+
+    public static IEnumerable<ClientEndpoint> EndpointsOf(IEnumerable<string?> urls) => urls.OfType<string>()
+        .Select(url => ClientEndpoint.TryParse(url, out ClientEndpoint? endpoint) ? endpoint : null)
+        .OfType<ClientEndpoint>();
+
     /// <summary>
     /// Asks the endpoints, and then the nodes whose addresses only came up in the answers. Throws <see cref="CommandException"/> if none
     /// answers.
@@ -22,12 +47,8 @@ internal static class ClusterReport
         List<EndpointAnswer> answers = [.. await Task.WhenAll(endpoints.Select(endpoint => AskAsync(client, endpoint, cancellation)))];
         if (answers.All(answer => answer.Status is null)) throw new CommandException(ExitCode.CannotConnect, $"no node answers: {string.Join("; ", answers.Select(answer => answer.Failure))}");
         HashSet<string> answered = [.. answers.Select(answer => answer.Status?.Node).OfType<string>()];
-        IEnumerable<ClientEndpoint> further = answers.SelectMany(answer => answer.Nodes?.Nodes ?? [])
-            .Where(member => member.ClientUrl is not null && !answered.Contains(member.Name))
-            .Select(member => ClientEndpoint.TryParse(member.ClientUrl!, out ClientEndpoint? endpoint) ? endpoint : null)
-            .OfType<ClientEndpoint>()
-            .Distinct()
-            .Except(endpoints);
+        IEnumerable<NodeMember> unheard = MembersIn(answers).Where(member => !answered.Contains(member.Name));
+        IEnumerable<ClientEndpoint> further = EndpointsOf(unheard.Select(member => member.ClientUrl)).Except(endpoints);
         answers.AddRange(await Task.WhenAll(further.Select(endpoint => AskAsync(client, endpoint, cancellation))));
         return answers;
     }
@@ -37,15 +58,40 @@ internal static class ClusterReport
     {
         Dictionary<string, NodeStatus> statuses = [];
         foreach (NodeStatus status in answers.Select(answer => answer.Status).OfType<NodeStatus>()) statuses[status.Node] = status;
-        ImmutableArray<NodeMember> members = answers.First(answer => answer.Nodes is not null).Nodes!.Nodes;
+        // Not every node may have heard of one that has just joined.
+        ImmutableArray<NodeMember> members = [.. MembersIn(answers).DistinctBy(member => member.Name)];
         // Nobody can say which node a silent endpoint is. But if there are as many endpoints as nodes, every node was asked.
         string silent = answers.Count >= members.Length ? Down : Unknown;
         ImmutableArray<NodeOutput> nodes = [.. members.Select(member => NodeOf(member, statuses.GetValueOrDefault(member.Name), silent))];
-        // A node that holds no replica of a shard knows its members as they were when the cluster began.
+        // A node that holds no replica of a shard learns of its changes later than those that do.
         IEnumerable<ShardEntry> newest = answers.SelectMany(answer => answer.Shards?.Shards ?? []).GroupBy(shard => shard.Id).OrderBy(shard => shard.Key).Select(shard => shard.MaxBy(entry => (entry.Version, entry.ConfVersion))!);
         ImmutableArray<ShardOutput> shards = [.. newest.Select(shard => ShardOf(shard, statuses))];
         ImmutableArray<string> problems = ProblemsOf(answers, statuses, nodes, shards);
-        return new StatusOutput(statuses.Values.First().ClusterId, problems.IsEmpty, problems, nodes, shards);
+        return new StatusOutput(statuses.Values.First().ClusterId, problems.IsEmpty, problems, nodes, shards, WarningsOf(shards));
+    }
+
+    private static IEnumerable<NodeMember> MembersIn(IEnumerable<EndpointAnswer> answers) =>
+        answers.SelectMany(answer => answer.Nodes?.Nodes ?? []);
+
+    private static ImmutableArray<string> WarningsOf(ImmutableArray<ShardOutput> shards)
+    {
+        if (shards is not [{ DataBytes: >= LargeOnlyShardBytes } only]) return [];
+        string advice = $"'shardctl shard split {only.Id}' says what a split would change";
+        return [$"the only shard holds {StatusVerb.Size(only.DataBytes)}, and never splits by itself; {advice}"];
+    }
+
+    /// <summary>Null for a node of a release without the controller.</summary>
+    private static async Task<IReadOnlyList<OperationInfo>?> TryAskOperationsAsync(
+        NodeClient client, ClientEndpoint node, CancellationToken cancellation)
+    {
+        try
+        {
+            return (await client.OpenOperationsAsync(node, cancellation)).Operations;
+        }
+        catch (NodeUnreachableException)
+        {
+            return null;
+        }
     }
 
     private static async Task<EndpointAnswer> AskAsync(NodeClient client, ClientEndpoint endpoint, CancellationToken cancellation)

@@ -15,7 +15,7 @@ internal static class ExitCode
     public const int Unhealthy = 5;
     public const int Precondition = 6;
 
-    /// <summary>A write that may have been applied, or may be yet.</summary>
+    /// <summary>A write that may have been applied, or may be yet; or an operation whose end was not seen.</summary>
     public const int OutcomeUnknown = 7;
     public const int Denied = 8;
 }

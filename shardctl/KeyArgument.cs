@@ -33,6 +33,6 @@ internal static class KeyArgument
     public static RaftKvClient ConnectForLongWork(ParseResult result, IReadOnlyList<ClientEndpoint> endpoints) =>
         Connect(endpoints, result.GetResult(GlobalOptions.Seconds) is { Implicit: false } ? GlobalOptions.TimeoutOf(result) : LongWorkTimeout);
 
-    private static RaftKvClient Connect(IReadOnlyList<ClientEndpoint> endpoints, TimeSpan timeout) =>
+    public static RaftKvClient Connect(IReadOnlyList<ClientEndpoint> endpoints, TimeSpan timeout) =>
         new(new RaftKvClientOptions { Endpoints = endpoints, Timeout = timeout, FailWhenNoneListens = true });
 }

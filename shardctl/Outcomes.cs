@@ -31,6 +31,7 @@ internal static class Outcomes
         400 or 413 => ExitCode.Usage,
         404 => ExitCode.NotFound,
         401 or 403 => ExitCode.Denied,
+        409 when error.Code == ErrorCode.ChangeRefused.Code || error.Code == ErrorCode.ShardBusy.Code => ExitCode.Precondition,
         412 => ExitCode.Precondition,
         // No leader, shutting down, or the time was up before anything was appended.
         503 or 504 => ExitCode.Unhealthy,

@@ -6,6 +6,7 @@ using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
 using System.Text.Unicode;
+using RaftKv.Contracts.Admin;
 using RaftKv.Shardctl.Bench;
 using RaftKv.Shardctl.Offline;
 
@@ -40,7 +41,11 @@ internal sealed record PutOutput(string? Key, string? KeyBase64, ulong Revision,
 internal sealed record DeleteOutput(string? Key, string? KeyBase64, bool Deleted, ulong Revision, ulong PrevRevision, ulong Shard, string Node, ulong Term, ulong Index);
 
 /// <summary>status. <c>problems</c> says in words why <c>healthy</c> is false.</summary>
-internal sealed record StatusOutput(string? ClusterId, bool Healthy, ImmutableArray<string> Problems, ImmutableArray<NodeOutput> Nodes, ImmutableArray<ShardOutput> Shards);
+/// <param name="Warnings">What needs a look, though the cluster serves.</param>
+/// <param name="Operations">The open ones. Null if the node that was asked does not say.</param>
+internal sealed record StatusOutput(
+    string? ClusterId, bool Healthy, ImmutableArray<string> Problems, ImmutableArray<NodeOutput> Nodes, ImmutableArray<ShardOutput> Shards,
+    ImmutableArray<string> Warnings, IReadOnlyList<OperationInfo>? Operations = null);
 
 /// <param name="State">up; down: asked without an answer; unknown: no endpoint known to ask.</param>
 /// <param name="FileBytes">What the stores of all its replicas take on its disk.</param>
@@ -95,7 +100,7 @@ internal sealed partial class OutputJson : JsonSerializerContext
     public static (string? Text, string? Base64) Split(byte[] bytes) => Utf8.IsValid(bytes) ? (Encoding.UTF8.GetString(bytes), null) : (null, Convert.ToBase64String(bytes));
 
     /// <summary>People read it too: it is indented, and text outside ASCII stays as it is.</summary>
-    private static JsonSerializerOptions OptionsWith(JsonIgnoreCondition nulls) => new()
+    public static JsonSerializerOptions OptionsWith(JsonIgnoreCondition nulls) => new()
     {
         PropertyNamingPolicy = JsonNamingPolicy.CamelCase,
         WriteIndented = true,

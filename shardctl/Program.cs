@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Help;
 using System.CommandLine.Parsing;
+using RaftKv.Shardctl.Cluster;
 using RaftKv.Shardctl.JsonLines;
 using RaftKv.Shardctl.Offline;
 
@@ -21,7 +22,9 @@ internal static class Program
     {
         RootCommand root = CreateRoot(screen);
         // A key may begin with @, which would otherwise name a response file.
-        ParseResult result = root.Parse(arguments, new ParserConfiguration { ResponseFileTokenReplacer = null });
+        ParserConfiguration parser = new() { ResponseFileTokenReplacer = null };
+        ParseResult result = root.Parse(arguments, parser);
+        if (result.CommandResult.Command.Options.Contains(Change.Wait)) result = root.Parse(Change.WithWaitValue(arguments), parser);
         if (UnknownOptionOf(result) is { } unknown)
         {
             screen.Complain($"Unrecognized option '{unknown}'.{Spelling.Suggest(unknown, OptionsOf(result.CommandResult.Command))} A key or value that begins with '-' stands behind '--'. See {PathOf(result.CommandResult.Command)} --help.");
@@ -65,8 +68,13 @@ internal static class Program
             root.Subcommands.Add(command);
         }
 
-        root.Subcommands.Add(DebugVerb.Create(screen));
+        root.Subcommands.Add(NodeVerb.Create(screen));
         root.Subcommands.Add(ShardVerb.Create(screen));
+        root.Subcommands.Add(WhyVerb.Create(screen));
+        root.Subcommands.Add(TopVerb.Create(screen));
+        root.Subcommands.Add(ConfigVerb.Create(screen));
+        root.Subcommands.Add(OperationVerb.Create(screen));
+        root.Subcommands.Add(DebugVerb.Create(screen));
         foreach (Command command in (Command[])[InspectVerb.Create(screen), VerifyVerb.Create(screen)])
         {
             command.Options.Add(GlobalOptions.Output);

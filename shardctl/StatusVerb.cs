@@ -1,15 +1,19 @@
 using System.CommandLine;
 using System.Globalization;
 using RaftKv.Client;
+using RaftKv.Shardctl.Cluster;
 
 namespace RaftKv.Shardctl;
 
 /// <summary><c>shardctl status</c>: shows the nodes and the shards. Exit code 5 if something is wrong.</summary>
 internal static class StatusVerb
 {
+    private static readonly Option<bool> Watch = new("--watch") { Description = "Look again every second, until Ctrl-C." };
+
     public static Command Create(Screen screen)
     {
-        Command command = new("status", "Show nodes, shards, leaders, terms, sizes and how far replicas lag. Asks every endpoint; exit code 5 if a node or a leader is missing.");
+        Command command = new("status", "Show nodes, shards, leaders, terms, sizes, lag and open operations. Asks every endpoint; exit code 5 if a node or a leader is missing.");
+        command.Options.Add(Watch);
         command.SetAction((result, cancellation) => RunAsync(screen, result, cancellation));
         return command;
     }
@@ -19,20 +23,42 @@ internal static class StatusVerb
         bool isJson = GlobalOptions.IsJson(result);
         IReadOnlyList<ClientEndpoint> endpoints = GlobalOptions.EndpointsOf(result);
         using NodeClient client = new(GlobalOptions.TimeoutOf(result));
-        StatusOutput status = ClusterReport.Compose(await ClusterReport.AskAsync(client, endpoints, cancellation));
-        if (isJson) screen.Line(OutputJson.Write(status, OutputJson.OfCluster.StatusOutput));
-        else Show(screen, status);
-        string[] unasked = [.. status.Nodes.Where(node => node.State == ClusterReport.Unknown).Select(node => node.Name)];
-        if (unasked.Length > 0 && !isJson) screen.Line($"\nNot asked: {string.Join(", ", unasked)}. Name all nodes in --endpoints or {GlobalOptions.EndpointsVariable} to see them.");
+        if (result.GetValue(Watch))
+        {
+            using StopSignals signals = new();
+            await new StatusWatch(screen, client, endpoints, isJson).RunAsync(signals.Stop);
+            return ExitCode.Ok;
+        }
+
+        StatusOutput status = await ClusterReport.LookAsync(client, endpoints, cancellation);
+        Show(screen, status, isJson);
         if (!status.Healthy) throw new CommandException(ExitCode.Unhealthy, string.Join("; ", status.Problems));
         return ExitCode.Ok;
     }
 
-    private static void Show(Screen screen, StatusOutput status)
+    internal static void Show(Screen screen, StatusOutput status, bool isJson)
+    {
+        if (isJson)
+        {
+            screen.Line(OutputJson.Write(status, OutputJson.OfCluster.StatusOutput));
+            return;
+        }
+
+        DrawTables(screen, status);
+        string unasked = string.Join(", ", status.Nodes.Where(node => node.State == ClusterReport.Unknown).Select(node => node.Name));
+        if (unasked.Length > 0)
+            screen.Line($"\nNot asked: {unasked}. Name all nodes in --endpoints or {GlobalOptions.EndpointsVariable} to see them.");
+        foreach (string warning in status.Warnings) screen.Line($"\nWarning: {warning}", "yellow");
+    }
+
+    private static void DrawTables(Screen screen, StatusOutput status)
     {
         screen.Table(["node", "state", "clients", "peers", "leads", "replicas", "on disk", "up for"], [.. status.Nodes.Select(node => NodeRow(node, screen.IsTerminal))], "peers", "replicas", "on disk");
         screen.Line();
         screen.Table(["shard", "range", "epoch", "leader", "term", "commit", "revision", "data", "on disk", "replicas", "lag"], [.. status.Shards.Select(ShardRow)], "replicas", "epoch", "on disk", "revision", "term", "data");
+        if (status.Operations is not { Count: > 0 } open) return;
+        screen.Line();
+        OperationText.DrawTable(screen, open);
     }
 
     private static Cell[] NodeRow(NodeOutput node, bool isTerminal) =>
@@ -44,11 +70,15 @@ internal static class StatusVerb
     private static Cell[] ShardRow(ShardOutput shard) =>
     [
         new($"{shard.Id}", "bold"), $"{Short(shard.Start)}-{Short(shard.End)}", $"{shard.Version}.{shard.ConfVersion}", shard.Leader is null ? new Cell("none", "red") : shard.Leader,
-        Number(shard.Term), Number(shard.Commit), Number(shard.Revision), Size(shard.DataBytes), Size(shard.FileBytes), string.Join(' ', shard.Replicas.Select(replica => replica.Node)), Lag(shard),
+        Number(shard.Term), Number(shard.Commit), Number(shard.Revision), Size(shard.DataBytes), Size(shard.FileBytes),
+        string.Join(' ', shard.Replicas.Select(replica => Replica(replica.Node, replica.Role))), Lag(shard),
     ];
 
+    /// <summary>A learner stands in brackets.</summary>
+    internal static string Replica(string node, string role) => role == "learner" ? $"({node})" : node;
+
     /// <summary>A bound without the zeros at its end, but with four digits at least: <c>2000</c>.</summary>
-    private static string Short(string bound) => bound.Length > 4 ? bound[..4] + bound[4..].TrimEnd('0') : bound;
+    internal static string Short(string bound) => bound.Length > 4 ? bound[..4] + bound[4..].TrimEnd('0') : bound;
 
     /// <summary>0, or the replicas that are behind or unknown: <c>n2:17 n3:?</c>. Without an answer of the leader it is unknown.</summary>
     private static Cell Lag(ShardOutput shard)
@@ -79,7 +109,7 @@ internal static class StatusVerb
     }
 
     /// <summary>The two largest units: <c>3d 4h</c>, <c>12s</c>.</summary>
-    private static string Duration(long? millis)
+    internal static string Duration(long? millis)
     {
         if (millis is null) return "?";
         TimeSpan span = TimeSpan.FromMilliseconds(millis.Value);

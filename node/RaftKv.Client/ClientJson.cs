@@ -5,7 +5,7 @@ using System.Text.Json.Serialization;
 namespace RaftKv.Client;
 
 /// <summary>The members of a problem document (RFC 9457) that a client acts on.</summary>
-internal sealed record ProblemDocument(string? Title, string? Detail, string? Code, string? Outcome, bool? Retryable);
+internal sealed record ProblemDocument(string? Title, string? Detail, string? Code, string? Outcome, bool? Retryable, ulong? Operation);
 
 /// <summary>An item of a batch, transaction or list. Members that it does not have are 0, false or null.</summary>
 /// <param name="Status">Null in a transaction, whose items have no outcome of their own.</param>

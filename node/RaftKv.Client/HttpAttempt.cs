@@ -30,7 +30,10 @@ internal sealed record HttpAttempt(AttemptResult Result, ClientEndpoint Endpoint
         AttemptResult result = isOfNode ? AttemptClassifier.Classify(status, problem?.Code, problem?.Outcome, problem?.Retryable) : AttemptClassifier.ClassifyForeign(status, answer.RequestMessage?.Method == HttpMethod.Get);
         RequestError? error = result == AttemptResult.Answered
             ? null
-            : new RequestError(problem?.Code ?? RequestError.NotRaftKv, status, problem?.Detail ?? problem?.Title ?? $"answers {status}{(TryReadLine(answer, body) is { } line ? $": {line}" : " and nothing that RaftKv would")}", endpoint);
+            : new RequestError(problem?.Code ?? RequestError.NotRaftKv, status, problem?.Detail ?? problem?.Title ?? $"answers {status}{(TryReadLine(answer, body) is { } line ? $": {line}" : " and nothing that RaftKv would")}", endpoint)
+            {
+                Operation = problem?.Operation,
+            };
         return new HttpAttempt(result, endpoint, answer.StatusCode, answer.Headers, body, error);
     }
 

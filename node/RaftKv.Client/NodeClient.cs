@@ -2,6 +2,7 @@ using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization.Metadata;
+using RaftKv.Contracts.Admin;
 
 namespace RaftKv.Client;
 
@@ -15,6 +16,10 @@ public sealed class NodeClient(TimeSpan timeout) : IDisposable
     public Task<NodeList> NodesAsync(ClientEndpoint node, CancellationToken cancellation = default) => AskAsync(node, "v1/nodes", ClientJson.Default.NodeList, cancellation);
 
     public Task<ShardList> ShardsAsync(ClientEndpoint node, CancellationToken cancellation = default) => AskAsync(node, "v1/shards", ClientJson.Default.ShardList, cancellation);
+
+    /// <summary>The open operations that the node knows of, without their progress. It does not ask the controller.</summary>
+    public Task<OperationInfos> OpenOperationsAsync(ClientEndpoint node, CancellationToken cancellation = default) =>
+        AskAsync(node, "v1/admin/operations?state=open&source=node", AdminJson.Default.OperationInfos, cancellation);
 
     /// <summary>
     /// The node's document, unchanged. <see cref="Parse"/> makes it a <see cref="GroupDebug"/>. The node must hold the shard.

@@ -38,6 +38,9 @@ public sealed record RequestError(string Code, int Status, string Detail, Client
     /// <summary>The server that answered is no RaftKv node.</summary>
     public const string NotRaftKv = "not-raftkv";
 
+    /// <summary>With the code <c>shard-busy</c>: the id of the operation that is in the way.</summary>
+    public ulong? Operation { get; init; }
+
     public override string ToString() => string.Create(CultureInfo.InvariantCulture, $"{Endpoint}: {Detail}");
 }
 
@@ -104,3 +107,8 @@ public sealed record WriteResult(RequestOutcome Outcome, ulong Revision, ulong P
 
 /// <summary>How a transfer of leadership ended. If it is Applied, <c>Leader</c> leads in <c>Term</c>. Else <c>Error</c> says why.</summary>
 public sealed record TransferResult(RequestOutcome Outcome, string? Leader, ulong Term, RequestError? Error);
+
+/// <summary>How a call to the controller ended. If it is Applied, <c>Value</c> is the answer. Else <c>Error</c> says why.</summary>
+/// <remarks>A change is Applied when its operation is recorded. The operation may still run, and may yet be undone.</remarks>
+public sealed record AdminResult<T>(RequestOutcome Outcome, T? Value, RequestError? Error)
+    where T : class;

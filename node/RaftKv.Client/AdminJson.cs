@@ -1,0 +1,21 @@
+using System.Text.Json.Serialization;
+using RaftKv.Contracts.Admin;
+
+namespace RaftKv.Client;
+
+/// <summary>The documents of /v1/admin. An answer that lacks a member is not taken for a node's.</summary>
+[JsonSourceGenerationOptions(
+    PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase,
+    DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingDefault,
+    GenerationMode = JsonSourceGenerationMode.Metadata,
+    RespectRequiredConstructorParameters = true)]
+[JsonSerializable(typeof(NodeInfos))]
+[JsonSerializable(typeof(ShardInfos))]
+[JsonSerializable(typeof(HotKeys))]
+[JsonSerializable(typeof(ClusterConfig))]
+[JsonSerializable(typeof(OperationInfos))]
+[JsonSerializable(typeof(ChangeRequest))]
+[JsonSerializable(typeof(SplitRequest))]
+[JsonSerializable(typeof(MoveRequest))]
+[JsonSerializable(typeof(ConfigRequest))]
+internal sealed partial class AdminJson : JsonSerializerContext;

@@ -1,0 +1,99 @@
+using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
+using RaftKv.Contracts.Admin;
+
+namespace RaftKv.Client;
+
+/// <content>
+/// Calls to the controller. A change whose answer is lost is Unknown, and is not repeated: a second split would cut the shard again.
+/// </content>
+public sealed partial class RaftKvClient
+{
+    private const string AdminPath = "v1/admin/";
+
+    public Task<AdminResult<NodeInfos>> ListNodesAsync(CancellationToken cancellation = default) =>
+        LookAsync("nodes", AdminJson.Default.NodeInfos, cancellation);
+
+    /// <summary>One node, with <see cref="NodeInfo.Why"/>.</summary>
+    public Task<AdminResult<NodeInfo>> GetNodeAsync(string name, CancellationToken cancellation = default) =>
+        LookAsync(NodePath(name), AdminJson.Default.NodeInfo, cancellation);
+
+    /// <summary>All shards by id. Shard 0 is the controller.</summary>
+    public Task<AdminResult<ShardInfos>> ListShardsAsync(CancellationToken cancellation = default) =>
+        LookAsync("shards", AdminJson.Default.ShardInfos, cancellation);
+
+    /// <summary>One shard, with <see cref="ShardInfo.Why"/>.</summary>
+    public Task<AdminResult<ShardInfo>> GetShardAsync(ulong shard, CancellationToken cancellation = default) =>
+        LookAsync($"shards/{shard}", AdminJson.Default.ShardInfo, cancellation);
+
+    /// <summary>The keys with the most requests, or the most writes, in the last second.</summary>
+    /// <param name="limit">1 to 1,000.</param>
+    public Task<AdminResult<HotKeys>> TopKeysAsync(bool byWrites = false, int limit = 20, CancellationToken cancellation = default) =>
+        LookAsync($"top/keys?by={(byWrites ? "writes" : "requests")}&limit={limit}", AdminJson.Default.HotKeys, cancellation);
+
+    public Task<AdminResult<ClusterConfig>> GetConfigAsync(CancellationToken cancellation = default) =>
+        LookAsync("config", AdminJson.Default.ClusterConfig, cancellation);
+
+    /// <summary>The open operations, and the last 200 that have ended, by id.</summary>
+    public Task<AdminResult<OperationInfos>> ListOperationsAsync(bool openOnly = false, CancellationToken cancellation = default) =>
+        LookAsync(openOnly ? "operations?state=open" : "operations", AdminJson.Default.OperationInfos, cancellation);
+
+    public Task<AdminResult<OperationInfo>> GetOperationAsync(ulong id, CancellationToken cancellation = default) =>
+        LookAsync($"operations/{id}", AdminJson.Default.OperationInfo, cancellation);
+
+    /// <summary>Moves all replicas away from a node, and gives it no new ones.</summary>
+    public Task<AdminResult<OperationInfo>> DrainNodeAsync(string name, bool dryRun = false, CancellationToken cancellation = default) =>
+        PostAsync($"{NodePath(name)}/drain", dryRun, cancellation);
+
+    /// <summary>Lets a node take replicas again.</summary>
+    public Task<AdminResult<OperationInfo>> UndrainNodeAsync(string name, bool dryRun = false, CancellationToken cancellation = default) =>
+        PostAsync($"{NodePath(name)}/undrain", dryRun, cancellation);
+
+    /// <summary>Empties a node, and then refuses its disk for ever.</summary>
+    public Task<AdminResult<OperationInfo>> RemoveNodeAsync(string name, bool dryRun = false, CancellationToken cancellation = default) =>
+        PostAsync($"{NodePath(name)}/remove", dryRun, cancellation);
+
+    public Task<AdminResult<OperationInfo>> SplitShardAsync(ulong shard, SplitRequest split, CancellationToken cancellation = default) =>
+        ChangeAsync(HttpMethod.Post, $"shards/{shard}/split", split, AdminJson.Default.SplitRequest, cancellation);
+
+    public Task<AdminResult<OperationInfo>> MoveShardAsync(ulong shard, MoveRequest move, CancellationToken cancellation = default) =>
+        ChangeAsync(HttpMethod.Post, $"shards/{shard}/move", move, AdminJson.Default.MoveRequest, cancellation);
+
+    public Task<AdminResult<OperationInfo>> SetConfigAsync(ConfigRequest config, CancellationToken cancellation = default) =>
+        ChangeAsync(HttpMethod.Patch, "config", config, AdminJson.Default.ConfigRequest, cancellation);
+
+    /// <summary>Takes back a move, a drain or a removal that is still open.</summary>
+    public Task<AdminResult<OperationInfo>> CancelOperationAsync(ulong id, bool dryRun = false, CancellationToken cancellation = default) =>
+        PostAsync($"operations/{id}/cancel", dryRun, cancellation);
+
+    private static string NodePath(string name) => $"nodes/{Uri.EscapeDataString(name)}";
+
+    private Task<AdminResult<T>> LookAsync<T>(string path, JsonTypeInfo<T> type, CancellationToken cancellation)
+        where T : class => AskAsync(RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, AdminPath + path), type, cancellation);
+
+    private Task<AdminResult<OperationInfo>> PostAsync(string path, bool dryRun, CancellationToken cancellation) =>
+        ChangeAsync(HttpMethod.Post, path, new ChangeRequest { DryRun = dryRun }, AdminJson.Default.ChangeRequest, cancellation);
+
+    private Task<AdminResult<OperationInfo>> ChangeAsync<T>(
+        HttpMethod method, string path, T change, JsonTypeInfo<T> type, CancellationToken cancellation)
+        where T : ChangeRequest
+    {
+        byte[] body = JsonSerializer.SerializeToUtf8Bytes(change, type);
+        return AskAsync(change.DryRun ? RequestKind.Read : RequestKind.Write, Request, AdminJson.Default.OperationInfo, cancellation);
+
+        HttpRequestMessage Request() => new(method, AdminPath + path)
+        {
+            Content = new WriteContent(body) { Headers = { ContentType = s_json } },
+        };
+    }
+
+    private async Task<AdminResult<T>> AskAsync<T>(
+        RequestKind kind, Func<HttpRequestMessage> makeRequest, JsonTypeInfo<T> type, CancellationToken cancellation)
+        where T : class
+    {
+        Run run = await RunAsync(kind, makeRequest, cancellation);
+        if (run.Outcome != RequestOutcome.Applied) return new(run.Outcome, null, run.Last.Error);
+        if (Read(run.Last, type) is { } answer) return new(run.Outcome, answer, null);
+        return new(kind == RequestKind.Read ? RequestOutcome.Rejected : RequestOutcome.Unknown, null, NotRaftKv(run.Last));
+    }
+}

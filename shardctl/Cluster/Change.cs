@@ -1,0 +1,80 @@
+using System.CommandLine;
+using System.CommandLine.Parsing;
+using RaftKv.Client;
+using RaftKv.Contracts.Admin;
+
+namespace RaftKv.Shardctl.Cluster;
+
+/// <summary>What all verbs that change the cluster share: <c>--dry-run</c>, <c>--wait</c>, and the operation as their output.</summary>
+internal static class Change
+{
+    private const string Forever = "forever";
+    private static readonly TimeSpan LongestWait = TimeSpan.FromDays(30);
+
+    public static readonly Option<bool> DryRun = new("--dry-run") { Description = "Show the plan or the refusal, and change nothing." };
+
+    public static readonly Option<TimeSpan?> Wait = new("--wait")
+    {
+        Description = "Wait until it has ended. The timeout is optional: --wait, or --wait=10m.",
+        HelpName = "TIMEOUT",
+        CustomParser = ParseWait,
+    };
+
+    /// <summary>Sends the change, or only asks what it would do.</summary>
+    public delegate Task<AdminResult<OperationInfo>> Send(Session session, bool isDryRun);
+
+    /// <param name="goal">The state in which the operation should end.</param>
+    public static Command Verb(Screen screen, Command command, Send send, string goal = OperationStates.Done)
+    {
+        command.Options.Add(DryRun);
+        command.Options.Add(Wait);
+        return Session.Verb(screen, command, session => RunAsync(session, send, goal));
+    }
+
+    /// <summary>Gives a bare <c>--wait</c> its value. Otherwise the parser would take the node or shard behind it for a timeout.</summary>
+    public static string[] WithWaitValue(string[] words) =>
+    [
+        .. words.Select((word, i) =>
+            word == Wait.Name && Quantity.Millis.TryParse(words.ElementAtOrDefault(i + 1) ?? "") is null ? $"{word}={Forever}" : word),
+    ];
+
+    /// <summary>Shows the operation that <paramref name="ask"/> gets: at once, or with <c>--wait</c> when it has ended.</summary>
+    public static async Task FollowAsync(Session session, Func<Task<AdminResult<OperationInfo>>> ask, string goal)
+    {
+        if (session.Line.GetValue(Wait) is not { } limit)
+        {
+            Show(session, session.ValueOf(await ask()));
+            return;
+        }
+
+        // Learn the other nodes first, because the change may end the only node that the command line names.
+        using OperationWait wait = new(session, session.ValueOf(await session.Client.ListNodesAsync()));
+        var (operation, failure) = await wait.RunAsync(session.ValueOf(await ask()), limit);
+        Show(session, operation);
+        if (failure is not null) throw new CommandException(ExitCode.OutcomeUnknown, failure);
+        if (operation.State == goal) return;
+        throw new CommandException(ExitCode.Error, operation.State == OperationStates.Done
+            ? $"operation {operation.Id} had come too far to be cancelled, and is done"
+            : $"operation {operation.Id} was undone{(operation.Note is null ? "" : $": {operation.Note}")}");
+    }
+
+    private static async Task RunAsync(Session session, Send send, string goal)
+    {
+        if (!session.Line.GetValue(DryRun)) await FollowAsync(session, () => send(session, isDryRun: false), goal);
+        else session.Show(session.ValueOf(await send(session, isDryRun: true)), ClusterJson.Readable.OperationInfo, OperationText.DrawPlan);
+    }
+
+    private static void Show(Session session, OperationInfo operation) =>
+        session.Show(operation, ClusterJson.Readable.OperationInfo, OperationText.Draw);
+
+    /// <summary>A number without a unit is in seconds, like that of <c>--timeout</c>.</summary>
+    private static TimeSpan? ParseWait(ArgumentResult argument)
+    {
+        string text = argument.Tokens[0].Value;
+        if (text == Forever) return Timeout.InfiniteTimeSpan;
+        long? millis = Quantity.Millis.TryParse(text) ?? Quantity.Millis.TryParse(text + "s");
+        if (millis > 0 && millis <= LongestWait.TotalMilliseconds) return TimeSpan.FromMilliseconds(millis.Value);
+        argument.AddError($"--wait={text}: must be a duration from 1ms to {LongestWait.Days}d, such as 90s or 10m.");
+        return null;
+    }
+}

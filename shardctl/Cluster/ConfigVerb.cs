@@ -1,0 +1,84 @@
+using System.CommandLine;
+using System.Globalization;
+using RaftKv.Contracts.Admin;
+
+namespace RaftKv.Shardctl.Cluster;
+
+/// <summary><c>shardctl config get|set</c>. The controller checks the limits of values.</summary>
+internal static class ConfigVerb
+{
+    private static readonly Setting[] s_settings =
+    [
+        new("replicas", "voters of each shard", "a whole number",
+            config => $"{config.Replicas}", Count, (request, value) => request with { Replicas = value }),
+        new("max-shard-size", "a shard with more live data is split", "a size such as 512MiB or 1GiB",
+            config => Quantity.Bytes.Format(config.MaxShardBytes), Quantity.Bytes.TryParse,
+            (request, value) => request with { MaxShardBytes = value }),
+        new("split-load", "a shard with more requests a second is split", "a whole number",
+            config => $"{config.SplitLoad}", Count, (request, value) => request with { SplitLoad = value }),
+        new("down-after", "a node that is silent for so long is replaced", "a duration such as 90s or 5m",
+            config => Quantity.Millis.Format(config.DownAfterMillis), Quantity.Millis.TryParse,
+            (request, value) => request with { DownAfterMillis = value }),
+        new("balance", "replicas and leaders move to even out the nodes", "on or off",
+            config => config.Balance ? "on" : "off", text => text switch { "on" or "true" => 1, "off" or "false" => 0, _ => null },
+            (request, value) => request with { Balance = value != 0 }),
+    ];
+
+    private static IEnumerable<string> Names => s_settings.Select(setting => setting.Name);
+
+    public static Command Create(Screen screen)
+    {
+        Argument<string?> name = new("name") { Description = "Print only this setting's value.", Arity = ArgumentArity.ZeroOrOne };
+        Argument<string[]> pairs = new("name=value")
+        {
+            Description = "Any of replicas=3 max-shard-size=1GiB split-load=20000 down-after=5m balance=on|off.",
+            Arity = ArgumentArity.OneOrMore,
+        };
+        return new Command("config", "Show and change the cluster's settings.")
+        {
+            Session.Verb(screen, new("get", "Show the settings.") { name }, session => GetAsync(session, session.Line.GetValue(name))),
+            Change.Verb(screen, new("set", "Change settings, all of them or none.") { pairs }, (session, isDryRun) =>
+                session.Client.SetConfigAsync(Parse(session.Line.GetValue(pairs)!) with { DryRun = isDryRun })),
+        };
+    }
+
+    private static async Task GetAsync(Session session, string? name)
+    {
+        Setting? only = name is null ? null : Find(name);
+        session.Show(session.ValueOf(await session.Client.GetConfigAsync()), ClusterJson.Readable.ClusterConfig, (screen, config) =>
+        {
+            if (only is not null) screen.Line(only.Show(config));
+            else screen.Table(["setting", "value", "meaning"], [.. s_settings.Select(setting => Row(setting, config))], "meaning");
+        });
+    }
+
+    private static Cell[] Row(Setting setting, ClusterConfig config) => [new(setting.Name, "bold"), setting.Show(config), setting.Meaning];
+
+    private static ConfigRequest Parse(string[] pairs)
+    {
+        ConfigRequest request = new();
+        HashSet<string> given = [];
+        foreach (string pair in pairs)
+        {
+            if (pair.Split('=', 2) is not [var name, var text]) throw Wrong($"'{pair}' is not name=value, such as down-after=5m");
+            Setting setting = Find(name);
+            if (!given.Add(name)) throw Wrong($"{name} is given twice");
+            request = setting.Set(request, setting.TryParse(text) ?? throw Wrong($"{pair}: must be {setting.Form}"));
+        }
+
+        return request;
+    }
+
+    private static Setting Find(string name) => Array.Find(s_settings, setting => setting.Name == name)
+        ?? throw Wrong($"'{name}' is none of {string.Join(", ", Names)}.{Spelling.Suggest(name, Names)}");
+
+    private static long? Count(string text) =>
+        long.TryParse(text, NumberStyles.AllowLeadingSign, CultureInfo.InvariantCulture, out long count) ? count : null;
+
+    private static CommandException Wrong(string why) => new(ExitCode.Usage, why);
+
+    /// <param name="Form">What its value must look like.</param>
+    private sealed record Setting(
+        string Name, string Meaning, string Form, Func<ClusterConfig, string> Show, Func<string, long?> TryParse,
+        Func<ConfigRequest, long, ConfigRequest> Set);
+}

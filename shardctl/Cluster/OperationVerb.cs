@@ -1,0 +1,35 @@
+using System.CommandLine;
+using RaftKv.Contracts.Admin;
+
+namespace RaftKv.Shardctl.Cluster;
+
+/// <summary><c>shardctl op list|show|cancel</c>: the changes that operators and the controller have begun.</summary>
+internal static class OperationVerb
+{
+    public static Command Create(Screen screen)
+    {
+        Argument<ulong> id = Subjects.Operation();
+        Option<bool> open = new("--open") { Description = "Only those that have not ended." };
+        Command list = new("list", "Show the open operations, and the last 200 that have ended.") { open };
+        Command show = new("show", "Show how far an operation has come, or how it has ended.") { id, Change.Wait };
+        Command cancel = new("cancel", "Take back a move, a drain or a removal that has not ended.") { id };
+        return new Command("op", "Follow and cancel operations: moves, splits, drains and removals.")
+        {
+            Session.Verb(screen, list, session => ListAsync(session, session.Line.GetValue(open))),
+            Session.Verb(screen, show, session =>
+                Change.FollowAsync(session, () => session.Client.GetOperationAsync(session.Line.GetValue(id)), OperationStates.Done)),
+            Change.Verb(screen, cancel, (session, isDryRun) =>
+                session.Client.CancelOperationAsync(session.Line.GetValue(id), isDryRun), OperationStates.Undone),
+        };
+    }
+
+    private static async Task ListAsync(Session session, bool isOpenOnly)
+    {
+        OperationInfos found = session.ValueOf(await session.Client.ListOperationsAsync(isOpenOnly));
+        session.Show(found, ClusterJson.Readable.OperationInfos, (screen, list) =>
+        {
+            if (list.Operations.Count > 0) OperationText.DrawTable(screen, list.Operations);
+            else screen.Line(isOpenOnly ? "No operation is open." : "No operation has begun yet.");
+        });
+    }
+}

@@ -1,0 +1,70 @@
+using System.CommandLine;
+using RaftKv.Client;
+using RaftKv.Contracts.Admin;
+
+namespace RaftKv.Shardctl.Cluster;
+
+/// <summary>
+/// <c>shardctl shard transfer-leader</c>. The shard's leader does this by itself, so it is no operation and needs no controller.
+/// </summary>
+internal static class TransferVerb
+{
+    /// <summary>The longest deadline that a node takes.</summary>
+    private static readonly TimeSpan LongestTry = TimeSpan.FromSeconds(60);
+
+    public static Command Create(Screen screen)
+    {
+        Argument<ulong> shard = Subjects.Shard();
+        Argument<string?> node = new("node")
+        {
+            Description = "Who is to lead; without one, whichever of its other voters takes over soonest.",
+            Arity = ArgumentArity.ZeroOrOne,
+        };
+        Command command = new("transfer-leader", "Hand a shard's leadership to another node. Requests wait a few milliseconds meanwhile.")
+        {
+            shard, node, Change.DryRun, Change.Wait,
+        };
+        return Session.Verb(screen, command, session => session.Line.GetValue(Change.DryRun)
+            ? PlanAsync(session, session.Line.GetValue(shard), session.Line.GetValue(node))
+            : TransferAsync(session, session.Line.GetValue(shard), session.Line.GetValue(node)));
+    }
+
+    /// <summary>The answer always comes when the hand-over has ended. So <c>--wait</c> only takes the place of <c>--timeout</c>.</summary>
+    private static async Task TransferAsync(Session session, ulong shard, string? node)
+    {
+        TimeSpan timeout = session.Line.GetValue(Change.Wait) ?? GlobalOptions.TimeoutOf(session.Line);
+        if (timeout == Timeout.InfiniteTimeSpan || timeout > LongestTry) timeout = LongestTry;
+        using RaftKvClient client = KeyArgument.Connect(session.Endpoints, timeout);
+        TransferResult transfer = await client.TransferLeaderAsync(shard, node);
+        if (transfer.Error is { } error)
+        {
+            throw transfer.Outcome == RequestOutcome.Unknown
+                ? new CommandException(ExitCode.OutcomeUnknown, $"shard {shard}: outcome unknown ({error}); status shows who leads")
+                : Outcomes.Failure(transfer.Outcome, error, $"shard {shard}", session.Endpoints);
+        }
+
+        session.Show(new TransferOutput(shard, transfer.Leader!, transfer.Term), OutputJson.OfCluster.TransferOutput, (screen, done) =>
+            screen.Table(["shard", "leader", "term"], [[new Cell($"{done.Shard}", "bold"), done.Leader, $"{done.Term}"]]));
+    }
+
+    private static async Task PlanAsync(Session session, ulong id, string? node)
+    {
+        if (id == 0) throw new CommandException(ExitCode.NotFound, "shard 0 is the controller, which chooses its leader by itself");
+        ShardInfo shard = session.ValueOf(await session.Client.GetShardAsync(id));
+        string leader = shard.Leader ?? throw new CommandException(ExitCode.Unhealthy, $"shard {id} has no leader");
+        ReplicaInfo[] voters = [.. shard.Replicas.Where(replica => replica.Role == "voter")];
+        ReplicaInfo[] targets = [.. voters.Where(voter => node is null ? voter.Node != leader : voter.Node == node)];
+        string where = node is null ? "on another node" : $"on node {node}";
+        if (targets.Length == 0) throw new CommandException(ExitCode.NotFound, $"shard {id} has no voter {where}");
+        if (!targets.Any(one => one.IsHealthy)) throw new CommandException(ExitCode.Unhealthy, $"shard {id} has no healthy voter {where}");
+        session.Show(new TransferPlanOutput(id, leader, node), ClusterJson.Readable.TransferPlanOutput, DrawPlan);
+    }
+
+    private static void DrawPlan(Screen screen, TransferPlanOutput plan)
+    {
+        screen.Line(plan.From == plan.To
+            ? $"{plan.From} leads shard {plan.Shard} already"
+            : $"would hand shard {plan.Shard} from {plan.From} to {plan.To ?? "the voter that can take over soonest"}");
+        screen.Line(OperationText.DryRunNote, "grey");
+    }
+}

@@ -1,0 +1,41 @@
+using System.CommandLine;
+using RaftKv.Contracts.Admin;
+
+namespace RaftKv.Shardctl.Cluster;
+
+/// <summary><c>shardctl why shard|node</c>: the scheduler's reasons, in words.</summary>
+internal static class WhyVerb
+{
+    public static Command Create(Screen screen)
+    {
+        Argument<ulong> id = Subjects.Shard();
+        Argument<string> name = Subjects.Node();
+        Command shard = new("shard", "Say why a shard is placed so, and what keeps it from moving or splitting.") { id };
+        Command node = new("node", "Say why a node holds and leads what it does.") { name };
+        return new Command("why", "Explain the placement of a shard, or what a node holds.")
+        {
+            Session.Verb(screen, shard, async session => session.Show(
+                session.ValueOf(await session.Client.GetShardAsync(session.Line.GetValue(id))), ClusterJson.Readable.ShardInfo, Draw)),
+            Session.Verb(screen, node, async session => session.Show(
+                session.ValueOf(await session.Client.GetNodeAsync(session.Line.GetValue(name)!)), ClusterJson.Readable.NodeInfo, Draw)),
+        };
+    }
+
+    private static void Draw(Screen screen, ShardInfo shard)
+    {
+        ClusterTables.Draw(screen, new ShardInfos([shard]));
+        DrawReasons(screen, shard.Why);
+    }
+
+    private static void Draw(Screen screen, NodeInfo node)
+    {
+        ClusterTables.Draw(screen, new NodeInfos([node]));
+        DrawReasons(screen, node.Why);
+    }
+
+    private static void DrawReasons(Screen screen, IReadOnlyList<string>? sentences)
+    {
+        screen.Line();
+        foreach (string sentence in sentences ?? []) screen.Line(sentence);
+    }
+}
