@@ -1,5 +1,9 @@
+using System.Text;
 using System.Text.Json;
 using RaftKv.Client;
+using RaftKv.Contracts.Admin;
+using RaftKv.Shardctl.Cluster;
+using RaftKv.Shardctl.Tests.Cluster;
 using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Shardctl.Tests;
@@ -120,7 +124,7 @@ public sealed class StatusVerbTests
         await using FakeNode n1 = Node("n1");
         Shardctl.Ended ended = await Shardctl.RunAsync("status", "-o", "json", "--endpoints", n1.Endpoint.ToString());
         using JsonDocument document = JsonDocument.Parse(ended.Out);
-        Assert.Equal(["clusterId", "healthy", "problems", "nodes", "shards"], Names(document.RootElement));
+        Assert.Equal(["clusterId", "healthy", "problems", "nodes", "shards", "warnings", "operations"], Names(document.RootElement));
         Assert.Equal(["name", "id", "state", "clientUrl", "peerAddress", "uptimeMillis", "leads", "replicas", "fileBytes", "logBytes"], Names(document.RootElement.GetProperty("nodes")[1]));
         JsonElement shard = document.RootElement.GetProperty("shards")[1];
         Assert.Equal(["id", "start", "end", "version", "confVersion", "leader", "term", "commit", "revision", "dataBytes", "fileBytes", "replicas"], Names(shard));
@@ -139,21 +143,71 @@ public sealed class StatusVerbTests
         Assert.Contains("2      8000-0000  1.1    n3      9 ", ended.Out, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task Operations_are_shown_without_waiting_for_a_silent_controller()
+    {
+        await using FakeNode n1 = Node("n1", admin: target => target.Contains("=node") ? Open(ChangeVerbTests.Move) : FakeReply.Silence);
+        Shardctl.Ended ended = await Shardctl.RunAsync("status", "--timeout", "60", "--endpoints", n1.Endpoint.ToString())
+            .WaitAsync(TimeSpan.FromSeconds(30), TestContext.Current.CancellationToken);
+        Assert.Equal(ExitCode.Ok, ended.ExitCode);
+        Assert.Contains("7   running  move shard 2 from n1 to n4", ended.Out, StringComparison.Ordinal);
+        Assert.Contains("Warning: the controller has not answered", ended.Out, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_watch_in_a_pipe_prints_only_changes()
+    {
+        FakeReply open = Open();
+        await using FakeNode n1 = Node("n1", admin: _ => open);
+        using MemoryStream output = new();
+        using NodeClient client = new(TimeSpan.FromSeconds(30));
+        StatusWatch watch = new(new Screen("shardctl", Stream.Null, output, output), client, [n1.Endpoint], isJson: false);
+        Assert.StartsWith("--- ", await NextAsync(), StringComparison.Ordinal);
+        Assert.Equal("", await NextAsync());
+        open = Open(ChangeVerbTests.Move);
+        Assert.Contains("step 2 of 4", await NextAsync(), StringComparison.Ordinal);
+
+        async Task<string> NextAsync()
+        {
+            output.SetLength(0);
+            await watch.ShowOnceAsync(TestContext.Current.CancellationToken);
+            return Encoding.UTF8.GetString(output.ToArray());
+        }
+    }
+
+    [Theory]
+    [InlineData(1, (8L << 30) - 1, 0)]
+    [InlineData(1, 8L << 30, 1)]
+    [InlineData(2, 8L << 30, 0)]
+    public void An_only_shard_of_8_GiB_is_a_warning_and_no_problem(int shards, long bytes, int warnings)
+    {
+        NodeStatus node = new("n1", "", "c", null, null, 0, [new(1, "1", "leader", 6, "n1", 0, 0, 0, 0, 0, new(bytes, bytes, 0, 0))]);
+        ShardList map = new([.. Enumerable.Range(1, shards).Select(id => new ShardEntry((ulong)id, "", "", 1, 1, "n1", []))]);
+        StatusOutput status = ClusterReport.Compose([new(new("n1", 1), node, new([]), map, null)]);
+        Assert.Equal((true, warnings), (status.Healthy, status.Warnings.Length));
+    }
+
     /// <param name="role">In shard 2; so are <paramref name="leader"/> and <paramref name="term"/>. Not given: n2 leads in term 8.</param>
-    private static FakeNode Node(string name, string nodes = Nodes, string? role = null, string? leader = "n2", int term = 8, string shards = Shards)
+    /// <param name="admin">Answers under /v1/admin. Not given: the node is of a release without the controller.</param>
+    private static FakeNode Node(
+        string name, string nodes = Nodes, string? role = null, string? leader = "n2", int term = 8, string shards = Shards,
+        Func<string, FakeReply>? admin = null)
     {
         // n3 is of a version that does not say what its stores take.
         string first = Group(1, name == "n1" ? "leader" : "follower", "n1", 7, name == "n3" ? 16 : 20, hasSize: name != "n3");
         string second = Group(2, role ?? (name == "n2" ? "leader" : "follower"), leader, term, 20);
         string status = $$"""{"node":"{{name}}","nodeId":"0","clusterId":"c","clientUrl":"http://{{name}}/","peerAddress":"h:0","uptimeMillis":3660000,"raftLog":{"syncs":1,"writtenBytes":2,"fileBytes":67108864},"groups":[{{first}},{{second}}]}""";
-        return new FakeNode(request => new FakeReply(200, request.Target switch
+        return new FakeNode(request => request.Target switch
         {
-            "/v1/status" => status,
-            "/v1/nodes" => nodes,
-            "/v1/shards" => shards,
-            _ => throw new InvalidOperationException(request.Target),
-        }));
+            "/v1/status" => new(200, status),
+            "/v1/nodes" => new(200, nodes),
+            "/v1/shards" => new(200, shards),
+            _ => admin?.Invoke(request.Target) ?? FakeReply.Problem(404, "no-such-route", "not-applied"),
+        });
     }
+
+    private static FakeReply Open(params OperationInfo[] operations) =>
+        new(200, OutputJson.Write(new OperationInfos(operations), ClusterJson.Readable.OperationInfos));
 
     private static string Group(int shard, string role, string? leader, int term, int applied, bool hasSize = true) => $$"""
         {"shard":{{shard}},"replicaId":"1","role":"{{role}}","term":{{term}}{{(leader is null ? "" : $",\"leader\":\"{leader}\"")}},"commit":20,"applied":{{applied}},"last":20,"durable":20,"revision":5{{(hasSize ? ",\"store\":{\"fileBytes\":2097152,\"liveBytes\":2048,\"memoryBytes\":65536,\"rows\":30}" : "")}}}
