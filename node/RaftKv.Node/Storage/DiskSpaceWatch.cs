@@ -59,8 +59,8 @@ internal sealed partial class DiskSpaceWatch : IAsyncDisposable
     {
         DiskSpace last = _latest;
         DiskSpace now = _latest = new(_disk.AvailableFreeSpace, _limits.FreeDiskFloorBytes(_disk.TotalSize));
+        if (now != last) _worker.PostCompletion(now); // The controller places replicas by the room that is left.
         if (now.TakesPuts && last.TakesPuts) return;
-        _worker.PostCompletion(now);
         if (last.TakesPuts) BelowFloor(now.FreeBytes, now.FloorBytes);
         else if (now.TakesPuts) RoomAgain(now.FreeBytes, now.FloorBytes);
     }
