@@ -112,7 +112,7 @@ public sealed partial class Decision
             var (name, min, max, unit) = ClusterSettings.Describe(setting);
             if (value < min || value > max) return new(ErrorCode.BadArgument, $"{name} is {value}{unit}, and must be {min} to {max}{unit}");
             settings = settings.With(setting, value);
-            notes.Add($"{name}={value}{unit}");
+            notes.Add($"{name}={TextOf(setting, value)}");
         }
 
         int active = State.Members.Count(node => node.State == NodeState.Active);
@@ -121,6 +121,14 @@ public sealed partial class Decision
         Change.Settings = settings;
         return Begin(Recorded(OperationKind.Configure) with { Note = string.Join(", ", notes) });
     }
+
+    private static string TextOf(Setting setting, long value) => setting switch
+    {
+        Setting.MaxShardBytes => Phrases.Size(value),
+        Setting.DownAfterMillis => Phrases.Time(value),
+        Setting.Balance => value == 0 ? "off" : "on",
+        _ => $"{value}",
+    };
 
     private CommandResult Cancel(ulong id)
     {
