@@ -110,6 +110,7 @@ public sealed partial class RaftKvClient : IDisposable
         RequestPlan plan = new(kind, options ?? _plan, _preferred, Interlocked.Increment(ref _seed));
         PlanStep step = plan.Start(NowMicros);
         HttpAttempt? last = null;
+        RequestError? said = null;
         while (step.Outcome is null)
         {
             TimeSpan wait = TimeSpan.FromMicroseconds(step.SendAtMicros - NowMicros);
@@ -120,10 +121,11 @@ public sealed partial class RaftKvClient : IDisposable
             last = await TryAsync(request, step, cancellation);
             if (last.Result == AttemptResult.Answered) _preferred = step.Endpoint;
             if (writeKey is { IsOwn: true } && AttemptClassifier.IsMistimed(last.Error?.Code)) last = last with { Result = AttemptResult.Mistimed, Error = WithClock(last.Error!) };
+            if (last.Result == AttemptResult.Unavailable) said = last.Error;
             step = plan.OnAttempt(last.Result, NowMicros, last.RetryAfterMicros);
         }
 
-        return new Run(step.Outcome.Value, last!, plan.MayBeApplied); // A plan begins with an attempt.
+        return new Run(step.Outcome.Value, last!, plan.MayBeApplied, said); // A plan begins with an attempt.
     }
 
     /// <summary>The server speaks of the time in a key, which the caller has never seen. What the caller can mend is the clock.</summary>
@@ -182,5 +184,6 @@ public sealed partial class RaftKvClient : IDisposable
 
     /// <summary>A request with all its attempts.</summary>
     /// <param name="MayBeApplied">An attempt was lost. It may have applied what the last attempt says is not applied.</param>
-    private readonly record struct Run(RequestOutcome Outcome, HttpAttempt Last, bool MayBeApplied);
+    /// <param name="Unavailable">The last reason that a node gave for not serving the request now.</param>
+    private readonly record struct Run(RequestOutcome Outcome, HttpAttempt Last, bool MayBeApplied, RequestError? Unavailable);
 }

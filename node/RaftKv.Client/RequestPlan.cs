@@ -37,6 +37,9 @@ public sealed record RequestPlanOptions
     /// So long an endpoint may take to accept a connection before another one is asked. A single endpoint has all the time there is.
     /// </summary>
     public long ConnectTimeoutMicros { get; init; } = 1_000_000;
+
+    /// <summary>The server's deadline ends a tenth before the attempt's, but at most so long before.</summary>
+    internal long MaxServerMarginMicros { get; init; } = 50_000;
 }
 
 /// <summary>What to do next: send an attempt, or be done.</summary>
@@ -78,8 +81,6 @@ public readonly record struct PlanStep(RequestOutcome? Outcome, int Endpoint = 0
 /// </remarks>
 public sealed class RequestPlan
 {
-    private const long MaxServerMarginMicros = 50_000;
-
     /// <summary>The least time worth another attempt, unless a quarter of the timeout is less.</summary>
     private const long MinRetryMicros = 100_000;
     private readonly RequestKind _kind;
@@ -201,7 +202,7 @@ public sealed class RequestPlan
         // What cannot be tried again once it is out has all the time there is. The rest leaves its share to the endpoints not yet asked.
         long share = _kind == RequestKind.Write ? remaining : Math.Max(1, remaining / (_options.Endpoints - _askedInRound));
         _askedInRound++;
-        long margin = Math.Min(MaxServerMarginMicros, share / 10);
+        long margin = Math.Min(_options.MaxServerMarginMicros, share / 10);
         long connectShare = _options.Endpoints == 1 ? share : Math.Min(share, _options.ConnectTimeoutMicros);
         return new PlanStep(null, _endpoint, sendAt, sendAt + share, (int)Math.Max(1, (share - margin) / 1000)) { ConnectByMicros = sendAt + connectShare };
     }

@@ -29,7 +29,7 @@ internal static class OperationText
     }
 
     public static void DrawTable(Screen screen, IEnumerable<OperationInfo> operations) => screen.Table(
-        ["op", "state", "what", "reason", "started", "took", "progress"], [.. operations.Select(Row)], "started", "took", "reason");
+        ["op", "state", "what", "reason", "started", "took", "progress"], [.. operations.Select(Row)], "started", "took");
 
     /// <summary>How far an operation has come and what it waits for, or why it was undone. Empty if there is nothing to say.</summary>
     public static string Progress(OperationInfo operation)
@@ -71,7 +71,8 @@ internal static class OperationText
         screen.Table(["shard", "moves to", "waits for"], [.. remaining.Select(Row)]);
     }
 
-    private static Cell[] Row(RemainingReplica replica) => [new($"{replica.Shard}", "bold"), replica.To ?? "-", replica.WaitsFor ?? "-"];
+    private static Cell[] Row(RemainingReplica replica) =>
+        [new($"{replica.Shard}", "bold"), replica.To ?? (replica.WaitsFor is null ? "(dropped)" : "-"), replica.WaitsFor ?? "-"];
 
     private static Cell[] Row(OperationInfo operation) =>
     [

@@ -7,11 +7,11 @@ namespace RaftKv.Shardctl.Cluster;
 /// <summary>Follows an operation to its end through whichever node answers. It outlasts elections and restarts.</summary>
 internal sealed class OperationWait(Session session, NodeInfos cluster) : IDisposable
 {
+    /// <summary>The timeout of a request is divided among its endpoints, so there must not be many.</summary>
+    private const int MaxOtherNodes = 4;
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(250);
 
-    private readonly RaftKvClient _client = KeyArgument.Connect(
-        session.Line, [.. session.Endpoints.Union(ClusterReport.EndpointsOf(cluster.Nodes.Select(node => node.ClientUrl)))]);
-
+    private readonly RaftKvClient _client = KeyArgument.Connect(session.Line, [.. session.Endpoints.Union(OthersOf(cluster))]);
     private string _said = "";
 
     /// <summary>The operation as it was last seen. If its end was not seen, the failure says why.</summary>
@@ -19,6 +19,9 @@ internal sealed class OperationWait(Session session, NodeInfos cluster) : IDispo
         session.Screen.WithSpinnerAsync($"operation {begun.Id}", spinner => FollowAsync(begun, limit, new(session.Screen, spinner)));
 
     public void Dispose() => _client.Dispose();
+
+    private static IEnumerable<ClientEndpoint> OthersOf(NodeInfos cluster) => ClusterReport.EndpointsOf(
+        cluster.Nodes.OrderBy(node => node is not { Health: "up", State: "active" }).Select(node => node.ClientUrl)).Take(MaxOtherNodes);
 
     private async Task<(OperationInfo Last, string? Failure)> FollowAsync(OperationInfo last, TimeSpan limit, StepProgress progress)
     {

@@ -76,6 +76,14 @@ public sealed class ChangeVerbTests
     }
 
     [Fact]
+    public async Task A_controller_without_a_leader_is_named_though_the_last_attempt_got_no_answer()
+    {
+        int asked = 0;
+        await using FakeNode node = new(_ => ++asked == 1 ? FakeReply.Problem(503, "no-leader", "not-applied") : FakeReply.Hangup);
+        Shardctl.Complained(await RunAsync("node list --timeout 3", node), ExitCode.Unhealthy, "(no-leader, ");
+    }
+
+    [Fact]
     public async Task A_wait_goes_on_at_another_node_and_says_each_step_once()
     {
         int looks = 0;

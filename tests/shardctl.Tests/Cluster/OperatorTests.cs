@@ -37,6 +37,13 @@ public sealed partial class OperatorTests(FourNodes cluster) : IClassFixture<Fou
     }
 
     [Fact]
+    public async Task The_room_of_a_disk_is_known_before_it_is_full()
+    {
+        NodeInfo node = (await cluster.Client.GetNodeAsync("n1", TestContext.Current.CancellationToken)).Value!;
+        Assert.InRange(node.RoomBytes ?? 0, 1, node.CapacityBytes ?? 0);
+    }
+
+    [Fact]
     public async Task Top_orders_by_requests_or_by_writes()
     {
         CancellationToken token = TestContext.Current.CancellationToken;
