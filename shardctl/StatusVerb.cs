@@ -55,7 +55,10 @@ internal static class StatusVerb
     {
         screen.Table(["node", "state", "clients", "peers", "leads", "replicas", "on disk", "up for"], [.. status.Nodes.Select(node => NodeRow(node, screen.IsTerminal))], "peers", "replicas", "on disk");
         screen.Line();
-        screen.Table(["shard", "range", "epoch", "leader", "term", "commit", "revision", "data", "on disk", "replicas", "lag"], [.. status.Shards.Select(ShardRow)], "epoch", "on disk", "revision", "term", "data", "replicas");
+        screen.Table(
+            ["shard", "range", "epoch", "leader", "term", "commit", "revision", "data", "on disk", "replicas", "lag"],
+            [.. status.Shards.Select(ShardRow)],
+            "epoch", "on disk", "revision", "term", "data", "replicas");
         if (status.Operations is not { Count: > 0 } open) return;
         screen.Line();
         OperationText.DrawTable(screen, open);
