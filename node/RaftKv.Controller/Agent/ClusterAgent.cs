@@ -87,17 +87,21 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
     public void OnHeartbeat(long now, NodeId from, ulong mapNumber)
     {
         _peers.OnHeard(now, from);
+        // A removed node gets no heartbeats any more, so it would not ask.
+        if (mapNumber < _state.Number && HasRemoved(from)) _links.Send([from], ControlKind.State, WriteState);
         if (mapNumber <= _state.Number || now < _askStateAt) return;
         _askStateAt = now + (_options.RoundMicros / 10);
         _links.Send([from], ControlKind.AskState, static _ => { });
     }
+
+    private void WriteState(ByteWriter writer) => StateCodec.Write(writer, _state);
 
     private void OnControl(long now, NodeId from, ByteReader reader)
     {
         switch (reader.OneOf<ControlKind>())
         {
             case ControlKind.AskState:
-                _links.Send([from], ControlKind.State, writer => StateCodec.Write(writer, _state));
+                _links.Send([from], ControlKind.State, WriteState);
                 break;
             case ControlKind.State:
                 Adopt(StateCodec.ReadState(ref reader));
