@@ -5,8 +5,11 @@ namespace RaftKv.Contracts;
 /// <code>
 /// DIR/lock        held with flock while the process lives
 /// DIR/node.pid    the process id, as text
-/// DIR/peers       NAME=HOST:PORT, one per line: where the members were reached last, so that a restart needs no --initial-cluster
+/// DIR/peers       NAME=HOST:PORT, one per line: where the founders were reached last, so that a restart needs no --initial-cluster
 /// DIR/peer-disks  which disk each peer was met with: see PeerDisks
+/// DIR/cluster     the newest state of the cluster that the node has seen: see StateFile
+/// DIR/joined      empty; says that this disk came by --join, and founds nothing
+/// DIR/listened-at HOST:PORT: the node's entry in the list of members, when that last was the address it listened on
 /// DIR/log/        the raft log's segments
 /// DIR/shards/     &lt;id&gt;/&lt;generation&gt;/, a store each
 /// </code>
@@ -20,6 +23,12 @@ public sealed class NodeLayout(string directory)
     public string Pid => System.IO.Path.Combine(directory, "node.pid");
 
     public string Peers => System.IO.Path.Combine(directory, "peers");
+
+    public string Cluster => System.IO.Path.Combine(directory, "cluster");
+
+    public string Joined => System.IO.Path.Combine(directory, "joined");
+
+    public string ListenedAt => System.IO.Path.Combine(directory, "listened-at");
 
     public string Log => System.IO.Path.Combine(directory, "log");
 

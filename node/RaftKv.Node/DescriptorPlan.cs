@@ -23,7 +23,7 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
     /// </summary>
     private const int OfProcess = 300;
 
-    /// <summary>Files that flushes and compactions write, a checkpoint that is read, and a snapshot that is received.</summary>
+    /// <summary>Files that flushes and compactions write, snapshots that are read or received, and the small store of shard 0.</summary>
     private const int OfStoresTogether = 64;
 
     /// <summary>
@@ -43,6 +43,9 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
     private const int OfPeer = 6;
     private const int LeastConnections = 64;
 
+    /// <summary>How many stores the plan has room for, those that moves and splits may bring included.</summary>
+    public int Stores { get; init; }
+
     /// <summary>
     /// Raises the process's limit as far as it may, and shares it out. Throws <see cref="OptionException"/> if the limit is too low for the
     /// stores that exist, or that a first start will create.
@@ -51,12 +54,28 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
     {
         NodeLayout layout = new(options.DataDirectory);
         int members = options.InitialCluster?.Count ?? (File.Exists(layout.Peers) ? File.ReadLines(layout.Peers).Count() : 1);
-        return Share(RaiseLimit(), StoresOf(options, layout), members, options.SegmentBytes, options.Limits.MaxConnections);
+        return WithRoomToGrow(RaiseLimit(), StoresOf(options, layout), members, options.SegmentBytes, options.Limits.MaxConnections);
+    }
+
+    /// <summary>
+    /// Also keeps up to half of the spare files for stores that come later, each with all its table files and one more peer.
+    /// </summary>
+    public static DescriptorPlan WithRoomToGrow(long limit, int stores, int members, long segmentBytes, int maxConnections)
+    {
+        DescriptorPlan now = Share(limit, stores, members, segmentBytes, maxConnections, out long unused);
+        int each = OfStore + now.TableFilesPerStore + OfPeer;
+        int later = (int)(unused / 2 / each);
+        long connections = Math.Min(now.Connections, LeastConnections + unused - ((long)later * each));
+        return now with { Connections = (int)connections, Stores = stores + later };
     }
 
     /// <param name="members">The number of members of the cluster, this node included.</param>
     /// <param name="maxConnections">No more connections than this are planned for clients.</param>
-    public static DescriptorPlan Share(long limit, int stores, int members, long segmentBytes, int maxConnections)
+    public static DescriptorPlan Share(long limit, int stores, int members, long segmentBytes, int maxConnections) =>
+        Share(limit, stores, members, segmentBytes, maxConnections, out _);
+
+    /// <param name="unused">What is left when the clients have only their least.</param>
+    private static DescriptorPlan Share(long limit, int stores, int members, long segmentBytes, int maxConnections, out long unused)
     {
         int open = stores + 1; // While a snapshot replaces a store, both are open.
         long ofLog = OfLog(segmentBytes);
@@ -69,7 +88,8 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
 
         long spare = Math.Max(0, limit - least - MoreOfLog(segmentBytes));
         int more = (int)Math.Min(RocksStoreOptions.Default.MaxOpenFiles - LeastTableFiles, spare / 2 / open);
-        return new DescriptorPlan(limit, LeastTableFiles + more, (int)Math.Min(maxConnections, clients + spare - (long)more * open));
+        unused = spare - ((long)more * open);
+        return new DescriptorPlan(limit, LeastTableFiles + more, (int)Math.Min(maxConnections, clients + unused));
     }
 
     /// <summary>Twice its budget, for it grows on beyond that rather than refuse a write; and spare files.</summary>
@@ -80,7 +100,8 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
 
     private static int StoresOf(NodeOptions options, NodeLayout layout)
     {
-        if (layout.IsInhabited || options.InitialCluster is not { } members) return new StoreDirectories(layout.Shards).Groups().Count();
+        if (layout.IsInhabited || options.Join is not null || options.InitialCluster is not { } members)
+            return new StoreDirectories(layout.Shards).List().Select(store => store.Group).Distinct().Count(group => !group.IsController);
         string[] names = [.. members.Select(member => member.Name)];
         return ShardMap.Initial(names, options.InitialShards, options.Replicas ?? Math.Min(3, names.Length)).Shards.Count(shard => shard.Replicas.Any(replica => replica.Node == options.Name));
     }

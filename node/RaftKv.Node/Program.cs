@@ -1,6 +1,7 @@
 using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.Node.Cluster;
 using RaftKv.Node.Http;
 using RaftKv.Node.Native;
 using RaftKv.Node.Options;
@@ -12,8 +13,9 @@ using RaftKv.Storage.Native;
 namespace RaftKv.Node;
 
 /// <summary>
-/// raftkv-node. Its exit codes are in docs/reference/exit-codes.md: 0 after SIGTERM or SIGINT, 1 when the data directory forbids to start
-/// or to go on, 2 when an option or the environment is wrong and nothing was created, 86 when a disk or an invariant failed.
+/// raftkv-node. Its exit codes are in docs/reference/exit-codes.md: 0 after SIGTERM, SIGINT or its removal, 1 when the data directory
+/// forbids to start or to go on, 2 when an option or the environment is wrong and nothing was created, 86 when a disk or an
+/// invariant failed.
 /// </summary>
 internal static class Program
 {
@@ -31,6 +33,10 @@ internal static class Program
         try
         {
             return OptionParser.Parse(arguments, Environment.GetEnvironmentVariable) is { } options ? await RunAsync(options) : Stopped;
+        }
+        catch (OperationCanceledException)
+        {
+            return Stopped; // A signal came while it waited to join.
         }
         catch (Exception exception) when (exception is OptionException or RocksDbUnavailableException)
         {
@@ -52,26 +58,35 @@ internal static class Program
 
     private static async Task<int> RunAsync(NodeOptions options)
     {
-        TaskCompletionSource stopRequested = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        using CancellationTokenSource stop = new();
         using Timer deadline = new(_ => Libc.ExitNow(Stopped)); // Every acknowledged write is in the raft log already.
-        using PosixSignalRegistration terminate = OnSignal(PosixSignal.SIGTERM, stopRequested, deadline);
-        using PosixSignalRegistration interrupt = OnSignal(PosixSignal.SIGINT, stopRequested, deadline);
+        using PosixSignalRegistration terminate = OnSignal(PosixSignal.SIGTERM, stop, deadline);
+        using PosixSignalRegistration interrupt = OnSignal(PosixSignal.SIGINT, stop, deadline);
 
         ProgramFiles.OpenAll();
 
         // Everything that can refuse the start without leaving a trace comes first.
         RocksDbLibrary.Probe();
         RequireOpenSsl();
-        if (options.InitialCluster is null && !DataDirectory.IsInhabited(options.DataDirectory))
-            throw new OptionException($"--data-dir {options.DataDirectory} holds no node yet: the first start needs --initial-cluster");
+        bool isNew = !DataDirectory.IsInhabited(options.DataDirectory);
+        if (isNew && options.InitialCluster is null && options.Join is null)
+            throw new OptionException($"--data-dir {options.DataDirectory} holds no node yet: the first start needs --initial-cluster or --join");
         DescriptorPlan files = DescriptorPlan.Make(options);
         using BoundPorts ports = BoundPorts.Bind(options);
-        using DataDirectory directory = DataDirectory.Open(options.DataDirectory);
         LogSwitch levels = new(options.LogLevel);
         using ILoggerFactory loggers = ConsoleLog.Create(levels, options.LogFormat);
+        Joiner? joiner = options.Join is { } members ? new(options, members, loggers.CreateLogger<Joiner>(), stop.Token) : null;
+        if (isNew && joiner is not null)
+        {
+            _ = OwnFacts.PeerAddressOf(options, ports.Peer, options.InitialCluster ?? [], listenedAt: null);
+            await joiner.DescribeAsync();
+        }
 
-        NodeProcess node = await NodeProcess.StartAsync(options, files, ports, directory, loggers, levels);
-        await stopRequested.Task;
+        using DataDirectory directory = DataDirectory.Open(options.DataDirectory);
+        NodeProcess node = await NodeProcess.StartAsync(options, files, ports, directory, joiner, loggers, levels);
+        await Task.WhenAny(node.Removed, Task.Delay(Timeout.Infinite, stop.Token));
+        if (!stop.IsCancellationRequested) deadline.Change(StopTimeout, Timeout.InfiniteTimeSpan);
+        if (node.Removed.IsCompleted) Complain(PeerMembership.RemovalOf(options.Name), Stopped);
         await node.DisposeAsync();
         return Stopped;
     }
@@ -87,11 +102,13 @@ internal static class Program
     }
 
     /// <summary>The deadline runs from the signal on. A start that hangs on its disk would otherwise never end.</summary>
-    private static PosixSignalRegistration OnSignal(PosixSignal signal, TaskCompletionSource stopRequested, Timer deadline) =>
+    private static PosixSignalRegistration OnSignal(PosixSignal signal, CancellationTokenSource stop, Timer deadline) =>
         PosixSignalRegistration.Create(signal, context =>
         {
             context.Cancel = true;
-            if (stopRequested.TrySetResult()) deadline.Change(StopTimeout, Timeout.InfiniteTimeSpan);
+            if (stop.IsCancellationRequested) return;
+            deadline.Change(StopTimeout, Timeout.InfiniteTimeSpan);
+            _ = stop.CancelAsync();
         });
 
     private static int Complain(string why, int exitCode)

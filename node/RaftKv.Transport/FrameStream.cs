@@ -15,7 +15,7 @@ internal static class FrameStream
     {
         if (!PeerFrame.TryRead(ref buffer, out kind, out body)) return false;
         if (kind == FrameKind.Hello) throw new MalformedException("a second Hello");
-        if (!Enum.IsDefined(kind)) throw new MalformedException($"frame kind {(byte)kind}");
+        if (!Enum.IsDefined(kind) || kind == FrameKind.Exchange) throw new MalformedException($"frame kind {(byte)kind}");
         if (PeerFrame.ChannelOf(kind) != channel) throw new MalformedException($"a frame of kind {kind} on the channel for {channel}");
         return true;
     }

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Buffers.Binary;
 using System.IO.Pipelines;
 using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
 
 namespace RaftKv.Transport;
 
@@ -20,12 +21,18 @@ internal static class Handshake
     /// <summary>A Hello has about 80 bytes, a name and a URL.</summary>
     public const int MaxHelloBytes = 4096;
 
+    public const string HttpAnswers = "an HTTP server answers there: is it the client port?";
+
     private const int KindOffset = 8;
     private const int MaxNameLength = 255;
     private const int MaxUrlLength = 1024;
 
     /// <summary>The highest protocol version that both sides speak. Call this only when neither refuses the other.</summary>
     public static ushort Protocol(Hello own, Hello other) => Math.Min(own.ProtocolMax, other.ProtocolMax);
+
+    /// <summary>The number is read first, so that the disk is never from an older state than the number says.</summary>
+    public static Hello HelloTo(NodeId peer, Hello own, IMembership membership) =>
+        own with { MapNumber = membership.MapNumber, MetDiskId = membership.DiskOf(peer) };
 
     public static async Task SendAsync(PipeWriter output, Hello hello, CancellationToken cancel)
     {
@@ -39,7 +46,11 @@ internal static class Handshake
     /// Reads the Hello of the other side, and leaves the bytes behind it in the pipe. Throws <see cref="MalformedException"/> for anything
     /// else, as soon as it shows, and <see cref="EndOfStreamException"/> if the connection ends before.
     /// </summary>
-    public static async Task<Hello> ReceiveAsync(PipeReader input, CancellationToken cancel)
+    public static async Task<Hello> ReceiveAsync(PipeReader input, CancellationToken cancel) =>
+        Parse((await ReceiveFirstAsync(input, cancel)).Body);
+
+    /// <summary>The same for an acceptor, whose first frame may also be a <see cref="PeerExchange"/>.</summary>
+    public static async Task<(FrameKind Kind, byte[] Body)> ReceiveFirstAsync(PipeReader input, CancellationToken cancel)
     {
         while (true)
         {
@@ -47,10 +58,10 @@ internal static class Handshake
             ReadOnlySequence<byte> buffer = read.Buffer;
             if (read.IsCanceled) throw new OperationCanceledException("closed during the handshake");
             CheckBeginning(buffer);
-            if (PeerFrame.TryRead(ref buffer, out _, out byte[] body))
+            if (PeerFrame.TryRead(ref buffer, out FrameKind kind, out byte[] body))
             {
                 input.AdvanceTo(buffer.Start);
-                return Parse(body);
+                return (kind, body);
             }
 
             input.AdvanceTo(buffer.Start, buffer.End);
@@ -65,12 +76,13 @@ internal static class Handshake
         buffer.Slice(0, known).CopyTo(header);
         if (known < 4) return;
         uint length = BinaryPrimitives.ReadUInt32LittleEndian(header);
-        if (header[..4].SequenceEqual("HTTP"u8)) throw new MalformedException("an HTTP server answers there: is it the client port?");
+        if (header[..4].SequenceEqual("HTTP"u8)) throw new MalformedException(HttpAnswers);
         if (length > MaxHelloBytes - PeerFrame.HeaderBytes) throw new MalformedException($"first frame of {length} bytes, a Hello has at most {MaxHelloBytes}");
-        if (known > KindOffset && header[KindOffset] != (byte)FrameKind.Hello) throw new MalformedException($"first frame of kind {header[KindOffset]}, expected a Hello");
+        if (known > KindOffset && (FrameKind)header[KindOffset] is not (FrameKind.Hello or FrameKind.Exchange))
+            throw new MalformedException($"first frame of kind {header[KindOffset]}, expected a Hello");
     }
 
-    private static Hello Parse(byte[] body)
+    public static Hello Parse(byte[] body)
     {
         Hello hello = Hello.Read(body);
         if (hello.ProtocolMin > hello.ProtocolMax) throw new MalformedException($"protocol versions {hello.ProtocolMin}–{hello.ProtocolMax}");
@@ -78,6 +90,8 @@ internal static class Handshake
         // The name appears in logs, so it must be short and have one line.
         if (hello.Name.Length is 0 or > MaxNameLength || hello.Name.Any(char.IsControl)) throw new MalformedException("a node name that is empty, too long or not printable");
         if (hello.ClientUrl.Length > MaxUrlLength || hello.ClientUrl.Any(char.IsControl)) throw new MalformedException("a client url that is too long or not printable");
+        if (hello.PeerAddress.Length > MaxUrlLength || hello.PeerAddress.Any(char.IsControl))
+            throw new MalformedException("a peer address that is too long or not printable");
         return hello;
     }
 }

@@ -1,4 +1,5 @@
 using System.IO.Pipelines;
+using Microsoft.AspNetCore.Connections;
 
 namespace RaftKv.Transport;
 
@@ -26,5 +27,13 @@ internal sealed class PeerConnection(IDuplexPipe pipe, string remote, Action abo
     public void Abort(string reason)
     {
         if (Interlocked.CompareExchange(ref _abortReason, reason, null) is null) abort();
+    }
+
+    /// <summary>Closes the socket of a dialled connection and returns the buffers of the pipes. Both loops must have ended.</summary>
+    public async Task EndAsync(string reason)
+    {
+        Abort(reason);
+        await Input.CompleteAsync();
+        await Output.CompleteAsync(new ConnectionAbortedException(reason)); // with an exception, so that it does not try to flush
     }
 }

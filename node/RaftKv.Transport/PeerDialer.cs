@@ -11,14 +11,14 @@ internal static class PeerDialer
     private const int ReadBufferBytes = 4096; // the peer sends nothing but its Hello on this connection
 
     /// <summary>Tries the addresses of the host one after the other. Throws SocketException or OperationCanceledException.</summary>
-    public static async Task<PeerConnection> ConnectAsync(PeerAddress peer, TransportOptions options, CancellationToken cancel)
+    public static async Task<PeerConnection> ConnectAsync(string host, int port, TransportOptions options, CancellationToken cancel)
     {
         SocketException? failure = null;
-        foreach (IPAddress address in await Dns.GetHostAddressesAsync(peer.Host, cancel))
+        foreach (IPAddress address in await Dns.GetHostAddressesAsync(host, cancel))
         {
             try
             {
-                return await ConnectAsync(new IPEndPoint(address, peer.Port), options, cancel);
+                return await ConnectAsync(new IPEndPoint(address, port), options, cancel);
             }
             catch (SocketException exception)
             {

@@ -1,8 +1,6 @@
 using System.IO.Pipelines;
-using Microsoft.AspNetCore.Connections;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
-using RaftKv.Raft;
 
 namespace RaftKv.Transport;
 
@@ -17,17 +15,22 @@ namespace RaftKv.Transport;
 /// frames that it is dialled for.
 /// </remarks>
 internal sealed class PeerLink(
-    Hello own, PeerAddress peer, PeerChannel channel, TransportOptions options, TransportMetrics metrics, TransportLog log, TimeProvider time, Func<Hello, string?> admit, Func<NodeId, ulong> metDiskOf) : IDisposable
+    Hello own, PeerAddress[] addresses, PeerChannel channel, TransportOptions options, TransportMetrics metrics, TransportLog log,
+    TimeProvider time, IMembership membership) : IDisposable
 {
     private readonly SendQueue _queue = channel == PeerChannel.Bulk
         ? new(options.MaxQueuedBulkFrames, options.MaxQueuedBulkBytes)
         : new(options.MaxQueuedFrames, options.MaxQueuedBytes);
-    private readonly Backoff _backoff = new(options.MinBackoff, options.MaxBackoff, HashCode.Combine(own.BootId, peer.Node));
+    private readonly Backoff _backoff = new(options.MinBackoff, options.MaxBackoff, HashCode.Combine(own.BootId, addresses[0].Node));
     private readonly SemaphoreSlim _hint = new(0, 1);
     private readonly Lock _gate = new();
+    private readonly CancellationTokenSource _retired = new();
+    private volatile PeerAddress[] _addresses = addresses;
+    private volatile PeerAddress _peer = addresses[0];
     private LinkDrain? _drain;
     private PeerConnection? _dialled;
-    private ulong _dialledBootId;
+    private Hello? _dialledHello;
+    private Hello? _acceptedHello;
     private PeerConnection? _accepted;
     private ulong _bootId;
     private volatile ushort _protocol;
@@ -36,7 +39,8 @@ internal sealed class PeerLink(
     private long _usedAt;
     private bool _wasUp;
 
-    public PeerAddress Peer => peer;
+    /// <summary>The peer, with the address that was dialled last.</summary>
+    public PeerAddress Peer => _peer;
 
     public PeerChannel Channel => channel;
 
@@ -59,25 +63,45 @@ internal sealed class PeerLink(
         if (IsOnDemand) Volatile.Write(ref _usedAt, time.GetTimestamp());
         string? reason = frame.Length > TransportOptions.MaxFrameBytes ? DropReason.TooLarge : _queue.TryAdd(frame);
         if (reason is null) return SendStatus.Queued;
-        metrics.Dropped(peer.Name, channel, reason);
+        metrics.Dropped(_peer.Name, channel, reason);
         return reason == DropReason.QueueFull ? SendStatus.Full : SendStatus.Unreachable;
     }
 
     /// <summary>Keeps the link up, or ready to be dialled, until <paramref name="stopping"/>. It never fails.</summary>
     public async Task RunAsync(CancellationToken stopping)
     {
-        while (!stopping.IsCancellationRequested)
+        using CancellationTokenSource ended = CancellationTokenSource.CreateLinkedTokenSource(stopping, _retired.Token);
+        while (!ended.IsCancellationRequested)
         {
-            if (IsOnDemand && !await IsWantedAsync(stopping)) return;
-            (PeerConnection Connection, Hello Hello)? opened = await TryOpenAsync(stopping);
-            if (opened is var (connection, hello)) await UseAsync(connection, hello, stopping);
+            if (IsOnDemand && !await IsWantedAsync(ended.Token)) return;
+            if (await TryOpenAnyAsync(ended.Token) is var (connection, hello)) await UseAsync(connection, hello, ended.Token);
             else GiveUpWaiting();
-            await PauseAsync(stopping);
+            await PauseAsync(ended.Token);
         }
     }
 
     /// <summary>Call this when the loop has ended and the listener makes no more calls.</summary>
-    public void Dispose() => _hint.Dispose();
+    public void Dispose()
+    {
+        _hint.Dispose();
+        _retired.Dispose();
+    }
+
+    /// <summary>The next dial tries these. A connection that is up stays, if the peer is still admitted.</summary>
+    public void Update(PeerAddress[] candidates)
+    {
+        CloseUnwanted();
+        if (candidates.SequenceEqual(_addresses)) return;
+        _addresses = candidates;
+        Hint();
+    }
+
+    /// <summary>The node is no peer any more: ends the loop and both connections.</summary>
+    public void Retire()
+    {
+        _retired.Cancel();
+        CloseUnwanted();
+    }
 
     /// <summary>
     /// The peer has dialled this node and shaken hands. It no longer uses an older connection of its own, so that one is closed, even if it
@@ -92,17 +116,18 @@ internal sealed class PeerLink(
         lock (_gate)
         {
             superseded = _accepted;
-            _accepted = connection;
+            (_accepted, _acceptedHello) = (connection, hello);
             Volatile.Write(ref _bootId, hello.BootId);
             _protocol = Handshake.Protocol(own, hello);
             _clientUrl = hello.ClientUrl;
-            stale = _dialledBootId != hello.BootId ? _dialled : null;
+            stale = _dialledHello?.BootId != hello.BootId ? _dialled : null;
             down = _dialled is null || stale is not null;
         }
 
         superseded?.Abort(CloseReason.Superseded);
         stale?.Abort(CloseReason.PeerRestarted);
         if (down) Hint();
+        CloseUnwanted();
     }
 
     /// <summary>Returns false if the peer has dialled again since.</summary>
@@ -116,6 +141,29 @@ internal sealed class PeerLink(
         }
     }
 
+    /// <summary>A new connection is judged once more too, because the members may have changed during its handshake.</summary>
+    private void CloseUnwanted()
+    {
+        (PeerConnection? Connection, Hello? Hello)[] both;
+        lock (_gate) both = [(_dialled, _dialledHello), (_accepted, _acceptedHello)];
+        foreach (var (open, hello) in both)
+            if (open is not null && (_retired.IsCancellationRequested || !membership.Keeps(hello!))) open.Abort(CloseReason.Refused);
+    }
+
+    /// <summary>Tries the addresses in turn; first the one at which the peer was found last.</summary>
+    private async Task<(PeerConnection Connection, Hello Hello)?> TryOpenAnyAsync(CancellationToken stopping)
+    {
+        PeerAddress last = _peer;
+        foreach (PeerAddress address in _addresses.OrderBy(candidate => candidate != last))
+        {
+            _peer = address;
+            if (await TryOpenAsync(stopping) is { } opened) return opened;
+        }
+
+        _peer = last;
+        return null;
+    }
+
     /// <summary>Waits until a frame is queued. Returns false if <paramref name="stopping"/> comes first.</summary>
     private async Task<bool> IsWantedAsync(CancellationToken stopping)
     {
@@ -127,7 +175,7 @@ internal sealed class PeerLink(
     private void GiveUpWaiting()
     {
         _queue.Close();
-        metrics.Dropped(peer.Name, channel, DropReason.LinkDown, _queue.Discard());
+        metrics.Dropped(_peer.Name, channel, DropReason.LinkDown, _queue.Discard());
     }
 
     /// <summary>
@@ -165,12 +213,13 @@ internal sealed class PeerLink(
         {
             using (CancellationTokenSource deadline = Deadline(options.ConnectTimeout, stopping))
             {
-                connection = await PeerDialer.ConnectAsync(peer, options, deadline.Token);
+                connection = await PeerDialer.ConnectAsync(_peer.Host, _peer.Port, options, deadline.Token);
             }
 
             using (CancellationTokenSource deadline = Deadline(options.HelloTimeout, stopping))
             {
-                await Handshake.SendAsync(connection.Output, own with { Addressee = peer.Node, Channel = channel, MetDiskId = metDiskOf(peer.Node) }, deadline.Token);
+                Hello hello = Handshake.HelloTo(_peer.Node, own, membership) with { Addressee = _peer.Node, Channel = channel };
+                await Handshake.SendAsync(connection.Output, hello, deadline.Token);
                 Hello answer = await Handshake.ReceiveAsync(connection.Input, deadline.Token);
                 if (Accepts(answer)) return (connection, answer);
             }
@@ -178,15 +227,15 @@ internal sealed class PeerLink(
         catch (Exception exception) when (!stopping.IsCancellationRequested)
         {
             string reason = connection is null ? CloseReason.Unreachable : CloseReason.Of(exception, connection);
-            log.CannotOpen(peer, reason, exception);
-            metrics.Closed(peer.Name, channel, Direction.Dialled, reason);
+            log.CannotOpen(_peer, reason, exception);
+            metrics.Closed(_peer.Name, channel, Direction.Dialled, reason);
         }
         catch (Exception)
         {
             // The node is stopping. The connection is closed below.
         }
 
-        if (connection is not null) await EndAsync(connection, CloseReason.Refused);
+        if (connection is not null) await connection.EndAsync(CloseReason.Refused);
         return null;
     }
 
@@ -194,21 +243,21 @@ internal sealed class PeerLink(
     {
         string? refusal = Hello.Refusal(own, answer);
         string reason = RefuseReason.Hello;
-        if (refusal is null && answer.Node != peer.Node)
+        if (refusal is null && answer.Node != _peer.Node)
         {
-            refusal = $"node {answer.Name} ({answer.Node}) answers there, not {peer.Name} ({peer.Node})";
+            refusal = $"node {answer.Name} ({answer.Node}) answers there, not {_peer.Name} ({_peer.Node})";
             reason = RefuseReason.WrongNode;
         }
 
         if (refusal is null)
         {
-            refusal = admit(answer);
+            refusal = membership.Admit(answer);
             reason = RefuseReason.NotAdmitted;
         }
 
         if (refusal is null) return true;
-        log.RefusedDialled(peer, refusal);
-        metrics.Refused(peer.Name, Direction.Dialled, reason);
+        log.RefusedDialled(_peer, refusal, isBehind: reason == RefuseReason.NotAdmitted && answer.MapNumber > membership.MapNumber);
+        metrics.Refused(_peer.Name, Direction.Dialled, reason);
         return false;
     }
 
@@ -216,6 +265,7 @@ internal sealed class PeerLink(
     {
         long opened = time.GetTimestamp();
         Up(connection, hello);
+        CloseUnwanted();
         string reason;
         using (CancellationTokenSource ended = new())
         using (stopping.UnsafeRegister(static state => ((PeerConnection)state!).Abort(CloseReason.Stopping), connection))
@@ -231,7 +281,7 @@ internal sealed class PeerLink(
 
         reason = connection.AbortReason ?? reason;
         Down(connection, reason);
-        await EndAsync(connection, reason);
+        await connection.EndAsync(reason);
         if (time.GetElapsedTime(opened) >= options.MaxBackoff) _backoff.Reset();
     }
 
@@ -240,7 +290,7 @@ internal sealed class PeerLink(
         lock (_gate)
         {
             _dialled = connection;
-            _dialledBootId = hello.BootId;
+            _dialledHello = hello;
             Volatile.Write(ref _bootId, hello.BootId);
             _protocol = Handshake.Protocol(own, hello);
             _clientUrl = hello.ClientUrl;
@@ -248,25 +298,25 @@ internal sealed class PeerLink(
         }
 
         _queue.Open();
-        if (!IsOnDemand) log.LinkUp(peer, Handshake.Protocol(own, hello), hello.BootId);
-        if (_wasUp) metrics.Reconnected(peer.Name, channel);
+        if (!IsOnDemand) log.LinkUp(_peer, Handshake.Protocol(own, hello), hello.BootId);
+        if (_wasUp) metrics.Reconnected(_peer.Name, channel);
         _wasUp = true;
-        metrics.Opened(peer.Name, channel, Direction.Dialled);
+        metrics.Opened(_peer.Name, channel, Direction.Dialled);
     }
 
     private void Down(PeerConnection connection, string reason)
     {
         lock (_gate) _dialled = null;
-        if (reason is not (CloseReason.Stopping or CloseReason.Idle)) log.LinkDown(peer, reason);
-        metrics.Dropped(peer.Name, channel, DropReason.LinkLost, _queue.Discard());
-        metrics.Closed(peer.Name, channel, Direction.Dialled, reason);
+        if (reason is not (CloseReason.Stopping or CloseReason.Idle)) log.LinkDown(_peer, reason);
+        metrics.Dropped(_peer.Name, channel, DropReason.LinkLost, _queue.Discard());
+        metrics.Closed(_peer.Name, channel, Direction.Dialled, reason);
     }
 
     private async Task<string> DrainAsync(PeerConnection connection)
     {
         try
         {
-            await (_drain ??= new LinkDrain(peer.Name, channel, _queue, metrics)).RunAsync(connection.Output);
+            await (_drain ??= new LinkDrain(_peer.Name, channel, _queue, metrics)).RunAsync(connection.Output);
             return CloseReason.ClosedByPeer;
         }
         catch (Exception exception)
@@ -307,14 +357,6 @@ internal sealed class PeerLink(
         {
             return CloseReason.Of(exception, connection);
         }
-    }
-
-    /// <summary>Closes the socket and returns the buffers of the pipes. Both loops must have ended.</summary>
-    private static async Task EndAsync(PeerConnection connection, string reason)
-    {
-        connection.Abort(reason);
-        await connection.Input.CompleteAsync();
-        await connection.Output.CompleteAsync(new ConnectionAbortedException(reason)); // with an exception, so that it does not try to flush
     }
 
     private static CancellationTokenSource Deadline(TimeSpan timeout, CancellationToken stopping)

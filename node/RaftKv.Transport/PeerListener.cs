@@ -18,12 +18,12 @@ namespace RaftKv.Transport;
 /// </remarks>
 internal sealed class PeerListener(
     Hello own,
-    IReadOnlyDictionary<(NodeId Node, PeerChannel Channel), PeerLink> links,
+    Func<NodeId, PeerChannel, PeerLink?> linkTo,
     IPeerReceiver receiver,
     TransportOptions options,
     TransportMetrics metrics,
     TransportLog log,
-    Func<Hello, string?> admit, Func<NodeId, ulong> metDiskOf)
+    IMembership membership)
 {
     private readonly Lock _gate = new();
 
@@ -160,7 +160,8 @@ internal sealed class PeerListener(
     }
 
     /// <summary>
-    /// The peer at the other end; null when it was refused, which has been counted and logged, and when the connection begins like HTTP.
+    /// The peer at the other end; null when it was refused, which has been counted and logged, when it only had a question, and when the
+    /// connection begins like HTTP.
     /// </summary>
     private async Task<(PeerLink? Link, bool IsHttp)> TryShakeHandsAsync(PeerConnection connection)
     {
@@ -168,23 +169,22 @@ internal sealed class PeerListener(
         {
             using CancellationTokenSource deadline = new(options.HelloTimeout);
             if (await StrayHttp.BeginsAsync(connection.Input, deadline.Token)) return (null, true);
-            Hello hello = await Handshake.ReceiveAsync(connection.Input, deadline.Token);
-            string? refusal = Hello.Refusal(own, hello);
-            links.TryGetValue((hello.Node, hello.Channel), out PeerLink? link);
-            if (refusal is null && link is null)
+            var (kind, body) = await Handshake.ReceiveFirstAsync(connection.Input, deadline.Token);
+            if (kind == FrameKind.Exchange)
             {
-                Refuse(connection, hello, RefuseReason.UnknownNode, $"node {hello.Name} ({hello.Node}) is not one of this node's peers");
+                await PeerExchange.AnswerAsync(connection, body, membership, options);
                 return (null, false);
             }
 
-            string reason = RefuseReason.Hello;
+            Hello hello = Handshake.Parse(body);
+            PeerLink? link = linkTo(hello.Node, hello.Channel);
+            (string? refusal, string reason) = (Hello.Refusal(own, hello), RefuseReason.Hello);
             if (refusal is null)
-            {
-                refusal = admit(hello);
-                reason = RefuseReason.NotAdmitted;
-            }
+                (refusal, reason) = (membership.Admit(hello), link is null ? RefuseReason.UnknownNode : RefuseReason.NotAdmitted);
+            if (link is null) refusal ??= $"node {hello.Name} ({hello.Node}) is not one of this node's peers";
 
-            await Handshake.SendAsync(connection.Output, own with { MetDiskId = metDiskOf(hello.Node) }, deadline.Token);
+            // A node that was removed learns from this answer that there is a newer state.
+            await Handshake.SendAsync(connection.Output, Handshake.HelloTo(hello.Node, own, membership), deadline.Token);
             if (refusal is not null)
             {
                 Refuse(connection, hello, reason, refusal);
@@ -203,8 +203,8 @@ internal sealed class PeerListener(
 
     private void Refuse(PeerConnection connection, Hello hello, string reason, string refusal)
     {
-        log.RefusedAccepted(hello.Node, connection.Remote, refusal);
-        metrics.Refused(links.TryGetValue((hello.Node, hello.Channel), out PeerLink? link) ? link.Peer.Name : TransportMetrics.NoPeer, Direction.Accepted, reason);
+        log.RefusedAccepted(hello.Node, connection.Remote, refusal, reason != RefuseReason.Hello && hello.MapNumber > membership.MapNumber);
+        metrics.Refused(linkTo(hello.Node, hello.Channel)?.Peer.Name ?? TransportMetrics.NoPeer, Direction.Accepted, reason);
     }
 
     /// <summary>Delivers frames until the connection ends. Returns the reason of the end.</summary>

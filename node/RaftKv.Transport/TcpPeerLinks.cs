@@ -19,39 +19,39 @@ namespace RaftKv.Transport;
 public sealed class TcpPeerLinks : IPeerLinks, IAsyncDisposable
 {
     private readonly CancellationTokenSource _stopping = new();
-    private readonly FrozenDictionary<(NodeId Node, PeerChannel Channel), PeerLink> _links;
+    private readonly NodeId _own;
+    private readonly Func<PeerAddress[], PeerChannel, PeerLink> _makeLink;
     private readonly TransportMetrics _metrics;
     private readonly Lock _gate = new();
-    private Task[]? _running;
+
+    /// <summary>Replaced as a whole under the gate, so that senders need no lock.</summary>
+    private volatile FrozenDictionary<(NodeId Node, PeerChannel Channel), PeerLink> _links =
+        FrozenDictionary<(NodeId Node, PeerChannel Channel), PeerLink>.Empty;
+    private volatile NodeId[] _nodes = [];
+    private List<Task>? _running;
     private Task? _disposal;
 
     /// <param name="own">What this node says of itself. The addressee is filled in for each peer.</param>
-    /// <param name="peers">All other members. Anybody else is refused.</param>
+    /// <param name="peers">See <see cref="SetPeers"/>.</param>
     /// <param name="receiver">Receives the frames. It may be called as soon as the port listens, even before <see cref="Start"/>.</param>
-    /// <param name="admit">Called for each peer that the handshake itself does not refuse. Returns the reason to refuse it, or null. It may
-    /// block on a disk.</param>
-    /// <param name="metDiskOf">Returns the disk with which this node first met a peer, 0 if it never did. The peer is told, so that it
-    /// notices when its disk is another one.</param>
     public TcpPeerLinks(
-        Hello own, IReadOnlyCollection<PeerAddress> peers, IPeerReceiver receiver, ILogger logger, TransportOptions? options = null, TimeProvider? time = null, Func<Hello, string?>? admit = null,
-        Func<NodeId, ulong>? metDiskOf = null)
+        Hello own, IReadOnlyCollection<PeerAddress> peers, IPeerReceiver receiver, ILogger logger, TransportOptions? options = null,
+        TimeProvider? time = null, IMembership? membership = null)
     {
-        if (peers.Any(peer => peer.Node == own.Node)) throw new ArgumentException($"node {own.Name} is among its own peers", nameof(peers));
+        _own = own.Node;
         own = own with { Addressee = default, Channel = default };
-        admit ??= static _ => null;
-        metDiskOf ??= static _ => 0;
+        membership ??= new FixedMembership();
         options ??= new TransportOptions();
         time ??= TimeProvider.System;
         _metrics = new TransportMetrics(own.Name);
         TransportLog log = new(logger, new LogLimiter(options.RepeatLogAfter, time));
-        _links = peers.SelectMany(_ => Enum.GetValues<PeerChannel>(), (peer, channel) => new PeerLink(own, peer, channel, options, _metrics, log, time, admit, metDiskOf))
-            .ToFrozenDictionary(link => (link.Peer.Node, link.Channel));
-        Nodes = [.. peers.Select(peer => peer.Node)];
-        Listener = new PeerListener(own, _links, receiver, options, _metrics, log, admit, metDiskOf);
+        _makeLink = (addresses, channel) => new PeerLink(own, addresses, channel, options, _metrics, log, time, membership);
+        Listener = new PeerListener(own, LinkTo, receiver, options, _metrics, log, membership);
+        SetPeers(peers);
     }
 
     /// <inheritdoc/>
-    public IReadOnlyCollection<NodeId> Nodes { get; }
+    public IReadOnlyCollection<NodeId> Nodes => _nodes;
 
     internal PeerListener Listener { get; }
 
@@ -67,7 +67,30 @@ public sealed class TcpPeerLinks : IPeerLinks, IAsyncDisposable
         {
             ObjectDisposedException.ThrowIf(_disposal is not null, this);
             if (_running is not null) throw new InvalidOperationException("the links have been started before");
-            _running = [.. _links.Values.Select(link => Task.Run(() => link.RunAsync(_stopping.Token)))];
+            _running = [.. _links.Values.Select(RunAsync)];
+        }
+    }
+
+    /// <summary>Links to these nodes from now on, and closes the connections that <see cref="IMembership.Keeps"/> does not keep.</summary>
+    /// <param name="peers">All other members; anybody else is refused. A node with several addresses is named once for each.</param>
+    public void SetPeers(IReadOnlyCollection<PeerAddress> peers)
+    {
+        if (peers.Any(peer => peer.Node == _own)) throw new ArgumentException($"node {_own} is among its own peers", nameof(peers));
+        lock (_gate)
+        {
+            if (_disposal is not null) return;
+            ILookup<NodeId, PeerAddress> addresses = peers.ToLookup(peer => peer.Node);
+            PeerLink[] before = [.. _links.Values];
+            _links = addresses
+                .SelectMany(
+                    _ => Enum.GetValues<PeerChannel>(), (peer, channel) => LinkTo(peer.Key, channel) ?? _makeLink([.. peer], channel))
+                .ToFrozenDictionary(link => (link.Peer.Node, link.Channel));
+            _nodes = [.. addresses.Select(peer => peer.Key)];
+            foreach (PeerLink link in _links.Values) link.Update([.. addresses[link.Peer.Node]]);
+            // These are not disposed of: a handshake may still use them, and they hold no handle.
+            foreach (PeerLink link in before.Except(_links.Values)) link.Retire();
+            _running?.RemoveAll(loop => loop.IsCompleted);
+            _running?.AddRange(_links.Values.Except(before).Select(RunAsync));
         }
     }
 
@@ -97,6 +120,10 @@ public sealed class TcpPeerLinks : IPeerLinks, IAsyncDisposable
     {
         lock (_gate) return new ValueTask(_disposal ??= StopAsync());
     }
+
+    private PeerLink? LinkTo(NodeId node, PeerChannel channel) => _links.GetValueOrDefault((node, channel));
+
+    private Task RunAsync(PeerLink link) => Task.Run(() => link.RunAsync(_stopping.Token));
 
     private SendStatus Send(NodeId to, PeerChannel channel, ReadOnlySpan<byte> frame)
     {

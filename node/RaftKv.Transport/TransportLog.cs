@@ -20,14 +20,17 @@ internal sealed partial class TransportLog(ILogger logger, LogLimiter limiter)
         if (limiter.Allows(peer.Name, detail)) NotOpened(peer, reason, detail);
     }
 
-    public void RefusedDialled(PeerAddress peer, string refusal)
+    /// <param name="isBehind">The peer has a newer state of the cluster, which will most likely end the refusal.</param>
+    public void RefusedDialled(PeerAddress peer, string refusal, bool isBehind)
     {
-        if (limiter.Allows(peer.Name, refusal)) PeerRefused(peer, refusal);
+        LogLevel level = LevelOf(isBehind);
+        if (limiter.Allows(peer.Name, refusal)) PeerRefused(level, peer, refusal);
     }
 
-    public void RefusedAccepted(NodeId node, string remote, string refusal)
+    public void RefusedAccepted(NodeId node, string remote, string refusal, bool isBehind)
     {
-        if (limiter.Allows("accepted " + node, refusal)) ConnectionRefused(remote, refusal);
+        LogLevel level = LevelOf(isBehind);
+        if (limiter.Allows("accepted " + node, refusal)) ConnectionRefused(level, remote, refusal);
     }
 
     public void TooManyHandshakes(string remote, int limit)
@@ -49,6 +52,8 @@ internal sealed partial class TransportLog(ILogger logger, LogLimiter limiter)
         else AcceptedClosed(peer ?? "unknown", remote, reason, DetailOf(exception));
     }
 
+    private static LogLevel LevelOf(bool isBehind) => isBehind ? LogLevel.Information : LogLevel.Error;
+
     private static string DetailOf(Exception exception) => exception is OperationCanceledException ? "no answer in time" : exception.Message;
 
     [LoggerMessage(1, LogLevel.Information, "Link to {Peer} is up: protocol {Protocol}, boot id {BootId}")]
@@ -60,11 +65,11 @@ internal sealed partial class TransportLog(ILogger logger, LogLimiter limiter)
     [LoggerMessage(3, LogLevel.Warning, "Cannot reach {Peer} ({Reason}): {Detail}")]
     private partial void NotOpened(PeerAddress peer, string reason, string detail);
 
-    [LoggerMessage(4, LogLevel.Error, "Refused to use {Peer}: {Refusal}")]
-    private partial void PeerRefused(PeerAddress peer, string refusal);
+    [LoggerMessage(EventId = 4, Message = "Refused to use {Peer}: {Refusal}")]
+    private partial void PeerRefused(LogLevel level, PeerAddress peer, string refusal);
 
-    [LoggerMessage(5, LogLevel.Error, "Refused a connection from {Remote}: {Refusal}")]
-    private partial void ConnectionRefused(string remote, string refusal);
+    [LoggerMessage(EventId = 5, Message = "Refused a connection from {Remote}: {Refusal}")]
+    private partial void ConnectionRefused(LogLevel level, string remote, string refusal);
 
     [LoggerMessage(6, LogLevel.Warning, "Refused a connection from {Remote}: {Limit} others have not said hello yet")]
     private partial void HandshakesExceeded(string remote, int limit);

@@ -29,6 +29,9 @@ public sealed record TransportOptions
     /// <summary>How long the other side may take to send its whole Hello.</summary>
     public TimeSpan HelloTimeout { get; init; } = TimeSpan.FromSeconds(3);
 
+    /// <summary>How long the answer to a <see cref="PeerExchange"/> may take.</summary>
+    public TimeSpan ExchangeTimeout => 2 * HelloTimeout;
+
     /// <summary>How long it may take to resolve a name and to connect.</summary>
     public TimeSpan ConnectTimeout { get; init; } = TimeSpan.FromSeconds(2);
 

@@ -69,12 +69,13 @@ public sealed class HandshakeTests
     }
 
     [Fact]
-    public async Task A_node_that_is_no_peer_is_closed_without_an_answer()
+    public async Task A_node_that_is_no_peer_is_answered_and_closed()
     {
         await using TestNode node = await TestNode.ListenAsync(1);
         node.Prepare(null, new PeerAddress(new NodeId(2), "n2", "127.0.0.1", 1));
         using RawPeer stranger = await RawPeer.DialAsync(node.Port);
         await stranger.SendAsync(Frames.Make(TestNode.HelloOf(3) with { Addressee = node.Hello.Node }));
+        Assert.Equal(node.Hello, await stranger.ReadHelloAsync());
         Assert.Equal(0, await stranger.UntilClosedAsync());
         await node.Metrics.UntilAsync(1, "connections.refused", "peer=unknown", "reason=unknown_node");
         Assert.Single(node.Log.With("node n3 (0000000000000003) is not one of this node's peers"));

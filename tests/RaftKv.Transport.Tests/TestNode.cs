@@ -42,6 +42,8 @@ internal sealed class TestNode : IAsyncDisposable
 
     public JumpingClock Clock { get; } = new();
 
+    public IMembership? Membership { get; set; }
+
     public TcpPeerLinks Links => _links!;
 
     public MetricProbe Metrics => _metrics!;
@@ -81,7 +83,7 @@ internal sealed class TestNode : IAsyncDisposable
     /// <summary>Accepts, and does not dial yet.</summary>
     public void Prepare(TransportOptions? options, params PeerAddress[] peers)
     {
-        _links = new TcpPeerLinks(Hello, peers, Inbox, Log, options ?? Quick, Clock);
+        _links = new TcpPeerLinks(Hello, peers, Inbox, Log, options ?? Quick, Clock, Membership);
         _metrics = new MetricProbe(_links.Meter);
         _handler = new PeerConnectionHandler(_links);
     }

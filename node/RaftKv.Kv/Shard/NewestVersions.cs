@@ -20,6 +20,10 @@ internal sealed class NewestVersions(long maxBytes)
     private Dictionary<byte[], KeyVersion> _young = new(ByteArrayComparer.Instance);
     private Dictionary<byte[], KeyVersion> _old = new(ByteArrayComparer.Instance);
     private long _youngBytes;
+    private long _maxBytes = maxBytes;
+
+    /// <summary>From any thread. The cache shrinks as keys come.</summary>
+    public void Resize(long bytes) => Volatile.Write(ref _maxBytes, Math.Max(1, bytes));
 
     public bool TryGet(ReadOnlySpan<byte> key, out KeyVersion version)
     {
@@ -39,11 +43,12 @@ internal sealed class NewestVersions(long maxBytes)
 
     private void Add(byte[] key, in KeyVersion version)
     {
-        if (maxBytes == 0) return;
+        if (_maxBytes == 0) return;
         _young.Add(key, version);
         _youngBytes += key.Length + OverheadBytes;
-        if (_youngBytes < maxBytes / 2) return;
+        if (_youngBytes < _maxBytes / 2) return;
         _old.Clear();
+        if (_old.Capacity > 4 * _young.Count) _old.TrimExcess(_young.Count);
         (_young, _old) = (_old, _young);
         _youngBytes = 0;
     }

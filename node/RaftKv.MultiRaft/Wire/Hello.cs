@@ -17,6 +17,7 @@ namespace RaftKv.MultiRaft.Wire;
 /// magic "RKVP" u32 | protocol min u16 | protocol max u16 | cluster id u64 | map digest u64 | node u64 | disk id u64
 /// | boot id u64 | addressee u64 (the node the dialler means to reach; 0 in the answer) | name (block)
 /// | client url (block; absent: empty) | channel u8 (absent: 0, messages) | met disk id u64 (absent: 0)
+/// | if protocol max is 3 or more: map number u64 | peer address (block)
 /// </code>
 /// </remarks>
 public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong ClusterId, ulong MapDigest, NodeId Node, ulong DiskId, ulong BootId, NodeId Addressee, string Name, string ClientUrl = "",
@@ -29,6 +30,12 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
 
     public const ushort NewestProtocol = ControllerProtocol;
     private const uint Magic = 0x50564B52; // "RKVP"
+
+    /// <summary>The number of the newest state of the cluster that the node has.</summary>
+    public ulong MapNumber { get; init; }
+
+    /// <summary>HOST:PORT, where the node says that its peers reach it; empty if it does not say.</summary>
+    public string PeerAddress { get; init; } = "";
 
     public void Write(ByteWriter writer)
     {
@@ -46,6 +53,12 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
         writer.Text(ClientUrl);
         writer.U8((byte)Channel);
         writer.U64(MetDiskId);
+        if (ProtocolMax >= ControllerProtocol)
+        {
+            writer.U64(MapNumber);
+            writer.Text(PeerAddress);
+        }
+
         PeerFrame.Finish(writer);
     }
 
@@ -58,6 +71,8 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
         byte channel = reader.Remaining > 0 ? reader.U8() : (byte)0;
         if (channel > (byte)PeerChannel.Bulk) throw new MalformedException($"channel {channel}");
         ulong metDiskId = reader.Remaining > 0 ? reader.U64() : 0;
+        if (hello.ProtocolMax >= ControllerProtocol && reader.Remaining > 0)
+            hello = hello with { MapNumber = reader.U64(), PeerAddress = reader.Text() };
         // A newer node may add fields behind these, and they are ignored. The versions are compared next.
         return hello with { ClientUrl = clientUrl, Channel = (PeerChannel)channel, MetDiskId = metDiskId };
     }

@@ -35,6 +35,9 @@ public enum FrameKind : byte
 
     /// <summary>Between the controller and the nodes: see ControlLinks. Since protocol 3.</summary>
     Control = 10,
+
+    /// <summary>A question or its answer, on a connection of their own without a Hello: see PeerExchange. Since protocol 3.</summary>
+    Exchange = 11,
 }
 
 /// <summary>What a connection between two nodes is for. The numbers are on the wire.</summary>

@@ -11,6 +11,9 @@ internal sealed class ControllerDoor(ClusterAgent agent, GroupWorker worker)
     /// <summary>The newest state that this node has seen.</summary>
     public ClusterState State => agent.State;
 
+    /// <summary>Hands over a state that was fetched from another node. An older one changes nothing.</summary>
+    public void Offer(ClusterState state) => worker.PostCompletion(state);
+
     /// <summary>Ends by the timeout. Every failure is a result with an error; <see cref="State"/> shows the effect of a success.</summary>
     public Task<CommandResult> AskAsync(Command command, int timeoutMillis)
     {

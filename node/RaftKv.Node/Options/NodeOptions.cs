@@ -1,5 +1,6 @@
 using System.Net;
 using RaftKv.Contracts;
+using RaftKv.Controller;
 
 namespace RaftKv.Node.Options;
 
@@ -27,11 +28,17 @@ internal sealed record NodeOptions
     /// <summary>The URL under which clients reach this node. Null: the address it listens on.</summary>
     public string? AdvertiseClient { get; init; }
 
-    /// <summary>The address under which the operator expects the peers to reach this node. The list of members must say the same.</summary>
+    /// <summary>Where the peers reach this node. At a founder's first start the list of members must say the same.</summary>
     public ClusterMember? AdvertisePeer { get; init; }
 
-    /// <summary>In the given order, with this node among them. Only the first start needs it.</summary>
+    /// <summary>In the given order. At a founder's first start these are the founders; otherwise they only hint at addresses.</summary>
     public IReadOnlyList<ClusterMember>? InitialCluster { get; init; }
+
+    /// <summary>Peer addresses of members, without names.</summary>
+    public IReadOnlyList<ClusterMember>? Join { get; init; }
+
+    /// <summary>Empty: the node is a zone of its own.</summary>
+    public string Zone { get; init; } = "";
 
     public int InitialShards { get; init; } = 8;
 
@@ -82,6 +89,9 @@ internal sealed record NodeOptions
 
     /// <summary>The collector that gets metrics and spans by OTLP over HTTP, without the path of either. Null: none.</summary>
     public Uri? OtlpEndpoint { get; init; }
+
+    /// <summary>The controller's times, scaled by --time-scale-percent.</summary>
+    public Pace Pace => new(Pace.Default.RoundMillis * TimeScalePercent / 100);
 
     /// <summary>One of the times of consensus, scaled by --time-scale-percent.</summary>
     public long ScaledMicros(int millis) => millis * 1000L * TimeScalePercent / 100;

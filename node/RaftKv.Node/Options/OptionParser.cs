@@ -31,7 +31,7 @@ internal static class OptionParser
     /// <summary>
     /// The difference between --advertise-peer and what the list of members says of this node; null if they agree or one is missing.
     /// </summary>
-    public static string? ContradictionIn(IEnumerable<ClusterMember> members, NodeOptions options)
+    private static string? ContradictionIn(IEnumerable<ClusterMember> members, NodeOptions options)
     {
         if (options.AdvertisePeer is not { } advertised || members.FirstOrDefault(member => member.Name == options.Name) is not { } listed) return null;
         return string.Equals(advertised.Address, listed.Address, StringComparison.OrdinalIgnoreCase)
@@ -42,7 +42,7 @@ internal static class OptionParser
     private static NodeOptions Check(Reader read)
     {
         string name = read.Text(OptionTable.Name) ?? throw new OptionException("--name is missing");
-        if (!NodeIdentity.IsValidName(name)) throw read.Wrong(OptionTable.Name, $"'{name}' is not 1 to {NodeIdentity.MaxNameChars} of A-Z a-z 0-9 . _ -, beginning with a letter or digit");
+        if (!NodeIdentity.IsValidName(name)) throw read.Wrong(OptionTable.Name, NoName(name));
         string directory = read.Text(OptionTable.DataDirectory) ?? throw new OptionException("--data-dir is missing");
         if (directory.Length == 0) throw read.Wrong(OptionTable.DataDirectory, "it is empty");
 
@@ -53,7 +53,9 @@ internal static class OptionParser
             ListenPeer = read.EndPoint(OptionTable.ListenPeer) ?? defaults.ListenPeer,
             AdvertiseClient = CheckUrl(read),
             AdvertisePeer = CheckAdvertisePeer(read, name),
-            InitialCluster = CheckCluster(read, name),
+            InitialCluster = CheckCluster(read),
+            Join = CheckJoin(read),
+            Zone = CheckZone(read),
             InitialShards = (int)(read.Number(OptionTable.InitialShards) ?? defaults.InitialShards),
             LeaseReads = CheckLeaseReads(read),
             ClusterToken = read.Text(OptionTable.ClusterToken) ?? defaults.ClusterToken,
@@ -74,11 +76,14 @@ internal static class OptionParser
             OtlpEndpoint = CheckCollector(read),
         };
         CheckTimes(options);
-        if (options.InitialCluster is { } members && ContradictionIn(members, options) is { } contradiction) throw read.Wrong(OptionTable.AdvertisePeer, contradiction);
+        bool isFounding = options.Join is null && !new NodeLayout(options.DataDirectory).IsInhabited;
+        IReadOnlyList<ClusterMember>? founders = isFounding ? options.InitialCluster : null;
+        if (founders?.All(member => member.Name != name) == true)
+            throw read.Wrong(
+                OptionTable.InitialCluster, $"this node, {name}, is not among them; to add it to a running cluster, use --join");
+        if (founders is not null && ContradictionIn(founders, options) is { } other) throw read.Wrong(OptionTable.AdvertisePeer, other);
         if (options.InitialCluster is { } others && SwappedPortsIn(others, options) is { } swap) throw new OptionException(swap);
-        int nodes = options.InitialCluster?.Count ?? 1;
-        long? replicas = options.InitialCluster is null ? read.Number(OptionTable.Replicas, 1, int.MaxValue) : read.Number(OptionTable.Replicas, 1, nodes);
-        return options with { Replicas = (int?)replicas };
+        return options with { Replicas = (int?)read.Number(OptionTable.Replicas, 1, founders?.Count ?? int.MaxValue) };
     }
 
     private static Limits ReadLimits(Reader read) => Limits.Default with
@@ -133,7 +138,7 @@ internal static class OptionParser
         return TryParseMember($"{name}={address}") ?? throw read.Wrong(OptionTable.AdvertisePeer, $"'{address}' is not HOST:PORT");
     }
 
-    private static List<ClusterMember>? CheckCluster(Reader read, string name)
+    private static List<ClusterMember>? CheckCluster(Reader read)
     {
         if (read.Text(OptionTable.InitialCluster) is not { } text) return null;
         List<ClusterMember> members = [];
@@ -149,9 +154,27 @@ internal static class OptionParser
             throw read.Wrong(OptionTable.InitialCluster, exception.Message);
         }
 
-        if (members.All(member => member.Name != name)) throw read.Wrong(OptionTable.InitialCluster, $"this node, {name}, is not among them");
         return members;
     }
+
+    private static ClusterMember[]? CheckJoin(Reader read)
+    {
+        if (read.Text(OptionTable.Join) is not { } text) return null;
+        string[] parts = text.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries);
+        if (parts.Length == 0) throw read.Wrong(OptionTable.Join, "it names no HOST:PORT");
+        return Array.ConvertAll(parts, part => TrySplit(part, out string host, out int port) && port > 0 && !host.Contains('=')
+            ? new ClusterMember("", host, port)
+            : throw read.Wrong(OptionTable.Join, $"'{part}' is not HOST:PORT"));
+    }
+
+    private static string CheckZone(Reader read)
+    {
+        string zone = read.Text(OptionTable.Zone) ?? "";
+        return zone.Length == 0 || NodeIdentity.IsValidName(zone) ? zone : throw read.Wrong(OptionTable.Zone, NoName(zone));
+    }
+
+    private static string NoName(string text) =>
+        $"'{text}' is not 1 to {NodeIdentity.MaxNameChars} of A-Z a-z 0-9 . _ -, beginning with a letter or digit";
 
     private static ClusterMember? TryParseMember(string text)
     {

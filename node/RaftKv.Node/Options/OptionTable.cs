@@ -43,9 +43,18 @@ internal static class OptionTable
     public static readonly OptionName ListenPeer = new("listen-peer", "IP:PORT", "127.0.0.1:2380", null, "The port for the other nodes.");
     public static readonly OptionName AdvertiseClient = new("advertise-client", "URL", "the address of --listen-client", null, "The URL under which clients reach this node. Set it when the node listens on all addresses or behind a port mapping.");
     public static readonly OptionName AdvertisePeer = new(
-        "advertise-peer", "HOST:PORT", "not checked", null, "A check only: the node does not start if --initial-cluster names another address for it.");
+        "advertise-peer", "HOST:PORT", "its entry in --initial-cluster, or else --listen-peer", null,
+        "Where the other nodes reach this one. After a restart with another address they find it there.");
     public static readonly OptionName InitialCluster = new(
-        "initial-cluster", "NAME=HOST:PORT,…", "the members of the last start", null, "All members of the cluster with their peer addresses, this node included. The first start needs it. Give it again when an address has changed.");
+        "initial-cluster", "NAME=HOST:PORT,…", "the founders of the last start", null,
+        "The founders of a new cluster with their peer addresses, this node included. Later, "
+        + "and beside --join, it only hints at addresses.");
+    public static readonly OptionName Join = new(
+        "join", "HOST:PORT,…", "none", null,
+        "Peer addresses of members of a running cluster. A node with an empty directory joins through any of them. A member ignores it.");
+    public static readonly OptionName Zone = new(
+        "zone", "NAME", "a zone of its own", "the same characters as --name",
+        "Nodes of one zone may fail together. The replicas of a shard are spread over zones.");
     public static readonly OptionName InitialShards = OptionName.Number("initial-shards", "N", 8, 1, 4096, "The number of shards of a new cluster. Only the first start reads it.");
     public static readonly OptionName Replicas = new("replicas", "N", "3, or the number of nodes if there are fewer", "1 to the number of nodes", "How many nodes hold a copy of each shard. Only the first start reads it.");
     public static readonly OptionName LeaseReads = new(
@@ -74,7 +83,8 @@ internal static class OptionTable
 
     public static readonly IReadOnlyList<OptionName> All =
     [
-        Name, DataDirectory, ListenClient, ListenPeer, AdvertiseClient, AdvertisePeer, InitialCluster, InitialShards, Replicas, LeaseReads, ClusterToken,
+        Name, DataDirectory, ListenClient, ListenPeer, AdvertiseClient, AdvertisePeer, InitialCluster, Join, Zone,
+        InitialShards, Replicas, LeaseReads, ClusterToken,
         TickMillis, HeartbeatMillis, ElectionTimeoutMillis, ElectionPriority, DiskStallTimeoutMillis, TimeScalePercent, MaxInflightBytes, SegmentBytes, SnapshotEntries, SnapshotBytes, CatchUpEntries,
         MaxValueBytes, MaxConnections, MinFreeDiskBytes, MinFreeDiskPercent, LogLevel, LogFormat, OtlpEndpoint,
     ];

@@ -2,7 +2,9 @@ using System.Globalization;
 using System.Runtime.InteropServices;
 using Microsoft.Win32.SafeHandles;
 using RaftKv.Contracts;
+using RaftKv.Controller;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
 using RaftKv.Node.Native;
 using RaftKv.Node.Options;
 using RaftKv.RaftLog.Posix;
@@ -14,6 +16,7 @@ internal sealed class DataDirectory : IDisposable
 {
     private readonly NodeLayout _layout;
     private readonly SafeFileHandle _lock;
+    private PosixDisk? _disk;
 
     private DataDirectory(string path, SafeFileHandle held)
     {
@@ -26,6 +29,9 @@ internal sealed class DataDirectory : IDisposable
     public string Log => _layout.Log;
 
     public string Shards => _layout.Shards;
+
+    /// <summary>Whether this disk came by --join.</summary>
+    public bool IsJoined => File.Exists(_layout.Joined);
 
     /// <summary>Whether a node has begun to live in <paramref name="path"/>.</summary>
     public static bool IsInhabited(string path) => new NodeLayout(path).IsInhabited;
@@ -62,10 +68,56 @@ internal sealed class DataDirectory : IDisposable
         File.Move(next, _layout.Peers, overwrite: true);
     }
 
+    /// <summary>Call this before the disk gets its identity. It durably clears what an earlier disk has left here.</summary>
+    public void BeginDisk(bool isJoined)
+    {
+        string[] left = Array.FindAll([_layout.Joined, _layout.Cluster, _layout.Peers, _layout.ListenedAt], File.Exists);
+        Array.ForEach(left, File.Delete);
+        if (isJoined) Replace(_layout.Joined, []);
+        else if (left.Length > 0) PosixDisk.SyncDirectory(Path);
+    }
+
+    /// <summary>Null if none was saved. Throws <see cref="StartRefusedException"/>.</summary>
+    public ClusterState? ReadState(ulong diskId)
+    {
+        try
+        {
+            return File.Exists(_layout.Cluster) ? StateFile.Decode(File.ReadAllBytes(_layout.Cluster), diskId) : null;
+        }
+        catch (MalformedException rot)
+        {
+            string how = IsJoined ? "with --join" : "again";
+            throw new StartRefusedException($"{_layout.Cluster}: {rot.Message}; it is only a copy: delete it and start {how}");
+        }
+    }
+
+    /// <summary>Durably. After a failure the file is the old one or the new one.</summary>
+    public void WriteState(ClusterState state, ulong diskId) => Replace(_layout.Cluster, StateFile.Encode(state, diskId));
+
+    public string? ReadListenedAt() => File.Exists(_layout.ListenedAt) ? File.ReadAllText(_layout.ListenedAt).Trim() : null;
+
+    /// <summary>A loss of it in a crash is mended by the next start at the same address.</summary>
+    public void WriteListenedAt(string address) => File.WriteAllText(_layout.ListenedAt, address + "\n");
+
     /// <summary>A clean end: nobody lives here any more.</summary>
     public void MoveOut() => File.Delete(_layout.Pid);
 
     public void Dispose() => _lock.Dispose();
+
+    private void Replace(string path, byte[] bytes)
+    {
+        string next = path + ".new";
+        File.Delete(next);
+        _disk ??= PosixDisk.OpenDirectory(Path);
+        using (IDiskFile file = _disk.Create(System.IO.Path.GetFileName(next)))
+        {
+            file.Write(0, bytes);
+            file.Sync();
+        }
+
+        File.Move(next, path, overwrite: true);
+        _disk.SyncDirectory();
+    }
 
     /// <summary>Makes the directory and what is missing above it, each level durable before there is anything in it: else a power cut may take the whole node.</summary>
     private static void Make(string path)

@@ -2,8 +2,11 @@ using System.Buffers.Binary;
 using System.Security.Cryptography;
 using System.Text;
 using RaftKv.Contracts;
+using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.Node.Cluster;
+using RaftKv.Node.Http;
 using RaftKv.Node.Options;
 using RaftKv.Raft;
 using RaftKv.RaftLog;
@@ -16,16 +19,22 @@ internal sealed class StartRefusedException(string message) : Exception(message)
 
 /// <summary>What the directory says: who this node is, what it holds, and whom it knows.</summary>
 /// <param name="LogDisk">Of the disk under the log.</param>
-internal sealed record BootedNode(SegmentedRaftLog Log, DiskCounters LogDisk, RecoveredLog Recovered, DiskIdentity Identity, ShardMap Map, IReadOnlyList<ClusterMember> Members);
+/// <param name="Map">Of the cluster's first start.</param>
+/// <param name="Hints">Where peers may be reached.</param>
+/// <param name="Initial">Null on a disk that has joined.</param>
+internal sealed record BootedNode(
+    SegmentedRaftLog Log, DiskCounters LogDisk, RecoveredLog Recovered, DiskIdentity Identity, ShardMap Map, NodeFacts Own,
+    IReadOnlyList<ClusterMember> Hints, ClusterState? Initial, ClusterState State);
 
 /// <summary>The way from a locked directory to a recovered log: the first start makes an identity, every other one must match it.</summary>
 internal static class NodeBoot
 {
     /// <summary>
     /// Throws <see cref="StartRefusedException"/>, LogCorruptException, DiskFailedException, StoreFailedException,
-    /// InvariantViolatedException.
+    /// InvariantViolatedException, and what <see cref="Joiner"/> throws.
     /// </summary>
-    public static BootedNode Run(NodeOptions options, DataDirectory directory, RocksShardStores stores)
+    public static async Task<BootedNode> RunAsync(
+        NodeOptions options, BoundPorts ports, DataDirectory directory, RocksShardStores stores, Joiner? joiner)
     {
         directory.MoveIn();
         stores.DeleteCheckpoints();
@@ -37,7 +46,14 @@ internal static class NodeBoot
         SegmentedRaftLog log = SegmentedRaftLog.Open(disk, RaftLogOptions.ForSegmentsOf(options.SegmentBytes), RandomId(), out RecoveredLog recovered);
         try
         {
-            return recovered.Identity is { } identity ? Resume(options, directory, log, disk.Counters, recovered, identity) : FirstStart(options, directory, log, disk.Counters, stores);
+            if (recovered.Identity is null)
+            {
+                recovered = joiner is null
+                    ? Found(options, directory, log, stores)
+                    : BeginJoined(options, await joiner.DescribeAsync(), directory, log, stores);
+            }
+
+            return await ResumeAsync(options, ports, directory, log, disk.Counters, recovered, joiner);
         }
         catch
         {
@@ -67,66 +83,89 @@ internal static class NodeBoot
         return id;
     }
 
-    private static BootedNode FirstStart(NodeOptions options, DataDirectory directory, SegmentedRaftLog log, DiskCounters logDisk, RocksShardStores stores)
+    /// <summary>Why this node's times do not suit the cluster; null if they do. Leases were promised by the cluster's timeout.</summary>
+    public static string? LeaseComplaint(NodeOptions options, ShardMap map)
     {
-        IReadOnlyList<ClusterMember> members = options.InitialCluster
-            ?? throw new StartRefusedException($"{directory.Path} holds no node yet: the first start needs --initial-cluster");
+        long election = options.ScaledMicros(options.ElectionTimeoutMillis);
+        long reliedOn = map.LeaseElectionMicros ?? ShardMap.DefaultLeaseElectionMicros;
+        if (!map.LeaseReads || reliedOn == election) return null;
+        return $"belongs to a cluster with lease reads, which rely on an election timeout of {reliedOn / 1000} ms; "
+            + $"--election-timeout-ms and --time-scale-percent make it {election / 1000} ms";
+    }
+
+    private static RecoveredLog Found(NodeOptions options, DataDirectory directory, SegmentedRaftLog log, RocksShardStores stores)
+    {
+        IReadOnlyList<ClusterMember> members = options.InitialCluster ?? [];
         string[] names = [.. members.Select(member => member.Name)];
+        if (!names.Contains(options.Name))
+            throw new StartRefusedException(
+                $"{directory.Path} holds no node yet: the first start needs --initial-cluster with it, or --join");
+        if (options.Replicas > names.Length)
+            throw new OptionException($"--replicas: '{options.Replicas}' is not a number from 1 to {names.Length}");
         ShardMap initial = ShardMap.Initial(names, options.InitialShards, options.Replicas ?? Math.Min(3, names.Length), options.LeaseReads, options.LeaseReads ? options.ScaledMicros(options.ElectionTimeoutMillis) : null);
         ShardMap map = new(initial.Shards, initial.LeaseReads, initial.LeaseElectionMicros) { FirstRevision = 1 };
         DiskIdentity identity = new(ClusterIdOf(options.ClusterToken, names), new NodeId(NodeIdentity.IdOf(options.Name)), RandomId(), options.Name, map.ToFile());
+        directory.BeginDisk(isJoined: false);
         directory.WritePeers(members);
-        RecoveredLog born = NodeBirth.Run(identity, map, log, stores);
-        return new BootedNode(log, logDisk, born, identity, map, members);
+        return NodeBirth.Run(identity, map, log, stores);
     }
 
-    private static BootedNode Resume(NodeOptions options, DataDirectory directory, SegmentedRaftLog log, DiskCounters logDisk, RecoveredLog recovered, DiskIdentity identity)
+    /// <summary>It makes no store, also if the initial map names this node: those replicas have voted on another disk.</summary>
+    private static RecoveredLog BeginJoined(
+        NodeOptions options, Description cluster, DataDirectory directory, SegmentedRaftLog log, RocksShardStores stores)
     {
+        foreach (var (group, generation) in stores.List()) stores.Delete(group, generation);
+        stores.SyncDirectories();
+        directory.BeginDisk(isJoined: true);
+        DiskIdentity identity = new(
+            cluster.ClusterId, new NodeId(NodeIdentity.IdOf(options.Name)), RandomId(), options.Name, cluster.Map.ToFile());
+        log.AddInitialised(identity);
+        log.Commit();
+        return new RecoveredLog(identity, []);
+    }
+
+    private static async Task<BootedNode> ResumeAsync(
+        NodeOptions options, BoundPorts ports, DataDirectory directory, SegmentedRaftLog log, DiskCounters logDisk, RecoveredLog recovered,
+        Joiner? joiner)
+    {
+        DiskIdentity identity = recovered.Identity!;
         if (identity.Name != options.Name) throw new StartRefusedException($"{directory.Path} belongs to node {identity.Name}, this is {options.Name}");
-        IReadOnlyList<ClusterMember> members = options.InitialCluster ?? ReadMembers(directory);
-        if (members.All(member => member.Name != options.Name))
-            throw new StartRefusedException($"{directory.Path}/peers does not name this node: start once with --initial-cluster");
-        CheckCluster(options, directory, identity, members);
-        if (OptionParser.ContradictionIn(members, options) is { } contradiction)
-            throw new StartRefusedException($"--advertise-peer: {contradiction}; if it has moved, start once with --initial-cluster");
-        if (OptionParser.SwappedPortsIn(members, options) is { } swap) throw new StartRefusedException(swap);
-
         ShardMap map = ShardMap.FromFile(identity.InitialMap.Span);
-        // What was promised to a leader before the restart was promised by the old timeout.
-        long election = options.ScaledMicros(options.ElectionTimeoutMillis);
-        long reliedOn = map.LeaseElectionMicros ?? ShardMap.DefaultLeaseElectionMicros;
-        if (map.LeaseReads && reliedOn != election)
-            throw new StartRefusedException($"{directory.Path} belongs to a cluster with lease reads, which rely on an election timeout of {reliedOn / 1000} ms; --election-timeout-ms and --time-scale-percent make it {election / 1000} ms");
+        if (LeaseComplaint(options, map) is { } complaint) throw new StartRefusedException($"{directory.Path} {complaint}");
 
-        // Who the members are is settled; where they are reached may have changed.
-        if (options.InitialCluster is not null) directory.WritePeers(members);
-        return new BootedNode(log, logDisk, recovered, identity, map, members);
+        ClusterState? state = directory.ReadState(identity.DiskId);
+        bool isJoined = directory.IsJoined || state?.Nodes.GetValueOrDefault(identity.Node) is { JoinedAt: > 0 };
+        IReadOnlyList<ClusterMember> founders = isJoined ? [] : Founders.Read(options, directory, identity);
+        ClusterState? initial = isJoined ? null : ClusterState.Initial(map, founders.Select(founder => founder.Name));
+        state ??= initial;
+        if (state is not null)
+        {
+            RefuseIfRemoved(state, identity);
+            Founders.CheckHints(options, directory, identity, state);
+        }
+
+        ClusterMember[] hints = [.. (options.InitialCluster ?? []).UnionBy(founders, member => member.Name)];
+        if (OptionParser.SwappedPortsIn(hints, options) is { } swap) throw new StartRefusedException(swap);
+        // Who the founders are is settled; where they are reached may have changed.
+        ClusterMember[] peers = [.. hints.Where(hint => founders.Any(founder => founder.Name == hint.Name))];
+        if (!isJoined && !directory.ReadPeers().SequenceEqual(peers.Select(peer => peer.ToString()))) directory.WritePeers(peers);
+        NodeFacts own = OwnFacts.Of(options, ports, directory, hints, identity.DiskId);
+        Directory.CreateDirectory(directory.Shards); // Room for snapshots is measured there, also before the first store.
+        if (state is null)
+        {
+            if (joiner is null)
+                throw new StartRefusedException($"{directory.Path} has not finished joining its cluster: start with --join");
+            state = await joiner.JoinAsync(identity.ClusterId, own, wasMember: recovered.Groups.Count + recovered.Tombstones.Count > 0);
+            directory.WriteState(state, identity.DiskId);
+            RefuseIfRemoved(state, identity);
+        }
+
+        return new BootedNode(log, logDisk, recovered, identity, map, own, hints, initial, state);
     }
 
-    /// <summary>
-    /// Refuses members or a token of another cluster. The token is kept nowhere but in the cluster's id: where it is not given again, the
-    /// names must be those that the directory knows.
-    /// </summary>
-    private static void CheckCluster(NodeOptions options, DataDirectory directory, DiskIdentity identity, IReadOnlyList<ClusterMember> members)
+    private static void RefuseIfRemoved(ClusterState state, DiskIdentity identity)
     {
-        if (options.InitialCluster is null && options.ClusterToken.Length == 0) return;
-        ulong meant = ClusterIdOf(options.ClusterToken, members.Select(member => member.Name));
-        if (meant == identity.ClusterId) return;
-        string belongs = $"{directory.Path} belongs to cluster {identity.ClusterId:x16}";
-        if (options.ClusterToken.Length > 0) throw new StartRefusedException($"{belongs}; --initial-cluster and --cluster-token name cluster {meant:x16}");
-        string[] known = NamesOf(ReadMembers(directory));
-        if (known.Length == 0) throw new StartRefusedException($"{belongs}, and {directory.Path}/peers is lost: start once with --cluster-token too");
-        if (!known.SequenceEqual(NamesOf(members)))
-            throw new StartRefusedException($"{belongs} of {string.Join(", ", known)}; --initial-cluster names {string.Join(", ", NamesOf(members))}");
-    }
-
-    private static string[] NamesOf(IEnumerable<ClusterMember> members) => [.. members.Select(member => member.Name).Order(StringComparer.Ordinal)];
-
-    /// <summary>A line that is lost would make a cluster of fewer members of it.</summary>
-    private static ClusterMember[] ReadMembers(DataDirectory directory)
-    {
-        IReadOnlyList<string> lines = directory.ReadPeers();
-        ClusterMember[] members = [.. OptionParser.ParseMembers(lines)];
-        return members.Length == lines.Count ? members : throw new StartRefusedException($"{directory.Path}/peers has a line that is not NAME=HOST:PORT: start once with --initial-cluster, and --cluster-token if there was one");
+        if (Admission.HasRemoved(state, new NodeFacts(identity.Name, identity.DiskId)))
+            throw new StartRefusedException(PeerMembership.RemovalOf(identity.Name));
     }
 }

@@ -77,7 +77,10 @@ public sealed partial class FaultSweepTests(ITestOutputHelper output)
         await Task.WhenAny(node.EndedAsync(), load.MoreAppliedAsync(Writes));
         await load.StopAsync();
         bool isDispensable = s_dispensable.Any(name => failing.Files[0].Contains(name, StringComparison.Ordinal));
-        if (!node.HasEnded && (isDispensable || Strace.InjectedAt(TraceFile(cluster)).Length == 0)) node.Signal(Posix.Kill);
+        // A node that serves tries again to make the store of shard 0, and to save the cluster's state.
+        bool isTriedAgain = load.Applied > 0
+            && (failing.Files[0] is "." or "shards" or "cluster.new" || failing.Files[0].StartsWith("shards/0", StringComparison.Ordinal));
+        if (!node.HasEnded && (isTriedAgain || isDispensable || Strace.InjectedAt(TraceFile(cluster)).Length == 0)) node.Signal(Posix.Kill);
         int code = await node.WaitForExitAsync();
         DateTime[] injected = Strace.InjectedAt(TraceFile(cluster));
 
@@ -94,6 +97,6 @@ public sealed partial class FaultSweepTests(ITestOutputHelper output)
 
     private static string TraceFile(TestCluster cluster) => Path.Combine(cluster.DirectoryPath, "strace.txt");
 
-    [GeneratedRegex(@"(?<=shards/1/1/\D*)\d{6}|(?<=log/(spare-|newest-)?)[0-9a-f]{16}")]
+    [GeneratedRegex(@"(?<=shards/[01]/1/\D*)\d{6}|(?<=log/(spare-|newest-)?)[0-9a-f]{16}")]
     private static partial Regex NumberPattern();
 }

@@ -17,6 +17,8 @@ public sealed class SyscallOrderTests
         NodeUnderTest node = cluster.Nodes[0];
         string trace = Path.Combine(cluster.DirectoryPath, "strace.txt");
         node.Start(before: Strace.Before(trace, "trace=pwrite64,fdatasync,fsync,rename,sendto,sendmsg"));
+        // No answer waits for the entries of shard 0, so they must be over before the first one.
+        await Wait.UntilAsync("the controller has begun", () => Task.FromResult(File.Exists(Path.Combine(node.Directory, "cluster"))));
         await node.WaitReadyAsync();
         for (int i = 0; i < Writes; i++) Assert.Equal(Outcome.Applied, await Client.PutAsync(node.Url, $"key-{i}", "value"));
         node.Signal(Posix.Terminate);

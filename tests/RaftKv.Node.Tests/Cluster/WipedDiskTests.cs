@@ -6,11 +6,12 @@ namespace RaftKv.Node.Tests.Cluster;
 public sealed class WipedDiskTests
 {
     [Fact]
-    public async Task A_node_with_another_disk_is_refused_by_all_and_ends_and_the_others_go_on()
+    public async Task A_node_with_another_disk_is_refused_by_all_and_the_others_go_on_and_it_comes_back_by_joining()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3);
         Assert.Equal(Outcome.Applied, await Client.PutAsync(cluster.Nodes[0].Url, "kept", "value"));
         NodeUnderTest wiped = cluster.Nodes[2];
+        await wiped.ControlledAsync();
         await wiped.KillAsync();
         Directory.Delete(wiped.Directory, recursive: true);
         wiped.Start();
@@ -20,6 +21,16 @@ public sealed class WipedDiskTests
         foreach (NodeUnderTest other in cluster.Others(wiped)) Assert.Contains("may not vote again", other.Output, StringComparison.Ordinal);
         foreach (NodeUnderTest other in cluster.Others(wiped)) Assert.Equal("value", await Client.GetAsync(other.Url, "kept"));
         Assert.Equal(Outcome.Applied, await Client.PutAsync(cluster.Nodes[1].Url, "after", "it goes on"));
+
+        Assert.Contains("empty the directory and start it with --join", wiped.Output, StringComparison.Ordinal);
+        Directory.Delete(wiped.Directory, recursive: true);
+        wiped.Start(arguments: [.. wiped.Arguments, "--join", $"127.0.0.1:{cluster.Nodes[0].PeerPort}"]);
+        await cluster.Nodes[0].SaysAsync("is done: admit node n3");
+        await wiped.SeesVotersAsync("n1", "n2", "n3");
+        Assert.NotEqual("3", (await Client.GetJsonAsync(wiped.Url, "/debug/groups/1")).GetProperty("replicaId").GetString());
+        await cluster.Nodes[0].TerminateAsync();
+        Assert.Equal(Outcome.Applied, await Client.PutAsync(wiped.Url, "again", "it votes"));
+        Assert.Equal("value", await Client.GetAsync(wiped.Url, "kept?consistency=stale"));
     }
 
     [Fact(Explicit = true)] // Long: make faults runs it.

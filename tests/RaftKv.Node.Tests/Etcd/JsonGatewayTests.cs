@@ -42,7 +42,8 @@ public sealed class JsonGatewayTests
 
         foreach (string body in s_malformed) await ExpectRefusalAsync(ours, "kv/range", body, 400, "code=3");
         await ExpectRefusalAsync(ours, "maintenance/snapshot", "{}", 501, "shardctl export");
-        foreach (string change in (string[])["add", "remove", "update", "promote"]) await ExpectRefusalAsync(ours, $"cluster/member/{change}", "{}", 400, "code=9");
+        foreach (string change in (string[])["add", "update", "promote"]) await ExpectRefusalAsync(ours, $"cluster/member/{change}", "{}", 400, "code=9");
+        await ExpectRefusalAsync(ours, "cluster/member/remove", "{}", 404, "code=5");
     }
 
     private static async Task ExpectRefusalAsync(HttpClient http, string path, string body, int status, string text)

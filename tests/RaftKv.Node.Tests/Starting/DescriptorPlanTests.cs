@@ -25,6 +25,16 @@ public sealed class DescriptorPlanTests
         Assert.Equal(new DescriptorPlan(2_000, TableFilesPerStore: 89, Connections: 5), DescriptorPlan.Share(2_000, stores: 8, members: 1, Segment, maxConnections: 5));
 
     [Theory]
+    [InlineData(796, 8, 64)]
+    [InlineData(4_096, 16, 1_224)]
+    [InlineData(65_536, 232, 10_000)]
+    public void Half_of_what_is_spare_is_kept_for_stores_that_come_later(long limit, int stores, int connections)
+    {
+        DescriptorPlan plan = DescriptorPlan.WithRoomToGrow(limit, stores: 8, members: 3, Segment, maxConnections: 10_000);
+        Assert.Equal((stores, connections), (plan.Stores, plan.Connections));
+    }
+
+    [Theory]
     [InlineData(0, 1, 65_536)]
     [InlineData(1, 3, 65_536)]
     [InlineData(64, 3, 1_048_576)]

@@ -159,14 +159,15 @@ public sealed class RefusedStartTests
     }
 
     [Fact]
-    public async Task A_peer_address_that_the_directory_contradicts_is_refused()
+    public async Task A_join_that_cannot_work_is_named_and_nothing_is_created()
     {
-        await using TestCluster cluster = await StoppedAfterWritesAsync();
-        NodeUnderTest node = cluster.Nodes[0];
-        string[] restart = [.. node.Arguments[..4], .. node.Arguments[6..]];
-        await AssertRefusedAsync(node, Refused, $"--advertise-peer: '10.0.0.1:2380' is not where the others reach this node, which is '127.0.0.1:{node.PeerPort}'", [.. restart, "--advertise-peer", "10.0.0.1:2380"]);
-        node.Start(arguments: [.. restart, "--advertise-peer", $"127.0.0.1:{node.PeerPort}"]);
-        await node.WaitReadyAsync();
+        await using TestCluster cluster = await TestCluster.StartAsync(1, 1, "--lease-reads", "true");
+        NodeUnderTest member = cluster.Nodes[0];
+        await using NodeUnderTest node = cluster.Outsider("n2");
+        await AssertRefusedAsync(node, Usage, "is it the client port?", node.Joining(member.ClientPort));
+        await AssertRefusedAsync(
+            node, Usage, "election timeout of 500 ms", [.. node.Joining(member.PeerPort), "--election-timeout-ms", "900"]);
+        Assert.False(Directory.Exists(node.Directory));
     }
 
     [Fact]

@@ -1,0 +1,79 @@
+using RaftKv.Contracts;
+using RaftKv.Controller;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Node.Options;
+using RaftKv.Transport;
+
+namespace RaftKv.Node.Cluster;
+
+/// <summary>
+/// What a node without a link asks on a peer port: "describe your cluster", or with a joiner "admit me, and describe it".
+/// </summary>
+/// <remarks><code>1 (describe) u8, or: 2 (join) u8 | cluster id u64 | facts (see StateCodec)</code></remarks>
+internal sealed record Question(NodeFacts? Joiner = null, ulong ClusterId = 0)
+{
+    private const byte Describe = 1;
+    private const byte Join = 2;
+
+    /// <summary>Throws <see cref="MalformedException"/>.</summary>
+    public static Question Decode(byte[] bytes)
+    {
+        ByteReader reader = new(bytes);
+        byte kind = reader.U8();
+        if (kind != Join) return kind == Describe ? new Question() : throw new MalformedException($"a question of kind {kind}");
+        ulong cluster = reader.U64();
+        NodeFacts joiner = StateCodec.ReadFacts(ref reader);
+        if (!AddressBook.Parse(joiner.Name, joiner.PeerAddress).Any()) throw new MalformedException("a peer address that is not HOST:PORT");
+        if ((joiner.PeerAddress + joiner.ClientUrl + joiner.Zone).Any(char.IsControl))
+            throw new MalformedException("a text that is not printable");
+        return new Question(joiner, cluster);
+    }
+
+    /// <summary>Throws as <see cref="PeerExchange.AskAsync"/> does.</summary>
+    public async Task<Description> AskAsync(ClusterMember member, TransportOptions options, CancellationToken cancel)
+    {
+        ByteWriter writer = new();
+        writer.U8(Joiner is null ? Describe : Join);
+        if (Joiner is not null)
+        {
+            writer.U64(ClusterId);
+            StateCodec.Write(writer, Joiner);
+        }
+
+        return Description.Decode(await PeerExchange.AskAsync(member.Host, member.Port, writer.ToArray(), options, cancel));
+    }
+}
+
+/// <summary>The answer to a <see cref="Question"/>.</summary>
+/// <param name="Map">Of the cluster's first start.</param>
+/// <param name="Obstacle">Why the joiner is not admitted yet.</param>
+/// <param name="IsConflict">Another node has the joiner's name and is running, or has its address.</param>
+/// <remarks><code>cluster id u64 | map's file (block) | state (see StateCodec) | obstacle (text) | is conflict u8</code></remarks>
+internal sealed record Description(ulong ClusterId, ShardMap Map, ClusterState State, string Obstacle = "", bool IsConflict = false)
+{
+    /// <summary>Throws <see cref="MalformedException"/>.</summary>
+    public static Description Decode(byte[] bytes)
+    {
+        ByteReader reader = new(bytes);
+        try
+        {
+            return new(
+                reader.U64(), ShardMap.FromFile(reader.Block().Span), StateCodec.ReadState(ref reader), reader.Text(), reader.U8() != 0);
+        }
+        catch (InvalidShardMapException invalid)
+        {
+            throw new MalformedException(invalid.Message);
+        }
+    }
+
+    public byte[] Encode()
+    {
+        ByteWriter writer = new();
+        writer.U64(ClusterId);
+        writer.Block(Map.ToFile());
+        StateCodec.Write(writer, State);
+        writer.Text(Obstacle);
+        writer.U8(IsConflict ? (byte)1 : (byte)0);
+        return writer.ToArray();
+    }
+}

@@ -1,0 +1,93 @@
+using RaftKv.Controller;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Node.Native;
+using RaftKv.Node.Options;
+using RaftKv.Node.Storage;
+
+namespace RaftKv.Node.Cluster;
+
+/// <summary>
+/// --join: asks the given members in turn, for as long as it takes, and logs what it waits for. Throws <see cref="OptionException"/> or
+/// <see cref="StartRefusedException"/> if waiting will not help, and <see cref="OperationCanceledException"/> at a signal to stop.
+/// </summary>
+internal sealed partial class Joiner(
+    NodeOptions options, IReadOnlyList<ClusterMember> members, ILogger<Joiner> logger, CancellationToken stop)
+{
+    private const long RepeatLogMicros = 30_000_000;
+
+    /// <summary>
+    /// A node that was just killed counts as running for a few rounds. A joiner must not wait much longer: if its name is a mistake, it
+    /// would replace the other node at that one's next restart.
+    /// </summary>
+    private const int ConflictRounds = 15;
+
+    private readonly Dictionary<string, long> _loggedAt = [];
+    private Description? _cluster;
+    private int _turn;
+
+    private ClusterMember Member => members[_turn % members.Count];
+
+    /// <summary>Only the first call asks.</summary>
+    public async Task<Description> DescribeAsync()
+    {
+        _cluster ??= await AskAsync(new Question());
+        return NodeBoot.LeaseComplaint(options, _cluster.Map) is { } why
+            ? throw new OptionException($"--join {Member.Address} {why}")
+            : _cluster;
+    }
+
+    /// <summary>Returns a state that knows this disk.</summary>
+    /// <param name="wasMember">The disk has held replicas. It may have been removed since, so it must not be admitted as a new one.</param>
+    public async Task<ClusterState> JoinAsync(ulong clusterId, NodeFacts own, bool wasMember)
+    {
+        long? conflictSince = null;
+        while (true)
+        {
+            Description answer = await AskAsync(wasMember ? new Question() : new Question(own, clusterId));
+            if (answer.ClusterId != clusterId)
+                throw Refusal($"it belongs to cluster {answer.ClusterId:x16}, and {options.DataDirectory} to cluster {clusterId:x16}");
+            if (answer.State.Nodes.GetValueOrDefault(own.Id)?.Facts.DiskId == own.DiskId) return answer.State;
+            if (wasMember)
+                throw Refusal($"it does not know disk {own.DiskId:x16}; if this node was replaced, join with an empty directory");
+            conflictSince = answer.IsConflict ? conflictSince ?? BootClock.NowMicros : null;
+            if (BootClock.NowMicros - conflictSince > ConflictRounds * options.Pace.RoundMillis * 1000) throw Refusal(answer.Obstacle);
+            await WaitAsync(answer.Obstacle);
+        }
+    }
+
+    private StartRefusedException Refusal(string why) => new($"--join {Member.Address}: {why}");
+
+    private async Task<Description> AskAsync(Question question)
+    {
+        while (true)
+        {
+            try
+            {
+                return await question.AskAsync(Member, NodeProcess.TransportOptionsOf(options), stop);
+            }
+            catch (MalformedException other)
+            {
+                throw new OptionException($"--join {Member.Address} is not the peer port of a node: {other.Message}");
+            }
+            catch (IOException silence)
+            {
+                await WaitAsync($"cannot ask {Member.Address}: {silence.Message}");
+            }
+        }
+    }
+
+    private async Task WaitAsync(string reason)
+    {
+        if (!_loggedAt.TryGetValue(reason, out long last) || BootClock.NowMicros - last >= RepeatLogMicros)
+        {
+            _loggedAt[reason] = BootClock.NowMicros;
+            Waits(reason);
+        }
+
+        _turn++;
+        await Task.Delay(TimeSpan.FromMilliseconds(options.Pace.RoundMillis / 2), stop);
+    }
+
+    [LoggerMessage(1, LogLevel.Information, "Waiting to join: {Reason}")]
+    private partial void Waits(string reason);
+}

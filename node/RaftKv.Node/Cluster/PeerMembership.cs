@@ -1,0 +1,160 @@
+using System.Collections.Concurrent;
+using RaftKv.Controller;
+using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Node.Native;
+using RaftKv.Node.Options;
+using RaftKv.Node.Storage;
+using RaftKv.Raft;
+using RaftKv.Transport;
+
+namespace RaftKv.Node.Cluster;
+
+/// <summary>Keeps the links in step with the cluster's state: whom they dial, where, and whom they admit. From any thread.</summary>
+internal sealed class PeerMembership(BootedNode node, PeerDisks disks, AddressBook addresses) : IMembership
+{
+    private const int MaxFetches = 4;
+    private static readonly TimeSpan FetchPause = TimeSpan.FromMilliseconds(500);
+
+    /// <summary>So long the open connections of a removed node stay, so that it can finish the requests of its clients.</summary>
+    private static readonly TimeSpan Farewell = TimeSpan.FromSeconds(5);
+
+    private readonly OwnDisk _ownDisk = new(node.Own.DiskId, node.Own.Name, node.State.Members.Count() - 1);
+    private readonly ulong _joinedAt = node.State.Nodes[node.Own.Id].JoinedAt;
+    private readonly TaskCompletionSource _removed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly ConcurrentDictionary<NodeId, ulong> _leavingDisks = [];
+    private readonly HashSet<NodeId> _fetchingFrom = [];
+    private readonly Lock _relinking = new();
+    private volatile ClusterState _state = node.State;
+    private volatile string? _denial;
+    private TcpPeerLinks? _links;
+    private StateExchange? _exchange;
+
+    /// <summary>Completes when this node learns that it was removed.</summary>
+    public Task Removed => _removed.Task;
+
+    public ulong MapNumber => _state.Number;
+
+    /// <summary>The last line of a removed node.</summary>
+    public static string RemovalOf(string name) =>
+        $"node {name} was removed from its cluster; to add it again, empty its data directory and start it with --join";
+
+    /// <summary>Call this before the links start and the peer port is served.</summary>
+    public void Connect(TcpPeerLinks links, StateExchange exchange)
+    {
+        (_links, _exchange) = (links, exchange);
+        Relink();
+    }
+
+    /// <summary>On the STEP thread; does not block.</summary>
+    public void OnState(ClusterState state)
+    {
+        foreach (NodeRecord old in _state.Members)
+        {
+            NodeRecord now = state.Nodes[old.Id];
+            if (now.Facts.PeerAddress != old.Facts.PeerAddress) addresses.Forget(old.Id);
+            if (now.State == NodeState.Removed) _ = SeeOffAsync(now);
+        }
+
+        _state = state;
+        if (Admission.HasRemoved(state, node.Own)) _removed.TrySetResult();
+        else _ = Task.Run(Relink);
+    }
+
+    public ulong DiskOf(NodeId peer) => Admission.DiskOf(_state, disks, peer);
+
+    public string? Admit(Hello other)
+    {
+        string? refusal = RefusalOf(other);
+        // A peer with an older state still knows this name by the disk before.
+        if (other.MapNumber >= _joinedAt && _ownDisk.Denial(other, isAdmitted: refusal is null) is { } denial)
+        {
+            if (Interlocked.Exchange(ref _denial, denial) is null) _ = EndAsync(other, denial);
+        }
+        else if (other.MapNumber > _state.Number)
+        {
+            _ = CatchUpAsync(other); // Also if it is admitted here: its Hello does not say whether it refuses this node.
+        }
+
+        if (refusal is null && other.PeerAddress.Length > 0 && addresses.TryHear(other.Node, other.PeerAddress)) _ = Task.Run(Relink);
+        return refusal ?? (_denial is null ? null : "this node is known with another disk");
+    }
+
+    public bool Keeps(Hello other) =>
+        RefusalOf(other) is null
+        || (_state.Nodes[other.Node].State == NodeState.Removed && _leavingDisks.GetValueOrDefault(other.Node) == other.DiskId);
+
+    public async Task<byte[]> AnswerAsync(byte[] question)
+    {
+        await Task.Yield(); // The thread that has read the question also reads the frames of peers.
+        return (await _exchange!.AnswerAsync(Question.Decode(question))).Encode();
+    }
+
+    /// <summary>If a first meeting cannot be written, the process stops: after a failed sync nobody knows what is on the disk.</summary>
+    private string? RefusalOf(Hello other)
+    {
+        try
+        {
+            return Admission.Refusal(_state, disks, other);
+        }
+        catch (DiskFailedException failure)
+        {
+            FatalError.Exit("handshake", failure);
+            throw;
+        }
+    }
+
+    private void Relink()
+    {
+        lock (_relinking)
+        {
+            _links!.SetPeers(
+            [
+                .. from peer in _state.Nodes.Values
+                   where peer.Id != node.Own.Id && (peer.State != NodeState.Removed || _leavingDisks.ContainsKey(peer.Id))
+                   from address in addresses.CandidatesOf(peer)
+                   select new PeerAddress(peer.Id, peer.Name, address.Host, address.Port),
+            ]);
+        }
+    }
+
+    private async Task SeeOffAsync(NodeRecord removed)
+    {
+        _leavingDisks[removed.Id] = removed.Facts.DiskId;
+        await Task.Delay(Farewell);
+        _leavingDisks.TryRemove(KeyValuePair.Create(removed.Id, removed.Facts.DiskId));
+        Relink();
+    }
+
+    /// <summary>
+    /// The peers know this name by another disk. That is either this disk's successor, or this directory is the wrong one.
+    /// </summary>
+    private async Task EndAsync(Hello other, string denial)
+    {
+        ClusterState? newer = other.MapNumber > _state.Number ? await _exchange!.FetchAsync(AddressesOf(other)) : null;
+        if (!Admission.HasRemoved(newer ?? _state, node.Own)) FatalError.Refuse(denial);
+    }
+
+    private async Task CatchUpAsync(Hello other)
+    {
+        lock (_fetchingFrom)
+        {
+            if (_fetchingFrom.Count >= MaxFetches || !_fetchingFrom.Add(other.Node)) return;
+        }
+
+        try
+        {
+            await _exchange!.FetchAsync(AddressesOf(other));
+            await Task.Delay(FetchPause);
+        }
+        finally
+        {
+            lock (_fetchingFrom) _fetchingFrom.Remove(other.Node);
+        }
+    }
+
+    private IEnumerable<ClusterMember> AddressesOf(Hello other) =>
+        (_state.Nodes.TryGetValue(other.Node, out NodeRecord? known) ? addresses.CandidatesOf(known) : addresses.HintsOf(other.Name))
+        .Union(AddressBook.Parse(other.Name, other.PeerAddress));
+}

@@ -1,0 +1,28 @@
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.Transport;
+
+/// <summary>What the links ask of their node. Called from any thread. The defaults are those of a fixed set of trusted peers.</summary>
+public interface IMembership
+{
+    /// <summary>See <see cref="Hello.MapNumber"/>.</summary>
+    ulong MapNumber => 0;
+
+    /// <summary>See <see cref="Hello.MetDiskId"/>.</summary>
+    ulong DiskOf(NodeId peer) => 0;
+
+    /// <summary>
+    /// Hears each Hello of this cluster, also that of a node without a link. Returns why the node may not take part, or null. It may block
+    /// on a disk.
+    /// </summary>
+    string? Admit(Hello other) => null;
+
+    /// <summary>Whether a connection that was admitted with this Hello may stay open.</summary>
+    bool Keeps(Hello other) => true;
+
+    /// <summary>Answers a <see cref="PeerExchange"/>. Throws <see cref="MalformedException"/>.</summary>
+    Task<byte[]> AnswerAsync(byte[] question) => throw new MalformedException("a question, and this node answers none");
+}
+
+internal sealed class FixedMembership : IMembership;

@@ -1,0 +1,75 @@
+using System.Buffers;
+using System.IO.Pipelines;
+using System.Net.Sockets;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Transport;
+
+/// <summary>One question and its answer on a peer port, for a node that has no link there. Then the connection ends.</summary>
+/// <remarks>
+/// Both are frames of kind Exchange. A question is no larger than a Hello, and counts as a handshake until it is answered. Each body begins
+/// with a line end: an HTTP server then refuses at once, and the asker can say that it has dialled a client port.
+/// </remarks>
+public static class PeerExchange
+{
+    private static ReadOnlySpan<byte> LineEnd => "\r\n"u8;
+
+    /// <summary>
+    /// Throws <see cref="IOException"/> if no answer comes, and <see cref="MalformedException"/> if what answers is no peer port.
+    /// </summary>
+    public static async Task<byte[]> AskAsync(string host, int port, byte[] question, TransportOptions options, CancellationToken cancel)
+    {
+        using CancellationTokenSource deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+        PeerConnection? connection = null;
+        try
+        {
+            deadline.CancelAfter(options.ConnectTimeout);
+            connection = await PeerDialer.ConnectAsync(host, port, options, deadline.Token);
+            deadline.CancelAfter(options.ExchangeTimeout);
+            await SendAsync(connection.Output, question, deadline.Token);
+            return await ReceiveAsync(connection.Input, deadline.Token);
+        }
+        catch (Exception failure) when (failure is SocketException or ArgumentException or OperationCanceledException)
+        {
+            cancel.ThrowIfCancellationRequested();
+            throw new IOException(failure is OperationCanceledException ? "no answer in time" : failure.Message, failure);
+        }
+        finally
+        {
+            if (connection is not null) await connection.EndAsync(CloseReason.Stopping);
+        }
+    }
+
+    internal static async Task AnswerAsync(PeerConnection connection, byte[] body, IMembership membership, TransportOptions options)
+    {
+        using CancellationTokenSource deadline = new(options.ExchangeTimeout);
+        await SendAsync(connection.Output, await membership.AnswerAsync(ContentOf(body)).WaitAsync(deadline.Token), deadline.Token);
+    }
+
+    private static async Task SendAsync(PipeWriter output, byte[] content, CancellationToken cancel)
+    {
+        ByteWriter frame = new();
+        PeerFrame.Begin(frame, FrameKind.Exchange);
+        frame.Raw(LineEnd);
+        frame.Raw(content);
+        PeerFrame.Finish(frame);
+        await output.WriteAsync(frame.WrittenMemory, cancel);
+    }
+
+    private static async Task<byte[]> ReceiveAsync(PipeReader input, CancellationToken cancel)
+    {
+        while (true)
+        {
+            ReadResult read = await input.ReadAsync(cancel);
+            ReadOnlySequence<byte> buffer = read.Buffer;
+            if (buffer.FirstSpan.StartsWith("HTTP"u8)) throw new MalformedException(Handshake.HttpAnswers);
+            if (PeerFrame.TryRead(ref buffer, out FrameKind kind, out byte[] body))
+                return kind == FrameKind.Exchange ? ContentOf(body) : throw new MalformedException($"an answer of kind {(byte)kind}");
+            input.AdvanceTo(buffer.Start, buffer.End);
+            if (read.IsCompleted) throw new EndOfStreamException("closed without an answer: it is stopping, or runs an older release");
+        }
+    }
+
+    private static byte[] ContentOf(byte[] body) =>
+        body.AsSpan().StartsWith(LineEnd) ? body[LineEnd.Length..] : throw new MalformedException("an exchange without its line end");
+}
