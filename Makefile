@@ -2,7 +2,7 @@
 
 SIM_SEEDS ?= 200
 SEEDS ?= 1000
-GOLDEN_SUITES ?= RaftKv.Raft.Tests
+GOLDEN_SUITES ?= RaftKv.Raft.Tests RaftKv.Controller.Tests
 
 simulator := artifacts/bin/RaftKv.Simulator/release/RaftKv.Simulator
 
@@ -11,10 +11,10 @@ export DOTNET_NOLOGO = 1
 export DOTNET_CLI_TELEMETRY_OPTOUT = 1
 
 .DEFAULT_GOAL := help
-.PHONY: help build up test faults sim etcd-diff golden mutants bench jepsen jepsen-all soak failover kill-table microbench dist dist-test fmt clean
+.PHONY: help build up test faults sim sim-scheduler etcd-diff golden mutants bench jepsen jepsen-all soak failover kill-table microbench dist dist-test fmt clean
 
 help: ## List the targets
-	@awk -F ':.*## ' '/^[a-z][a-z-]*:.*## / { printf "%-10s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z][a-z-]*:.*## / { printf "%-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 up: ## Build what it takes and start three nodes in the foreground, with one shard or SHARDS=8 at the first start
 	@tests/deps.sh run
@@ -34,6 +34,10 @@ faults: ## The tests of real nodes that are too long for make test: every sync a
 sim: ## Simulate SEEDS=1000 clusters, from START on if given; the same command goes on where it was stopped (FRESH=1: anew); SEED=n replays one with its trace
 	@dotnet build tests/RaftKv.Simulator --configuration Release --verbosity quiet
 	@$(simulator) $(if $(SEED),replay --seed $(SEED),run --seeds $(SEEDS) $(if $(START),--start $(START)) $(if $(FRESH),--fresh)) $(if $(THEME),--theme $(THEME))
+
+sim-scheduler: ## Run the scheduler on a model of NODES=1000 nodes and SHARDS=100000 shards, through losses, growth, a hot spot and a drain; SEED=1
+	@dotnet build tests/RaftKv.Simulator --configuration Release --verbosity quiet
+	@$(simulator) scheduler $(if $(NODES),--nodes $(NODES)) $(if $(SHARDS),--shards $(SHARDS)) $(if $(SEED),--seed $(SEED))
 
 etcd-diff: ## Send SEEDS=2000 random sequences of 200 calls to a real etcd and to RaftKv, and compare every answer; SEED=n repeats one
 	@tests/deps.sh test

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using RaftKv.Simulator;
+using RaftKv.Simulator.Scheduling;
 
 Option<int> seeds = new("--seeds") { Description = "How many seeds to run", DefaultValueFactory = _ => 100 };
 Option<ulong> start = new("--start") { Description = "The first seed", DefaultValueFactory = _ => 1 };
@@ -19,4 +20,4 @@ replay.SetAction(result => Runs.Replay(result.GetValue(seed), result.GetValue(se
 Argument<FileInfo> noted = new Argument<FileInfo>("file") { Description = "Lines of: mutant, theme or -, seed" }.AcceptExistingOnly();
 Command mutants = new("mutants", "Run each mutant of a file under its seed, and say whether it is caught (mutants build only)") { noted, seconds };
 mutants.SetAction(result => MutantSeeds.Run(File.ReadLines(result.GetRequiredValue(noted).FullName), result.GetValue(seconds)));
-return new RootCommand("RaftKv's deterministic simulator: whole nodes under faults, one seed one run") { run, replay, mutants }.Parse(args).Invoke();
+return new RootCommand("RaftKv's deterministic simulator: whole nodes under faults, one seed one run") { run, replay, mutants, SchedulerTrial.Subcommand() }.Parse(args).Invoke();

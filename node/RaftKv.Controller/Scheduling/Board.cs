@@ -89,5 +89,6 @@ internal sealed partial class Board
         if (shard.IsController) return;
         node.Leaders += sign;
         node.Load += sign * shard.Load;
+        node.PeakLoad = Math.Max(node.PeakLoad, shard.Load);
     }
 }

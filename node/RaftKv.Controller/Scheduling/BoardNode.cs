@@ -62,6 +62,9 @@ internal sealed class BoardNode(NodeStatus status, int zone)
     /// <summary>Requests a second on the shards that it leads.</summary>
     public long Load { get; set; }
 
+    /// <summary>The load of the busiest shard that it leads, or has led in this round.</summary>
+    public long PeakLoad { get; set; }
+
     public int Incoming { get; set; }
 
     /// <summary>Moves of shards that it leads. The leader sends the snapshot, whichever replica moves.</summary>

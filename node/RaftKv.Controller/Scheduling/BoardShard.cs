@@ -13,7 +13,7 @@ internal enum Hold : byte
     BackedOff,
 }
 
-/// <summary>A shard in one round of the scheduler.</summary>
+/// <summary>A shard in one round of the scheduler. It copies what is read of every shard, which spares cache misses.</summary>
 internal sealed class BoardShard(ShardStatus status, BoardNode[] voters, BoardNode? leader)
 {
     /// <summary>A store's size swings by about so much as its memtable fills and is flushed.</summary>
@@ -37,6 +37,12 @@ internal sealed class BoardShard(ShardStatus status, BoardNode[] voters, BoardNo
     public long WeighedBytes => Math.Max(0, Bytes - NoiseBytes);
 
     public long Load { get; } = status.Load;
+
+    public long LiveBytes { get; } = status.Report?.LiveBytes ?? 0;
+
+    public long HotMillis { get; } = status.HotMillis;
+
+    public bool HasLearner { get; } = !status.Record.Learners.IsEmpty;
 
     public int HealthyVoters { get; set; }
 

@@ -96,7 +96,7 @@ public static partial class Explanations
     {
         IEnumerable<string> reasons = from.Shards.CountBy(shard => WhyNot(shard, from, to))
             .OrderByDescending(same => same.Value).ThenBy(same => same.Key, StringComparer.Ordinal)
-            .Select(same => $"{same.Key} ({Count(same.Value, "shard")})");
-        return $"Nothing more moves from {from.Name} to {to.Name} now: {string.Join("; ", reasons.DefaultIfEmpty("other moves come first"))}.";
+            .Select(same => $"{same.Key} ({Count(same.Value, "shard")})").DefaultIfEmpty("other moves come first");
+        return $"Nothing more moves from {from.Name} to {to.Name} now: {string.Join("; ", reasons)}.";
     }
 }

@@ -55,7 +55,8 @@ public static partial class Explanations
                 : $"Operation {open.Id} is under way to {Action(state, open)}.{wait}";
         }
 
-        foreach (ClusterOperation planned in board.Operations.Where(concerns)) yield return $"The next round will {Action(state, planned)}.";
+        foreach (ClusterOperation planned in board.Operations.Where(concerns))
+            yield return $"The next round will {Action(state, planned)}.";
         foreach (var (shard, from, to) in board.LeaderMoves.Where(concernsLeader))
             yield return $"The next round will hand the leadership of shard {shard.Value} from {state.NameOf(from)} to {state.NameOf(to)}.";
     }

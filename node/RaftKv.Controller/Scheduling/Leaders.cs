@@ -6,6 +6,8 @@ internal static class Leaders
     /// <summary>A follower may lack so many entries, and those of a tenth of a second. Under load some are always in flight.</summary>
     private const long MaxLagEntries = 64;
 
+    private delegate bool Gains(BoardShard shard, BoardNode to);
+
     /// <summary>After so long, both nodes of a hand-over have reported it.</summary>
     public static long HandOverMillis(Pace pace) => 3 * pace.RoundMillis;
 
@@ -14,18 +16,24 @@ internal static class Leaders
         if (!Array.Exists(board.Nodes, node => node.IsLeaving)) return;
         foreach (BoardShard shard in board.Shards)
         {
-            if (shard is { IsFree: true, Leader.IsLeaving: true } && shard.Status.LedMillis >= HandOverMillis(board.View.Pace))
-                TryHandOver(board, shard, static (_, _, _) => true, static node => (node.Leaders, node.Load));
+            if (shard is not { IsFree: true, Leader.IsLeaving: true } || shard.Status.LedMillis < HandOverMillis(board.View.Pace)) continue;
+            if (Successor(board, shard, static (_, _) => true, ByCount) is { } to) board.HandOver(shard, to);
         }
     }
 
     public static void PlanBalance(Board board)
     {
-        if (Array.Exists(board.Takers, node => node.Priority != board.Takers[0].Priority))
-            Pass(board, static (_, shard, to) => to.Priority > shard.Leader!.Priority, static node => (node.Leaders, node.Load));
-        if (Array.Exists(board.Takers, node => node.Load > QuietLoad(board)))
-            Pass(board, EvensLoad, static node => (node.Load, node.Leaders));
-        Pass(board, EvensCount, static node => (node.Leaders, node.Load));
+        if (board.Takers.Length == 0) return;
+        int highest = board.Takers.Max(node => (int)node.Priority);
+        Pass(board, from => from.Priority < highest, static (shard, to) => to.Priority > shard.Leader!.Priority, ByCount);
+
+        // Only a node that is clearly above the lowest can gain. In a steady cluster this spares the look at every shard.
+        double notable = NotableLoad(board);
+        long leastLoad = board.Takers.Min(node => node.Load);
+        Pass(board, from => from.Load - leastLoad > LoadMargin(board, from, from.PeakLoad),
+            (shard, to) => shard.Load >= notable && EvensLoad(board, shard, to), ByLoad);
+        int fewest = board.Takers.Min(node => node.Leaders);
+        Pass(board, from => LeadsMoreThan(from, fewest), (shard, to) => EvensCount(board, shard, to, notable), ByCount);
     }
 
     public static bool IsSettled(Board board, BoardShard shard) => shard.Status.LedMillis >= board.View.Pace.SettleMillis;
@@ -52,34 +60,45 @@ internal static class Leaders
     /// <summary>A difference of so few requests a second is not worth a hand-over: 500 with the default settings.</summary>
     private static double QuietLoad(Board board) => board.Settings.SplitLoad / 40.0;
 
-    /// <summary>A shard with less load does not relieve this node noticeably.</summary>
-    private static double NotableLoad(BoardNode node) => (double)node.Load / Math.Max(50, node.Leaders);
+    /// <summary>
+    /// A shard with less load is not moved for load, and one with far less may move for count alone. It is one value for all nodes:
+    /// otherwise a leadership could circle, cold on one node and notable on the next.
+    /// </summary>
+    private static double NotableLoad(Board board) =>
+        (double)board.Takers.Sum(node => node.Load) / Math.Max(50 * board.Takers.Length, board.Shards.Length);
 
-    /// <summary>What stays behind must clearly exceed the target's load. Loads are samples of one round, so the margin is wide.</summary>
+    /// <summary>
+    /// What stays behind must clearly exceed the target's load. Loads are samples of one round. The noise of many shards cancels out, but
+    /// that of one busy shard does not, so the margin grows with the busiest.
+    /// </summary>
     private static bool EvensLoad(Board board, BoardShard shard, BoardNode to)
     {
         BoardNode from = shard.Leader!;
-        return from.Load - shard.Load - to.Load > Math.Max(QuietLoad(board), (from.Load / 5.0) + (shard.Load / 3.0))
-            && shard.Load >= NotableLoad(from);
+        double margin = LoadMargin(board, from, Math.Max(from.PeakLoad, to.PeakLoad));
+        return from.Load - shard.Load - to.Load > margin;
     }
 
+    private static double LoadMargin(Board board, BoardNode from, long peak) => Math.Max(QuietLoad(board), (from.Load / 5) + (peak / 3));
+
+    private static bool LeadsMoreThan(BoardNode node, int leaders) => node.Leaders - leaders > Math.Max(1, ReplicaBalance.Margin * leaders);
+
     /// <summary>It must not give <see cref="EvensLoad"/> a reason to move the leadership back.</summary>
-    private static bool EvensCount(Board board, BoardShard shard, BoardNode to)
+    private static bool EvensCount(Board board, BoardShard shard, BoardNode to, double notableLoad)
     {
         BoardNode from = shard.Leader!;
-        return from.Leaders - to.Leaders > Math.Max(1, ReplicaBalance.Margin * to.Leaders)
-            && (to.Load + shard.Load <= Math.Max(from.Load, QuietLoad(board) / 2) || 4 * shard.Load <= NotableLoad(to));
+        return LeadsMoreThan(from, to.Leaders)
+            && (to.Load + shard.Load <= Math.Max(from.Load, QuietLoad(board) / 2) || 4 * shard.Load <= notableLoad);
     }
 
     /// <summary>The node with the highest level gives away one leadership at a time, that of its busiest shard that qualifies.</summary>
-    private static void Pass(Board board, Func<Board, BoardShard, BoardNode, bool> gains, Func<BoardNode, (long, long)> level)
+    private static void Pass(Board board, Predicate<BoardNode> mayGive, Gains gains, Func<BoardNode, (long, long)> level)
     {
-        Func<Board, BoardShard, BoardNode, bool> qualifies = (_, shard, to) => !to.IsInFlux && gains(board, shard, to);
+        Gains qualifies = (shard, to) => !to.IsInFlux && gains(shard, to);
         PriorityQueue<int, (long, int)> sources = new(board.Takers.Select((node, i) => (i, (-level(node).Item1, i))));
         while (sources.TryDequeue(out int index, out _))
         {
             BoardNode from = board.Takers[index];
-            if (from.IsInFlux) continue;
+            if (from.IsInFlux || !mayGive(from)) continue;
             (BoardShard Shard, BoardNode To)? best = null;
             foreach (BoardShard shard in from.Led)
             {
@@ -93,20 +112,17 @@ internal static class Leaders
         }
     }
 
-    private static void TryHandOver(
-        Board board, BoardShard shard, Func<Board, BoardShard, BoardNode, bool> gains, Func<BoardNode, (long, long)> level)
-    {
-        if (Successor(board, shard, gains, level) is { } to) board.HandOver(shard, to);
-    }
+    private static (long, long) ByCount(BoardNode node) => (node.Leaders, node.Load);
 
-    private static BoardNode? Successor(
-        Board board, BoardShard shard, Func<Board, BoardShard, BoardNode, bool> gains, Func<BoardNode, (long, long)> level)
+    private static (long, long) ByLoad(BoardNode node) => (node.Load, node.Leaders);
+
+    private static BoardNode? Successor(Board board, BoardShard shard, Gains gains, Func<BoardNode, (long, long)> level)
     {
         if (shard.Leader!.HandOvers >= BoardNode.MaxHandOvers) return null;
         BoardNode? best = null;
         foreach (BoardNode voter in shard.Voters)
         {
-            if (voter == shard.Leader || !gains(board, shard, voter) || !MayLead(shard, voter)) continue;
+            if (voter == shard.Leader || !gains(shard, voter) || !MayLead(shard, voter)) continue;
             if (best is null || level(voter).CompareTo(level(best)) < 0) best = voter;
         }
 

@@ -44,7 +44,7 @@ internal sealed class Placement(Board board, bool ignoresTurns = false)
     {
         foreach (BoardNode voter in shard.Voters)
             if (voter.IsLeaving || IsCrowded(shard, voter)) return false;
-        return shard.IsAllHealthy && shard.Voters.Length == Wanted(shard) && shard.Record.Learners.IsEmpty;
+        return shard.IsAllHealthy && shard.Voters.Length == Wanted(shard) && !shard.HasLearner;
     }
 
     /// <summary>If a round cannot search for all, each begins elsewhere. Otherwise shards without a target could starve the rest.</summary>
@@ -53,18 +53,16 @@ internal sealed class Placement(Board board, bool ignoresTurns = false)
         bool areMany = (long)shards.Length * board.Takers.Length > Targets.MaxLooks / 16;
         int first = areMany ? (int)board.Random.Fork((ulong)board.View.WallMillis).Below(shards.Length) : 0;
         IEnumerable<BoardShard> rotated = shards.Skip(first).Concat(shards.Take(first));
-        return [.. rotated.GroupBy(shard => shard.IsController ? 0 : shard.HealthyVoters).OrderBy(same => same.Key).SelectMany(same => same)];
+        return [.. rotated.GroupBy(shard => shard.IsController ? 0 : shard.HealthyVoters).OrderBy(g => g.Key).SelectMany(g => g)];
     }
 
     private Need? StrayLearner(BoardShard shard) =>
-        shard.Record.Learners is [var learner, ..] ? new Need(OperationReason.TooManyReplicas, board.Node(learner.Node)) : null;
+        shard.HasLearner ? new Need(OperationReason.TooManyReplicas, board.Node(shard.Record.Learners[0].Node)) : null;
 
     private Need? Surplus(BoardShard shard)
     {
         if (shard.Voters.Length <= Wanted(shard)) return null;
-        BoardNode? spare = shard.Voters.Where(voter => IsSpare(shard, voter)).MaxBy(voter =>
-            (!shard.IsHealthyOn(voter), voter.IsLeaving, shard.Neighbours(voter), shard.IsController ? 0 : voter.CountLevel,
-                voter != shard.Leader));
+        BoardNode? spare = FirstToGo(shard, IsSpare);
         if (spare is null) return new Need(OperationReason.TooManyReplicas, null, Lack: Lack.HealthyVoters);
         return new Need(Loss(shard, spare) ?? (spare.IsLeaving ? OperationReason.Drain : OperationReason.TooManyReplicas), spare);
     }
@@ -81,14 +79,24 @@ internal sealed class Placement(Board board, bool ignoresTurns = false)
         shard.Voters.Length < Wanted(shard) ? _targets.Find(shard, null, OperationReason.TooFewReplicas) : null;
 
     private Need? Drain(BoardShard shard) =>
-        shard.Voters.Where(voter => voter.IsLeaving).MinBy(shard.IsHealthyOn) is { } leaving ? Evict(shard, leaving) : null;
+        FirstToGo(shard, static (_, voter) => voter.IsLeaving) is { } leaving ? Evict(shard, leaving) : null;
 
     private Need? Spread(BoardShard shard)
     {
         if (!shard.IsAllHealthy) return null;
-        BoardNode? from = shard.Voters.Where(voter => IsCrowded(shard, voter))
-            .MaxBy(voter => (shard.Neighbours(voter), voter.Replicas, voter != shard.Leader));
+        BoardNode? from = FirstToGo(shard, IsCrowded);
         return from is null ? null : _targets.Find(shard, from, OperationReason.Zone);
+    }
+
+    /// <summary>Of the voters that may go: one that is unhealthy, is being emptied, shares its zone, is fullest, does not lead.</summary>
+    private static BoardNode? FirstToGo(BoardShard shard, Func<BoardShard, BoardNode, bool> mayGo)
+    {
+        (bool, bool, int, double, bool) Rank(BoardNode on) =>
+            (!shard.IsHealthyOn(on), on.IsLeaving, shard.Neighbours(on), shard.IsController ? 0 : on.CountLevel, on != shard.Leader);
+        BoardNode? first = null;
+        foreach (BoardNode voter in shard.Voters)
+            if (mayGo(shard, voter) && (first is null || Rank(voter).CompareTo(Rank(first)) > 0)) first = voter;
+        return first;
     }
 
     /// <summary>Whether the voter would have fewer neighbours in another zone.</summary>

@@ -29,7 +29,10 @@ internal static class ReplicaBalance
         (from.Replicas - 0.75) * to.CountShare > (to.Replicas + 0.75) * from.CountShare && from.CountLevel > (1 + Margin) * to.CountLevel;
 
     public static bool DiffersInBytes(BoardNode from, BoardNode to) =>
-        from.ByteLevel - to.ByteLevel > Math.Max(2 * BoardShard.NoiseBytes, Margin * to.ByteLevel);
+        from.ByteLevel - to.ByteLevel > Math.Max(Noise(from) + Noise(to), Margin * to.ByteLevel);
+
+    /// <summary>How far a node's level swings by itself. The noise of n stores adds up to √n times that of one.</summary>
+    private static double Noise(BoardNode node) => BoardShard.NoiseBytes * Math.Max(1, Math.Sqrt(node.Replicas) / 2) / node.ByteShare;
 
     /// <summary>Why the balance does not make this move; null if it may.</summary>
     public static string? Obstacle(BoardShard shard, BoardNode from, BoardNode to)
@@ -46,7 +49,10 @@ internal static class ReplicaBalance
 
     /// <summary>The fullest node gives to the emptiest, until each has received once. Returns whether anything moves.</summary>
     private static bool Pass(
-        Board board, Func<BoardNode, double> level, Func<BoardNode, BoardNode, bool> differs, Func<Board, BoardNode, BoardNode, bool> tryMove)
+        Board board,
+        Func<BoardNode, double> level,
+        Func<BoardNode, BoardNode, bool> differs,
+        Func<Board, BoardNode, BoardNode, bool> tryMove)
     {
         if (board.Takers.Length == 0 || board.Takers.Max(level) <= (1 + Margin) * board.Takers.Min(level)) return false;
         List<BoardNode> targets = [.. board.Takers.Where(node => node.CanReceiveNow && node.HasRoomFor(0)).OrderBy(level)];
@@ -65,7 +71,7 @@ internal static class ReplicaBalance
     }
 
     /// <summary>Those of the nodes whose zone could take one of this node's replicas.</summary>
-    public static IEnumerable<BoardNode> Reachable(BoardNode from, IEnumerable<BoardNode> nodes)
+    private static IEnumerable<BoardNode> Reachable(BoardNode from, IEnumerable<BoardNode> nodes)
     {
         Dictionary<int, BoardShard?> fitting = [];
         foreach (BoardNode node in nodes)
@@ -94,7 +100,7 @@ internal static class ReplicaBalance
 
         double evening = EveningBytes(from, to);
         long back = small?.WeighedBytes ?? 0;
-        if (Nearest(from, to, evening + back, 1.5 * evening) is not { } large) return false;
+        if (Nearest(from, to, evening + back, maxBytes: (1.5 * evening) - BoardShard.NoiseBytes) is not { } large) return false;
         if (large.WeighedBytes - back < Math.Max(BoardShard.NoiseBytes, large.WeighedBytes / 4)) return false;
         if (large.Leader == small?.Leader && large.Leader!.Outgoing + 2 > BoardNode.MaxOutgoing) return false;
 

@@ -24,14 +24,14 @@ internal static class Splits
         ulong middle = shard.Status.Report!.MiddleHash;
         if (IsLarge(board, shard) && shard.Record.CanCutAt(middle)) return new Cut(middle, OperationReason.Size);
         if (!IsHot(board, shard)) return No("nearly all of its bytes have one hash");
-        if (LoadCut.Of(shard.Status) is not { } cut) return No("no cut divides its sampled load");
+        if (LoadCut.Of(shard.Status) is not { } cut) return No("its load is that of one key, or none of its keys was sampled");
         if (!CanShareLoad(board, shard)) return No("no other node has room to lead one half");
         return new Cut(cut.At, cut.IsolatesHotKey ? OperationReason.HotKey : OperationReason.Load);
     }
 
-    private static bool IsLarge(Board board, BoardShard shard) => shard.Status.Report?.LiveBytes > board.Settings.MaxShardBytes;
+    private static bool IsLarge(Board board, BoardShard shard) => shard.LiveBytes > board.Settings.MaxShardBytes;
 
-    private static bool IsHot(Board board, BoardShard shard) => shard.Status.HotMillis >= board.View.Pace.HotMillis;
+    private static bool IsHot(Board board, BoardShard shard) => shard.HotMillis >= board.View.Pace.HotMillis;
 
     /// <summary>Half of a shard with a single voter gets another leader only if the balance moves it.</summary>
     private static bool CanShareLoad(Board board, BoardShard shard)

@@ -1,0 +1,121 @@
+using CsCheck;
+using RaftKv.Contracts;
+using RaftKv.Raft;
+using RaftKv.Simulator.Scheduling;
+
+namespace RaftKv.Controller.Tests;
+
+/// <summary>Random clusters. Every plan on the way also passes <see cref="PlanChecks"/>.</summary>
+public sealed class SchedulerProperties
+{
+    private const int MaxSteps = 400;
+
+    [Fact]
+    public void Any_cluster_comes_to_rest_with_every_shard_in_place() => ForSeeds(seed =>
+    {
+        ModelCluster cluster = Draw(seed, areNodesEqual: false);
+        Assert.True(new ModelRun(cluster).TrySettle(MaxSteps));
+        Assert.Equal(0, Holdings.Misplaced(cluster));
+
+        cluster.Nodes.Values[0].SilentSince = cluster.NowMillis - cluster.State.Settings.DownAfterMillis;
+        cluster.SetState(cluster.Nodes.Keys[1], NodeState.Draining);
+        foreach (string name in (string[])["w", "x", "y", "z"]) cluster.AddNode(new NodeFacts(name) { Zone = "z0" });
+        Assert.True(new ModelRun(cluster).TrySettle(MaxSteps));
+        Assert.Equal(0, Holdings.Misplaced(cluster));
+    });
+
+    [Fact]
+    public void Equal_nodes_end_within_a_tenth_of_the_mean_or_one_replica() => ForSeeds(seed =>
+    {
+        ModelCluster cluster = Draw(seed, areNodesEqual: true);
+        Assert.True(new ModelRun(cluster).TrySettle(MaxSteps));
+        Holdings[] nodes = Holdings.Of(cluster);
+        var (count, bytes) = (nodes.Average(node => node.Replicas), nodes.Average(node => node.Bytes));
+        long largest = cluster.DataShards.Max(shard => shard.Bytes);
+        Assert.All(nodes, node => Assert.Equal(count, node.Replicas, tolerance: Math.Max(1, count / 10)));
+        Assert.All(nodes, node => Assert.Equal(bytes, node.Bytes, tolerance: Math.Max(largest, bytes / 10)));
+    });
+
+    /// <summary>Noise may tip a cluster that stands just at a margin. Flapping would go on, and so pass any bound.</summary>
+    [Fact]
+    public void Noise_does_not_keep_a_cluster_moving() => ForSeeds(Clusters_that_once_flapped_rest);
+
+    [Theory]
+    [InlineData(93)]
+    [InlineData(190)]
+    [InlineData(963)]
+    public void Clusters_that_once_flapped_rest(ulong seed)
+    {
+        ModelCluster cluster = Draw(seed, areNodesEqual: false);
+        Assert.True(new ModelRun(cluster, noiseOneIn: 1).TrySettle(MaxSteps));
+        ModelRun run = new(cluster, noiseOneIn: 1);
+        string[] changes = [.. Enumerable.Range(0, 150).SelectMany(_ => Script.Describe(cluster.State, run.Step(60_000)))];
+        Assert.True(changes.Length <= 2 * cluster.Nodes.Count, $"{changes.Length} changes:\n{string.Join('\n', changes.TakeLast(16))}");
+    }
+
+    [Fact]
+    public void Noise_moves_nothing_in_an_even_cluster() => Property.ForAll(Gen.Int[2, 20], Gen.Long[0, 15_000], (shards, load) =>
+    {
+        ModelCluster cluster = new Script($"nodes a b c d; shards abc abc*{shards}").Cluster;
+        foreach (ModelShard shard in cluster.DataShards) (shard.Load, shard.Bytes) = (load, 200 * Limits.Mebi);
+        Assert.True(new ModelRun(cluster).TrySettle(MaxSteps));
+        ModelRun run = new(cluster, noiseOneIn: 1);
+        for (int i = 0; i < 100; i++) run.Step();
+        Assert.Equal(0, run.Changes);
+    }, cases: (int)Check.Iter / 5);
+
+    [Fact]
+    public void Explanations_announce_exactly_what_is_planned() => ForSeeds(seed =>
+    {
+        ModelCluster cluster = Draw(seed, areNodesEqual: false);
+        new ModelRun(cluster).Step(millis: 8_000);
+        cluster.Nodes.Values[0].SilentSince = cluster.NowMillis - cluster.Random.Below(600_000);
+        ClusterView view = cluster.View();
+        Plan plan = Scheduler.Plan(view, view.State.Number);
+        static bool Announces(string line) => line.StartsWith("The next round", StringComparison.Ordinal);
+        Assert.Equal(
+            plan.Operations.Select(planned => planned.Shard).Concat(plan.Leaders.Select(move => move.Shard)).Order(),
+            view.Shards.Keys.Where(shard => Explanations.OfShard(view, shard).Any(Announces)));
+        foreach (NodeId node in view.Nodes.Keys)
+        {
+            Assert.All(Explanations.OfNode(view, node), line => Assert.EndsWith(".", line, StringComparison.Ordinal));
+            Assert.Equal(view.State.Shards.Values.Count(shard => shard.IsOn(node)), Explanations.Emptying(view, node).Count);
+        }
+    });
+
+    [Fact]
+    public void A_shard_whose_report_has_another_epoch_is_left_alone()
+    {
+        ClusterView view = new Script("nodes a b c; shards abc ab").Cluster.View();
+        ShardStatus shard = view.Shards[Assert.Single(Scheduler.Plan(view, 1).Operations).Shard];
+        view.Shards[shard.Id] = shard with { Report = shard.Report! with { Epoch = new ShardEpoch(1, 2) } };
+        Assert.Empty(Scheduler.Plan(view, 1).Operations);
+    }
+
+    /// <summary>20 cases; <c>CsCheck_Iter=5000</c> makes it 1,000. A smaller seed is no simpler case, so nothing is shrunk.</summary>
+    private static void ForSeeds(Action<ulong> assert) => Gen.ULong.Sample(assert, iter: Check.Iter / 5, threads: 1);
+
+    private static ModelCluster Draw(ulong seed, bool areNodesEqual)
+    {
+        SplitMix random = new(seed);
+        long nodes = 3 + random.Below(8);
+        long zones = areNodesEqual ? 0 : random.Below(5);
+        long kinds = areNodesEqual ? 1 : 1 + random.Below(3);
+        ModelCluster cluster = new(replicas: nodes >= 5 && random.Chance(300_000) ? 5 : 3, random.Next());
+        for (int i = 0; i < nodes; i++)
+        {
+            cluster.AddNode(new NodeFacts($"n{i}")
+            {
+                Zone = zones == 0 || random.Chance(100_000) ? "" : $"z{random.Below(zones)}",
+                CapacityBytes = (1 + random.Below(kinds)) * 100 * Limits.Gibi,
+                ElectionPriority = (byte)(10 - (random.Below(kinds) / 2)),
+            });
+        }
+
+        cluster.FoundAtRandom(shards: 1 + (int)random.Below(30), voters: 1 + (int)random.Below(Math.Min(nodes, 5)));
+        long maxMebi = 200 + random.Below(1_000);
+        foreach (ModelShard shard in cluster.DataShards)
+            (shard.Bytes, shard.Load) = (random.Below(maxMebi) * Limits.Mebi, random.Below(16_000) >> (int)random.Below(8));
+        return cluster;
+    }
+}

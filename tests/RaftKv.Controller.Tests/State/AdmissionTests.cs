@@ -1,0 +1,53 @@
+using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+using RaftKv.Simulator;
+
+namespace RaftKv.Controller.Tests;
+
+public sealed class AdmissionTests
+{
+    private readonly PeerDisks _met = PeerDisks.Open(new SimDisk(new SplitMix(1)));
+
+    [Fact]
+    public void Strangers_and_removed_nodes_are_refused_and_not_remembered()
+    {
+        Assert.Equal("node a is no member of this cluster", Refusal(With(new(new NodeFacts("b"))), disk: 1));
+        Assert.Equal("node a was removed from this cluster", Refusal(With(new(new NodeFacts("a", 1), NodeState.Removed)), disk: 1));
+        Assert.False(_met.Knows(Script.Id("a")));
+    }
+
+    [Fact]
+    public void An_old_protocol_is_refused_once_the_cluster_is_controlled()
+    {
+        ClusterState state = With(new(new NodeFacts("a")));
+        Assert.Null(Refusal(state, disk: 1, protocol: 2));
+        Assert.Contains("speaks protocol 2", Refusal(state with { Version = 2 }, disk: 1, protocol: 2), StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public void A_founder_is_held_to_the_disk_it_was_met_with_even_if_the_controller_met_another()
+    {
+        Assert.Null(Refusal(With(new(new NodeFacts("a"))), disk: 1));
+        ClusterState state = With(new(new NodeFacts("a", 2)));
+        Assert.NotNull(Refusal(state, disk: 2));
+        Assert.Equal(1UL, Admission.DiskOf(state, _met, Script.Id("a")));
+    }
+
+    [Fact]
+    public void A_joined_disk_takes_the_place_of_the_old_one()
+    {
+        Assert.Null(Refusal(With(new(new NodeFacts("a"))), disk: 1));
+        ClusterState state = With(new(new NodeFacts("a", 2), JoinedAt: 20));
+        Assert.Null(Refusal(state, disk: 2));
+        Assert.NotNull(Refusal(state, disk: 1));
+        Assert.Equal(2UL, Admission.DiskOf(state, _met, Script.Id("a")));
+        Assert.True(Admission.HasRemoved(state, new NodeFacts("a", 1)));
+        Assert.False(Admission.HasRemoved(state, new NodeFacts("a", 2)));
+    }
+
+    private static ClusterState With(NodeRecord node) => new ClusterState(new ClusterSettings(1)).With(new(0) { Nodes = [node] }, 20);
+
+    private string? Refusal(ClusterState state, ulong disk, ushort protocol = Hello.ControllerProtocol) =>
+        Admission.Refusal(state, _met, new Hello(1, protocol, 1, 1, Script.Id("a"), disk, 1, Script.Id("b"), "a"));
+}

@@ -1,0 +1,75 @@
+using CsCheck;
+using RaftKv.MultiRaft.Tests;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Simulator;
+
+namespace RaftKv.Controller.Tests;
+
+public sealed class CodecTests
+{
+    private static readonly Format[] Formats =
+    [
+        Format.Of("change", Samples.Change, StateCodec.Write, StateCodec.ReadChange),
+        Format.Of("state", Samples.State, StateCodec.Write, StateCodec.ReadState),
+        Format.Of("report", Samples.Report, ReportCodec.Write, ReportCodec.ReadReport),
+        Format.Of("command", Samples.Command, (writer, command) => command.Write(writer), Command.Read),
+        Format.Of("result", Samples.Result, (writer, result) => result.Write(writer), CommandResult.Read),
+    ];
+
+    [Fact]
+    public void The_bytes_are_those_of_the_golden_file()
+    {
+        using SimStore store = new();
+        ControllerMachine.Initialise(store, Samples.State);
+        GoldenHex.AssertEqual("controller-v1.txt", [.. Formats.Select(format => (format.Name, format.Bytes)), ("row", store.Get([1])!)]);
+    }
+
+    [Fact]
+    public void What_is_read_is_written_the_same_again() =>
+        Assert.All(Formats, format => Assert.Equal(format.Bytes, format.Copy(format.Bytes)));
+
+    [Fact]
+    public void A_stored_state_loses_no_field()
+    {
+        ByteReader reader = new(Samples.Bytes(Samples.State, StateCodec.Write));
+        ClusterState read = StateCodec.ReadState(ref reader);
+        Assert.Equal((7UL, (byte)2, 26UL, 27UL), (read.Number, read.Version, read.LastOperationId, read.LastShardId));
+        Assert.Equal(Samples.Change.Settings, read.Settings);
+        Assert.Equal(Samples.Change.Nodes, read.Nodes.Values);
+        Assert.Equal(Samples.Change.Shards, read.Shards.Values);
+        Assert.Equal(Samples.Change.Operations, read.Open.Concat(read.Ended));
+    }
+
+    [Fact]
+    public void Bytes_that_end_early_are_malformed() => Assert.All(Formats, format =>
+    {
+        for (int length = 0; length < format.Bytes.Length; length++)
+            Assert.Throws<MalformedException>(() => format.Copy(format.Bytes[..length]));
+    });
+
+    [Fact]
+    public void Garbage_is_read_or_malformed_and_throws_nothing_else() =>
+        Property.ForAll(Gen.Int[0, Formats.Length - 1], Gen.Select(Gen.Int[0, 100_000], Gen.Byte).Array[1, 4], (which, changes) =>
+        {
+            Format format = Formats[which];
+            byte[] bytes = [.. format.Bytes];
+            foreach (var (at, value) in changes) bytes[at % bytes.Length] = value;
+            if (Record.Exception(() => format.Copy(bytes)) is { } thrown) Assert.IsType<MalformedException>(thrown);
+        }, cases: 3_000);
+
+    [Fact]
+    public void A_newer_format_is_named() => Assert.Equal(
+        "cluster state of format 2, this build knows 1",
+        Assert.Throws<MalformedException>(() => Formats[0].Copy([2, .. Formats[0].Bytes[1..]])).Message);
+
+    /// <param name="Copy">Reads a value, and writes it again.</param>
+    private sealed record Format(string Name, byte[] Bytes, Func<byte[], byte[]> Copy)
+    {
+        public static Format Of<T>(string name, T sample, Action<ByteWriter, T> write, Fields.Reader<T> read) =>
+            new(name, Samples.Bytes(sample, write), bytes =>
+            {
+                ByteReader reader = new(bytes);
+                return Samples.Bytes(read(ref reader), write);
+            });
+    }
+}
