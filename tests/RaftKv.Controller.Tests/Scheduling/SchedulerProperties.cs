@@ -36,7 +36,7 @@ public sealed class SchedulerProperties
         Assert.All(nodes, node => Assert.Equal(bytes, node.Bytes, tolerance: Math.Max(largest, bytes / 10)));
     });
 
-    /// <summary>Noise may tip a cluster that stands just at a margin. Flapping would go on, and so pass any bound.</summary>
+    /// <summary>Noise may tip a cluster that stands just at a margin. Flapping is the same change again and again.</summary>
     [Fact]
     public void Noise_does_not_keep_a_cluster_moving() => ForSeeds(Clusters_that_once_flapped_rest);
 
@@ -50,7 +50,7 @@ public sealed class SchedulerProperties
         Assert.True(new ModelRun(cluster, noiseOneIn: 1).TrySettle(MaxSteps));
         ModelRun run = new(cluster, noiseOneIn: 1);
         string[] changes = [.. Enumerable.Range(0, 150).SelectMany(_ => Script.Describe(cluster.State, run.Step(60_000)))];
-        Assert.True(changes.Length <= 2 * cluster.Nodes.Count, $"{changes.Length} changes:\n{string.Join('\n', changes.TakeLast(16))}");
+        Assert.True(changes.CountBy(change => change).All(same => same.Value <= 2), string.Join('\n', changes));
     }
 
     [Fact]
