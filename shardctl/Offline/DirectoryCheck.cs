@@ -1,7 +1,9 @@
 using RaftKv.Contracts;
+using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
 using RaftKv.RaftLog;
 
 namespace RaftKv.Shardctl.Offline;
@@ -83,6 +85,7 @@ internal sealed class DirectoryCheck(StoppedNode node, Action<string> progress)
 
         if (NodeIdentity.IdOf(identity.Name) != identity.Node.Value) Report(new ProblemOutput("log", null, null, $"node id {identity.Node} is not that of the name {identity.Name}"));
         if (!ReadsAsMap(identity.InitialMap.Span)) Report(new ProblemOutput("log", null, null, "the shard map of the first start does not parse"));
+        CheckState(identity);
         foreach (var (group, generation) in node.Stores.List())
         {
             RecoveredGroup? known = recovered.Groups.FirstOrDefault(live => live.Group == group);
@@ -96,13 +99,36 @@ internal sealed class DirectoryCheck(StoppedNode node, Action<string> progress)
             if (group.CommitPoint.Generation != 0) CheckStore(group); // A group of generation 0 waits for its first snapshot and has no store yet.
     }
 
+    private void CheckState(DiskIdentity identity)
+    {
+        string place = node.Short(node.Layout.Cluster);
+        try
+        {
+            if (node.ReadState(identity) is not { } state)
+            {
+                if (File.Exists(node.Layout.Joined)) Note($"{place}: missing, so the next start needs --join");
+                return;
+            }
+
+            progress($"{place}: map {state.Number}, {state.Members.Count()} nodes, {state.Shards.Count - 1} shards");
+            if (Admission.HasRemoved(state, new NodeFacts(identity.Name, identity.DiskId)))
+                Note($"{place}: this node was removed, and will not start");
+        }
+        catch (MalformedException rot)
+        {
+            Report(new ProblemOutput(place, null, null, rot.Message));
+        }
+    }
+
     private void CheckStore(RecoveredGroup group)
     {
         string place = node.StorePath(group.Group, group.CommitPoint.Generation);
         try
         {
             using IOrderedStore store = node.OpenStore(group.Group, group.CommitPoint.Generation);
-            long rows = ShardCheck.Run(store, group, problem => Report(new ProblemOutput(place, null, problem.Key is { } key ? Convert.ToBase64String(key) : null, problem.What)));
+            long rows = 1; // Shard 0 has one row, which its machine parses as a whole.
+            if (group.Group.IsController) ShardCheck.AgainstLog(store, new ControllerMachine(store), group, OnStoreProblem);
+            else rows = ShardCheck.Run(store, group, OnStoreProblem);
             (_stores, _rows) = (_stores + 1, _rows + rows);
             progress($"{place}: {rows} rows");
         }
@@ -110,6 +136,9 @@ internal sealed class DirectoryCheck(StoppedNode node, Action<string> progress)
         {
             Report(new ProblemOutput(place, null, null, $"{failure.Message}; what else is in this store was not checked"));
         }
+
+        void OnStoreProblem(StoreProblem problem) =>
+            Report(new ProblemOutput(place, null, problem.Key is { } key ? Convert.ToBase64String(key) : null, problem.What));
     }
 
     internal static bool ReadsAsMap(ReadOnlySpan<byte> map)

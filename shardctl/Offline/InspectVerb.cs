@@ -3,6 +3,7 @@ using System.Globalization;
 using RaftKv.Contracts;
 using RaftKv.Kv;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 using RaftKv.RaftLog;
 
@@ -41,7 +42,7 @@ internal static class InspectVerb
         using (StoppedNode node = StoppedNode.Open(directory)) output = Reading(() => Describe(node));
         if (isJson) screen.Line(OutputJson.Write(output, OutputJson.OfCluster.InspectOutput));
         else Show(screen, output);
-        StoppedGroupOutput[] damaged = [.. output.Groups.Where(group => group.Problem is not null)];
+        StoppedGroupOutput[] damaged = [.. AllGroups(output).Where(group => group.Problem is not null)];
         if (damaged.Length == 0) return ExitCode.Ok;
         throw new CommandException(ExitCode.Unhealthy, $"{directory}: {string.Join("; ", damaged.Select(group => group.Problem))}");
     }
@@ -57,48 +58,96 @@ internal static class InspectVerb
             [.. node.ReadPeers()],
             [.. (node.ReadPeerDisks()?.Known ?? []).Select(known => new PeerDiskOutput(Hex(known.Node.Value), Hex(known.DiskId)))],
             [.. log.Files.Select(file => new LogFileOutput(file.Name, file.Kind.ToString().ToLowerInvariant(), file.Bytes, file.Batches, file.Records, file.LiveBytes))],
-            [.. recovered.Groups.Select(group => Describe(node, group))],
-            [.. recovered.Tombstones.Select(removed => new TombstoneOutput(removed.Group.Value, Text(removed.Replica.Value)))]);
+            [.. recovered.Groups.Where(group => !group.Group.IsController).Select(group => Describe(node, group))],
+            [.. recovered.Tombstones.Select(removed => new TombstoneOutput(removed.Group.Value, Text(removed.Replica.Value)))],
+            recovered.Groups.Where(group => group.Group.IsController).Select(group => Describe(node, group)).FirstOrDefault(),
+            recovered.Identity is { } own ? DescribeCluster(node, own) : null);
+    }
+
+    private static IEnumerable<StoppedGroupOutput> AllGroups(InspectOutput output) =>
+        output.Groups.Prepend(output.Controller).OfType<StoppedGroupOutput>();
+
+    private static SavedClusterOutput? DescribeCluster(StoppedNode node, DiskIdentity identity)
+    {
+        try
+        {
+            if (node.ReadState(identity) is not { } state) return null;
+            return new SavedClusterOutput(
+                state.Number, [.. state.Members.Select(member => member.Name).Order(StringComparer.Ordinal)], state.Shards.Count - 1,
+                File.Exists(node.Layout.Joined), Controller.Admission.HasRemoved(state, new(identity.Name, identity.DiskId)));
+        }
+        catch (MalformedException rot)
+        {
+            throw new CommandException(ExitCode.Error, $"{node.Layout.Cluster}: {rot.Message}; verify shows all there is");
+        }
     }
 
     private static StoppedGroupOutput Describe(StoppedNode node, RecoveredGroup group)
     {
         CommitPoint point = group.CommitPoint;
         HardState hard = group.HardState;
-        ShardSummary? summary = null;
-        string? problem = null;
+        StoppedGroupOutput ofLog = new(
+            group.Group.Value, Text(point.Replica.Value), Start: null, End: null, Epoch: null, hard.Term.Value,
+            hard.Vote.IsNone ? null : Text(hard.Vote.Value), point.Index.Next.Value, group.LastIndex.Value, hard.Commit.Value,
+            point.Index.Value,
+            point.Term.Value, point.Generation, Applied: null, Flushed: null, AppliedTerm: null, Revision: null, ChainHash: null,
+            point.Configuration.ToString());
+        if (point.Generation == 0) return ofLog;
         try
         {
-            if (point.Generation != 0) summary = Summarise(node, group.Group, point.Generation);
+            using IOrderedStore store = node.OpenStore(group.Group, point.Generation);
+            return group.Group.IsController
+                ? WithStore(ofLog, new Controller.ControllerMachine(store))
+                : WithStore(ofLog, ShardCheck.Summarise(store, group.Group));
         }
         catch (StoreFailedException failure)
         {
-            problem = $"{node.StorePath(group.Group, point.Generation)}: {failure.Message}"; // The log and the other groups can still be shown.
+            // The log and the other groups can still be shown.
+            return ofLog with { Problem = $"{node.StorePath(group.Group, point.Generation)}: {failure.Message}" };
         }
-
-        return new StoppedGroupOutput(
-            group.Group.Value, Text(point.Replica.Value), summary is null ? null : HashRange.FormatBound(summary.Meta.Range.Start), summary is null ? null : HashRange.FormatBound(summary.Meta.Range.End),
-            summary?.Meta.Epoch.ToString(), hard.Term.Value, hard.Vote.IsNone ? null : Text(hard.Vote.Value), point.Index.Next.Value, group.LastIndex.Value, hard.Commit.Value, point.Index.Value, point.Term.Value,
-            point.Generation, summary?.Meta.Applied.Value, summary?.Flushed.Value, summary?.Meta.AppliedTerm.Value, summary?.Meta.Revision, summary is null ? null : Hex(summary.Meta.ChainHash),
-            (summary?.Configuration ?? point.Configuration).ToString(), problem);
     }
 
-    private static ShardSummary Summarise(StoppedNode node, GroupId group, ulong generation)
+    private static StoppedGroupOutput WithStore(StoppedGroupOutput group, ShardSummary store) => group with
     {
-        using IOrderedStore store = node.OpenStore(group, generation);
-        return ShardCheck.Summarise(store, group);
-    }
+        Start = HashRange.FormatBound(store.Meta.Range.Start),
+        End = HashRange.FormatBound(store.Meta.Range.End),
+        Epoch = store.Meta.Epoch.ToString(),
+        Applied = store.Meta.Applied.Value,
+        Flushed = store.Flushed.Value,
+        AppliedTerm = store.Meta.AppliedTerm.Value,
+        Revision = store.Meta.Revision,
+        ChainHash = Hex(store.Meta.ChainHash),
+        Configuration = store.Configuration.ToString(),
+    };
+
+    private static StoppedGroupOutput WithStore(StoppedGroupOutput group, Controller.ControllerMachine store) => group with
+    {
+        Epoch = store.Members.Epoch.ToString(),
+        Applied = store.Applied.Value,
+        Flushed = store.FlushedApplied.Value,
+        AppliedTerm = store.AppliedTerm.Value,
+        Configuration = store.Configuration.ToString(),
+    };
 
     private static void Show(Screen screen, InspectOutput output)
     {
         if (output.Identity is { } identity) screen.Table(["node", "node id", "disk id", "cluster id", "peers"], [[new Cell(identity.Node, "bold"), identity.NodeId, identity.DiskId, identity.ClusterId, string.Join(' ', output.Peers)]]);
         else screen.Line("The first start did not come to its end: there is no node here yet.");
+        if (output.Cluster is { } cluster)
+        {
+            string role = cluster.IsRemoved ? "removed" : cluster.IsJoined ? "joined" : "founder";
+            screen.Line();
+            screen.Table(
+                ["saved map", "nodes", "shards", "this node"],
+                [[Number(cluster.MapNumber), string.Join(' ', cluster.Nodes), Number(cluster.Shards), role]]);
+        }
+
         screen.Line();
         screen.Table(["log file", "kind", "bytes", "batches", "records", "live bytes"], [.. output.Log.Select(file => (Cell[])[file.File, file.Kind, Number(file.Bytes), Number(file.Batches), Number(file.Records), Number(file.LiveBytes)])]);
         screen.Line();
         screen.Table(
             ["shard", "replica", "range", "epoch", "term", "vote", "log", "commit", "snapshot", "generation", "flushed", "revision", "members"],
-            [.. output.Groups.Select(group => (Cell[])
+            [.. AllGroups(output).Select(group => (Cell[])
             [
                 new($"{group.Shard}", "bold"), group.ReplicaId, group.Start is null ? "-" : $"{group.Start}-{group.End}", group.Epoch ?? "-", Number(group.Term), group.Vote ?? "-",
                 $"{group.FirstIndex}..{group.LastIndex}", Number(group.Commit), $"{group.SnapshotIndex}/{group.SnapshotTerm}", Number(group.Generation), Number(group.Flushed), Number(group.Revision), group.Configuration,

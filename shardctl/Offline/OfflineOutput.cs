@@ -7,8 +7,14 @@ namespace RaftKv.Shardctl.Offline;
 // What -o json writes about a stopped node. Members may be added; none is renamed or removed.
 
 /// <summary>inspect. <c>identity</c> is null when the first start did not come to its end.</summary>
+/// <param name="Controller">The replica of shard 0, which is not among <paramref name="Groups"/>; absent if there is none.</param>
 internal sealed record InspectOutput(
-    IdentityOutput? Identity, ImmutableArray<string> Peers, ImmutableArray<PeerDiskOutput> PeerDisks, ImmutableArray<LogFileOutput> Log, ImmutableArray<StoppedGroupOutput> Groups, ImmutableArray<TombstoneOutput> Tombstones);
+    IdentityOutput? Identity, ImmutableArray<string> Peers, ImmutableArray<PeerDiskOutput> PeerDisks, ImmutableArray<LogFileOutput> Log, ImmutableArray<StoppedGroupOutput> Groups, ImmutableArray<TombstoneOutput> Tombstones,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] StoppedGroupOutput? Controller,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] SavedClusterOutput? Cluster);
+
+/// <summary>The cluster as the node saw it last.</summary>
+internal sealed record SavedClusterOutput(ulong MapNumber, ImmutableArray<string> Nodes, int Shards, bool IsJoined, bool IsRemoved);
 
 internal sealed record IdentityOutput(string Node, string NodeId, string DiskId, string ClusterId);
 

@@ -1,5 +1,6 @@
 using Microsoft.Win32.SafeHandles;
 using RaftKv.Contracts;
+using RaftKv.Controller;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
@@ -78,6 +79,10 @@ internal sealed class StoppedNode : IDisposable
 
     /// <summary>As the node wrote them: NAME=HOST:PORT.</summary>
     public string[] ReadPeers() => File.Exists(Layout.Peers) ? File.ReadAllLines(Layout.Peers) : [];
+
+    /// <summary>The saved state of the cluster; null if there is none. Throws MalformedException.</summary>
+    public ClusterState? ReadState(DiskIdentity identity) =>
+        File.Exists(Layout.Cluster) ? StateFile.Decode(File.ReadAllBytes(Layout.Cluster), identity.DiskId) : null;
 
     /// <summary>A path below the data directory, as it is shown.</summary>
     public string Short(string path) => Path.GetRelativePath(Layout.Path, path);

@@ -20,6 +20,9 @@ internal sealed class PlaygroundRun(Screen screen, PlaygroundSettings settings, 
 
     /// <summary>Processes whose end was already reported. One that ends in the same directory later is another process.</summary>
     private readonly HashSet<StartedNode> _told = [];
+
+    /// <summary>By name. Nodes that have joined are watched too, because they lead shards.</summary>
+    private readonly Dictionary<string, ClientEndpoint> _watched = nodes.ToDictionary(node => node.Name, node => node.Client);
     private readonly NodeClient _looker = new(LookTimeout);
 
     /// <summary>
@@ -38,7 +41,7 @@ internal sealed class PlaygroundRun(Screen screen, PlaygroundSettings settings, 
                 return true;
             });
             text.Welcome(_clock.Elapsed, nodes.Select(node => (node, IsUp: _started.Any(started => started.Node == node && !started.Exited.IsCompleted))));
-            foreach (StartedNode failed in _started.Where(started => started.Exited.IsCompleted && _told.Add(started))) text.Died(failed.Node, failed.HowItEnded(), program.CommandLine(failed.Node));
+            foreach (StartedNode failed in _started.Where(started => started.Exited.IsCompleted && _told.Add(started))) TellEnd(failed.Node, failed.HowItEnded());
             await WatchAsync(signals.Stop);
         }
         catch (OperationCanceledException) when (signals.Stop.IsCancellationRequested)
@@ -109,7 +112,8 @@ internal sealed class PlaygroundRun(Screen screen, PlaygroundSettings settings, 
         ClusterWatch watch = new();
         while (true)
         {
-            NodeSight[] sights = await Task.WhenAll(nodes.Select(node => LookAsync(node, stop)));
+            NodeSight[] sights = await Task.WhenAll(_watched.Select(node => LookAsync(node.Key, node.Value, stop)));
+            await FindJoinedAsync(sights, stop);
             foreach (WatchEvent happened in watch.Observe(sights, _clock.Elapsed)) await TellAsync(happened);
             // Do not wait for the next look when a node has ended.
             Task pause = Task.Delay(watch.HasMissingLeaders ? LookIntervalInElection : LookInterval, stop);
@@ -118,15 +122,29 @@ internal sealed class PlaygroundRun(Screen screen, PlaygroundSettings settings, 
         }
     }
 
-    private async Task<NodeSight> LookAsync(PlaygroundNode node, CancellationToken stop)
+    private async Task FindJoinedAsync(NodeSight[] sights, CancellationToken stop)
+    {
+        if (Array.Find(sights, sight => sight.State == NodeState.Up).Name is not { } asked) return;
+        try
+        {
+            foreach (NodeMember member in (await _looker.NodesAsync(_watched[asked], stop)).Nodes)
+                if (Uri.TryCreate(member.ClientUrl, UriKind.Absolute, out Uri? url)) _watched[member.Name] = new(url.IdnHost, url.Port);
+        }
+        catch (NodeUnreachableException)
+        {
+            // The next look asks again.
+        }
+    }
+
+    private async Task<NodeSight> LookAsync(string name, ClientEndpoint client, CancellationToken stop)
     {
         try
         {
-            return new NodeSight(node.Name, NodeState.Up, await _looker.StatusAsync(node.Client, stop));
+            return new NodeSight(name, NodeState.Up, await _looker.StatusAsync(client, stop));
         }
         catch (NodeUnreachableException exception)
         {
-            return new NodeSight(node.Name, exception.IsListening ? NodeState.Silent : NodeState.Down, null);
+            return new NodeSight(name, exception.IsListening ? NodeState.Silent : NodeState.Down, null);
         }
     }
 
@@ -135,7 +153,7 @@ internal sealed class PlaygroundRun(Screen screen, PlaygroundSettings settings, 
         switch (happened)
         {
             case NodeChanged changed:
-                await TellAsync(nodes.Single(node => node.Name == changed.Name), changed.State);
+                if (nodes.FirstOrDefault(node => node.Name == changed.Name) is { } own) await TellAsync(own, changed.State);
                 break;
             case LeadersMoved moved:
                 text.LeadersMoved(moved);
@@ -153,7 +171,13 @@ internal sealed class PlaygroundRun(Screen screen, PlaygroundSettings settings, 
     {
         if (state == NodeState.Up) text.Back(node);
         else if (state == NodeState.Silent) text.Silent(node);
-        else text.Died(node, await HowItEndedAsync(node), program.CommandLine(node));
+        else TellEnd(node, await HowItEndedAsync(node));
+    }
+
+    private void TellEnd(PlaygroundNode node, string how)
+    {
+        if (_started.Single(started => started.Node == node).WasRemoved) text.Removed(node);
+        else text.Died(node, how, program.CommandLine(node));
     }
 
     /// <summary>

@@ -33,6 +33,8 @@ internal sealed class PlaygroundText(Screen screen, PlaygroundSettings settings,
         Command(command);
     }
 
+    public void Removed(PlaygroundNode node) => Event($"{node.Name} was removed from the cluster, and does not run any more", "yellow");
+
     public void Silent(PlaygroundNode node) => Event($"{node.Name} does not answer, though its process {ProcessOf(node)} is there", "yellow");
 
     public void Back(PlaygroundNode node) => Event($"{node.Name} is back, process {ProcessOf(node)}", "green");

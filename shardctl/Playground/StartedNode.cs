@@ -31,6 +31,9 @@ internal sealed class StartedNode : IDisposable
     /// <summary>The last complaint of the program; null if there was none.</summary>
     public string? Complaint => NodeLog.LastComplaint(Node.LogFile, _logLengthBefore);
 
+    /// <summary>Whether it has ended, or has not started, because it is no member any more.</summary>
+    public bool WasRemoved => Complaint?.Contains($"node {Node.Name} was removed from its cluster", StringComparison.Ordinal) == true;
+
     public static StartedNode Start(NodeProgram program, PlaygroundNode node)
     {
         long logLengthBefore = NodeLog.LengthOf(node.LogFile);

@@ -31,7 +31,7 @@ public sealed class DataDirectoryGoldenTests
 
     [Theory]
     [MemberData(nameof(Fixtures))]
-    public async Task Nodes_start_on_the_directories_of_a_release_and_serve_what_they_hold(string fixture)
+    public async Task Nodes_start_on_the_directories_of_a_release_serve_what_they_hold_and_split_it_under_load(string fixture)
     {
         await using TestCluster cluster = TestCluster.Make(3);
         DataDirectoryFixture.Extract(fixture, cluster.DirectoryPath);
@@ -45,6 +45,33 @@ public sealed class DataDirectoryGoldenTests
         RawResponse past = await SendAsync(cluster.Nodes[1], "GET", $"/v1/kv/rewritten?revision={replayed.Headers["RaftKv-Revision"]}");
         Assert.Equal((200, "{rewritten} 2"), (past.Status, past.Text));
         Assert.Equal(200, (await SendAsync(cluster.Nodes[2], "PUT", "/v1/kv/rewritten", "today")).Status);
+
+        keys = await DataDirectoryFixture.KeysAsync(cluster.Nodes[0]);
+        await cluster.Nodes[0].SplitAsync(1, child: 3);
+        Assert.Equal(keys, await DataDirectoryFixture.KeysAsync(cluster.Nodes[1]));
+        WriteLoad load = new(cluster.Nodes, clients: 3);
+        await cluster.Nodes[0].SplitAsync(2, child: 4);
+        await load.MoreAppliedAsync(30);
+        await load.StopAsync();
+        Assert.Equal(0, load.NotAcknowledged);
+
+        await Task.WhenAll(StopAsync(cluster.Nodes[0]), cluster.Nodes[1].KillAsync(), cluster.Nodes[2].KillAsync());
+        foreach (NodeUnderTest node in cluster.Nodes)
+        {
+            Shardctl.Ended verified = await Shardctl.RunAsync("verify", node.Directory);
+            Assert.True(verified.ExitCode == ExitCode.Ok, verified.Out + verified.Error);
+        }
+
+        Assert.Matches(
+            @"n1 n2 n3 +4 +founder(?s:.*)\n0 +1 +- +1\.1 ", (await Shardctl.RunAsync("inspect", cluster.Nodes[0].Directory)).Out);
+        await File.AppendAllTextAsync(Path.Combine(cluster.Nodes[0].Directory, "cluster"), "rot");
+        Shardctl.Ended rotten = await Shardctl.RunAsync("verify", cluster.Nodes[0].Directory);
+        Assert.Contains("cluster: its checksum is wrong", rotten.Out + rotten.Error, StringComparison.Ordinal);
+        File.Delete(Path.Combine(cluster.Nodes[0].Directory, "cluster"));
+        foreach (NodeUnderTest node in cluster.Nodes) node.Start();
+        await cluster.WaitReadyAsync();
+        await load.CheckAsync(cluster.Nodes);
+        Assert.Equal("true", (await PutKeyedAsync(cluster.Nodes[0])).Headers.GetValueOrDefault("Idempotency-Replayed"));
     }
 
     /// <summary>

@@ -96,7 +96,7 @@ public sealed class OfflineTests(StoppedNodeFixture stopped) : IClassFixture<Sto
         foreach (string spare in Directory.GetFiles(Path.Combine(_directory, "log"))) File.Delete(spare);
         Shardctl.Ended ended = await Shardctl.RunAsync("verify", _directory);
         Assert.Equal(1, ended.ExitCode);
-        Assert.Contains("log: no segment, but shards holds 2 stores: the raft log was lost", ended.Out, StringComparison.Ordinal);
+        Assert.Contains("log: no segment, but shards holds 3 stores: the raft log was lost", ended.Out, StringComparison.Ordinal);
         Shardctl.Complained(await Shardctl.RunAsync("inspect", _directory), ExitCode.Error, "the raft log was lost");
         Directory.Delete(Path.Combine(_directory, "log"));
         Shardctl.Complained(await Shardctl.RunAsync("verify", _directory), ExitCode.Error, "the raft log was lost");
@@ -234,6 +234,7 @@ public sealed class StoppedNodeFixture : IAsyncLifetime
     public async ValueTask InitializeAsync()
     {
         _cluster = await TestCluster.StartAsync(3, shards: 2, "--segment-bytes", "65536");
+        await _cluster.Nodes[0].ControlledAsync();
         using RaftKvClient client = new(new RaftKvClientOptions { Endpoints = [.. _cluster.Nodes.Select(node => new ClientEndpoint("127.0.0.1", node.ClientPort))] });
         for (int i = 0; i < Writes; i++)
         {

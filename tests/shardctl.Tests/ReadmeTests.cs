@@ -24,6 +24,7 @@ public sealed partial class ReadmeTests
     public async Task Every_example_prints_what_the_document_says()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 8);
+        await cluster.Nodes[0].ControlledAsync();
         await DocumentExamples.CheckAsync(Document, words => RunAsync(cluster, words), Mask);
         foreach (string verb in (string[])["inspect", "verify"])
         {

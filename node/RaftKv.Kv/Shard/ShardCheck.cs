@@ -25,6 +25,7 @@ public sealed class ShardCheck
     private readonly Action<StoreProblem> _report;
     private readonly ByteWriter _key = new();
     private ShardMeta _meta;
+    private byte[]? _purgeFrom;
     private ulong _oldRecords;
     private ulong _newRecords;
     private IdempotencyTally _long;
@@ -54,11 +55,19 @@ public sealed class ShardCheck
     /// </summary>
     public static long Run(IOrderedStore store, RecoveredGroup group, Action<StoreProblem> report) => new ShardCheck(store, group, report).Run();
 
+    /// <summary>Only the comparison with the raft log, for a store that holds no keys: shard 0's.</summary>
+    public static void AgainstLog(IOrderedStore store, IStateMachine machine, RecoveredGroup group, Action<StoreProblem> report)
+    {
+        var (version, confVersion) = machine.EpochNumbers;
+        new ShardCheck(store, group, report).CheckAgainstLog(machine.Applied, machine.AppliedTerm, new ShardEpoch(version, confVersion));
+    }
+
     private long Run()
     {
         ShardSummary summary = Summarise(_store, _group.Group);
         _meta = summary.Meta;
-        CheckAgainstLog();
+        _purgeFrom = _store.Get(RowLayout.PurgeKey);
+        CheckAgainstLog(_meta.Applied, _meta.AppliedTerm, _meta.Epoch);
         long rows = 0;
         using (IOrderedCursor cursor = _store.OpenCursor())
         {
@@ -91,15 +100,18 @@ public sealed class ShardCheck
     }
 
     /// <summary>A store may lag behind the log, and is then brought up by it; never the other way round.</summary>
-    private void CheckAgainstLog()
+    private void CheckAgainstLog(LogIndex applied, Term appliedTerm, ShardEpoch epoch)
     {
         CommitPoint point = _group.CommitPoint;
-        if (_meta.Applied < point.Index) Report($"it has applied {_meta.Applied}, the raft log begins behind {point.Index}: it is not the one the log knows");
-        if (_meta.Applied > _group.LastIndex) Report($"it has applied {_meta.Applied}, the raft log ends at {_group.LastIndex}: synced log was lost");
-        if (TermAt(_meta.Applied) is { } term && term != _meta.AppliedTerm) Report($"it has applied {_meta.Applied}/{_meta.AppliedTerm}, the raft log holds {_meta.Applied}/{term}");
+        if (applied < point.Index)
+            Report($"it has applied {applied}, the raft log begins behind {point.Index}: it is not the one the log knows");
+        if (applied > _group.LastIndex) Report($"it has applied {applied}, the raft log ends at {_group.LastIndex}: synced log was lost");
+        if (TermAt(applied) is { } term && term != appliedTerm)
+            Report($"it has applied {applied}/{appliedTerm}, the raft log holds {applied}/{term}");
         if (_group.TermRuns.Count > 0 && _group.HardState.Term < _group.TermRuns[^1].Term) Report($"the raft log's hard state is of {_group.HardState.Term}, its last entry of {_group.TermRuns[^1].Term}: synced log was lost");
         if (_group.HardState.Commit > _group.LastIndex) Report($"the raft log's hard state has committed {_group.HardState.Commit}, the log ends at {_group.LastIndex}: synced log was lost");
-        if (_meta.Epoch.Version < point.EpochVersion) Report($"its epoch is {_meta.Epoch}, the raft log's {point.EpochVersion}.{point.EpochConfVersion}");
+        if (epoch.Version < point.EpochVersion)
+            Report($"its epoch is {epoch}, the raft log's {point.EpochVersion}.{point.EpochConfVersion}");
     }
 
     private Term? TermAt(LogIndex index)
@@ -116,6 +128,7 @@ public sealed class ShardCheck
         RowLayout.MetaTag when key.Length == 1 => null,
         RowLayout.ConfigurationTag when key.Length == 1 => null,
         RowLayout.HistoryTag when key.Length == 1 => History.ComplaintAbout(value, _meta),
+        RowLayout.PurgeTag when key.Length == 1 => OfPurge(value),
         RowLayout.VersionTag => OfVersion(key, value),
         RowLayout.ChangeTag => OfChange(key, value),
         RowLayout.DedupTag => OfDedup(key, value),
@@ -125,6 +138,10 @@ public sealed class ShardCheck
         RowLayout.RecordDeadlineTag => OfRecordDeadline(key, value),
         _ => "a row of no kind that this build knows",
     };
+
+    private string? OfPurge(byte[] value) =>
+        !HasSplit ? "a purge row in a shard that has never split"
+        : value is [RowLayout.VersionTag, ..] ? null : "a purge row that does not parse";
 
     private string? OfVersion(byte[] key, byte[] value)
     {
@@ -138,6 +155,12 @@ public sealed class ShardCheck
         KeyVersion version = RowLayout.ReadVersion(revision, value);
         if (revision == 0 || revision > _meta.Revision) return $"revision {revision}, the shard's newest is {_meta.Revision}";
         if (version.Created > revision) return $"created at {version.Created}, after its revision {revision}";
+        if (IsOfOtherHalf(user))
+        {
+            bool isToBePurged = _purgeFrom is not null && key.AsSpan().SequenceCompareTo(_purgeFrom) >= 0;
+            return isToBePurged ? null : $"its key is outside of the shard's range {_meta.Range}, and the purge has passed it";
+        }
+
         if (revision > _meta.SweptRevision) _versionsToFind++;
         else if (IsSwept(key, version)) return $"revision {revision}, which was superseded or a delete, and history is swept up to {_meta.SweptRevision}";
         if (isNewest && version is { IsDelete: false, DeadlineMillis: > 0 } && !HasTtlDeadline(user, version)) return $"revision {revision} is to expire at {version.DeadlineMillis}, but has no ttl deadline";
@@ -163,6 +186,7 @@ public sealed class ShardCheck
             byte[] key = versions.Key.ToArray();
             ByteWriter user = new();
             if (!RowLayout.TryReadEscaped(key.AsSpan(1), user, out int length) || key.Length != 1 + length + 8) continue; // Named before.
+            if (IsOfOtherHalf(user.Written)) continue;
             ulong revision = ~BinaryPrimitives.ReadUInt64BigEndian(key.AsSpan(1 + length));
             if (revision > _meta.SweptRevision && revision <= _meta.Revision && !HasChange(changes, revision, user)) _report(new StoreProblem(key, $"revision {revision} without its change"));
         }
@@ -193,6 +217,7 @@ public sealed class ShardCheck
         ulong revision = BinaryPrimitives.ReadUInt64BigEndian(key.AsSpan(1));
         if (revision <= _meta.SweptRevision) return $"a change of revision {revision}, and history is swept up to {_meta.SweptRevision}";
         if (revision > _meta.Revision) return $"a change of revision {revision}, the shard's newest is {_meta.Revision}";
+        if (IsOfOtherHalf(value)) return null;
         if (_store.Get(VersionKey(value, revision)) is not { Length: >= 25 } version) return $"a change of revision {revision} without its version";
         _changesFound++;
         if (RowLayout.ReadChange(key) is not { } change) return OfRange(value);
@@ -270,14 +295,21 @@ public sealed class ShardCheck
         if (key.Length <= 17 || RowLayout.DeadlineOf(key, RowLayout.TtlDeadlineTag) is not { } deadline) return "a ttl deadline whose key does not parse";
         ulong revision = RowLayout.TtlRevisionOf(key);
         ReadOnlySpan<byte> user = RowLayout.TtlKeyOf(key);
+        if (IsOfOtherHalf(user)) return null;
         if (_store.Get(VersionKey(user, revision)) is not { Length: >= 25 } value) return $"a ttl deadline without its version {revision}";
         ulong said = RowLayout.ReadVersion(revision, value).DeadlineMillis;
         return said != deadline ? $"a ttl deadline at {deadline}, its version says {said}" : OfRange(user);
     }
 
+    private bool HasSplit => _meta.Epoch.Version > ShardEpoch.Initial.Version;
+
+    /// <summary>A split has left this key's rows behind. Its versions may be purged while its other rows still point to them.</summary>
+    private bool IsOfOtherHalf(ReadOnlySpan<byte> key) => HasSplit && !_meta.Range.Contains(KeyHash.Of(key));
+
     private string? OfRange(ReadOnlySpan<byte> key) => OfRange(KeyHash.Of(key));
 
-    private string? OfRange(ulong hash) => _meta.Range.Contains(hash) ? null : $"its key's hash {hash:x16} is outside of the shard's range {_meta.Range}";
+    private string? OfRange(ulong hash) =>
+        HasSplit || _meta.Range.Contains(hash) ? null : $"its key's hash {hash:x16} is outside of the shard's range {_meta.Range}";
 
     private static byte[] VersionKey(ReadOnlySpan<byte> key, ulong revision)
     {
