@@ -74,6 +74,9 @@ internal static class Leaders
     private static bool EvensLoad(Board board, BoardShard shard, BoardNode to)
     {
         BoardNode from = shard.Leader!;
+
+        // Beside a hot shard, a node would otherwise give away all its small ones, and take them back when the heat has passed.
+        if (shard.Load < from.Load / Math.Max(50, from.Leaders)) return false;
         double margin = LoadMargin(board, from, Math.Max(from.PeakLoad, to.PeakLoad));
         return from.Load - shard.Load - to.Load > margin;
     }
