@@ -58,13 +58,14 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
     }
 
     /// <summary>
-    /// Also keeps up to half of the spare files for stores that come later, each with all its table files and one more peer.
+    /// Also keeps files for stores that come later, each with all its table files and one more peer: what the clients do not need, and at
+    /// least a quarter of what is spare.
     /// </summary>
     public static DescriptorPlan WithRoomToGrow(long limit, int stores, int members, long segmentBytes, int maxConnections)
     {
         DescriptorPlan now = Share(limit, stores, members, segmentBytes, maxConnections, out long unused);
         int each = OfStore + now.TableFilesPerStore + OfPeer;
-        int later = (int)(unused / 2 / each);
+        int later = (int)(Math.Max(unused / 4, unused - Math.Max(0, now.Connections - LeastConnections)) / each);
         long connections = Math.Min(now.Connections, LeastConnections + unused - ((long)later * each));
         return now with { Connections = (int)connections, Stores = stores + later };
     }

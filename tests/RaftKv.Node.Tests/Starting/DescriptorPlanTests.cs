@@ -26,9 +26,10 @@ public sealed class DescriptorPlanTests
 
     [Theory]
     [InlineData(796, 8, 64)]
-    [InlineData(4_096, 16, 1_224)]
-    [InlineData(65_536, 232, 10_000)]
-    public void Half_of_what_is_spare_is_kept_for_stores_that_come_later(long limit, int stores, int connections)
+    [InlineData(4_096, 12, 1_792)]
+    [InlineData(20_000, 66, 10_000)]
+    [InlineData(65_536, 386, 10_000)]
+    public void Spare_files_are_kept_for_stores_that_come_later(long limit, int stores, int connections)
     {
         DescriptorPlan plan = DescriptorPlan.WithRoomToGrow(limit, stores: 8, members: 3, Segment, maxConnections: 10_000);
         Assert.Equal((stores, connections), (plan.Stores, plan.Connections));
