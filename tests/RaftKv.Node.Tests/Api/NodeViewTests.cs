@@ -79,8 +79,8 @@ public sealed class NodeViewTests(SingleNode single)
     {
         RawResponse answer = await single.SendAsync("GET", "/v1/shards");
         Assert.Equal(
-            "{\"shards\":[{\"id\":1,\"start\":\"0000000000000000\",\"end\":\"8000000000000000\",\"version\":1,\"confVersion\":1,\"leader\":\"n1\",\"replicas\":[{\"node\":\"n1\",\"replicaId\":\"1\",\"role\":\"voter\"}]},"
-            + "{\"id\":2,\"start\":\"8000000000000000\",\"end\":\"0000000000000000\",\"version\":1,\"confVersion\":1,\"leader\":\"n1\",\"replicas\":[{\"node\":\"n1\",\"replicaId\":\"1\",\"role\":\"voter\"}]}]}",
+            "{\"shards\":[{\"id\":1,\"start\":\"0000000000000000\",\"end\":\"8000000000000000\",\"version\":1,\"confVersion\":1,\"leader\":\"n1\",\"replicas\":[{\"node\":\"n1\",\"replicaId\":\"1\",\"role\":\"voter\"}],\"keyspace\":0},"
+            + "{\"id\":2,\"start\":\"8000000000000000\",\"end\":\"0000000000000000\",\"version\":1,\"confVersion\":1,\"leader\":\"n1\",\"replicas\":[{\"node\":\"n1\",\"replicaId\":\"1\",\"role\":\"voter\"}],\"keyspace\":0}]}",
             answer.Text);
         Assert.Equal(304, (await single.SendAsync("GET", "/v1/shards", null, ("If-None-Match", answer.Headers["ETag"]))).Status);
     }
