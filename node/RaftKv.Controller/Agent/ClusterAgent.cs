@@ -33,7 +33,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         _links = new ControlLinks(options.Own.Id, worker, links);
         _peers = new Silences(options.Pace);
         _driver = new OperationDriver(options, worker, _links);
-        _reporter = new Reporter(options, worker, front.Load, _driver, _peers, _links);
+        _reporter = new Reporter(options, worker, front, _driver, _peers, _links);
         _commands = new CommandClient(options, _links);
         Follow(state);
     }
@@ -147,6 +147,8 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
     private void Follow(ClusterState state)
     {
         foreach (NodeRecord node in state.Members.Where(node => node.Id != _options.Own.Id)) _worker.Watch(node.Id);
+        bool isLeaving = state.Nodes.GetValueOrDefault(_options.Own.Id) is { State: NodeState.Removing or NodeState.Removed };
+        _front.IsClosed = isLeaving && !state.Shards.Values.Any(shard => shard.IsOn(_options.Own.Id));
         _front.Map.Update(
             state.Descriptions(),
             state.Open.Where(open => open.Kind == OperationKind.Split).ToDictionary(split => split.Shard, OperationDriver.EntryOf));

@@ -5,7 +5,7 @@ namespace RaftKv.Controller;
 
 /// <summary>Sends this node's report once a round, and sooner when a leadership or an epoch here has changed. On the STEP thread.</summary>
 internal sealed class Reporter(
-    AgentOptions options, GroupWorker worker, LoadMeter meter, OperationDriver driver, Silences peers, ControlLinks links)
+    AgentOptions options, GroupWorker worker, Front front, OperationDriver driver, Silences peers, ControlLinks links)
 {
     private readonly ShardSizes _sizes = new(worker);
     private readonly Dictionary<(GroupId, ReplicaId), long> _damagedAt = [];
@@ -23,7 +23,7 @@ internal sealed class Reporter(
         _sizes.OnTick(now);
         if (now - _roundAt >= options.RoundMicros)
         {
-            _loads = meter.Take(now - _roundAt);
+            _loads = front.Load.Take(now - _roundAt);
             _roundAt = now;
         }
         else if (!HasNews(now, state))
@@ -58,6 +58,7 @@ internal sealed class Reporter(
     {
         Sequence = ++_sequence,
         BootId = options.BootId,
+        HasClosed = front.IsClosed && !front.HasCalls,
         Led = [.. worker.Groups.Where(group => group.IsSettledLeader).Select(group => Describe(group, state))],
         Loads = _loads,
         Missed = [.. state.Members.Select(node => node.Id).Where(node => IsMissed(now, node, state))],

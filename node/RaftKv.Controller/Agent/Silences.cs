@@ -13,9 +13,6 @@ internal sealed class Silences(Pace pace)
     public bool OnTick(long now)
     {
         bool wasPaused = now - _tickedAt > pace.SuspectMillis * 1000;
-#if MUTANTS
-        wasPaused &= !Mutants.On(Mutant.OwnPauseCountsAsSilence);
-#endif
         if (wasPaused) _heardAt.Clear();
         if (wasPaused || _tickedAt is null) ListensSince = now;
         _tickedAt = now;

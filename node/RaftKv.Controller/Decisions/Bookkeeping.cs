@@ -76,6 +76,7 @@ public static class Bookkeeping
     {
         ClusterState state = view.State;
         bool isInUse = state.Shards.Values.Any(shard => shard.IsOn(drain.From)) || state.Open.Any(move => move.To == drain.From);
+        isInUse |= drain.Kind == OperationKind.Remove && view.Nodes[drain.From] is { IsUp: true, Report.HasClosed: false };
 #if MUTANTS
         isInUse &= !Mutants.On(Mutant.NodeRemovedWithReplicas);
 #endif

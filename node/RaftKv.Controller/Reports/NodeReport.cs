@@ -11,6 +11,9 @@ public sealed record NodeReport(NodeFacts Facts, long RoomBytes)
 
     public ulong BootId { get; init; }
 
+    /// <summary>It is ready to be removed: it takes no calls of clients, and has none under way.</summary>
+    public bool HasClosed { get; init; }
+
     public IReadOnlyList<ShardReport> Led { get; init; } = [];
 
     /// <summary>Of every shard that has served requests there, as a leader or as a follower.</summary>

@@ -8,7 +8,7 @@ namespace RaftKv.Controller;
 /// <code>
 /// census: state | round ms u64 | wall ms u64 | list of (node u64 | silent ms u64 | report, optional)
 ///         | list of (shard u64 | term u64 | led ms u64 | hot ms u64)
-/// report: facts | room u64 | sequence u64 | boot id u64 | shards led (list) | loads (list) | nodes missed (list of u64)
+/// report: facts | room u64 | sequence u64 | boot id u64 | closed u8 | shards led (list) | loads (list) | nodes missed (list of u64)
 ///         | list of (shard u64 | replica u64 | damaged ms u64)
 /// shard:  id u64 | term u64 | epoch | configuration | bytes u64 | live bytes u64 | middle hash u64 | list of (node u64 | lag u64) | text
 /// load:   shard u64 | reads u64 | writes u64 | list of (hash u64 | key (block) | reads u64 | writes u64)
@@ -40,6 +40,7 @@ internal static class ReportCodec
     {
         StateCodec.Write(writer, report.Facts);
         Numbers(writer, (ulong)report.RoomBytes, report.Sequence, report.BootId);
+        writer.Flag(report.HasClosed);
         writer.List(report.Led, Write);
         writer.List(report.Loads, Write);
         writer.List(report.Missed, static (to, node) => to.U64(node.Value));
@@ -50,6 +51,7 @@ internal static class ReportCodec
     {
         Sequence = reader.U64(),
         BootId = reader.U64(),
+        HasClosed = reader.Flag(),
         Led = reader.List(ReadShard),
         Loads = reader.List(ReadLoad),
         Missed = reader.List(Fields.Node),

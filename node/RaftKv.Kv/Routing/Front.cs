@@ -83,6 +83,9 @@ public sealed class Front : IFront
     /// <summary>Counts the requests that replicas of this node serve.</summary>
     public LoadMeter Load { get; }
 
+    /// <summary>New calls are refused: the peers will soon refuse this node, and the outcome of a call under way would be unknown.</summary>
+    public bool IsClosed { get; set; }
+
     internal KeyClock KeyClock { get; }
 
     /// <inheritdoc/>
@@ -190,6 +193,12 @@ public sealed class Front : IFront
 
     private void OnCall(long now, KvCall call)
     {
+        if (IsClosed)
+        {
+            call.TryComplete(Fail(ErrorCode.ShuttingDown, $"node {NodeName} is being removed"));
+            return;
+        }
+
         if (_active.Count >= _options.MaxCalls)
         {
             call.TryComplete(Fail(ErrorCode.Overloaded, $"{_active.Count} requests are under way, the limit is {_options.MaxCalls}").Over(_options.MaxCalls, _active.Count));
