@@ -21,6 +21,8 @@ internal sealed class DurabilityOracle
 
     public void PromiseTombstone(GroupId group, ReplicaId replica) => _tombstones[group.Value] = replica;
 
+    public bool HasTombstone(GroupId group, ReplicaId replica) => _tombstones.GetValueOrDefault(group.Value).Value >= replica.Value;
+
     public void PromiseIdentity() => _isInitialised = true;
 
     /// <summary>

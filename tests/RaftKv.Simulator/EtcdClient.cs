@@ -37,6 +37,7 @@ internal sealed class EtcdClient(World world, SplitMix random)
             case < 9: Write(); break;
             case < 15: Read(); break;
             case < 19: ReadInPieces(); break;
+            case var _ when world.Cluster is not null: Later(); break; // Shards split there, and a compaction needs a cluster of one.
             default: Compact(); break;
         }
     }

@@ -43,7 +43,7 @@ internal sealed class ManyKeysClient(World world, SplitMix random)
         (string Key, RegisterRequest Request)[] asked = [.. Enumerable.Range(0, 1 + (int)random.Below(5)).Select(_ => (World.KeyName((int)random.Below(world.Options.Keys)), Draw()))];
         KvRequest[] items = [.. asked.Select(item => SimClient.Encode(world, random, Bytes(item.Key), item.Request))];
         bool isKeyed = IsKeyed();
-        KvBatchPlan plan = new(items, isKeyed ? SimClient.NewUuid7(world, random) : default, isKeyed ? SimClient.DrawWindow(_naming) : 0, world.Map, random.Below(2) == 0 ? 20 : 1_000_000);
+        KvBatchPlan plan = new(items, isKeyed ? SimClient.NewUuid7(world, random) : default, isKeyed ? SimClient.DrawWindow(_naming) : 0, world.LiveMap, random.Below(2) == 0 ? 20 : 1_000_000);
         Operation[] open = [.. asked.Select(item => Open(item.Key, item.Request))];
         List<(KvBatchPart Part, KvResponse First)> written = [];
         world.Trace(() => $"client {_process} begins a batch{(isKeyed ? " with an idempotency key" : "")}: {string.Join(", ", asked.Select(item => $"{item.Request} of {item.Key}"))}");
@@ -59,7 +59,7 @@ internal sealed class ManyKeysClient(World world, SplitMix random)
                 Send(part.Request, part.Hash, isKeyed || part.Operation == KvOperation.GetMany, answer =>
                 {
                     plan.OnAnswer(part, answer);
-                    if (part.Operation == KvOperation.Batch && answer.Error is null) written.Add((part, answer));
+                    if (part.Operation == KvOperation.Batch && answer.Error is null && !answer.IsMisrouted) written.Add((part, answer));
                     if (--waiting == 0) Ask();
                 });
             }

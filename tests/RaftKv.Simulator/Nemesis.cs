@@ -182,7 +182,7 @@ internal sealed class Nemesis(World world, SplitMix random)
     }
 
     /// <summary>The node that leads some group; null if none does.</summary>
-    private SimNode? Leader() => world.LeaderOf(new GroupId(1 + (ulong)random.Below(world.Options.Shards)));
+    private SimNode? Leader() => world.LeaderOf(world.Groups[(int)random.Below(world.Groups.Count)]);
 
     private int[] Shuffled()
     {

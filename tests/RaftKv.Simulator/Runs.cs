@@ -127,6 +127,7 @@ internal sealed class SimTotals
     private long _etcdAnswers;
     private (long Refused, long Harmless) _rot;
     private PlannedOutcomes _planned;
+    private OperationCounts _controller;
 
     public void Add(SimResult result)
     {
@@ -138,6 +139,7 @@ internal sealed class SimTotals
         _changes += result.MemberChanges;
         _faults += result.Faults;
         _planned += result.Planned;
+        _controller += result.Controller;
         _rot = (_rot.Refused + result.Rot.Refused, _rot.Harmless + result.Rot.Harmless);
         _staleReads += result.StaleReads;
         _etcdAnswers += result.EtcdAnswers;
@@ -145,5 +147,5 @@ internal sealed class SimTotals
     }
 
     public override string ToString() =>
-        $"{_operations} operations, {_messages} messages, {_elections} elections, {_snapshots} snapshots, {_sleeps} sleeps, {_changes} member changes, {_past.Read} reads of the past and {_past.Compacted} of what was compacted, {_staleReads} stale reads, {_etcdAnswers} answers of etcd's API, {_planned}, {_rot.Refused} rotten logs refused and {_rot.Harmless} harmless, {_faults} faults";
+        $"{_operations} operations, {_messages} messages, {_elections} elections, {_snapshots} snapshots, {_sleeps} sleeps, {_changes} member changes, {_past.Read} reads of the past and {_past.Compacted} of what was compacted, {_staleReads} stale reads, {_etcdAnswers} answers of etcd's API, {_planned}, {_rot.Refused} rotten logs refused and {_rot.Harmless} harmless, {_controller}, {_faults} faults";
 }

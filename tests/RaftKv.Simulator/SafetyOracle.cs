@@ -27,6 +27,7 @@ internal sealed class SafetyOracle(World world)
         foreach (RaftGroup group in node.Host!.Worker.Groups)
         {
             group.CheckInvariants();
+            world.Cluster?.AfterStep(node, group);
             CountSleep(node, group);
             if (group.Role == Role.Leader) CheckLeader(node, group);
             CheckCommitted(node, group);
@@ -108,6 +109,8 @@ internal sealed class SafetyOracle(World world)
     private void CheckCommitted(SimNode node, RaftGroup group)
     {
         if (!_committed.TryGetValue(group.Group.Value, out List<(Term Of, Term In)>? committed)) _committed.Add(group.Group.Value, committed = []);
+        if (committed.Count == 0 && world.Cluster?.Splits.OriginOf(group.Group) is var (parent, split))
+            committed.AddRange(_committed[parent.Value].Take((int)(split.Value - ShardMeta.BirthIndex.Value)));
         var key = (node.Index, group.Group.Value);
         if (!_checkedCommit.TryGetValue(key, out LogIndex from)) from = ShardMeta.BirthIndex;
         if (from < group.SnapshotIndex)

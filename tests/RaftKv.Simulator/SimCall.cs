@@ -21,11 +21,13 @@ internal enum CallEnd
 /// <summary>A client's call at a simulated node.</summary>
 internal sealed class SimCall : KvCall
 {
+    private const long FirstElectionsMicros = 3_000_000;
+
     private readonly World _world;
     private readonly Action<CallEnd, KvResponse> _onDone;
-    private readonly GroupId _group;
-    private readonly LogIndex _floor;
     private readonly long _begunAt;
+    private GroupId _group;
+    private LogIndex _floor;
     private bool _isAnswered;
 
     private SimCall(World world, byte[] request, KvOperation operation, ulong hash, long deadline, Action<CallEnd, KvResponse> onDone)
@@ -90,6 +92,7 @@ internal sealed class SimCall : KvCall
     protected override void OnCompleted(KvResponse response)
     {
         _world.Trace(() => $"answer to {Operation} of {response.Group}: {response.Error?.Code ?? "ok"}{(response.IsReplay ? " replayed" : "")} revision {response.Revision} at {response.Index}/{response.Term} by {response.Node} {response.Detail}");
+        if (_world.Cluster is { } cluster) CheckAcrossChanges(cluster, response);
         if (response.IsReplay || response.Items.Any(item => item.IsReplay)) _world.CountReplay();
         else if (IsStaleRead) CheckAge(response);
         else if (response.Index != LogIndex.Zero) CheckFloor(response);
@@ -143,6 +146,18 @@ internal sealed class SimCall : KvCall
         long ahead = World.Limits.MaxIdempotencyKeyAheadMillis;
         long least = Math.Min((kept * 1_000 / _world.FastestClockPerMille) - 1_000, ((kept + ahead) * 1_000 / _world.FastestClockPerMille) - ahead);
         Invariant.Holds(age >= least, $"{_group}: a write is refused as too late although its idempotency key is {age} ms old");
+    }
+
+    /// <summary>Only a key's owner serves it, and without faults no change of the cluster shows as an error.</summary>
+    private void CheckAcrossChanges(ClusterOracle cluster, KvResponse response)
+    {
+        if (response.Group != _group) (_group, _floor) = (response.Group, _world.FloorOf(response.Group, _begunAt));
+        if (response.Error is null && Operation is not (KvOperation.Batch or KvOperation.GetMany or KvOperation.List))
+            cluster.Splits.OnServed(response.Group, response.Index, Hash);
+
+        // A node that is about to be removed sends its clients elsewhere, as one does that stops.
+        bool isFailure = response.Error is { HttpStatus: >= 429 } && response.Error != ErrorCode.ShuttingDown;
+        Invariant.Holds(!isFailure || !_world.Options.IsCalm || _begunAt < FirstElectionsMicros, $"a {Operation} without faults ends in {response}");
     }
 
     private void Answer(CallEnd end, KvResponse response)

@@ -10,6 +10,7 @@ namespace RaftKv.Simulator;
 internal sealed class SimNetwork(World world, SplitMix random)
 {
     private readonly List<(SimNode From, SimNode To, byte[] Frame)> _old = [];
+    private readonly int[] _disksLost = new int[world.Options.Nodes];
     private bool[,] _cut = new bool[0, 0];
 
     public long Delivered { get; private set; }
@@ -19,6 +20,13 @@ internal sealed class SimNetwork(World world, SplitMix random)
 
     public void Heal() => _cut = new bool[world.Nodes.Count, world.Nodes.Count];
 
+    /// <summary>The node has another disk. A connection is made between two disks, so nothing from or for the old one arrives.</summary>
+    public void ForgetFramesOf(SimNode node)
+    {
+        _disksLost[node.Index]++;
+        _old.RemoveAll(old => old.From == node || old.To == node);
+    }
+
     public void Cut(int from, int to) => _cut[from, to] = true;
 
     public bool Connects(SimNode one, SimNode other) => !_cut[one.Index, other.Index] && !_cut[other.Index, one.Index];
@@ -27,6 +35,7 @@ internal sealed class SimNetwork(World world, SplitMix random)
     public SendStatus Send(SimNode from, NodeId to, byte[] frame)
     {
         SimNode target = world.NodeOf(to);
+        if (target.IsOutside) return SendStatus.Unreachable;
         SimOptions options = world.Options;
         bool isQuiet = world.IsQuiet;
         if (!target.IsRunning && random.Below(2) == 0) return SendStatus.Unreachable;
@@ -73,10 +82,11 @@ internal sealed class SimNetwork(World world, SplitMix random)
         SimOptions options = world.Options;
         long delay = options.NetworkBaseMicros + random.Below(options.NetworkSpreadMicros);
         // One in a thousand is late by up to two seconds.
-        if (!world.IsQuiet && random.Chance(1_000)) delay += random.Below(2_000_000);
+        if (!world.IsQuiet && !options.IsCalm && random.Chance(1_000)) delay += random.Below(2_000_000);
+        int disksLost = _disksLost[from.Index] + _disksLost[to.Index];
         world.After(delay, () =>
         {
-            if (_cut[from.Index, to.Index]) return;
+            if (_cut[from.Index, to.Index] || disksLost != _disksLost[from.Index] + _disksLost[to.Index]) return;
             Delivered++;
             world.Note(0x100 + (ulong)from.Index, (ulong)to.Index << 32 | (uint)frame.Length);
             to.Deliver(from, frame);

@@ -1,4 +1,5 @@
 using System.Buffers;
+using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
@@ -23,7 +24,7 @@ internal sealed partial class SimNode : IPeerLinks
     private SimShardStores _stores;
     private PeerDisks? _peerDisks;
     private ulong _diskId;
-    private DurabilityOracle? _lostDurability;
+    private readonly List<DurabilityOracle> _lostDisks = [];
 
     /// <summary>Where the log has rotted, until a start has shown whether that matters.</summary>
     private (string Name, long Offset)? _rot;
@@ -49,7 +50,9 @@ internal sealed partial class SimNode : IPeerLinks
         int spread = world.Options.ClockRateSpreadPerMille;
         _clockPerMille = _ownClockPerMille = 1000 + (spread == 0 ? 0 : random.Below(2 * spread + 1) - spread);
         _clockAt = 1_000_000 + random.Below(1_000_000_000);
-        IsOfFirstRelease = world.Options.IsUpgraded;
+        _isFounder = index < world.Options.Nodes - world.Options.Spares;
+        (IsOutside, _saved) = (!_isFounder, world.Cluster?.Initial);
+        IsOfFirstRelease = world.Options.IsUpgraded && _isFounder;
         if (IsOfFirstRelease) world.After(1 + random.Fork(9).Below(world.Options.DurationMicros / 2), Upgrade);
     }
 
@@ -81,7 +84,7 @@ internal sealed partial class SimNode : IPeerLinks
     public DurabilityOracle Durability { get; private set; } = new();
 
     /// <summary>Whether the node holds the entry durably, or did before its disk was taken away: then its acknowledgement counted.</summary>
-    public bool HasHeld(GroupId group, LogIndex index, Term term) => Durability.Holds(group, index, term) || (_lostDurability?.Holds(group, index, term) ?? false);
+    public bool HasHeld(GroupId group, LogIndex index, Term term) => Durability.Holds(group, index, term) || _lostDisks.Exists(lost => lost.Holds(group, index, term));
 
     /// <summary>Client calls under way at this node.</summary>
     public List<SimCall> Calls { get; } = [];
@@ -101,7 +104,7 @@ internal sealed partial class SimNode : IPeerLinks
 
     public void Start()
     {
-        if (_isDead) return;
+        if (_isDead || IsOutside) return;
         Invariant.Holds(!IsRunning);
         _life++;
         BootId = _random.Next() | 1;
@@ -114,8 +117,7 @@ internal sealed partial class SimNode : IPeerLinks
             SegmentedRaftLog log = SegmentedRaftLog.Open(_disk, new RaftLogOptions { SegmentBytes = _world.Options.SegmentBytes, ZeroAheadBytes = 16 * 1024, BudgetBytes = _world.Options.LogBudgetSegments * _world.Options.SegmentBytes }, _random.Next(), out RecoveredLog recovered);
             ObservedLog observed = new(log, Durability);
             Durability.CheckRecovered(Name, recovered);
-            if (recovered.Identity is null)
-                recovered = NodeBirth.Run(new DiskIdentity(ClusterId, Id, _diskId, Name, _world.Map.ToFile()), _world.Map, observed, _stores);
+            if (recovered.Identity is null) recovered = BeBorn(observed);
             if (_rot is not null) Settle(isRefused: false);
             _peerDisks = PeerDisks.Open(_metaDisk);
             StartHost(observed, recovered);
@@ -191,13 +193,18 @@ internal sealed partial class SimNode : IPeerLinks
     /// <summary>The disk is replaced by an empty one, and the node starts as if for the first time.</summary>
     public void Wipe()
     {
+        ReplaceDisk();
+        Start();
+    }
+
+    private void ReplaceDisk()
+    {
         Crash(cutPower: true);
         _world.Trace(() => $"{Name} loses its disk");
         (_disk, _metaDisk, _stores, _diskId) = NewDisks();
         FullSince = null;
-        _lostDurability = Durability;
+        _lostDisks.Add(Durability);
         Durability = new DurabilityOracle();
-        Start();
     }
 
     /// <summary>Dead for good: nothing starts it again.</summary>
@@ -268,7 +275,8 @@ internal sealed partial class SimNode : IPeerLinks
     public void SendBulk(NodeId to, ReadOnlySpan<byte> frame) => Send(to, frame);
 
     /// <inheritdoc/>
-    public IReadOnlyCollection<NodeId> Nodes => [.. _world.Nodes.Where(node => node != this).Select(node => node.Id)];
+    public IReadOnlyCollection<NodeId> Nodes =>
+        [.. ((Known ?? _world.Cluster?.Initial)?.Members.Select(node => node.Id) ?? _world.Nodes.Select(node => node.Id)).Where(id => id != Id)];
 
     /// <inheritdoc/>
     public ulong BootIdOf(NodeId node) => _world.NodeOf(node).BootId;
@@ -280,11 +288,15 @@ internal sealed partial class SimNode : IPeerLinks
     public void Deliver(SimNode from, byte[] frame)
     {
         // Both ends of a connection must have accepted each other.
-        if (!IsRunning || _peerDisks!.Refusal(from.Hello) is not null || from.Refuses(this)) return;
+        if (!IsRunning || !ShakesHandsWith(from)) return;
         ReadOnlySequence<byte> bytes = new(frame);
         try
         {
-            while (PeerFrame.TryRead(ref bytes, out FrameKind kind, out byte[] body)) Host!.Worker.OnFrame(from.Id, kind, body);
+            while (PeerFrame.TryRead(ref bytes, out FrameKind kind, out byte[] body))
+            {
+                _world.Cluster?.OnFrame(from, this, kind);
+                Host!.Worker.OnFrame(from.Id, kind, body);
+            }
         }
         catch (MalformedException)
         {
@@ -294,7 +306,7 @@ internal sealed partial class SimNode : IPeerLinks
 
     public void OnConnection(SimNode from, bool isUp)
     {
-        if (!IsRunning || _peerDisks!.Refusal(from.Hello) is not null || from.Refuses(this)) return;
+        if (!IsRunning || !ShakesHandsWith(from)) return;
         _world.Trace(() => $"{Name} has {(isUp ? "a" : "lost its")} connection from {from.Name}");
         Host!.Worker.OnConnection(from.Id, isUp ? from.BootId : 0);
     }
@@ -355,8 +367,9 @@ internal sealed partial class SimNode : IPeerLinks
             HasLeases = world.HasLeases,
             Clock = () => Now,
         };
-        Host = MultiRaftHost.Start(options, recovered, log, new KvStateMachines(_stores, World.Limits, _world.Options.VersionCacheBytes, _world.Options.HeldRowBytes), this, Now);
-        Host.Connect(new Front(new FrontOptions(Name, BootId) { WallClock = new WallClock(_world), MaxKeyAheadMillis = World.Limits.MaxIdempotencyKeyAheadMillis }, _world.Map, Host.Worker, this));
+        NodeMachines machines = new(_stores, new KvStateMachines(_stores, World.Limits, world.VersionCacheBytes, world.HeldRowBytes));
+        Host = MultiRaftHost.Start(options, recovered, log, machines, this, Now);
+        Connect(new Front(new FrontOptions(Name, BootId) { WallClock = new WallClock(_world), MaxKeyAheadMillis = World.Limits.MaxIdempotencyKeyAheadMillis }, _world.Map, Host.Worker, this), machines);
         Host.Worker.OnWork = () => Schedule(Pump.Step);
         Host.LogWriter.OnWork = () => Schedule(Pump.Persist);
         Host.Applier.OnWork = () => Schedule(Pump.Apply);
@@ -456,6 +469,7 @@ internal sealed partial class SimNode : IPeerLinks
             case Pump.Apply:
                 Host!.Applier.RunOnce();
                 _world.Safety.AfterApply(this);
+                _world.Cluster?.AfterApply(this);
                 if (IsOfFirstRelease)
                     foreach (IStateMachine machine in Host.Worker.Machines) Invariant.Holds(machine.FeatureLevel == 0, $"{Name} is of the first release, and has to apply entries of feature level {machine.FeatureLevel}");
                 if (Host.Applier.HasWork) Schedule(Pump.Apply);

@@ -195,7 +195,7 @@ internal sealed partial record SimOptions
         };
         if (drawn.MaxPaddingBytes > 10_000) drawn = drawn with { SnapshotChunkBytes = 500_000 };
         int die = (int)random.Below(12);
-        SimTheme chosen = theme ?? (new SplitMix(seed).Fork(16).Below(12) == 0 ? SimTheme.HandOvers : (SimTheme)die);
+        SimTheme chosen = (theme >= SimTheme.Controller ? null : theme) ?? (new SplitMix(seed).Fork(16).Below(12) == 0 ? SimTheme.HandOvers : (SimTheme)die);
         SimOptions world = drawn.Within(chosen, random);
         // A replica without others would not know that it is old.
         world = world with { IsUpgraded = world.Replicas > 1 && new SplitMix(seed).Fork(17).Below(4) == 0 };
@@ -203,13 +203,18 @@ internal sealed partial record SimOptions
         if (chosen == SimTheme.Etcd || new SplitMix(seed).Fork(175_628).Below(4) == 0) world = world with { EtcdClients = 3 };
         SplitMix leases = new SplitMix(seed).Fork(5);
         bool hasLeases = chosen == SimTheme.Leases || (chosen != SimTheme.StaleLeaders && leases.Chance(250_000));
-        return hasLeases ? world.WithLeases(leases) : world;
+        if (hasLeases) world = world.WithLeases(leases);
+
+        // This fork, too, picks none of the noted seeds.
+        bool hasController = theme is null ? new SplitMix(seed).Fork(16655).Below(3) == 0 : theme >= SimTheme.Controller;
+        return hasController ? world.WithController(theme, new SplitMix(seed).Fork(18)) : world;
     }
 
     public string Describe() =>
         $"seed {Seed}: {Nodes} nodes, {Shards} shards × {Replicas}, {Clients} clients ({PlannedClientPercent} % by plan, trouble {ClientTroubleChance} ppm) on {Keys} keys and {ManyKeysClients} on many, {EtcdClients} of etcd's API, {DurationMicros / 1_000_000} s; " +
         $"network {NetworkBaseMicros}+{NetworkSpreadMicros} µs, drop {DropChance}, duplicate {DuplicateChance}, replay {ReplayChance}, corrupt {CorruptChance} ppm; " +
         $"sync {SyncMicros} µs, slow {SlowDiskChance} ppm, apply {ApplyMicros} µs; append {MaxAppendBytes} B, cache {MaxCachedBytes} B, uncommitted {MaxUncommittedBytes} B, segment {SegmentBytes} B × {LogBudgetSegments}, log {SnapshotEntries} entries and {CatchUpEntries}, chunk {SnapshotChunkBytes} B; " +
+        (Settings is null ? "" : $"a controller with {Settings}, {Spares} spares, {Zones} zones, rounds of {RoundMillis} ms; ") +
         $"clock ±{ClockRateSpreadPerMille} ‰{(HasLeases ? ", leases" : "")}{(IsUpgraded ? ", upgraded" : "")}; assassin {AssassinChance} ppm; a fault every {FaultIntervalMicros / 1000} ms of " +
         string.Join(' ', Enum.GetValues<Fault>().Where(fault => FaultWeights[(int)fault] > 0));
 

@@ -26,6 +26,11 @@ internal enum SimTheme
 
     /// <summary>Only asked for: a world about nothing in particular that is sure to have clients of etcd's API.</summary>
     Etcd = 16,
+
+    /// <summary>A world about anything, with a controller. One seed in three has one, of this theme or of one behind it.</summary>
+    Controller = 17,
+    PlannedChanges = 18,
+    NewDisks = 19,
 }
 
 /// <summary>What the nemesis does to the world.</summary>

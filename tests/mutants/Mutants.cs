@@ -202,6 +202,75 @@ public enum Mutant
 
     /// <summary>A transaction of etcd's API reads at a revision that was compacted, from the rows that are left.</summary>
     CompactedRangeAnswered,
+
+    /// <summary>A read is served by a shard that has given the key away while the read waited for its index.</summary>
+    StaleRangeServed,
+
+    /// <summary>A write that was proposed before a split is applied behind it, by the wrong half.</summary>
+    RangeCheckedOnlyWhenProposed,
+
+    /// <summary>A follower applies a split without making the child.</summary>
+    ParentPassesSplitBeforeChild,
+
+    /// <summary>A replayed split makes the child anew, over one that has voted.</summary>
+    ChildMadeAgainOnReplay,
+
+    /// <summary>A snapshot from behind a split is installed before a majority has the child.</summary>
+    SnapshotDropsUnbornChild,
+
+    /// <summary>A split that was proposed twice is applied twice.</summary>
+    SplitAppliedAtAnyEpoch,
+
+    /// <summary>The child lacks the idempotency records of its keys.</summary>
+    DedupLostOnSplit,
+
+    /// <summary>The child lacks the deadlines of its keys.</summary>
+    TtlLostOnSplit,
+
+    /// <summary>The child's revisions begin below its parent's.</summary>
+    ChildCountsRevisionsAnew,
+
+    /// <summary>The purge behind a split deletes the keys of both halves.</summary>
+    PurgeTakesOwnKeys,
+
+    /// <summary>A request that reaches the wrong half is not repeated at the right one.</summary>
+    SplitShownToClients,
+
+    /// <summary>A late message makes a removed replica again.</summary>
+    TombstoneForgotten,
+
+    /// <summary>A node that joined with an empty disk makes a replica that has voted on the old one.</summary>
+    RemovedReplicaRevivedOnNewDisk,
+
+    /// <summary>An empty disk is admitted while groups still count on the old one.</summary>
+    NewDiskAdmittedAtOnce,
+
+    /// <summary>A node is removed before its replicas have moved.</summary>
+    NodeRemovedWithReplicas,
+
+    /// <summary>A leader with an old map takes a step of a move that has ended.</summary>
+    StepAtAnyEpoch,
+
+    /// <summary>A cancelled move ends while its steps may still be taken.</summary>
+    CancelledMoveForgottenAtOnce,
+
+    /// <summary>A busy shard gets a second operation.</summary>
+    TwoOperationsOnOneShard,
+
+    /// <summary>A command that is repeated at the controller's next leader begins a second operation.</summary>
+    RepeatedCommandRunsTwice,
+
+    /// <summary>The controller decides on a state that is no longer the newest, and that is applied.</summary>
+    DecisionOnOldStateApplied,
+
+    /// <summary>A node takes a map that is older than the one it has.</summary>
+    OlderMapAdopted,
+
+    /// <summary>Messages of shard 0 go to a node of the first release.</summary>
+    ControllerSpeaksToOldNodes,
+
+    /// <summary>The cluster's version is raised while a node of the first release takes part.</summary>
+    VersionRaisedBeforeAllUpgraded,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

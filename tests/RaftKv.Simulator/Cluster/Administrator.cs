@@ -1,0 +1,110 @@
+using RaftKv.Contracts;
+using RaftKv.Controller;
+using RaftKv.Raft;
+
+namespace RaftKv.Simulator;
+
+/// <summary>Gives the controller commands all the time, through any node, and lets nodes join that are outside.</summary>
+internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix random)
+{
+    private const int MaxShards = 6;
+
+    /// <summary>For so long a command that empties a node may still arrive.</summary>
+    private const long CommandLifeMicros = 8_000_000;
+
+    private long _emptiedAt = -CommandLifeMicros;
+
+    private ClusterState State => cluster.Newest;
+
+    public void Start()
+    {
+        Later();
+        foreach (SimNode node in world.Nodes) world.After(random.Below(20_000_000), () => JoinWhenOutside(node));
+    }
+
+    /// <summary>Whether a disk may be lost for good now: every group has three voters, and is not about to have fewer.</summary>
+    public bool CanLoseOne() =>
+        State.Version >= ClusterState.ControlledVersion
+        && world.Now - _emptiedAt >= CommandLifeMicros
+        && State.Members.All(node => node.State == NodeState.Active)
+        && State.Members.Count() >= 3
+        && State.Shards.Values.All(shard => shard.Voters.Length >= 3)
+        && State.Open.All(open => open.Kind != OperationKind.Move || open.To != default);
+
+    /// <summary>The node is dead. Mostly it comes back with an empty disk.</summary>
+    public void Bury(SimNode node)
+    {
+        node.Die();
+        if (random.Chance(750_000)) world.After(random.Below(4_000_000), node.LeaveDiskBehind);
+    }
+
+    private void JoinWhenOutside(SimNode node)
+    {
+        world.After(random.Below(1_000_000), () => JoinWhenOutside(node));
+        if (!node.IsOutside) return;
+        Ask(new Command(CommandKind.Join) { Joiner = node.Facts }, result =>
+        {
+            if (!node.IsOutside || result.Census?.State is not { } state) return;
+            if (state.Nodes.GetValueOrDefault(node.Id)?.Facts.DiskId != node.Facts.DiskId) return;
+            world.OnJoined(node);
+            if (Admission.HasRemoved(state, node.Facts)) node.LeaveDiskBehind();
+            else node.Admit(state);
+        });
+    }
+
+    private void Later() => world.After(1 + random.Below(2 * world.Options.CommandMicros), () =>
+    {
+        if ((world.IsQuiet ? Undrain() : Draw()) is { } command) Ask(command, _ => { });
+        Later();
+    });
+
+    private Command? Draw()
+    {
+        ShardRecord shard = Any([.. State.Shards.Values])!;
+        return random.Below(20) switch
+        {
+            < 7 => new Command(CommandKind.Move)
+            {
+                Shard = shard.Id,
+                Node = State.NameOf(Any(shard.Voters).Node),
+                To = Any([.. State.Members.Where(node => !shard.IsOn(node.Id))])?.Name ?? "nobody",
+            },
+            < 10 when State.Shards.Count <= MaxShards => Split(shard),
+            < 14 => new Command(CommandKind.Cancel) { OperationId = Any(State.Open)?.Id ?? State.LastOperationId + 1 },
+            < 15 => Empty(),
+            < 16 => new Command(CommandKind.Configure) { Settings = [(Setting.Replicas, world.Options.Replicas + random.Below(2))] },
+            < 17 when world.Dead is { IsOutside: false } dead => new Command(CommandKind.Remove) { Node = dead.Name },
+            _ => Undrain(),
+        };
+    }
+
+    private Command Split(ShardRecord shard) => new(CommandKind.Split)
+    {
+        Shard = shard.Id,
+        At = random.Chance(500_000) ? null : KeyHash.Of(System.Text.Encoding.UTF8.GetBytes(World.KeyName((int)random.Below(world.Options.Keys)))),
+        ByLoad = random.Chance(300_000),
+        IsConfirmed = true,
+    };
+
+    /// <summary>Not while another disk is lost: that would be two losses at once.</summary>
+    private Command? Empty()
+    {
+        if (world.HasLoss) return null;
+        _emptiedAt = world.Now;
+        return new Command(random.Chance(500_000) ? CommandKind.Drain : CommandKind.Remove) { Node = Any([.. State.Members])!.Name };
+    }
+
+    private Command? Undrain() =>
+        Any([.. State.Members.Where(node => node.State != NodeState.Active && world.NodeOf(node.Id) != world.Dead)]) is { } emptied
+            ? new Command(CommandKind.Undrain) { Node = emptied.Name }
+            : null;
+
+    private void Ask(Command command, Action<CommandResult> onDone) => Any([.. world.Nodes.Where(node => node.IsRunning)])?.Ask(command, result =>
+    {
+        world.Trace(() => $"administrator: {command.Kind}: {result.Error?.Code ?? "ok"} {result.Detail} {result.Operation?.Id}");
+        cluster.OnAnswer(result);
+        onDone(result);
+    });
+
+    private T? Any<T>(IReadOnlyList<T> items) => items.Count == 0 ? default : items[(int)random.Below(items.Count)];
+}

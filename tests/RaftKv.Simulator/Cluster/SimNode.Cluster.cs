@@ -1,0 +1,108 @@
+using RaftKv.Controller;
+using RaftKv.Kv;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.Simulator;
+
+/// <content>What the shell does for the controller: it saves the cluster's state, admits peers by it, joins, and ends when removed.</content>
+internal sealed partial class SimNode
+{
+    private ClusterAgent? _agent;
+    private ClusterState? _saved;
+    private bool _isFounder;
+
+    /// <summary>It has not joined yet, or was removed.</summary>
+    public bool IsOutside { get; private set; }
+
+    public NodeFacts Facts => new(Name, _diskId, $"{Name}:1") { Zone = _world.Options.Zones == 0 ? "" : $"z{Index % _world.Options.Zones}" };
+
+    /// <summary>The newest state that it has; null if its release or its world has no controller.</summary>
+    public ClusterState? Known => IsOfFirstRelease ? null : IsRunning ? _agent?.State : _saved;
+
+    /// <summary>An operator's command. Nobody hears of its end if the process dies.</summary>
+    public void Ask(Command command, Action<CommandResult> onDone)
+    {
+        if (!IsRunning || _agent is not { } agent) return;
+        Host!.Worker.PostCompletion((Action<long>)(now => agent.Ask(now, command, now + 3_000_000, result => _world.After(10, () => onDone(result)))));
+    }
+
+    /// <summary>Its disk is replaced by an empty one, which has to join.</summary>
+    public void LeaveDiskBehind()
+    {
+        ReplaceDisk();
+        (IsOutside, IsOfFirstRelease, _isFounder, _isDead, _rot, _peerDisks) = (true, false, false, false, null, null);
+        _world.Network.ForgetFramesOf(this);
+    }
+
+    public void Admit(ClusterState state)
+    {
+        _world.Trace(() => $"{Name} has joined at {state.Number}");
+        (IsOutside, _saved) = (false, state);
+        Start();
+    }
+
+    private RecoveredLog BeBorn(ObservedLog log)
+    {
+        DiskIdentity identity = new(ClusterId, Id, _diskId, Name, _world.Map.ToFile());
+        if (_isFounder) return NodeBirth.Run(identity, _world.Map, log, _stores);
+        log.AddInitialised(identity);
+        log.Commit();
+        return new RecoveredLog(identity, []);
+    }
+
+    private void Connect(Front front, NodeMachines machines)
+    {
+        if (_saved is null || IsOfFirstRelease)
+        {
+            Host!.Connect(front);
+            return;
+        }
+
+        ulong number = _saved.Number;
+        AgentOptions options = new(Facts, BootId)
+        {
+            Pace = new Pace(_world.Options.RoundMillis),
+            WallClock = new WallClock(_world),
+            Initial = _isFounder ? _world.Cluster!.Initial : null,
+            OnState = state =>
+            {
+                Invariant.Holds(state.Number > number, $"{Name} takes map {state.Number} after {number}");
+                number = state.Number;
+                OnState(state);
+            },
+        };
+        _agent = new ClusterAgent(options, _saved, front, Host!.Worker, machines, this);
+        Host.Connect(_agent, _agent);
+    }
+
+    /// <summary>Saving takes a while, and a crash may come first.</summary>
+    private void OnState(ClusterState state)
+    {
+        long life = _life;
+        _world.After(1 + _random.Below(300_000), () =>
+        {
+            if (life != _life || state.Number < _saved!.Number) return;
+            _saved = state;
+            if (Admission.HasRemoved(state, Facts)) LeaveDiskBehind();
+        });
+    }
+
+    /// <summary>Whether both ends accept each other. If not, the one with the older state fetches the other's.</summary>
+    private bool ShakesHandsWith(SimNode other)
+    {
+        if (_world.Cluster is null) return _peerDisks!.Refusal(other.Hello) is null && !other.Refuses(this);
+        if (other.IsOutside || other._peerDisks is null) return false;
+        if (Admits(other) && other.Admits(this)) return true;
+        if (!other.IsRunning || Known is not { } own || other.Known is not { } theirs || own.Number == theirs.Number) return false;
+        (own.Number < theirs.Number ? this : other).Host!.Worker.PostCompletion(own.Number < theirs.Number ? theirs : own);
+        return false;
+    }
+
+    private bool Admits(SimNode other)
+    {
+        Hello hello = other.IsOfFirstRelease ? other.Hello with { ProtocolMax = Hello.OldestProtocol } : other.Hello;
+        return Admission.Refusal(Known ?? _world.Cluster!.Initial, _peerDisks!, hello) is null;
+    }
+}

@@ -1,0 +1,84 @@
+using RaftKv.Controller;
+using RaftKv.Raft;
+
+namespace RaftKv.Simulator;
+
+/// <content>Worlds with a controller. In the others <see cref="Operator"/> changes members, more wildly than a controller would.</content>
+internal sealed partial record SimOptions
+{
+    /// <summary>The cluster's first settings; null in a world without a controller.</summary>
+    public ClusterSettings? Settings { get; private init; }
+
+    /// <summary>So many of the nodes are no founders, and join later.</summary>
+    public int Spares { get; private init; }
+
+    public int Zones { get; private init; }
+
+    public int RoundMillis { get; private init; }
+
+    /// <summary>How often an administrator gives a command.</summary>
+    public long CommandMicros { get; private init; }
+
+    /// <summary>There are no faults, so no client may see an error.</summary>
+    public bool IsCalm { get; private init; }
+
+    private SimOptions WithController(SimTheme? theme, SplitMix random)
+    {
+        int[] weights = [.. FaultWeights];
+        weights[(int)Fault.WipeDisk] = Pick(random, 0, 1, 3);
+        SimOptions world = this with
+        {
+            Settings = new ClusterSettings(Replicas)
+            {
+                DownAfterMillis = Pick(random, 2_000, 4_000, 10_000),
+                MaxShardBytes = Pick(random, 4_096, int.MaxValue, int.MaxValue),
+                SplitLoad = Pick(random, 30, 20_000, 20_000),
+            },
+            Spares = (int)random.Below(Nodes - Replicas + 1),
+            Zones = Pick(random, 0, 0, 2, 3),
+            RoundMillis = Pick(random, 250, 500),
+            CommandMicros = Pick(random, 300_000, 1_000_000, 3_000_000),
+            FaultWeights = weights,
+            FaultIntervalMicros = Math.Max(FaultIntervalMicros, Pick(random, 500_000, 2_000_000)),
+            AssassinChance = AssassinChance / 6, // There are more groups, and so more elections.
+            ThinkMicros = Math.Max(ThinkMicros, 40_000),
+            JudgesLateness = false,
+            CatchUpMicros = 0,
+        };
+        return (theme ?? (SimTheme)Pick(random, (int)SimTheme.PlannedChanges, (int)SimTheme.NewDisks, 0, 0, 0, 0, 0, 0)) switch
+        {
+            SimTheme.PlannedChanges => world.Swift() with { IsCalm = true, FaultWeights = Only(), HasLeases = false, ClientTroubleChance = 0 },
+            SimTheme.NewDisks => world.WithNewDisks(random),
+            _ => world,
+        };
+    }
+
+    /// <summary>Disks are lost and join again, while leaders are away and come back with what they knew.</summary>
+    private SimOptions WithNewDisks(SplitMix random) => Swift() with
+    {
+        Nodes = 5,
+        Spares = 0,
+        Replicas = 3,
+        Settings = Settings! with { Replicas = 3 },
+        RoundMillis = 250,
+        SnapshotEntries = 5,
+        FaultIntervalMicros = Pick(random, 500_000, 1_500_000),
+        FaultWeights = Only((Fault.WipeDisk, 4), (Fault.IsolateNode, 2), (Fault.IsolateLeader, 1), (Fault.PauseLeader, 1), (Fault.KillNode, 1)),
+    };
+
+    private SimOptions Swift() => this with
+    {
+        NetworkBaseMicros = 500,
+        NetworkSpreadMicros = 2_000,
+        DropChance = 0,
+        CorruptChance = 0,
+        SyncMicros = 1_000,
+        ApplyMicros = 500,
+        SlowDiskChance = 0,
+        AssassinChance = 0,
+        ClockRateSpreadPerMille = 0,
+        MaxUncommittedBytes = 16_000_000,
+        IsUpgraded = false,
+        LeavesOneDead = false,
+    };
+}
