@@ -71,7 +71,7 @@ internal sealed class EtcdClient(World world, SplitMix random)
 
         void Ask(ReadOnlyMemory<byte> start, ulong at)
         {
-            KvListRequest piece = new(world.Map.ByHash(s_hash).Range, start, range.RangeEnd.Memory, at, 1 + (uint)random.Below(Keys), Limits.Mebi);
+            KvListRequest piece = new(world.Cluster is null ? world.Map.ByHash(s_hash).Range : new HashRange(s_hash, s_hash + 1), start, range.RangeEnd.Memory, at, 1 + (uint)random.Below(Keys), Limits.Mebi);
             Send(new KvRequest(KvOperation.List, default, piece.Encode()), answer =>
             {
                 if (answer.Error is null) Take(answer);

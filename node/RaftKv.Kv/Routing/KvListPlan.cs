@@ -162,7 +162,8 @@ public sealed class KvListPlan
             return;
         }
 
-        foreach (HashRange missing in Missing(source.Range, chunk.Covered)) Add(new KvListSource(missing, source.Next!.Value));
+        // The shard has split. Its child has the history too, and goes on at the revision of the earlier chunks, if there were any.
+        foreach (HashRange missing in Missing(source.Range, chunk.Covered)) Add(new KvListSource(missing, source.Next!.Value, source.Revision));
         Count += chunk.Count;
         _isPoorRound |= IsPoor(part, chunk);
         _horizon = null;
@@ -237,8 +238,9 @@ public sealed class KvListSource
     private readonly Queue<KvListItem> _items = new();
     private int _chunkRows;
 
-    internal KvListSource(HashRange range, ReadOnlyMemory<byte> start)
+    internal KvListSource(HashRange range, ReadOnlyMemory<byte> start, ulong revision = 0)
     {
+        Revision = revision;
         Range = range;
         Next = start;
     }
