@@ -41,6 +41,15 @@ public sealed partial class GroupWorker
         return true;
     }
 
+    /// <summary>
+    /// Removes the replica here if a configuration that was applied elsewhere has. It would find that out by itself after an election
+    /// timeout. One whose proposals wait for their outcome is given that time.
+    /// </summary>
+    public void RemoveIfLost(GroupId group, Configuration applied)
+    {
+        if (_replicas.GetValueOrDefault(group) is { PendingProposals: 0 } replica && replica.Group.TryLearnRemoval(applied)) Touch(replica);
+    }
+
     private bool HasTombstone(GroupId group, ReplicaId replica) =>
 #if MUTANTS
         !Mutants.On(Mutant.TombstoneForgotten) &&

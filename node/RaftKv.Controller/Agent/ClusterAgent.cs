@@ -141,6 +141,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         if (!isNewer) return;
         _state = state;
         Follow(state);
+        foreach (ShardRecord shard in state.Shards.Values) _worker.RemoveIfLost(shard.Id, shard.Members);
         _options.OnState(state);
     }
 
@@ -149,6 +150,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         foreach (NodeRecord node in state.Members.Where(node => node.Id != _options.Own.Id)) _worker.Watch(node.Id);
         bool isLeaving = state.Nodes.GetValueOrDefault(_options.Own.Id) is { State: NodeState.Removing or NodeState.Removed };
         _front.IsClosed = isLeaving && !state.Shards.Values.Any(shard => shard.IsOn(_options.Own.Id));
+        _front.Leaving = [.. state.Open.Where(open => open.IsOnShard && open.From == _options.Own.Id).Select(move => move.Shard)];
         _front.Map.Update(
             state.Descriptions(),
             state.Open.Where(open => open.Kind == OperationKind.Split).ToDictionary(split => split.Shard, OperationDriver.EntryOf));

@@ -114,9 +114,10 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
     private KvResponse ServeList(KvStateMachine state, GroupId group, Term term, KvListRequest asked)
     {
         KvResponse place = Place(group, state.Applied, term) with { Epoch = state.Meta.Epoch, Revision = state.Meta.Revision };
+        if (!state.Meta.Range.Overlaps(asked.Range)) return place with { Error = ErrorCode.WrongShard, Detail = $"the shard owns no hash of {asked.Range}" };
         if (asked.Revision > state.Meta.Revision) return place with { Error = ErrorCode.BadRevision, Detail = $"revision {asked.Revision} is above {state.Meta.Revision}, the newest one at index {state.Applied}" };
         if (asked.Revision != 0 && asked.Revision < state.Meta.CompactRevision) return place with { Error = ErrorCode.RevisionCompacted, Detail = Compacted(asked.Revision, state.Meta.CompactRevision) };
-        return state.List(asked) is { } chunk ? place with { Value = chunk.Encode() } : place with { Error = ErrorCode.WrongShard, Detail = $"the shard owns no hash of {asked.Range}" };
+        return place with { Value = state.List(asked)!.Encode() };
     }
 
     private static string Compacted(ulong revision, ulong oldest) => $"revision {revision} is older than the history kept, which begins at {oldest}";

@@ -86,6 +86,9 @@ public sealed class Front : IFront
     /// <summary>New calls are refused: the peers will soon refuse this node, and the outcome of a call under way would be unknown.</summary>
     public bool IsClosed { get; set; }
 
+    /// <summary>Groups whose replica here is about to be removed. Its leader will stop answering it, so it serves no reads.</summary>
+    public HashSet<GroupId> Leaving { get; set; } = [];
+
     internal KeyClock KeyClock { get; }
 
     /// <inheritdoc/>
@@ -260,7 +263,7 @@ public sealed class Front : IFront
     /// for long. Leases are the leader's.
     /// </summary>
     private bool MayFollowerRead(long now, KvCall call) =>
-        !call.HasEffects && call.Consistency == KvConsistency.Linearizable && !call.WasReadHere
+        !call.HasEffects && call.Consistency == KvConsistency.Linearizable && !call.WasReadHere && !Leaving.Contains(call.Group)
         && RequestRunner.HasState(_worker.Find(call.Group)) && _worker.AgeMicros(now, call.Group) < _options.RetryMicros;
 
     /// <summary>
