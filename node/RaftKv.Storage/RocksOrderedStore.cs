@@ -27,6 +27,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
 
     private readonly RocksEnvironment _environment;
     private readonly RocksDatabaseHandle _database;
+    private FullCompaction? _reclaim;
     private readonly MemtableBudget.Account? _memory;
 
     /// <summary>Held during a flush, so that the store is not closed meanwhile.</summary>
@@ -120,6 +121,13 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     }
 
     /// <inheritdoc/>
+    public void BeginReclaim()
+    {
+        AskForFlush();
+        (_reclaim ??= new FullCompaction(_database)).Begin();
+    }
+
+    /// <inheritdoc/>
     public ICheckpoint CreateCheckpoint() => RocksCheckpoint.Create(_environment, _database, DirectoryPath);
 
     /// <inheritdoc/>
@@ -168,6 +176,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     public void Dispose()
     {
         _environment.Remove(this);
+        _reclaim?.Dispose();
         lock (_flush)
         {
             _memory?.Dispose();

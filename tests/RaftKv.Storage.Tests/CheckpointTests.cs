@@ -14,6 +14,28 @@ public sealed class CheckpointTests : IDisposable
 
     public void Dispose() => _stores.Dispose();
 
+    [Fact]
+    public void Deleted_rows_leave_a_quiet_store_that_is_asked_to_reclaim_their_room()
+    {
+        using RocksOrderedStore store = _stores.Open();
+        byte[] large = new byte[1 << 20];
+        new Random(1).NextBytes(large);
+        store.Put("kept"u8, "v"u8);
+        store.Put("purged"u8, large);
+        store.Flush();
+        WriteBatch purge = new();
+        purge.Delete("purged"u8);
+        store.Write(purge);
+        store.Flush();
+        Assert.True(store.Size.FileBytes > large.Length);
+
+        store.BeginReclaim();
+
+        Assert.True(SpinWait.SpinUntil(() => store.Size.FileBytes < large.Length, TimeSpan.FromSeconds(30)));
+        Expect.Bytes("v"u8.ToArray(), store.Get("kept"u8));
+        store.BeginReclaim(); // Closing breaks it off.
+    }
+
     // No write-ahead log, and a log size for flushing that is never reached: RocksDB flushes nothing of its own accord.
     [Fact]
     public void A_checkpoint_holds_what_is_flushed_and_flushes_nothing()

@@ -36,6 +36,11 @@ public interface IOrderedStore : IDisposable
     /// </summary>
     void BeginFlush();
 
+    /// <summary>Many rows were deleted: begins to give their room back, and returns at once. It changes nothing that reads see.</summary>
+    void BeginReclaim()
+    {
+    }
+
     /// <summary>
     /// The store does not keep up with flushing or compacting what is written. A write never waits for that; so until this is false again,
     /// nobody should be promised another one. Any thread may ask, as often as it likes.

@@ -99,6 +99,8 @@ internal static unsafe partial class RocksNative
     [LibraryImport(Library)] internal static partial void rocksdb_write(Db* db, WriteOptions* options, Batch* batch, byte** error);
     [LibraryImport(Library)] internal static partial PinnedValue* rocksdb_get_pinned(Db* db, ReadOptions* options, byte* key, nuint length, byte** error);
     [LibraryImport(Library)] internal static partial void rocksdb_flush(Db* db, FlushOptions* options, byte** error);
+    [LibraryImport(Library)] internal static partial void rocksdb_compact_range(Db* db, byte* start, nuint startLength, byte* end, nuint endLength);
+    [LibraryImport(Library)] internal static partial void rocksdb_disable_manual_compaction(Db* db);
     /// <summary>Returns 0 when the property exists and is a number.</summary>
     [LibraryImport(Library)] internal static partial int rocksdb_property_int(Db* db, byte* name, ulong* value);
     /// <summary>The property as text, to be freed; null when it does not exist.</summary>
