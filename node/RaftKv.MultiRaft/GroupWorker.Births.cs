@@ -59,6 +59,9 @@ public sealed partial class GroupWorker
         if (!isGone && child.Group.Applied == LogIndex.Zero)
         {
             if (child.IsNew || birth.IsMaking || now < birth.DueAtMicros) return false;
+
+            // A parent that is stuck here serves nothing. Another replica may have made its child.
+            if (birth is { HasFailed: true, Parent: { } stuck } && stuck.Group.TryTransfer(now, stuck.Group.BestTransferTarget())) Touch(stuck);
             (birth.IsMaking, birth.DueAtMicros) = (true, now + (2 * _options.ElectionTimeoutMicros));
             _snapshots.Post(new MakeFirstStore(birth));
             return false;

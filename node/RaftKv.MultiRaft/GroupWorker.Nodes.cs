@@ -11,6 +11,12 @@ public sealed partial class GroupWorker
     /// <summary>Whether a node was heard within an election timeout, and its disk works. On the STEP thread.</summary>
     public bool IsAlive(long now, NodeId node) => node == _options.Node || _nodes.IsAlive(now, node);
 
+    /// <summary>Whether a node has a connection to this one. On the STEP thread.</summary>
+    public bool IsConnected(NodeId node) => _nodes.IsConnected(node);
+
+    /// <inheritdoc cref="Snapshots.SnapshotStreamer.WithoutRoom"/>
+    public IReadOnlyList<GroupId> WithoutRoom => _snapshots.WithoutRoom;
+
     /// <summary>Tells the other nodes that this one is alive, notices who is not any more, and whether the own disk works.</summary>
     private void WatchNodes(long now)
     {

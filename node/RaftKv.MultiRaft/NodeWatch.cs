@@ -56,6 +56,8 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
     /// <summary>Whether leaderships may be given to the node: it is alive, and will be for a while.</summary>
     public bool MayLead(long now, NodeId node) => IsAlive(now, node) && !_peers[node].IsLeaving;
 
+    public bool IsConnected(NodeId node) => _peers.TryGetValue(node, out Peer? peer) && peer.IsConnected;
+
     /// <summary>A heartbeat arrived.</summary>
     public NodeNews OnHeartbeat(long now, NodeId node, byte[] body)
     {
@@ -84,6 +86,7 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
     public bool OnConnection(long now, NodeId node, ulong bootId)
     {
         if (!_peers.TryGetValue(node, out Peer? peer)) return false;
+        peer.IsConnected = bootId != 0;
         bool isUp = bootId != 0 && (peer.BootId == 0 || peer.BootId == bootId);
         if (isUp) peer.GoneAt = long.MaxValue;
         else if (bootId == 0 || peer.GoneAt == long.MaxValue) peer.GoneAt = now + timeoutMicros / 5 + _random.Below(2 * timeoutMicros / 5);
@@ -119,6 +122,8 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
         public ulong BootId { get; set; }
 
         public long HeardAt { get; set; }
+
+        public bool IsConnected { get; set; }
 
         public bool IsStalled { get; set; }
 

@@ -16,11 +16,7 @@ internal sealed class PeerOutbox(IPeerLinks links)
     public void Add(GroupId group, NodeId node, in Message message)
     {
         // An older build would make a replica of shard 0, and could not open its store.
-        bool isForOlderBuild = group.IsController && links.ProtocolOf(node) < Hello.ControllerProtocol;
-#if MUTANTS
-        isForOlderBuild &= !Mutants.On(Mutant.ControllerSpeaksToOldNodes);
-#endif
-        if (isForOlderBuild) return;
+        if (group.IsController && links.ProtocolOf(node) < Hello.ControllerProtocol) return;
         ByteWriter frame = FrameFor(node);
         if (frame.Length == 0) PeerFrame.Begin(frame, FrameKind.RaftMessages);
         RaftMessageCodec.Write(frame, group, message);

@@ -62,6 +62,13 @@ internal sealed class SimNetwork(World world, SplitMix random)
             if (to != from) TellConnection(from, to, isUp);
     }
 
+    /// <summary>The nodes that run dial one that has just started.</summary>
+    public void AcceptConnections(SimNode to)
+    {
+        foreach (SimNode from in world.Nodes)
+            if (from != to && from.IsRunning) TellConnection(from, to, isUp: true);
+    }
+
     /// <summary>A connection breaks although both ends live, and is dialled again after a while.</summary>
     public void Reset(SimNode from, SimNode to, long backAfter)
     {

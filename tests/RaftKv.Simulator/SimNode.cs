@@ -378,6 +378,7 @@ internal sealed partial class SimNode : IPeerLinks
         _world.Safety.OnRestart(this);
         _world.Trace(() => $"{Name} starts");
         _world.Network.TellConnections(this, isUp: true);
+        if (_world.Cluster is not null) _world.Network.AcceptConnections(this);
         Schedule(Pump.Step);
     }
 

@@ -31,6 +31,12 @@ internal enum SimTheme
     Controller = 17,
     PlannedChanges = 18,
     NewDisks = 19,
+
+    /// <summary>Only asked for: nothing happens but that nodes are upgraded, not all of which share a group.</summary>
+    Upgrades = 20,
+
+    /// <summary>Only asked for: followers need snapshots all the time, and leases keep a split's child from electing for a second.</summary>
+    SlowBirths = 21,
 }
 
 /// <summary>What the nemesis does to the world.</summary>

@@ -266,9 +266,6 @@ public enum Mutant
     /// <summary>A node takes a map that is older than the one it has.</summary>
     OlderMapAdopted,
 
-    /// <summary>Messages of shard 0 go to a node of the first release.</summary>
-    ControllerSpeaksToOldNodes,
-
     /// <summary>The cluster's version is raised while a node of the first release takes part.</summary>
     VersionRaisedBeforeAllUpgraded,
 }

@@ -73,6 +73,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
     public void OnTick(long now)
     {
         _peers.OnTick(now);
+        if (_state.Version < ClusterState.ControlledVersion) HearOlderBuilds(now);
         Lead(now);
         if (!_hasFounded) TryFound(now);
         foreach (ClusterOperation open in _state.Open)
@@ -170,9 +171,16 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
             _worker.Found(now, GroupId.Controller, own, generation => _machines.MakeController(initial, generation));
     }
 
-    private bool AllKnowController(long now) =>
+    /// <summary>They send heartbeats only to nodes that they share a group with. So their connection counts as a sign of life.</summary>
+    private void HearOlderBuilds(long now)
+    {
 #if MUTANTS
-        Mutants.On(Mutant.VersionRaisedBeforeAllUpgraded) ||
+        if (Mutants.On(Mutant.VersionRaisedBeforeAllUpgraded)) return;
 #endif
+        foreach (NodeRecord node in _state.Members)
+            if (!_links.Understands(node.Id) && _worker.IsConnected(node.Id)) _peers.OnHeard(now, node.Id);
+    }
+
+    private bool AllKnowController(long now) =>
         _state.Members.All(node => _links.Understands(node.Id) || _peers.MillisOf(now, node.Id) >= _state.Settings.DownAfterMillis);
 }

@@ -61,6 +61,7 @@ internal sealed class Reporter(
         HasClosed = front.IsClosed && !front.HasCalls,
         Led = [.. worker.Groups.Where(group => group.IsSettledLeader).Select(group => Describe(group, state))],
         Loads = _loads,
+        WithoutRoom = worker.WithoutRoom,
         Missed = [.. state.Members.Select(node => node.Id).Where(node => IsMissed(now, node, state))],
         Damaged = [.. worker.Stopped.Select(stopped => Describe(now, stopped))],
     };

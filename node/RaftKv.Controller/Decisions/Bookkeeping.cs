@@ -60,7 +60,8 @@ public static class Bookkeeping
         if (target.Record.State != NodeState.Active) return $"node {target.Name} is being emptied";
         if (target.Health == NodeHealth.Down || target.SilentMillis > view.Pace.SettleMillis) return $"node {target.Name} is not heard from";
         if (target.DamagedMillis(shard.Record) is not null) return $"the new store on node {target.Name} is damaged";
-        return target.Report is { RoomBytes: <= 0 } ? $"the disk of node {target.Name} has no room" : null;
+        bool isFull = target.Report is { } report && (report.RoomBytes <= 0 || report.WithoutRoom.Contains(shard.Id));
+        return isFull ? $"the disk of node {target.Name} has no room" : null;
     }
 
     /// <summary>A split is done when the child has a leader that has committed an entry: then a majority holds the child's data.</summary>

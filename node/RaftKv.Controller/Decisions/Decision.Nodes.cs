@@ -28,7 +28,11 @@ public sealed partial class Decision
         if (isTaken)
         {
             NodeStatus old = _view.Nodes[joiner.Id];
-            return old.IsUp ? Refused($"a node named {old.Name} is running with another disk") : Remove(old, OperationReason.NewDisk);
+            if (old.IsUp) return Refused($"a node named {old.Name} is running with another disk");
+            if (old.Health == NodeHealth.Down || old.Record.State == NodeState.Removing) return Remove(old, OperationReason.NewDisk);
+
+            // The old disk may only be unmounted, or the name a mistake.
+            return new CommandResult(null, $"the old disk of {old.Name} is given up after down-after, or by: shardctl node remove {old.Name}");
         }
 
         Change.Nodes.Add(new NodeRecord(joiner, JoinedAt: State.Number + 1));

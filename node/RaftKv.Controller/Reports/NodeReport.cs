@@ -23,6 +23,9 @@ public sealed record NodeReport(NodeFacts Facts, long RoomBytes)
     public IReadOnlyList<NodeId> Missed { get; init; } = [];
 
     public IReadOnlyList<DamagedReplica> Damaged { get; init; } = [];
+
+    /// <summary>Shards whose snapshot it has refused for lack of room.</summary>
+    public IReadOnlyList<GroupId> WithoutRoom { get; init; } = [];
 }
 
 /// <summary>A replica that has been stopped for <paramref name="Millis"/>, because its store is damaged.</summary>

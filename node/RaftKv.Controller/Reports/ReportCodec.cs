@@ -9,7 +9,7 @@ namespace RaftKv.Controller;
 /// census: state | round ms u64 | wall ms u64 | list of (node u64 | silent ms u64 | report, optional)
 ///         | list of (shard u64 | term u64 | led ms u64 | hot ms u64)
 /// report: facts | room u64 | sequence u64 | boot id u64 | closed u8 | shards led (list) | loads (list) | nodes missed (list of u64)
-///         | list of (shard u64 | replica u64 | damaged ms u64)
+///         | list of (shard u64 | replica u64 | damaged ms u64) | shards without room (list of u64)
 /// shard:  id u64 | term u64 | epoch | configuration | bytes u64 | live bytes u64 | middle hash u64 | list of (node u64 | lag u64) | text
 /// load:   shard u64 | reads u64 | writes u64 | list of (hash u64 | key (block) | reads u64 | writes u64)
 /// </code>
@@ -45,6 +45,7 @@ internal static class ReportCodec
         writer.List(report.Loads, Write);
         writer.List(report.Missed, static (to, node) => to.U64(node.Value));
         writer.List(report.Damaged, static (to, damaged) => Numbers(to, damaged.Shard.Value, damaged.Replica.Value, (ulong)damaged.Millis));
+        writer.List(report.WithoutRoom, static (to, shard) => to.U64(shard.Value));
     }
 
     public static NodeReport ReadReport(ref ByteReader reader) => new(StateCodec.ReadFacts(ref reader), reader.I64())
@@ -56,6 +57,7 @@ internal static class ReportCodec
         Loads = reader.List(ReadLoad),
         Missed = reader.List(Fields.Node),
         Damaged = reader.List(static (ref from) => new DamagedReplica(from.Group(), new ReplicaId(from.U64()), from.I64())),
+        WithoutRoom = reader.List(Fields.Group),
     };
 
     private static void Write(ByteWriter writer, ShardReport shard)

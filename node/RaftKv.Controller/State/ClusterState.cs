@@ -59,8 +59,16 @@ public sealed record ClusterState(ClusterSettings Settings)
     public static int ControllersFor(int nodes) => nodes >= 5 ? 5 : nodes >= 3 ? 3 : 1;
 
     /// <summary>How many voters a shard should have.</summary>
-    public int WantedVoters(GroupId shard) =>
-        shard.IsController ? ControllersFor(Nodes.Values.Count(node => node.State == NodeState.Active)) : Settings.Replicas;
+    public int WantedVoters(GroupId shard)
+    {
+        if (!shard.IsController) return Settings.Replicas;
+        int active = Members.Count(node => node.State == NodeState.Active);
+        if (active >= 3) return ControllersFor(active);
+
+        // A drain that cannot finish must not leave the controller weaker than the data.
+        int stuck = Members.Count(node => node.State != NodeState.Active && Shards.Values.Any(on => !on.Id.IsController && on.IsOn(node.Id)));
+        return ControllersFor(Math.Min(3, active + stuck));
+    }
 
     public NodeRecord? NodeNamed(string name) => Nodes.Values.FirstOrDefault(node => node.Name == name);
 

@@ -23,6 +23,7 @@ public sealed class LoadMeter(ulong seed)
 
     private readonly SplitMix _random = new(seed);
     private readonly Dictionary<GroupId, Tally> _tallies = [];
+    private GroupId[] _busiest = [];
 
     /// <summary>The load since the last call, which was so long ago; the busiest shard first.</summary>
     public IReadOnlyList<ShardLoad> Take(long elapsedMicros)
@@ -37,16 +38,19 @@ public sealed class LoadMeter(ulong seed)
                 Scaled(pair.Value.Writes, perSecond),
                 rank < MaxSampledShards ? KeysOf(pair.Value, perSecond) : [])),
         ];
+        _busiest = [.. loads.Take(MaxSampledShards).Select(load => load.Shard)];
         _tallies.Clear();
         return loads;
     }
 
     internal void Count(GroupId group, KvOperation operation, ReadOnlyMemory<byte> request)
     {
-        Tally tally = CollectionsMarshal.GetValueRefOrAddDefault(_tallies, group, out _) ??= new Tally();
+        Tally tally = CollectionsMarshal.GetValueRefOrAddDefault(_tallies, group, out _) ??= new Tally(IsSampled(group));
         bool isWrite = KvRequest.IsWriteOperation(operation);
         if (isWrite) tally.Writes++;
-        long slot = ++tally.Requests <= SampleSize ? tally.Sample.Count : _random.Below(tally.Requests);
+        tally.Requests++;
+        if (!tally.IsSampled) return;
+        long slot = tally.Requests <= SampleSize ? tally.Sample.Count : _random.Below(tally.Requests);
         if (slot >= SampleSize) return;
 
         ReadOnlySpan<byte> key = AnyKeyOf(KvRequest.Decode(request)).Span;
@@ -54,6 +58,9 @@ public sealed class LoadMeter(ulong seed)
         if (slot == tally.Sample.Count) tally.Sample.Add(sampled);
         else tally.Sample[(int)slot] = sampled;
     }
+
+    /// <summary>Of many shards only those are sampled that were the busiest last time.</summary>
+    private bool IsSampled(GroupId group) => _busiest.Length < MaxSampledShards || _busiest.Contains(group);
 
     /// <summary>Empty for a request that names no key.</summary>
     private ReadOnlyMemory<byte> AnyKeyOf(in KvRequest request) => request.Operation switch
@@ -85,8 +92,10 @@ public sealed class LoadMeter(ulong seed)
 
     private sealed record Sampled(ulong Hash, byte[] Key, bool IsWrite);
 
-    private sealed class Tally
+    private sealed class Tally(bool isSampled)
     {
+        public bool IsSampled => isSampled;
+
         public long Requests { get; set; }
 
         public long Writes { get; set; }

@@ -36,6 +36,11 @@ public interface IPumpObserver
     /// <summary>SNAPSHOT: a snapshot of so many bytes is offered, and it would leave the disk with less than its floor: it waits until there is room.</summary>
     void OnSnapshotWaits(GroupId group, long bytes, long roomBytes);
 
+    /// <summary>The first store of a new group could not be made here. That is tried again. From the SNAPSHOT thread.</summary>
+    void OnFirstStoreFailed(GroupId group, string reason)
+    {
+    }
+
     /// <summary>STEP: the own disk stands still, or no longer does.</summary>
     void OnDiskStalled(bool isStalled);
 

@@ -11,7 +11,7 @@ public sealed partial class SnapshotStreamer
     {
         HostedReplica replica = birth.Child;
         IncomingSnapshot? incoming = _incoming.GetValueOrDefault(replica.Id);
-        if (replica.IsRemoved || incoming is { IsStaged: true })
+        if (replica.IsRemoved || (incoming is not null && (incoming.IsStaged || birth.HasFailed)))
         {
             birth.IsMaking = false;
             return;
@@ -30,6 +30,8 @@ public sealed partial class SnapshotStreamer
             Interlocked.Increment(ref _failed);
             TryDelete(replica.Id, generation);
             if (failure is StoreDamagedException damage && birth.Parent is { } parent) _step.PostDamage(parent, damage);
+            if (!birth.HasFailed) _options.Observer.OnFirstStoreFailed(replica.Id, failure.Message);
+            birth.HasFailed = true;
             birth.IsMaking = false;
         }
     }

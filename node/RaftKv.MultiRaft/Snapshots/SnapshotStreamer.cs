@@ -47,7 +47,7 @@ public sealed partial class SnapshotStreamer : IDisposable
     private long _sent;
     private long _installed;
     private long _failed;
-    private int _waitForRoom;
+    private volatile GroupId[] _withoutRoom = [];
 
     internal SnapshotStreamer(HostOptions options, StepInbox step, IStateMachines machines, IPeerLinks links)
     {
@@ -80,7 +80,10 @@ public sealed partial class SnapshotStreamer : IDisposable
     public long Failed => Interlocked.Read(ref _failed);
 
     /// <summary>Groups that are offered a snapshot here and have no room for it. Any thread may ask.</summary>
-    public int WaitForRoom => Volatile.Read(ref _waitForRoom);
+    public IReadOnlyList<GroupId> WithoutRoom => _withoutRoom;
+
+    /// <summary>How many those are.</summary>
+    public int WaitForRoom => _withoutRoom.Length;
 
     /// <summary>One turn. Returns false when there was nothing to do.</summary>
     public bool RunOnce(long now)
@@ -215,7 +218,8 @@ public sealed partial class SnapshotStreamer : IDisposable
             Abandon(current);
         }
 
-        if (_incoming.Count >= MaxIncoming) return; // It will be offered again.
+        // One that is staged takes no slot: a parent's may be waiting for that of its child.
+        if (_incoming.Values.Count(other => !other.IsStaged) >= MaxIncoming) return; // It will be offered again.
         Stage(now, from, offer, replica);
     }
 
@@ -259,7 +263,7 @@ public sealed partial class SnapshotStreamer : IDisposable
             _waiting[group] = now;
         }
 
-        Volatile.Write(ref _waitForRoom, _waiting.Count);
+        _withoutRoom = [.. _waiting.Keys];
         return hasRoom;
     }
 
@@ -382,7 +386,7 @@ public sealed partial class SnapshotStreamer : IDisposable
     private void ForgetWaiting(GroupId group)
     {
         _waiting.Remove(group);
-        Volatile.Write(ref _waitForRoom, _waiting.Count);
+        _withoutRoom = [.. _waiting.Keys];
     }
 
     private void EndOutgoing(OutgoingSnapshot? outgoing, LogIndex installed, bool isNews)

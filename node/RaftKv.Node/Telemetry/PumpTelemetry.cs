@@ -82,6 +82,9 @@ internal sealed partial class PumpTelemetry : IPumpObserver, IAsyncDisposable
     public void OnSnapshotWaits(GroupId group, long bytes, long roomBytes) => Later(() => SnapshotWaits(group.Value, bytes, roomBytes));
 
     /// <inheritdoc/>
+    public void OnFirstStoreFailed(GroupId group, string reason) => Later(() => FirstStoreFailed(group.Value, reason));
+
+    /// <inheritdoc/>
     public void OnDiskStalled(bool isStalled)
     {
         _isDiskStalled = isStalled;
@@ -147,4 +150,7 @@ internal sealed partial class PumpTelemetry : IPumpObserver, IAsyncDisposable
 
     [LoggerMessage(9, LogLevel.Warning, "Shard {Shard}: a snapshot of {Bytes} bytes waits, for there is room for {Room} before the disk has less free than its floor")]
     private partial void SnapshotWaits(ulong shard, long bytes, long room);
+
+    [LoggerMessage(10, LogLevel.Error, "Shard {Shard}: its first store cannot be made, and is tried again: {Reason}")]
+    private partial void FirstStoreFailed(ulong shard, string reason);
 }

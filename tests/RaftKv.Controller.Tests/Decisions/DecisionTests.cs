@@ -95,6 +95,9 @@ public sealed class DecisionTests
         NodeId node = Script.Id("d");
         Assert.Equal(new CommandResult(null), Ask("join d 1 d:1"));
         _script.Run("silence d");
+        Assert.Null(Ask("join d 2 d:1").Operation);
+        Assert.Equal(NodeState.Active, State.Nodes[node].State);
+        _script.Run("pass 300");
         Assert.Equal(OperationReason.NewDisk, Ask("join d 2 d:1").Operation!.Reason);
         Assert.Equal(1UL, State.Nodes[node].Facts.DiskId);
 

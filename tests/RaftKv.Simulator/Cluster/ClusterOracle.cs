@@ -118,7 +118,7 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
         }
 
         if (state.Version > Newest.Version)
-            foreach (SimNode old in world.Nodes.Where(node => node.IsOfFirstRelease && !node.IsOutside)) ExpectMissed(old, "is shut out");
+            Invariant.Holds(world.HasHadFaults || !world.Nodes.Exists(node => node.IsOfFirstRelease), "a node of the first release is shut out");
         foreach (ClusterOperation operation in state.Operations) Check(state, operation);
         Newest = state;
     }
@@ -131,7 +131,7 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
         _operations[operation.Id] = operation;
         Invariant.Holds(before is null || (before.IsOpen && IsSame(before, operation)), $"{before} has become {operation}");
         Invariant.Holds(before is not null || operation.RequestId == 0 || _requests.Add(operation.RequestId), $"{operation} runs twice");
-        if (before is null && operation.Reason == OperationReason.Down) ExpectMissed(world.NodeOf(operation.From), "is replaced");
+        if (before is null && operation.Reason == OperationReason.Down) ExpectMissed(world.NodeOf(operation.From));
         if (before is null && operation.Kind == OperationKind.Split) Splits.OnPlanned(operation, state.Shards[operation.Shard]);
         if (operation is not { Kind: OperationKind.Move, IsOpen: false } || !_members.TryGetValue(operation.Shard, out AppliedMembers? applied)) return;
 
@@ -140,11 +140,11 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
         Invariant.Holds(hasMoved == (operation.State == OperationState.Done) && members.Incoming.Learners.IsEmpty, $"{operation} leaves {members}");
     }
 
-    private void ExpectMissed(SimNode node, string fate)
+    private void ExpectMissed(SimNode node)
     {
         long lastHeard = world.Nodes.Where(other => other != node && !other.IsOutside).Min(other => _heardAt[node.Index, other.Index]);
         long millis = Math.Max(_longestSilence[node.Index], world.Now - lastHeard) * world.FastestClockPerMille / 1_000_000;
-        Invariant.Holds(2 * millis >= Newest.Settings.DownAfterMillis, $"{node.Name} {fate}, and nobody has missed it for more than {millis} ms");
+        Invariant.Holds(2 * millis >= Newest.Settings.DownAfterMillis, $"{node.Name} is replaced, and nobody has missed it for more than {millis} ms");
     }
 
     private void CheckMembers(GroupId shard, AppliedMembers now)

@@ -48,6 +48,8 @@ internal sealed partial record SimOptions
         return (theme ?? (SimTheme)Pick(random, (int)SimTheme.PlannedChanges, (int)SimTheme.NewDisks, 0, 0, 0, 0, 0, 0)) switch
         {
             SimTheme.PlannedChanges => world.Swift() with { IsCalm = true, FaultWeights = Only(), HasLeases = false, ClientTroubleChance = 0 },
+            SimTheme.Upgrades => world.Swift() with { IsUpgraded = Replicas > 1, Spares = 0, Shards = 1, FaultWeights = Only() },
+            SimTheme.SlowBirths => world.WithSlowBirths(random),
             SimTheme.NewDisks => world.WithNewDisks(random),
             _ => world,
         };
@@ -64,6 +66,18 @@ internal sealed partial record SimOptions
         SnapshotEntries = 5,
         FaultIntervalMicros = Pick(random, 500_000, 1_500_000),
         FaultWeights = Only((Fault.WipeDisk, 4), (Fault.IsolateNode, 2), (Fault.IsolateLeader, 1), (Fault.PauseLeader, 1), (Fault.KillNode, 1)),
+    };
+
+    private SimOptions WithSlowBirths(SplitMix random) => WithNewDisks(random) with
+    {
+        Nodes = 3,
+        Shards = 1,
+        HasLeases = true,
+        SnapshotEntries = 2,
+        CatchUpEntries = 0,
+        FlushChance = 500_000,
+        CommandMicros = 300_000,
+        FaultWeights = Only((Fault.IsolateNode, 3), (Fault.KillNode, 1)),
     };
 
     private SimOptions Swift() => this with
