@@ -16,8 +16,9 @@ public static class Bookkeeping
         foreach (ShardStatus shard in view.Shards.Values)
         {
             if (shard.Report is not { Members.IsJoint: false } report || report.Epoch == shard.Record.Epoch) continue;
-            if (report.Epoch.Version == shard.Record.Epoch.Version)
-                change.Shards.Add(shard.Record with { Epoch = report.Epoch, Members = report.Members });
+            if (report.Epoch.Version != shard.Record.Epoch.Version) continue;
+            NodeId left = shard.Record.Voters.Except(report.Members.Members).Select(voter => voter.Node).FirstOrDefault(shard.Record.LastLeft);
+            change.Shards.Add(shard.Record with { Epoch = report.Epoch, Members = report.Members, LastLeft = left });
         }
 
         foreach (ClusterOperation operation in view.State.Open)

@@ -121,6 +121,7 @@ internal static class ReplicaBalance
         foreach (BoardShard shard in from.Shards)
         {
             double distance = Math.Abs(shard.WeighedBytes - bytes) + (shard.Leader == from ? BoardShard.NoiseBytes : 0);
+            if (distance < least && shard.Record.LastLeft == to.Id) distance += 2 * BoardShard.NoiseBytes; // Rather not the one that came from there.
             if (distance < least && shard.WeighedBytes <= maxBytes && Obstacle(shard, from, to) is null) (best, least) = (shard, distance);
         }
 

@@ -10,6 +10,9 @@ public sealed record ShardRecord(GroupId Id, HashRange Range, ShardEpoch Epoch, 
     /// <summary>Splits cut at multiples of this, so that the upper 40 bits of a hash are enough to find its shard.</summary>
     public const ulong CutStep = 1 << 24;
 
+    /// <summary>The node that a voter left last; default if none has.</summary>
+    public NodeId LastLeft { get; init; }
+
     public ImmutableArray<Member> Voters => Members.Incoming.Voters;
 
     public ImmutableArray<Member> Learners => Members.Incoming.Learners;

@@ -10,7 +10,7 @@ namespace RaftKv.Controller;
 /// settings:  replicas u32 | max shard bytes u64 | split load u64 | down after ms u64 | balance u8
 /// node:      facts | state u8 | joined at u64 | has moved u8
 /// facts:     name (text) | disk id u64 | peer address (text) | client url (text) | zone (text) | capacity u64 | election priority u8
-/// shard:     id u64 | start u64 | end u64 | epoch 2 × u64 | configuration | keyspace u32
+/// shard:     id u64 | start u64 | end u64 | epoch 2 × u64 | configuration | keyspace u32 | node left last u64
 /// operation: kind u8 | reason u8 | id u64 | state u8 | shard u64 | epoch 2 × u64 | from u64 | to u64 | at u64 | child u64 | note (text)
 ///            | request id u64 | started ms u64 | ended ms u64
 /// </code>
@@ -160,8 +160,12 @@ public static class StateCodec
         writer.Epoch(shard.Epoch);
         ConfigurationCodec.Write(writer, shard.Members);
         writer.U32(shard.Keyspace);
+        writer.U64(shard.LastLeft.Value);
     }
 
     private static ShardRecord ReadShard(ref ByteReader reader) =>
-        new(reader.Group(), Kv.ShardMeta.ReadRange(ref reader), reader.Epoch(), ConfigurationCodec.Read(ref reader), reader.U32());
+        new(reader.Group(), Kv.ShardMeta.ReadRange(ref reader), reader.Epoch(), ConfigurationCodec.Read(ref reader), reader.U32())
+        {
+            LastLeft = reader.Node(),
+        };
 }

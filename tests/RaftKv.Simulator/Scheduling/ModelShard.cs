@@ -80,6 +80,7 @@ internal sealed class ModelShard(ShardRecord record)
         {
             Epoch = Record.Epoch with { ConfVersion = Record.Epoch.ConfVersion + 1 },
             Members = new Configuration(new([.. voters], [.. learners]), ConfigurationHalf.Empty, Record.Members.Highest),
+            LastLeft = Record.VotesOn(from) ? from : Record.LastLeft,
         };
         if (Leader == from) Leader = default;
     }
