@@ -59,7 +59,7 @@ internal sealed class ManyKeysClient(World world, SplitMix random)
                 Send(part.Request, part.Hash, isKeyed || part.Operation == KvOperation.GetMany, answer =>
                 {
                     plan.OnAnswer(part, answer);
-                    if (part.Operation == KvOperation.Batch && answer.Error is null && !answer.IsMisrouted) written.Add((part, answer));
+                    if (part.Operation == KvOperation.Batch && answer.Error is null && !MayHaveMoved(answer)) written.Add((part, answer));
                     if (--waiting == 0) Ask();
                 });
             }
@@ -200,6 +200,10 @@ internal sealed class ManyKeysClient(World world, SplitMix random)
         < 5 => RegisterRequest.Delete,
         _ => RegisterRequest.Put(world.TakeValue()),
     };
+
+    /// <summary>An item that reached the wrong half of a split has no first result: its repetition may be the first to be applied.</summary>
+    private bool MayHaveMoved(KvResponse answer) =>
+        answer.IsMisrouted || (world.Cluster is not null && answer.Items.Any(item => item.Error == ErrorCode.OutcomeUnknown));
 
     private bool IsKeyed() => random.Below(100) < world.Options.KeyedPercent;
 
