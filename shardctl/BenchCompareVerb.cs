@@ -19,6 +19,10 @@ internal static class BenchCompareVerb
     [
         new(PutsSuite.Name, "puts beside the peer's, with and without idempotency keys", HasPeer: true, PutsSuite.RunAsync),
         new(GetsSuite.Name, "linearizable gets beside the peer's", HasPeer: true, GetsSuite.RunAsync),
+        new(GrpcSuite.Puts, "puts over gRPC beside etcd's", HasPeer: true, GrpcSuite.RunPutsAsync),
+        new(GrpcSuite.Gets, "linearizable ranges of one key over gRPC beside etcd's", HasPeer: true, GrpcSuite.RunGetsAsync),
+        new(PrefixSuite.Name, "time and memory to read many keys by prefix, beside etcd's", HasPeer: true, PrefixSuite.RunAsync),
+        new(MemorySuite.Name, "resident memory with many keys, beside etcd's", HasPeer: true, MemorySuite.RunAsync),
         new(ShardsSuite.Name, "puts to 64 shards beside one", HasPeer: false, ShardsSuite.RunAsync),
         new(IdleSuite.Name, "CPU and memory of clusters without clients, beside the peer's", HasPeer: true, IdleSuite.RunAsync),
         new(KillsSuite.Name, "how long writes stop after kill -9 of a leader, beside etcd's", HasPeer: true, KillsSuite.RunAsync),
@@ -40,13 +44,16 @@ internal static class BenchCompareVerb
     private static readonly Option<int> s_kills = BenchVerb.Whole("--kills", "How many leaders to kill, of each system.", 20);
     private static readonly Option<double> s_idleSeconds = BenchVerb.Seconds("--idle-seconds", "How long to watch idle clusters, after as long a rest.", 60);
     private static readonly Option<double> s_allocationSeconds = BenchVerb.Seconds("--allocation-seconds", "How long to count allocations.", 60);
+    private static readonly Option<int> s_prefixKeys = BenchVerb.Whole("--prefix-keys", "How many keys to read by prefix.", 100_000);
+    private static readonly Option<int> s_memoryKeys = BenchVerb.Whole("--memory-keys", "With how many keys to measure memory.", 1_000_000);
     private static readonly Option<int> s_seed = BenchVerb.Whole("--seed", "Equal seeds draw equal requests.", 1);
 
     public static Command Create(Screen screen)
     {
-        Command command = new("compare", "Start three RaftKv nodes and three servers of a peer on this machine and measure one beside the other. Never both at once; all of it takes some 45 minutes.")
+        Command command = new("compare", "Start three RaftKv nodes and three servers of a peer on this machine and measure one beside the other. Never both at once; all of it takes some 70 minutes.")
         {
-            s_benches, s_peer, s_etcd, s_directory, s_rounds, s_seconds, s_warmUp, s_kills, s_idleSeconds, s_allocationSeconds, s_seed, GlobalOptions.Output,
+            s_benches, s_peer, s_etcd, s_directory, s_rounds, s_seconds, s_warmUp, s_kills, s_idleSeconds, s_allocationSeconds,
+            s_prefixKeys, s_memoryKeys, s_seed, GlobalOptions.Output,
         };
         command.SetAction(async (result, _) =>
         {
@@ -124,9 +131,13 @@ internal static class BenchCompareVerb
     {
         return new CompareSettings(
             AtLeastOne(s_rounds), Positive(s_seconds), WarmUp(), AtLeastOne(s_kills), Positive(s_idleSeconds), Positive(s_allocationSeconds),
+            Keys(s_prefixKeys), Keys(s_memoryKeys),
             result.GetValue(s_seed), directory, NodeProgramFile.Find(Environment.GetEnvironmentVariable(NodeProgramFile.Variable)), Peer: null);
 
         int AtLeastOne(Option<int> option) => result.GetValue(option) is > 0 and var number ? number : throw new CommandException(ExitCode.Usage, $"{option.Name} {result.GetValue(option)}: must be at least 1");
+        int Keys(Option<int> option) => result.GetValue(option) is > 0 and <= LoadPlan.MaxKeys and var keys
+            ? keys
+            : throw new CommandException(ExitCode.Usage, $"{option.Name} {result.GetValue(option)}: must be from 1 to {LoadPlan.MaxKeys}");
         TimeSpan WarmUp() => result.GetValue(s_warmUp) is >= 0 and <= LoadPlan.MaxSeconds and var seconds
             ? TimeSpan.FromSeconds(seconds)
             : throw new CommandException(ExitCode.Usage, string.Create(CultureInfo.InvariantCulture, $"{s_warmUp.Name} {result.GetValue(s_warmUp)}: must be from 0 to {LoadPlan.MaxSeconds}"));

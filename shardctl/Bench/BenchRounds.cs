@@ -27,13 +27,13 @@ internal sealed class BenchRounds(CompareSettings settings, StepProgress progres
         }
     }
 
-    /// <summary>Writes every key of the case's plan, through the leader of its cluster.</summary>
-    public async Task FillAsync(BenchCase filled)
+    /// <summary>Writes every key of the plan, through the leader of the cluster.</summary>
+    public async Task FillAsync(BenchCluster cluster, LoadPlan plan)
     {
-        progress.Step($"writing the keys of {filled.Cluster.Name}");
-        await SwitchToAsync(filled.Cluster);
-        BenchServer leader = await filled.Cluster.LeaderAsync(cancellation);
-        await LoadRun.FillAsync(filled.Plan with { Endpoints = [leader.EndpointFor(filled.Plan.Protocol)], Seed = settings.Seed }, progress.Detail, cancellation);
+        progress.Step($"writing the keys of {cluster.Name}");
+        await SwitchToAsync(cluster);
+        BenchServer leader = await cluster.LeaderAsync(cancellation);
+        await LoadRun.FillAsync(plan with { Endpoints = [leader.EndpointFor(plan.Protocol)], Seed = settings.Seed }, progress.Detail, cancellation);
     }
 
     /// <summary>Runs every case once in each round. Every other round goes through them backwards.</summary>
@@ -71,7 +71,8 @@ internal sealed class BenchRounds(CompareSettings settings, StepProgress progres
         static long FailuresOf(LoadOutput load) => load.Refused.Values.Sum() + load.Unknown.Values.Sum() + load.FailedGets.Values.Sum();
     }
 
-    private async Task SwitchToAsync(BenchCluster cluster)
+    /// <summary>Stops the processes of the cluster that runs, and lets those of this one go on.</summary>
+    public async Task SwitchToAsync(BenchCluster cluster)
     {
         if (_running == cluster) return;
         _running?.Pause();

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using RaftKv.Bench.Meters;
 
 namespace RaftKv.Shardctl.Bench;
 
@@ -19,7 +20,8 @@ internal sealed record EnvironmentOutput(
 /// <summary>One bench. It has the lists that belong to it; the others are null.</summary>
 internal sealed record BenchOutput(
     string Bench, string Title, ImmutableArray<FindingOutput> Findings, ImmutableArray<CaseOutput>? Loads = null, ImmutableArray<IdleOutput>? Idle = null,
-    ImmutableArray<KillsOutput>? Kills = null, ImmutableArray<AllocationOutput>? Allocations = null);
+    ImmutableArray<KillsOutput>? Kills = null, ImmutableArray<AllocationOutput>? Allocations = null,
+    ImmutableArray<PrefixOutput>? Prefix = null, ImmutableArray<MemoryOutput>? Memory = null);
 
 /// <summary>A figure that has a goal.</summary>
 /// <param name="Goal">In words.</param>
@@ -60,3 +62,17 @@ internal sealed record KillsOutput(string System, int Shards, int Clients, Sprea
 
 /// <summary>What a put allocates on the managed heap.</summary>
 internal sealed record AllocationOutput(string Load, double PutsPerSecond, double? LeaderBytesPerPut, ImmutableArray<double?> FollowerBytesPerPut);
+
+/// <summary>Reads of many keys by their prefix, in several rounds.</summary>
+/// <param name="Ratio">Speed as a multiple of etcd's, taken within each round.</param>
+/// <param name="ResidentBeforeBytes">Of the leader, before the first read.</param>
+/// <param name="PeakResidentBytes">Of the leader, since it started.</param>
+internal sealed record PrefixOutput(
+    string System, SpreadOutput? MeanMicros, SpreadOutput? Ratio, long ResidentBeforeBytes, long PeakResidentBytes, ImmutableArray<PrefixRoundOutput> Rounds);
+
+/// <summary>One round of <see cref="PrefixOutput"/>.</summary>
+internal sealed record PrefixRoundOutput(int Reads, double MeanMicros, long ResidentBeforeBytes, long PeakResidentBytes);
+
+/// <summary>A cluster that holds many keys.</summary>
+/// <param name="Failures">Of the reads before the measurement.</param>
+internal sealed record MemoryOutput(string System, ImmutableArray<ProcessMemory> Servers, long Failures);

@@ -8,11 +8,14 @@ namespace RaftKv.Shardctl.Bench;
 /// <param name="Kills">How many leaders of each system are killed; ≥ 1.</param>
 /// <param name="IdleTime">How long an idle cluster is watched, after it was left alone for the same time.</param>
 /// <param name="AllocationTime">How long allocations are counted.</param>
+/// <param name="PrefixKeys">How many keys are read by their prefix.</param>
+/// <param name="MemoryKeys">How many keys the servers hold when their memory is measured.</param>
 /// <param name="Directory">Absolute. Everything is kept in it, and is deleted at the end.</param>
 /// <param name="NodeProgram">raftkv-node.</param>
 /// <param name="Peer">Null when RaftKv is measured alone.</param>
 internal sealed record CompareSettings(
-    int Rounds, TimeSpan Duration, TimeSpan WarmUp, int Kills, TimeSpan IdleTime, TimeSpan AllocationTime, int Seed, string Directory, string NodeProgram, Peer? Peer)
+    int Rounds, TimeSpan Duration, TimeSpan WarmUp, int Kills, TimeSpan IdleTime, TimeSpan AllocationTime, int PrefixKeys, int MemoryKeys,
+    int Seed, string Directory, string NodeProgram, Peer? Peer)
 {
     public const string RaftKv = "raftkv";
 
@@ -20,4 +23,7 @@ internal sealed record CompareSettings(
     public RaftKvCluster NewRaftKv(int shards, string name = RaftKv) => new(name, NodeProgram, Path.Combine(Directory, name.Replace(' ', '-')), shards);
 
     public BenchCluster? NewPeer() => Peer?.NewCluster(Path.Combine(Directory, Peer.Name));
+
+    /// <summary>For benches of etcd's API, which the other peers do not speak. Null unless the peer is etcd.</summary>
+    public BenchCluster? NewEtcd() => Peer?.Name == Peer.Etcd ? NewPeer() : null;
 }

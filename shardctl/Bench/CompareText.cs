@@ -24,6 +24,8 @@ internal static class CompareText
         if (bench.Idle is { } idle) screen.Table(["system", "shards", "of a core", "resident MiB", "allocated KiB/s", "garbage collector"], [.. idle.Select(Row)]);
         if (bench.Kills is { } kills) screen.Table(["system", "shards", "clients", "median ms", "shortest", "longest", "all, in order"], [.. kills.Select(Row)]);
         if (bench.Allocations is { } allocations) screen.Table(["load", "puts/s", "leader B/put", "followers B/put"], [.. allocations.Select(Row)]);
+        if (bench.Prefix is { } prefix) screen.Table(["system", "reads", "ms a read", "speed ratio", "leader's MiB before", "at its peak"], [.. prefix.Select(Row)]);
+        if (bench.Memory is { } memory) screen.Table(["system", "resident MiB", "of that anonymous", "peak MiB", "failed"], [.. memory.Select(Row)]);
         screen.Line();
         foreach (FindingOutput finding in bench.Findings) Show(screen, finding);
     }
@@ -37,7 +39,7 @@ internal static class CompareText
     private static Cell[] Row(CaseOutput one) =>
     [
         one.Load, new(one.System, "bold"), Text(one.OperationsPerSecond), Text(one.Ratio), Millis(one.P50Micros), Millis(one.P99Micros), Text(one.P99Ratio), Text(one.CpuMicrosPerOperation),
-        Text(one.ClientCpuMicrosPerOperation), Text(one.DeviceBytesPerOperation), Text(one.LogSyncsPerOperation), Text(one.OthersBusyCores), one.Failures == 0 ? "0" : new Cell($"{one.Failures}", "red"),
+        Text(one.ClientCpuMicrosPerOperation), Text(one.DeviceBytesPerOperation), Text(one.LogSyncsPerOperation), Text(one.OthersBusyCores), Failed(one.Failures),
     ];
 
     private static Cell[] Row(IdleOutput one) =>
@@ -55,6 +57,21 @@ internal static class CompareText
 
     private static Cell[] Row(AllocationOutput one) =>
         [one.Load, Figures.Text(one.PutsPerSecond), Figures.Text(one.LeaderBytesPerPut), string.Join(' ', one.FollowerBytesPerPut.Select(bytes => Figures.Text(bytes)))];
+
+    private static Cell[] Row(PrefixOutput one) =>
+    [
+        new(one.System, "bold"), $"{one.Rounds.Sum(round => round.Reads)}", Millis(one.MeanMicros), Text(one.Ratio),
+        Figures.Mebibytes(one.ResidentBeforeBytes), Figures.Mebibytes(one.PeakResidentBytes),
+    ];
+
+    private static Cell[] Row(MemoryOutput one) =>
+    [
+        new(one.System, "bold"), string.Join(' ', one.Servers.Select(server => Figures.Mebibytes(server.ResidentBytes))),
+        string.Join(' ', one.Servers.Select(server => Figures.Mebibytes(server.AnonymousBytes))),
+        string.Join(' ', one.Servers.Select(server => Figures.Mebibytes(server.PeakResidentBytes))), Failed(one.Failures),
+    ];
+
+    private static Cell Failed(long failures) => failures == 0 ? "0" : new Cell($"{failures}", "red");
 
     private static string Text(SpreadOutput? spread) => Text(spread, Figures.Text);
 

@@ -8,7 +8,7 @@ public static class KeySpace
 {
     public const int KeyBytes = 16;
 
-    private static ReadOnlySpan<byte> Prefix => "bench-"u8;
+    internal static ReadOnlySpan<byte> Prefix => "bench-"u8;
 
     /// <param name="into"><see cref="KeyBytes"/> long.</param>
     /// <param name="number">≥ 0.</param>

@@ -16,6 +16,9 @@ internal abstract class BenchCluster(string name, string directory) : IAsyncDisp
     private static readonly TimeSpan SettleTime = TimeSpan.FromMilliseconds(1200);
     private bool _isPaused;
 
+    /// <summary>The last settled leader. It is forgotten after a start or a pause, because an election may follow.</summary>
+    private BenchServer? _leader;
+
     /// <summary>What it is called in the tables.</summary>
     public string Name => name;
 
@@ -56,7 +59,7 @@ internal abstract class BenchCluster(string name, string directory) : IAsyncDisp
     /// <summary>Waits until leadership has settled, and returns the leader. If there are several groups, it is the first group's.</summary>
     public async Task<BenchServer> LeaderAsync(CancellationToken cancellation)
     {
-        BenchServer? last = null;
+        BenchServer? last = _leader;
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         limit.CancelAfter(StartPatience);
         try
@@ -64,7 +67,7 @@ internal abstract class BenchCluster(string name, string directory) : IAsyncDisp
             while (true)
             {
                 BenchServer? now = await LookForLeaderAsync(limit.Token);
-                if (now is not null && now == last) return now;
+                if (now is not null && now == last) return _leader = now;
                 last = now;
                 await Task.Delay(now is null ? LookInterval : SettleTime, limit.Token);
             }
@@ -78,6 +81,7 @@ internal abstract class BenchCluster(string name, string directory) : IAsyncDisp
     /// <summary>Waits until every server says that it is ready, and the cluster takes writes.</summary>
     public async Task WaitReadyAsync(CancellationToken cancellation)
     {
+        _leader = null;
         using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         limit.CancelAfter(StartPatience);
         try

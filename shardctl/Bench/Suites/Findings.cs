@@ -11,6 +11,8 @@ internal static class Findings
     public static FindingOutput Throughput(CaseOutput one, double goal) =>
         new($"{one.Load}: ops/s to {one.ComparedWith}", one.Ratio?.Median, $"≥ {goal}", one.Ratio?.Median >= goal);
 
-    public static IEnumerable<FindingOutput> ThroughputAndTail(CaseOutput one) =>
-        [Throughput(one), new FindingOutput($"{one.Load}: p99 to {one.ComparedWith}", one.P99Ratio?.Median, "≤ 1", one.P99Ratio?.Median <= 1)];
+    public static IEnumerable<FindingOutput> ThroughputAndTail(CaseOutput one) => ThroughputAndTail(one, ThroughputGoal);
+
+    public static IEnumerable<FindingOutput> ThroughputAndTail(CaseOutput one, double goal) =>
+        [Throughput(one, goal), new FindingOutput($"{one.Load}: p99 to {one.ComparedWith}", one.P99Ratio?.Median, "≤ 1", one.P99Ratio?.Median <= 1)];
 }

@@ -15,7 +15,7 @@ internal static class GetsSuite
         BenchRounds rounds = new(settings, progress, cancellation);
         await rounds.StartAsync(peer is null ? [raftKv] : [peer, raftKv]);
         BenchCase[] all = [.. CasesOf(peer, raftKv, 64), .. CasesOf(peer, raftKv, 256)];
-        foreach (BenchCase one in all.DistinctBy(one => one.Cluster)) await rounds.FillAsync(one);
+        foreach (BenchCase one in all.DistinctBy(one => one.Cluster)) await rounds.FillAsync(one.Cluster, one.Plan);
         ImmutableArray<CaseOutput> cases = await rounds.RunAsync(all);
         IEnumerable<CaseOutput> besidePeer = settings.Peer is { HasGoals: true } ? cases.Where(one => one.ComparedWith is not null) : [];
         return new BenchOutput(Name, "linearizable gets, one shard, at the leader", [.. besidePeer.Select(one => Findings.Throughput(one))], cases);

@@ -20,4 +20,7 @@ internal static class Loads
 
     /// <summary>Clients share a few connections, as streams of HTTP/2.</summary>
     public static LoadPlan Shared(LoadProtocol protocol, int clients, int connections = FewConnections) => Own(protocol, clients) with { Connections = connections };
+
+    /// <summary>Writes this many keys over gRPC, with enough clients to be done soon.</summary>
+    public static LoadPlan Filling(int keys) => Shared(LoadProtocol.EtcdGrpc, clients: 256) with { Keys = keys };
 }

@@ -17,7 +17,7 @@ internal static class PutsSuite
         await rounds.StartAsync(peer is null ? [raftKv] : [peer, raftKv]);
         ImmutableArray<CaseOutput> cases = await rounds.RunAsync([.. CasesOf(peer, raftKv, 64), .. CasesOf(peer, raftKv, 256)]);
         IEnumerable<CaseOutput> besidePeer = settings.Peer is { HasGoals: true } ? cases.Where(one => one.ComparedWith is not null && !one.Rounds[0].IdempotencyKeys) : [];
-        return new BenchOutput(Name, "puts, one shard, at the leader", [.. besidePeer.SelectMany(Findings.ThroughputAndTail)], cases);
+        return new BenchOutput(Name, "puts, one shard, at the leader", [.. besidePeer.SelectMany(one => Findings.ThroughputAndTail(one))], cases);
     }
 
     private static IEnumerable<BenchCase> CasesOf(BenchCluster? peer, BenchCluster raftKv, int clients)

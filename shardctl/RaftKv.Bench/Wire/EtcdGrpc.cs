@@ -11,10 +11,11 @@ namespace RaftKv.Bench.Wire;
 /// <param name="authority">The endpoint, as <c>host:port</c>.</param>
 internal sealed class EtcdGrpc(string authority, int slots) : Http2Wire(slots)
 {
+    public const string RangePath = "/etcdserverpb.KV/Range";
     private const int PrefixBytes = 5;
     private static readonly HeaderField s_post = HeaderField.Of(":method", "POST");
     private static readonly HeaderField s_scheme = HeaderField.Of(":scheme", "http");
-    private static readonly HeaderField s_range = HeaderField.Of(":path", "/etcdserverpb.KV/Range");
+    private static readonly HeaderField s_range = HeaderField.Of(":path", RangePath);
     private static readonly HeaderField s_put = HeaderField.Of(":path", "/etcdserverpb.KV/Put");
     private static readonly HeaderField s_contentType = HeaderField.Of("content-type", "application/grpc");
     private static readonly HeaderField s_trailers = HeaderField.Of("te", "trailers");
@@ -61,7 +62,7 @@ internal sealed class EtcdGrpc(string authority, int slots) : Http2Wire(slots)
         return new Answer(slot, s_definite.Contains(code) ? AnswerKind.Refused : AnswerKind.Unknown, reason);
     }
 
-    private static RangeResponse RangeOf(ReadOnlySpan<byte> message)
+    public static RangeResponse RangeOf(ReadOnlySpan<byte> message)
     {
         try
         {
@@ -73,7 +74,7 @@ internal sealed class EtcdGrpc(string authority, int slots) : Http2Wire(slots)
         }
     }
 
-    private static void AddMessage(ByteQueue to, IMessage message)
+    public static void AddMessage(ByteQueue to, IMessage message)
     {
         int size = message.CalculateSize();
         Span<byte> bytes = to.GetSpan(PrefixBytes + size)[..(PrefixBytes + size)];
@@ -83,7 +84,7 @@ internal sealed class EtcdGrpc(string authority, int slots) : Http2Wire(slots)
         to.Advance(bytes.Length);
     }
 
-    private static ReadOnlySpan<byte> MessageIn(ReadOnlySpan<byte> body)
+    public static ReadOnlySpan<byte> MessageIn(ReadOnlySpan<byte> body)
     {
         bool isOne = body.Length >= PrefixBytes && body[0] == 0 && BinaryPrimitives.ReadInt32BigEndian(body[1..]) == body.Length - PrefixBytes;
         return isOne ? body[PrefixBytes..] : throw new WireException("bad-message");

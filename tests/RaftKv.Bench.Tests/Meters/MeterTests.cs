@@ -6,6 +6,14 @@ namespace RaftKv.Bench.Tests.Meters;
 public sealed class MeterTests
 {
     [Fact]
+    public void Memory_is_read_from_the_status_of_a_process()
+    {
+        Assert.Equal(new ProcessMemory(2048, 1024, 3072), ProcessMemory.Parse(["Name:\tx", "VmHWM:\t  3 kB", "VmRSS:\t  2 kB", "RssAnon:\t  1 kB"]));
+        Assert.True(ProcessMemory.Read(Environment.ProcessId).AnonymousBytes > 0);
+        Assert.Throws<LoadException>(() => ProcessMemory.Read(int.MaxValue));
+    }
+
+    [Fact]
     public void A_process_is_read_from_its_stat_whatever_its_name()
     {
         const string Stat = "24686 (a) b (c) S 1 24686 24686 0 -1 4194560 17 18 19 20 150 25 23 24 20 0 32 0 1297 4096000 321 18446744073709551615 1 1 0 0 0 0 0 4096 17663 0 0 0 17 1 0 0 0 0 0\n";

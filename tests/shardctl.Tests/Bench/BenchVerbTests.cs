@@ -107,9 +107,11 @@ public sealed class BenchVerbTests : IAsyncDisposable
         Shardctl.Complained(await Shardctl.RunAsync("bench", "--endpoints", Endpoint), ExitCode.CannotConnect, $"cannot connect to {Endpoint}");
 
     [Theory]
-    [InlineData("there is no bench 'nope'; there are puts, gets, shards, idle, kills, allocations", "nope")]
+    [InlineData("there is no bench 'nope'; there are puts, gets, grpc-puts, grpc-gets, prefix, memory, shards, idle, kills, allocations", "nope")]
     [InlineData("--rounds 0: must be at least 1", "--rounds", "0")]
     [InlineData("--warm-up -1: must be from 0 to", "--warm-up", "-1")]
+    [InlineData("--prefix-keys 0: must be from 1 to", "--prefix-keys", "0")]
+    [InlineData("--memory-keys 100000001: must be from 1 to 100000000", "--memory-keys", "100000001")]
     [InlineData("--kills 0: must be at least 1", "--kills", "0")]
     [InlineData("--idle-seconds 0: must be above 0", "--idle-seconds", "0")]
     [InlineData("there is no such directory", "--dir", "/no/such/directory")]

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using System.Text;
+using RaftKv.Bench;
 using RaftKv.Bench.Meters;
 using RaftKv.Shardctl.Bench;
 using RaftKv.Shardctl.Bench.Servers;
@@ -10,6 +11,7 @@ namespace RaftKv.Shardctl.Tests.Bench;
 /// <summary>How a comparison's rounds become its table and findings.</summary>
 public sealed class CompareTests
 {
+    private const long Mebi = 1024 * 1024;
     private static readonly BenchCase Base = new("64 clients", new NamedCluster("etcd"), Sample.Plan);
     private static readonly BenchCase Compared = new("64 clients", new NamedCluster("raftkv"), Sample.Plan) { ComparedWith = Base };
 
@@ -117,6 +119,44 @@ public sealed class CompareTests
     public void What_is_not_known_of_one_follower_reaches_no_goal_of_the_followers() => Assert.Equal(
         [true, false, true, false, false],
         AllocationsSuite.Judge(new AllocationOutput("alone", 1_000, 2_000, [400, null]), new AllocationOutput("crowded", 1_000, 2_000, [400, 300])).Select(finding => finding.IsReached == true));
+
+    [Fact]
+    public void Over_grpc_both_systems_get_the_same_load()
+    {
+        BenchCase[] own = [.. GrpcSuite.CasesOf(Base.Cluster, Compared.Cluster, 64, readShare: 1).Where(one => one.Cluster == Compared.Cluster)];
+        Assert.Equal([64, Loads.FewConnections], own.Select(one => one.Plan.Connections));
+        Assert.All(own, one => Assert.Equal((LoadProtocol.EtcdGrpc, 1.0), (one.Plan.Protocol, one.Plan.ReadShare)));
+        Assert.All(own, one => Assert.Equal((Base.Cluster, one.Plan), (one.ComparedWith!.Cluster, one.ComparedWith.Plan)));
+    }
+
+    [Theory]
+    [InlineData(2_000, true)]
+    [InlineData(1_900, false)]
+    public void Over_grpc_the_goal_is_twice_the_throughput_at_no_worse_tail(int puts, bool isReached) =>
+        Assert.Equal([isReached, true], GrpcSuite.Judge([Summarise([1_000], [puts])]).Select(finding => finding.IsReached == true));
+
+    [Fact]
+    public void A_read_by_prefix_is_judged_by_its_speed_in_each_round_and_by_the_highest_peak()
+    {
+        PrefixRoundOutput[] own = [new(5, 100_000, 100 * Mebi, 200 * Mebi), new(4, 200_000, 200 * Mebi, 500 * Mebi)];
+        PrefixRoundOutput etcd = new(3, 300_000, 150 * Mebi, 400 * Mebi);
+        BenchOutput bench = PrefixSuite.Report(Sample.Plan, own, [etcd, etcd]);
+        Assert.Equal([(2.25, true), (1.25, false)], bench.Findings.Select(finding => (finding.Value!.Value, finding.IsReached == true)));
+        Assert.Matches(@"raftkv +9 +150 \(100-200\) +2.25 \(1.50-3.00\) +100 +500\n", Shown(screen => CompareText.Show(screen, bench)));
+        Assert.Empty(PrefixSuite.Report(Sample.Plan, own, etcd: null).Findings);
+    }
+
+    [Theory]
+    [InlineData(399, true)]
+    [InlineData(400, false)]
+    public void The_largest_node_is_to_need_less_than_half_the_memory_of_etcd(int largest, bool isReached)
+    {
+        MemoryOutput own = new("raftkv", [new(200 * Mebi, 100 * Mebi, 300 * Mebi), new(largest * Mebi, 150 * Mebi, 500 * Mebi)], 0);
+        BenchOutput bench = MemorySuite.Report(Sample.Plan, own, new MemoryOutput("etcd", [new(800 * Mebi, Mebi, 900 * Mebi)], 0));
+        Assert.Equal(isReached, Assert.Single(bench.Findings).IsReached);
+        Assert.Matches($"raftkv +200 {largest} +100 150 +300 500 +0\n", Shown(screen => CompareText.Show(screen, bench)));
+        Assert.Empty(MemorySuite.Report(Sample.Plan, own, etcd: null).Findings);
+    }
 
     private static CaseOutput Summarise(int[] basePuts, int[] puts) => BenchRounds.Summarise(Compared, new Dictionary<BenchCase, List<LoadOutput>>
     {

@@ -1,0 +1,43 @@
+using RaftKv.Bench;
+using RaftKv.Bench.Meters;
+using RaftKv.Shardctl.Bench.Servers;
+
+namespace RaftKv.Shardctl.Bench.Suites;
+
+/// <summary>Resident memory of servers that hold many keys: RaftKv, then etcd. Each is measured once, because writing takes minutes.</summary>
+/// <remarks>Random keys are read before the measurement. Otherwise RaftKv's cache would be empty, which it is not in use.</remarks>
+internal static class MemorySuite
+{
+    public const string Name = "memory";
+    private const double MaxShareOfEtcd = 0.5;
+
+    public static async Task<BenchOutput> RunAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
+    {
+        LoadPlan plan = Loads.Filling(settings.MemoryKeys);
+        MemoryOutput raftKv = await MeasureAsync(settings.NewRaftKv(shards: 1), plan, settings, progress, cancellation);
+        MemoryOutput? etcd = settings.NewEtcd() is { } cluster ? await MeasureAsync(cluster, plan, settings, progress, cancellation) : null;
+        return Report(plan, raftKv, etcd);
+    }
+
+    internal static BenchOutput Report(LoadPlan plan, MemoryOutput raftKv, MemoryOutput? etcd)
+    {
+        string title = $"{plan.Keys} keys with values of {plan.ValueBytes} bytes, written once and then read at random at every server";
+        if (etcd is null) return new BenchOutput(Name, title, [], Memory: [raftKv]);
+        double share = (double)raftKv.Servers.Max(server => server.ResidentBytes) / etcd.Servers.Max(server => server.ResidentBytes);
+        FindingOutput finding = new("largest server's resident memory to etcd's", LoadOutput.Round(share), $"< {MaxShareOfEtcd}", share < MaxShareOfEtcd);
+        return new BenchOutput(Name, title, [finding], Memory: [etcd, raftKv]);
+    }
+
+    private static async Task<MemoryOutput> MeasureAsync(
+        BenchCluster cluster, LoadPlan plan, CompareSettings settings, StepProgress progress, CancellationToken cancellation)
+    {
+        await using (cluster)
+        {
+            BenchRounds rounds = new(settings with { Rounds = 1 }, progress, cancellation);
+            await rounds.StartAsync(cluster);
+            await rounds.FillAsync(cluster, plan);
+            CaseOutput reads = (await rounds.RunAsync([new BenchCase("reading", cluster, plan with { ReadShare = 1 }, IsSpread: true)]))[0];
+            return new MemoryOutput(cluster.Name, [.. cluster.Servers.Select(server => ProcessMemory.Read(server.ProcessId))], reads.Failures);
+        }
+    }
+}
