@@ -5,7 +5,7 @@
 #   tests/run.sh SUITE...     builds and runs these test programs only, e.g. RaftKv.Raft.Tests
 #
 # Variables: SIM_SEEDS (200) seeds for the simulator; SUITE_TIMEOUT (600) seconds for each program; CI=true makes a test
-# that could not run a failure.
+# that could not run a failure; INSTALL_TOOLS=true installs the tools that tests use, beside the build.
 #
 # Prints a line per stage. The closing lines name each test that failed, "failed: <test>: <message>" (its beginning), and each
 # that could not run, "not run: <reason> (<test>)"; the last line is always "N passed, N failed". Exits 0 only when nothing failed.
@@ -174,9 +174,22 @@ settle() {
   [ "$here_failed" -eq 0 ] || { tail -n 200 "$log"; echo "$name FAILED${why:+ ($why)}, see $log"; }
 }
 
-build() { dotnet build "$1" --configuration Release --verbosity quiet --property:RestoreLockedMode=true; }
+# The SDK's programs live too briefly to win back what profiling themselves costs.
+sdk() { DOTNET_TieredPGO=0 dotnet "$@"; }
 
-format() { dotnet format RaftKv.sln --verify-no-changes --no-restore; }
+build() { sdk build "$1" --configuration Release --verbosity quiet --property:RestoreLockedMode=true; }
+
+# Whitespace only. The build enforces style and analyzers, and UsingOrderTests the order of usings.
+format() { sdk format whitespace . --folder --exclude artifacts --verify-no-changes; }
+
+# If something cannot be installed, the tests that need it say so.
+install_tools() { [ "${INSTALL_TOOLS:-}" != true ] || tests/deps.sh test || echo "not everything could be installed; going on without it"; }
+
+compile_node() { sdk publish node/RaftKv.Node --configuration Release --verbosity quiet --property:ReleaseFor=tests; }
+
+# process_suite NAME: a suite that starts processes. Most of them live for seconds, and would spend a quarter of their CPU time on optimizing
+# code that they hardly run again. So a method is optimized after 4,096 calls (the variable is hexadecimal), and without profiling.
+process_suite() { DOTNET_TieredPGO=0 DOTNET_TC_CallCountThreshold=1000 suite "$1"; }
 
 # By project, not by what lies in artifacts/: so a suite that was not built is seen, and a removed one is not run.
 all_suites() {
@@ -190,23 +203,28 @@ run_some() {
   local name
   for name in "$@"; do
     check "build-$name" build "tests/$name" || continue
-    suite "$name"
+    if has_processes "$name"; then process_suite "$name"; else suite "$name"; fi
   done
 }
 
 run_all() {
-  local name
+  local name installing
   check dependencies tests/deps.sh run || return 0
-  check build build RaftKv.sln || return 0
-  check build-DotNextKv build shardctl/Bench/DotNextKv || true # Not in the solution: only a benchmark needs it.
-  # The format takes one core for a minute and more. Suites that start processes and watch their times wait until it is over.
+  install_tools &
+  installing=$!
+  check build build RaftKv.sln || { wait "$installing"; return 0; }
   begin format format
-  for name in $(all_suites); do if ! has_processes "$name"; then suite "$name"; fi; done
+  check build-DotNextKv build shardctl/Bench/DotNextKv || true # Not in the solution: only a benchmark needs it.
   finish format || true
+  wait "$installing"
+  # Suites that start processes and watch their times wait until the node is compiled.
+  begin compile-node compile_node
+  for name in $(all_suites); do if ! has_processes "$name"; then suite "$name"; fi; done
+  if finish compile-node; then export RAFTKV_NODE=$PWD/artifacts/release/tests/publish/RaftKv.Node; fi
   # Those suites wait most of the time, for elections and deadlines.
   compute_all &
   computing=$!
-  for name in $(all_suites); do if has_processes "$name"; then suite "$name"; fi; done
+  for name in $(all_suites); do if has_processes "$name"; then process_suite "$name"; fi; done
   wait "$computing"
   computing=
   add_computed simulator

@@ -51,7 +51,7 @@ found=$(mktemp)
 results=$(mktemp -d)
 trap 'rm -rf "$log" "$found" "$results"' EXIT
 # The usual build runs the analyzers.
-if ! dotnet build tests/RaftKv.Simulator --configuration Release --verbosity quiet --property:Mutants=true --property:RestoreLockedMode=true \
+if ! DOTNET_TieredPGO=0 dotnet build tests/RaftKv.Simulator --configuration Release --verbosity quiet --property:Mutants=true --property:RestoreLockedMode=true \
   --property:RunAnalyzers=false --property:GenerateDocumentationFile=false >"$log" 2>&1; then
   cat "$log"
   echo "0 passed, 1 failed"

@@ -9,7 +9,7 @@ internal sealed class NodeUnderTest(string name, string directory, string initia
     private readonly List<string> _output = [];
     private Process? _process;
 
-    public static string Program { get; } = FindProgram();
+    public static string Program { get; } = Environment.GetEnvironmentVariable("RAFTKV_NODE") ?? FindProgram();
 
     public string Name => name;
 
