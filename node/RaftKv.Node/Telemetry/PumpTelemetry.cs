@@ -51,7 +51,7 @@ internal sealed partial class PumpTelemetry : IPumpObserver, IAsyncDisposable
     public void OnRoleChanged(RaftGroup group, in RoleChange change)
     {
         string to = GroupText.Of(change.To);
-        if (!group.Group.IsController) _metrics.RoleChanged(to);
+        _metrics.RoleChanged(to);
         LogLevel level = change.From == Role.Leader || change.To == Role.Leader ? LogLevel.Information : LogLevel.Debug;
         if (!_logger.IsEnabled(level)) return;
         var (shard, term, index, from, reason) = (group.Group.Value, change.Term.Value, group.LastIndex.Value, GroupText.Of(change.From), GroupText.Of(change.Reason));
@@ -61,7 +61,7 @@ internal sealed partial class PumpTelemetry : IPumpObserver, IAsyncDisposable
     /// <inheritdoc/>
     public void OnLeaderChanged(RaftGroup group)
     {
-        if (!group.Group.IsController) _metrics.LeaderChanged();
+        _metrics.LeaderChanged();
         if (!_logger.IsEnabled(LogLevel.Debug)) return;
         var (shard, term, index, leader) = (group.Group.Value, group.Term.Value, group.LastIndex.Value, group.Leader.Value);
         Later(() => LeaderKnown(shard, term, index, leader));
