@@ -11,7 +11,7 @@ export DOTNET_NOLOGO = 1
 export DOTNET_CLI_TELEMETRY_OPTOUT = 1
 
 .DEFAULT_GOAL := help
-.PHONY: help build up test faults sim sim-scheduler etcd-diff golden mutants bench jepsen jepsen-all soak failover kill-table microbench dist dist-test fmt clean
+.PHONY: help build up test faults sim sim-scheduler etcd-diff golden mutants bench jepsen jepsen-all soak failover changes kill-table microbench dist dist-test fmt clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z][a-z-]*:.*## / { printf "%-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -76,6 +76,11 @@ failover: ## How long writes stop when a leader does, beside etcd: REPS=20, FAUL
 	@tests/deps.sh test
 	@$(MAKE) --no-print-directory build
 	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && exec bin/jepsen-style failover $(if $(REPS),--reps $(REPS)) $(if $(FAULTS),--faults $(FAULTS)) $(if $(SEED),--seed $(SEED)) $(if $(FRESH),--fresh)
+
+changes: ## What clients notice when 1 GiB is split, moved and rebuilt, and of 1,000 small changes: ROUNDS=3; some ten minutes
+	@tests/deps.sh run
+	@$(MAKE) --no-print-directory build
+	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && exec bin/jepsen-style changes $(if $(ROUNDS),--rounds $(ROUNDS))
 
 kill-table: ## Nodes with deliberate faults must be convicted by jepsen-style: MUTANT="AckBeforeSync" for one of them
 	@$(MAKE) --no-print-directory build

@@ -15,6 +15,10 @@ public sealed class ShortRunTests : IDisposable
     public Task Registers_stay_linearizable_while_leaders_are_killed_and_the_network_is_parted() => RunAsync("register", "kill-leader,partition");
 
     [Fact]
+    public Task Registers_stay_linearizable_while_shards_split_and_move_and_a_node_is_replaced() =>
+        RunAsync("register", "split,move,replace-node,kill", nodes: 5);
+
+    [Fact]
     public async Task Nothing_acknowledged_is_lost_when_the_power_of_all_nodes_fails()
     {
         Assert.SkipUnless(Environment.UserName == "root", "needs root");
@@ -29,9 +33,11 @@ public sealed class ShortRunTests : IDisposable
         Assert.DoesNotContain(Directory.EnumerateFileSystemEntries("/sys/class/net").Concat(Directory.EnumerateFileSystemEntries("/run/netns")), path => Path.GetFileName(path).StartsWith($"js{Environment.ProcessId}", StringComparison.Ordinal));
     }
 
-    private async Task RunAsync(string workload, string faults)
+    private async Task RunAsync(string workload, string faults, int nodes = 3)
     {
-        (int exitCode, string output, string error) = await JepsenStyle.RunAsync("run", workload, "--faults", faults, "--time", "13s", "--rate", "200", "--concurrency", "8", "--shards", "2", "--seed", "11", "--out", _directory.FullName);
+        (int exitCode, string output, string error) = await JepsenStyle.RunAsync(
+            "run", workload, "--nodes", $"{nodes}", "--faults", faults, "--time", "13s", "--rate", "200", "--concurrency", "8",
+            "--shards", "2", "--seed", "11", "--out", _directory.FullName);
         Assert.True(exitCode == ExitCode.Valid, output + error);
         Assert.Contains("VALID: ", output, StringComparison.Ordinal);
 

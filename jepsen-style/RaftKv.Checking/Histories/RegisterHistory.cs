@@ -17,11 +17,13 @@ public sealed class RegisterHistory
 {
     private readonly Dictionary<Operation, ClientCall[]> _calls = new(ReferenceEqualityComparer.Instance);
     private readonly ValueNumbers _values;
+    private readonly LastShards _lastShards;
     private readonly List<Operation> _operations = [];
 
     private RegisterHistory(IReadOnlyList<ClientCall> history, ValueNumbers values)
     {
         _values = values;
+        _lastShards = new LastShards(history);
         KeysWithTtl = history.SelectMany(call => call.Operations.Concat(call.Else)).Where(operation => operation.TtlSeconds is not null).Select(operation => operation.Key).ToHashSet(StringComparer.Ordinal);
         foreach (LogicalOperation operation in LogicalRequest.OperationsOf(history)) Add(operation);
         foreach (ClientCall call in history.Where(call => call is { Kind: CallKind.List, Outcome: OutcomeKind.Ok })) AddList(call);
@@ -104,6 +106,7 @@ public sealed class RegisterHistory
 
     private void Keep(Operation operation, ClientCall[] calls)
     {
+        if (_lastShards.HasSplit) operation = operation with { Position = _lastShards.Place(operation.Key, operation.Position) };
         _operations.Add(operation);
         _calls.Add(operation, calls);
     }

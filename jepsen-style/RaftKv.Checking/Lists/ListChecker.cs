@@ -94,7 +94,8 @@ public static class ListChecker
     {
         if (key.LastReturnedBefore(list.Call) is { Asked.Kind: RequestKind.Put } put && item is null && !key.MayBeGoneAfter(put, list))
             return Find($"the list called at {CallText.At(list.Call)} lacks {CallText.Quoted(key.Key)}, whose put had returned {CallText.For(list.Call - put.Return)} before, and which nobody can have deleted since", put.Answer, list);
-        if (key.Shard is not { } shard || !newest.TryGetValue(shard, out KvResult? top) || key.LastUpTo(top.Revision) is not { } last) return null;
+        if ((item?.Position?.Shard ?? key.Shard) is not { } shard) return null;
+        if (!newest.TryGetValue(shard, out KvResult? top) || key.LastUpTo(top.Revision) is not { } last) return null;
         bool isDeleted = last.Asked.Kind == RequestKind.Delete;
         bool isRight = item is null ? isDeleted || key.MayBeGoneAfter(last, list) : item.Revision >= last.Result!.Revision;
         return isRight ? null : Find(
@@ -117,6 +118,7 @@ public static class ListChecker
 
         public string Key { get; } = key;
 
+        /// <summary>The last one that has written it.</summary>
         public ulong? Shard { get; private set; }
 
         /// <summary>Writes that may or may not have happened.</summary>
@@ -131,7 +133,7 @@ public static class ListChecker
                 return;
             }
 
-            Shard ??= write.Result!.Position?.Shard;
+            if (write.Result!.Position is { } position) Shard = Math.Max(Shard ?? 0, position.Shard);
             _byRevision.TryAdd(write.Result!.Revision, write);
             _inRevisions.Add(write);
             _inReturns.Add((write.Return, write));

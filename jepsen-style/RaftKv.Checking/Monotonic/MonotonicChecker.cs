@@ -21,6 +21,7 @@ public static class MonotonicChecker
     /// <param name="clocks">The node that answers a stale read measures its age by its own clock.</param>
     public static CheckVerdict Check(IReadOnlyList<ClientCall> history, ClockError clocks)
     {
+        history = LastShards.Rewrite(history);
         long looked = 0;
         if (GoingBack(history, ref looked) is { } back) return new CheckVerdict(Name, looked, back);
         StaleReads stale = new(history, clocks);

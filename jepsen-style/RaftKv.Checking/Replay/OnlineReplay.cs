@@ -6,7 +6,7 @@ namespace RaftKv.Checking.Replay;
 /// <remarks>
 /// <para>It replays only up to the first call that puts a key with a ttl, or that has an idempotency key which other calls may share. Only
 /// the complete history shows which keys expire and which calls are attempts of one write. While such a call is open, it replays nothing
-/// that can have seen its effect.</para>
+/// that can have seen its effect. It also ends when a key changes its shard: see <see cref="LastShards"/>.</para>
 /// <para>It never convicts a history that has a valid order. But it may convict one that <see cref="ReplayVerdict"/> accepts. That one
 /// accepts an unknown write wherever it was open. Here a write that was called too late for an answer's position does not exist yet.</para>
 /// <para>It keeps the calls that come after an open one, the state of each key, and a number for each value. Not thread-safe.</para>
@@ -15,6 +15,7 @@ public sealed class OnlineReplay
 {
     private readonly ReplayChecker _checker = new();
     private readonly ValueNumbers _values = new();
+    private readonly LastShards _lastShards = new([]);
     private bool _isOver;
 
     /// <summary>The first contradiction. The replay ends there.</summary>
@@ -28,7 +29,9 @@ public sealed class OnlineReplay
     /// end.</param>
     public void Add(IReadOnlyList<ClientCall> ended, long oldestCall)
     {
-        _isOver |= ended.Any(NeedsAll);
+        if (_isOver) return;
+        _lastShards.Add(ended);
+        _isOver = ended.Any(NeedsAll) || _lastShards.HasSplit;
         if (_isOver) return;
         foreach (Operation operation in RegisterHistory.Of(ended, _values).ForReplay().OrderBy(operation => operation.LatestEffect)) _checker.Add(operation);
         _checker.Advance(oldestCall);

@@ -21,6 +21,7 @@ public static class ExactlyOnceChecker
 
     public static CheckVerdict Check(IReadOnlyList<ClientCall> history)
     {
+        history = LastShards.Rewrite(history);
         IReadOnlyList<LogicalRequest> requests = LogicalRequest.Of(history);
         long writes = requests.Count(request => request.Answer.IsWrite);
         Finding? finding = requests.Select(FindingOfAnswers).FirstOrDefault(found => found is not null) ?? FindingOfRevisions(requests);

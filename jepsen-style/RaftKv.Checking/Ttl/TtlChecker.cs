@@ -28,6 +28,7 @@ public static class TtlChecker
     /// that much earlier.</param>
     public static CheckVerdict Check(IReadOnlyList<ClientCall> history, long graceMicros, long fastestClockPerMille = PerMille)
     {
+        history = LastShards.Rewrite(history);
         (long early, long late) = (0, 0);
         foreach (KeyLife key in KeyLife.Of(history, graceMicros, fastestClockPerMille))
         {

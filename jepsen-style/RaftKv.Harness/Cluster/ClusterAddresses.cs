@@ -20,8 +20,7 @@ internal sealed class ClusterAddresses
         _peerPorts = [.. Enumerable.Range(0, nodes).Select(_ => nextPort())];
         _proxyPorts = new int[nodes, nodes];
         for (int own = 0; own < nodes; own++)
-            for (int other = 0; other < nodes; other++)
-                if (other != own) _proxyPorts[own, other] = nextPort();
+            for (int other = 0; other < nodes; other++) _proxyPorts[own, other] = nextPort();
     }
 
     /// <summary>Where clients reach a node.</summary>
@@ -32,6 +31,11 @@ internal sealed class ClusterAddresses
 
     /// <summary>The address that <paramref name="own"/> is given for <paramref name="other"/>: that of the proxy between them.</summary>
     public IPEndPoint Proxy(int own, int other) => new(_block?.OfHarness ?? IPAddress.Loopback, _proxyPorts[own, other]);
+
+    /// <summary>
+    /// The address that a joining node advertises. Peers try it when their proxy is silent, so it must not lead around a partition.
+    /// </summary>
+    public IPEndPoint DeadEnd(int node) => Proxy(node, node);
 
     private IPAddress Of(int node) => _block?.OfNode(node) ?? IPAddress.Loopback;
 }

@@ -16,6 +16,8 @@ internal sealed class HarnessNode(int index, string name, ClientEndpoint client,
     private static readonly TimeSpan s_look = TimeSpan.FromMilliseconds(50);
     private volatile Process? _process;
     private long _logLengthBefore;
+    private string[] _ofNewDisk = [];
+    private string[] _untilAdmitted = [];
 
     /// <summary>Processes of earlier lives. They are kept because another thread may still be reading one.</summary>
     private readonly List<Process> _former = [];
@@ -48,6 +50,21 @@ internal sealed class HarnessNode(int index, string name, ClientEndpoint client,
 
     public int Starts { get; private set; }
 
+    public NodeStanding Standing { get; set; }
+
+    /// <summary>Whether it is a member that held a shard when it was last asked. A fault on another node shows nothing.</summary>
+    public bool HasReplicas { get => field && Standing == NodeStanding.Member; set; }
+
+    /// <summary>Starts it on an empty directory. Once it is a member, it starts without --join: a wiped disk must then be refused.</summary>
+    public void Join(string members, string advertised)
+    {
+        _surprise = Surprise();
+        IsMeantToBeDown = true;
+        (Standing, HasReplicas) = (NodeStanding.Joining, false);
+        (_ofNewDisk, _untilAdmitted) = (["--advertise-peer", advertised], ["--join", members]);
+        Start();
+    }
+
     /// <param name="before">A program with arguments that runs the node, such as strace.</param>
     public void Start(params ReadOnlySpan<string> before)
     {
@@ -58,7 +75,8 @@ internal sealed class HarnessNode(int index, string name, ClientEndpoint client,
         IsPaused = false;
         _logLengthBefore = NodeLog.LengthOf(logFile);
         Clock?.OnStart();
-        Process process = LoggedProcess.Start(logFile, [.. before, .. Clock?.Command ?? [], .. command]);
+        string[] joining = Standing == NodeStanding.Joining ? _untilAdmitted : [];
+        Process process = LoggedProcess.Start(logFile, [.. before, .. Clock?.Command ?? [], .. command, .. _ofNewDisk, .. joining]);
         ProcessId = process.Id;
         made.AddProcess(process.Id);
         Starts++;
@@ -181,6 +199,7 @@ internal sealed class HarnessNode(int index, string name, ClientEndpoint client,
     private string? End() => ExitCode switch
     {
         null => null,
+        0 or NodeExit.Refused when Standing == NodeStanding.Removed => null,
         > NodeExit.Signal and var code => $"{name} died of signal {code - NodeExit.Signal}",
         var code => $"{name} ended with exit code {code}: {NodeLog.LastComplaint(logFile, _logLengthBefore) ?? $"see {logFile}"}",
     };

@@ -93,6 +93,7 @@ internal sealed class LeaderWatch : IAsyncDisposable
         try
         {
             NodeStatus status = await _asker.StatusAsync(node.Client, _stop.Token);
+            node.HasReplicas = !status.Groups.IsEmpty;
             long now = _clock.NowMicros;
             lock (_lock)
             {

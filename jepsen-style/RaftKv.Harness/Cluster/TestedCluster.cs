@@ -22,7 +22,6 @@ internal sealed class TestedCluster : IAsyncDisposable
     /// </summary>
     private static readonly string[] SmallDiskOptions = ["--min-free-disk-bytes=33554432", "--min-free-disk-percent=0", "--segment-bytes=8388608"];
     private readonly Link[,] _links;
-    private readonly HashSet<string> _holders;
     private readonly List<PeerProxy> _proxies = [];
 
     /// <summary>For each node, the proxies through which it connects or is reached.</summary>
@@ -38,7 +37,7 @@ internal sealed class TestedCluster : IAsyncDisposable
         IEnumerable<string> options = plan.NodeOptions.Concat(SmallDiskOptions.Where(option => hasImages && !plan.NodeOptions.Any(own => own.StartsWith(option[..(option.IndexOf('=', StringComparison.Ordinal) + 1)], StringComparison.Ordinal))));
         string[] names = [.. Enumerable.Range(1, count).Select(number => $"n{number}")];
         Replicas = Math.Min(3, count);
-        _holders = ShardMap.Initial(names, plan.Shards, Replicas).Shards.SelectMany(shard => shard.Replicas).Select(replica => replica.Node).ToHashSet(StringComparer.Ordinal);
+        HashSet<string> holders = ShardMap.Initial(names, plan.Shards, Replicas).Shards.SelectMany(shard => shard.Replicas).Select(replica => replica.Node).ToHashSet(StringComparer.Ordinal);
         _links = new Link[count, count];
         for (int from = 0; from < count; from++)
             for (int to = 0; to < count; to++) _links[from, to] = new Link(Seeds.Of(plan.Seed, from, to));
@@ -69,6 +68,8 @@ internal sealed class TestedCluster : IAsyncDisposable
                 "--initial-cluster", string.Join(',', members), "--initial-shards", $"{plan.Shards}", "--replicas", $"{Replicas}", .. options.SelectMany(option => option.Split('=', 2)),
             ];
             Nodes[own] = new HarnessNode(own, names[own], new ClientEndpoint($"{Addresses.Client(own).Address}", Addresses.Client(own).Port), home, Path.Combine(home, "node.log"), command, made);
+            Nodes[own].HasReplicas = holders.Contains(names[own]);
+            _proxies.Add(new PeerProxy(Addresses.DeadEnd(own), Addresses.Peer(own), linksOf: _ => null, hasOurFrames: true));
             if (needs.HasFlag(FaultNeeds.Clock)) Nodes[own].Clock = new NodeClock(Path.Combine(home, "clock"), bendsAll: (own + plan.Seed) % 2 == 0, TimeProvider.System);
         }
     }
@@ -92,10 +93,12 @@ internal sealed class TestedCluster : IAsyncDisposable
     /// <summary>One link for each direction between two nodes.</summary>
     public IReadOnlyList<Link> Links { get; }
 
-    /// <summary>
-    /// Whether a node has replicas of shards. With few shards some nodes have none, and a fault on such a node shows nothing.
-    /// </summary>
-    public bool HasReplicas(HarnessNode node) => _holders.Contains(node.Name);
+    public TrackTurns Turns { get; } = new();
+
+    /// <summary>Starts a node whose directory is empty. It joins through its proxies.</summary>
+    public void Join(HarnessNode node) => node.Join(
+        string.Join(',', Nodes.Where(other => other != node).Select(other => Addresses.Proxy(node.Index, other.Index))),
+        $"{Addresses.DeadEnd(node.Index)}");
 
     public Link LinkBetween(HarnessNode from, HarnessNode to) => _links[from.Index, to.Index];
 
@@ -150,6 +153,15 @@ internal sealed class TestedCluster : IAsyncDisposable
             await cluster.DisposeAsync();
             throw;
         }
+    }
+
+    /// <summary>A new controller takes changes only after it has heard every node. Faults could put that off for the whole run.</summary>
+    public async Task WaitForControllerAsync(CancellationToken stop)
+    {
+        using CancellationTokenSource patience = CancellationTokenSource.CreateLinkedTokenSource(stop);
+        patience.CancelAfter(StartPatience);
+        using Steering steering = new(Nodes, TimeSpan.Zero, patience.Token);
+        await steering.AskAsync("the controller", client => client.UndrainNodeAsync(Nodes[0].Name, dryRun: true));
     }
 
     /// <summary>Undoes whatever faults have left. Every link is healthy and every node runs afterwards.</summary>

@@ -9,13 +9,14 @@ using RaftKv.Harness.Plans;
 
 namespace RaftKv.Harness.Failover;
 
-/// <summary>RaftKv with its default settings.</summary>
+/// <summary>RaftKv with its default settings, but without balancing: the node that is hit must still be the leader.</summary>
 internal sealed class RaftKvFailover : FailoverCluster
 {
     public const string Name = "raftkv";
     private readonly TestedCluster _cluster;
     private readonly NodeClient _asker = new(TimeSpan.FromSeconds(1));
     private readonly ulong[] _shards;
+    private bool _isBalanceOff;
 
     private RaftKvFailover(TestedCluster cluster, int shards, LoadProtocol protocol)
     {
@@ -62,6 +63,8 @@ internal sealed class RaftKvFailover : FailoverCluster
         try
         {
             if (!(await Task.WhenAll(Nodes.Select(node => _asker.IsReadyAsync(node.Client, stop)))).All(isReady => isReady)) return null;
+            _isBalanceOff = _isBalanceOff || await Steering.TryStopBalancingAsync(Nodes[0]);
+            if (!_isBalanceOff) return null;
             NodeStatus[] members = await Task.WhenAll(Nodes.Select(node => _asker.StatusAsync(node.Client, stop)));
             ILookup<ulong, GroupStatus> groups = members.SelectMany(member => member.Groups).ToLookup(group => group.Shard);
             if (!_shards.All(shard => IsInStep([.. groups[shard]]))) return null;

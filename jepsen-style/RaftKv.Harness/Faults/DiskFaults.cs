@@ -249,7 +249,7 @@ internal sealed class SpoiltDirectoryFault(string name, string summary, bool mus
     /// <summary>Flips one bit in a file, somewhere in the middle half.</summary>
     public static string? FlipBit(string directory, string pattern, Random random)
     {
-        FileInfo[] files = [.. new DirectoryInfo(directory).EnumerateFiles(pattern, SearchOption.AllDirectories).Where(file => file.Length > 64).OrderBy(file => file.FullName, StringComparer.Ordinal)];
+        FileInfo[] files = [.. FilesIn(directory, pattern).Where(file => file.Length > 64)];
         if (files.Length == 0) return null;
         FileInfo file = files[random.Next(files.Length)];
         using FileStream stream = file.Open(FileMode.Open, FileAccess.ReadWrite);
@@ -264,7 +264,7 @@ internal sealed class SpoiltDirectoryFault(string name, string summary, bool mus
     /// <summary>If there are several, not the oldest one, because the log may not need that any more.</summary>
     public static string? DeleteFile(string directory, string pattern, Random random)
     {
-        FileInfo[] files = [.. new DirectoryInfo(directory).EnumerateFiles(pattern, SearchOption.AllDirectories).OrderBy(file => file.FullName, StringComparer.Ordinal)];
+        FileInfo[] files = [.. FilesIn(directory, pattern)];
         if (files.Length == 0) return null;
         FileInfo file = files[random.Next(files.Length > 1 ? 1 : 0, files.Length)];
         file.Delete();
@@ -276,6 +276,12 @@ internal sealed class SpoiltDirectoryFault(string name, string summary, bool mus
         Directory.Delete(directory, recursive: true);
         return "everything deleted";
     }
+
+    /// <summary>Without the store of shard 0. It serves no values, so the comparison would say nothing about it.</summary>
+    private static IEnumerable<FileInfo> FilesIn(string directory, string pattern) =>
+        new DirectoryInfo(directory).EnumerateFiles(pattern, SearchOption.AllDirectories)
+            .Where(file => !Path.GetRelativePath(directory, file.FullName).StartsWith("0/", StringComparison.Ordinal))
+            .OrderBy(file => file.FullName, StringComparer.Ordinal);
 
     private static void CopyDirectory(string from, string to)
     {

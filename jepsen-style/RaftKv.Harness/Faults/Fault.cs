@@ -17,6 +17,9 @@ internal enum FaultTrack
     Disk,
     Leadership,
     Load,
+    Members,
+    Split,
+    Move,
 }
 
 /// <summary>What the machine or the cluster must have for a fault.</summary>
@@ -78,12 +81,12 @@ internal sealed record FaultScene(TestedCluster Cluster, LeaderWatch Leaders, Ra
     /// <summary>A random node that runs, is not stopped by SIGSTOP and has replicas. Null if there is none.</summary>
     public HarnessNode? AnyNode()
     {
-        HarnessNode[] up = [.. Cluster.Nodes.Where(node => node.IsRunning && !node.IsPaused && Cluster.HasReplicas(node))];
+        HarnessNode[] up = [.. Cluster.Nodes.Where(node => node.IsRunning && !node.IsPaused && node.HasReplicas)];
         return up.Length == 0 ? null : up[Random.Next(up.Length)];
     }
 
     /// <summary>The node that leads most shards. Any node if no leader is known.</summary>
-    public HarnessNode? Leader() => Leaders.BusiestLeader() is { } name && Cluster.Nodes.FirstOrDefault(node => node.Name == name && node.IsRunning) is { } leader ? leader : AnyNode();
+    public HarnessNode? Leader() => Leaders.BusiestLeader() is { } name && Cluster.Nodes.FirstOrDefault(node => node.Name == name && node.IsRunning && node.HasReplicas) is { } leader ? leader : AnyNode();
 
     /// <summary>The nodes in a random order.</summary>
     public HarnessNode[] Shuffled()

@@ -44,6 +44,11 @@ internal static class FaultCatalog
         new PacketFault("client-loss", "of five packets between clients and nodes one is dropped", 1, "dropped", scene => ("all nodes", PacketFault.OfClients(scene, scene.Cluster.Nodes, PacketRule.Lose(LossOfPackets)))),
         new BandwidthFault(),
         new TransferStormFault(),
+        new JoinFault(),
+        new DrainFault(),
+        new ReplaceNodeFault(),
+        new SplitFault(),
+        new MoveFault(),
         new PowerCutFault("power-cut", "the power of one node fails: what it had written and not synced is gone", hitsAll: false),
         new PowerCutFault("power-cut-all", "the power of all nodes fails at the same moment", hitsAll: true),
         new LastDiskFault(),
@@ -79,7 +84,7 @@ internal static class FaultCatalog
     /// <summary>Faults that need something RaftKv or this harness does not have yet: the name, and what is missing.</summary>
     public static IReadOnlyList<(string Name, string Missing)> NotYet { get; } =
     [
-        ("split, merge, move", "the shard controller"), ("membership", "the shard controller"), ("upgrade, downgrade", "a second release"), ("tls", "TLS"), ("auth", "users and roles"),
+        ("merge", "shards that merge"), ("upgrade, downgrade", "a second release"), ("tls", "TLS"), ("auth", "users and roles"),
         ("old-disk-votes", "nodes that know how far a peer's disk had come: today an old one of the right id votes, and acknowledged writes can be lost"),
     ];
 

@@ -79,7 +79,8 @@ internal sealed class FaultDriver(TestedCluster cluster, LeaderWatch leaders, Ru
         {
             long start = clock.NowMicros;
             tell($"{planned.Name} begins");
-            FaultBite bite = await FaultCatalog.Named(planned.Name).BiteAsync(scene, planned.Duration, stop);
+            Fault fault = FaultCatalog.Named(planned.Name);
+            FaultBite bite = await cluster.Turns.RunAsync(fault.Track, () => fault.BiteAsync(scene, planned.Duration, stop));
             long end = clock.NowMicros;
             tell($"{planned.Name} ends: {bite.Target}{(bite.Wrong is { } wrong ? $"; WRONG: {wrong}" : bite.HasBitten ? "" : ", it did not bite")}");
             bool isTriedAgain = !bite.HasBitten && bite.Wrong is null && clock.Now < last && await PauseAsync(s_pause, stop);

@@ -20,6 +20,8 @@ internal static class ReplicaComparison
     /// </summary>
     public static async Task<string?> FindAsync(FaultScene scene, CancellationToken stop)
     {
+        using Steering steering = new(scene.Cluster.Nodes, TimeSpan.Zero, stop);
+        await steering.SettleAsync();
         for (TimeSpan start = scene.Clock.Now; ; await Task.Delay(s_pause, stop))
         {
             bool isLast = scene.Clock.Now - start > s_patience;
@@ -27,7 +29,7 @@ internal static class ReplicaComparison
             bool isCompared = await AreLevelAsync(scene.Cluster) && await ServedValues.KeysAsync(scene) is { } keys && await CompareAsync(scene, keys, found => difference = found);
             if (isCompared && difference is null) return null;
             if (!isLast) continue;
-            return difference ?? throw new TimeoutException($"the replicas were not at the same index for {s_patience.TotalSeconds} s, or a shard had no leader");
+            return difference ?? throw new TimeoutException($"the replicas were not where the map says and at the same index for {s_patience.TotalSeconds} s, or a shard had no leader");
         }
     }
 
@@ -57,13 +59,16 @@ internal static class ReplicaComparison
         return true;
     }
 
-    /// <summary>Whether every shard has all its replicas, and all have applied the same entries.</summary>
+    /// <summary>Whether the nodes hold just the replicas of the map, every shard has enough, and all have applied the same entries.</summary>
     private static async Task<bool> AreLevelAsync(TestedCluster cluster)
     {
         using NodeClient asker = new(TimeSpan.FromSeconds(2));
         try
         {
             NodeStatus[] all = await Task.WhenAll(cluster.Nodes.Select(node => asker.StatusAsync(node.Client)));
+            ShardList map = await asker.ShardsAsync(cluster.Nodes[0].Client);
+            var held = all.SelectMany(status => status.Groups.Select(group => (group.Shard, status.Node))).ToHashSet();
+            if (!held.SetEquals(map.Shards.SelectMany(shard => shard.Replicas.Select(replica => (shard.Id, replica.Node))))) return false;
             return all.SelectMany(status => status.Groups).GroupBy(group => group.Shard).All(replicas => replicas.Count() == cluster.Replicas && replicas.Select(replica => replica.Applied).Distinct().Count() == 1);
         }
         catch (NodeUnreachableException)

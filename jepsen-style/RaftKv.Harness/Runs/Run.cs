@@ -61,6 +61,7 @@ internal sealed class Run(RunPlan plan, string program, string directory, Action
         TimeSpan worked = TimeSpan.Zero;
         try
         {
+            if (faults.Any(fault => fault is ChangeFault)) await cluster.WaitForControllerAsync(stop);
             await workload.PrepareAsync(workers[0], stop);
             tell($"{_clock.Now.TotalSeconds,6:F1} s  {plan.Concurrency} clients at work");
             TimeSpan zero = _clock.Now;

@@ -28,7 +28,7 @@ internal sealed partial class SuiteJson : JsonSerializerContext;
 /// <summary>Many runs, one after the other. Finished runs are stored, so that a suite that was stopped goes on where it was.</summary>
 internal static class Suite
 {
-    /// <summary>Every workload once, each with faults of its own. It takes some ten minutes.</summary>
+    /// <summary>Every workload once, each with faults of its own, and a cluster that changes. It takes some ten minutes.</summary>
     public static IReadOnlyList<(string Name, RunPlan Plan)> Tour(int seed)
     {
         string[][] faults =
@@ -36,7 +36,12 @@ internal static class Suite
             ["kill-leader", "partition"], ["pause-leader", "one-way"], ["kill-all", "isolate-leader"], ["crash-loop", "flapping"], ["stop", "transfer-storm"],
             ["kill-majority", "reset"], ["pause", "slow-links"], ["isolate-leader", "kill"], ["kill-all", "corrupt"], ["kill-leader", "bridge"],
         ];
-        return [.. WorkloadCatalog.All.Select((row, i) => (row.Name, (new RunPlan(row.Name, Seconds: 45, Seed: Seeds.Of(seed, i)) with { Faults = [.. faults[i % faults.Length]] }).Complete()))];
+        RunPlan changes = new(
+            "register", Nodes: 5, Faults: ["join", "drain", "replace-node", "split", "move", "kill", "partition"], Seconds: 90, Seed: seed);
+        return [.. WorkloadCatalog.All.Select((row, i) => (row.Name, PlanOf(row.Name, i))), ("register under changes", changes.Complete())];
+
+        RunPlan PlanOf(string workload, int i) =>
+            new RunPlan(workload, Faults: [.. faults[i % faults.Length]], Seconds: 45, Seed: Seeds.Of(seed, i)).Complete();
     }
 
     /// <summary>Every workload under every fault.</summary>

@@ -1,0 +1,13 @@
+namespace RaftKv.Harness.Changes;
+
+/// <param name="ShardMebibytes">The values in the large shard.</param>
+/// <param name="Watch">How long the control run lasts, and how long each change is watched at least.</param>
+/// <param name="Changes">How many changes of small shards are made at least.</param>
+/// <param name="Directory">Absolute, and of this command alone.</param>
+internal sealed record ChangesSettings(int ShardMebibytes, int Clients, TimeSpan Watch, int Changes, string NodeProgram, string Directory);
+
+/// <summary>What one round has measured, and its goal if it has one.</summary>
+internal sealed record Figure(string Name, double Value, double? AtLeast = null, double? AtMost = null)
+{
+    public bool IsMissed => !(Value >= (AtLeast ?? Value) && Value <= (AtMost ?? Value));
+}

@@ -1,0 +1,140 @@
+using System.Collections.Immutable;
+using System.Diagnostics;
+using RaftKv.Bench;
+using RaftKv.Bench.Meters;
+using RaftKv.Contracts;
+using RaftKv.Contracts.Admin;
+using RaftKv.Harness.Cluster;
+using RaftKv.Harness.Failover;
+
+namespace RaftKv.Harness.Changes;
+
+/// <summary>One round with a large shard on three of four nodes: it is rebuilt while idle; then moved, rebuilt and split under load.</summary>
+internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster, StepProgress progress, CancellationToken stop)
+{
+    public const int Nodes = 4;
+    private const ulong Shard = 1;
+    private const int FillValueBytes = 4096;
+    private const int LoadKeys = 100_000;
+    private const long QuietCpuMicros = 200_000;
+    private static readonly TimeSpan s_second = TimeSpan.FromSeconds(1);
+    private readonly Steering _steering = cluster.Steering;
+    private readonly int _fillKeys = settings.ShardMebibytes * (Limits.Mebi / FillValueBytes);
+
+    public async Task<Figure[]> RunAsync()
+    {
+        await FillAsync();
+        await _steering.ConfigureAsync(new ConfigRequest(DownAfterMillis: 4_000));
+        progress.Step("rebuilding it while idle");
+        double idleRate = await RebuildAsync();
+        await WatchAsync("warming up", () => Task.FromResult(0.0), 3 * s_second);
+        Watched control = await WatchAsync("the control run", () => Task.FromResult(0.0), settings.Watch);
+        Watched move = await WatchAsync("moving it", MoveAsync, s_second);
+        OperationInfo repair = await KillFollowerAsync();
+        Watched rebuild = await WatchAsync("rebuilding it", () => RateOfAsync(repair), s_second);
+        Watched split = await WatchAsync("splitting it", SplitAsync, settings.Watch);
+        return
+        [
+            new("control: puts in the worst second", control.WorstSecond),
+            new("control: p99, ms", control.P99Millis),
+            new("control: longest stop of writes, ms", control.GapMillis.Max()),
+            new("split: longest stop of the parent's writes, ms", split.GapMillis[0], AtMost: 200),
+            new("split: longest stop of the child's writes, ms", split.GapMillis[1], AtMost: 200),
+            new("split: worst second to the control's", split.WorstSecond / control.WorstSecond, AtLeast: 0.7),
+            new("move: worst second to the control's", move.WorstSecond / control.WorstSecond, AtLeast: 0.7),
+            new("move: MB/s", move.Rate),
+            new("rebuild while idle: MB/s", idleRate, AtLeast: 100),
+            new("rebuild under load: MB/s", rebuild.Rate),
+            new("rebuild under load: p99 to the control's", rebuild.P99Millis / control.P99Millis, AtMost: 3),
+            new("large shard: failed puts", control.Failures + move.Failures + rebuild.Failures + split.Failures, AtMost: 0),
+        ];
+    }
+
+    private async Task FillAsync()
+    {
+        progress.Step($"filling a shard with {settings.ShardMebibytes} MiB");
+        await LoadRun.FillAsync(await PlanAsync(clients: 64) with { Keys = _fillKeys, ValueBytes = FillValueBytes }, progress.Detail, stop);
+        await _steering.WaitAsync("the end of compactions", async () =>
+        {
+            long before = CpuMicros();
+            await Task.Delay(s_second, stop);
+            return CpuMicros() - before < QuietCpuMicros;
+        });
+
+        long CpuMicros() => cluster.Nodes.Sum(node => ProcessFigures.Read(node.ProcessId).CpuMicros);
+    }
+
+    /// <summary>Half of the clients write to each half of the hashes. They leave the large values alone.</summary>
+    private async Task<Watched> WatchAsync(string step, Func<Task<double>> change, TimeSpan atLeast)
+    {
+        progress.Step(step);
+        int keys = _fillKeys + LoadKeys;
+        ImmutableArray<ImmutableArray<int>> halves =
+            [.. KeySpace.LanesOf(ShardMap.Initial(["n1"], 2, 1), [1, 2], keys).Select(half => half.RemoveAll(key => key < _fillKeys))];
+        AcknowledgementLog log = new(2, 2);
+        Tally tally = new();
+        await using Load load = Load.Start(await PlanAsync(settings.Clients) with { Keys = keys, Lanes = halves }, log);
+        await _steering.WaitAsync("the first writes", () => Task.FromResult(log.HasSucceededSince([0, 1], 0)));
+        load.CountInto(tally);
+        long from = Stopwatch.GetTimestamp();
+        double rate = await change();
+        await load.WaitAsync(atLeast - Stopwatch.GetElapsedTime(from), _ => { }, stop);
+        long to = Stopwatch.GetTimestamp();
+        await load.StopAsync();
+        long[][] times = [log.Of(0), log.Of(1)];
+        return new Watched(
+            rate, WorstSecond.Of(times.SelectMany(half => half), from, to, Stopwatch.Frequency), tally.Puts.PercentileMicros(0.99) / 1e3,
+            [.. times.Select(half => 1e3 * WriteGap.Longest(half, from, to).Length / Stopwatch.Frequency)], tally.Failures);
+    }
+
+    private async Task<double> RebuildAsync()
+    {
+        double rate = await RateOfAsync(await KillFollowerAsync());
+        await cluster.StartAsync(cluster.Nodes.First(node => !node.IsRunning));
+        return rate;
+    }
+
+    /// <summary>Returns the repair as soon as the controller has begun it.</summary>
+    private async Task<OperationInfo> KillFollowerAsync()
+    {
+        ulong last = (await _steering.AskAsync("the operations", client => client.ListOperationsAsync())).Operations[^1].Id;
+        await FollowerOf(await LookAsync()).KillAsync();
+        return (await _steering.AskAsync("a repair", client => client.ListOperationsAsync(), list => list.Operations.Any(IsRepair)))
+            .Operations.First(IsRepair);
+
+        bool IsRepair(OperationInfo operation) => operation.Id > last && operation.Shard == Shard;
+    }
+
+    private async Task<double> MoveAsync()
+    {
+        ShardInfo shard = await LookAsync();
+        MoveRequest move = new(FollowerOf(shard).Name, cluster.Nodes.First(node => !Steering.VotesOn(shard, node)).Name);
+        return await RateOfAsync(await _steering.AskAsync("a move", client => client.MoveShardAsync(Shard, move)));
+    }
+
+    private async Task<double> SplitAsync() =>
+        await RateOfAsync(await _steering.AskAsync("a split", client => client.SplitShardAsync(Shard, new SplitRequest(Confirm: true))));
+
+    /// <summary>MB/s of the filled values, from the controller's decision until it has recorded the end.</summary>
+    private async Task<double> RateOfAsync(OperationInfo begun)
+    {
+        OperationInfo ended = await _steering.EndOfAsync(begun);
+        if (ended.State != OperationStates.Done) throw new LoadException($"operation {ended.Id} is undone: {ended.Note}");
+        return (double)_fillKeys * FillValueBytes / (ended.EndedAt!.Value - ended.StartedAt).TotalMicroseconds;
+    }
+
+    private async Task<LoadPlan> PlanAsync(int clients)
+    {
+        ShardInfo shard = await LookAsync();
+        HarnessNode leader = cluster.Nodes.First(node => node.Name == shard.Leader);
+        return new LoadPlan { Protocol = LoadProtocol.RaftKvHttp1, Endpoints = [leader.Client], Clients = clients, Connections = clients };
+    }
+
+    private Task<ShardInfo> LookAsync() => _steering.AskAsync("a leader", client => client.GetShardAsync(Shard), now => now.Leader != null);
+
+    private HarnessNode FollowerOf(ShardInfo shard) =>
+        cluster.Nodes.Last(node => node.Name != shard.Leader && Steering.VotesOn(shard, node));
+
+    /// <param name="GapMillis">Of the lower and of the upper half.</param>
+    private sealed record Watched(double Rate, double WorstSecond, double P99Millis, double[] GapMillis, long Failures);
+}

@@ -1,0 +1,79 @@
+using RaftKv.Contracts.Admin;
+using RaftKv.Harness.Cluster;
+
+namespace RaftKv.Harness.Faults;
+
+/// <summary>A change that an operator asks of the controller. It takes as long as it takes, and is finished after the run's end.</summary>
+internal abstract class ChangeFault(string name, FaultTrack track, string summary, int leastNodes) : Fault(name, track, summary)
+{
+    private static readonly TimeSpan s_grace = TimeSpan.FromSeconds(60);
+
+    /// <inheritdoc/>
+    public override string? UnfitFor(int nodes) => nodes < leastNodes ? $"{Name} needs {leastNodes} nodes" : null;
+
+    /// <inheritdoc/>
+    public override async Task<FaultBite> BiteAsync(FaultScene scene, TimeSpan duration, CancellationToken stop)
+    {
+        using Steering steering = new(scene.Shuffled(), s_grace, stop);
+        return await ChangeAsync(scene, steering);
+    }
+
+    protected abstract Task<FaultBite> ChangeAsync(FaultScene scene, Steering steering);
+
+    /// <summary>Asks to move a random replica to a node. Null if there is none to move, or the move was not seen to begin.</summary>
+    protected static async Task<OperationInfo?> TryMoveAsync(FaultScene scene, Steering steering, HarnessNode to)
+    {
+        ShardInfo[] shards = [.. (await steering.ShardsAsync()).Where(shard => shard.Operation is null && !Steering.VotesOn(shard, to))];
+        if (shards.Length == 0) return null;
+        ShardInfo moved = shards[scene.Random.Next(shards.Length)];
+        string from = moved.Replicas[scene.Random.Next(moved.Replicas.Count)].Node;
+        return (await steering.Client.MoveShardAsync(moved.Id, new MoveRequest(from, to.Name))).Value;
+    }
+}
+
+/// <summary>Cuts a shard in the middle. The busiest one is taken, so that clients have requests under way in it.</summary>
+internal sealed class SplitFault() : ChangeFault("split", FaultTrack.Split, "one of the busiest shards is cut in two", leastNodes: 1)
+{
+    /// <summary>The shard of one hot key would soon be too narrow for a cut.</summary>
+    private const int MostCutsForLoad = 8;
+
+    /// <inheritdoc/>
+    protected override async Task<FaultBite> ChangeAsync(FaultScene scene, Steering steering)
+    {
+        long requests = 0;
+        OperationInfo split = await steering.EndOfAsync(await steering.AskAsync("a split to begin", async client =>
+        {
+            ShardInfo shard = (await steering.ShardsAsync())
+                .MinBy(one => (one.Operation is not null, Math.Max(one.Version, MostCutsForLoad), -RequestsOf(one)))!;
+            requests = RequestsOf(shard);
+            return await client.SplitShardAsync(shard.Id, new SplitRequest(Confirm: true));
+        }));
+        await steering.WaitAsync($"a leader of shard {split.Child}", () => Task.FromResult(scene.Leaders.Shards().Any(IsChild)));
+        return FaultBite.Of(
+            $"shard {split.Child} off shard {split.Shard}", split.State == OperationStates.Done, ("new shards that had a leader", 1),
+            ("requests a second before", requests));
+
+        bool IsChild(ulong shard) => shard == split.Child;
+    }
+
+    private static long RequestsOf(ShardInfo shard) => shard.ReadsPerSecond + shard.WritesPerSecond;
+}
+
+/// <summary>Moves a random replica, which may be the leader, to a random node.</summary>
+internal sealed class MoveFault() : ChangeFault("move", FaultTrack.Move, "a random replica moves to another node", leastNodes: 4)
+{
+    /// <inheritdoc/>
+    protected override async Task<FaultBite> ChangeAsync(FaultScene scene, Steering steering)
+    {
+        OperationInfo? move = null;
+        int undone = 0;
+        await steering.WaitAsync("a move that is done", async () =>
+        {
+            if (await TryMoveAsync(scene, steering, scene.Shuffled()[0]) is not { } begun) return false;
+            move = await steering.EndOfAsync(begun);
+            if (move.State == OperationStates.Undone) undone++; // Another fault has taken its target.
+            return move.State == OperationStates.Done;
+        });
+        return FaultBite.Of($"shard {move!.Shard} from {move.From} to {move.To}", true, ("moves done", 1), ("moves undone", undone));
+    }
+}

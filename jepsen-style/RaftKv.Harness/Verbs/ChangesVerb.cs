@@ -1,0 +1,101 @@
+using System.CommandLine;
+using System.Globalization;
+using RaftKv.Bench;
+using RaftKv.Bench.Meters;
+using RaftKv.Harness.Changes;
+using RaftKv.Harness.Cluster;
+using RaftKv.Harness.Plans;
+using RaftKv.Harness.Runs;
+
+namespace RaftKv.Harness.Verbs;
+
+/// <summary><c>jepsen-style changes</c>: measures what clients notice of splits, moves and rebuilds.</summary>
+internal static class ChangesVerb
+{
+    public static Command Create(Screen screen)
+    {
+        Option<int?> rounds = RunVerb.Number("--rounds", "Each has new clusters. [default: 3]");
+        Option<int?> size = RunVerb.Number("--shard-mib", "Of the large shard; 0 leaves it out. [default: 1024]");
+        Option<int?> changes = RunVerb.Number("--changes", "Of small shards; 0 leaves them out. [default: 1000]");
+        Option<int?> clients = RunVerb.Number("--clients", "Each has one request under way. [default: 64]");
+        Option<int?> seconds = RunVerb.Number("--seconds", "How long the control run and the split are watched. [default: 10]");
+        Option<string> output = new("--out") { Description = "For the nodes.", HelpName = "DIR", DefaultValueFactory = _ => "out/changes" };
+        Command command = new("changes", "Measure what clients notice of splits, moves and rebuilds. A round takes some three minutes.")
+        {
+            rounds, size, changes, clients, seconds, output,
+        };
+        command.SetAction((result, _) =>
+        {
+            ChangesSettings settings = new(
+                Value(size, 1024, 0, 16_384), Value(clients, 64, 2, RunPlan.MaxConcurrency), TimeSpan.FromSeconds(Value(seconds, 10, 1, 300)),
+                Value(changes, 1000, 0, 5_000), NodeProgramFile.Find(Environment.GetEnvironmentVariable(NodeProgramFile.Variable)),
+                Path.GetFullPath(Path.Combine(result.GetValue(output)!, $"{DateTime.UtcNow:yyyyMMdd-HHmmss}-{Environment.ProcessId}")));
+            return RunAsync(screen, settings, Value(rounds, 3, 1, 100));
+
+            int Value(Option<int?> option, int usual, int least, int most) =>
+                Bounds.Check(option.Name, result.GetValue(option) ?? usual, least, most);
+        });
+        return command;
+    }
+
+    private static async Task<int> RunAsync(Screen screen, ChangesSettings settings, int rounds)
+    {
+        if (settings is { ShardMebibytes: 0, Changes: 0 })
+            throw new CommandException(ExitCode.Usage, "--shard-mib 0 and --changes 0 leave nothing to measure");
+        RunFiles.MakeDirectory(settings.Directory);
+        if (BlockDevice.Under(settings.Directory).IsInMemory)
+            throw new CommandException(ExitCode.Usage, $"--out: {settings.Directory} is in memory, where a sync costs nothing");
+        using StopSignals signals = new();
+        List<Figure> figures = [];
+        try
+        {
+            for (int round = 1; round <= rounds; round++)
+            {
+                figures.AddRange(await screen.WithSpinnerAsync(
+                    $"round {round}", spinner => MeasureAsync(settings, round, new StepProgress(screen, spinner), signals.Stop)));
+            }
+
+            return ExitCode.Valid;
+        }
+        catch (Exception failure) when (failure is OperationCanceledException or TimeoutException or LoadException or NodeDiedException)
+        {
+            string why = signals.Stop.IsCancellationRequested ? "stopped" : failure.Message;
+            throw new CommandException(ExitCode.Unknown, $"{why}; the nodes' logs are in {settings.Directory}");
+        }
+        finally
+        {
+            if (figures.Count > 0) screen.Table(["figure", "each round", "goal"], [.. figures.GroupBy(figure => figure.Name).Select(Row)]);
+        }
+    }
+
+    private static async Task<List<Figure>> MeasureAsync(ChangesSettings settings, int round, StepProgress progress, CancellationToken stop)
+    {
+        List<Figure> figures = [];
+        if (settings.ShardMebibytes > 0)
+        {
+            await using PlainCluster cluster = new(settings, $"large-{round}", LargeShard.Nodes, shards: 1, stop);
+            await cluster.StartAsync();
+            figures.AddRange(await new LargeShard(settings, cluster, progress, stop).RunAsync());
+        }
+
+        if (settings.Changes > 0)
+        {
+            await using PlainCluster cluster = new(settings, $"many-{round}", ManyChanges.Nodes, ManyChanges.Shards, stop);
+            await cluster.StartAsync();
+            figures.AddRange(await new ManyChanges(settings, cluster, progress, stop).RunAsync());
+        }
+
+        return figures;
+    }
+
+    private static Cell[] Row(IGrouping<string, Figure> rounds)
+    {
+        Figure first = rounds.First();
+        string? goal = first.AtLeast is { } least ? $"≥ {Text(least)}" : first.AtMost is { } most ? $"≤ {Text(most)}" : null;
+        int missed = rounds.Count(figure => figure.IsMissed);
+        Cell verdict = missed == 0 ? new($"{goal}: reached", "green") : new($"{goal}: missed in {missed} of {rounds.Count()}", "red");
+        return [first.Name, string.Join("  ", rounds.Select(figure => Text(figure.Value))), goal is null ? "" : verdict];
+    }
+
+    private static string Text(double value) => value.ToString(value < 10 ? "0.##" : "0", CultureInfo.InvariantCulture);
+}
