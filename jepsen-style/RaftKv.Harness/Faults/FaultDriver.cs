@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using RaftKv.Harness.Clients;
 using RaftKv.Harness.Cluster;
 
@@ -23,6 +24,13 @@ internal sealed class FaultDriver(TestedCluster cluster, LeaderWatch leaders, Ru
     /// many were.
     /// </summary>
     private static readonly TimeSpan s_mostLate = TimeSpan.FromSeconds(2);
+
+    /// <summary>
+    /// Kills and partitions together can keep a majority away most of the time. When a change of the cluster has taken this long, they
+    /// leave it room to finish.
+    /// </summary>
+    private static readonly TimeSpan s_longChange = TimeSpan.FromSeconds(10);
+    private readonly ConcurrentDictionary<FaultTrack, TimeSpan> _changingSince = [];
     private readonly Lock _lock = new();
     private readonly List<FaultRecord> _records = [];
 
@@ -66,7 +74,15 @@ internal sealed class FaultDriver(TestedCluster cluster, LeaderWatch leaders, Ru
                 continue;
             }
 
+            if (bitten.Contains(planned.Name) && _changingSince.Values.Any(since => clock.Now - since > s_longChange))
+            {
+                tell($"{planned.Name} is left out: a change of the cluster has been open for over {s_longChange.TotalSeconds} s");
+                continue;
+            }
+
+            if (FaultCatalog.Named(planned.Name) is ChangeFault) _changingSince[planned.Track] = clock.Now;
             if (await BiteAsync(planned, stop)) bitten.Add(planned.Name);
+            _changingSince.TryRemove(planned.Track, out _);
         }
     }
 
