@@ -75,7 +75,7 @@ public sealed record HostOptions
     public int SnapshotChunkBytes { get; init; } = 512 * 1024;
 
     /// <summary>How fast a snapshot is fetched at most.</summary>
-    public long SnapshotBytesPerSecond { get; init; } = 128 * 1024 * 1024;
+    public long SnapshotBytesPerSecond { get; init; } = 256 * 1024 * 1024;
 
     /// <summary>Applied entries of one group that its leader keeps in memory for followers that lack them; others are read from the log.</summary>
     public int MaxCachedBytes { get; init; } = 1024 * 1024;
