@@ -9,7 +9,7 @@ using RaftKv.Harness.Failover;
 
 namespace RaftKv.Harness.Changes;
 
-/// <summary>One round with a large shard on three of four nodes: it is rebuilt while idle; then moved, rebuilt and split under load.</summary>
+/// <summary>A round with a large shard on three of four nodes. It is rebuilt idle; then moved, rebuilt and split under load.</summary>
 internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster, StepProgress progress, CancellationToken stop)
 {
     public const int Nodes = 4;
@@ -50,10 +50,13 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
         ];
     }
 
+    /// <summary>It is faster to fill one replica and copy it than to fill three.</summary>
     private async Task FillAsync()
     {
         progress.Step($"filling a shard with {settings.ShardMebibytes} MiB");
         await LoadRun.FillAsync(await PlanAsync(clients: 64) with { Keys = _fillKeys, ValueBytes = FillValueBytes }, progress.Detail, stop);
+        await _steering.ConfigureAsync(new ConfigRequest(Replicas: 3));
+        await _steering.AskAsync("copies", client => client.GetShardAsync(Shard), now => now is { Replicas.Count: 3, Operation: null });
         await _steering.WaitAsync("the end of compactions", async () =>
         {
             long before = CpuMicros();

@@ -31,7 +31,8 @@ internal sealed class ManyChanges(ChangesSettings settings, PlainCluster cluster
             stop.ThrowIfCancellationRequested();
             progress.Step($"{done.Count} of {settings.Changes} changes");
             done.AddRange(await WaveAsync(wave));
-            if (cluster.Nodes.Select(node => node.Surprise()).OfType<string>().FirstOrDefault() is { } end) throw new NodeDiedException(end);
+            if (cluster.Nodes.Select(node => node.Surprise()).OfType<string>().FirstOrDefault() is { } end)
+                throw new NodeDiedException(end);
         }
 
         await load.StopAsync();

@@ -16,13 +16,14 @@ internal sealed class PlainCluster : IAsyncDisposable
     private readonly string _directory;
     private readonly string[] _founders;
 
-    public PlainCluster(ChangesSettings settings, string name, int nodes, int shards, CancellationToken stop)
+    public PlainCluster(ChangesSettings settings, string name, int nodes, int shards, int replicas, CancellationToken stop)
     {
         _settings = settings;
         _directory = Path.Combine(settings.Directory, name);
         _founders = [.. Enumerable.Range(0, nodes).Select(_ => $"{Host}:{_ports.Next()}")];
         string members = string.Join(',', _founders.Select((peer, i) => $"n{i + 1}={peer}"));
-        foreach (string peer in _founders) Add(peer, "--initial-cluster", members, "--initial-shards", $"{shards}", "--replicas", "3");
+        foreach (string peer in _founders)
+            Add(peer, "--initial-cluster", members, "--initial-shards", $"{shards}", "--replicas", $"{replicas}");
         _end = CancellationTokenSource.CreateLinkedTokenSource(stop);
         _end.CancelAfter(s_longestLife);
         Steering = new Steering(Nodes, TimeSpan.Zero, _end.Token);

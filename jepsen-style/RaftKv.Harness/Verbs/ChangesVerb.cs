@@ -20,14 +20,14 @@ internal static class ChangesVerb
         Option<int?> clients = RunVerb.Number("--clients", "Each has one request under way. [default: 64]");
         Option<int?> seconds = RunVerb.Number("--seconds", "How long the control run and the split are watched. [default: 10]");
         Option<string> output = new("--out") { Description = "For the nodes.", HelpName = "DIR", DefaultValueFactory = _ => "out/changes" };
-        Command command = new("changes", "Measure what clients notice of splits, moves and rebuilds. A round takes some three minutes.")
+        Command command = new("changes", "Measure what clients notice of splits, moves and rebuilds. A round takes some five minutes.")
         {
             rounds, size, changes, clients, seconds, output,
         };
         command.SetAction((result, _) =>
         {
             ChangesSettings settings = new(
-                Value(size, 1024, 0, 16_384), Value(clients, 64, 2, RunPlan.MaxConcurrency), TimeSpan.FromSeconds(Value(seconds, 10, 1, 300)),
+                Value(size, 1024, 0, 16_384), Value(clients, 64, 2, 1_000), TimeSpan.FromSeconds(Value(seconds, 10, 1, 300)),
                 Value(changes, 1000, 0, 5_000), NodeProgramFile.Find(Environment.GetEnvironmentVariable(NodeProgramFile.Variable)),
                 Path.GetFullPath(Path.Combine(result.GetValue(output)!, $"{DateTime.UtcNow:yyyyMMdd-HHmmss}-{Environment.ProcessId}")));
             return RunAsync(screen, settings, Value(rounds, 3, 1, 100));
@@ -51,8 +51,8 @@ internal static class ChangesVerb
         {
             for (int round = 1; round <= rounds; round++)
             {
-                figures.AddRange(await screen.WithSpinnerAsync(
-                    $"round {round}", spinner => MeasureAsync(settings, round, new StepProgress(screen, spinner), signals.Stop)));
+                if (settings.ShardMebibytes > 0) await MeasureAsync($"large-{round}", LargeAsync);
+                if (settings.Changes > 0) await MeasureAsync($"many-{round}", ManyAsync);
             }
 
             return ExitCode.Valid;
@@ -66,26 +66,23 @@ internal static class ChangesVerb
         {
             if (figures.Count > 0) screen.Table(["figure", "each round", "goal"], [.. figures.GroupBy(figure => figure.Name).Select(Row)]);
         }
-    }
 
-    private static async Task<List<Figure>> MeasureAsync(ChangesSettings settings, int round, StepProgress progress, CancellationToken stop)
-    {
-        List<Figure> figures = [];
-        if (settings.ShardMebibytes > 0)
+        async Task MeasureAsync(string name, Func<string, StepProgress, Task<Figure[]>> part) =>
+            figures.AddRange(await screen.WithSpinnerAsync(name, spinner => part(name, new StepProgress(screen, spinner))));
+
+        async Task<Figure[]> LargeAsync(string name, StepProgress progress)
         {
-            await using PlainCluster cluster = new(settings, $"large-{round}", LargeShard.Nodes, shards: 1, stop);
+            await using PlainCluster cluster = new(settings, name, LargeShard.Nodes, shards: 1, replicas: 1, signals.Stop);
             await cluster.StartAsync();
-            figures.AddRange(await new LargeShard(settings, cluster, progress, stop).RunAsync());
+            return await new LargeShard(settings, cluster, progress, signals.Stop).RunAsync();
         }
 
-        if (settings.Changes > 0)
+        async Task<Figure[]> ManyAsync(string name, StepProgress progress)
         {
-            await using PlainCluster cluster = new(settings, $"many-{round}", ManyChanges.Nodes, ManyChanges.Shards, stop);
+            await using PlainCluster cluster = new(settings, name, ManyChanges.Nodes, ManyChanges.Shards, replicas: 3, signals.Stop);
             await cluster.StartAsync();
-            figures.AddRange(await new ManyChanges(settings, cluster, progress, stop).RunAsync());
+            return await new ManyChanges(settings, cluster, progress, signals.Stop).RunAsync();
         }
-
-        return figures;
     }
 
     private static Cell[] Row(IGrouping<string, Figure> rounds)
