@@ -59,6 +59,22 @@ internal abstract class NewDiskFault(string name, string summary, int leastNodes
         return node;
     }
 
+    protected static async Task RemoveAsync(FaultScene scene, Steering steering, HarnessNode node)
+    {
+        bool isAnyLost = false;
+        await steering.WaitAsync($"the removal of {node.Name} to begin", async () =>
+        {
+            AdminResult<OperationInfo> removal = await steering.Client.RemoveNodeAsync(node.Name);
+            isAnyLost |= removal.Outcome == RequestOutcome.Unknown;
+            return removal is { Value: not null } or { Error.Status: Steering.NotFound };
+        });
+        await steering.AskAsync(
+            $"the removal of {node.Name}", client => client.ListNodesAsync(), list => list.Nodes.All(other => other.Name != node.Name));
+
+        // A request that a partition still holds back would remove the new node too.
+        if (isAnyLost) Array.ForEach(scene.Cluster.Nodes, scene.Cluster.CloseConnections);
+    }
+
     private static HarnessNode? Claim(FaultScene scene)
     {
         HarnessNode? node = scene.AnyNode();
@@ -83,25 +99,14 @@ internal sealed class JoinFault()
     /// <inheritdoc/>
     protected override async Task<string> LeaveAsync(FaultScene scene, Steering steering, HarnessNode node)
     {
-        bool isAnyLost = false;
         node.Standing = NodeStanding.Removed;
-        await steering.WaitAsync($"the removal of {node.Name} to begin", async () =>
-        {
-            AdminResult<OperationInfo> removal = await steering.Client.RemoveNodeAsync(node.Name);
-            isAnyLost |= removal.Outcome == RequestOutcome.Unknown;
-            return removal is { Value: not null } or { Error.Status: Steering.NotFound };
-        });
-        await steering.AskAsync(
-            $"the removal of {node.Name}", client => client.ListNodesAsync(), list => list.Nodes.All(other => other.Name != node.Name));
+        await RemoveAsync(scene, steering, node);
         await steering.WaitAsync($"the removed {node.Name} to end", () => Task.FromResult(node.ExitCode is not (null or NodeExit.Killed)));
-
-        // A request that a partition still holds back would remove the new node too.
-        if (isAnyLost) Array.ForEach(scene.Cluster.Nodes, scene.Cluster.CloseConnections);
         return "removed while it ran";
     }
 }
 
-/// <summary>A disk is lost. The new one comes at once, or after the controller has given the node up.</summary>
+/// <summary>A disk is lost. An operator removes its node at once, or after the controller has rebuilt its replicas.</summary>
 internal sealed class ReplaceNodeFault()
     : NewDiskFault("replace-node", "a node is killed and its disk is lost for good; it joins with an empty one", leastNodes: 3)
 {
@@ -111,12 +116,18 @@ internal sealed class ReplaceNodeFault()
     /// <inheritdoc/>
     protected override async Task<string> LeaveAsync(FaultScene scene, Steering steering, HarnessNode node)
     {
-        if (scene.Cluster.Nodes.Length == scene.Cluster.Replicas || scene.Random.Next(2) == 0) return "with a new disk at once";
         await AloneAsync(scene, () => KillAsync(node));
+        bool isRebuiltFirst = scene.Cluster.Nodes.Length > scene.Cluster.Replicas && scene.Random.Next(2) == 1;
+        if (isRebuiltFirst) await WaitForRepairsAsync(steering, node);
+        await RemoveAsync(scene, steering, node);
+        return isRebuiltFirst ? "rebuilt elsewhere first" : "removed when dead";
+    }
+
+    private static async Task WaitForRepairsAsync(Steering steering, HarnessNode node)
+    {
         ClusterConfig usual = await steering.AskAsync("the settings", client => client.GetConfigAsync());
         await steering.ConfigureAsync(new ConfigRequest(DownAfterMillis: DownAfterMillis));
         await steering.WaitAsync($"the replicas of {node.Name} to be rebuilt", async () => await steering.CountVotersAsync(node) == 0);
         await steering.ConfigureAsync(new ConfigRequest(DownAfterMillis: usual.DownAfterMillis));
-        return "rebuilt elsewhere first";
     }
 }
