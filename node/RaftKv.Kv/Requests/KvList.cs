@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using System.Runtime.InteropServices;
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Wire;
 
@@ -81,11 +82,13 @@ public readonly record struct KvRow(ReadOnlyMemory<byte> Key, ulong Revision, ul
 /// </remarks>
 public sealed record KvListChunk(HashRange Covered, ulong Revision, ReadOnlyMemory<byte>? Next, ulong Count, ImmutableArray<KvRow> Rows)
 {
+    private const int LeastHeadBytes = 41;
     private const int LeastRowBytes = 41;
 
-    public byte[] Encode()
+    /// <summary>Allocates once, and exactly. A chunk is a large object, and each copy of it brings the next full collection nearer.</summary>
+    public ReadOnlyMemory<byte> Encode()
     {
-        ByteWriter writer = new(41 + Rows.Sum(row => LeastRowBytes + row.Key.Length + row.Value.Length));
+        ByteWriter writer = new(LeastHeadBytes + (Next?.Length ?? 0) + Rows.Sum(row => LeastRowBytes + row.Key.Length + row.Value.Length));
         writer.U64(Covered.Start);
         writer.U64(Covered.End);
         writer.U64(Revision);
@@ -104,7 +107,7 @@ public sealed record KvListChunk(HashRange Covered, ulong Revision, ReadOnlyMemo
             writer.Block(row.Value.Span);
         }
 
-        return writer.ToArray();
+        return writer.WrittenMemory;
     }
 
     /// <summary>Throws <see cref="MalformedException"/>.</summary>
@@ -121,6 +124,6 @@ public sealed record KvListChunk(HashRange Covered, ulong Revision, ReadOnlyMemo
         KvRow[] rows = new KvRow[reader.Count(LeastRowBytes)];
         for (int i = 0; i < rows.Length; i++) rows[i] = new KvRow(reader.Block(), reader.U64(), reader.U64(), reader.U64(), reader.U64(), reader.U8() != 0, reader.Block());
         reader.ExpectEnd();
-        return new KvListChunk(covered, revision, next, count, [.. rows]);
+        return new KvListChunk(covered, revision, next, count, ImmutableCollectionsMarshal.AsImmutableArray(rows));
     }
 }

@@ -12,7 +12,9 @@ namespace RaftKv.Node.Etcd;
 /// <remarks>The values of the pieces count until <see cref="GiveBack"/>, or until the reader is disposed of.</remarks>
 internal sealed class RangeReader(EtcdDoor door, RangeRequest asked, EtcdCall call) : IDisposable
 {
-    private const uint MaxChunkRows = 2_000;
+    /// <summary>An array of this many rows is below 85,000 bytes. Only a full collection would free a larger one.</summary>
+    private const uint MaxChunkRows = 1_000;
+
     private const uint MaxChunkBytes = Limits.Mebi;
 
     private readonly ulong _hash = door.HashOf([EtcdRange.Of(asked.Key, asked.RangeEnd)]);

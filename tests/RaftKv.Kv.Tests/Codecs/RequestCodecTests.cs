@@ -251,7 +251,7 @@ public sealed class RequestCodecTests
         Assert.Equal(Chunk.Rows.Select(row => $"{row with { Key = default, Value = default }} {Convert.ToHexString(row.Key.Span)} {Convert.ToHexString(row.Value.Span)}"), chunk.Rows.Select(row => $"{row with { Key = default, Value = default }} {Convert.ToHexString(row.Key.Span)} {Convert.ToHexString(row.Value.Span)}"));
         Assert.Null(KvListChunk.Decode((Chunk with { Next = null }).Encode()).Next);
         Assert.Equal(0, KvListChunk.Decode((Chunk with { Next = Array.Empty<byte>() }).Encode()).Next!.Value.Length);
-        byte[] bytes = Chunk.Encode();
+        byte[] bytes = Chunk.Encode().ToArray();
         for (int length = 0; length < bytes.Length; length++) Assert.Throws<MalformedException>(() => KvListChunk.Decode(bytes.AsMemory(0, length)));
         Assert.Throws<MalformedException>(() => KvListChunk.Decode((byte[])[.. bytes, 0]));
         Assert.Throws<MalformedException>(() => KvListRequest.Decode((List with { MaxRows = 0 }).Encode()));
@@ -266,8 +266,8 @@ public sealed class RequestCodecTests
     {
         string[] names = ["put", "put if revision", "put if absent", "put with ttl and idempotency key", "delete if revision", "expire", "get", "stale get at a revision", "batch", "get many", "txn", "read txn", "list", "recall"];
         for (int i = 0; i < names.Length; i++) yield return (names[i], Requests[i].Encode());
-        yield return ("list chunk", Chunk.Encode());
-        yield return ("last list chunk", (Chunk with { Next = null, Rows = [] }).Encode());
+        yield return ("list chunk", Chunk.Encode().ToArray());
+        yield return ("last list chunk", (Chunk with { Next = null, Rows = [] }).Encode().ToArray());
         yield return ("response served", Encode(Served));
         yield return ("response stale", Encode(Stale));
         yield return ("response replayed", Encode(Replayed));
