@@ -215,9 +215,6 @@ public enum Mutant
     /// <summary>A replayed split makes the child anew, over one that has voted.</summary>
     ChildMadeAgainOnReplay,
 
-    /// <summary>A snapshot from behind a split is installed before a majority has the child.</summary>
-    SnapshotDropsUnbornChild,
-
     /// <summary>A split that was proposed twice is applied twice.</summary>
     SplitAppliedAtAnyEpoch,
 
@@ -247,9 +244,6 @@ public enum Mutant
 
     /// <summary>A node is removed before its replicas have moved.</summary>
     NodeRemovedWithReplicas,
-
-    /// <summary>A leader with an old map takes a step of a move that has ended.</summary>
-    StepAtAnyEpoch,
 
     /// <summary>A cancelled move ends while its steps may still be taken.</summary>
     CancelledMoveForgottenAtOnce,

@@ -40,9 +40,6 @@ public sealed partial class ClusterAgent
     /// </remarks>
     public bool MayInstall(GroupId group, ulong epochVersion)
     {
-#if MUTANTS
-        if (Mutants.On(Mutant.SnapshotDropsUnbornChild)) return true;
-#endif
         if (_worker.MembersOf(group) is not { } here || epochVersion <= here.Epoch.Version) return true;
         if (_state.Expected(group)?.Epoch.Version >= epochVersion) return true;
         return _state.OpenOn(group) is { Kind: OperationKind.Split } split

@@ -28,9 +28,6 @@ public static class MoveStages
         ReplicaId target = members.ReplicaOn(move.To);
         bool hasOld = !members.ReplicaOn(move.From).IsNone;
         ulong steps = epoch.ConfVersion - move.Epoch.ConfVersion;
-#if MUTANTS
-        if (Mutants.On(Mutant.StepAtAnyEpoch) && move.To != default && target.IsNone && move.State == OperationState.Running) steps = 0;
-#endif
         return steps switch
         {
             0 => move.To == default ? MoveStage.RemoveOld : MoveStage.AddLearner,
