@@ -76,7 +76,7 @@ public sealed class ForwardingTests
     {
         FrontNode node = FrontNode.FollowerOfN2();
         TestCall put = node.Put();
-        node.Answered(FrontNode.N2, 1, KvResponse.Fail(ErrorCode.Find(code)!, "why", "n2"));
+        node.Answered(FrontNode.N2, 1, KvResponse.Fail(ErrorCode.Find(code)!, "why", "n2", new(1)));
         Assert.Same(ErrorCode.Find(code), put.Ended.Error);
     }
 

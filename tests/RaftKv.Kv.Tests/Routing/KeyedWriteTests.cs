@@ -77,7 +77,7 @@ public sealed class KeyedWriteTests
         FrontNode node = FrontNode.FollowerOfN2();
         TestCall put = node.Call(Keyed(node));
         node.After(Retry);
-        node.Answered(FrontNode.N2, 2, KvResponse.Fail(ErrorCode.Find(code)!, "why", "n2"));
+        node.Answered(FrontNode.N2, 2, KvResponse.Fail(ErrorCode.Find(code)!, "why", "n2", new(1)));
         Assert.Same(becomesUnknown ? ErrorCode.OutcomeUnknown : ErrorCode.Find(code), put.Ended.Error);
         if (becomesUnknown) Assert.Contains(code, put.Ended.Detail, StringComparison.Ordinal);
     }

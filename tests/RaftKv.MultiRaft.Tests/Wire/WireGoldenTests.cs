@@ -14,7 +14,7 @@ public sealed class WireGoldenTests
     public void What_is_written_is_what_version_1_wrote() => GoldenHex.AssertEqual(File, Cases());
 
     [Fact]
-    public void Every_kind_of_frame_is_in_the_file()
+    public void Every_kind_of_frame_of_version_1_is_in_the_file()
     {
         foreach (var (name, bytes) in GoldenHex.Load(File))
         {
@@ -24,7 +24,8 @@ public sealed class WireGoldenTests
             Assert.Equal($"frame {kind}", name);
         }
 
-        Assert.Equal(Enum.GetValues<FrameKind>().Select(kind => $"frame {kind}").Order(StringComparer.Ordinal), GoldenHex.Load(File).Keys.Where(name => name.StartsWith("frame ", StringComparison.Ordinal)).Order(StringComparer.Ordinal));
+        FrameKind[] ofProtocol3 = [FrameKind.Control, FrameKind.Exchange];
+        Assert.Equal(Enum.GetValues<FrameKind>().Except(ofProtocol3).Select(kind => $"frame {kind}").Order(StringComparer.Ordinal), GoldenHex.Load(File).Keys.Where(name => name.StartsWith("frame ", StringComparison.Ordinal)).Order(StringComparer.Ordinal));
     }
 
     [Fact]
