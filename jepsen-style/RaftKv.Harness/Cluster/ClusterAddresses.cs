@@ -20,7 +20,8 @@ internal sealed class ClusterAddresses
         _peerPorts = [.. Enumerable.Range(0, nodes).Select(_ => nextPort())];
         _proxyPorts = new int[nodes, nodes];
         for (int own = 0; own < nodes; own++)
-            for (int other = 0; other < nodes; other++) _proxyPorts[own, other] = nextPort();
+            for (int other = 0; other < nodes; other++) _proxyPorts[own, other] = own == other ? 0 : nextPort();
+        for (int node = 0; node < nodes; node++) _proxyPorts[node, node] = nextPort();
     }
 
     /// <summary>Where clients reach a node.</summary>
