@@ -18,9 +18,9 @@ internal sealed unsafe class RocksCursor : IOrderedCursor
     private bool _isOnRow;
     private string? _failure;
 
-    public RocksCursor(RocksDatabaseHandle database, string path, ReadOnlySpan<byte> end)
+    public RocksCursor(RocksDatabaseHandle database, string path, ReadOnlySpan<byte> end, bool readsAllOnce = false)
     {
-        _iterator = new RocksIteratorHandle(database, end);
+        _iterator = new RocksIteratorHandle(database, end, readsAllOnce);
         _path = path;
     }
 

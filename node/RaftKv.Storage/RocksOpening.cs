@@ -31,9 +31,10 @@ internal static unsafe class RocksOpening
     private const ulong MaxCompactionBytes = 256 * 1024 * 1024;
 
     // Both are pinned, because a snapshot carries table files to nodes that may run another version of the library, whose
-    // defaults differ: format 5 with CRC32C is read by every version from 6.6 on.
+    // defaults differ: format 5 with XXH3 is read by every version from 6.27 on. The library that the build brings computes CRC32C
+    // without the processor's instruction, which is slow. Each file names its own checksum, so those with CRC32C stay readable.
     private const int TableFormatVersion = 5;
-    private const byte Crc32cChecksum = 1;
+    private const byte Xxh3Checksum = 4;
     private const int TwoLevelIndex = 2;
 
     private const int OwnCacheBytes = 1024 * 1024;
@@ -182,7 +183,7 @@ internal static unsafe class RocksOpening
         rocksdb_block_based_options_set_index_type(table, TwoLevelIndex);
         rocksdb_block_based_options_set_partition_filters(table, 1);
         rocksdb_block_based_options_set_format_version(table, TableFormatVersion);
-        rocksdb_block_based_options_set_checksum(table, Crc32cChecksum);
+        rocksdb_block_based_options_set_checksum(table, Xxh3Checksum);
         rocksdb_block_based_options_set_filter_policy(table, rocksdb_filterpolicy_create_bloom_full(BloomBitsPerKey));
         rocksdb_options_set_block_based_table_factory(native, table);
         rocksdb_block_based_options_destroy(table);

@@ -16,7 +16,7 @@ public static class StoreVerification
     {
         // The node's cache may hold blocks of the same table file as it once came: it is known there by what it says of itself.
         using RocksOrderedStore store = RocksOrderedStore.OpenReadOnly(environment, path, withOwnCache: true);
-        using IOrderedCursor cursor = store.OpenCursor();
+        using RocksCursor cursor = new(store.Database, path, end: [], readsAllOnce: true);
         long bytes = 0;
         for (cursor.Seek([]); cursor.IsValid; cursor.Next())
         {

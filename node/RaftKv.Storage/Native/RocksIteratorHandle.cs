@@ -9,16 +9,24 @@ namespace RaftKv.Storage.Native;
 /// </summary>
 internal sealed unsafe class RocksIteratorHandle : SafeHandle
 {
+    private const int ReadAheadBytes = 256 * 1024;
     private readonly RocksDatabaseHandle _database;
     private readonly ReadOptions* _options;
     private readonly byte* _end;
 
     /// <summary>Opens an iterator over the keys below <paramref name="end"/> (empty: all) as of now.</summary>
-    public RocksIteratorHandle(RocksDatabaseHandle database, ReadOnlySpan<byte> end) : base(0, ownsHandle: true)
+    /// <param name="readsAllOnce">It reads large pieces of the files, and leaves nothing in the cache.</param>
+    public RocksIteratorHandle(RocksDatabaseHandle database, ReadOnlySpan<byte> end, bool readsAllOnce) : base(0, ownsHandle: true)
     {
         database.AddUser(); // throws when disposed, before anything is allocated
         _database = database;
         _options = rocksdb_readoptions_create();
+        if (readsAllOnce)
+        {
+            rocksdb_readoptions_set_fill_cache(_options, 0);
+            rocksdb_readoptions_set_readahead_size(_options, ReadAheadBytes);
+        }
+
         if (!end.IsEmpty)
         {
             _end = (byte*)NativeMemory.Alloc((nuint)end.Length);
