@@ -15,6 +15,7 @@ internal sealed class IncomingSnapshot : IDisposable
     private IStateMachine? _machine;
     private int _file;
     private long _offset;
+    private long _askedAtMicros;
 
     public IncomingSnapshot(HostedReplica replica, NodeId source, SnapshotOffer offer, ulong generation, IStagedStore store, long now)
     {
@@ -55,22 +56,29 @@ internal sealed class IncomingSnapshot : IDisposable
     {
         SnapshotFetch next = IsComplete ? new SnapshotFetch(Offer.Id, _file - 1, Offer.Files[^1].Length) : new SnapshotFetch(Offer.Id, _file, _offset);
         links.SendBulk(Source, next.ToFrame());
+        _askedAtMicros = now;
         FetchAtMicros = now + retryMicros;
     }
 
-    /// <summary>Takes the piece if it is the one that comes next. The one after it is due at <paramref name="nextAtMicros"/>.</summary>
-    public bool TryTake(in SnapshotChunk chunk, long now, long nextAtMicros)
+    /// <summary>
+    /// Takes the piece if it is the one that comes next. The following one is due <paramref name="paceMicros"/> after this one was
+    /// asked for.
+    /// </summary>
+    public bool TryTake(in SnapshotChunk chunk, IPeerLinks links, long now, long paceMicros, long retryMicros)
     {
         if (IsComplete || chunk.File != _file || chunk.Offset != _offset) return false;
         CheckpointFile file = Offer.Files[_file];
         if (chunk.Bytes.IsEmpty || chunk.Bytes.Length > file.Length - _offset) return false;
-        _store.Write(file, _offset, chunk.Bytes.Span);
         _offset += chunk.Bytes.Length;
         MissingBytes -= chunk.Bytes.Length;
+        LastHeardMicros = now;
+        FetchAtMicros = _askedAtMicros + paceMicros;
+
+        // Ask first, so that the next piece travels while this one is written.
+        if (_offset < file.Length && now >= FetchAtMicros) Fetch(links, now, retryMicros);
+        _store.Write(file, chunk.Offset, chunk.Bytes.Span);
         if (_offset == file.Length) NextFile();
         SkipEmptyFiles();
-        LastHeardMicros = now;
-        FetchAtMicros = nextAtMicros;
         return true;
     }
 

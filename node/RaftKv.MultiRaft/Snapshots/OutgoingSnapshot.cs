@@ -7,6 +7,9 @@ namespace RaftKv.MultiRaft.Snapshots;
 /// <summary>A checkpoint that a follower is to fetch. Offered until the first fetch, given up when the follower is silent for long.</summary>
 internal sealed class OutgoingSnapshot(HostedReplica replica, Member target, ulong number, ICheckpoint checkpoint, long now) : IDisposable
 {
+    // Both are reused. A new array for each piece would lie on the large object heap, and cause full collections.
+    private readonly ByteWriter _piece = new();
+    private readonly ByteWriter _frame = new();
     private byte[] _offerFrame = [];
     private IEnumerator<long>? _verification;
 
@@ -38,18 +41,20 @@ internal sealed class OutgoingSnapshot(HostedReplica replica, Member target, ulo
         OfferAtMicros = now + intervalMicros;
     }
 
-    /// <summary>The piece asked for; null when the request makes no sense.</summary>
-    public SnapshotChunk? Read(in SnapshotFetch fetch, int maxBytes, long now)
+    /// <summary>The frame of the piece asked for, valid until the next call; null when the request makes no sense.</summary>
+    public ReadOnlyMemory<byte>? Read(in SnapshotFetch fetch, int maxBytes, long now)
     {
         LastHeardMicros = now;
         OfferAtMicros = long.MaxValue;
         IsFetched = true;
         if (fetch.File >= checkpoint.Files.Count || fetch.Offset > checkpoint.Files[fetch.File].Length) return null;
         CheckpointFile file = checkpoint.Files[fetch.File];
-        byte[] bytes = new byte[Math.Min(maxBytes, file.Length - fetch.Offset)];
+        _piece.Clear();
+        Span<byte> bytes = _piece.Take((int)Math.Min(maxBytes, file.Length - fetch.Offset));
         int read = checkpoint.Read(file, fetch.Offset, bytes);
         if (read != bytes.Length) throw new StoreFailedException($"{Id}: {file.Name} ends at {fetch.Offset + read}, expected {file.Length}");
-        return new SnapshotChunk(Id, fetch.File, fetch.Offset, bytes);
+        new SnapshotChunk(Id, fetch.File, fetch.Offset, _piece.WrittenMemory).WriteFrame(_frame);
+        return _frame.WrittenMemory;
     }
 
     public void Suspect()

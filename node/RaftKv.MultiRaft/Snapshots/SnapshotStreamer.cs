@@ -199,7 +199,7 @@ public sealed partial class SnapshotStreamer : IDisposable
         OutgoingSnapshot? outgoing = _outgoing.Find(candidate => candidate.Id == id);
         try
         {
-            if (outgoing?.Read(fetch, _options.SnapshotChunkBytes, now) is { } chunk) _links.SendBulk(from, chunk.ToFrame());
+            if (outgoing?.Read(fetch, _options.SnapshotChunkBytes, now) is { } frame) _links.SendBulk(from, frame.Span);
             else _links.SendBulk(from, new SnapshotEnd(id, LogIndex.Zero).ToFrame());
         }
         catch (Exception failure) when (IsFailureOfFiles(failure))
@@ -272,8 +272,8 @@ public sealed partial class SnapshotStreamer : IDisposable
         if (!_incoming.TryGetValue(chunk.Id.Group, out IncomingSnapshot? incoming) || incoming.Offer.Id != chunk.Id || incoming.IsStaged) return;
         try
         {
-            long pause = chunk.Bytes.Length * 1_000_000L / _options.SnapshotBytesPerSecond;
-            if (incoming.TryTake(chunk, now, now + pause) && incoming.IsComplete) Complete(now, incoming);
+            long pace = chunk.Bytes.Length * 1_000_000L / _options.SnapshotBytesPerSecond;
+            if (incoming.TryTake(chunk, _links, now, pace, FetchRetryMicros) && incoming.IsComplete) Complete(now, incoming);
         }
         catch (Exception failure) when (IsFailureOfFiles(failure))
         {

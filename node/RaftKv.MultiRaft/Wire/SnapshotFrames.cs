@@ -116,13 +116,20 @@ public readonly record struct SnapshotChunk(SnapshotId Id, int File, long Offset
     public byte[] ToFrame()
     {
         ByteWriter writer = new(64 + Bytes.Length);
+        WriteFrame(writer);
+        return writer.ToArray();
+    }
+
+    /// <summary>Replaces what the writer holds.</summary>
+    internal void WriteFrame(ByteWriter writer)
+    {
+        writer.Clear();
         PeerFrame.Begin(writer, FrameKind.SnapshotChunk);
         Id.Write(writer);
         writer.U32((uint)File);
         writer.U64((ulong)Offset);
         writer.Block(Bytes.Span);
         PeerFrame.Finish(writer);
-        return writer.ToArray();
     }
 
     public static SnapshotChunk Read(ReadOnlyMemory<byte> body)
