@@ -5,10 +5,10 @@ namespace RaftKv.Controller;
 /// <content>What the cluster's state forbids the replicas of this node.</content>
 public sealed partial class ClusterAgent
 {
-    /// <summary>So long a child waits for its parent here to reach the split, before it is fetched from its leader.</summary>
+    /// <summary>A child is fetched from its leader when its parent here has applied nothing for this long.</summary>
     private const int ParentPatienceRounds = 3;
 
-    private readonly Dictionary<GroupId, long> _firstCalledAt = [];
+    private readonly Dictionary<GroupId, (LogIndex Applied, long Since)> _parentProgress = [];
 
     public bool HasRemoved(NodeId node) => _state.Nodes.GetValueOrDefault(node) is { State: NodeState.Removed };
 
@@ -27,10 +27,14 @@ public sealed partial class ClusterAgent
         if (group.IsController) return isOfLeader;
         if (!isOfLeader && !shard.Members.Contains(replica)) return false;
 
-        bool hasParentHere = _worker.Machines.OfType<KvStateMachine>().Any(machine => machine.Members.Range.Overlaps(shard.Range));
-        if (!hasParentHere) return true;
-        _firstCalledAt.TryAdd(group, now);
-        return now - _firstCalledAt[group] >= ParentPatienceRounds * _options.RoundMicros;
+        KvStateMachine? parent = _worker.Machines.OfType<KvStateMachine>()
+            .FirstOrDefault(one => one.Members.Range.Overlaps(shard.Range) && one.Members.Epoch.Version < shard.Epoch.Version);
+        if (parent is null) return true;
+
+        // A parent that is catching up will reach the split, and make the child without a copy.
+        LogIndex applied = _worker.Find(parent.Group)?.Applied ?? LogIndex.Zero;
+        if (!_parentProgress.TryGetValue(group, out var seen) || seen.Applied != applied) _parentProgress[group] = seen = (applied, now);
+        return now - seen.Since >= ParentPatienceRounds * _options.RoundMicros;
     }
 
     /// <inheritdoc/>
