@@ -15,6 +15,7 @@ internal sealed class ControllerLeader(
     private const int MaxRemembered = 256;
 
     private readonly ReportBook _book = new(options);
+    private readonly Standstill _standstill = new(options.Pace);
     private readonly Queue<Request> _waiting = [];
 
     /// <summary>A command that was refused stays refused when its repetition arrives.</summary>
@@ -28,6 +29,7 @@ internal sealed class ControllerLeader(
 
     public void OnReport(long now, NodeReport report)
     {
+        _standstill.OnReport(_book.LastOf(report.Facts.Id), report);
         _book.Add(now, report);
         _hasNews = true;
     }
@@ -46,6 +48,13 @@ internal sealed class ControllerLeader(
 #endif
         bool isDue = now >= _planAt || _waiting.Count > 0 || _proposed is not null || (_hasNews && !state.Open.IsEmpty);
         if (!isDue || isUnderWay || !group.IsSettledLeader || !HearsMajority(now) || !_book.IsComplete(now, state)) return;
+
+        if (!_book.HearsAll(now, state)) _standstill.End();
+        if (_waiting.Count == 0 && _proposed is null && _standstill.Holds(now, state))
+        {
+            _planAt = now + options.RoundMicros;
+            return;
+        }
 
         _hasNews = false;
         Census census = _book.Count(now, state);
@@ -92,6 +101,7 @@ internal sealed class ControllerLeader(
     private void Schedule(long now, ClusterView view)
     {
         Plan plan = Scheduler.Plan(view, seed: view.State.Number);
+        _standstill.OnPlanned(now, view.State, plan);
         ClusterChange change = new(view.State.Number);
         foreach (ClusterOperation planned in plan.Operations) change.Begin(view.State, planned, view.WallMillis);
         if (!change.IsEmpty) Propose(now, change);

@@ -26,6 +26,11 @@ internal sealed class ReportBook(AgentOptions options)
     public bool IsComplete(long now, ClusterState state) =>
         now - _silences.ListensSince >= options.Pace.SuspectMillis * 1000 || state.Members.All(node => _reports.ContainsKey(node.Id));
 
+    public NodeReport? LastOf(NodeId node) => _reports.GetValueOrDefault(node);
+
+    public bool HearsAll(long now, ClusterState state) =>
+        state.Members.All(node => _silences.MillisOf(now, node.Id) < options.Pace.SuspectMillis);
+
     public Census Count(long now, ClusterState state)
     {
         List<Heard> nodes = [];
