@@ -77,7 +77,7 @@ failover: ## How long writes stop when a leader does, beside etcd: REPS=20, FAUL
 	@$(MAKE) --no-print-directory build
 	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && exec bin/jepsen-style failover $(if $(REPS),--reps $(REPS)) $(if $(FAULTS),--faults $(FAULTS)) $(if $(SEED),--seed $(SEED)) $(if $(FRESH),--fresh)
 
-changes: ## What clients notice when 1 GiB is split, moved and rebuilt, and of 1,000 small changes: ROUNDS=3; some 15 minutes
+changes: ## What clients notice when 1 GiB is split, moved and rebuilt, and of 1,000 small changes: ROUNDS=3; some 25 minutes
 	@tests/deps.sh run
 	@$(MAKE) --no-print-directory build
 	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && exec bin/jepsen-style changes $(if $(ROUNDS),--rounds $(ROUNDS))

@@ -1,7 +1,7 @@
 namespace RaftKv.Harness.Changes;
 
 /// <param name="ShardMebibytes">The values in the large shard.</param>
-/// <param name="Watch">How long the control run lasts, and how long each change is watched at least.</param>
+/// <param name="Watch">How long the warm-up and the control run last, and how long the split is watched.</param>
 /// <param name="Changes">How many changes of small shards are made at least.</param>
 /// <param name="Directory">Absolute, and of this command alone.</param>
 internal sealed record ChangesSettings(int ShardMebibytes, int Clients, TimeSpan Watch, int Changes, string NodeProgram, string Directory);

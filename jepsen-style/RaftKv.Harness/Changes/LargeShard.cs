@@ -21,20 +21,26 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
     private readonly Steering _steering = cluster.Steering;
     private readonly int _fillKeys = settings.ShardMebibytes * (Limits.Mebi / FillValueBytes);
 
+    /// <summary>Each load has its own. With one seed, a later load would begin with the very keys that the nodes have cached.</summary>
+    private int _seed;
+
     public async Task<Figure[]> RunAsync()
     {
         await FillAsync();
         await _steering.ConfigureAsync(new ConfigRequest(DownAfterMillis: 4_000));
         progress.Step("rebuilding it while idle");
         double idleRate = await RebuildAsync();
-        await WatchAsync("warming up", () => Task.FromResult(0.0), 3 * s_second);
+        await WaitForQuietAsync(); // A control run that is slowed by the rebuild, or by cold caches, would flatter every ratio.
+        await WatchAsync("warming up", () => Task.FromResult(0.0), settings.Watch);
         Watched control = await WatchAsync("the control run", () => Task.FromResult(0.0), settings.Watch);
         Watched move = await WatchAsync("moving it", MoveAsync, s_second);
         OperationInfo repair = await KillFollowerAsync();
         Watched rebuild = await WatchAsync("rebuilding it", () => RateOfAsync(repair), s_second);
+        await WaitForQuietAsync(); // The new replica may still be applying what it has missed.
         Watched split = await WatchAsync("splitting it", SplitAsync, settings.Watch);
         return
         [
+            new("control: puts a second", control.Puts / settings.Watch.TotalSeconds),
             new("control: puts in the worst second", control.WorstSecond),
             new("control: p99, ms", control.P99Millis),
             new("control: longest stop of writes, ms", control.GapMillis.Max()),
@@ -57,14 +63,19 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
         await LoadRun.FillAsync(await PlanAsync(clients: 64) with { Keys = _fillKeys, ValueBytes = FillValueBytes }, progress.Detail, stop);
         await _steering.ConfigureAsync(new ConfigRequest(Replicas: 3));
         await _steering.AskAsync("copies", client => client.GetShardAsync(Shard), now => now is { Replicas.Count: 3, Operation: null });
-        await _steering.WaitAsync("the end of compactions", async () =>
+        await WaitForQuietAsync();
+    }
+
+    private async Task WaitForQuietAsync()
+    {
+        await _steering.WaitAsync("the end of background work", async () =>
         {
             long before = CpuMicros();
             await Task.Delay(s_second, stop);
             return CpuMicros() - before < QuietCpuMicros;
         });
 
-        long CpuMicros() => cluster.Nodes.Sum(node => ProcessFigures.Read(node.ProcessId).CpuMicros);
+        long CpuMicros() => cluster.Nodes.Where(node => node.IsRunning).Sum(node => ProcessFigures.Read(node.ProcessId).CpuMicros);
     }
 
     /// <summary>Half of the clients write to each half of the hashes. They leave the large values alone.</summary>
@@ -76,7 +87,7 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
             [.. KeySpace.LanesOf(ShardMap.Initial(["n1"], 2, 1), [1, 2], keys).Select(half => half.RemoveAll(key => key < _fillKeys))];
         AcknowledgementLog log = new(2, 2);
         Tally tally = new();
-        await using Load load = Load.Start(await PlanAsync(settings.Clients) with { Keys = keys, Lanes = halves }, log);
+        await using Load load = Load.Start(await PlanAsync(settings.Clients) with { Keys = keys, Lanes = halves, Seed = ++_seed }, log);
         await _steering.WaitAsync("the first writes", () => Task.FromResult(log.HasSucceededSince([0, 1], 0)));
         load.CountInto(tally);
         long from = Stopwatch.GetTimestamp();
@@ -87,7 +98,8 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
         long[][] times = [log.Of(0), log.Of(1)];
         return new Watched(
             rate, WorstSecond.Of(times.SelectMany(half => half), from, to, Stopwatch.Frequency), tally.Puts.PercentileMicros(0.99) / 1e3,
-            [.. times.Select(half => 1e3 * WriteGap.Longest(half, from, to).Length / Stopwatch.Frequency)], tally.Failures);
+            [.. times.Select(half => 1e3 * WriteGap.Longest(half, from, to).Length / Stopwatch.Frequency)], tally.Failures,
+            tally.Operations);
     }
 
     private async Task<double> RebuildAsync()
@@ -139,5 +151,5 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
         cluster.Nodes.Last(node => node.Name != shard.Leader && Steering.VotesOn(shard, node));
 
     /// <param name="GapMillis">Of the lower and of the upper half.</param>
-    private sealed record Watched(double Rate, double WorstSecond, double P99Millis, double[] GapMillis, long Failures);
+    private sealed record Watched(double Rate, double WorstSecond, double P99Millis, double[] GapMillis, long Failures, long Puts);
 }
