@@ -70,12 +70,19 @@ public sealed class ErrorCode
     public static readonly ErrorCode NoSuchNode = NotApplied("no-such-node", 404, GrpcStatus.NotFound, "There is no node of this name, or it has no replica of the shard.");
     public static readonly ErrorCode NoSuchOperation = NotApplied("no-such-operation", 404, GrpcStatus.NotFound, "There is no operation of this id.");
     public static readonly ErrorCode LeaseNotFound = NotApplied("lease-not-found", 404, GrpcStatus.NotFound, "There is no such lease.");
+    public static readonly ErrorCode NotHeld = Read("not-held", 404, GrpcStatus.NotFound, "Nobody holds the lock, or leads the election.");
     public static readonly ErrorCode MethodNotAllowed = NotApplied("method-not-allowed", 405, GrpcStatus.Unimplemented, "The path does not know this method.");
 
     // 409, 410, 412: the data does not allow it.
-    public static readonly ErrorCode SpansShards = NotApplied("spans-shards", 409, GrpcStatus.FailedPrecondition, "The keys of a transaction are in more than one shard.");
+    public static readonly ErrorCode SpansShards = NotApplied("spans-shards", 409, GrpcStatus.FailedPrecondition, "The keys of the call may be in more than one shard.");
     public static readonly ErrorCode ChangeRefused = NotApplied("change-refused", 409, GrpcStatus.FailedPrecondition, "The cluster cannot be changed in this way.");
     public static readonly ErrorCode ShardBusy = NotApplied("shard-busy", 409, GrpcStatus.FailedPrecondition, "Another operation is changing the shard.");
+    public static readonly ErrorCode LeaseExists = NotApplied("lease-exists", 409, GrpcStatus.FailedPrecondition, "A lease has this id.");
+    public static readonly ErrorCode LeaseElsewhere = NotApplied("lease-elsewhere", 409, GrpcStatus.FailedPrecondition, "The lease is not of the key's tag.");
+    public static readonly ErrorCode LeaseFull = NotApplied("lease-full", 409, GrpcStatus.ResourceExhausted, "The lease has maxKeysPerLease keys.");
+    public static readonly ErrorCode LockHeld = NotApplied("lock-held", 409, GrpcStatus.FailedPrecondition, "Another lease holds the lock.");
+    public static readonly ErrorCode PlaceLost = NotApplied("place-lost", 409, GrpcStatus.FailedPrecondition, "The contender's key was deleted while it waited.");
+    public static readonly ErrorCode Fenced = NotApplied("fenced", 409, GrpcStatus.FailedPrecondition, "The lock is not held with this token.");
     public static readonly ErrorCode IdempotencyWindowPassed = Unknown("idempotency-window-passed", 409, GrpcStatus.FailedPrecondition, retryable: false, "The key's record has expired: this attempt was not applied, an earlier one may have been.");
     public static readonly ErrorCode RevisionCompacted = Read("revision-compacted", 410, GrpcStatus.OutOfRange, "The revision is older than the history kept.");
     public static readonly ErrorCode PreconditionFailed = NotApplied("precondition-failed", 412, GrpcStatus.Ok, "The condition does not hold.");
@@ -94,6 +101,7 @@ public sealed class ErrorCode
     public static readonly ErrorCode Overloaded = NotApplied("overloaded", 429, GrpcStatus.ResourceExhausted, "A bounded queue is full.", retryable: true);
     public static readonly ErrorCode RateLimited = NotApplied("rate-limited", 429, GrpcStatus.ResourceExhausted, "The client is over its rate.", retryable: true);
     public static readonly ErrorCode IdempotencyRecordsFull = NotApplied("idempotency-records-full", 429, GrpcStatus.ResourceExhausted, "The shard holds as many idempotency records as it may.", retryable: true);
+    public static readonly ErrorCode TooManyLeases = NotApplied("too-many-leases", 429, GrpcStatus.ResourceExhausted, "The shard has maxLeasesPerShard leases.", retryable: true);
 
     // 503: refused before anything was appended, or proved not applied; another moment may do.
     public static readonly ErrorCode NoLeader = NotApplied("no-leader", 503, GrpcStatus.Unavailable, "No leader is known, or the leader has lost its quorum; nothing was appended.", retryable: true);
@@ -122,12 +130,13 @@ public sealed class ErrorCode
         BadArgument, KeyEmpty, KeyTooLong, BadKeyEncoding, UnknownParameter, BadRevision, BadCondition, BadTtl,
         BadConsistency, BadCursor, BadDeadline, BadIdempotencyKey, IdempotencyKeyAhead,
         Unauthenticated, PermissionDenied,
-        KeyNotFound, NoSuchRoute, NoSuchShard, NoSuchNode, NoSuchOperation, LeaseNotFound, MethodNotAllowed,
-        SpansShards, ChangeRefused, ShardBusy, IdempotencyWindowPassed, RevisionCompacted, PreconditionFailed,
+        KeyNotFound, NoSuchRoute, NoSuchShard, NoSuchNode, NoSuchOperation, LeaseNotFound, NotHeld, MethodNotAllowed,
+        SpansShards, ChangeRefused, ShardBusy, LeaseExists, LeaseElsewhere, LeaseFull, LockHeld, PlaceLost, Fenced,
+        IdempotencyWindowPassed, RevisionCompacted, PreconditionFailed,
         ValueTooLarge, BatchTooLarge,
         UnsupportedEncoding,
         IdempotencyKeyReused,
-        Overloaded, RateLimited, IdempotencyRecordsFull,
+        Overloaded, RateLimited, IdempotencyRecordsFull, TooManyLeases,
         NoLeader, WrongShard, ShuttingDown, UpgradeUnfinished, TransferFailed,
         Deadline, OutcomeUnknown, TransferUnknown,
         OutOfSpace,

@@ -96,6 +96,18 @@ public sealed record Limits
     /// <summary>But a shard keeps no more than this, in keys and values written.</summary>
     public long MaxHistoryBytes { get; init; } = Gibi;
 
+    /// <summary>Leases of one shard. Each of its replicas keeps them in memory.</summary>
+    public int MaxLeasesPerShard { get; init; } = 1_000_000;
+
+    /// <summary>A lease with so many keys takes no more: one entry deletes them all.</summary>
+    public int MaxKeysPerLease { get; init; } = 100_000;
+
+    /// <summary>Watchers on one node. A contender that waits for a lock has two.</summary>
+    public int MaxWatchers { get; init; } = 100_000;
+
+    /// <summary>The events of one revision for one watcher, with their previous values. They are sent together.</summary>
+    public int MaxWatchRevisionBytes { get; init; } = 64 * Mebi;
+
     /// <summary>Connections that clients have open at once. A node that may open few files takes fewer, and says so here.</summary>
     public int MaxConnections { get; init; } = 10_000;
 

@@ -8,7 +8,7 @@ namespace RaftKv.MultiRaft;
 /// <list type="table">
 /// <item><term>0</term><description>the first release, whose nodes speak protocol 1</description></item>
 /// <item><term>1</term><description>protocol 2: a client chooses how long an idempotency key is remembered, records hold no values, and a
-/// key means the same with and without quotes; transactions and compactions of etcd's API</description></item>
+/// key means the same with and without quotes; transactions and compactions of etcd's API; leases and fences</description></item>
 /// </list>
 /// <list type="bullet">
 /// <item>An entry names the level that its leader wrote it at. A replica that applies it raises its shard's level to that, and applies

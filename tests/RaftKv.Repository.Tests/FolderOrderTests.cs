@@ -9,7 +9,7 @@ namespace RaftKv.Repository.Tests;
 public sealed partial class FolderOrderTests
 {
     private const string Project = "node/RaftKv.Kv/";
-    private static readonly string[] Folders = ["Requests", "Shard", "Routing"];
+    private static readonly string[] Folders = ["Requests", "Shard", "Routing", "Watching"];
 
     /// <summary>Paths and texts without comments and strings: both may name anything.</summary>
     private static readonly (string Path, string Text)[] Files =

@@ -262,6 +262,51 @@ public enum Mutant
 
     /// <summary>The cluster's version is raised while a node of the first release takes part.</summary>
     VersionRaisedBeforeAllUpgraded,
+
+    /// <summary>A watcher whose queue overflows goes on with the newest event.</summary>
+    WatchDropsOnOverflow,
+
+    /// <summary>A watcher that is ahead of its feed gets the same events again.</summary>
+    WatchRepeatsEvents,
+
+    /// <summary>The events of one revision come in two notes.</summary>
+    WatchDividesRevision,
+
+    /// <summary>Of a revision that takes several reads only the first is made.</summary>
+    WatchLosesRestOfRevision,
+
+    /// <summary>A new watcher catches up from recent events that were read for other keys.</summary>
+    WatchTrustsNarrowMemory,
+
+    /// <summary>A watcher goes on behind compacted history and is not told.</summary>
+    WatchSkipsCompacted,
+
+    /// <summary>After a split a watcher goes on at the shard that has given its keys away.</summary>
+    WatchStaysWithParent,
+
+    /// <summary>Progress is told before the events that it covers.</summary>
+    ProgressOvertakesEvents,
+
+    /// <summary>A renewal is acknowledged, and the lease ends as it would have without it.</summary>
+    RenewalKeepsDeadline,
+
+    /// <summary>A renewal is kept in memory only, so a replica that restarts has the old deadline.</summary>
+    RenewalNotStored,
+
+    /// <summary>A lease is renewed although a split has given some of its keys to another shard.</summary>
+    PartedLeaseRenewed,
+
+    /// <summary>The keys of a lease are deleted at a revision each.</summary>
+    LeaseEndsKeyByKey,
+
+    /// <summary>A write is applied whatever its fence says.</summary>
+    FenceIgnored,
+
+    /// <summary>A fence holds if its key exists, whenever that was created.</summary>
+    FenceTakesAnyToken,
+
+    /// <summary>A contender that finds nobody before it does not look whether its own key is still there.</summary>
+    LockGivenAfterLeaseEnded,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

@@ -92,7 +92,8 @@ public sealed partial class Decision
         if (LostQuorum(shard) is { } lost) return Refused(lost);
         if (!State.HasOneShard || command.IsConfirmed) return Begin(ClusterOperation.Split(shard, at, OperationReason.Operator));
         return Refused("this is the only shard, and a split cannot be undone. Afterwards transactions and etcd's Range, DeleteRange and "
-            + "Txn work only on one key or on keys with the same {tag}, and etcd's Compact and HashKV end. Confirm it with --confirm");
+            + "Txn work only on one key or on keys with the same {tag}, and etcd's Compact and HashKV end. Watches of ranges, "
+            + "leases and locks need a {tag} too: the others are cancelled, and their leases run out. Confirm it with --confirm");
     }
 
     private string? LostQuorum(ShardRecord shard)

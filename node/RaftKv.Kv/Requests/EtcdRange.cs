@@ -24,17 +24,36 @@ public readonly record struct EtcdRange(ReadOnlyMemory<byte> Start, ReadOnlyMemo
     }
 
     /// <summary>The hash that all keys of the range have, whichever exist; null if they may have several.</summary>
-    public ulong? Hash
+    public ulong? Hash => IsOneKey || KeyHash.IsTagged(Prefix.Span) ? KeyHash.Of(Start.Span) : null;
+
+    /// <summary>The hashes that keys of the range may have: one, or all.</summary>
+    public HashRange Hashes => Hash is { } hash ? new HashRange(hash, unchecked(hash + 1)) : HashRange.Full;
+
+    /// <summary>What all keys of the range begin with.</summary>
+    public ReadOnlyMemory<byte> Prefix
     {
         get
         {
-            if (End is not { } end) return KeyHash.Of(Start.Span);
-            if (end.IsEmpty) return null;
+            if (End is not { } end) return Start;
+
             // Every key between two keys begins with what those have in common. If the next byte of End is one above that of Start and
             // End's last, as in the range of a prefix, every key has that byte of Start too.
             int common = Start.Span.CommonPrefixLength(end.Span);
             if (end.Length == common + 1 && Start.Length > common && end.Span[common] == Start.Span[common] + 1) common++;
-            return KeyHash.IsTagged(Start.Span[..common]) ? KeyHash.Of(Start.Span) : null;
+            return Start[..common];
         }
+    }
+
+    /// <summary>No key can be in it.</summary>
+    public bool IsEmpty => End is { IsEmpty: false } end && Start.Span.SequenceCompareTo(end.Span) >= 0;
+
+    public static EtcdRange OfPrefix(ReadOnlyMemory<byte> prefix) => new(prefix, EndOfPrefix(prefix.Span).AsMemory());
+
+    /// <summary>The smallest key above all that begin so; empty if there is none.</summary>
+    public static byte[] EndOfPrefix(ReadOnlySpan<byte> prefix)
+    {
+        byte[] end = prefix[..(prefix.LastIndexOfAnyExcept((byte)0xFF) + 1)].ToArray();
+        if (end.Length > 0) end[^1]++;
+        return end;
     }
 }

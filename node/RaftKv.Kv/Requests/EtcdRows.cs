@@ -13,6 +13,10 @@ public static class EtcdRows
     /// <summary>Whether the answer needs to know every key in the range before it can say which come first.</summary>
     public static bool NeedsAll(RangeRequest asked) => asked.SortOrder != RangeRequest.Types.SortOrder.None || HasFilter(asked);
 
+    /// <summary>Whether the answer is the first keys of the range as they lie in the store.</summary>
+    public static bool IsPlain(RangeRequest asked) =>
+        asked is { SortTarget: RangeRequest.Types.SortTarget.Key, SortOrder: not RangeRequest.Types.SortOrder.Descend } && !HasFilter(asked);
+
     public static bool HasFilter(RangeRequest asked) => (asked.MinModRevision | asked.MaxModRevision | asked.MinCreateRevision | asked.MaxCreateRevision) != 0;
 
     /// <summary>How many keys, in their order, decide the answer; 0: all of them.</summary>
@@ -30,8 +34,8 @@ public static class EtcdRows
     public static bool NeedsValues(RangeRequest asked) => !asked.CountOnly && (!asked.KeysOnly || asked.SortTarget == RangeRequest.Types.SortTarget.Value);
 
     /// <summary>A key as the answers show it.</summary>
-    public static KeyValue Row(ByteString key, ByteString value, ulong created, ulong modified, ulong version) =>
-        new() { Key = key, Value = value, CreateRevision = (long)created, ModRevision = (long)modified, Version = (long)version };
+    public static KeyValue Row(ByteString key, ByteString value, ulong created, ulong modified, ulong version, long lease = 0) =>
+        new() { Key = key, Value = value, CreateRevision = (long)created, ModRevision = (long)modified, Version = (long)version, Lease = lease };
 
     /// <param name="rows">Those that pass the filters, in the order of their keys.</param>
     /// <param name="count">Of all keys in the range.</param>

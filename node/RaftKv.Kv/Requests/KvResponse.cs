@@ -13,7 +13,7 @@ namespace RaftKv.Kv;
 /// error code (text, empty = none) | detail (text) | node (text) | group u64 | epoch version u64 | epoch conf version u64
 /// | term u64 | index u64 | revision u64 | prev revision u64 | created u64 | version u64 | existed u8 | flags u8 | ttl ms u64
 /// | value (block) | leader hint u64 | age µs i64 (-1 = unknown, or not stale) | succeeded u8
-/// | item count u32 | item…
+/// | lease i64 (only with flag 8) | item count u32 | item…
 /// an item is a response without items
 /// flags: 1 replayed, 2 by lease, 4 the shard's revision stands in the place of the prev revision (protocol 2)
 /// </code>
@@ -25,6 +25,7 @@ public sealed record KvResponse
     private const byte ReplayFlag = 1;
     private const byte LeaseFlag = 2;
     private const byte ShardRevisionFlag = 4;
+    private const byte KeyLeaseFlag = 8;
 
     /// <summary>Null when the request succeeded.</summary>
     public ErrorCode? Error { get; init; }
@@ -75,6 +76,9 @@ public sealed record KvResponse
 
     /// <summary>For a get: how much longer the value lives, at the state it was read from; 0 is for ever.</summary>
     public ulong TtlMillis { get; init; }
+
+    /// <summary>For a get: the lease that the key ends with; 0 is none.</summary>
+    public long Lease { get; init; }
 
     /// <summary>
     /// What a get found; for a list a <see cref="KvListChunk"/>; for gets of which not even the first fitted what <see cref="UnfitBytes"/>
@@ -161,7 +165,7 @@ public sealed record KvResponse
     public KvResponse ForFirstRelease()
     {
         if (IsReplay && Items.FirstOrDefault(item => item.Error == ErrorCode.RevisionCompacted) is { } gone) return Fail(ErrorCode.OutcomeUnknown, $"it was applied, but {gone.Detail}", Node, Group);
-        KvResponse known = Error == ErrorCode.IdempotencyKeyAhead ? this with { Error = ErrorCode.BadIdempotencyKey, ShardRevision = null } : this with { ShardRevision = null };
+        KvResponse known = Error == ErrorCode.IdempotencyKeyAhead ? this with { Error = ErrorCode.BadIdempotencyKey, ShardRevision = null } : this with { ShardRevision = null, Lease = 0 };
         return Items.Any(item => item.Error == ErrorCode.IdempotencyKeyAhead || item.ShardRevision is not null) ? known with { Items = [.. Items.Select(item => item.ForFirstRelease())] } : known;
     }
 
@@ -183,12 +187,14 @@ public sealed record KvResponse
         writer.U64(Created);
         writer.U64(Version);
         writer.U8(Existed ? (byte)1 : (byte)0);
-        writer.U8((byte)((IsReplay ? ReplayFlag : 0) | (IsByLease ? LeaseFlag : 0) | (ShardRevision is not null ? ShardRevisionFlag : 0)));
+        int optional = (ShardRevision is not null ? ShardRevisionFlag : 0) | (Lease != 0 ? KeyLeaseFlag : 0);
+        writer.U8((byte)((IsReplay ? ReplayFlag : 0) | (IsByLease ? LeaseFlag : 0) | optional));
         writer.U64(TtlMillis);
         writer.Block(Value.Span);
         writer.U64(LeaderHint.Value);
         writer.U64((ulong)(AgeMicros ?? -1));
         writer.U8(Succeeded ? (byte)1 : (byte)0);
+        if (Lease != 0) writer.U64((ulong)Lease);
         writer.U32((uint)Items.Length);
         foreach (KvResponse item in Items) item.Write(writer);
     }
@@ -233,6 +239,7 @@ public sealed record KvResponse
             LeaderHint = new NodeId(reader.U64()),
             AgeMicros = (long)reader.U64() is >= 0 and var age ? age : null,
             Succeeded = reader.U8() != 0,
+            Lease = (flags & KeyLeaseFlag) == 0 ? 0 : (long)reader.U64(),
         };
         items = reader.Count(LeastBytes);
         return (flags & ShardRevisionFlag) == 0 ? response : response with { ShardRevision = response.PrevRevision, PrevRevision = 0 };

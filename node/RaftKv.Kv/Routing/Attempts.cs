@@ -2,6 +2,7 @@ using System.Runtime.InteropServices;
 using Google.Protobuf;
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv;
@@ -17,6 +18,12 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
     /// Of the state that a stale read is served from; see <see cref="KvResponse.AgeMicros"/>. Set before the read is begun.
     /// </summary>
     public long? AgeMicros { get; set; }
+
+    /// <summary>The shard's time at its leader, for a read of leases. Set before the read is begun.</summary>
+    public ulong TimeMillis { get; set; }
+
+    /// <summary>The node whose client asks; default for this one.</summary>
+    protected virtual NodeId Origin => default;
 
     /// <summary>The request was not begun here, and will not be: nothing was appended.</summary>
     public abstract void Refuse(KvResponse refusal);
@@ -39,18 +46,21 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
     {
         KvStateMachine state = (KvStateMachine)machine;
         KvRequest asked = KvRequest.Decode(request);
-        KvResponse response = asked.Operation switch
+        KvResponse? response = asked.Operation switch
         {
             KvOperation.Get => ServeGet(state, group, term, asked),
             KvOperation.GetMany => ServeMany(state, group, term, KvGets.Decode(asked.Value)),
             KvOperation.ReadTxn => Describe(group, state.Applied, term, state.ReadTxn(KvTxn.Decode(asked.Value))),
             KvOperation.EtcdRead => Describe(group, state.Applied, term, state.ReadEtcd(EtcdTxn.Decode(asked.Value))),
-            KvOperation.List => ServeList(state, group, term, KvListRequest.Decode(asked.Value)),
+            KvOperation.List => ServeList(state, group, term, KvListRequest.Decode(asked.Value), etcdRows: null),
+            KvOperation.EtcdList => ServeList(state, group, term, KvListRequest.Decode(asked.Value), Front.EtcdRows),
+            KvOperation.Changes => ServeChanges(state, group, term, ChangesRequest.Decode(asked.Value)),
+            KvOperation.ReadLease or KvOperation.ListLeases => Describe(group, state.Applied, term, state.ReadLeases(asked, TimeMillis)),
             KvOperation.Recall when state.RecallTxn(asked) is { } first => Describe(group, state.Applied, term, first),
             KvOperation.Recall => Place(group, state.Applied, term) with { Epoch = state.Meta.Epoch },
             _ => throw new InvariantViolatedException($"{group}: a {asked.Operation} is served as a read"),
         };
-        Complete(isByLease ? response with { IsByLease = true } : response);
+        if (response is not null) Complete(isByLease ? response with { IsByLease = true } : response);
     }
 
     /// <inheritdoc/>
@@ -89,6 +99,7 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
             Version = read.Version,
             Existed = read.Value is not null,
             TtlMillis = read.TtlMillis,
+            Lease = read.Lease,
             Value = read.Value,
             AgeMicros = AgeMicros,
         };
@@ -111,13 +122,29 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
         return place with { Items = [.. items] };
     }
 
-    private KvResponse ServeList(KvStateMachine state, GroupId group, Term term, KvListRequest asked)
+    private KvResponse ServeList(KvStateMachine state, GroupId group, Term term, KvListRequest asked, ByteWriter? etcdRows)
     {
         KvResponse place = Place(group, state.Applied, term) with { Epoch = state.Meta.Epoch, Revision = state.Meta.Revision };
         if (!state.Meta.Range.Overlaps(asked.Range)) return place with { Error = ErrorCode.WrongShard, Detail = $"the shard owns no hash of {asked.Range}" };
         if (asked.Revision > state.Meta.Revision) return place with { Error = ErrorCode.BadRevision, Detail = $"revision {asked.Revision} is above {state.Meta.Revision}, the newest one at index {state.Applied}" };
         if (asked.Revision != 0 && asked.Revision < state.Meta.CompactRevision) return place with { Error = ErrorCode.RevisionCompacted, Detail = Compacted(asked.Revision, state.Meta.CompactRevision) };
-        return place with { Value = state.List(asked)!.Encode() };
+        etcdRows?.Clear();
+        KvListChunk chunk = state.List(asked, etcdRows)!;
+        return place with { Value = etcdRows is null ? chunk.Encode() : new EtcdPiece(chunk, etcdRows.WrittenMemory).Encode() };
+    }
+
+    /// <summary>Null: it waits for its revision, and is served then.</summary>
+    private KvResponse? ServeChanges(KvStateMachine state, GroupId group, Term term, ChangesRequest asked)
+    {
+        KvResponse place = Place(group, state.Applied, term) with { Epoch = state.Meta.Epoch, Revision = state.Meta.Revision };
+        bool ownsAll = state.Meta.Range.Contains(asked.Hashes);
+#if MUTANTS
+        ownsAll |= Mutants.On(Mutant.WatchStaysWithParent) && state.Meta.Range.Overlaps(asked.Hashes);
+#endif
+        if (!ownsAll) return place with { Error = ErrorCode.WrongShard, Detail = $"the shard does not own all of {asked.Hashes}" };
+        if (!asked.Waits || asked.Revision <= state.Meta.Revision) return place with { Value = state.Changes(asked).Encode() };
+        if (IsWanted) state.AwaitChange(Origin, asked.Hashes, () => Serve(state, group, term, isByLease: false));
+        return null;
     }
 
     private static string Compacted(ulong revision, ulong oldest) => $"revision {revision} is older than the history kept, which begins at {oldest}";
@@ -164,6 +191,7 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
             Revision = txn.Revision,
         };
         if (txn.Exceeded is { } exceeded) return response.Over(exceeded.Limit, exceeded.Actual);
+        if (txn.Leases is { } leases) return response with { Value = leases.Encode() };
         return txn.Response is { } found ? response with { Value = found.ToByteArray() } : response;
     }
 
@@ -196,6 +224,12 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
         if (refusal == ErrorCode.IdempotencyKeyAhead) return Front.KeyClock.AheadDetail(request);
         if (refusal == ErrorCode.IdempotencyRecordsFull) return $"the shard's idempotency records, or their bytes, have come to {exceeded?.Actual}, the limit is {exceeded?.Limit}; they expire";
         if (refusal == ErrorCode.BatchTooLarge) return $"it would come to {exceeded?.Actual} bytes of values, or keys in its ranges, or more; the limit is {exceeded?.Limit}";
+        if (refusal == ErrorCode.LeaseNotFound) return "the lease has expired, was revoked, or was never granted";
+        if (refusal == ErrorCode.LeaseElsewhere) return "no lease of this id has the key's tag: grant it with the {tag} that its keys have";
+        if (refusal == ErrorCode.TooManyLeases) return $"the shard has {exceeded?.Actual} leases, the limit is {exceeded?.Limit}";
+        if (refusal == ErrorCode.LeaseFull) return $"the lease has {exceeded?.Actual} keys, the limit is {exceeded?.Limit}";
+        if (refusal == ErrorCode.Fenced) return $"the lock is not held with token {KvRequest.Decode(request).Fence?.Token} any more";
+        if (refusal == ErrorCode.SpansShards) return "its keys, or the lock of its fence, are in several shards: give them the same {tag}";
         return refusal == ErrorCode.WrongShard ? "the shard does not own all of the request's keys" : "";
     }
 
@@ -251,6 +285,8 @@ internal sealed class ForwardedAttempt(Front front, NodeId origin, ulong originB
 
     /// <inheritdoc/>
     public override bool IsWanted => true;
+
+    protected override NodeId Origin => origin;
 
     /// <summary>Answers that nothing was appended here, definitely; the origin asks elsewhere.</summary>
     public void RefuseAsNoLeader(string why, NodeId leader) => Complete(KvResponse.Fail(ErrorCode.NoLeader, why, Front.NodeName) with { LeaderHint = leader });

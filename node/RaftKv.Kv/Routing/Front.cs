@@ -91,6 +91,9 @@ public sealed class Front : IFront
 
     internal KeyClock KeyClock { get; }
 
+    /// <summary>APPLY's: where the rows of an <see cref="EtcdPiece"/> gather, of whichever shard.</summary>
+    internal ByteWriter EtcdRows { get; } = new();
+
     /// <inheritdoc/>
     public bool HasCalls => _active.Count > 0;
 
@@ -264,6 +267,7 @@ public sealed class Front : IFront
     /// </summary>
     private bool MayFollowerRead(long now, KvCall call) =>
         !call.HasEffects && call.Consistency == KvConsistency.Linearizable && !call.WasReadHere && !Leaving.Contains(call.Group)
+        && call.Operation is not (KvOperation.ReadLease or KvOperation.ListLeases)
         && RequestRunner.HasState(_worker.Find(call.Group)) && _worker.AgeMicros(now, call.Group) < _options.RetryMicros;
 
     /// <summary>
@@ -310,7 +314,7 @@ public sealed class Front : IFront
     {
         ReadOnlyMemory<byte> request = call.Request;
         bool isOfFirstRelease = _links.ProtocolOf(node) < FeatureLevel.NewestProtocol;
-        if (isOfFirstRelease && KvRequest.IsNewerThanFirstRelease(request.Span))
+        if (isOfFirstRelease && KvRequest.IsNewerThanFirstRelease(request))
         {
             call.TryComplete(Fail(ErrorCode.UpgradeUnfinished, "the node that leads the shard still runs the first release", call.Group));
             return;

@@ -23,6 +23,7 @@ public sealed class KvBatchPlan
     private readonly uint _idempotencyWindowMillis;
     private readonly int _maxValueBytes;
     private readonly LiveMap _map;
+    private readonly Fence? _fence;
     private readonly ulong _fingerprint;
     private readonly List<KvBatchPart> _writes = [];
     private readonly List<int[]> _gets = [];
@@ -35,8 +36,10 @@ public sealed class KvBatchPlan
     /// <param name="idempotencyKey">Names every write, together with its position; empty for none.</param>
     /// <param name="idempotencyWindowMillis">See <see cref="KvRequest.IdempotencyWindowMillis"/>; 0 without a key.</param>
     /// <param name="maxValueBytes">Of what the gets return together.</param>
-    public KvBatchPlan(IReadOnlyList<KvRequest> items, ReadOnlyMemory<byte> idempotencyKey, uint idempotencyWindowMillis, LiveMap map, int maxValueBytes)
+    public KvBatchPlan(IReadOnlyList<KvRequest> items, ReadOnlyMemory<byte> idempotencyKey, uint idempotencyWindowMillis, LiveMap map, int maxValueBytes,
+        Fence? fence = null)
     {
+        _fence = fence;
         _idempotencyWindowMillis = idempotencyWindowMillis;
         _items = items;
         _idempotencyKey = idempotencyKey;
@@ -128,7 +131,7 @@ public sealed class KvBatchPlan
     private KvBatchPart WritesOf(int[] positions, ulong fingerprint)
     {
         KvBatch batch = new(fingerprint, [.. positions.Select(position => new KvBatchItem((uint)position, _items[position]))]);
-        return PartOf(positions, new KvRequest(KvOperation.Batch, default, batch.Encode(), IdempotencyKey: _idempotencyKey) { IdempotencyWindowMillis = _idempotencyWindowMillis });
+        return PartOf(positions, new KvRequest(KvOperation.Batch, default, batch.Encode(), IdempotencyKey: _idempotencyKey) { IdempotencyWindowMillis = _idempotencyWindowMillis, Fence = _fence });
     }
 
     private KvBatchPart GetsOf(int[] positions, int maxValueBytes)

@@ -26,9 +26,11 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     public bool IsTransfer => Operation == KvOperation.Transfer;
 
     /// <summary>
-    /// It may be tried again even when an earlier attempt may have been applied: a read, or a write with an idempotency key.
+    /// It may be tried again even when an earlier attempt may have been applied: a read, a renewal, or a write with an idempotency key.
     /// </summary>
-    public bool IsRepeatable { get; } = KvRequest.IsWriteOperation(operation) ? KvRequest.HasIdempotencyKey(request) : operation != KvOperation.Transfer;
+    public bool IsRepeatable { get; } = KvRequest.IsWriteOperation(operation)
+        ? KvRequest.HasIdempotencyKey(request) || operation == KvOperation.Renew
+        : operation != KvOperation.Transfer;
 
     /// <summary>A write or a transfer: an attempt without an answer may have taken effect.</summary>
     internal bool HasEffects => IsWrite || IsTransfer;

@@ -16,7 +16,7 @@ public sealed record KvListQuery(ReadOnlyMemory<byte> Start, ReadOnlyMemory<byte
         byte[] first = Largest(prefix, start);
         // In byte order the next key after k is k and a zero.
         if (after is not null) first = Largest(first, [.. after, 0]);
-        byte[] behind = EndOfPrefix(prefix);
+        byte[] behind = EtcdRange.EndOfPrefix(prefix);
         byte[] last = end.Length == 0 || (behind.Length > 0 && behind.AsSpan().SequenceCompareTo(end) < 0) ? behind : end;
         return new KvListQuery(first, last, keysOnly, countOnly);
     }
@@ -25,16 +25,6 @@ public sealed record KvListQuery(ReadOnlyMemory<byte> Start, ReadOnlyMemory<byte
     public bool IsEmpty => !End.IsEmpty && Start.Span.SequenceCompareTo(End.Span) >= 0;
 
     private static byte[] Largest(byte[] left, byte[] right) => left.AsSpan().SequenceCompareTo(right) >= 0 ? left : right;
-
-    /// <summary>The smallest key above all that begin so; empty if there is none.</summary>
-    private static byte[] EndOfPrefix(byte[] prefix)
-    {
-        int length = prefix.AsSpan().LastIndexOfAnyExcept((byte)0xFF) + 1;
-        if (length == 0) return [];
-        byte[] end = prefix[..length];
-        end[^1]++;
-        return end;
-    }
 }
 
 /// <summary>One call that a list makes: for the next keys of a source.</summary>

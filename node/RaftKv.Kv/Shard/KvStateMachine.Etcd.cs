@@ -46,9 +46,9 @@ public sealed partial class KvStateMachine
     private EtcdApplied RefusedEtcd(ErrorCode error, LimitExceeded? exceeded = null) => new(error, _meta.Revision, _meta.Epoch, Exceeded: exceeded);
 
     /// <summary>Plans all writes first. So whatever refuses it, nothing has been done.</summary>
-    private EtcdApplied RunEtcd(TxnRequest txn, ulong revisionFloor, bool wantsResult)
+    private EtcdApplied RunEtcd(TxnRequest txn, ulong revisionFloor, bool wantsResult, Fence? fence = null)
     {
-        if (ComplaintAboutPlaces(txn) is { } complaint) return RefusedEtcd(complaint);
+        if ((ComplaintAboutPlaces(txn) ?? RefusalOf(fence)) is { } complaint) return RefusedEtcd(complaint);
 
         EtcdRun run = new(this, NextRevision(revisionFloor), wantsResult);
         TxnResponse? response = run.TryRun(txn);
@@ -148,7 +148,7 @@ public sealed partial class KvStateMachine
         private void CheckPut(PutRequest put)
         {
             if ((put.IgnoreValue || put.IgnoreLease) && !shard.CurrentVersion(put.Key.Span).HasValue) Error ??= ErrorCode.KeyNotFound;
-            if (put.Lease != 0) Error ??= ErrorCode.LeaseNotFound;
+            if (Error is null && shard.RefusalOfLease(put.Key.Span, put.Lease) is { } refusal) (Error, Exceeded) = refusal;
         }
 
         private void CheckRevision(RangeRequest range)
@@ -175,7 +175,7 @@ public sealed partial class KvStateMachine
             Compare.Types.CompareTarget.Create => ((long)row.Version.Created).CompareTo(compare.CreateRevision),
             Compare.Types.CompareTarget.Mod => ((long)row.Version.Revision).CompareTo(compare.ModRevision),
             Compare.Types.CompareTarget.Value => shard.CurrentValue(row.Key.Span, row.Version.Revision).SequenceCompareTo(compare.Value.Span),
-            Compare.Types.CompareTarget.Lease => 0L.CompareTo(compare.Lease),
+            Compare.Types.CompareTarget.Lease => row.Version.Lease.CompareTo(compare.Lease),
             _ => throw shard.Unknown(compare.Target),
         };
 
@@ -237,9 +237,9 @@ public sealed partial class KvStateMachine
 
             if (put.PrevKv && current.HasValue) response.PrevKv = Show(new EtcdRow(put.Key.Memory, current), hasValue: true);
             ReadOnlyMemory<byte> value = put.IgnoreValue ? ValueOf(new EtcdRow(put.Key.Memory, current)).ToArray() : put.Value.Memory;
-            KeyVersion next = shard.Following(current, revision, ttlMillis: 0);
-            // What a key lives by stays: a lease there, a ttl here.
-            if (put.IgnoreLease) next = next with { DeadlineMillis = current.DeadlineMillis };
+            KeyVersion next = shard.Following(current, revision, ttlMillis: 0, put.Lease);
+            // What a key lives by stays: its lease, or its ttl.
+            if (put.IgnoreLease) next = next with { DeadlineMillis = current.DeadlineMillis, Lease = current.Lease };
             Writes.Add(new TxnWrite(put.Key.Memory, current, next, value));
             return response;
         }
@@ -266,7 +266,8 @@ public sealed partial class KvStateMachine
             _bytes += row.Key.Length + value.Length;
             if (_bytes > shard._limits.MaxBatchBytes) Refuse(ErrorCode.BatchTooLarge, shard._limits.MaxBatchBytes, _bytes);
             if (!wantsResult || Error is not null) return null;
-            return EtcdRows.Row(ByteString.CopyFrom(row.Key.Span), ByteString.CopyFrom(value), row.Version.Created, row.Version.Revision, row.Version.Version);
+            var (modified, _, created, version, _, lease) = row.Version;
+            return EtcdRows.Row(ByteString.CopyFrom(row.Key.Span), ByteString.CopyFrom(value), created, modified, version, lease);
         }
 
         /// <summary>The newest version of a key, the transaction's own included.</summary>

@@ -49,13 +49,17 @@ public sealed partial class KvStateMachine
     /// Of the changes next: removes what each superseded, deletes themselves, and their rows of the change index. Nothing else is read, so
     /// a step costs what its rows take.
     /// </summary>
+    /// <remarks>
+    /// As in etcd, a watch may begin at the revision of the compaction. So from feature level 1 on, the changes and deletes of that revision
+    /// stay until the next one.
+    /// </remarks>
     private void Sweep()
     {
         using IOrderedCursor cursor = _store.OpenCursor();
         ulong swept = _meta.SweptRevision;
         int rows = 0;
         _key.Clear();
-        RowLayout.WriteChangeStart(_key, swept + 1);
+        RowLayout.WriteChangeStart(_key, swept);
         cursor.Seek(_key.Written);
         for (; cursor.IsValid && RowLayout.ChangeRevisionOf(cursor.Key) is { } revision && revision <= _meta.CompactRevision; cursor.Next(), rows++)
         {
@@ -67,6 +71,7 @@ public sealed partial class KvStateMachine
             if (Mutants.On(Mutant.CompactionRemovesLiveVersion)) change = change with { IsDelete = true };
 #endif
             if (change.Superseded != 0) DeleteVersion(key, change.Superseded);
+            if (revision == _meta.CompactRevision && _meta.FeatureLevel > 0) continue;
             if (change.IsDelete) DeleteVersion(key, revision);
             _batch.Delete(cursor.Key);
         }

@@ -24,7 +24,7 @@ public sealed partial class KvStateMachine
     private readonly Dictionary<WriteId, (int At, int Length)> _recorded = [];
 
     /// <summary>Applies a write, unless its idempotency key says that it was applied or refused before.</summary>
-    private KvApplied ApplyOnce(in Entry entry, in KvRequest request, in WriteName name)
+    private KvApplied ApplyOnce(in Entry entry, in KvRequest request, in WriteName name, Fence? fence)
     {
         // The sender only guessed which shard owns the key. Here, at this index, it is decided.
         ulong hash = KeyHash.Of(request.Key.Span);
@@ -33,18 +33,19 @@ public sealed partial class KvStateMachine
         isOwn |= Mutants.On(Mutant.RangeCheckedOnlyWhenProposed);
 #endif
         if (!isOwn) return Refused(ErrorCode.WrongShard);
-        if (name.IdempotencyKey.IsEmpty) return ApplyWrite(request, entry.RevisionFloor);
+        if (name.IdempotencyKey.IsEmpty) return ApplyWrite(request, entry.RevisionFloor, fence);
 
         Recollection recalled = Recall(hash, request.Key.Span, name);
 #if MUTANTS
-        if (Mutants.On(Mutant.DedupLookupSkipped) && recalled.IsKnown) return ApplyWrite(request, entry.RevisionFloor);
+        if (Mutants.On(Mutant.DedupLookupSkipped) && recalled.IsKnown) return ApplyWrite(request, entry.RevisionFloor, fence);
 #endif
         if (recalled.First is { } first) return first.ReplayWrite(_meta.Epoch);
         if (recalled.OldFirst is { } oldFirst) return KvApplied.Replay(oldFirst, _meta.Epoch);
         if (recalled.Refusal is { } refusal) return Refused(refusal, recalled.Exceeded);
         if (FullBound(name) is { } full) return Refused(ErrorCode.IdempotencyRecordsFull, full);
 
-        KvApplied result = ApplyWrite(request, entry.RevisionFloor);
+        KvApplied result = ApplyWrite(request, entry.RevisionFloor, fence);
+        if (result.Error is { } error && error != ErrorCode.PreconditionFailed) return result;
         if (_meta.FeatureLevel == 0)
         {
             WriteOldRecord(request.Key.Span, name, entry, result);

@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 #if MUTANTS
@@ -33,7 +34,8 @@ public sealed partial class KvStateMachine
     /// <summary>
     /// A chunk of what is asked for, or null when the shard owns none of the hashes wanted; on the APPLY thread, between batches.
     /// </summary>
-    internal KvListChunk? List(KvListRequest asked)
+    /// <param name="etcdRows">Takes the rows in place of the chunk, as <see cref="EtcdPiece.Rows"/>.</param>
+    internal KvListChunk? List(KvListRequest asked, ByteWriter? etcdRows = null)
     {
         if (_meta.Range.Intersect(asked.Range) is not { } covered) return null;
         ulong revision = asked.Revision == 0 ? _meta.Revision : asked.Revision;
@@ -53,15 +55,20 @@ public sealed partial class KvStateMachine
             (_listKey, _listLast) = (_listLast, _listKey);
             _listKey.Clear();
             RowLayout.WriteKeyOf(_listKey, cursor.Key);
-            if (count >= asked.MaxRows || steps >= maxSteps)
+            if (count >= asked.MaxRows || steps >= maxSteps || etcdRows?.Length > asked.MaxBytes)
             {
                 next = BehindLast();
                 break;
             }
 
-            if (VersionAt(cursor, revision) is { HasValue: true } version && covered.Contains(KeyHash.Of(_listKey.Written)))
+            if (VersionAt(cursor, revision) is { HasValue: true } version && (covered.IsFull || covered.Contains(KeyHash.Of(_listKey.Written))))
             {
-                if (!asked.CountOnly && !TryAddRow(asked, rows, cursor, version, ref bytes))
+                if (!asked.CountOnly && etcdRows is not null)
+                {
+                    ReadOnlySpan<byte> value = asked.KeysOnly ? default : RowLayout.ValueOf(cursor.Value);
+                    EtcdWire.WriteRow(etcdRows, RangeResponse.KvsFieldNumber, _listKey.Written, version, value);
+                }
+                else if (!asked.CountOnly && !TryAddRow(asked, rows, cursor, version, ref bytes))
                 {
                     next = BehindLast();
                     break;
@@ -102,11 +109,10 @@ public sealed partial class KvStateMachine
         _listSeek.Clear();
         _listSeek.Raw(RowLayout.PrefixOf(cursor.Key));
         int prefixLength = _listSeek.Length;
-        if (RowLayout.RevisionOf(cursor.Key, _listSeek.Written) > revision)
-        {
-            RowLayout.WriteRevisionDescending(_listSeek, revision);
-            cursor.Seek(_listSeek.Written);
-        }
+        ulong newest = RowLayout.RevisionOf(cursor.Key, _listSeek.Written)!.Value;
+        if (newest <= revision) return RowLayout.ReadVersion(newest, cursor.Value);
+        RowLayout.WriteRevisionDescending(_listSeek, revision);
+        cursor.Seek(_listSeek.Written);
 
         return cursor.IsValid && RowLayout.RevisionOf(cursor.Key, _listSeek.Written[..prefixLength]) is { } found ? RowLayout.ReadVersion(found, cursor.Value) : default;
     }

@@ -20,7 +20,7 @@ public sealed partial class KvStateMachine
 #if MUTANTS
             if (Mutants.On(Mutant.DedupIgnoresItem)) position = 0;
 #endif
-            results[i] = ApplyOnce(entry, item.Request, NameOf(entry.FeatureLevel, request, position, batch.Fingerprint));
+            results[i] = ApplyOnce(entry, item.Request, NameOf(entry.FeatureLevel, request, position, batch.Fingerprint), request.Fence);
         }
 
         return results;
@@ -30,7 +30,7 @@ public sealed partial class KvStateMachine
     {
         KvTxn txn = KvTxn.Decode(request.Value);
         if (!OwnsAll(txn)) return RefusedTxn(ErrorCode.WrongShard);
-        if (request.IdempotencyKey.IsEmpty) return Run(txn, entry.RevisionFloor);
+        if (request.IdempotencyKey.IsEmpty) return Run(txn, entry.RevisionFloor, request.Fence);
 
         WriteName name = NameOf(entry, request);
         ReadOnlyMemory<byte> smallest = txn.SmallestKey;
@@ -40,7 +40,7 @@ public sealed partial class KvStateMachine
         if (recalled.Refusal is { } refusal) return RefusedTxn(refusal, recalled.Exceeded);
         if (FullBound(name) is { } full) return RefusedTxn(ErrorCode.IdempotencyRecordsFull, full);
 
-        KvTxnApplied result = Run(txn, entry.RevisionFloor);
+        KvTxnApplied result = Run(txn, entry.RevisionFloor, request.Fence);
         if (result.Error is not null) return result;
         if (_meta.FeatureLevel == 0)
         {
@@ -109,8 +109,9 @@ public sealed partial class KvStateMachine
     private KvTxnApplied RefusedTxn(ErrorCode error, LimitExceeded? exceeded = null) => new(error, false, 0, [], _meta.Epoch, Exceeded: exceeded);
 
     /// <summary>Looks everything up first and writes nothing meanwhile: so a result that is too large refuses the whole.</summary>
-    private KvTxnApplied Run(KvTxn txn, ulong revisionFloor)
+    private KvTxnApplied Run(KvTxn txn, ulong revisionFloor, Fence? fence = null)
     {
+        if (RefusalOf(fence) is { } fenced) return RefusedTxn(fenced);
         bool succeeded = txn.Compare.All(Holds);
         ulong revision = NextRevision(revisionFloor);
         TxnWrites writes = new();
@@ -119,6 +120,7 @@ public sealed partial class KvStateMachine
         for (int i = 0; i < items.Length; i++)
         {
             KvRequest operation = (succeeded ? txn.Then : txn.Else)[i];
+            if (RefusalOfLease(operation.Key.Span, operation.Lease) is var (refusal, exceeded)) return RefusedTxn(refusal, exceeded);
             items[i] = operation.Operation switch
             {
                 KvOperation.Get => Find(operation.Key, writes),
@@ -184,7 +186,7 @@ public sealed partial class KvStateMachine
     private KvTxnItem PlanPut(in KvRequest put, ulong revision, TxnWrites writes)
     {
         KeyVersion current = CurrentVersion(put.Key.Span);
-        KeyVersion next = Following(current, revision, put.TtlMillis);
+        KeyVersion next = Following(current, revision, put.TtlMillis, put.Lease);
         writes.Add(new TxnWrite(put.Key, current, next, put.Value));
         return new KvTxnItem(revision, current.HasValue ? current.Revision : 0, next.Created, next.Version, current.HasValue);
     }

@@ -11,7 +11,9 @@ namespace RaftKv.Kv;
 /// configuration     02                                               the group's members
 /// history           03                                               see <see cref="History"/>
 /// purge             04                                               after a split: the version row at which the purge goes on
+/// lease pause       05                                               see <see cref="LeaseTable"/>
 /// version           10 | escaped key | ~revision (u64 BE)            kind u8 (0 put, 1 delete) | created u64 LE | version u64 LE | deadline ms u64 LE | value
+///                   (kind 2 is a put with a lease, whose id stands in the place of the deadline)
 /// change index      20 | revision (u64 BE) | item (u32 BE) | superseded (u64 BE) | kind u8 (0 put, 1 delete)          key
 ///                   (what it superseded: the key's revision before, 0 for none; meta formats 1 and 2 end behind the item)
 /// dedup record      30 | escaped key | length u8 | idempotency key | item (u32 BE)      see <see cref="DedupRecord"/>; made at feature level 0 only
@@ -19,6 +21,8 @@ namespace RaftKv.Kv;
 /// ttl deadline      32 | deadline ms (u64 BE) | revision (u64 BE) | key                  empty
 /// write record      33 | <see cref="WriteId"/>                                           see <see cref="WriteRecord"/>
 /// record deadline   34 | deadline ms (u64 BE) | <see cref="WriteId"/>                    see <see cref="ExpiringRecord"/>
+/// lease             40 | id (u64 BE)                                 see <see cref="LeaseRow"/>
+/// attachment        41 | id (u64 BE) | key                           empty
 ///
 /// escaped key: every 00 becomes 00 FF, and 00 01 ends it; so byte order is key order, and no key is a prefix of another
 /// ~revision:   descending, so that the newest version of a key is the first at or after its prefix
@@ -31,6 +35,7 @@ internal static class RowLayout
     public const byte ConfigurationTag = 0x02;
     public const byte HistoryTag = 0x03;
     public const byte PurgeTag = 0x04;
+    public const byte LeasePauseTag = 0x05;
     public const byte VersionTag = 0x10;
     public const byte ChangeTag = 0x20;
     public const byte DedupTag = 0x30;
@@ -38,6 +43,10 @@ internal static class RowLayout
     public const byte TtlDeadlineTag = 0x32;
     public const byte RecordTag = 0x33;
     public const byte RecordDeadlineTag = 0x34;
+    public const byte LeaseTag = 0x40;
+    public const byte AttachmentTag = 0x41;
+    public const int LeaseKeyBytes = 9;
+    public const byte LeasedKind = 2;
     private const byte EscapeByte = 0x00;
     private const byte EscapedZero = 0xFF;
     private const byte EndOfKey = 0x01;
@@ -53,6 +62,17 @@ internal static class RowLayout
     public static ReadOnlySpan<byte> HistoryKey => [HistoryTag];
 
     public static ReadOnlySpan<byte> PurgeKey => [PurgeTag];
+
+    public static ReadOnlySpan<byte> LeasePauseKey => [LeasePauseTag];
+
+    /// <summary>Writes the key of a lease, or what the keys of its attachments begin with.</summary>
+    public static void WriteLeaseKey(ByteWriter writer, byte tag, long id)
+    {
+        writer.U8(tag);
+        BinaryPrimitives.WriteInt64BigEndian(writer.Take(8), id);
+    }
+
+    public static long LeaseOf(ReadOnlySpan<byte> rowKey) => BinaryPrimitives.ReadInt64BigEndian(rowKey[1..]);
 
     /// <summary>Writes the prefix that all versions of <paramref name="key"/> share.</summary>
     public static void WriteKeyPrefix(ByteWriter writer, ReadOnlySpan<byte> key)
@@ -199,20 +219,28 @@ internal static class RowLayout
 
     public static void WriteVersionValue(ByteWriter writer, in KeyVersion version, ReadOnlySpan<byte> value)
     {
-        writer.U8(version.IsDelete ? (byte)1 : (byte)0);
+        writer.U8(version.IsDelete ? (byte)1 : version.Lease != 0 ? LeasedKind : (byte)0);
         writer.U64(version.Created);
         writer.U64(version.Version);
-        writer.U64(version.DeadlineMillis);
+        writer.U64(version.Lease != 0 ? (ulong)version.Lease : version.DeadlineMillis);
         writer.Raw(value);
     }
 
-    public static KeyVersion ReadVersion(ulong revision, ReadOnlySpan<byte> value) =>
-        new(revision, value[0] == 1, BinaryPrimitives.ReadUInt64LittleEndian(value[1..]), BinaryPrimitives.ReadUInt64LittleEndian(value[9..]), BinaryPrimitives.ReadUInt64LittleEndian(value[17..]));
+    public static KeyVersion ReadVersion(ulong revision, ReadOnlySpan<byte> value)
+    {
+        ulong created = BinaryPrimitives.ReadUInt64LittleEndian(value[1..]);
+        ulong version = BinaryPrimitives.ReadUInt64LittleEndian(value[9..]);
+        ulong end = BinaryPrimitives.ReadUInt64LittleEndian(value[17..]);
+        return value[0] == LeasedKind ? new(revision, false, created, version, 0, (long)end) : new(revision, value[0] == 1, created, version, end);
+    }
 
     public static ReadOnlySpan<byte> ValueOf(ReadOnlySpan<byte> versionValue) => versionValue[VersionHeaderBytes..];
 
     /// <summary>The revision of a row of the change index; null when it is another row.</summary>
     public static ulong? ChangeRevisionOf(ReadOnlySpan<byte> rowKey) => rowKey[0] == ChangeTag ? BinaryPrimitives.ReadUInt64BigEndian(rowKey[1..]) : null;
+
+    /// <summary>The changes of a revision count from 0.</summary>
+    public static uint ChangeItemOf(ReadOnlySpan<byte> rowKey) => BinaryPrimitives.ReadUInt32BigEndian(rowKey[9..]);
 
     /// <summary>What a change of the key says of it; null when an older version wrote it, which said nothing.</summary>
     public static Change? ReadChange(ReadOnlySpan<byte> rowKey) =>
@@ -221,17 +249,17 @@ internal static class RowLayout
     /// <summary>
     /// Writes what the change index can be searched by: all its rows of the revision and of later ones are at or behind it.
     /// </summary>
-    public static void WriteChangeStart(ByteWriter writer, ulong revision)
+    public static void WriteChangeStart(ByteWriter writer, ulong revision, uint item = 0)
     {
         writer.U8(ChangeTag);
         BinaryPrimitives.WriteUInt64BigEndian(writer.Take(8), revision);
+        BinaryPrimitives.WriteUInt32BigEndian(writer.Take(4), item);
     }
 
     /// <param name="item">Tells changes of one revision apart.</param>
     public static void WriteChangeKey(ByteWriter writer, ulong revision, uint item, in Change change)
     {
-        WriteChangeStart(writer, revision);
-        BinaryPrimitives.WriteUInt32BigEndian(writer.Take(4), item);
+        WriteChangeStart(writer, revision, item);
         BinaryPrimitives.WriteUInt64BigEndian(writer.Take(8), change.Superseded);
         writer.U8(change.IsDelete ? (byte)1 : (byte)0);
     }
@@ -243,7 +271,8 @@ internal readonly record struct Change(ulong Superseded, bool IsDelete);
 
 /// <summary>One version of a key, without its value. A delete is a version too, so that revisions go on.</summary>
 /// <param name="DeadlineMillis">The shard time at which it expires; 0 is never.</param>
-internal readonly record struct KeyVersion(ulong Revision, bool IsDelete, ulong Created, ulong Version, ulong DeadlineMillis)
+/// <param name="Lease">The lease that it ends with; 0 is none. No version has a deadline as well.</param>
+internal readonly record struct KeyVersion(ulong Revision, bool IsDelete, ulong Created, ulong Version, ulong DeadlineMillis, long Lease = 0)
 {
     public bool HasValue => Revision != 0 && !IsDelete;
 }

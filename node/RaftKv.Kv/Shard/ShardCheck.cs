@@ -18,7 +18,7 @@ public sealed record ShardSummary(ShardMeta Meta, LogIndex Flushed, Configuratio
 /// </summary>
 /// <remarks>Reads every row once, and those that others point to, or that must point to others, once more. Errors of the engine come
 /// through as <see cref="StoreFailedException"/>.</remarks>
-public sealed class ShardCheck
+public sealed partial class ShardCheck
 {
     private readonly IOrderedStore _store;
     private readonly RecoveredGroup _group;
@@ -136,6 +136,9 @@ public sealed class ShardCheck
         RowLayout.TtlDeadlineTag => OfTtlDeadline(key),
         RowLayout.RecordTag => OfRecord(key, value),
         RowLayout.RecordDeadlineTag => OfRecordDeadline(key, value),
+        RowLayout.LeasePauseTag when key.Length == 1 => value.Length == LeaseTable.PauseRowBytes ? null : "a lease pause that does not parse",
+        RowLayout.LeaseTag => OfLease(key, value),
+        RowLayout.AttachmentTag => OfAttachment(key),
         _ => "a row of no kind that this build knows",
     };
 
@@ -147,7 +150,7 @@ public sealed class ShardCheck
     {
         _key.Clear();
         if (!RowLayout.TryReadEscaped(key.AsSpan(1), _key, out int length) || key.Length != 1 + length + 8) return "a version whose key does not parse";
-        if (value.Length < 25 || value[0] > 1) return "a version whose value does not parse";
+        if (value.Length < 25 || value[0] > RowLayout.LeasedKind) return "a version whose value does not parse";
         byte[] user = _key.ToArray();
         bool isNewest = !RowLayout.PrefixOf(key).SequenceEqual(_lastPrefix);
         _lastPrefix = RowLayout.PrefixOf(key).ToArray();
@@ -164,6 +167,7 @@ public sealed class ShardCheck
         if (revision > _meta.SweptRevision) _versionsToFind++;
         else if (IsSwept(key, version)) return $"revision {revision}, which was superseded or a delete, and history is swept up to {_meta.SweptRevision}";
         if (isNewest && version is { IsDelete: false, DeadlineMillis: > 0 } && !HasTtlDeadline(user, version)) return $"revision {revision} is to expire at {version.DeadlineMillis}, but has no ttl deadline";
+        if (isNewest && version.Lease != 0 && !IsAttached(user, version.Lease)) return $"revision {revision} is not attached to its lease";
         return OfRange(user);
     }
 
@@ -208,17 +212,21 @@ public sealed class ShardCheck
     {
         bool isSecond = RowLayout.PrefixOf(key).SequenceEqual(_sweptPrefix);
         _sweptPrefix = RowLayout.PrefixOf(key).ToArray();
-        return isSecond || version.IsDelete;
+        return isSecond || (version.IsDelete && !MayStayForWatches(version.Revision));
     }
+
+    private bool MayStayForWatches(ulong revision) => _meta.FeatureLevel > 0 && revision == _meta.SweptRevision;
 
     private string? OfChange(byte[] key, byte[] value)
     {
         if (key.Length is not (13 or 22) || (key.Length == 22 && key[21] > 1)) return "a change whose key does not parse";
         ulong revision = BinaryPrimitives.ReadUInt64BigEndian(key.AsSpan(1));
-        if (revision <= _meta.SweptRevision) return $"a change of revision {revision}, and history is swept up to {_meta.SweptRevision}";
+        if (revision <= _meta.SweptRevision && !MayStayForWatches(revision))
+            return $"a change of revision {revision}, and history is swept up to {_meta.SweptRevision}";
         if (revision > _meta.Revision) return $"a change of revision {revision}, the shard's newest is {_meta.Revision}";
         if (IsOfOtherHalf(value)) return null;
         if (_store.Get(VersionKey(value, revision)) is not { Length: >= 25 } version) return $"a change of revision {revision} without its version";
+        if (MayStayForWatches(revision)) return OfRange(value);
         _changesFound++;
         if (RowLayout.ReadChange(key) is not { } change) return OfRange(value);
         if (change.IsDelete != RowLayout.ReadVersion(revision, version).IsDelete) return $"a change of revision {revision} that says it is {(change.IsDelete ? "a" : "no")} delete, its version says otherwise";

@@ -147,10 +147,16 @@ internal static class VarInt
     public static void Write(ByteWriter writer, ulong value)
     {
         Span<byte> bytes = stackalloc byte[MaxBytes];
+        writer.Raw(bytes[..Write(bytes, value)]);
+    }
+
+    /// <summary>Returns how many bytes it took.</summary>
+    public static int Write(Span<byte> bytes, ulong value)
+    {
         int length = 0;
         for (; value >= 0x80; value >>= 7) bytes[length++] = (byte)(value | 0x80);
         bytes[length++] = (byte)value;
-        writer.Raw(bytes[..length]);
+        return length;
     }
 
     /// <summary>Throws <see cref="MalformedException"/>.</summary>

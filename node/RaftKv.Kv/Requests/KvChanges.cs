@@ -1,0 +1,114 @@
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>Asks a shard for the changes of some keys from a revision on, by a bounded amount of work.</summary>
+/// <param name="Hashes">The shard must own them all, or it refuses.</param>
+/// <param name="Revision">The first one wanted. 0: none; the answer only says where the shard stands.</param>
+/// <param name="MaxBytes">The answer ends with the revision that reaches this, and within a revision at twice as much.</param>
+/// <remarks>
+/// <code>
+/// flags u8 (1 one key, 2 previous values, 4 waits) | hash start u64 | hash end u64 | start (block) | end (block) | revision u64
+/// | max bytes u32 | item u32
+/// </code>
+/// </remarks>
+public sealed record ChangesRequest(HashRange Hashes, EtcdRange Keys, ulong Revision, uint MaxBytes)
+{
+    /// <summary>Above 0: only the rest of <see cref="Revision"/> is wanted, from this change on.</summary>
+    public uint Item { get; init; }
+
+    public bool WantsPrevious { get; init; }
+
+    /// <summary>A replica that has not reached the revision keeps the request until it has. It may also forget it.</summary>
+    public bool Waits { get; init; }
+
+    /// <summary>Asks where the shard of these keys stands.</summary>
+    public static ChangesRequest Head(in EtcdRange keys) => new(keys.Hashes, default, 0, 0);
+
+    /// <summary>Any replica may serve a request that waits, because a change never changes. The others are linearizable.</summary>
+    public KvRequest ToRequest()
+    {
+        ByteWriter writer = new();
+        writer.U8((byte)((Keys.IsOneKey ? 1 : 0) | (WantsPrevious ? 2 : 0) | (Waits ? 4 : 0)));
+        writer.U64(Hashes.Start);
+        writer.U64(Hashes.End);
+        writer.Block(Keys.Start.Span);
+        writer.Block(Keys.End.GetValueOrDefault().Span);
+        writer.U64(Revision);
+        writer.U32(MaxBytes);
+        writer.U32(Item);
+        return new(KvOperation.Changes, default, writer.WrittenMemory, Consistency: Waits ? KvConsistency.Stale : KvConsistency.Linearizable);
+    }
+
+    /// <summary>Throws <see cref="MalformedException"/>.</summary>
+    public static ChangesRequest Decode(ReadOnlyMemory<byte> bytes)
+    {
+        ByteReader reader = new(bytes);
+        byte flags = reader.U8();
+        if (flags > 7) throw new MalformedException($"flags {flags:x2} of a request for changes");
+        HashRange hashes = KvListRequest.ReadRange(ref reader);
+        EtcdRange keys = new(reader.Block(), reader.Block());
+        ChangesRequest request = new(hashes, (flags & 1) != 0 ? keys with { End = null } : keys, reader.U64(), reader.U32())
+        {
+            Item = reader.U32(),
+            WantsPrevious = (flags & 2) != 0,
+            Waits = (flags & 4) != 0,
+        };
+        reader.ExpectEnd();
+        return request;
+    }
+}
+
+/// <summary>One put or delete. It is encoded once, however many watchers get it.</summary>
+/// <param name="Encoded">An <see cref="Event"/> of etcd's API. Its previous value, if any, begins at <paramref name="PreviousAt"/>.</param>
+public sealed record WatchEvent(ulong Revision, bool IsDelete, ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Encoded, int PreviousAt)
+{
+    /// <summary>About what it takes in memory.</summary>
+    public int Bytes => 96 + Key.Length + Encoded.Length;
+
+    public ReadOnlySpan<byte> EncodedWith(bool previous) => previous ? Encoded.Span : Encoded.Span[..PreviousAt];
+
+    public Event Parse(bool previous) => Event.Parser.ParseFrom(EncodedWith(previous));
+}
+
+/// <summary>A shard's answer to a <see cref="ChangesRequest"/>.</summary>
+/// <param name="Shard">The hashes that the shard owned. Its revisions are those of every shard that has split from it since.</param>
+/// <param name="Oldest">A watch can begin at this revision, or later.</param>
+/// <param name="Newest">The last revision of the replica that answered.</param>
+/// <param name="Next">The revision to go on with, at <paramref name="NextItem"/>. 0: what was asked for is swept away.</param>
+/// <remarks>
+/// <code>
+/// hash start u64 | hash end u64 | oldest u64 | newest u64 | next u64 | next item u32 | event…
+/// event: revision u64 | is delete u8 | key (block) | encoded (block) | previous at u32
+/// </code>
+/// </remarks>
+public sealed record ChangesChunk(HashRange Shard, ulong Oldest, ulong Newest, ulong Next, uint NextItem, List<WatchEvent> Events)
+{
+    public ReadOnlyMemory<byte> Encode()
+    {
+        ByteWriter writer = new(44 + Events.Sum(static change => 21 + change.Key.Length + change.Encoded.Length));
+        foreach (ulong number in (ReadOnlySpan<ulong>)[Shard.Start, Shard.End, Oldest, Newest, Next]) writer.U64(number);
+        writer.U32(NextItem);
+        foreach (WatchEvent change in Events)
+        {
+            writer.U64(change.Revision);
+            writer.U8(change.IsDelete ? (byte)1 : (byte)0);
+            writer.Block(change.Key.Span);
+            writer.Block(change.Encoded.Span);
+            writer.U32((uint)change.PreviousAt);
+        }
+
+        return writer.WrittenMemory;
+    }
+
+    /// <summary>Throws <see cref="MalformedException"/>.</summary>
+    public static ChangesChunk Decode(ReadOnlyMemory<byte> bytes)
+    {
+        ByteReader reader = new(bytes);
+        ChangesChunk chunk = new(KvListRequest.ReadRange(ref reader), reader.U64(), reader.U64(), reader.U64(), reader.U32(), []);
+        while (reader.Remaining > 0) chunk.Events.Add(new(reader.U64(), reader.U8() != 0, reader.Block(), reader.Block(), (int)reader.U32()));
+        return chunk;
+    }
+}

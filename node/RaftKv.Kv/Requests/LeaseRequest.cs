@@ -1,0 +1,98 @@
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>A lease, and where it lives.</summary>
+/// <param name="Home">The upper 40 bits of a hash. Splits cut at multiples of 2^24, so they never part a lease from keys of its tag.</param>
+public readonly record struct LeaseName(long Id, ulong Home)
+{
+    private const int RandomBits = 23;
+
+    public static ulong HomeOf(ulong hash) => hash >> (RandomBits + 1) << (RandomBits + 1);
+
+    /// <summary>The lease lives where its tag says, and without one where the bits of its id say.</summary>
+    public static LeaseName Of(long id, ulong? tagHash = null) => new(id, HomeOf(tagHash ?? (ulong)id << 1));
+
+    /// <summary>A positive id that tells its home: <c>0 | 40 bits of the hash | 23 random bits</c>.</summary>
+    public static LeaseName Make(ulong hash, ulong random) => Of((long)((HomeOf(hash) >> 1) | Math.Max(1, random % (1 << RandomBits))));
+}
+
+/// <summary>The value of every request about leases.</summary>
+/// <param name="Leases">One; a renewal may have many. A list goes on behind this id, in the shard of this home.</param>
+/// <param name="TtlMillis">Of a grant.</param>
+/// <param name="WantsKeys">Of a read.</param>
+/// <remarks><code>ttl ms u64 | wants keys u8 | count u32 | count × (id i64 | home u64)</code></remarks>
+public sealed record LeaseRequest(IReadOnlyList<LeaseName> Leases, ulong TtlMillis = 0, bool WantsKeys = false)
+{
+    /// <summary>As in etcd.</summary>
+    public const long MaxTtlSeconds = 9_000_000_000;
+
+    /// <summary>Leases in one renewal, and in one answer to a list.</summary>
+    public const int MaxLeases = 10_000;
+
+    public KvRequest As(KvOperation operation)
+    {
+        ByteWriter writer = new(13 + (16 * Leases.Count));
+        writer.U64(TtlMillis);
+        writer.U8(WantsKeys ? (byte)1 : (byte)0);
+        writer.U32((uint)Leases.Count);
+        foreach (LeaseName lease in Leases)
+        {
+            writer.U64((ulong)lease.Id);
+            writer.U64(lease.Home);
+        }
+
+        return new KvRequest(operation, default, writer.WrittenMemory);
+    }
+
+    /// <summary>Throws <see cref="MalformedException"/>.</summary>
+    public static LeaseRequest Decode(in KvRequest request)
+    {
+        ByteReader reader = new(request.Value);
+        (ulong ttl, bool wantsKeys) = (reader.U64(), reader.U8() != 0);
+        LeaseName[] leases = new LeaseName[reader.Count(16)];
+        for (int i = 0; i < leases.Length; i++) leases[i] = new LeaseName((long)reader.U64(), reader.U64());
+        reader.ExpectEnd();
+        if (leases.Length == 0 || leases.Length > (request.Operation == KvOperation.Renew ? MaxLeases : 1))
+            throw new MalformedException($"a {request.Operation} of {leases.Length} leases");
+        if (request.Operation == KvOperation.Grant && (leases[0].Id == 0 || ttl is 0 or > MaxTtlSeconds * 1000))
+            throw new MalformedException($"a grant of lease {leases[0].Id} for {ttl} ms");
+        return new LeaseRequest(leases, ttl, wantsKeys);
+    }
+}
+
+/// <param name="TtlMillis">As it was granted. 0 in the answer to a renewal: the lease is gone, or cannot be renewed.</param>
+public readonly record struct LeaseState(long Id, ulong TtlMillis, ulong RemainingMillis);
+
+/// <summary>The value of the answer to a <see cref="LeaseRequest"/>.</summary>
+/// <remarks><code>count u32 | count × (id i64 | ttl ms u64 | remaining ms u64) | key count u32 | key (block)…</code></remarks>
+public sealed record LeaseAnswer(IReadOnlyList<LeaseState> Leases, IReadOnlyList<ReadOnlyMemory<byte>> Keys)
+{
+    public ReadOnlyMemory<byte> Encode()
+    {
+        ByteWriter writer = new(8 + (24 * Leases.Count) + Keys.Sum(key => 4 + key.Length));
+        writer.U32((uint)Leases.Count);
+        foreach (LeaseState lease in Leases)
+        {
+            writer.U64((ulong)lease.Id);
+            writer.U64(lease.TtlMillis);
+            writer.U64(lease.RemainingMillis);
+        }
+
+        writer.U32((uint)Keys.Count);
+        foreach (ReadOnlyMemory<byte> key in Keys) writer.Block(key.Span);
+        return writer.WrittenMemory;
+    }
+
+    /// <summary>Throws <see cref="MalformedException"/>.</summary>
+    public static LeaseAnswer Decode(ReadOnlyMemory<byte> bytes)
+    {
+        ByteReader reader = new(bytes);
+        LeaseState[] leases = new LeaseState[reader.Count(24)];
+        for (int i = 0; i < leases.Length; i++) leases[i] = new LeaseState((long)reader.U64(), reader.U64(), reader.U64());
+        ReadOnlyMemory<byte>[] keys = new ReadOnlyMemory<byte>[reader.Count(4)];
+        for (int i = 0; i < keys.Length; i++) keys[i] = reader.Block();
+        reader.ExpectEnd();
+        return new LeaseAnswer(leases, keys);
+    }
+}

@@ -1,0 +1,78 @@
+using Google.Protobuf;
+using RaftKv.Contracts.Etcd;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// The transactions of a lock or an election. Each contender puts the key <c>name/lease</c> with its lease, and the oldest key holds the
+/// lock. etcd's clients do the same by themselves, so they all wait in one queue.
+/// </summary>
+/// <remarks>A contender's place is its <see cref="Fence"/>. It is told that only when it holds the lock.</remarks>
+public sealed class LockQueue(ReadOnlyMemory<byte> name)
+{
+    private readonly ByteString _start = ByteString.CopyFrom([.. name.Span, (byte)'/']);
+    private readonly ByteString _end = ByteString.CopyFrom([.. name.Span, '/' + 1]);
+
+    public EtcdRange Keys => EtcdRange.Of(_start, _end);
+
+    /// <summary>The id is written as Go's <c>%x</c> writes it.</summary>
+    public ByteString KeyOf(long lease) =>
+        ByteString.CopyFrom([.. _start, .. ByteString.CopyFromUtf8(lease < 0 ? $"-{unchecked(-lease):x}" : $"{lease:x}")]);
+
+    /// <summary>Takes the last place, unless the lease has one. Its last answer is the contender's key. It may be repeated.</summary>
+    public TxnRequest Enter(long lease, ByteString value)
+    {
+        ByteString key = KeyOf(lease);
+        RequestOp own = new() { RequestRange = new RangeRequest { Key = key, KeysOnly = true } };
+        return new TxnRequest
+        {
+            Compare = { new Compare { Key = key, Target = Compare.Types.CompareTarget.Value, Value = value } },
+            Success = { own },
+            Failure = { new RequestOp { RequestPut = new PutRequest { Key = key, Value = value, Lease = lease } }, own },
+        };
+    }
+
+    /// <summary>Fails if the place is lost. Otherwise it answers with the key before that place; with none the lock is held.</summary>
+    /// <remarks>Both are read in one state: a contender whose lease ended while it waited never believes that it holds the lock.</remarks>
+    public TxnRequest Look(Fence place)
+    {
+        RangeRequest before = ByAge(RangeRequest.Types.SortOrder.Descend);
+        before.MaxCreateRevision = place.Token > 1 ? (long)place.Token - 1 : -1; // 0 would be no bound.
+        TxnRequest look = While(place, new RequestOp { RequestRange = before });
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.LockGivenAfterLeaseEnded)) look.Compare.Clear();
+#endif
+        return look;
+    }
+
+    /// <summary>Gives up a place that still waits; then it fails. Another call with the same lease may rely on a place that holds.</summary>
+    public TxnRequest Withdraw(Fence place)
+    {
+        Compare isOldest = CreatedAt(_start, place.Token - 1);
+        (isOldest.RangeEnd, isOldest.Result) = (_end, Compare.Types.CompareResult.Greater);
+        return new TxnRequest { Compare = { isOldest }, Failure = { new RequestOp { RequestTxn = Leave(place) } } };
+    }
+
+    /// <summary>Answers with the holder's key, without its value, and counts all contenders.</summary>
+    public TxnRequest Holder() => EtcdTxn.Of(new RequestOp { RequestRange = ByAge(RangeRequest.Types.SortOrder.Ascend) });
+
+    public static TxnRequest Leave(Fence place) =>
+        While(place, new RequestOp { RequestDeleteRange = new DeleteRangeRequest { Key = ByteString.CopyFrom(place.Key.Span) } });
+
+    public static TxnRequest Proclaim(Fence place, ByteString value) =>
+        While(place, new RequestOp { RequestPut = new() { Key = ByteString.CopyFrom(place.Key.Span), Value = value, IgnoreLease = true } });
+
+    /// <summary>The key that <see cref="Enter"/>, <see cref="Look"/> or <see cref="Holder"/> has found.</summary>
+    public static KeyValue? KeyIn(TxnResponse answer) => answer.Responses.LastOrDefault()?.ResponseRange.Kvs.FirstOrDefault();
+
+    public static Fence PlaceOf(KeyValue key) => new(key.Key.Memory, (ulong)key.CreateRevision);
+
+    private RangeRequest ByAge(RangeRequest.Types.SortOrder order) =>
+        new() { Key = _start, RangeEnd = _end, SortTarget = RangeRequest.Types.SortTarget.Create, SortOrder = order, Limit = 1, KeysOnly = true };
+
+    private static TxnRequest While(Fence place, RequestOp operation) =>
+        new() { Compare = { CreatedAt(ByteString.CopyFrom(place.Key.Span), place.Token) }, Success = { operation } };
+
+    private static Compare CreatedAt(ByteString key, ulong revision) =>
+        new() { Key = key, Target = Compare.Types.CompareTarget.Create, CreateRevision = (long)revision };
+}

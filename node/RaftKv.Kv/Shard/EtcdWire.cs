@@ -1,0 +1,50 @@
+using Google.Protobuf;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>Writes rows as etcd's <c>KeyValue</c>, straight from the store. The bytes then reach clients as they are.</summary>
+/// <remarks>Hot path: a message object for each row would cost more than reading the row.</remarks>
+public static class EtcdWire
+{
+    /// <summary>Writes an encoded message as that field of the message around it.</summary>
+    public static void WriteField(ByteWriter writer, int field, ReadOnlySpan<byte> message)
+    {
+        Span<byte> room = writer.Take(SizeOf(message));
+        Put(ref room, field, message);
+    }
+
+    /// <summary>Writes a <c>KeyValue</c> as that field of the message around it.</summary>
+    internal static void WriteRow(ByteWriter writer, int field, ReadOnlySpan<byte> key, in KeyVersion version, ReadOnlySpan<byte> value)
+    {
+        int numbers = SizeOf(version.Created) + SizeOf(version.Revision) + SizeOf(version.Version) + SizeOf((ulong)version.Lease);
+        int length = SizeOf(key) + SizeOf(value) + numbers;
+        Span<byte> room = writer.Take(SizeOf((ulong)length) + length);
+        Put(ref room, field, WireFormat.WireType.LengthDelimited, (ulong)length);
+        Put(ref room, 1, key);
+        Put(ref room, 2, WireFormat.WireType.Varint, version.Created);
+        Put(ref room, 3, WireFormat.WireType.Varint, version.Revision);
+        Put(ref room, 4, WireFormat.WireType.Varint, version.Version);
+        Put(ref room, 5, value);
+        Put(ref room, 6, WireFormat.WireType.Varint, (ulong)version.Lease);
+    }
+
+    private static int SizeOf(ulong number) => number == 0 ? 0 : 1 + CodedOutputStream.ComputeUInt64Size(number);
+
+    private static int SizeOf(ReadOnlySpan<byte> bytes) => SizeOf((ulong)bytes.Length) + bytes.Length;
+
+    private static void Put(ref Span<byte> room, int field, scoped ReadOnlySpan<byte> bytes)
+    {
+        Put(ref room, field, WireFormat.WireType.LengthDelimited, (ulong)bytes.Length);
+        bytes.CopyTo(room);
+        room = room[bytes.Length..];
+    }
+
+    /// <summary>A field below 16 and its number or length. Protobuf leaves out what is 0.</summary>
+    private static void Put(ref Span<byte> room, int field, WireFormat.WireType type, ulong number)
+    {
+        if (number == 0) return;
+        room[0] = (byte)WireFormat.MakeTag(field, type);
+        room = room[(1 + VarInt.Write(room[1..], number))..];
+    }
+}

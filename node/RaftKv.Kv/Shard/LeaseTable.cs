@@ -1,0 +1,149 @@
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <param name="DeadlineMillis">In shard time.</param>
+/// <param name="Keys">How many are attached.</param>
+/// <param name="IsLoose">A key that is not at its home was attached, which only a cluster of one shard allows.</param>
+/// <remarks><code>home u64 | ttl ms u64 | deadline ms u64 | keys u32 | loose u8</code></remarks>
+internal readonly record struct LeaseRow(ulong Home, ulong TtlMillis, ulong DeadlineMillis, uint Keys, bool IsLoose)
+{
+    public const int Bytes = 29;
+
+    public static LeaseRow Read(byte[] row)
+    {
+        ByteReader reader = new(row);
+        return new LeaseRow(reader.U64(), reader.U64(), reader.U64(), reader.U32(), reader.U8() != 0);
+    }
+
+    public void Write(ByteWriter writer)
+    {
+        writer.U64(Home);
+        writer.U64(TtlMillis);
+        writer.U64(DeadlineMillis);
+        writer.U32(Keys);
+        writer.U8(IsLoose ? (byte)1 : (byte)0);
+    }
+}
+
+/// <summary>
+/// A shard's leases, and when they end. All are in memory, and each change goes to the batch as well: so a renewal costs one row and no
+/// read. Owned by APPLY.
+/// </summary>
+/// <remarks><code>pause row: no lease ends before ms u64 | is grace u8</code></remarks>
+internal sealed class LeaseTable
+{
+    public const int PauseRowBytes = 9;
+
+    /// <summary>An expiry that comes so late shows that the shard took no entries meanwhile, so nobody could renew.</summary>
+    private const ulong StallMillis = 500;
+
+    /// <summary>Holders then get this time to renew, once.</summary>
+    private const ulong GraceMillis = 3_000;
+
+    // One entry ends this many leases, or fewer with this many keys, and the next one follows after the pause.
+    private const int MaxEndedLeases = 250;
+    private const int MaxEndedKeys = 2_500;
+    private const ulong PauseMillis = 100;
+
+    private readonly Dictionary<long, LeaseRow> _leases = [];
+    private readonly SortedSet<(ulong DeadlineMillis, long Id)> _byDeadline = [];
+    private readonly WriteBatch _batch;
+    private readonly ByteWriter _key = new();
+    private readonly ByteWriter _value = new();
+    private (ulong UntilMillis, bool IsGrace) _pause;
+
+    /// <summary>Throws <see cref="StoreDamagedException"/> for a row that does not parse.</summary>
+    public LeaseTable(IOrderedStore store, WriteBatch batch)
+    {
+        _batch = batch;
+        if (store.Get(RowLayout.LeasePauseKey) is { } pause)
+        {
+            ByteReader reader = new(Whole(pause, PauseRowBytes));
+            _pause = (reader.U64(), reader.U8() != 0);
+        }
+
+        using IOrderedCursor cursor = store.OpenCursor([RowLayout.LeaseTag + 1]);
+        for (cursor.Seek([RowLayout.LeaseTag]); cursor.IsValid; cursor.Next())
+            Keep(RowLayout.LeaseOf(Whole(cursor.Key, RowLayout.LeaseKeyBytes)), LeaseRow.Read(Whole(cursor.Value, LeaseRow.Bytes)));
+    }
+
+    public int Count => _leases.Count;
+
+    /// <summary>When <see cref="TakeDue"/> has something to do, in shard time.</summary>
+    public ulong? NextMillis => _leases.Count == 0 ? null : Math.Max(_byDeadline.Min.DeadlineMillis, _pause.UntilMillis);
+
+    public LeaseRow? Find(long id) => _leases.TryGetValue(id, out LeaseRow lease) ? lease : null;
+
+    public void Set(long id, in LeaseRow lease)
+    {
+#if MUTANTS
+        bool isRenewal = Find(id)?.DeadlineMillis < lease.DeadlineMillis;
+#endif
+        Keep(id, lease);
+#if MUTANTS
+        if (isRenewal && Raft.Mutants.On(Raft.Mutant.RenewalNotStored)) return;
+#endif
+        _value.Clear();
+        lease.Write(_value);
+        _batch.Put(KeyOf(id), _value.Written);
+    }
+
+    public void Remove(long id)
+    {
+        _leases.Remove(id, out LeaseRow lease);
+        _byDeadline.Remove((lease.DeadlineMillis, id));
+        _batch.Delete(KeyOf(id));
+    }
+
+    /// <summary>The leases that the entry with this stamp ends. The caller removes them.</summary>
+    public List<long> TakeDue(ulong nowMillis)
+    {
+        List<long> due = [];
+        if (NextMillis is not { } next || next > nowMillis) return due;
+        bool hadGrace = _pause.IsGrace && next == _pause.UntilMillis;
+        if (nowMillis - next >= StallMillis && !hadGrace)
+        {
+            Pause(nowMillis + GraceMillis, isGrace: true);
+            return due;
+        }
+
+        long keys = 0;
+        foreach (var (deadline, id) in _byDeadline)
+        {
+            if (deadline > nowMillis || due.Count == MaxEndedLeases || keys >= MaxEndedKeys) break;
+            due.Add(id);
+            keys += _leases[id].Keys;
+        }
+
+        Pause(nowMillis + PauseMillis, isGrace: false);
+        return due;
+    }
+
+    private void Keep(long id, in LeaseRow lease)
+    {
+        if (_leases.TryGetValue(id, out LeaseRow old)) _byDeadline.Remove((old.DeadlineMillis, id));
+        _leases[id] = lease;
+        _byDeadline.Add((lease.DeadlineMillis, id));
+    }
+
+    private void Pause(ulong untilMillis, bool isGrace)
+    {
+        _pause = (untilMillis, isGrace);
+        _value.Clear();
+        _value.U64(untilMillis);
+        _value.U8(isGrace ? (byte)1 : (byte)0);
+        _batch.Put(RowLayout.LeasePauseKey, _value.Written);
+    }
+
+    private ReadOnlySpan<byte> KeyOf(long id)
+    {
+        _key.Clear();
+        RowLayout.WriteLeaseKey(_key, RowLayout.LeaseTag, id);
+        return _key.Written;
+    }
+
+    private static byte[] Whole(ReadOnlySpan<byte> bytes, int length) =>
+        bytes.Length == length ? bytes.ToArray() : throw new StoreDamagedException($"a lease row has {bytes.Length} bytes in place of {length}");
+}

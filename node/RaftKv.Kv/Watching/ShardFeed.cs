@@ -1,0 +1,150 @@
+using RaftKv.Contracts;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Follows one shard for all its watchers on this node. It has one read under way at all times. Mostly that waits at the nearest replica
+/// for the next revision. When nothing comes, a linearizable read follows: so a replica that is cut off or far behind makes a watch late,
+/// and never makes it look alive.
+/// </summary>
+/// <remarks>Invariant: every watcher that is not behind was offered all its events below <see cref="Next"/>.</remarks>
+internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
+{
+    private const int MaxHistoryReads = 4;
+
+    private readonly WatcherIndex _watchers = new();
+    private readonly Queue<Func<bool>> _waitingReads = [];
+    private readonly HashSet<Watcher> _awaitingProgress = [];
+    private int _historyReads;
+
+    /// <summary>It reads the keys that begin with this, as all watched ones do. Null before the first watcher.</summary>
+    private byte[]? _prefix;
+    private bool _readsPrevious;
+
+    /// <summary>Only the answer to the last read counts.</summary>
+    private long _reads;
+
+    public HashRange Shard => shard;
+
+    public ulong Next { get; private set; } = next;
+
+    public RecentEvents Recent { get; } = new();
+
+    /// <summary>The last linearizable read found no leader.</summary>
+    public bool IsCutOff { get; private set; }
+
+    public void Add(Watcher watcher)
+    {
+        _watchers.Add(watcher);
+        ReadOnlySpan<byte> prefix = watcher.Query.Keys.Prefix.Span;
+        if (_prefix is not null && prefix.StartsWith(_prefix) && (_readsPrevious || !watcher.Query.WantsPrevious)) return;
+
+        // The events that were read so far, or are on their way, lack what this watcher wants.
+#if MUTANTS
+        if (_prefix is null || !Raft.Mutants.On(Raft.Mutant.WatchTrustsNarrowMemory))
+#endif
+        Recent.CompleteFrom = Next;
+        _prefix = prefix[..(_prefix is null ? prefix.Length : prefix.CommonPrefixLength(_prefix))].ToArray();
+        _readsPrevious |= watcher.Query.WantsPrevious;
+        Read(waits: !IsCutOff);
+    }
+
+    public void Remove(Watcher watcher)
+    {
+        _watchers.Remove(watcher);
+        _awaitingProgress.Remove(watcher);
+        if (!_watchers.IsEmpty) return;
+        _reads++;
+        Recent.TrimTo(0);
+        hub.Forget(this);
+    }
+
+    /// <summary>Wakes the watcher when the feed goes on, even without an event for it.</summary>
+    public void AwaitProgress(Watcher watcher) => _awaitingProgress.Add(watcher);
+
+    /// <summary>Watchers that read from the store take turns, because writes wait meanwhile.</summary>
+    /// <param name="tryBegin">If it returns true, <see cref="EndHistoryRead"/> must follow.</param>
+    public void QueueHistoryRead(Func<bool> tryBegin)
+    {
+        _waitingReads.Enqueue(tryBegin);
+        BeginHistoryReads();
+    }
+
+    public void EndHistoryRead()
+    {
+        _historyReads--;
+        BeginHistoryReads();
+    }
+
+    private void BeginHistoryReads()
+    {
+        while (_historyReads < MaxHistoryReads && _waitingReads.TryDequeue(out Func<bool>? tryBegin))
+            if (tryBegin()) _historyReads++;
+    }
+
+    private void Read(bool waits)
+    {
+        long number = ++_reads;
+        ChangesRequest request = new(shard, EtcdRange.OfPrefix(_prefix), Next, (uint)hub.Options.ChunkBytes);
+        hub.ReadRevisions(request with { WantsPrevious = _readsPrevious, Waits = waits }, (error, chunk) =>
+        {
+            if (number != _reads) return;
+            if (chunk is not null) OnChunk(error, chunk, waits);
+            else if (error == ErrorCode.WrongShard && !hub.Map.Current.ByHash(shard.Start).Range.Contains(shard)) OnSplit();
+            else if (waits) Read(waits: false);
+            else OnUnconfirmed(error!, number);
+        });
+    }
+
+    private void OnChunk(ErrorCode? error, ChangesChunk chunk, bool hasWaited)
+    {
+        IsCutOff = false;
+        Recent.TrimTo(hub.RecentShare);
+        if (error is null) Offer(chunk);
+        else SkipTo(error == ErrorCode.RevisionCompacted ? chunk.Oldest : chunk.Next + 1);
+        foreach (Watcher watcher in _awaitingProgress) watcher.Wake();
+        _awaitingProgress.Clear();
+        Read(waits: hasWaited || Next > chunk.Newest);
+    }
+
+    private void Offer(ChangesChunk chunk)
+    {
+        foreach (WatchEvent change in chunk.Events)
+        {
+            Recent.Add(change);
+            _watchers.Offer(change, Recent.End - 1);
+        }
+
+        Next = chunk.Next;
+    }
+
+    /// <summary>The revisions between are gone, or too large for all keys together. Each watcher asks for its own, and finds out.</summary>
+    private void SkipTo(ulong revision)
+    {
+        foreach (Watcher watcher in _watchers.ToArray()) watcher.FallBehind();
+        Recent.CompleteFrom = Next = revision;
+    }
+
+    /// <summary>Both halves have the history, and count on from the same revision.</summary>
+    private void OnSplit()
+    {
+        foreach (Watcher watcher in _watchers.ToArray())
+        {
+            watcher.FallBehind();
+            if (watcher.Query.Keys.Hash is { } hash) watcher.MoveTo(hub.FeedOf(hub.Map.Current.ByHash(hash).Range, Next));
+            else watcher.Cancel(WatchEnd.Split(watcher.Next));
+        }
+    }
+
+    private void OnUnconfirmed(ErrorCode error, long number)
+    {
+        hub.Later(() =>
+        {
+            if (number == _reads) Read(waits: false);
+        });
+        if (error == ErrorCode.Overloaded) return;
+        IsCutOff = true;
+        foreach (Watcher watcher in _watchers.ToArray().Where(watcher => watcher.Query.NeedsLeader))
+            watcher.Cancel(new WatchEnd(ErrorCode.NoLeader, "this node cannot reach the shard's leader: go on at another", watcher.Next));
+    }
+}

@@ -1,0 +1,109 @@
+using RaftKv.Contracts;
+
+namespace RaftKv.Kv;
+
+/// <summary>Makes a call through this node's <see cref="Front"/>. The answer comes once, and never before this has returned.</summary>
+public delegate void ShardRead(KvRequest request, ulong hash, long timeoutMicros, Action<KvResponse> onAnswer);
+
+/// <summary>The bounds of a <see cref="WatchHub"/>. Sizes are sums of <see cref="WatchEvent.Bytes"/>.</summary>
+public sealed record WatchOptions
+{
+    /// <summary>Recent events of all shards, in equal shares.</summary>
+    public long RecentBytes { get; init; } = 16 * Limits.Mebi;
+
+    /// <summary>One watcher's queue.</summary>
+    public int QueueBytes { get; init; } = Limits.Mebi;
+
+    /// <summary>What is read from a shard, or handed to a stream, at a time. A revision is never divided.</summary>
+    public int ChunkBytes { get; init; } = 256 * Limits.Kibi;
+
+    public int MaxRevisionBytes { get; init; } = Limits.Default.MaxWatchRevisionBytes;
+
+    /// <summary>After so long without a change, a majority must confirm that there was none.</summary>
+    public long QuietMicros { get; init; } = 1_000_000;
+
+    /// <summary>A shard that confirms nothing for so long counts as cut off.</summary>
+    public long ConfirmMicros { get; init; } = 3_000_000;
+}
+
+/// <summary>
+/// All watches of a node. It follows each watched shard once, by a <see cref="ShardFeed"/>, and knows nothing of leaders or replicas: it
+/// reads changes by revision through the front, like any client. So whatever happens to the shard, it goes on at the next revision.
+/// </summary>
+/// <remarks>Pure, and not thread-safe: one lock guards the hub, its streams, and the answers of <see cref="ShardRead"/>.</remarks>
+public sealed class WatchHub(WatchOptions options, LiveMap map, ShardRead read)
+{
+    private readonly Dictionary<HashRange, ShardFeed> _feeds = [];
+    private List<Action> _retries = [];
+
+    public int Watchers { get; internal set; }
+
+    /// <summary>How often a watcher had to read from the store.</summary>
+    public long HistoryReads { get; internal set; }
+
+    /// <summary>What the events in memory take.</summary>
+    public long RecentBytes => _feeds.Values.Sum(feed => feed.Recent.Bytes);
+
+    /// <summary>A read has failed, and <see cref="Retry"/> should be called after a pause.</summary>
+    public bool HasRetries => _retries.Count > 0;
+
+    internal WatchOptions Options => options;
+
+    internal LiveMap Map => map;
+
+    internal long RecentShare => options.RecentBytes / Math.Max(1, _feeds.Count);
+
+    public void Retry()
+    {
+        (List<Action> due, _retries) = (_retries, []);
+        foreach (Action retry in due) retry();
+    }
+
+    internal void Later(Action retry) => _retries.Add(retry);
+
+    /// <param name="next">Where a new feed begins. The revision before it must be one of a shard that owned all these hashes.</param>
+    internal ShardFeed FeedOf(HashRange shard, ulong next) =>
+        _feeds.TryGetValue(shard, out ShardFeed? feed) ? feed : _feeds[shard] = new ShardFeed(this, shard, next);
+
+    internal void Forget(ShardFeed feed) => _feeds.Remove(feed.Shard);
+
+    /// <summary>Reads the next changes, and asks again while the last revision is not whole.</summary>
+    /// <param name="onDone">Gets the chunk with revision-compacted too; and with batch-too-large, where its Next is that revision.</param>
+    internal void ReadRevisions(ChangesRequest request, Action<ErrorCode?, ChangesChunk?> onDone)
+    {
+        List<WatchEvent> events = [];
+        long bytes = 0;
+        Ask(request);
+
+        void Ask(ChangesRequest asked) =>
+            read(asked.ToRequest(), asked.Hashes.Start, asked.Waits ? options.QuietMicros : options.ConfirmMicros, answer =>
+            {
+                if (answer.Error is null) Take(ChangesChunk.Decode(answer.Value));
+                else onDone(answer.Error, null);
+            });
+
+        void Take(ChangesChunk chunk)
+        {
+            events.AddRange(chunk.Events);
+#if MUTANTS
+            if (Raft.Mutants.On(Raft.Mutant.WatchLosesRestOfRevision) && chunk.NextItem > 0) chunk = chunk with { Next = chunk.Next + 1, NextItem = 0 };
+#endif
+            if (chunk.Next == 0)
+            {
+                onDone(ErrorCode.RevisionCompacted, chunk);
+            }
+            else if (chunk.NextItem == 0 || chunk.Next > request.Revision)
+            {
+                // A revision that is not whole is read again as the first one. So those before it arrive even if it is too large.
+                if (chunk.NextItem > 0) events.RemoveAll(change => change.Revision == chunk.Next);
+                onDone(null, chunk with { Events = events });
+            }
+            else
+            {
+                bytes += chunk.Events.Sum(change => change.Bytes);
+                if (bytes > options.MaxRevisionBytes) onDone(ErrorCode.BatchTooLarge, chunk);
+                else Ask(request with { Item = chunk.NextItem });
+            }
+        }
+    }
+}

@@ -1,0 +1,219 @@
+using RaftKv.Contracts;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// The watchers of one connection to a client. Its owner takes notes when the client has room for them, and only then is anything read for
+/// it. So a client that does not read costs one chunk, and a queue of numbers for each watcher.
+/// </summary>
+/// <param name="onReady">Says that <see cref="Take"/> should be called. It must not call into the hub.</param>
+public sealed class WatchStream(WatchHub hub, Action onReady)
+{
+    private readonly Dictionary<long, Watcher> _watchers = [];
+    private readonly Queue<Watcher> _ready = [];
+    private readonly Queue<Watcher> _behind = [];
+    private List<WatchNote> _notes = [];
+    private bool _isReading;
+    private bool _isSignalled;
+
+    /// <summary>It owes one note of progress for all watchers, when they have reached this revision.</summary>
+    private ulong? _progressAt;
+
+    /// <summary>The keys of one watcher of each shard that the stream watches.</summary>
+    public IEnumerable<EtcdRange> Shards => _watchers.Values.DistinctBy(watcher => watcher.Feed).Select(watcher => watcher.Query.Keys);
+
+    internal WatchOptions Options => hub.Options;
+
+    public bool Has(long id) => _watchers.ContainsKey(id);
+
+    /// <param name="start">The first revision wanted. It may lie ahead.</param>
+    /// <param name="head">The answer to <see cref="ChangesRequest.Head"/> of the watched keys.</param>
+    public void Add(long id, WatchQuery query, ulong start, ChangesChunk head)
+    {
+        Watcher watcher = new(id, query, this, hub.FeedOf(head.Shard, head.Newest + 1), start);
+        _watchers.Add(id, watcher);
+        hub.Watchers++;
+        watcher.Feed.Add(watcher);
+        if (start < head.Oldest) Cancel(watcher, WatchEnd.Compacted(start, head.Oldest));
+        else Wake(watcher);
+    }
+
+    /// <summary>No note of the watcher follows. Returns the revision that its feed has reached; null if there is no such watcher.</summary>
+    public ulong? Remove(long id)
+    {
+        if (!_watchers.TryGetValue(id, out Watcher? watcher)) return null;
+        End(watcher);
+        _notes.RemoveAll(note => note.Id == id);
+        if (_progressAt is not null) Signal();
+        return watcher.Feed.Next - 1;
+    }
+
+    public void Close()
+    {
+        foreach (Watcher watcher in _watchers.Values.ToArray()) End(watcher);
+        _notes.Clear();
+    }
+
+    /// <summary>Tells the watchers that want it how far they have come, unless their shard is cut off.</summary>
+    public void TellProgress()
+    {
+        foreach (Watcher watcher in _watchers.Values)
+            if (watcher.Query.WantsProgress && !watcher.Feed.IsCutOff) OweProgress(watcher, 0);
+    }
+
+    /// <summary>
+    /// Progress follows when the watchers of that shard have reached its head. In a cluster of one shard it is one note for all. Otherwise
+    /// each gets its own, because every shard counts its own revisions.
+    /// </summary>
+    public void AskProgress(ChangesChunk head)
+    {
+        if (head.Shard.IsFull) _progressAt = Math.Max(_progressAt ?? 0, head.Newest);
+        else OweProgress(head.Shard, head.Newest);
+        Signal();
+    }
+
+    /// <summary>The next notes, about a chunk of them; perhaps none.</summary>
+    public List<WatchNote> Take()
+    {
+        long budget = Options.ChunkBytes;
+        for (int turns = _ready.Count; turns > 0 && budget > 0; turns--) Serve(_ready.Dequeue(), ref budget);
+        if (_progressAt is { } revision) TryTellAll(revision);
+        if (!_isReading && _behind.TryDequeue(out Watcher? behind)) ReadStore(behind);
+        _isSignalled = false;
+        if (_ready.Count > 0 || (!_isReading && _behind.Count > 0)) Signal();
+        (List<WatchNote> notes, _notes) = (_notes, []);
+        return notes;
+    }
+
+    internal void Wake(Watcher watcher)
+    {
+        if (watcher.IsBusy) return;
+        watcher.IsBusy = true;
+        _ready.Enqueue(watcher);
+        Signal();
+    }
+
+    internal void Cancel(Watcher watcher, WatchEnd end)
+    {
+        _notes.Add(new WatchNote(watcher.Id, watcher.Next - 1, []) { End = end });
+        End(watcher);
+        Signal();
+    }
+
+    private void Serve(Watcher watcher, ref long budget)
+    {
+        if (watcher.IsEnded) return;
+        if (watcher.Take(ref budget) is { } events) _notes.Add(events);
+        if (watcher.ProgressAt is { } owed) TryTell(watcher, owed);
+        if (watcher.NeedsStore) _behind.Enqueue(watcher);
+        else if (watcher.HasMore) _ready.Enqueue(watcher);
+        else watcher.IsBusy = false;
+    }
+
+    /// <summary>A watcher that begins in the future is told nothing before that: its client would resume too early.</summary>
+    private void TryTell(Watcher watcher, ulong owed)
+    {
+        ulong next = watcher.Next;
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.ProgressOvertakesEvents)) next = Math.Max(next, watcher.Feed.Next);
+#endif
+        if (next <= owed || next > watcher.Feed.Next)
+        {
+            watcher.Feed.AwaitProgress(watcher);
+            return;
+        }
+
+        watcher.ProgressAt = null;
+        _notes.Add(new WatchNote(watcher.Id, next - 1, []));
+    }
+
+    private void TryTellAll(ulong owed)
+    {
+        ulong next = 0;
+        foreach (Watcher watcher in _watchers.Values)
+        {
+            if (!watcher.Feed.Shard.IsFull)
+            {
+                _progressAt = null;
+                OweProgress(HashRange.Full, owed);
+                return;
+            }
+
+            next = watcher.Feed.Next;
+            if (watcher.Next == next && next > owed) continue;
+            watcher.Feed.AwaitProgress(watcher);
+            return;
+        }
+
+        _progressAt = null;
+        if (next > 0) _notes.Add(new WatchNote(WatchNote.AllWatchers, next - 1, []));
+    }
+
+    private void OweProgress(HashRange shard, ulong revision)
+    {
+        foreach (Watcher watcher in _watchers.Values)
+            if (shard.Contains(watcher.Query.Keys.Hashes)) OweProgress(watcher, revision);
+    }
+
+    private void OweProgress(Watcher watcher, ulong revision)
+    {
+        watcher.ProgressAt = Math.Max(watcher.ProgressAt ?? 0, revision);
+        Wake(watcher);
+    }
+
+    private void ReadStore(Watcher watcher)
+    {
+        _isReading = true;
+        ShardFeed feed = watcher.Feed;
+        feed.QueueHistoryRead(() =>
+        {
+            if (watcher.IsEnded)
+            {
+                EndRead(watcher);
+                return false;
+            }
+
+            hub.HistoryReads++;
+            ChangesRequest request = new(watcher.Query.Keys.Hashes, watcher.Query.Keys, watcher.Next, (uint)Options.ChunkBytes);
+            hub.ReadRevisions(request with { WantsPrevious = watcher.Query.WantsPrevious }, (error, chunk) =>
+            {
+                if (chunk is not null && !watcher.IsEnded) OnRead(watcher, error, chunk);
+                if (chunk is null) hub.Later(() => EndRead(watcher));
+                else EndRead(watcher);
+                feed.EndHistoryRead();
+            });
+            return true;
+        });
+    }
+
+    private void OnRead(Watcher watcher, ErrorCode? error, ChangesChunk chunk)
+    {
+        if (error == ErrorCode.RevisionCompacted)
+            Cancel(watcher, WatchEnd.Compacted(watcher.Next, chunk.Oldest));
+        else if (error is not null)
+            Cancel(watcher, new(error, $"the events of revision {chunk.Next} have more than {Options.MaxRevisionBytes} bytes", watcher.Next));
+        else if (watcher.Take(chunk) is { } events)
+            _notes.Add(events);
+    }
+
+    private void EndRead(Watcher watcher)
+    {
+        _isReading = watcher.IsBusy = false;
+        Wake(watcher);
+    }
+
+    private void End(Watcher watcher)
+    {
+        watcher.IsEnded = true;
+        watcher.Feed.Remove(watcher);
+        _watchers.Remove(watcher.Id);
+        hub.Watchers--;
+    }
+
+    private void Signal()
+    {
+        if (_isSignalled) return;
+        _isSignalled = true;
+        onReady();
+    }
+}

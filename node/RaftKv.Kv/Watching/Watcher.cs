@@ -1,0 +1,137 @@
+namespace RaftKv.Kv;
+
+/// <summary>
+/// One watch, and how far it has come. While it keeps up, its feed fills its queue. When that overflows, the watcher is behind: it has no
+/// queue, and reads by itself as fast as its stream takes, until it has reached the feed.
+/// </summary>
+internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, ShardFeed feed, ulong start)
+{
+    /// <summary>Recent events that a watcher which is behind looks at in one turn.</summary>
+    private const int MaxSteps = 10_000;
+
+    private Queue<long>? _queue;
+    private long _queuedBytes;
+    private ulong _next = start;
+
+    public long Id => id;
+
+    public WatchQuery Query => query;
+
+    public ShardFeed Feed { get; private set; } = feed;
+
+    public LinkedListNode<Watcher>? Place { get; set; }
+
+    public bool IsBehind { get; private set; } = true;
+
+    public bool IsEnded { get; set; }
+
+    /// <summary>It waits in a queue of its stream, or reads from the store.</summary>
+    public bool IsBusy { get; set; }
+
+    /// <summary>It owes a note of progress, as soon as it has reached this revision.</summary>
+    public ulong? ProgressAt { get; set; }
+
+    /// <summary>All its events below this revision were handed to its stream, and no others.</summary>
+    public ulong Next => HasMore ? _next : Math.Max(_next, Feed.Next);
+
+    public bool HasMore => IsBehind || _queue is { Count: > 0 };
+
+    /// <summary>Its next events are not in memory.</summary>
+    public bool NeedsStore => IsBehind && _next < Feed.Recent.CompleteFrom;
+
+    public void Wake() => stream.Wake(this);
+
+    public void Cancel(WatchEnd end) => stream.Cancel(this, end);
+
+    public void Offer(WatchEvent change, long number)
+    {
+        bool isNew = change.Revision >= _next;
+#if MUTANTS
+        isNew |= Raft.Mutants.On(Raft.Mutant.WatchRepeatsEvents);
+#endif
+        if (IsBehind || !isNew || !query.Matches(change)) return;
+        _queue ??= [];
+        if (_queue.Count == 0) _next = change.Revision;
+        _queue.Enqueue(number);
+        _queuedBytes += change.Bytes;
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.WatchDropsOnOverflow) && _queuedBytes > stream.Options.QueueBytes) _next = change.Revision;
+#endif
+        if (_queuedBytes > stream.Options.QueueBytes) FallBehind();
+        else Wake();
+    }
+
+    public void FallBehind()
+    {
+        (_next, IsBehind, _queue, _queuedBytes) = (Next, true, null, 0);
+        Wake();
+    }
+
+    /// <summary>It must be behind.</summary>
+    public void MoveTo(ShardFeed other)
+    {
+        Feed.Remove(this);
+        Feed = other;
+        other.Add(this);
+    }
+
+    /// <summary>Its next whole revisions, as far as they are in memory. It takes what they cost off the budget.</summary>
+    public WatchNote? Take(ref long budget)
+    {
+        if (_queue is { Count: > 0 } && _queue.Peek() < Feed.Recent.Start) FallBehind();
+        if (!HasMore || NeedsStore) return null;
+        return NoteOf(IsBehind ? TakeRecent(ref budget) : TakeQueued(_queue!, ref budget));
+    }
+
+    /// <summary>The same from the store.</summary>
+    public WatchNote? Take(ChangesChunk chunk)
+    {
+        _next = chunk.Next;
+        return NoteOf(chunk.Events.FindAll(query.Matches));
+    }
+
+    private List<WatchEvent> TakeQueued(Queue<long> queue, ref long budget)
+    {
+        List<WatchEvent> events = new(queue.Count);
+        for (; queue.TryPeek(out long number) && Reach(Feed.Recent[number], budget > 0); queue.Dequeue())
+        {
+            WatchEvent change = Feed.Recent[number];
+            events.Add(change);
+            budget -= change.Bytes;
+            _queuedBytes -= change.Bytes;
+        }
+
+        return events;
+    }
+
+    private List<WatchEvent> TakeRecent(ref long budget)
+    {
+        List<WatchEvent> events = [];
+        long first = Feed.Recent.Find(_next);
+        for (long number = first; number < Feed.Recent.End; number++)
+        {
+            WatchEvent change = Feed.Recent[number];
+            if (!Reach(change, budget > 0 && number - first < MaxSteps)) return events;
+            bool matches = query.Matches(change);
+            if (matches) events.Add(change);
+            budget -= matches ? change.Bytes : 1;
+        }
+
+        IsBehind = false;
+        return events;
+    }
+
+    /// <summary>Goes on to an event. False: it begins a revision for which there is no room in this turn.</summary>
+    private bool Reach(WatchEvent change, bool hasRoom)
+    {
+        bool isTaken = hasRoom || change.Revision == _next;
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.WatchDividesRevision) && !IsBehind) isTaken = hasRoom;
+#endif
+        _next = change.Revision;
+        return isTaken;
+    }
+
+    private WatchNote? NoteOf(List<WatchEvent> events) =>
+        events.Count == 0 ? null : new WatchNote(id, events[^1].Revision, events) { WantsPrevious = query.WantsPrevious };
+}
