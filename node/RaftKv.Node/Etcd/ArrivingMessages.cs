@@ -1,3 +1,4 @@
+using System.Buffers;
 using System.IO.Pipelines;
 using Grpc.Core;
 using Microsoft.AspNetCore.Http;
@@ -18,7 +19,7 @@ internal sealed class ArrivingMessages(long maxBytes)
     private long _bytes;
 
     /// <summary>Counts what the call reads, until its request is complete or the result is disposed of.</summary>
-    /// <param name="stopping">Ends a wait for the client with etcd's "server stopped".</param>
+    /// <param name="stopping">Only for a stream of requests. Ends a wait for the client with etcd's "server stopped".</param>
     public IDisposable Count(HttpContext http, CancellationToken stopping)
     {
         CountedBody body = new(this, http.Request.BodyReader, stopping);
@@ -33,6 +34,7 @@ internal sealed class ArrivingMessages(long maxBytes)
     {
         /// <summary>The most that was buffered at once. A message that is parsed still takes that much while the end is awaited.</summary>
         private long _counted;
+        private ReadOnlySequence<byte> _read;
 
         public PipeReader Reader => this;
 
@@ -55,9 +57,16 @@ internal sealed class ArrivingMessages(long maxBytes)
             return true;
         }
 
-        public override void AdvanceTo(SequencePosition consumed) => body.AdvanceTo(consumed);
+        public override void AdvanceTo(SequencePosition consumed) => AdvanceTo(consumed, consumed);
 
-        public override void AdvanceTo(SequencePosition consumed, SequencePosition examined) => body.AdvanceTo(consumed, examined);
+        public override void AdvanceTo(SequencePosition consumed, SequencePosition examined)
+        {
+            // A stream has no end that would give the room back. Its messages count until they are parsed.
+            long parsed = _counted > 0 && stopping.CanBeCanceled ? Math.Min(_counted, _read.Slice(0, consumed).Length) : 0;
+            if (parsed > 0) all.Add(-parsed);
+            _counted -= parsed;
+            body.AdvanceTo(consumed, examined);
+        }
 
         public override void CancelPendingRead() => body.CancelPendingRead();
 
@@ -71,6 +80,7 @@ internal sealed class ArrivingMessages(long maxBytes)
 
         private ReadResult Counted(ReadResult read)
         {
+            _read = read.Buffer;
             if (read.IsCompleted) Dispose();
             long more = read.Buffer.Length - FreeBytes - _counted;
             if (read.IsCompleted || more <= 0) return read;

@@ -3,6 +3,8 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using RaftKv.Contracts;
+using RaftKv.Kv;
+using RaftKv.Node.Coordination;
 using RaftKv.Node.Http;
 using RaftKv.Node.Native;
 
@@ -24,6 +26,26 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, long? 
     /// </summary>
     public CancellationToken Gone => Http.RequestAborted;
 
+    public bool NeedsLeader => Http.Request.Headers["hasleader"] == "true";
+
+    /// <summary>Of the metadata raftkv-tag. Throws <see cref="ApiException"/>.</summary>
+    public ulong? TagHash => LeaseText.ReadTag(Http.Request.Headers);
+
+    private CancellationToken Stopping => Http.RequestServices.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
+
+    /// <summary>The metadata raftkv-fence.</summary>
+    public Fence? ReadFence()
+    {
+        try
+        {
+            return LeaseText.ReadFence(Http.Request.Headers);
+        }
+        catch (ApiException problem)
+        {
+            throw EtcdError.From(problem);
+        }
+    }
+
     /// <param name="deadline">UTC; <see cref="DateTime.MaxValue"/> if the client named none.</param>
     public static EtcdCall Of(HttpContext http, DateTime deadline, Limits limits)
     {
@@ -34,12 +56,32 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, long? 
     /// <summary>A call that may go on for long asks this between its steps. Otherwise it would hold up the node's stop.</summary>
     public void ThrowIfStopping()
     {
-        if (Http.RequestServices.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping.IsCancellationRequested) throw new RpcException(EtcdError.Stopped);
+        if (Stopping.IsCancellationRequested) throw new RpcException(EtcdError.Stopped);
     }
+
+    /// <summary>For a call that waits without an end of its own.</summary>
+    public CancellationTokenSource UntilGoneOrStopping() => CancellationTokenSource.CreateLinkedTokenSource(Gone, Stopping);
+
+    /// <summary>A stream tries again after this error, unless its client wants to hear that there is no leader.</summary>
+    public void ThrowUnlessPatient(ErrorCode error)
+    {
+        if (!error.Retryable || error == ErrorCode.ShuttingDown) throw new RpcException(EtcdError.Of(error, error.Title));
+        bool isLeaderless = error == ErrorCode.NoLeader || error == ErrorCode.Deadline || error == ErrorCode.OutcomeUnknown;
+        if (isLeaderless && NeedsLeader) throw new RpcException(EtcdError.Of(ErrorCode.NoLeader, ""));
+    }
+
+    /// <summary>What the client is told of an exception that is not yet in etcd's terms; null for any other.</summary>
+    public RpcException? ErrorOf(Exception exception) => exception switch
+    {
+        ApiException problem => EtcdError.From(problem),
+        OperationCanceledException when Stopping.IsCancellationRequested => new RpcException(EtcdError.Stopped),
+        OperationCanceledException or IOException => new RpcException(Status.DefaultCancelled),
+        _ => null,
+    };
 
     /// <summary>Disposes of it when the answer has been sent.</summary>
     public void Keep(IDisposable held) => Http.Response.RegisterForDispose(held);
 }
 
-/// <summary>How a call's answer in several messages is sent: one after another, each when the client has room for it.</summary>
-internal delegate Task EtcdStream<TRequest, TResponse>(TRequest request, IServerStreamWriter<TResponse> answers, EtcdCall call);
+/// <summary>A call that writes its answers itself.</summary>
+internal delegate Task EtcdStream<in TRequest>(TRequest request, EtcdAnswers answers, EtcdCall call);

@@ -76,6 +76,7 @@ internal sealed class EtcdDoor(Door door, LiveMap live, DiskIdentity identity)
     public async ValueTask<KvResponse> AskAsync(
         KvRequest request, ulong hash, EtcdCall call, List<IDisposable>? held = null, IEnumerable<EtcdRange>? ranges = null)
     {
+        if (request.IsWrite && call.ReadFence() is { } fence) request = request with { Fence = fence };
         PendingCall pending = door.Begin(request.Encode(), request.Operation, hash, call.Deadline);
         await using CancellationTokenRegistration registration = call.Gone.UnsafeRegister(static state => ((PendingCall)state!).Abandon(), pending);
         KvResponse answer = await pending.Completion;

@@ -21,6 +21,10 @@ internal static class EtcdError
     public static readonly Status NoRootUser = new(StatusCode.FailedPrecondition, Prefix + "root user does not exist");
     public static readonly Status UserNotFound = new(StatusCode.FailedPrecondition, Prefix + "user name not found");
     public static readonly Status RoleNotFound = new(StatusCode.FailedPrecondition, Prefix + "role name not found");
+    public static readonly Status TtlTooLarge = new(StatusCode.OutOfRange, Prefix + "too large lease TTL");
+    public static readonly Status NotLeaderOfElection = new(StatusCode.Unknown, "election: not leader");
+    public static readonly Status NoLeaderOfElection = new(StatusCode.Unknown, "election: no leader");
+    public static readonly Status LeaderKeyMissing = new(StatusCode.Unknown, "\"leader\" field must be provided");
 
     public static Status Of(EtcdRefusal refusal) => refusal switch
     {
@@ -40,6 +44,8 @@ internal static class EtcdError
     {
         if (error == ErrorCode.KeyNotFound) return new(StatusCode.InvalidArgument, Prefix + "key not found");
         if (error == ErrorCode.LeaseNotFound) return new(StatusCode.NotFound, Prefix + "requested lease not found");
+        if (error == ErrorCode.LeaseExists) return new(StatusCode.FailedPrecondition, Prefix + "lease already exists");
+        if (error == ErrorCode.PlaceLost) return new(StatusCode.Unknown, "mutex: session is expired");
         if (error == ErrorCode.BadRevision) return new(StatusCode.OutOfRange, Prefix + "mvcc: required revision is a future revision");
         if (error == ErrorCode.RevisionCompacted) return new(StatusCode.OutOfRange, Prefix + "mvcc: required revision has been compacted");
         if (error == ErrorCode.Overloaded) return new(StatusCode.ResourceExhausted, Prefix + "too many requests");

@@ -7,86 +7,41 @@ using RaftKv.Contracts.Etcd;
 
 namespace RaftKv.Node.Etcd;
 
-/// <summary>A call of etcd's API: its names over gRPC and JSON, and what it does.</summary>
-internal abstract record EtcdMethod(string Service, string Name, string? JsonPath)
-{
-    /// <summary>Serves it over gRPC.</summary>
-    public abstract void AddTo(ServiceMethodProviderContext<EtcdMethods> context);
-
-    /// <summary>Answers it in JSON. Only for methods that have a <see cref="JsonPath"/>.</summary>
-    public abstract Task<IMessage> AnswerAsync(string json, EtcdCall call);
-
-    /// <summary>A malformed message is the client's fault. By itself the framework would call it an unknown error.</summary>
-    protected static Marshaller<T> MarshallerOf<T>()
-        where T : class, IMessage<T>, new()
-    {
-        MessageParser<T> parser = new(static () => new T());
-        return new Marshaller<T>(
-            static (message, context) =>
-            {
-                context.SetPayloadLength(message.CalculateSize());
-                message.WriteTo(context.GetBufferWriter());
-                context.Complete();
-            },
-            context =>
-            {
-                try
-                {
-                    return parser.ParseFrom(context.PayloadAsReadOnlySequence());
-                }
-                catch (InvalidProtocolBufferException malformed)
-                {
-                    throw new RpcException(new Status(StatusCode.InvalidArgument, $"a malformed {typeof(T).Name}: {malformed.Message}"));
-                }
-            });
-    }
-}
-
-/// <summary>A call with one answer.</summary>
-internal sealed record EtcdMethod<TRequest, TResponse>(string Service, string Name, string? JsonPath, Func<TRequest, EtcdCall, Task<TResponse>> Answer) : EtcdMethod(Service, Name, JsonPath)
-    where TRequest : class, IMessage<TRequest>, new()
-    where TResponse : class, IMessage<TResponse>, new()
-{
-    private static readonly JsonParser s_json = new(JsonParser.Settings.Default.WithIgnoreUnknownFields(true));
-
-    public override void AddTo(ServiceMethodProviderContext<EtcdMethods> context) => context.AddUnaryMethod(
-        new Method<TRequest, TResponse>(MethodType.Unary, Service, Name, MarshallerOf<TRequest>(), MarshallerOf<TResponse>()),
-        [],
-        (methods, request, server) => Answer(request, methods.CallOf(server)));
-
-    public override async Task<IMessage> AnswerAsync(string json, EtcdCall call) => await Answer(s_json.Parse<TRequest>(json), call);
-}
-
-/// <summary>A call whose answer comes in several messages. It has no JSON form.</summary>
-internal sealed record EtcdStreamMethod<TRequest, TResponse>(string Service, string Name, EtcdStream<TRequest, TResponse> Answer) : EtcdMethod(Service, Name, null)
-    where TRequest : class, IMessage<TRequest>, new()
-    where TResponse : class, IMessage<TResponse>, new()
-{
-    public override void AddTo(ServiceMethodProviderContext<EtcdMethods> context) => context.AddServerStreamingMethod(
-        new Method<TRequest, TResponse>(MethodType.ServerStreaming, Service, Name, MarshallerOf<TRequest>(), MarshallerOf<TResponse>()),
-        [],
-        (methods, request, answers, server) => Answer(request, answers, methods.CallOf(server)));
-
-    public override Task<IMessage> AnswerAsync(string json, EtcdCall call) => throw new InvalidOperationException($"{Name} has no JSON form");
-}
-
 /// <summary>All calls of etcd's API that this node answers: the one table for gRPC and for the JSON gateway.</summary>
-internal sealed class EtcdMethods(EtcdDoor door, KvCalls kv, ClusterCalls cluster, MaintenanceCalls maintenance, AuthCalls auth) : IServiceMethodProvider<EtcdMethods>
+internal sealed class EtcdMethods(
+    EtcdDoor door, KvCalls kv, ClusterCalls cluster, MaintenanceCalls maintenance, AuthCalls auth,
+    EtcdStream<IAsyncEnumerable<WatchRequest>> watch, LeaseCalls leases, LockCalls locks) : IServiceMethodProvider<EtcdMethods>
 {
     private const string Package = "etcdserverpb.";
+    private const string Lease = Package + "Lease";
+    private const string Lock = "v3lockpb.Lock";
+    private const string Election = "v3electionpb.Election";
 
     public IReadOnlyList<EtcdMethod> All { get; } =
     [
         .. Service(
             "KV",
             service => [
-                new EtcdMethod<RangeRequest, RangeResponse>(service, "Range", "/v3/kv/range", kv.RangeAsync),
-                new EtcdStreamMethod<RangeRequest, RangeStreamResponse>(service, "RangeStream", kv.RangeStreamAsync),
+                new EtcdStreamMethod<RangeRequest, RangeResponse>(service, "Range", "/v3/kv/range", kv.RangeAsync),
+                new EtcdStreamMethod<RangeRequest, RangeStreamResponse>(service, "RangeStream", null, kv.RangeStreamAsync),
                 new EtcdMethod<PutRequest, PutResponse>(service, "Put", "/v3/kv/put", kv.PutAsync),
                 new EtcdMethod<DeleteRangeRequest, DeleteRangeResponse>(service, "DeleteRange", "/v3/kv/deleterange", kv.DeleteRangeAsync),
                 new EtcdMethod<TxnRequest, TxnResponse>(service, "Txn", "/v3/kv/txn", kv.TxnAsync),
                 new EtcdMethod<CompactionRequest, CompactionResponse>(service, "Compact", "/v3/kv/compaction", maintenance.CompactAsync),
             ]),
+        new EtcdDuplexMethod<WatchRequest, WatchResponse>(Package + "Watch", "Watch", "/v3/watch", watch),
+        Unary<LeaseGrantRequest, LeaseGrantResponse>(Lease, "LeaseGrant", "/v3/lease/grant", leases.GrantAsync),
+        Unary<LeaseRevokeRequest, LeaseRevokeResponse>(Lease, "LeaseRevoke", "/v3/lease/revoke", leases.RevokeAsync),
+        Unary<LeaseTimeToLiveRequest, LeaseTimeToLiveResponse>(Lease, "LeaseTimeToLive", "/v3/lease/timetolive", leases.TimeToLiveAsync),
+        Unary<LeaseLeasesRequest, LeaseLeasesResponse>(Lease, "LeaseLeases", "/v3/lease/leases", leases.ListAsync),
+        new EtcdDuplexMethod<LeaseKeepAliveRequest, LeaseKeepAliveResponse>(Lease, "LeaseKeepAlive", "/v3/lease/keepalive", leases.KeepAliveAsync),
+        Unary<LockRequest, LockResponse>(Lock, "Lock", "/v3/lock/lock", locks.LockAsync),
+        Unary<UnlockRequest, UnlockResponse>(Lock, "Unlock", "/v3/lock/unlock", locks.UnlockAsync),
+        Unary<CampaignRequest, CampaignResponse>(Election, "Campaign", "/v3/election/campaign", locks.CampaignAsync),
+        Unary<ProclaimRequest, ProclaimResponse>(Election, "Proclaim", "/v3/election/proclaim", locks.ProclaimAsync),
+        Unary<LeaderRequest, LeaderResponse>(Election, "Leader", "/v3/election/leader", locks.LeaderAsync),
+        Unary<ResignRequest, ResignResponse>(Election, "Resign", "/v3/election/resign", locks.ResignAsync),
+        new EtcdStreamMethod<LeaderRequest, LeaderResponse>(Election, "Observe", "/v3/election/observe", locks.ObserveAsync),
         .. Service(
             "Cluster",
             service => [
@@ -145,4 +100,25 @@ internal sealed class EtcdMethods(EtcdDoor door, KvCalls kv, ClusterCalls cluste
     public FrozenDictionary<string, EtcdMethod> ByJsonPath() => All.Where(method => method.JsonPath is not null).ToFrozenDictionary(method => method.JsonPath!, StringComparer.Ordinal);
 
     private static EtcdMethod[] Service(string name, Func<string, EtcdMethod[]> methods) => methods(Package + name);
+
+    /// <summary>For a call whose work the HTTP API shares, and which therefore fails in that API's terms.</summary>
+    private static EtcdMethod<TRequest, TResponse> Unary<TRequest, TResponse>(
+        string service, string name, string jsonPath, Func<TRequest, EtcdCall, Task<TResponse>> answer)
+        where TRequest : class, IMessage<TRequest>, new()
+        where TResponse : class, IMessage<TResponse>, new()
+    {
+        return new(service, name, jsonPath, AnswerAsync);
+
+        async Task<TResponse> AnswerAsync(TRequest request, EtcdCall call)
+        {
+            try
+            {
+                return await answer(request, call);
+            }
+            catch (Exception exception) when (call.ErrorOf(exception) is { } error)
+            {
+                throw error;
+            }
+        }
+    }
 }

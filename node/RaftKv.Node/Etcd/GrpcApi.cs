@@ -26,6 +26,7 @@ internal sealed class GrpcApi(EtcdMethods methods, HealthCalls health)
     private const int MaxBufferedBytes = 64 * Limits.Kibi;
 
     private readonly ArrivingMessages _arriving = new(methods.Limits.MaxArrivingBodyBytes);
+    private readonly string[] _stayOpen = [.. methods.All.Where(method => method.StaysOpen).Select(method => $"/{method.Service}/{method.Name}")];
     private CancellationToken _stopping;
     private FrozenDictionary<string, RequestDelegate> _byPath = FrozenDictionary<string, RequestDelegate>.Empty;
 
@@ -49,7 +50,11 @@ internal sealed class GrpcApi(EtcdMethods methods, HealthCalls health)
         services.TryAddEnumerable(ServiceDescriptor.Singleton<IServiceMethodProvider<EtcdMethods>>(methods));
         services.AddSingleton(methods);
         services.AddSingleton(health);
-        var files = new[] { RpcReflection.Descriptor, ClusterReflection.Descriptor, MaintenanceReflection.Descriptor, AuthReflection.Descriptor, HealthReflection.Descriptor };
+        var files = new[]
+        {
+            RpcReflection.Descriptor, WatchReflection.Descriptor, LeaseReflection.Descriptor, LockReflection.Descriptor, ElectionReflection.Descriptor,
+            ClusterReflection.Descriptor, MaintenanceReflection.Descriptor, AuthReflection.Descriptor, HealthReflection.Descriptor,
+        };
         services.AddSingleton(new ReflectionServiceImpl(files.SelectMany(static file => file.Services)));
         services.AddSingleton(new ReflectionV1ServiceImpl(files.SelectMany(static file => file.Services)));
     }
@@ -76,8 +81,8 @@ internal sealed class GrpcApi(EtcdMethods methods, HealthCalls health)
             return;
         }
 
-        // Only clients of reflection keep their request open. Other requests end by themselves, and are answered before a stop.
-        bool staysOpen = path.StartsWith("/grpc.reflection.", StringComparison.Ordinal);
+        // Requests that do not stay open end by themselves, and are answered before a stop.
+        bool staysOpen = _stayOpen.Contains(path) || path.StartsWith("/grpc.reflection.", StringComparison.Ordinal);
         using (_arriving.Count(http, staysOpen ? _stopping : CancellationToken.None)) await method(http);
         // Without this, the request would end while the server still buffers its answer, and the answer would count no more.
         if (http.Response.BodyWriter.UnflushedBytes > MaxBufferedBytes) await http.Response.BodyWriter.FlushAsync(http.RequestAborted);

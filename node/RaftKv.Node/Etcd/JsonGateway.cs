@@ -1,5 +1,5 @@
 using System.Collections.Frozen;
-using System.Text;
+using System.Text.Json;
 using Google.Protobuf;
 using Grpc.Core;
 using Microsoft.AspNetCore.Http;
@@ -13,30 +13,35 @@ namespace RaftKv.Node.Etcd;
 /// </summary>
 internal sealed class JsonGateway(EtcdMethods methods, BodyReader bodies)
 {
-    private static readonly JsonFormatter s_formatter = new(JsonFormatter.Settings.Default.WithPreserveProtoFieldNames(true));
     private readonly FrozenDictionary<string, EtcdMethod> _methods = methods.ByJsonPath();
 
     public async Task HandleAsync(HttpContext http, string path)
     {
+        EtcdCall call = EtcdCall.Of(http, DateTime.MaxValue, methods.Limits);
+        JsonAnswers answers = new(http.Response);
         try
         {
-            if (!_methods.TryGetValue(path, out EtcdMethod? method)) throw new RpcException(new Status(StatusCode.NotFound, "Not Found"));
-            EtcdCall call = EtcdCall.Of(http, DateTime.MaxValue, methods.Limits);
-            ReadOnlyMemory<byte> body = await bodies.ReadDocumentAsync(http.Request, call.Deadline);
-            string answer = s_formatter.Format(await method.AnswerAsync(body.IsEmpty ? "{}" : Encoding.UTF8.GetString(body.Span), call));
-            await ApiResponse.WriteBytesAsync(http, Encoding.UTF8.GetBytes(answer), "application/json");
+            // Older clients look for the calls of leases below /v3/kv/.
+            if (!_methods.TryGetValue(path.Replace("/kv/lease/", "/lease/", StringComparison.Ordinal), out EtcdMethod? method))
+                throw new RpcException(new Status(StatusCode.NotFound, "Not Found"));
+            await method.AnswerAsync(await bodies.ReadDocumentAsync(http.Request, call.Deadline), answers, call);
         }
-        catch (Exception exception) when (exception is RpcException or InvalidJsonException or InvalidProtocolBufferException or FormatException or ApiException)
+        catch (Exception exception) when (StatusOf(exception, call) is { } status)
         {
-            Status status = exception switch
-            {
-                RpcException refused => refused.Status,
-                ApiException problem => EtcdError.Of(problem.Error, problem.Message),
-                _ => new Status(StatusCode.InvalidArgument, exception.Message),
-            };
-            await ApiResponse.WriteJsonAsync(http, new EtcdProblemJson((int)status.StatusCode, status.Detail, []), ApiJson.Readable.EtcdProblemJson, HttpStatusOf(status.StatusCode));
+            EtcdProblemJson problem = new((int)status.StatusCode, status.Detail, []);
+            if (http.Response.HasStarted) answers.WriteLine("error", JsonSerializer.Serialize(problem, ApiJson.Readable.EtcdProblemJson));
+            else await ApiResponse.WriteJsonAsync(http, problem, ApiJson.Readable.EtcdProblemJson, HttpStatusOf(status.StatusCode));
         }
     }
+
+    private static Status? StatusOf(Exception exception, EtcdCall call) => exception switch
+    {
+        RpcException refused => refused.Status,
+        InvalidJsonException or InvalidProtocolBufferException or FormatException or JsonException =>
+            new Status(StatusCode.InvalidArgument, exception.Message),
+        IOException => null,
+        _ => call.ErrorOf(exception)?.Status,
+    };
 
     /// <summary>As every gateway from gRPC to JSON translates them.</summary>
     public static int HttpStatusOf(StatusCode code) => code switch

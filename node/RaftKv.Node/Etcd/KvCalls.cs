@@ -3,6 +3,7 @@ using Grpc.Core;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
+using RaftKv.MultiRaft.Wire;
 using RaftKv.Node.Native;
 
 namespace RaftKv.Node.Etcd;
@@ -12,39 +13,23 @@ namespace RaftKv.Node.Etcd;
 /// </summary>
 internal sealed class KvCalls(EtcdDoor door)
 {
-    public async Task RangeStreamAsync(RangeRequest request, IServerStreamWriter<RangeStreamResponse> answers, EtcdCall call)
+    public async Task RangeStreamAsync(RangeRequest request, EtcdAnswers answers, EtcdCall call)
     {
         EtcdDoor.Check(request, EtcdTxn.RefusalOf(request));
-        if (request.SortOrder == RangeRequest.Types.SortOrder.Descend || request.SortTarget != RangeRequest.Types.SortTarget.Key || EtcdRows.HasFilter(request))
+        if (!EtcdRows.IsPlain(request))
             throw new RpcException(new Status(StatusCode.Unimplemented, "a stream of a range is in the order of the keys, without filters by revision"));
-        if (EtcdRange.Of(request.Key, request.RangeEnd).IsOneKey || request.CountOnly)
-        {
-            await answers.WriteAsync(new RangeStreamResponse { RangeResponse = await RangeAsync(request, call) });
-            return;
-        }
-
-        using RangeReader reader = new(door, request, call);
-        long left = request.Limit > 0 ? request.Limit : long.MaxValue;
-        do
-        {
-            call.ThrowIfStopping();
-            List<KeyValue> rows = await reader.ReadAsync(left);
-            left -= rows.Count;
-            if (rows.Count > 0) await answers.WriteAsync(new RangeStreamResponse { RangeResponse = new RangeResponse { Kvs = { rows } } }, call.Gone);
-            reader.GiveBack();
-        }
-        while (left > 0 && !reader.IsAtEnd);
-
-        long sent = reader.Count;
-        await reader.CountRestAsync();
-        RangeResponse last = new() { Header = door.HeaderOf(reader.First!, reader.First!.Revision), Count = reader.Count, More = reader.Count > sent };
-        await answers.WriteAsync(new RangeStreamResponse { RangeResponse = last }, call.Gone);
+        RangeResponse last = request.RangeEnd.IsEmpty ? await GetAsync(request, call) : await StreamRowsAsync(request, answers, call);
+        await answers.WriteWholeAsync(new RangeStreamResponse { RangeResponse = last }, [], call.Gone);
     }
 
-    public async Task<RangeResponse> RangeAsync(RangeRequest request, EtcdCall call)
+    public async Task RangeAsync(RangeRequest request, EtcdAnswers answers, EtcdCall call)
     {
         EtcdDoor.Check(request, EtcdTxn.RefusalOf(request));
-        if (EtcdRange.Of(request.Key, request.RangeEnd).IsOneKey) return await GetAsync(request, call);
+        if (request.RangeEnd.IsEmpty)
+        {
+            await answers.WriteWholeAsync(await GetAsync(request, call), [], call.Gone);
+            return;
+        }
 
         long deadline = call.Deadline;
         while (true)
@@ -53,7 +38,10 @@ internal sealed class KvCalls(EtcdDoor door)
             call.Keep(reader);
             try
             {
-                return await ReadWholeAsync(request, reader);
+                List<ReadOnlyMemory<byte>> rows = [];
+                RangeResponse answer = EtcdRows.IsPlain(request) ? await ReadPlainAsync(reader, rows) : await ReadSortedAsync(request, reader);
+                await answers.WriteWholeAsync(answer, rows, call.Gone);
+                return;
             }
             catch (RpcException overtaken) when (request.Revision <= 0 && overtaken.StatusCode == StatusCode.OutOfRange)
             {
@@ -64,19 +52,37 @@ internal sealed class KvCalls(EtcdDoor door)
         }
     }
 
-    private async Task<RangeResponse> ReadWholeAsync(RangeRequest request, RangeReader reader)
+    private async Task<RangeResponse> StreamRowsAsync(RangeRequest request, EtcdAnswers answers, EtcdCall call)
     {
-        long wanted = EtcdRows.WantedOf(request);
-        List<KeyValue> rows = [];
-        if (!request.CountOnly)
+        using RangeReader reader = new(door, request, call);
+        for (ByteWriter field = new(); reader.WantsMore; reader.GiveBack())
         {
-            do rows.AddRange(await reader.ReadAsync(wanted == 0 ? long.MaxValue : wanted - rows.Count));
-            while (!reader.IsAtEnd && (wanted == 0 || rows.Count < wanted));
+            call.ThrowIfStopping();
+            if ((await reader.ReadAsync()).Rows is not { IsEmpty: false } rows) continue;
+            field.Clear();
+            EtcdWire.WriteField(field, RangeStreamResponse.RangeResponseFieldNumber, rows.Span);
+            await answers.WriteWholeAsync(new RangeStreamResponse(), [field.WrittenMemory], call.Gone);
+            await answers.FlushAsync(call.Gone);
         }
 
-        await reader.CountRestAsync();
-        RangeResponse answer = EtcdRows.Answer(request, rows, reader.Count);
-        answer.Header = door.HeaderOf(reader.First!, reader.First!.Revision);
+        return await reader.FinishAsync();
+    }
+
+    /// <summary>The rows stay as the shard has encoded them.</summary>
+    private static async Task<RangeResponse> ReadPlainAsync(RangeReader reader, List<ReadOnlyMemory<byte>> rows)
+    {
+        while (reader.WantsMore) rows.Add((await reader.ReadAsync()).Rows);
+        return await reader.FinishAsync();
+    }
+
+    private static async Task<RangeResponse> ReadSortedAsync(RangeRequest request, RangeReader reader)
+    {
+        List<KeyValue> rows = [];
+        while (reader.WantsMore)
+            rows.AddRange((await reader.ReadAsync()).ParseRows().Where(row => EtcdRows.Passes(request, (ulong)row.CreateRevision, (ulong)row.ModRevision)));
+        RangeResponse counted = await reader.FinishAsync();
+        RangeResponse answer = EtcdRows.Answer(request, rows, counted.Count);
+        answer.Header = counted.Header;
         return answer;
     }
 
@@ -84,10 +90,10 @@ internal sealed class KvCalls(EtcdDoor door)
     {
         EtcdDoor.Check(request, EtcdTxn.RefusalOf(request));
         door.CheckKey(request.Key);
-        if (request.Lease != 0) throw new RpcException(EtcdError.Of(ErrorCode.LeaseNotFound, "")); // There are none yet.
         if (request.PrevKv || request.IgnoreValue || request.IgnoreLease)
             return (await RunAsync(new RequestOp { RequestPut = request }, call)).ResponsePut;
-        KvResponse written = await door.AskAsync(new KvRequest(KvOperation.Put, request.Key.Memory, request.Value.Memory), KeyHash.Of(request.Key.Span), call);
+        KvRequest put = new(KvOperation.Put, request.Key.Memory, request.Value.Memory) { Lease = request.Lease };
+        KvResponse written = await door.AskAsync(put, KeyHash.Of(request.Key.Span), call);
         return new PutResponse { Header = door.HeaderOf(written, written.Revision) };
     }
 
@@ -130,7 +136,7 @@ internal sealed class KvCalls(EtcdDoor door)
         if (found.ShardRevision is not { } revision) throw new RpcException(EtcdError.Of(ErrorCode.UpgradeUnfinished, "the node that leads the shard still runs the first release"));
         List<KeyValue> rows = [];
         if (found.Existed && !request.CountOnly && EtcdRows.Passes(request, found.Created, found.Revision))
-            rows.Add(EtcdRows.Row(request.Key, UnsafeByteOperations.UnsafeWrap(found.Value), found.Created, found.Revision, found.Version));
+            rows.Add(EtcdRows.Row(request.Key, UnsafeByteOperations.UnsafeWrap(found.Value), found.Created, found.Revision, found.Version, found.Lease));
 
         RangeResponse answer = EtcdRows.Answer(request, rows, found.Existed ? 1 : 0);
         answer.Header = door.HeaderOf(found, revision);

@@ -91,7 +91,7 @@ internal sealed class MaintenanceCalls(EtcdDoor door, NodeView view)
         byte[] numbers = new byte[32];
         do
         {
-            foreach (KeyValue row in await reader.ReadAsync(long.MaxValue))
+            foreach (KeyValue row in (await reader.ReadAsync()).ParseRows())
             {
                 BinaryPrimitives.WriteInt32LittleEndian(numbers, row.Key.Length);
                 BinaryPrimitives.WriteInt64LittleEndian(numbers.AsSpan(4), row.CreateRevision);
@@ -105,7 +105,7 @@ internal sealed class MaintenanceCalls(EtcdDoor door, NodeView view)
 
             reader.GiveBack();
         }
-        while (!reader.IsAtEnd);
+        while (reader.WantsMore);
         ulong newest = reader.First!.Revision;
         return new HashKVResponse
         {

@@ -1,4 +1,3 @@
-using Google.Protobuf;
 using Grpc.Core;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
@@ -12,45 +11,32 @@ namespace RaftKv.Node.Etcd;
 /// <remarks>The values of the pieces count until <see cref="GiveBack"/>, or until the reader is disposed of.</remarks>
 internal sealed class RangeReader(EtcdDoor door, RangeRequest asked, EtcdCall call) : IDisposable
 {
-    /// <summary>An array of this many rows is below 85,000 bytes. Only a full collection would free a larger one.</summary>
-    private const uint MaxChunkRows = 1_000;
-
-    private const uint MaxChunkBytes = Limits.Mebi;
+    private const uint MaxPieceBytes = Limits.Mebi;
 
     private readonly ulong _hash = door.HashOf([EtcdRange.Of(asked.Key, asked.RangeEnd)]);
     private readonly EtcdRange _range = EtcdRange.Of(asked.Key, asked.RangeEnd);
+    private readonly List<IDisposable> _held = [];
+
+    /// <summary>How many keys decide the answer; 0: all.</summary>
+    private readonly long _wanted = EtcdRows.IsPlain(asked) ? Math.Max(0, asked.Limit) : EtcdRows.WantedOf(asked);
     private ReadOnlyMemory<byte>? _next = asked.Key.Memory;
     private ulong _at = (ulong)Math.Max(0, asked.Revision);
-    private readonly List<IDisposable> _held = [];
+    private long _count;
 
     /// <summary>The first answer: its header says what the store's revision was.</summary>
     public KvResponse? First { get; private set; }
 
-    /// <summary>Of the keys read so far, whatever the filters say.</summary>
-    public long Count { get; private set; }
+    public bool WantsMore => _next is not null && !asked.CountOnly && (_wanted == 0 || _count < _wanted);
 
-    public bool IsAtEnd => _next is null;
+    /// <summary>The next keys in order, whatever the filters say.</summary>
+    public ValueTask<EtcdPiece> ReadAsync() => AskAsync(_wanted == 0 ? uint.MaxValue : uint.CreateSaturating(_wanted - _count), countOnly: false);
 
-    /// <summary>The next keys that pass the filters, in order.</summary>
-    public async ValueTask<List<KeyValue>> ReadAsync(long wanted)
+    /// <summary>Counts the keys that are left. The answer has everything but keys.</summary>
+    public async ValueTask<RangeResponse> FinishAsync()
     {
-        bool hasValues = EtcdRows.NeedsValues(asked);
-        KvListChunk chunk = await AskAsync((uint)Math.Clamp(wanted, 1, MaxChunkRows), !hasValues, countOnly: false);
-        List<KeyValue> rows = new(chunk.Rows.Length);
-        foreach (KvRow row in chunk.Rows)
-        {
-            if (!EtcdRows.Passes(asked, row.Created, row.Revision)) continue;
-            ReadOnlyMemory<byte> value = row.IsValueLeftOut && hasValues ? await ValueOfAsync(row.Key, chunk.Revision) : row.Value;
-            rows.Add(EtcdRows.Row(UnsafeByteOperations.UnsafeWrap(row.Key), UnsafeByteOperations.UnsafeWrap(value), row.Created, row.Revision, row.Version));
-        }
-
-        return rows;
-    }
-
-    /// <summary>Counts the keys that are left.</summary>
-    public async ValueTask CountRestAsync()
-    {
-        while (!IsAtEnd) await AskAsync(uint.MaxValue, keysOnly: true, countOnly: true);
+        long read = _count;
+        while (_next is not null) await AskAsync(uint.MaxValue, countOnly: true);
+        return new RangeResponse { Header = door.HeaderOf(First!, First!.Revision), Count = _count, More = !asked.CountOnly && _count > read };
     }
 
     /// <summary>Gives back the room of what was sent already.</summary>
@@ -62,26 +48,32 @@ internal sealed class RangeReader(EtcdDoor door, RangeRequest asked, EtcdCall ca
 
     public void Dispose() => GiveBack();
 
-    private async ValueTask<KvListChunk> AskAsync(uint maxRows, bool keysOnly, bool countOnly)
+    internal static KvConsistency ConsistencyOf(RangeRequest asked) => asked.Serializable ? KvConsistency.Stale : KvConsistency.Linearizable;
+
+    private async ValueTask<EtcdPiece> AskAsync(uint maxRows, bool countOnly)
     {
         // A shard answers for those of the wanted hashes that it owns. Asked for one hash, it refuses after a split, and the call follows.
-        HashRange hashes = _range.Hash is null ? HashRange.Full : new HashRange(_hash, unchecked(_hash + 1));
-        KvListRequest list = new(hashes, _next!.Value, _range.End!.Value, _at, maxRows, MaxChunkBytes, keysOnly, countOnly);
-        KvResponse answer = await door.AskAsync(new KvRequest(KvOperation.List, default, list.Encode(), Consistency: ConsistencyOf(asked)), _hash, call, _held);
-        KvListChunk chunk = KvListChunk.Decode(answer.Value);
-        if (chunk.Covered != hashes)
+        KvListRequest list = new(_range.Hashes, _next!.Value, _range.End!.Value, _at, maxRows, MaxPieceBytes, !EtcdRows.NeedsValues(asked), countOnly);
+        KvResponse answer = await AskAsync(new KvRequest(KvOperation.EtcdList, default, list.Encode(), Consistency: ConsistencyOf(asked)));
+        EtcdPiece piece = EtcdPiece.Decode(answer.Value);
+        if (piece.Chunk.Covered != list.Range)
             throw new RpcException(EtcdError.Of(ErrorCode.SpansShards, "the cluster's only shard was split while the range was read"));
         First ??= answer with { Value = default };
-        (_at, _next) = (chunk.Revision, chunk.Next);
-        Count += (long)chunk.Count;
-        return chunk;
+        (_at, _next) = (piece.Chunk.Revision, piece.Chunk.Next);
+        _count += (long)piece.Chunk.Count;
+        return piece;
     }
 
-    private async ValueTask<ReadOnlyMemory<byte>> ValueOfAsync(ReadOnlyMemory<byte> key, ulong revision)
+    /// <summary>Once the revision is fixed, any replica that has it may answer. Only if the nearest lacks it is a majority asked again.</summary>
+    private async ValueTask<KvResponse> AskAsync(KvRequest list)
     {
-        KvRequest get = new(KvOperation.Get, key, Revision: revision, Consistency: ConsistencyOf(asked));
-        return (await door.AskAsync(get, KeyHash.Of(key.Span), call, _held)).Value;
+        try
+        {
+            return await door.AskAsync(First is null ? list : list with { Consistency = KvConsistency.Stale }, _hash, call, _held);
+        }
+        catch (RpcException behind) when (First is not null && behind.StatusCode == StatusCode.OutOfRange)
+        {
+            return await door.AskAsync(list, _hash, call, _held);
+        }
     }
-
-    internal static KvConsistency ConsistencyOf(RangeRequest asked) => asked.Serializable ? KvConsistency.Stale : KvConsistency.Linearizable;
 }

@@ -12,6 +12,11 @@ internal sealed record ProblemJson(
 
 internal sealed record DeleteJson(bool Deleted, ulong Revision);
 
+/// <summary>The answer to a grant or a renewal. <c>ttl</c> is in seconds.</summary>
+internal sealed record LeaseJson(string Id, long Ttl);
+
+internal sealed record ProclaimJson(long Revision);
+
 /// <summary>GET /v1/status. <c>uptimeMillis</c> also counts while the machine is suspended.</summary>
 internal sealed record StatusJson(
     string Node, string NodeId, string DiskId, string BootId, string ClusterId, string ClientUrl, string PeerAddress, long UptimeMillis, SnapshotsJson Snapshots,
@@ -77,6 +82,8 @@ internal sealed record EtcdProblemJson(int Code, string Message, string[] Detail
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase, DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull)]
 [JsonSerializable(typeof(ProblemJson))]
 [JsonSerializable(typeof(DeleteJson))]
+[JsonSerializable(typeof(LeaseJson))]
+[JsonSerializable(typeof(ProclaimJson))]
 [JsonSerializable(typeof(StatusJson))]
 [JsonSerializable(typeof(ShardsJson))]
 [JsonSerializable(typeof(NodesJson))]

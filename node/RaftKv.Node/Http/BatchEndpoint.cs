@@ -1,6 +1,7 @@
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
 using RaftKv.Kv;
+using RaftKv.Node.Coordination;
 using RaftKv.Raft;
 
 namespace RaftKv.Node.Http;
@@ -15,11 +16,12 @@ internal sealed class BatchEndpoint(Door door, BodyReader bodies, LiveMap map)
     {
         Limits limits = door.Limits;
         var (idempotencyKey, window) = KvParameters.ReadIdempotencyKey(http.Request.Headers, limits);
-        long deadline = Door.DeadlineIn(KvParameters.ReadTimeoutMillis(http.Request.Headers, limits));
+        long deadline = door.DeadlineOf(http);
+        Fence? fence = LeaseText.ReadFence(http.Request.Headers);
         BatchRequestJson request = RequestJson.Parse((await bodies.ReadDocumentAsync(http.Request, deadline)).Span, RequestJson.Default.BatchRequestJson);
         KvRequest[] items = Operations.OfBatch(request.Operations ?? [], limits);
 
-        KvBatchPlan plan = new(items, idempotencyKey, window, map, limits.MaxBatchBytes);
+        KvBatchPlan plan = new(items, idempotencyKey, window, map, limits.MaxBatchBytes, fence);
         List<PendingCall> calls = [];
         try
         {

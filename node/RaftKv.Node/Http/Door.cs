@@ -1,3 +1,4 @@
+using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
@@ -30,6 +31,17 @@ internal sealed class Door(string nodeName, Limits limits, GroupWorker worker, N
     /// </summary>
     public ValueTask<KvResponse> CallAsync(byte[] request, KvOperation operation, ulong hash, long deadline) =>
         Post(new PendingCall(request, operation, hash, deadline, room: null)).Completion;
+
+    /// <summary>The same for a caller to which every error is the end. Throws <see cref="ApiException"/>.</summary>
+    public async Task<KvResponse> AskAsync(KvRequest request, ulong hash, long deadline) =>
+        Checked(await CallAsync(request.Encode(), request.Operation, hash, deadline));
+
+    /// <summary>Throws the error of an answer, if it has one.</summary>
+    public static KvResponse Checked(KvResponse answer) =>
+        answer.Error is { } error ? throw new ApiException(error, answer.Detail, answer.Exceeded?.Limit, answer.Exceeded?.Actual) : answer;
+
+    /// <summary>By the request's RaftKv-Timeout, from now on. Throws <see cref="ApiException"/>.</summary>
+    public long DeadlineOf(HttpContext http) => DeadlineIn(KvParameters.ReadTimeoutMillis(http.Request.Headers, limits));
 
     /// <summary>Measures a write whose answer has been written.</summary>
     public void OnAnswered(PendingCall call, KvResponse written)

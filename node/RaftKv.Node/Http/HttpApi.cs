@@ -21,6 +21,7 @@ namespace RaftKv.Node.Http;
 internal sealed partial class HttpApi(
     Door door, KvEndpoint kv, BatchEndpoint batch, TxnEndpoint txn, ListEndpoint list, TransferEndpoint transfer, AdminEndpoint admin,
     DebugEndpoint debug, NodeView view, RequestTelemetry telemetry, Func<byte[]> metrics, GrpcApi grpc, JsonGateway etcdJson,
+    WatchEndpoint watch, LeaseEndpoint leases, LockEndpoint locks,
     ILogger<HttpApi> logger)
 {
     /// <summary>
@@ -72,6 +73,10 @@ internal sealed partial class HttpApi(
         {
             await AnswerAsync(http, target, route, call);
         }
+        catch (ApiException) when (http.Response.HasStarted)
+        {
+            http.Abort();
+        }
         catch (ApiException problem)
         {
             await (GrpcApi.IsGrpc(http) ? GrpcApi.AnswerAsync(http, EtcdError.Of(problem.Error, problem.Message)) : ApiResponse.WriteProblemAsync(http, problem));
@@ -118,6 +123,16 @@ internal sealed partial class HttpApi(
             Call.List => new(list.HandleAsync(http, target)),
             Call.Batch => new(batch.HandleAsync(http)),
             Call.Txn => new(txn.HandleAsync(http)),
+            Call.Watch => new(watch.HandleAsync(http, target)),
+            Call.Grant => new(leases.GrantAsync(http)),
+            Call.Leases => new(leases.ListAsync(http)),
+            Call.Lease => new(leases.ReadAsync(http, target, route!.ParameterOf(target.Path))),
+            Call.Renew => new(leases.RenewAsync(http, route!.ParameterOf(target.Path))),
+            Call.Revoke => new(leases.RevokeAsync(http, route!.ParameterOf(target.Path))),
+            Call.Acquire => new(locks.AcquireAsync(http, target, route!.ParameterOf(target.Path))),
+            Call.Holder => new(locks.ReadAsync(http, target, route!.ParameterOf(target.Path))),
+            Call.Proclaim => new(locks.ProclaimAsync(http, target, route!.ParameterOf(target.Path))),
+            Call.Release => new(locks.ReleaseAsync(http, target, route!.ParameterOf(target.Path))),
             Call.EtcdJson => new(etcdJson.HandleAsync(http, target.Path)),
             Call.EtcdKv or Call.Grpc => new(grpc.HandleAsync(http, target.Path)),
             Call.Shards => new(_shards.HandleAsync(http, target)),

@@ -4,7 +4,9 @@ using System.Text.Json;
 using System.Text.Unicode;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
+using RaftKv.Node.Coordination;
 
 namespace RaftKv.Node.Http;
 
@@ -129,6 +131,13 @@ internal sealed class JsonBody : IDisposable
         _json.WriteEndObject();
     }
 
+    /// <summary>Writes the members of a version that a watch shows.</summary>
+    public void Value(KeyValue row)
+    {
+        Bytes("value", row.Value.Span);
+        Version((ulong)row.ModRevision, (ulong)row.CreateRevision, (ulong)row.Version, ttlMillis: 0, row.Lease);
+    }
+
     /// <summary>Ends a document of a stream, in which each has a line.</summary>
     public void EndLine()
     {
@@ -152,15 +161,16 @@ internal sealed class JsonBody : IDisposable
     private void Found(KvResponse found)
     {
         Bytes("value", found.Value.Span);
-        Version(found.Revision, found.Created, found.Version, found.TtlMillis);
+        Version(found.Revision, found.Created, found.Version, found.TtlMillis, found.Lease);
     }
 
-    private void Version(ulong revision, ulong created, ulong version, ulong ttlMillis)
+    private void Version(ulong revision, ulong created, ulong version, ulong ttlMillis, long lease = 0)
     {
         _json.WriteNumber("revision", revision);
         _json.WriteNumber("created", created);
         _json.WriteNumber("version", version);
         if (ttlMillis > 0) _json.WriteNumber("ttl", (ttlMillis + 999) / 1000);
+        if (lease != 0) _json.WriteString("lease", LeaseText.Of(lease));
     }
 
     private void Written(KvOperation operation, KvResponse written, ulong revision)

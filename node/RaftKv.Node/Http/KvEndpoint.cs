@@ -2,6 +2,7 @@ using System.Runtime.CompilerServices;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
 using RaftKv.Kv;
+using RaftKv.Node.Coordination;
 using RaftKv.Node.Native;
 
 namespace RaftKv.Node.Http;
@@ -19,7 +20,7 @@ internal sealed class KvEndpoint(Door door, BodyReader bodies, LiveMap map)
         try
         {
             KvRequest request = KvParameters.ReadRequest(key, target, http.Request.Headers, operation, door.Limits);
-            long deadline = Door.DeadlineIn(KvParameters.ReadTimeoutMillis(http.Request.Headers, door.Limits));
+            long deadline = door.DeadlineOf(http);
             if (operation == KvOperation.Get)
             {
                 Preconditions conditions = Preconditions.Read(http.Request.Headers);
@@ -86,6 +87,7 @@ internal sealed class KvEndpoint(Door door, BodyReader bodies, LiveMap map)
         headers.ETag = etag;
         headers["RaftKv-Created"] = ApiResponse.Text(read.Created);
         headers["RaftKv-Version"] = ApiResponse.Text(read.Version);
+        if (read.Lease != 0) headers["RaftKv-Lease"] = LeaseText.Of(read.Lease);
         if (read.TtlMillis > 0) headers["RaftKv-Ttl"] = ApiResponse.Text((read.TtlMillis + 999) / 1000);
         int status = conditions.StatusOfRead(etag);
         if (status == StatusCodes.Status200OK) await ApiResponse.WriteBytesAsync(http, read.Value, "application/octet-stream");

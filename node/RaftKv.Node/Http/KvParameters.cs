@@ -4,6 +4,7 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.Primitives;
 using RaftKv.Contracts;
 using RaftKv.Kv;
+using RaftKv.Node.Coordination;
 
 namespace RaftKv.Node.Http;
 
@@ -18,7 +19,7 @@ internal static class KvParameters
     public const string Key64 = "key64";
     private const int MinIdempotencyWindowMillis = 1_000;
     private static readonly string[] s_readParameters = [Key64, "consistency", "revision"];
-    private static readonly string[] s_putParameters = [Key64, "ttl"];
+    private static readonly string[] s_putParameters = [Key64, "ttl", "lease"];
     private static readonly string[] s_deleteParameters = [Key64];
 
     /// <summary>
@@ -29,7 +30,12 @@ internal static class KvParameters
         IReadOnlyDictionary<string, string> parameters = ReadQuery(target, operation);
         if (operation == KvOperation.Get) return new KvRequest(operation, key, Revision: ReadRevision(parameters), Consistency: ReadConsistency(parameters));
         var (idempotencyKey, window) = ReadIdempotencyKey(headers, limits);
-        return new KvRequest(operation, key, TtlMillis: ReadTtlMillis(parameters, limits), IdempotencyKey: idempotencyKey) { IdempotencyWindowMillis = window };
+        return new KvRequest(operation, key, TtlMillis: ReadTtlMillis(parameters, limits), IdempotencyKey: idempotencyKey)
+        {
+            IdempotencyWindowMillis = window,
+            Lease = LeaseText.ReadOfPut(parameters.GetValueOrDefault("lease"), parameters.ContainsKey("ttl")),
+            Fence = LeaseText.ReadFence(headers),
+        };
     }
 
     /// <summary>
@@ -129,7 +135,7 @@ internal static class KvParameters
     };
 
     /// <summary>0 for the newest revision.</summary>
-    private static ulong ReadRevision(IReadOnlyDictionary<string, string> parameters)
+    public static ulong ReadRevision(IReadOnlyDictionary<string, string> parameters)
     {
         if (!parameters.TryGetValue("revision", out string? text)) return 0;
         if (ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong revision) && revision is > 0 and <= long.MaxValue) return revision;

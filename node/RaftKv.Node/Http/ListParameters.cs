@@ -22,7 +22,7 @@ internal sealed record ListParameters(KvListQuery Query, long Limit)
     }
 
     /// <summary>Any bytes, percent-encoded like a key in a path.</summary>
-    private static byte[] ReadKey(Dictionary<string, string> parameters, string name, Limits limits)
+    public static byte[] ReadKey(Dictionary<string, string> parameters, string name, Limits limits)
     {
         byte[] key = RequestTarget.DecodePercent(parameters.GetValueOrDefault(name, ""));
         if (key.Length > limits.MaxKeyBytes) throw new ApiException(ErrorCode.KeyTooLong, $"{name} has {key.Length} bytes, the limit is {limits.MaxKeyBytes}", limits.MaxKeyBytes, key.Length);
@@ -42,7 +42,7 @@ internal sealed record ListParameters(KvListQuery Query, long Limit)
         return KvParameters.TryReadNumber(text, most, out long limit) ? limit : throw KvParameters.NotUpTo(most, limit, ErrorCode.BadCursor, $"limit '{text}' is not a number");
     }
 
-    private static bool ReadFlag(Dictionary<string, string> parameters, string name) => parameters.GetValueOrDefault(name, "false") switch
+    public static bool ReadFlag(Dictionary<string, string> parameters, string name) => parameters.GetValueOrDefault(name, "false") switch
     {
         "" or "true" => true,
         "false" => false,

@@ -3,6 +3,7 @@ using System.Collections.Immutable;
 using System.Text;
 using RaftKv.Contracts;
 using RaftKv.Kv;
+using RaftKv.Node.Coordination;
 
 namespace RaftKv.Node.Http;
 
@@ -86,10 +87,14 @@ internal static class Operations
             case "put":
                 place.Refuse(json.Revision is not null, "revision", "put");
                 var (condition, revision) = ReadCondition(json, place);
-                return new KvRequest(KvOperation.Put, key, ReadValue(json.Value, json.ValueBase64, place, limits), condition, revision, ReadTtlMillis(json.Ttl, place, limits));
+                return new KvRequest(KvOperation.Put, key, ReadValue(json.Value, json.ValueBase64, place, limits), condition, revision, ReadTtlMillis(json.Ttl, place, limits))
+                {
+                    Lease = json.Lease is null ? 0 : LeaseText.ReadOfPut(json.Lease, json.Ttl is not null, $"{place}: lease"),
+                };
             case "delete":
                 place.Refuse(json.Value is not null || json.ValueBase64 is not null, "value", "delete");
                 place.Refuse(json.Ttl is not null, "ttl", "delete");
+                place.Refuse(json.Lease is not null, "lease", "delete");
                 place.Refuse(json.Revision is not null, "revision", "delete");
                 place.Refuse(json.IfAbsent is not null, "ifAbsent", "delete");
                 (condition, revision) = ReadCondition(json, place);
@@ -97,6 +102,7 @@ internal static class Operations
             case "get":
                 place.Refuse(json.Value is not null || json.ValueBase64 is not null, "value", "get");
                 place.Refuse(json.Ttl is not null, "ttl", "get");
+                place.Refuse(json.Lease is not null, "lease", "get");
                 place.Refuse(json.IfRevision is not null || json.IfAbsent is not null, "condition", "get");
                 return new KvRequest(KvOperation.Get, key, Revision: ReadRevision(json.Revision, "revision", place));
             default:

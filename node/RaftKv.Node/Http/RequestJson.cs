@@ -26,12 +26,17 @@ internal sealed record CompareJson(string? Key, string? KeyBase64, string? Op, s
 
 /// <summary>One put, get or delete. <c>ttl</c> is in seconds. <c>revision</c> is the one at which a get reads.</summary>
 internal sealed record OperationJson(
-    string? Op, string? Key, string? KeyBase64, string? Value, string? ValueBase64, ulong? Ttl, ulong? Revision, ulong? IfRevision, bool? IfAbsent);
+    string? Op, string? Key, string? KeyBase64, string? Value, string? ValueBase64, ulong? Ttl, ulong? Revision, ulong? IfRevision, bool? IfAbsent,
+    string? Lease = null);
+
+/// <summary>POST /v1/leases. <c>ttl</c> is in seconds.</summary>
+internal sealed record GrantJson(long? Ttl, string? Tag);
 
 [JsonSourceGenerationOptions(
     PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase, UnmappedMemberHandling = JsonUnmappedMemberHandling.Disallow, AllowDuplicateProperties = false, MaxDepth = 8)]
 [JsonSerializable(typeof(BatchRequestJson))]
 [JsonSerializable(typeof(TxnRequestJson))]
+[JsonSerializable(typeof(GrantJson))]
 [JsonSerializable(typeof(TransferRequestJson))]
 [JsonSerializable(typeof(ChangeRequest))]
 [JsonSerializable(typeof(SplitRequest))]

@@ -11,14 +11,22 @@ internal sealed class Route
     /// <summary>In the order in which they are tried: keys first, for they are the hot path.</summary>
     public static readonly ImmutableArray<Route> All =
     [
-        new(KvParameters.Path + "/{key}", ("GET", Call.Get), ("PUT", Call.Put), ("DELETE", Call.Delete)),
+        new(KvParameters.Path + "/{key}", ("GET", Call.Get), ("PUT", Call.Put), ("DELETE", Call.Delete)) { HasKey = true },
         new(KvParameters.Path, ("GET", Call.List), ("PUT", Call.Put), ("DELETE", Call.Delete)),
         new("/etcdserverpb.KV/{method}", ("POST", Call.EtcdKv)),
         new("/etcdserverpb.{method}", ("POST", Call.Grpc)),
         new("/grpc.{method}", ("POST", Call.Grpc)),
+        new("/v3lockpb.{method}", ("POST", Call.Grpc)),
+        new("/v3electionpb.{method}", ("POST", Call.Grpc)),
         new("/v3/{method}", ("POST", Call.EtcdJson)),
         new("/v1/batch", ("POST", Call.Batch)),
         new("/v1/txn", ("POST", Call.Txn)),
+        new("/v1/watch", ("GET", Call.Watch)),
+        new("/v1/leases", ("GET", Call.Leases), ("POST", Call.Grant)),
+        new("/v1/leases/{id}", ("GET", Call.Lease), ("DELETE", Call.Revoke)) { HasOneSegment = true },
+        new("/v1/leases/{id}/renew", ("POST", Call.Renew)),
+        new("/v1/locks/{name}", ("GET", Call.Holder), ("POST", Call.Acquire), ("DELETE", Call.Release)) { HasKey = true },
+        new("/v1/elections/{name}", ("GET", Call.Holder), ("POST", Call.Acquire), ("PUT", Call.Proclaim), ("DELETE", Call.Release)) { HasKey = true },
         new("/v1/shards", ("GET", Call.Shards)),
         new("/v1/nodes", ("GET", Call.Nodes)),
         new("/v1/status", ("GET", Call.Status)),
@@ -67,6 +75,9 @@ internal sealed class Route
 
     /// <summary>The methods that this path knows, as the header Allow lists them.</summary>
     public string Allow { get; }
+
+    /// <summary>It ends with a user's key, or a part of one.</summary>
+    public bool HasKey { get; private init; }
 
     /// <summary>The parameter has no slash, so a misspelt verb behind it is not taken for a part of it.</summary>
     private bool HasOneSegment { get; init; }

@@ -1,6 +1,7 @@
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
 using RaftKv.Kv;
+using RaftKv.Node.Coordination;
 
 namespace RaftKv.Node.Http;
 
@@ -14,13 +15,14 @@ internal sealed class TxnEndpoint(Door door, BodyReader bodies, LiveMap map)
     {
         Limits limits = door.Limits;
         var (idempotencyKey, window) = KvParameters.ReadIdempotencyKey(http.Request.Headers, limits);
-        long deadline = Door.DeadlineIn(KvParameters.ReadTimeoutMillis(http.Request.Headers, limits));
+        long deadline = door.DeadlineOf(http);
+        Fence? fence = LeaseText.ReadFence(http.Request.Headers);
         KvTxn txn = Operations.OfTxn(RequestJson.Parse((await bodies.ReadDocumentAsync(http.Request, deadline)).Span, RequestJson.Default.TxnRequestJson), limits);
 
         // A transaction without writes is a read. It may be repeated at will, so it needs no idempotency key.
         KvOperation operation = txn.HasWrites ? KvOperation.Txn : KvOperation.ReadTxn;
         KvRequest request = new(operation, default, txn.Encode());
-        if (txn.HasWrites) request = request with { IdempotencyKey = idempotencyKey, IdempotencyWindowMillis = window };
+        if (txn.HasWrites) request = request with { IdempotencyKey = idempotencyKey, IdempotencyWindowMillis = window, Fence = fence };
         byte[] encoded = request.Encode();
         ReadOnlyMemory<byte> smallest = txn.SmallestKey;
         ulong hash = KeyHash.Of(smallest.Span);

@@ -79,12 +79,13 @@ internal sealed class WriteCondition
     public byte[] Wrap(byte[] encodedWrite)
     {
         KvRequest write = KvRequest.Decode(encodedWrite);
-        ImmutableArray<KvRequest> writes = [write with { IdempotencyKey = default, IdempotencyWindowMillis = 0 }];
+        ImmutableArray<KvRequest> writes = [write with { IdempotencyKey = default, IdempotencyWindowMillis = 0, Fence = null }];
         ImmutableArray<KvRequest> refusal = RefusedAt is null ? [new KvRequest(KvOperation.Get, write.Key)] : [];
         List<KvCompare> compare = [.. _revisions!.Select(revision => new KvCompare(write.Key, KvTarget.Revision, KvRelation.NotEqual, revision))];
         if (_mustExist && !_isOneOf) compare.Add(new KvCompare(write.Key, KvTarget.Exists, KvRelation.Equal, 1));
         KvTxn txn = _isOneOf ? new KvTxn([.. compare], refusal, writes) : new KvTxn([.. compare], writes, refusal);
-        return new KvRequest(KvOperation.Txn, default, txn.Encode(), IdempotencyKey: write.IdempotencyKey) { IdempotencyWindowMillis = write.IdempotencyWindowMillis }.Encode();
+        KvRequest whole = new(KvOperation.Txn, default, txn.Encode(), IdempotencyKey: write.IdempotencyKey);
+        return (whole with { IdempotencyWindowMillis = write.IdempotencyWindowMillis, Fence = write.Fence }).Encode();
     }
 
     /// <summary>The transaction's answer as the put or delete alone would have given it.</summary>

@@ -19,6 +19,8 @@ internal static class MetricTable
         "Many 429: the node has too much to do. 503 and 504: shards have no leader, or writes take too long; see /readyz and the stages below. 499 counts clients that went away.", Call, Status);
     public static readonly MetricName Connections = Gauge("raftkv.server.connections", "{connection}", "Open connections of clients", "Near `--max-connections`: let clients keep and share connections, or raise the limit.");
     public static readonly MetricName ConnectionsRefused = Counter("raftkv.server.connections.refused", "{connection}", "Connections of clients that were closed at once because there were too many", "Any growth: as above.");
+    public static readonly MetricName Watchers = Gauge("raftkv.watchers", "{watcher}", "Open watches; a contender that waits for a lock has two", "Steady growth: a client does not cancel its watches.");
+    public static readonly MetricName WatchHistoryReads = Counter("raftkv.watch.history.reads", "{read}", "Reads of the store for watchers whose events were not in memory", "Steady growth: clients read more slowly than keys change, or reconnect all the time.");
 
     public static readonly MetricName Write = Seconds("raftkv.write.duration", "A put or delete that a client sent to this node, from its hand-over to consensus until its answer is written", "Slow: the stages below tell where the time goes.");
     public static readonly MetricName Persist = Seconds("raftkv.write.persist.duration", "A leader's batch of one shard, from its proposal until it is on this node's disk", "Slow: the disk is. Compare `raftkv.log.sync.duration`.");
@@ -81,7 +83,7 @@ internal static class MetricTable
 
     public static IReadOnlyList<MetricSection> Sections { get; } =
     [
-        new("Requests", [Requests, Connections, ConnectionsRefused]),
+        new("Requests", [Requests, Connections, ConnectionsRefused, Watchers, WatchHistoryReads]),
         new("Writes, stage by stage", [Write, Persist, Commit, Apply, Reply]),
         new("The raft log", [SyncTime, Syncs, LogWritten, LogSize, LogBudget]),
         new("Stores and disk", [StoreSize, StoreLive, StoreMemory, DiskFree, DiskFloor, DiskFull, DiskStalled, ReplicasStopped]),

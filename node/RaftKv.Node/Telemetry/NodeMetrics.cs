@@ -1,6 +1,7 @@
 using System.Diagnostics.Metrics;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.Node.Coordination;
 using RaftKv.Node.Http;
 using RaftKv.Node.Storage;
 using RaftKv.RaftLog.Posix;
@@ -81,6 +82,12 @@ internal sealed class NodeMetrics : IDisposable
         Counter(MetricTable.SnapshotsInstalled, () => host.Snapshots.Installed);
         Counter(MetricTable.SnapshotsFailed, () => host.Snapshots.Failed);
         Gauge(MetricTable.SnapshotsWaiting, () => host.Snapshots.WaitForRoom);
+    }
+
+    public void Watch(Watches watches)
+    {
+        Gauge(MetricTable.Watchers, () => watches.Count);
+        Counter(MetricTable.WatchHistoryReads, () => watches.HistoryReads);
     }
 
     /// <param name="status">499 when the client went away before the answer.</param>

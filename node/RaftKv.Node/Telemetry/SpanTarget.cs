@@ -17,7 +17,7 @@ internal static class SpanTarget
 
     /// <param name="route">Null when no call has this path.</param>
     public static string PathOf(in RequestTarget target, Route? route) =>
-        route is not null && route.Template.EndsWith("/{key}", StringComparison.Ordinal) ? route.Template.Replace("{key}", Redacted, StringComparison.Ordinal) : target.Path;
+        route is { HasKey: true } ? route.Template[..route.Template.IndexOf('{', StringComparison.Ordinal)] + Redacted : target.Path;
 
     /// <summary>Null when there is no query.</summary>
     public static string? QueryOf(in RequestTarget target) => target.Query.Length == 0 ? null : string.Join('&', target.Query.Split('&').Select(Show));

@@ -1,0 +1,67 @@
+using System.Buffers;
+using System.Buffers.Binary;
+using Google.Protobuf;
+using Microsoft.AspNetCore.Http;
+
+namespace RaftKv.Node.Etcd;
+
+/// <summary>Where a call of etcd's API writes its messages, over gRPC or JSON. Nothing leaves before a flush, or the call's end.</summary>
+/// <remarks>Rows and events come from the shards encoded. They follow a message as they are: protobuf reads both as one message.</remarks>
+internal abstract class EtcdAnswers(HttpResponse response)
+{
+    protected HttpResponse Response => response;
+
+    /// <summary>Call this before the first <see cref="Write"/>. An error before it is the whole answer.</summary>
+    public virtual Task StartAsync() => response.StartAsync();
+
+    public abstract void Write(IMessage message, ReadOnlySpan<byte> moreFields = default);
+
+    /// <summary>Starts, and writes one message that may be large.</summary>
+    public abstract Task WriteWholeAsync(IMessage message, IReadOnlyList<ReadOnlyMemory<byte>> moreFields, CancellationToken gone);
+
+    /// <summary>Waits while the client has no room.</summary>
+    public async ValueTask FlushAsync(CancellationToken gone)
+    {
+        if ((await response.BodyWriter.FlushAsync(gone)).IsCompleted) throw new OperationCanceledException();
+    }
+}
+
+/// <remarks><code>compressed u8 (0) | length u32 BE | message</code></remarks>
+internal sealed class GrpcAnswers(HttpResponse response) : EtcdAnswers(response)
+{
+    private const int PrefixBytes = 5;
+
+    /// <summary>A buffer of the server. Asked for more at once, it would allocate.</summary>
+    private const int BufferBytes = 4096;
+
+    public override void Write(IMessage message, ReadOnlySpan<byte> moreFields = default)
+    {
+        Begin(message, moreFields.Length);
+        if (!moreFields.IsEmpty) Response.BodyWriter.Write(moreFields);
+    }
+
+    /// <summary>Piece by piece, so that the server's buffers never hold a second copy.</summary>
+    public override async Task WriteWholeAsync(IMessage message, IReadOnlyList<ReadOnlyMemory<byte>> moreFields, CancellationToken gone)
+    {
+        await StartAsync();
+        Begin(message, moreFields.Count == 0 ? 0 : moreFields.Sum(static piece => piece.Length));
+        for (int i = 0; i < moreFields.Count; i++)
+        {
+            if (i > 0) await FlushAsync(gone);
+            Response.BodyWriter.Write(moreFields[i].Span);
+        }
+    }
+
+    private void Begin(IMessage message, int moreBytes)
+    {
+        int length = message.CalculateSize();
+        bool fits = PrefixBytes + length <= BufferBytes;
+        int bytes = PrefixBytes + (fits ? length : 0);
+        Span<byte> room = Response.BodyWriter.GetSpan(bytes);
+        room[0] = 0;
+        BinaryPrimitives.WriteInt32BigEndian(room[1..], length + moreBytes);
+        if (fits) message.WriteTo(room.Slice(PrefixBytes, length));
+        Response.BodyWriter.Advance(bytes);
+        if (!fits) message.WriteTo(Response.BodyWriter);
+    }
+}

@@ -1,0 +1,129 @@
+using System.Text;
+using System.Text.Json;
+using Google.Protobuf;
+using Grpc.AspNetCore.Server.Model;
+using Grpc.Core;
+
+namespace RaftKv.Node.Etcd;
+
+/// <summary>A call of etcd's API: its names over gRPC and JSON, and what it does.</summary>
+internal abstract record EtcdMethod(string Service, string Name, string? JsonPath)
+{
+    private static readonly JsonParser s_json = new(JsonParser.Settings.Default.WithIgnoreUnknownFields(true));
+
+    /// <summary>Its client keeps the request open, to send more.</summary>
+    public virtual bool StaysOpen => false;
+
+    /// <summary>Serves it over gRPC.</summary>
+    public abstract void AddTo(ServiceMethodProviderContext<EtcdMethods> context);
+
+    /// <summary>Answers it in JSON. Only for methods that have a <see cref="JsonPath"/>.</summary>
+    public abstract Task AnswerAsync(ReadOnlyMemory<byte> json, EtcdAnswers answers, EtcdCall call);
+
+    protected static T Parse<T>(ReadOnlyMemory<byte> json)
+        where T : IMessage, new() => json.IsEmpty ? new T() : s_json.Parse<T>(Encoding.UTF8.GetString(json.Span));
+
+    protected static async Task StreamAsync<T>(EtcdStream<T> answer, T request, EtcdCall call)
+    {
+        try
+        {
+            await answer(request, new GrpcAnswers(call.Http.Response), call);
+        }
+        catch (Exception exception) when (call.ErrorOf(exception) is { } error)
+        {
+            throw error;
+        }
+    }
+
+    protected Method<TRequest, TResponse> MethodOf<TRequest, TResponse>(MethodType type)
+        where TRequest : class, IMessage<TRequest>, new()
+        where TResponse : class, IMessage<TResponse>, new() => new(type, Service, Name, MarshallerOf<TRequest>(), MarshallerOf<TResponse>());
+
+    /// <summary>A malformed message is the client's fault. By itself the framework would call it an unknown error.</summary>
+    private static Marshaller<T> MarshallerOf<T>()
+        where T : class, IMessage<T>, new()
+    {
+        MessageParser<T> parser = new(static () => new T());
+        return new Marshaller<T>(
+            static (message, context) =>
+            {
+                context.SetPayloadLength(message.CalculateSize());
+                message.WriteTo(context.GetBufferWriter());
+                context.Complete();
+            },
+            context =>
+            {
+                try
+                {
+                    return parser.ParseFrom(context.PayloadAsReadOnlySequence());
+                }
+                catch (InvalidProtocolBufferException malformed)
+                {
+                    throw new RpcException(new Status(StatusCode.InvalidArgument, $"a malformed {typeof(T).Name}: {malformed.Message}"));
+                }
+            });
+    }
+}
+
+/// <summary>A call with one answer.</summary>
+internal sealed record EtcdMethod<TRequest, TResponse>(string Service, string Name, string? JsonPath, Func<TRequest, EtcdCall, Task<TResponse>> Answer)
+    : EtcdMethod(Service, Name, JsonPath)
+    where TRequest : class, IMessage<TRequest>, new()
+    where TResponse : class, IMessage<TResponse>, new()
+{
+    public override void AddTo(ServiceMethodProviderContext<EtcdMethods> context) => context.AddUnaryMethod(
+        MethodOf<TRequest, TResponse>(MethodType.Unary), [], (methods, request, server) => Answer(request, methods.CallOf(server)));
+
+    public override async Task AnswerAsync(ReadOnlyMemory<byte> json, EtcdAnswers answers, EtcdCall call) =>
+        await answers.WriteWholeAsync(await Answer(Parse<TRequest>(json), call), [], call.Gone);
+}
+
+/// <summary>A call that writes its answers itself. On the wire a stream of one message is the same as one answer.</summary>
+internal sealed record EtcdStreamMethod<TRequest, TResponse>(string Service, string Name, string? JsonPath, EtcdStream<TRequest> Answer)
+    : EtcdMethod(Service, Name, JsonPath)
+    where TRequest : class, IMessage<TRequest>, new()
+    where TResponse : class, IMessage<TResponse>, new()
+{
+    public override void AddTo(ServiceMethodProviderContext<EtcdMethods> context) => context.AddServerStreamingMethod(
+        MethodOf<TRequest, TResponse>(MethodType.ServerStreaming),
+        [],
+        (methods, request, _, server) => StreamAsync(Answer, request, methods.CallOf(server)));
+
+    public override Task AnswerAsync(ReadOnlyMemory<byte> json, EtcdAnswers answers, EtcdCall call) =>
+        Answer(Parse<TRequest>(json), answers, call);
+}
+
+/// <summary>A call with a stream in each direction. In JSON the body has all requests, one after another.</summary>
+internal sealed record EtcdDuplexMethod<TRequest, TResponse>(
+    string Service, string Name, string JsonPath, EtcdStream<IAsyncEnumerable<TRequest>> Answer) : EtcdMethod(Service, Name, JsonPath)
+    where TRequest : class, IMessage<TRequest>, new()
+    where TResponse : class, IMessage<TResponse>, new()
+{
+    public override bool StaysOpen => true;
+
+    public override void AddTo(ServiceMethodProviderContext<EtcdMethods> context) => context.AddDuplexStreamingMethod(
+        MethodOf<TRequest, TResponse>(MethodType.DuplexStreaming),
+        [],
+        (methods, requests, _, server) => StreamAsync(Answer, requests.ReadAllAsync(), methods.CallOf(server)));
+
+    public override Task AnswerAsync(ReadOnlyMemory<byte> json, EtcdAnswers answers, EtcdCall call)
+    {
+        Queue<TRequest> requests = [];
+        Utf8JsonReader reader = new(json.Span, new JsonReaderOptions { AllowMultipleValues = true });
+        while (reader.Read())
+        {
+            int start = (int)reader.TokenStartIndex;
+            reader.Skip();
+            requests.Enqueue(Parse<TRequest>(json[start..(int)reader.BytesConsumed]));
+        }
+
+        return Answer(Drain().ToAsyncEnumerable(), answers, call);
+
+        // The call may last for days, and must not keep them.
+        IEnumerable<TRequest> Drain()
+        {
+            while (requests.TryDequeue(out TRequest? request)) yield return request;
+            requests.TrimExcess();
+        }
+    }
+}

@@ -1,0 +1,74 @@
+using Google.Protobuf;
+using Grpc.Core;
+using RaftKv.Contracts.Etcd;
+using RaftKv.Kv;
+using RaftKv.Node.Coordination;
+
+namespace RaftKv.Node.Etcd;
+
+/// <summary>etcd's Lock and Election services. Their messages have no field for a fence, so it comes as metadata.</summary>
+internal sealed class LockCalls(EtcdDoor door, Locks locks, Leases leases, KvCalls kv)
+{
+    /// <summary>As in etcd, a contender without a lease gets one that nobody renews.</summary>
+    private const long DefaultTtlSeconds = 60;
+
+    public async Task<LockResponse> LockAsync(LockRequest request, EtcdCall call)
+    {
+        Holding held = await AcquireAsync(request.Name, request.Lease, ByteString.Empty, call);
+        return new LockResponse { Header = HeaderOf(held.At), Key = held.Holder!.Key };
+    }
+
+    public async Task<UnlockResponse> UnlockAsync(UnlockRequest request, EtcdCall call) =>
+        new() { Header = (await kv.DeleteRangeAsync(new DeleteRangeRequest { Key = request.Key }, call)).Header };
+
+    public async Task<CampaignResponse> CampaignAsync(CampaignRequest request, EtcdCall call)
+    {
+        EtcdDoor.Check(request, null);
+        Holding held = await AcquireAsync(request.Name, request.Lease, request.Value, call);
+        LeaderKey leader = new() { Name = request.Name, Key = held.Holder!.Key, Rev = held.Holder.CreateRevision, Lease = held.Holder.Lease };
+        return new CampaignResponse { Header = HeaderOf(held.At), Leader = leader };
+    }
+
+    public async Task<ProclaimResponse> ProclaimAsync(ProclaimRequest request, EtcdCall call)
+    {
+        TxnResponse done = await kv.TxnAsync(LockQueue.Proclaim(PlaceOf(request.Leader), request.Value), call);
+        return done.Succeeded ? new ProclaimResponse { Header = done.Header } : throw new RpcException(EtcdError.NotLeaderOfElection);
+    }
+
+    public async Task<ResignResponse> ResignAsync(ResignRequest request, EtcdCall call) =>
+        new() { Header = (await kv.TxnAsync(LockQueue.Leave(PlaceOf(request.Leader)), call)).Header };
+
+    public async Task<LeaderResponse> LeaderAsync(LeaderRequest request, EtcdCall call)
+    {
+        Holding holding = await locks.HoldingAsync(locks.QueueOf(request.Name.Memory), call.Deadline).WaitAsync(call.Gone);
+        return holding.Holder is null ? throw new RpcException(EtcdError.NoLeaderOfElection) : ResponseOf(holding);
+    }
+
+    public async Task ObserveAsync(LeaderRequest request, EtcdAnswers answers, EtcdCall call)
+    {
+        using CancellationTokenSource end = call.UntilGoneOrStopping();
+        await foreach (Holding holding in locks.ObserveAsync(locks.QueueOf(request.Name.Memory), end.Token))
+        {
+            await answers.StartAsync();
+            if (holding.Holder is not null) answers.Write(ResponseOf(holding));
+            await answers.FlushAsync(end.Token);
+        }
+    }
+
+    private async Task<Holding> AcquireAsync(ByteString name, long lease, ByteString value, EtcdCall call)
+    {
+        LockQueue queue = locks.QueueOf(name.Memory);
+        if (lease == 0) lease = (await leases.GrantAsync(0, queue.Keys.Hash, DefaultTtlSeconds, call.Deadline)).Id;
+        using CancellationTokenSource end = call.UntilGoneOrStopping();
+        Holding held = await locks.AcquireAsync(queue, lease, value, Timeout.InfiniteTimeSpan, call.Deadline, end.Token);
+        if (!call.Http.Response.HasStarted) call.Http.Response.Headers[LeaseText.FenceHeader] = LeaseText.Of(LockQueue.PlaceOf(held.Holder!));
+        return held;
+    }
+
+    private static Fence PlaceOf(LeaderKey? leader) =>
+        leader is null ? throw new RpcException(EtcdError.LeaderKeyMissing) : new Fence(leader.Key.Memory, (ulong)leader.Rev);
+
+    private LeaderResponse ResponseOf(Holding holding) => new() { Header = HeaderOf(holding.At), Kv = holding.Holder };
+
+    private ResponseHeader HeaderOf(ResponseHeader at) => door.Header(at.RaftTerm, (ulong)at.Revision);
+}

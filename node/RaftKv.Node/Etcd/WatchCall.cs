@@ -1,0 +1,187 @@
+using Google.Protobuf;
+using Grpc.Core;
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+using RaftKv.Kv;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Node.Coordination;
+using RaftKv.Node.Http;
+
+namespace RaftKv.Node.Etcd;
+
+/// <summary>One stream of etcd's Watch service. It answers requests in their order, and goes on when the client sends no more.</summary>
+internal sealed class WatchCall(EtcdDoor door, Watches watches, EtcdAnswers answers, EtcdCall call) : IDisposable
+{
+    private static readonly TimeSpan s_progressInterval = TimeSpan.FromSeconds(5);
+
+    [ThreadStatic]
+    private static ByteWriter? t_events;
+
+    private readonly Subscription _subscription = watches.Subscribe();
+    private readonly HashSet<long> _fragmenting = [];
+
+    /// <summary>Held from a change of the subscription until its answer is sent. So no event overtakes "created" or "canceled".</summary>
+    private readonly SemaphoreSlim _turn = new(1);
+    private long _nextId;
+    private ulong _term;
+
+    public static EtcdStream<IAsyncEnumerable<WatchRequest>> Of(EtcdDoor door, Watches watches) => async (requests, answers, call) =>
+    {
+        using WatchCall watch = new(door, watches, answers, call);
+        await Duplex.RunAsync(call, end => watch.ReceiveAsync(requests, end), watch.SendAsync);
+    };
+
+    public void Dispose()
+    {
+        _subscription.Dispose();
+        _turn.Dispose();
+    }
+
+    private async Task ReceiveAsync(IAsyncEnumerable<WatchRequest> requests, CancellationToken end)
+    {
+        await foreach (WatchRequest request in requests.WithCancellation(end))
+        {
+            if (request.CreateRequest is { } create) await CreateAsync(create, end);
+            else if (request.CancelRequest is { } cancel) await InTurnAsync(() => Cancel(cancel.WatchId), end);
+            else if (request.ProgressRequest is not null) await AskProgressAsync(end);
+        }
+    }
+
+    private async Task SendAsync(CancellationToken end)
+    {
+        Action sendNotes = () => _subscription.Take().ForEach(Send);
+        while (await _subscription.WaitAsync(end)) await InTurnAsync(sendNotes, end);
+    }
+
+    private async ValueTask InTurnAsync(Action write, CancellationToken end)
+    {
+        await _turn.WaitAsync(end);
+        try
+        {
+            await answers.StartAsync();
+            write();
+            await answers.FlushAsync(end);
+        }
+        finally
+        {
+            _turn.Release();
+        }
+    }
+
+    private async Task CreateAsync(WatchCreateRequest create, CancellationToken end)
+    {
+        WatchQuery query = new(EtcdRange.Of(create.Key.IsEmpty ? ByteString.CopyFrom(0) : create.Key, create.RangeEnd))
+        {
+            SkipsPuts = create.Filters.Contains(WatchCreateRequest.Types.FilterType.Noput),
+            SkipsDeletes = create.Filters.Contains(WatchCreateRequest.Types.FilterType.Nodelete),
+            WantsPrevious = create.PrevKv,
+            WantsProgress = create.ProgressNotify,
+            NeedsLeader = call.NeedsLeader,
+        };
+        try
+        {
+            ChangesChunk head = await HeadAsync(query.Keys, end);
+            await InTurnAsync(() => Create(create, query, head), end);
+        }
+        catch (ApiException problem)
+        {
+            await InTurnAsync(() => Refuse($"{problem.Error.Code}: {problem.Message}", 0), end);
+        }
+    }
+
+    private void Create(WatchCreateRequest create, WatchQuery query, ChangesChunk head)
+    {
+        if (RefusalOf(create, query) is { } refusal)
+        {
+            Refuse(refusal, head.Newest);
+            return;
+        }
+
+        while (create.WatchId == 0 && Has(_nextId)) _nextId++;
+        long id = create.WatchId == 0 ? _nextId++ : create.WatchId;
+        _subscription.Add(id, query, create.StartRevision == 0 ? head.Newest + 1 : (ulong)create.StartRevision, head);
+        if (create.Fragment) _fragmenting.Add(id);
+        if (create.ProgressNotify) _subscription.TellProgressEvery(s_progressInterval);
+        answers.Write(new WatchResponse { Header = door.Header(_term, head.Newest), WatchId = id, Created = true });
+    }
+
+    private string? RefusalOf(WatchCreateRequest create, WatchQuery query)
+    {
+        if (create.StartRevision < 0) return EtcdError.Of(ErrorCode.RevisionCompacted, "").Detail;
+        if (query.Keys.IsEmpty) return "mvcc: watcher range is empty";
+        bool isTaken = create.WatchId == WatchNote.AllWatchers || (create.WatchId != 0 && Has(create.WatchId));
+        return isTaken ? "mvcc: duplicate watch ID provided on the WatchStream" : null;
+    }
+
+    private bool Has(long id) => _subscription.With(stream => stream.Has(id));
+
+    private void Refuse(string reason, ulong revision) =>
+        answers.Write(new WatchResponse { Header = door.Header(_term, revision), WatchId = -1, Created = true, Canceled = true, CancelReason = reason });
+
+    private void Cancel(long id)
+    {
+        if (_subscription.With(stream => stream.Remove(id)) is not { } revision) return;
+        _fragmenting.Remove(id);
+        answers.Write(new WatchResponse { Header = door.Header(_term, revision), WatchId = id, Canceled = true });
+    }
+
+    /// <summary>The progress covers every write that was acknowledged before the request. Kubernetes relies on that.</summary>
+    private async Task AskProgressAsync(CancellationToken end)
+    {
+        foreach (EtcdRange keys in _subscription.With(static stream => stream.Shards.ToArray()))
+        {
+            ChangesChunk head = await HeadAsync(keys with { End = null }, end);
+            _subscription.With(stream => stream.AskProgress(head));
+        }
+    }
+
+    /// <summary>As in etcd a watch outlasts a time without a leader, unless the client has asked to be told.</summary>
+    private async Task<ChangesChunk> HeadAsync(EtcdRange keys, CancellationToken end)
+    {
+        while (true)
+        {
+            try
+            {
+                (ChangesChunk head, _term) = await watches.HeadAsync(keys, Door.DeadlineIn(door.Limits.DefaultDeadlineMillis), end);
+                return head;
+            }
+            catch (ApiException problem) when (problem.Error.Retryable)
+            {
+                call.ThrowUnlessPatient(problem.Error);
+                await Task.Delay(Watches.RetryPause, end);
+            }
+        }
+    }
+
+    /// <summary>The header has the revision of the last event, because some clients resume behind that of the header.</summary>
+    private void Send(WatchNote note)
+    {
+        WatchResponse response = new() { Header = door.Header(_term, note.Revision), WatchId = note.Id };
+        if (note.End is { } end) SetEnd(response, end);
+        ByteWriter events = t_events ?? new ByteWriter();
+        events.Clear();
+        for (int i = 0; i < note.Events.Count; i++)
+        {
+            ReadOnlySpan<byte> change = note.Events[i].EncodedWith(note.WantsPrevious);
+            if (i > 0 && events.Length + change.Length > EtcdDoor.MaxRequestBytes && _fragmenting.Contains(note.Id))
+            {
+                answers.Write(new WatchResponse(response) { Fragment = true }, events.Written);
+                events.Clear();
+            }
+
+            EtcdWire.WriteField(events, WatchResponse.EventsFieldNumber, change);
+        }
+
+        answers.Write(response, events.Written);
+        t_events = events.Length <= Limits.Mebi ? events : null;
+    }
+
+    private void SetEnd(WatchResponse response, WatchEnd end)
+    {
+        if (end.Error == ErrorCode.NoLeader) throw new RpcException(EtcdError.Of(end.Error, end.Detail));
+        _fragmenting.Remove(response.WatchId);
+        response.Canceled = true;
+        if (end.Error == ErrorCode.RevisionCompacted) (response.CompactRevision, response.Header.Revision) = ((long)end.ResumeAt, 0);
+        else response.CancelReason = $"{end.Error.Code}: {end.Detail}; go on at revision {end.ResumeAt}";
+    }
+}

@@ -1,0 +1,42 @@
+using System.Buffers;
+using System.Text;
+using Microsoft.AspNetCore.Http;
+using RaftKv.Contracts;
+
+namespace RaftKv.Node.Http;
+
+/// <summary>An answer of server-sent events. Each has a name, an id, and one JSON object as its data.</summary>
+internal sealed class EventStream(HttpContext http) : IDisposable
+{
+    public const string ContentType = "text/event-stream";
+
+    public JsonBody Body { get; } = new(http, ContentType);
+
+    /// <summary>The caller writes the members of the data next.</summary>
+    public void Begin(string name, ulong id)
+    {
+        if (!http.Response.HasStarted) http.Response.Headers["X-Accel-Buffering"] = "no"; // Or nginx would hold the events back.
+        Encoding.ASCII.GetBytes($"event: {name}\nid: {id}\ndata: ", http.Response.BodyWriter);
+        Body.Json.WriteStartObject();
+    }
+
+    public void End()
+    {
+        Body.Json.WriteEndObject();
+        Body.EndLine();
+        http.Response.BodyWriter.Write("\n"u8);
+    }
+
+    /// <summary>The last event. It leaves when the request ends.</summary>
+    public void Cancel(ulong id, ErrorCode error, string detail, ulong? resumeAt = null)
+    {
+        Begin("canceled", id);
+        Body.Error(error, detail, exceeded: null);
+        if (resumeAt is { } revision) Body.Json.WriteNumber("resumeAt", revision);
+        End();
+    }
+
+    public async ValueTask FlushAsync(CancellationToken end) => await http.Response.BodyWriter.FlushAsync(end);
+
+    public void Dispose() => Body.Dispose();
+}

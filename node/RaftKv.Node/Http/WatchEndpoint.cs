@@ -1,0 +1,97 @@
+using Microsoft.AspNetCore.Http;
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+using RaftKv.Kv;
+using RaftKv.Node.Coordination;
+
+namespace RaftKv.Node.Http;
+
+/// <summary>GET /v1/watch: a server-sent event for each revision. Its id is the revision up to which the client has everything.</summary>
+internal sealed class WatchEndpoint(Door door, Watches watches, CancellationToken stopping)
+{
+    /// <summary>Throws <see cref="ApiException"/> before the first event.</summary>
+    public async Task HandleAsync(HttpContext http, RequestTarget target)
+    {
+        var (query, start, progress) = WatchParameters.Read(target, http.Request.Headers, door.Limits);
+        var (head, _) = await watches.HeadAsync(query.Keys, door.DeadlineOf(http), http.RequestAborted);
+        ulong next = head.Newest + 1;
+        if (start == 0) start = next;
+        if (start > next) throw new ApiException(ErrorCode.BadRevision, $"revision {start} is above {next}, the next one", (long)next, (long)start);
+        if (start < head.Oldest)
+            throw new ApiException(ErrorCode.RevisionCompacted, WatchEnd.Compacted(start, head.Oldest).Detail, (long)head.Oldest, (long)start);
+
+        using Subscription subscription = watches.Subscribe();
+        subscription.Add(0, query, start, head);
+        subscription.TellProgressEvery(progress);
+        using EventStream stream = new(http);
+        if (http.Request.Method == HttpMethods.Head) return;
+        stream.Begin("created", start - 1);
+        stream.Body.Json.WriteNumber("revision", head.Newest);
+        stream.End();
+        await SendAsync(subscription, stream, start - 1, http.RequestAborted);
+    }
+
+    private async Task SendAsync(Subscription subscription, EventStream stream, ulong sent, CancellationToken gone)
+    {
+        using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(gone, stopping);
+        try
+        {
+            while (true)
+            {
+                await stream.FlushAsync(end.Token);
+                foreach (WatchNote note in await subscription.NextAsync(end.Token))
+                {
+                    Write(stream, note);
+                    sent = note.Revision;
+                    if (note.End is not null) return;
+                }
+            }
+        }
+        catch (OperationCanceledException) when (!gone.IsCancellationRequested)
+        {
+            stream.Cancel(sent, ErrorCode.ShuttingDown, $"node {door.NodeName} is stopping: go on at another", sent + 1);
+        }
+    }
+
+    private static void Write(EventStream stream, WatchNote note)
+    {
+        if (note.End is { } end)
+        {
+            stream.Cancel(note.Revision, end.Error, end.Detail, end.ResumeAt);
+        }
+        else if (note.Events.Count == 0)
+        {
+            stream.Begin("progress", note.Revision);
+            stream.Body.Json.WriteNumber("revision", note.Revision);
+            stream.End();
+        }
+
+        foreach (IGrouping<ulong, WatchEvent> revision in note.Events.GroupBy(static change => change.Revision))
+        {
+            stream.Begin("change", revision.Key);
+            stream.Body.Json.WriteNumber("revision", revision.Key);
+            stream.Body.Json.WriteStartArray("events");
+            foreach (WatchEvent change in revision) Write(stream.Body, change.Parse(note.WantsPrevious));
+            stream.Body.Json.WriteEndArray();
+            stream.End();
+        }
+    }
+
+    private static void Write(JsonBody body, Event change)
+    {
+        bool isPut = change.Type == Event.Types.EventType.Put;
+        body.Json.WriteStartObject();
+        body.Json.WriteString("op", isPut ? "put" : "delete");
+        body.Bytes("key", change.Kv.Key.Span);
+        if (isPut) body.Value(change.Kv);
+        else body.Json.WriteNumber("revision", change.Kv.ModRevision);
+        if (change.PrevKv is { } previous)
+        {
+            body.Json.WriteStartObject("prev");
+            body.Value(previous);
+            body.Json.WriteEndObject();
+        }
+
+        body.Json.WriteEndObject();
+    }
+}
