@@ -51,7 +51,7 @@ golden: ## Rewrite the expected text of the scenario files; read the diff before
 mutants: ## Search SEEDS=1000 seeds for each deliberate fault of tests/mutants, and note which catch it
 	@SEEDS=$(SEEDS) tests/mutants/run.sh --search
 
-bench: ## Measure RaftKv beside PEER=etcd (dotnext, dotnext-durable, none): BENCH="puts gets grpc-puts grpc-gets prefix memory shards idle kills allocations", ROUNDS=5, DURATION=10 (s), ETCD=program
+bench: ## Measure RaftKv beside PEER=etcd (dotnext, dotnext-durable, none): BENCH="puts gets grpc-puts grpc-gets prefix memory shards idle kills allocations watchers idle-watchers leases", ROUNDS=5, DURATION=10 (s), ETCD=program
 	@tests/deps.sh run
 	@build/build.sh programs
 	$(if $(filter dotnext%,$(PEER)),@dotnet build shardctl/Bench/DotNextKv --configuration Release --verbosity quiet)

@@ -27,6 +27,9 @@ internal static class BenchCompareVerb
         new(IdleSuite.Name, "CPU and memory of clusters without clients, beside the peer's", HasPeer: true, IdleSuite.RunAsync),
         new(KillsSuite.Name, "how long writes stop after kill -9 of a leader, beside etcd's", HasPeer: true, KillsSuite.RunAsync),
         new(AllocationsSuite.Name, "what a put allocates", HasPeer: false, AllocationsSuite.RunAsync),
+        new(WatchersSuite.Name, "how soon many watchers of one key get its events, beside etcd's", HasPeer: true, WatchersSuite.RunAsync),
+        new(IdleWatchersSuite.Name, "resident memory with many idle watchers, beside etcd's", HasPeer: true, IdleWatchersSuite.RunAsync),
+        new(LeasesSuite.Name, "CPU for the renewals of many leases, beside etcd's", HasPeer: true, LeasesSuite.RunAsync),
     ];
 
     private static readonly Argument<string[]> s_benches = new("bench")
@@ -46,14 +49,17 @@ internal static class BenchCompareVerb
     private static readonly Option<double> s_allocationSeconds = BenchVerb.Seconds("--allocation-seconds", "How long to count allocations.", 60);
     private static readonly Option<int> s_prefixKeys = BenchVerb.Whole("--prefix-keys", "How many keys to read by prefix.", 100_000);
     private static readonly Option<int> s_memoryKeys = BenchVerb.Whole("--memory-keys", "With how many keys to measure memory.", 1_000_000);
+    private static readonly Option<int> s_watchers = BenchVerb.Whole("--watchers", "How many watchers share one key.", 1_000);
+    private static readonly Option<int> s_idleWatchers = BenchVerb.Whole("--idle-watchers", "How many idle watchers to create.", 10_000);
+    private static readonly Option<int> s_leases = BenchVerb.Whole("--leases", "How many leases to renew.", 100_000);
     private static readonly Option<int> s_seed = BenchVerb.Whole("--seed", "Equal seeds draw equal requests.", 1);
 
     public static Command Create(Screen screen)
     {
-        Command command = new("compare", "Start three RaftKv nodes and three servers of a peer on this machine and measure one beside the other. Never both at once; all of it takes some 70 minutes.")
+        Command command = new("compare", "Start three RaftKv nodes and three servers of a peer on this machine and measure one beside the other. Never both at once; all of it takes some 80 minutes.")
         {
             s_benches, s_peer, s_etcd, s_directory, s_rounds, s_seconds, s_warmUp, s_kills, s_idleSeconds, s_allocationSeconds,
-            s_prefixKeys, s_memoryKeys, s_seed, GlobalOptions.Output,
+            s_prefixKeys, s_memoryKeys, s_watchers, s_idleWatchers, s_leases, s_seed, GlobalOptions.Output,
         };
         command.SetAction(async (result, _) =>
         {
@@ -131,7 +137,7 @@ internal static class BenchCompareVerb
     {
         return new CompareSettings(
             AtLeastOne(s_rounds), Positive(s_seconds), WarmUp(), AtLeastOne(s_kills), Positive(s_idleSeconds), Positive(s_allocationSeconds),
-            Keys(s_prefixKeys), Keys(s_memoryKeys),
+            Keys(s_prefixKeys), Keys(s_memoryKeys), Keys(s_watchers), Keys(s_idleWatchers), Keys(s_leases),
             result.GetValue(s_seed), directory, NodeProgramFile.Find(Environment.GetEnvironmentVariable(NodeProgramFile.Variable)), Peer: null);
 
         int AtLeastOne(Option<int> option) => result.GetValue(option) is > 0 and var number ? number : throw new CommandException(ExitCode.Usage, $"{option.Name} {result.GetValue(option)}: must be at least 1");

@@ -21,7 +21,8 @@ internal sealed record EnvironmentOutput(
 internal sealed record BenchOutput(
     string Bench, string Title, ImmutableArray<FindingOutput> Findings, ImmutableArray<CaseOutput>? Loads = null, ImmutableArray<IdleOutput>? Idle = null,
     ImmutableArray<KillsOutput>? Kills = null, ImmutableArray<AllocationOutput>? Allocations = null,
-    ImmutableArray<PrefixOutput>? Prefix = null, ImmutableArray<MemoryOutput>? Memory = null);
+    ImmutableArray<PrefixOutput>? Prefix = null, ImmutableArray<MemoryOutput>? Memory = null, ImmutableArray<WatchersOutput>? Watchers = null,
+    ImmutableArray<IdleWatchersOutput>? IdleWatchers = null, ImmutableArray<LeasesOutput>? Leases = null);
 
 /// <summary>A figure that has a goal.</summary>
 /// <param name="Goal">In words.</param>
@@ -38,6 +39,12 @@ internal sealed record SpreadOutput(double Median, double Lowest, double Highest
         double median = (all[(all.Length - 1) / 2]!.Value + all[all.Length / 2]!.Value) / 2;
         return new SpreadOutput(LoadOutput.Round(median), LoadOutput.Round(all[0]!.Value), LoadOutput.Round(all[^1]!.Value));
     }
+
+    public static SpreadOutput? Of<T>(IEnumerable<T> rounds, Func<T, double> figure) => Of(rounds.Select(round => (double?)figure(round)));
+
+    /// <summary>Of the ratios within each round.</summary>
+    public static SpreadOutput? OfRatios<T>(IEnumerable<T> rounds, IEnumerable<T> others, Func<T, double> figure) =>
+        Of(rounds.Zip(others, (mine, its) => figure(its) > 0 ? figure(mine) / figure(its) : (double?)null));
 }
 
 /// <summary>One load on one cluster, in several rounds.</summary>
@@ -76,3 +83,31 @@ internal sealed record PrefixRoundOutput(int Reads, double MeanMicros, long Resi
 /// <summary>A cluster that holds many keys.</summary>
 /// <param name="Failures">Of the reads before the measurement.</param>
 internal sealed record MemoryOutput(string System, ImmutableArray<ProcessMemory> Servers, long Failures);
+
+/// <summary>Cores kept busy by the three servers together, by the load itself, and by other processes.</summary>
+internal sealed record CoresOutput(double Servers, double Load, double Others);
+
+/// <summary>Many watchers of one key, in several rounds.</summary>
+/// <param name="HasStalled">Whether there was one more watcher, which never read.</param>
+/// <param name="P99Ratio">To etcd's, taken within each round.</param>
+internal sealed record WatchersOutput(
+    string System, bool HasStalled, SpreadOutput? P99Micros, SpreadOutput? P99Ratio, ImmutableArray<WatchersRoundOutput> Rounds);
+
+/// <summary>One round of <see cref="WatchersOutput"/>. If events are missing, the percentiles are lower bounds.</summary>
+/// <param name="PeakResidentBytes">Of the leader, within this round.</param>
+internal sealed record WatchersRoundOutput(
+    long Expected, long Delivered, long OutOfOrder, long FailedPuts, long P50Micros, long P99Micros, long PeakResidentBytes, CoresOutput Cores);
+
+/// <summary>The server that holds many idle watchers, in several rounds.</summary>
+internal sealed record IdleWatchersOutput(
+    string System, SpreadOutput? ResidentBytes, SpreadOutput? GrowthBytes, ImmutableArray<IdleWatchersRoundOutput> Rounds);
+
+/// <summary>One round of <see cref="IdleWatchersOutput"/>: the server without the watchers, and with them.</summary>
+internal sealed record IdleWatchersRoundOutput(ProcessMemory Before, ProcessMemory After);
+
+/// <summary>A cluster whose leases are renewed, in several rounds.</summary>
+/// <param name="Failures">Renewals that were not answered, or found their lease gone.</param>
+internal sealed record LeasesOutput(string System, SpreadOutput? ServerCores, long Failures, ImmutableArray<LeasesRoundOutput> Rounds);
+
+/// <summary>One round of <see cref="LeasesOutput"/>.</summary>
+internal sealed record LeasesRoundOutput(double RenewalsPerSecond, CoresOutput Cores);

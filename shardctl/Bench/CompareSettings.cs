@@ -15,7 +15,7 @@ namespace RaftKv.Shardctl.Bench;
 /// <param name="Peer">Null when RaftKv is measured alone.</param>
 internal sealed record CompareSettings(
     int Rounds, TimeSpan Duration, TimeSpan WarmUp, int Kills, TimeSpan IdleTime, TimeSpan AllocationTime, int PrefixKeys, int MemoryKeys,
-    int Seed, string Directory, string NodeProgram, Peer? Peer)
+    int Watchers, int IdleWatchers, int Leases, int Seed, string Directory, string NodeProgram, Peer? Peer)
 {
     public const string RaftKv = "raftkv";
 

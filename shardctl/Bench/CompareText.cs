@@ -1,10 +1,15 @@
 using System.Globalization;
+using RaftKv.Shardctl.Bench.Suites;
 
 namespace RaftKv.Shardctl.Bench;
 
 /// <summary>What <c>shardctl bench compare</c> shows to people.</summary>
 internal static class CompareText
 {
+    private static readonly string[] s_cores = ["servers' cores", "load's", "others'"];
+    private static readonly string[] s_watchers =
+        ["load", "system", "delivered", "out of order", "failed puts", "p50 ms", "p99 ms", "p99 ratio", "leader's MiB"];
+
     public static void Show(Screen screen, EnvironmentOutput environment)
     {
         screen.Line(string.Create(
@@ -26,6 +31,9 @@ internal static class CompareText
         if (bench.Allocations is { } allocations) screen.Table(["load", "puts/s", "leader B/put", "followers B/put"], [.. allocations.Select(Row)]);
         if (bench.Prefix is { } prefix) screen.Table(["system", "reads", "ms a read", "speed ratio", "leader's MiB before", "at its peak"], [.. prefix.Select(Row)]);
         if (bench.Memory is { } memory) screen.Table(["system", "resident MiB", "of that anonymous", "peak MiB", "failed"], [.. memory.Select(Row)]);
+        if (bench.Watchers is { } watchers) screen.Table([.. s_watchers, .. s_cores], [.. watchers.Select(Row)]);
+        if (bench.IdleWatchers is { } idlers) screen.Table(["system", "resident MiB", "anonymous", "growth"], [.. idlers.Select(Row)]);
+        if (bench.Leases is { } leases) screen.Table(["system", "renewals/s", .. s_cores, "failed"], [.. leases.Select(Row)]);
         screen.Line();
         foreach (FindingOutput finding in bench.Findings) Show(screen, finding);
     }
@@ -70,6 +78,39 @@ internal static class CompareText
         string.Join(' ', one.Servers.Select(server => Figures.Mebibytes(server.AnonymousBytes))),
         string.Join(' ', one.Servers.Select(server => Figures.Mebibytes(server.PeakResidentBytes))), Failed(one.Failures),
     ];
+
+    private static Cell[] Row(WatchersOutput one)
+    {
+        long perMille = 1000 * one.Rounds.Sum(round => round.Delivered) / one.Rounds.Sum(round => round.Expected);
+        string bound = perMille < 1000 ? "≥ " : "";
+        return
+        [
+            WatchersSuite.LoadOf(one.HasStalled), new(one.System, "bold"), $"{perMille / 10.0:0.#}%",
+            Failed(one.Rounds.Sum(round => round.OutOfOrder)), Failed(one.Rounds.Sum(round => round.FailedPuts)),
+            bound + Millis(SpreadOutput.Of(one.Rounds, round => round.P50Micros)), bound + Millis(one.P99Micros), Text(one.P99Ratio),
+            Mebibytes(SpreadOutput.Of(one.Rounds, round => round.PeakResidentBytes)), .. Cores([.. one.Rounds.Select(round => round.Cores)]),
+        ];
+    }
+
+    private static Cell[] Row(IdleWatchersOutput one) =>
+    [
+        new(one.System, "bold"), Mebibytes(one.ResidentBytes), Mebibytes(SpreadOutput.Of(one.Rounds, round => round.After.AnonymousBytes)),
+        Mebibytes(one.GrowthBytes),
+    ];
+
+    private static Cell[] Row(LeasesOutput one) =>
+    [
+        new(one.System, "bold"), Text(SpreadOutput.Of(one.Rounds, round => round.RenewalsPerSecond)),
+        .. Cores([.. one.Rounds.Select(round => round.Cores)]), Failed(one.Failures),
+    ];
+
+    private static Cell[] Cores(CoresOutput[] rounds) =>
+    [
+        Text(SpreadOutput.Of(rounds, cores => cores.Servers)), Text(SpreadOutput.Of(rounds, cores => cores.Load)),
+        Text(SpreadOutput.Of(rounds, cores => cores.Others)),
+    ];
+
+    private static string Mebibytes(SpreadOutput? spread) => Text(spread, Figures.Mebibytes);
 
     private static Cell Failed(long failures) => failures == 0 ? "0" : new Cell($"{failures}", "red");
 

@@ -1,7 +1,6 @@
 using System.Diagnostics;
-using System.Net;
-using System.Net.Http.Headers;
 using Google.Protobuf;
+using RaftKv.Bench.Streams;
 using RaftKv.Bench.Wire;
 using RaftKv.Client;
 using RaftKv.Contracts.Etcd;
@@ -40,7 +39,7 @@ public sealed class PrefixReader : IDisposable
             using HttpResponseMessage response = await _http.SendAsync(request, limit.Token);
             await response.Content.CopyToAsync(_body, limit.Token);
             TimeSpan elapsed = Stopwatch.GetElapsedTime(start);
-            CheckStatus(response);
+            GrpcConnection.CheckStatus(response);
             CheckKeys(EtcdGrpc.RangeOf(EtcdGrpc.MessageIn(_body.GetBuffer().AsSpan(0, (int)_body.Length))), filled);
             return elapsed;
         }
@@ -66,23 +65,7 @@ public sealed class PrefixReader : IDisposable
         end[^1]++;
         ByteQueue body = new();
         EtcdGrpc.AddMessage(body, new RangeRequest { Key = ByteString.CopyFrom(KeySpace.Prefix), RangeEnd = ByteString.CopyFrom(end) });
-        return new HttpRequestMessage(HttpMethod.Post, new Uri(server.Url, EtcdGrpc.RangePath))
-        {
-            Version = HttpVersion.Version20,
-            VersionPolicy = HttpVersionPolicy.RequestVersionExact,
-            Headers = { { "te", "trailers" } },
-            Content = new ByteArrayContent(body.Waiting.ToArray()) { Headers = { { "content-type", "application/grpc" } } },
-        };
-    }
-
-    private static void CheckStatus(HttpResponseMessage response)
-    {
-        response.EnsureSuccessStatusCode();
-        // An answer without a message may have its status among the headers.
-        HttpResponseHeaders fields = response.Headers.Contains("grpc-status") ? response.Headers : response.TrailingHeaders;
-        if (Field("grpc-status") != "0") throw new WireException($"gRPC status {Field("grpc-status")}, message {Field("grpc-message")}");
-
-        string Field(string name) => fields.TryGetValues(name, out IEnumerable<string>? values) ? Uri.UnescapeDataString(values.First()) : "none";
+        return GrpcConnection.RequestTo(server, EtcdGrpc.RangePath, new ByteArrayContent(body.Waiting.ToArray()));
     }
 
     private static void CheckKeys(RangeResponse answer, LoadPlan filled)

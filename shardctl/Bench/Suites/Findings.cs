@@ -15,4 +15,9 @@ internal static class Findings
 
     public static IEnumerable<FindingOutput> ThroughputAndTail(CaseOutput one, double goal) =>
         [Throughput(one, goal), new FindingOutput($"{one.Load}: p99 to {one.ComparedWith}", one.P99Ratio?.Median, "≤ 1", one.P99Ratio?.Median <= 1)];
+
+    public static FindingOutput Below(string figure, double? value, double goal) =>
+        new(figure, value, $"< {goal}", value is null ? null : value < goal);
+
+    public static FindingOutput None(string figure, long count) => new(figure, count, "0", count == 0);
 }

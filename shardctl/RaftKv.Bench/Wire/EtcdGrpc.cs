@@ -12,7 +12,7 @@ namespace RaftKv.Bench.Wire;
 internal sealed class EtcdGrpc(string authority, int slots) : Http2Wire(slots)
 {
     public const string RangePath = "/etcdserverpb.KV/Range";
-    private const int PrefixBytes = 5;
+    public const int PrefixBytes = 5;
     private static readonly HeaderField s_post = HeaderField.Of(":method", "POST");
     private static readonly HeaderField s_scheme = HeaderField.Of(":scheme", "http");
     private static readonly HeaderField s_range = HeaderField.Of(":path", RangePath);

@@ -1,0 +1,92 @@
+using RaftKv.Bench.Meters;
+using RaftKv.Bench.Streams;
+using RaftKv.Shardctl.Bench.Servers;
+
+namespace RaftKv.Shardctl.Bench.Suites;
+
+/// <summary>Many watchers of one key that is put at a fixed rate. Each round runs twice: also with a watcher that never reads.</summary>
+internal static class WatchersSuite
+{
+    public const string Name = "watchers";
+    private const double MaxP99Millis = 50;
+
+    /// <summary>A stalled watcher is to cost nothing. This allows for the noise between two measurements.</summary>
+    private const double MaxStalledRatio = 1.25;
+    private static readonly TimeSpan MemoryInterval = TimeSpan.FromMilliseconds(250);
+
+    public static async Task<BenchOutput> RunAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
+    {
+        await using BenchCluster? etcd = settings.NewEtcd();
+        await using RaftKvCluster raftKv = settings.NewRaftKv(shards: 1);
+        BenchCluster[] clusters = etcd is null ? [raftKv] : [etcd, raftKv];
+        BenchRounds rounds = new(settings, progress, cancellation);
+        await rounds.StartAsync(clusters);
+        (BenchCluster, bool)[] cases = [.. clusters.SelectMany(cluster => new[] { (cluster, false), (cluster, true) })];
+        List<((string, bool) Case, WatchersRoundOutput Round)> measured = [];
+        for (int round = 1; round <= settings.Rounds; round++)
+        {
+            foreach (var (cluster, hasStalled) in round % 2 == 1 ? cases : Enumerable.Reverse(cases))
+            {
+                progress.Step($"round {round} of {settings.Rounds}: {cluster.Name}, {LoadOf(hasStalled)}");
+                await rounds.SwitchToAsync(cluster);
+                measured.Add(((cluster.Name, hasStalled), await MeasureAsync(cluster, hasStalled, settings, cancellation)));
+            }
+        }
+
+        return Report(settings.Watchers, measured.ToLookup(one => one.Case, one => one.Round));
+    }
+
+    public static string LoadOf(bool hasStalled) => hasStalled ? "one stalled" : "all read";
+
+    internal static BenchOutput Report(int watchers, ILookup<(string System, bool HasStalled), WatchersRoundOutput> measured)
+    {
+        WatchersOutput[] cases =
+        [
+            .. measured.Select(rounds => new WatchersOutput(
+                rounds.Key.System, rounds.Key.HasStalled, SpreadOutput.Of(rounds, P99),
+                rounds.Key.System == Peer.Etcd ? null : SpreadOutput.OfRatios(rounds, measured[(Peer.Etcd, rounds.Key.HasStalled)], P99),
+                [.. rounds])),
+        ];
+        return new BenchOutput(
+            Name, $"{watchers} watchers of one key, {WatchLoad.PutsPerSecond} puts/s offered, over gRPC, at the leader",
+            [
+                .. cases.Where(one => one.System == CompareSettings.RaftKv).SelectMany(Judge),
+                CostOfStalled("the others' p99", P99), CostOfStalled("the leader's memory", round => round.PeakResidentBytes),
+            ],
+            Watchers: [.. cases]);
+
+        static double P99(WatchersRoundOutput round) => round.P99Micros;
+
+        FindingOutput CostOfStalled(string what, Func<WatchersRoundOutput, double> figure) => Findings.Below(
+            $"{what} with a stalled watcher, to that without",
+            SpreadOutput.OfRatios(measured[(CompareSettings.RaftKv, true)], measured[(CompareSettings.RaftKv, false)], figure)?.Median,
+            MaxStalledRatio);
+    }
+
+    private static IEnumerable<FindingOutput> Judge(WatchersOutput one)
+    {
+        string load = LoadOf(one.HasStalled);
+        long wrong = one.Rounds.Sum(round => Math.Abs(round.Expected - round.Delivered) + round.OutOfOrder);
+        yield return Findings.None($"{load}: events missing or out of order", wrong);
+        yield return Findings.Below($"{load}: p99 in ms", one.P99Micros?.Median / 1000, MaxP99Millis);
+        // With events missing, RaftKv's p99 is only a lower bound. That cannot show that it is the better one.
+        if (one.P99Ratio is { } ratio) yield return Findings.Below($"{load}: p99 to etcd's", wrong == 0 ? ratio.Median : null, 1);
+    }
+
+    private static async Task<WatchersRoundOutput> MeasureAsync(
+        BenchCluster cluster, bool hasStalled, CompareSettings settings, CancellationToken cancellation)
+    {
+        BenchServer leader = await cluster.LeaderAsync(cancellation);
+        await using WatchLoad load = new(leader.Endpoint, settings.Watchers, cancellation);
+        if (hasStalled) await load.AddStalledAsync();
+        CpuWatch cpu = new(cluster);
+        Task<WatchResult> running = load.FanOutAsync(settings.WarmUp, settings.Duration);
+        long peak = 0;
+        do peak = Math.Max(peak, ProcessMemory.Read(leader.ProcessId).ResidentBytes);
+        while (await Task.WhenAny(running, Task.Delay(MemoryInterval, CancellationToken.None)) != running);
+        WatchResult result = await running;
+        return new WatchersRoundOutput(
+            result.Expected, result.Delivered, result.OutOfOrder, result.FailedPuts,
+            result.Delays.PercentileMicros(0.5), result.Delays.PercentileMicros(0.99), peak, cpu.Read());
+    }
+}
