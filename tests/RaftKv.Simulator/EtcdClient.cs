@@ -72,7 +72,7 @@ internal sealed class EtcdClient(World world, SplitMix random)
         void Ask(ReadOnlyMemory<byte> start, ulong at)
         {
             KvListRequest piece = new(world.Cluster is null ? world.Map.ByHash(s_hash).Range : new HashRange(s_hash, s_hash + 1), start, range.RangeEnd.Memory, at, 1 + (uint)random.Below(Keys), Limits.Mebi);
-            Send(new KvRequest(KvOperation.List, default, piece.Encode()), answer =>
+            Send(new KvRequest(KvOperation.EtcdList, default, piece.Encode()), answer =>
             {
                 if (answer.Error is null) Take(answer);
                 else Finish(answer, (long)at);
@@ -81,11 +81,11 @@ internal sealed class EtcdClient(World world, SplitMix random)
 
         void Take(KvResponse answer)
         {
-            KvListChunk chunk = KvListChunk.Decode(answer.Value);
+            EtcdPiece piece = EtcdPiece.Decode(answer.Value);
+            KvListChunk chunk = piece.Chunk;
             found.Header ??= new ResponseHeader { Revision = (long)answer.Revision };
             found.Count += (long)chunk.Count;
-            foreach (KvRow row in chunk.Rows)
-                found.Kvs.Add(EtcdRows.Row(ByteString.CopyFrom(row.Key.Span), ByteString.CopyFrom(row.Value.Span), row.Created, row.Revision, row.Version));
+            found.Kvs.Add(piece.ParseRows());
             TxnResponse whole = new() { Header = new(), Succeeded = true, Responses = { new ResponseOp { ResponseRange = found } } };
             if (chunk.Next is { } next) Ask(next, chunk.Revision);
             else Finish(answer with { Revision = (ulong)found.Header.Revision, Value = whole.ToByteArray() }, range.Revision);
@@ -135,7 +135,7 @@ internal sealed class EtcdClient(World world, SplitMix random)
     }
 
     private void Send(KvRequest request, Action<KvResponse> onDone) =>
-        SimCall.Send(world, world.Nodes[(int)random.Below(world.Nodes.Count)], request.Encode(), s_hash, DeadlineMicros, onDone);
+        SimCall.Send(world, world.AnyNode(random), request.Encode(), s_hash, DeadlineMicros, onDone);
 
     /// <summary>Each operation writes within its own part of the keys [start, end): a transaction must not write a key twice.</summary>
     private List<RequestOp> DrawOperations(long start, long end)

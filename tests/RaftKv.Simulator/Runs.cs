@@ -128,6 +128,7 @@ internal sealed class SimTotals
     private (long Refused, long Harmless) _rot;
     private PlannedOutcomes _planned;
     private OperationCounts _controller;
+    private CoordinationCounts _coordination;
 
     public void Add(SimResult result)
     {
@@ -140,6 +141,7 @@ internal sealed class SimTotals
         _faults += result.Faults;
         _planned += result.Planned;
         _controller += result.Controller;
+        _coordination += result.Coordination;
         _rot = (_rot.Refused + result.Rot.Refused, _rot.Harmless + result.Rot.Harmless);
         _staleReads += result.StaleReads;
         _etcdAnswers += result.EtcdAnswers;
@@ -147,5 +149,5 @@ internal sealed class SimTotals
     }
 
     public override string ToString() =>
-        $"{_operations} operations, {_messages} messages, {_elections} elections, {_snapshots} snapshots, {_sleeps} sleeps, {_changes} member changes, {_past.Read} reads of the past and {_past.Compacted} of what was compacted, {_staleReads} stale reads, {_etcdAnswers} answers of etcd's API, {_planned}, {_rot.Refused} rotten logs refused and {_rot.Harmless} harmless, {_controller}, {_faults} faults";
+        $"{_operations} operations, {_messages} messages, {_elections} elections, {_snapshots} snapshots, {_sleeps} sleeps, {_changes} member changes, {_past.Read} reads of the past and {_past.Compacted} of what was compacted, {_staleReads} stale reads, {_etcdAnswers} answers of etcd's API, {_planned}, {_rot.Refused} rotten logs refused and {_rot.Harmless} harmless, {_controller}, {_coordination}, {_faults} faults";
 }

@@ -21,6 +21,9 @@ internal sealed class SafetyOracle(World world)
     /// <summary>How often a leader let its group sleep.</summary>
     public long Sleeps { get; private set; }
 
+    /// <summary>The highest revision up to which any shard has given up its history.</summary>
+    public ulong Compacted { get; private set; }
+
     /// <summary>After a STEP turn of <paramref name="node"/>.</summary>
     public void AfterStep(SimNode node)
     {
@@ -43,6 +46,7 @@ internal sealed class SafetyOracle(World world)
         {
             ExpectDurable(node, machine.Group, machine.Applied, machine.Meta.AppliedTerm, "has applied");
             ExpectOneConfiguration(node, machine);
+            Compacted = Math.Max(Compacted, machine.Meta.CompactRevision);
             var key = (machine.Group.Value, machine.Applied.Value);
             ulong hash = machine.Meta.ChainHash;
             if (!_states.TryAdd(key, (hash, node.Name)))

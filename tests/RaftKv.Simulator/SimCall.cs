@@ -60,6 +60,14 @@ internal sealed class SimCall : KvCall
         Send(world, node, request, KeyHash.Of(key), timeoutMicros, response => onDone(OutcomeOf(operation, response)));
     }
 
+    /// <summary>Sends a request that the first release does not know to any node. A node of that release refuses it at its door.</summary>
+    public static void SendNew(World world, SplitMix random, KvRequest request, ulong hash, Action<KvResponse> onDone)
+    {
+        SimNode node = world.AnyNode(random);
+        if (node.IsOfFirstRelease) world.After(10, () => onDone(KvResponse.Fail(ErrorCode.UpgradeUnfinished, "no such call")));
+        else Send(world, node, request.Encode(), hash, 2_000_000, onDone);
+    }
+
     /// <summary>The node died: whatever it was doing, the client will not hear of it.</summary>
     public void OnConnectionLost() => Answer(CallEnd.Broken, KvResponse.Fail(ErrorCode.OutcomeUnknown, "the connection was lost"));
 

@@ -346,7 +346,7 @@ internal sealed partial class SimNode : IPeerLinks
     private Hello Hello => new(Hello.OldestProtocol, Hello.NewestProtocol, ClusterId, 0, Id, _diskId, BootId, default, Name);
 
     private (SimDisk Log, SimDisk Meta, SimShardStores Stores, ulong Id) NewDisks() =>
-        (new SimDisk(_random.Fork(2)), new SimDisk(_random.Fork(8)), new SimShardStores(_random.Fork(7), _world.Options.FlushChance), _random.Next() | 1);
+        (new SimDisk(_random.Fork(2)), new SimDisk(_random.Fork(8)), new SimShardStores(_random.Fork(7), _world.Options.FlushChance, OnWritten), _random.Next() | 1);
 
     private void StartHost(IRaftLog log, RecoveredLog recovered)
     {

@@ -1,3 +1,4 @@
+using RaftKv.Kv;
 using RaftKv.Raft;
 
 namespace RaftKv.Simulator;
@@ -58,6 +59,9 @@ internal sealed partial record SimOptions
 
     /// <summary>Clients of etcd's API: transactions, ranges and compactions.</summary>
     public int EtcdClients { get; private init; }
+
+    /// <summary>Null in a world without clients of watches, leases and locks.</summary>
+    public WatchOptions? Watches { get; private init; }
 
     /// <summary>For each shard; little of it forgets all the time.</summary>
     public int VersionCacheBytes { get; private init; }
@@ -205,7 +209,10 @@ internal sealed partial record SimOptions
         bool hasLeases = chosen == SimTheme.Leases || (chosen != SimTheme.StaleLeaders && leases.Chance(250_000));
         if (hasLeases) world = world.WithLeases(leases);
 
-        // This fork, too, picks none of the noted seeds.
+        // These forks, too, pick none of the noted seeds.
+        if (theme == SimTheme.Coordination) world = world with { Shards = 1, EtcdClients = 3 };
+        if (theme is null ? new SplitMix(seed).Fork(1285).Below(5) == 0 : theme == SimTheme.Coordination)
+            world = world with { Watches = DrawWatches(new SplitMix(seed).Fork(19)) };
         bool hasController = theme is null ? new SplitMix(seed).Fork(16655).Below(3) == 0 : theme >= SimTheme.Controller;
         return hasController ? world.WithController(theme, new SplitMix(seed).Fork(18)) : world;
     }
@@ -214,9 +221,18 @@ internal sealed partial record SimOptions
         $"seed {Seed}: {Nodes} nodes, {Shards} shards × {Replicas}, {Clients} clients ({PlannedClientPercent} % by plan, trouble {ClientTroubleChance} ppm) on {Keys} keys and {ManyKeysClients} on many, {EtcdClients} of etcd's API, {DurationMicros / 1_000_000} s; " +
         $"network {NetworkBaseMicros}+{NetworkSpreadMicros} µs, drop {DropChance}, duplicate {DuplicateChance}, replay {ReplayChance}, corrupt {CorruptChance} ppm; " +
         $"sync {SyncMicros} µs, slow {SlowDiskChance} ppm, apply {ApplyMicros} µs; append {MaxAppendBytes} B, cache {MaxCachedBytes} B, uncommitted {MaxUncommittedBytes} B, segment {SegmentBytes} B × {LogBudgetSegments}, log {SnapshotEntries} entries and {CatchUpEntries}, chunk {SnapshotChunkBytes} B; " +
+        (Watches is null ? "" : $"watches, leases and locks with {Watches}; ") +
         (Settings is null ? "" : $"a controller with {Settings}, {Spares} spares, {Zones} zones, rounds of {RoundMillis} ms; ") +
         $"clock ±{ClockRateSpreadPerMille} ‰{(HasLeases ? ", leases" : "")}{(IsUpgraded ? ", upgraded" : "")}; assassin {AssassinChance} ppm; a fault every {FaultIntervalMicros / 1000} ms of " +
         string.Join(' ', Enum.GetValues<Fault>().Where(fault => FaultWeights[(int)fault] > 0));
+
+    /// <summary>An event takes about 130 bytes. So queues overflow, memory forgets, and a revision may take several reads.</summary>
+    private static WatchOptions DrawWatches(SplitMix random) => new()
+    {
+        RecentBytes = Pick(random, 0, 3_000, 1_000_000),
+        QueueBytes = Pick(random, 100, 1_000, 1_000_000),
+        ChunkBytes = Pick(random, 150, 2_000, 250_000),
+    };
 
     private static int Pick(SplitMix random, params ReadOnlySpan<int> choices) => choices[(int)random.Below(choices.Length)];
 }

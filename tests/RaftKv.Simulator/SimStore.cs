@@ -4,7 +4,7 @@ using RaftKv.Raft;
 namespace RaftKv.Simulator;
 
 /// <summary>A node's shard stores: sorted maps, of which a crash keeps what was flushed.</summary>
-internal sealed class SimShardStores(SplitMix? random = null, int flushChance = 0) : IShardStores
+internal sealed class SimShardStores(SplitMix? random = null, int flushChance = 0, Action<WriteBatch>? onWritten = null) : IShardStores
 {
     private readonly SortedDictionary<(ulong Group, ulong Generation), SimStore> _stores = [];
 
@@ -15,7 +15,7 @@ internal sealed class SimShardStores(SplitMix? random = null, int flushChance = 
 
     public IOrderedStore Create(GroupId group, ulong generation)
     {
-        SimStore store = new(random, flushChance);
+        SimStore store = new(random, flushChance, group.IsController ? null : onWritten);
         if (!_stores.TryAdd((group.Value, generation), store)) throw new StoreFailedException($"{group}/{generation}: exists");
         return store;
     }
@@ -72,7 +72,7 @@ internal sealed class SimShardStores(SplitMix? random = null, int flushChance = 
 /// </summary>
 /// <param name="random">Flushes by chance after any write, as an engine does when it likes: null never does.</param>
 /// <param name="flushChance">In millionths.</param>
-internal sealed class SimStore(SplitMix? random = null, int flushChance = 0) : IOrderedStore
+internal sealed class SimStore(SplitMix? random = null, int flushChance = 0, Action<WriteBatch>? onWritten = null) : IOrderedStore
 {
     private readonly Lock _gate = new();
     private SortedRows _rows = new();
@@ -103,6 +103,7 @@ internal sealed class SimStore(SplitMix? random = null, int flushChance = 0) : I
 
     public void Write(WriteBatch batch)
     {
+        onWritten?.Invoke(batch);
         lock (_gate)
         {
             if (_openCursors > 0) _rows = _rows.Clone();

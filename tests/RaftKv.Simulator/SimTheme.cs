@@ -37,6 +37,9 @@ internal enum SimTheme
 
     /// <summary>Only asked for: followers need snapshots all the time, and leases keep a split's child from electing for a second.</summary>
     SlowBirths = 21,
+
+    /// <summary>Only asked for: one shard at first, a controller, and watches, leases and locks. One drawn world in five has those too.</summary>
+    Coordination = 22,
 }
 
 /// <summary>What the nemesis does to the world.</summary>

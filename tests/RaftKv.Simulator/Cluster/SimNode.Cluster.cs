@@ -54,6 +54,7 @@ internal sealed partial class SimNode
 
     private void Connect(Front front, NodeMachines machines)
     {
+        StartHub(front);
         if (_saved is null || IsOfFirstRelease)
         {
             Host!.Connect(front);

@@ -1,0 +1,62 @@
+using RaftKv.Contracts;
+using RaftKv.Raft;
+using RaftKv.Simulator;
+
+namespace RaftKv.Kv.Tests.StateMachine;
+
+/// <summary>A state machine that is given one entry at a time, at the newest feature level.</summary>
+internal sealed class DrivenShard : IDisposable
+{
+    private readonly Limits _limits;
+    private ulong _last = 10;
+
+    public DrivenShard(Limits? limits = null)
+    {
+        KvStateMachine.InitialiseStore(Store, Shard.BirthMeta(HashRange.Full), Configuration.Empty);
+        Machine = new KvStateMachine(Shard.Id, Store, _limits = limits ?? Limits.Default, heldBytes: Limits.Mebi);
+    }
+
+    public SimStore Store { get; } = new();
+
+    public KvStateMachine Machine { get; private set; }
+
+    /// <summary>The stamp of the next entry.</summary>
+    public ulong Now { get; set; } = 1_000_000;
+
+    public T Apply<T>(KvRequest request) => (T)Apply(request.Encode())!;
+
+    public object? Apply(byte[] command)
+    {
+        Machine.Begin();
+        object? result = Machine.Apply(new Entry(new LogIndex(++_last), new Term(6), EntryKind.Command, 1, Now, 0, command), wantsResult: true);
+        Machine.Commit();
+        return result;
+    }
+
+    public KvApplied Put(string key, long lease = 0, Fence? fence = null) =>
+        Apply<KvApplied>(new KvRequest(KvOperation.Put, Entries.Bytes(key), new byte[8]) { Lease = lease, Fence = fence });
+
+    public bool Has(string key) => Machine.Get(Entries.Bytes(key)).Value is not null;
+
+    public void ExpireAfter(ulong millis)
+    {
+        Now += millis;
+        Apply(KvRequest.ExpireCommand);
+    }
+
+    public void Restart()
+    {
+        Machine.Flush();
+        Machine = new KvStateMachine(Shard.Id, Store, _limits);
+    }
+
+    public List<string> Check()
+    {
+        Machine.Flush();
+        List<string> problems = [];
+        ShardCheck.Run(Store, ShardCheckTests.Log(_last), problem => problems.Add(problem.What));
+        return problems;
+    }
+
+    public void Dispose() => Store.Dispose();
+}

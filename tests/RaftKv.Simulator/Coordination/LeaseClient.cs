@@ -1,0 +1,102 @@
+using System.Text;
+using Google.Protobuf;
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+using RaftKv.Kv;
+using RaftKv.Raft;
+
+namespace RaftKv.Simulator;
+
+/// <summary>Takes a lease, attaches keys, renews it for a while, and then revokes it or lets it run out. All along it looks at the keys.</summary>
+internal sealed class LeaseClient(World world, CoordinationOracle oracle, SplitMix random, int id)
+{
+    private const int Keys = 4;
+
+    /// <summary>A stall may put off the end of every lease of the shard; each client's lease may show one.</summary>
+    private const long GraceMicros = 4 * 3_000_000;
+
+    private readonly string _tag = $"{{lease{id}}}";
+    private List<byte[]> _keys = [];
+    private LeaseName _lease;
+    private Lifetime _life = null!;
+    private long _renewsUntil;
+    private bool _isLoose;
+    private bool _wasRenewed;
+    private bool _wasRevoked;
+
+    public void Start() => world.After(random.Below(300_000), Grant);
+
+    private void Grant()
+    {
+        if (world.IsQuiet) return;
+        _lease = LeaseName.Make(KeyHash.Of(Encoding.ASCII.GetBytes(_tag)), (ulong)world.TakeValue());
+        (long ttlMillis, long sentAt) = (1_000 + random.Below(world.Options.MaxTtlMillis), world.Now);
+        Send(new LeaseRequest([_lease], (ulong)ttlMillis).As(KvOperation.Grant), granted =>
+        {
+            _life = new Lifetime(world, $"lease {_lease.Id:x}", _lease.Home, ttlMillis, sentAt);
+            (_renewsUntil, _wasRenewed, _wasRevoked) = (world.Now + (random.Below(3) * ttlMillis * 1_500), false, false);
+            if (granted.Error is null) Attach();
+            else Start();
+        });
+    }
+
+    /// <summary>In a cluster of one shard the keys need no tag. A split may part them then.</summary>
+    private void Attach()
+    {
+        _isLoose = world.LiveMap.Current.Shards.Length == 1 && random.Chance(500_000);
+        _keys = [.. Enumerable.Range(0, Keys).Select(i => Encoding.ASCII.GetBytes($"{(_isLoose ? "loose" : _tag)}{_lease.Id:x}-{i}"))];
+        TxnRequest puts = new();
+        foreach (byte[] key in _keys) puts.Success.Add(new RequestOp { RequestPut = new() { Key = ByteString.CopyFrom(key), Lease = _lease.Id } });
+        Send(new KvRequest(KvOperation.EtcdTxn, default, puts.ToByteArray()), attached =>
+        {
+            if (attached.Error is not null) _keys.Clear();
+            oracle.Unsettled++;
+            Later();
+        });
+    }
+
+    private void Later() => world.After(random.Below(600_000), () =>
+    {
+        if (_keys.Count == 0) End();
+        else if (world.Now < _renewsUntil && !world.IsQuiet && random.Chance(500_000)) Renew();
+        else if (world.Now >= _renewsUntil && random.Chance(20_000)) Revoke();
+        else Look(_keys[(int)random.Below(_keys.Count)]);
+    });
+
+    private void End()
+    {
+        oracle.Unsettled--;
+        Start();
+    }
+
+    private void Renew()
+    {
+        (_wasRenewed, long sentAt) = (true, world.Now);
+        Send(new LeaseRequest([_lease]).As(KvOperation.Renew), answer =>
+        {
+            ulong? ttl = answer.Error is null ? LeaseAnswer.Decode(answer.Value).Leases[0].TtlMillis : null;
+            if (ttl > 0) _life.SentAt = sentAt;
+            if (ttl == 0 && !_isLoose) _life.ExpectNotEarly();
+            Later();
+        });
+    }
+
+    private void Revoke()
+    {
+        _wasRevoked = true;
+        Send(new LeaseRequest([_lease]).As(KvOperation.Revoke), _ => Later());
+    }
+
+    private void Look(byte[] key)
+    {
+        Action expectNotLate = _life.BeginLook(GraceMicros);
+        SimCall.Send(world, world.AnyNode(random), new KvRequest(KvOperation.Get, key).Encode(), KeyHash.Of(key), 2_000_000, found =>
+        {
+            if (found is { Error: null, Existed: true } && !_wasRenewed) expectNotLate();
+            if (found is { Error: null, Existed: false } && _keys.Remove(key) && !_wasRevoked) _life.ExpectNotEarly();
+            Later();
+        });
+    }
+
+    private void Send(KvRequest request, Action<KvResponse> onDone) => SimCall.SendNew(world, random, request, _lease.Home, onDone);
+}

@@ -1,0 +1,75 @@
+using Google.Protobuf;
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+using RaftKv.Kv;
+using RaftKv.Raft;
+
+namespace RaftKv.Simulator;
+
+/// <summary>
+/// A careless contender for one lock. It never renews its lease, pauses while it holds the lock, and writes with tokens that it had before.
+/// Each write stores its token, so that <see cref="CoordinationOracle"/> can tell whether it came from the holder.
+/// </summary>
+internal sealed class LockClient(World world, CoordinationOracle oracle, SplitMix random)
+{
+    public static readonly LockQueue Queue = new("{lock}queue"u8.ToArray());
+    public static readonly ByteString Guarded = ByteString.CopyFromUtf8("{lock}guarded");
+
+    private static readonly ulong s_hash = KeyHash.Of(Guarded.Span);
+
+    private LeaseName _lease;
+    private Fence? _earlier;
+
+    public void Start()
+    {
+        _lease = LeaseName.Make(s_hash, (ulong)world.TakeValue());
+        Send(new LeaseRequest([_lease], 1_000 + (ulong)random.Below(4_000)).As(KvOperation.Grant), _ => Enter());
+    }
+
+    private void Enter() => Run(Queue.Enter(_lease.Id, ByteString.Empty), (entered, _) => Look(LockQueue.PlaceOf(LockQueue.KeyIn(entered)!)));
+
+    private void Look(Fence place) => Run(Queue.Look(place), (look, revision) =>
+    {
+        if (!look.Succeeded) Start();
+        else if (LockQueue.KeyIn(look) is null) Hold(place, revision);
+        else if (random.Chance(50_000)) Run(Queue.Withdraw(place), (_, _) => Enter());
+        else Look(place);
+    });
+
+    private void Hold(Fence place, long revision)
+    {
+        oracle.ExpectHolder((long)place.Token, revision, "is given the lock");
+        Send(WriteWith(place), _ => Send(WriteWith(_earlier ?? place), _ =>
+        {
+            _earlier = place;
+            Run(LockQueue.Leave(place), (_, _) => Enter());
+        }));
+    }
+
+    private KvRequest WriteWith(Fence fence)
+    {
+        ByteString value = ByteString.CopyFromUtf8($"{fence.Token}");
+        KvRequest put = new(KvOperation.Put, Guarded.Memory, value.Memory);
+        KvRequest write = random.Below(4) switch
+        {
+            0 => new(KvOperation.Batch, default, new KvBatch(0, [new KvBatchItem(0, put)]).Encode()),
+            1 => new(KvOperation.Txn, default, new KvTxn([], [put], []).Encode()),
+            2 => new(KvOperation.EtcdTxn, default, EtcdTxn.Of(new() { RequestPut = new() { Key = Guarded, Value = value } }).ToByteArray()),
+            _ => put,
+        };
+        return write with { Fence = fence };
+    }
+
+    private void Run(TxnRequest txn, Action<TxnResponse, long> then) =>
+        Send(new KvRequest(EtcdTxn.HasWrites(txn) ? KvOperation.EtcdTxn : KvOperation.EtcdRead, default, txn.ToByteArray()), answer =>
+        {
+            if (answer.Error is null) then(TxnResponse.Parser.ParseFrom(answer.Value.Span), (long)answer.Revision);
+            else if (answer.Error.Retryable) Run(txn, then);
+            else Start();
+        });
+
+    private void Send(KvRequest request, Action<KvResponse> onDone) => world.After(random.Below(random.Chance(50_000) ? 3_000_000 : 250_000), () =>
+    {
+        if (!world.IsQuiet) SimCall.SendNew(world, random, request, s_hash, onDone);
+    });
+}

@@ -1,0 +1,42 @@
+using RaftKv.Contracts;
+using RaftKv.Kv;
+using RaftKv.MultiRaft.Ports;
+
+namespace RaftKv.Simulator;
+
+/// <content>What the shell does for watches.</content>
+internal sealed partial class SimNode
+{
+    /// <summary>Null while the process is down. Each start makes another one.</summary>
+    public WatchHub? Hub { get => IsRunning && !IsOfFirstRelease ? field : null; private set; }
+
+    private void OnWritten(WriteBatch batch) => _world.Coordination?.Versions.OnWritten(batch);
+
+    private void StartHub(Front front)
+    {
+        if (_world.Options.Watches is { } options) Hub = new WatchHub(options, front.Map, ReadForHub);
+    }
+
+    private void ReadForHub(KvRequest request, ulong hash, long timeoutMicros, Action<KvResponse> onAnswer)
+    {
+        WatchHub hub = Hub!;
+        if (!Host!.Worker.TryPost(new HubCall(request, hash, Now + timeoutMicros, Answer), 0)) Answer(KvResponse.Fail(ErrorCode.Overloaded, ""));
+
+        void Answer(KvResponse answer) => InThisLife(1 + _random.Below(20_000), () =>
+        {
+            onAnswer(answer);
+            if (hub.HasRetries) InThisLife(100_000, hub.Retry);
+        });
+
+        void InThisLife(long delay, Action action) => _world.After(delay, () =>
+        {
+            if (Hub == hub) action();
+        });
+    }
+
+    private sealed class HubCall(KvRequest request, ulong hash, long deadline, Action<KvResponse> onAnswer)
+        : KvCall(request.Encode(), request.Operation, hash, deadline)
+    {
+        protected override void OnCompleted(KvResponse response) => onAnswer(response);
+    }
+}

@@ -1,0 +1,49 @@
+using RaftKv.Raft;
+
+namespace RaftKv.Simulator;
+
+/// <summary>
+/// The time that a ttl or a lease has promised, made when that was acknowledged. It never ends early, but for the rate of the fastest clock;
+/// and in worlds that judge it, it ends within a second.
+/// </summary>
+internal sealed class Lifetime(World world, string name, ulong hash, long ttlMillis, long sentAt)
+{
+    /// <summary>How late it may end, apart from the time that its shard may have lost: <see cref="LostTimes"/>.</summary>
+    public const long LateMicros = 1_000_000;
+
+    /// <summary>
+    /// A replica may have lost its leader so long ago, count the shard's time by its own clock since, and then become the leader.
+    /// </summary>
+    private const long LongestSilenceMicros = 30_000_000;
+
+    private readonly long _toldAt = world.Now;
+    private readonly long _lostBefore = LostBy(world, hash);
+
+    public long TtlMicros => ttlMillis * 1000;
+
+    /// <summary>When the request was sent that the time counts from.</summary>
+    public long SentAt { get; set; } = sentAt;
+
+    /// <summary>A read is sent now. The result is to be called if it finds the key.</summary>
+    public Action BeginLook(long graceMicros = 0)
+    {
+        long lost = LostBy(world, hash) - _lostBefore;
+        long late = world.Now - _toldAt - ((TtlMicros + graceMicros) * 1000 / world.SlowestClockPerMille);
+        return () => Invariant.Holds(
+            !world.Options.JudgesLateness || late <= LateMicros + lost,
+            $"{name} is still there {late} µs after its ttl of {TtlMicros} µs, and its shard may have lost {lost} µs");
+    }
+
+    public void ExpectNotEarly()
+    {
+        long counted = (world.Now - SentAt) * world.FastestClockPerMille / 1000;
+        long least = TtlMicros - 1000;
+        if (counted >= least) return;
+        counted += world.ClocksApart(SentAt - LongestSilenceMicros, SentAt);
+        Invariant.Holds(counted >= least, $"{name} lived {world.Now - SentAt} µs, its ttl is {TtlMicros} µs");
+    }
+
+    public override string ToString() => name;
+
+    private static long LostBy(World world, ulong hash) => world.LostTimes.Of(world.Map.ByHash(hash).Id);
+}
