@@ -68,9 +68,9 @@ public sealed record WatchEvent(ulong Revision, bool IsDelete, ReadOnlyMemory<by
     /// <summary>About what it takes in memory.</summary>
     public int Bytes => 96 + Key.Length + Encoded.Length;
 
-    public ReadOnlySpan<byte> EncodedWith(bool previous) => previous ? Encoded.Span : Encoded.Span[..PreviousAt];
+    public ReadOnlyMemory<byte> EncodedWith(bool previous) => previous ? Encoded : Encoded[..PreviousAt];
 
-    public Event Parse(bool previous) => Event.Parser.ParseFrom(EncodedWith(previous));
+    public Event Parse(bool previous) => Event.Parser.ParseFrom(EncodedWith(previous).Span);
 }
 
 /// <summary>A shard's answer to a <see cref="ChangesRequest"/>.</summary>

@@ -45,12 +45,14 @@ public sealed class LockQueue(ReadOnlyMemory<byte> name)
         return look;
     }
 
-    /// <summary>Gives up a place that still waits; then it fails. Another call with the same lease may rely on a place that holds.</summary>
-    public TxnRequest Withdraw(Fence place)
+    /// <summary>Gives up a place, unless it holds the lock or was written since: another call with the same lease may rely on it then.</summary>
+    public TxnRequest Withdraw(KeyValue own)
     {
-        Compare isOldest = CreatedAt(_start, place.Token - 1);
+        Compare isOldest = CreatedAt(_start, (ulong)own.CreateRevision - 1);
         (isOldest.RangeEnd, isOldest.Result) = (_end, Compare.Types.CompareResult.Greater);
-        return new TxnRequest { Compare = { isOldest }, Failure = { new RequestOp { RequestTxn = Leave(place) } } };
+        TxnRequest leave = Leave(PlaceOf(own));
+        leave.Compare.Add(new Compare { Key = own.Key, Target = Compare.Types.CompareTarget.Mod, ModRevision = own.ModRevision });
+        return new TxnRequest { Compare = { isOldest }, Failure = { new RequestOp { RequestTxn = leave } } };
     }
 
     /// <summary>Answers with the holder's key, without its value, and counts all contenders.</summary>

@@ -163,7 +163,7 @@ public sealed class Front : IFront
             if (call.Misrouted is { } refusal) Complete(now, call, refusal);
             else if (now >= call.DeadlineMicros) Expire(call);
             else if (call.IsParked) Route(now, call);
-            else if (now - call.AttemptedAt >= call.RetryAfterMicros) OnSilence(now, call);
+            else if (now - call.AttemptedAt >= call.RetryAfterMicros && !call.AwaitsChange) OnSilence(now, call);
         }
 
         _active.RemoveAll(call =>
@@ -287,7 +287,7 @@ public sealed class Front : IFront
     /// <summary>Once for each forward. A call that waits on must not undo what other calls have learned of the leader since.</summary>
     private void ForgetHint(KvCall call)
     {
-        if (call.ForwardNumber == 0 || call.IsHintForgotten) return;
+        if (call.ForwardNumber == 0 || call.IsHintForgotten || call.AwaitsChange) return;
         call.IsHintForgotten = true;
         _leaders.Forget(call.Group, call.ForwardedTo);
     }

@@ -40,6 +40,9 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>Any replica may serve it, as it is.</summary>
     public bool IsStaleRead => Consistency == KvConsistency.Stale;
 
+    /// <summary>A replica keeps it until something changes, so silence says nothing about that replica.</summary>
+    internal bool AwaitsChange => IsStaleRead && Operation == KvOperation.Changes;
+
     /// <summary>The key's hash.</summary>
     public ulong Hash { get; } = hash;
 

@@ -14,6 +14,15 @@ public static class EtcdWire
         Put(ref room, field, message);
     }
 
+    /// <summary>What <see cref="WriteField"/> writes before a message of this length.</summary>
+    public static byte[] HeadOf(int field, int length)
+    {
+        byte[] head = new byte[SizeOf((ulong)length)];
+        Span<byte> room = head;
+        Put(ref room, field, WireFormat.WireType.LengthDelimited, (ulong)length);
+        return head;
+    }
+
     /// <summary>Writes a <c>KeyValue</c> as that field of the message around it.</summary>
     internal static void WriteRow(ByteWriter writer, int field, ReadOnlySpan<byte> key, in KeyVersion version, ReadOnlySpan<byte> value)
     {

@@ -20,7 +20,7 @@ public sealed partial class KvStateMachine
 
     /// <inheritdoc/>
     public ulong? NextDeadlineMillis =>
-        Earlier(Earlier(_recordDeadlines.NextMillis, _dedupDeadlines.NextMillis), Earlier(_ttlDeadlines.NextMillis, _leases.NextMillis));
+        Earlier(Earlier(_recordDeadlines.NextMillis, _dedupDeadlines.NextMillis), Earlier(_ttlDeadlines.NextMillis, _leases.NextMillis(_meta)));
 
     /// <inheritdoc/>
     public ReadOnlyMemory<byte> DeadlineCommand => KvRequest.ExpireCommand;
@@ -45,7 +45,7 @@ public sealed partial class KvStateMachine
     /// <summary>Removes what shard time has passed. The store holds everything written before this entry.</summary>
     private void Expire(ulong revisionFloor)
     {
-        foreach (long lease in _leases.TakeDue(_meta.ShardTimeMillis)) EndLease(lease, revisionFloor);
+        foreach (long lease in _leases.TakeDue(_meta.ShardTimeMillis, _meta.AppliedTerm)) EndLease(lease, revisionFloor);
         foreach (var (row, value) in _recordDeadlines.Passed(_store, _meta.ShardTimeMillis, MaxExpiredPerEntry)) ExpireRecord(row, value);
         foreach (var (row, _) in _dedupDeadlines.Passed(_store, _meta.ShardTimeMillis, MaxExpiredPerEntry)) ExpireOldRecord(row);
         foreach (var (row, _) in _ttlDeadlines.Passed(_store, _meta.ShardTimeMillis, MaxExpiredPerEntry))

@@ -39,6 +39,7 @@ public sealed partial class KvStateMachine
     {
         LeaseRequest asked = LeaseRequest.Decode(request);
         if (asked.Leases.Any(lease => !_meta.Range.Contains(lease.Home))) return RefusedEtcd(ErrorCode.WrongShard);
+        if (RefusalOf(request.Fence) is { } fenced) return RefusedEtcd(fenced);
         return request.Operation switch
         {
             KvOperation.Grant => Grant(asked.Leases[0], asked.TtlMillis),
@@ -53,7 +54,7 @@ public sealed partial class KvStateMachine
         if (_leases.Find(name.Id) is not null) return RefusedEtcd(ErrorCode.LeaseExists);
         if (_leases.Count >= _limits.MaxLeasesPerShard)
             return RefusedEtcd(ErrorCode.TooManyLeases, new LimitExceeded(_limits.MaxLeasesPerShard, _leases.Count));
-        _leases.Set(name.Id, new LeaseRow(name.Home, ttlMillis, _meta.ShardTimeMillis + ttlMillis, 0, false));
+        _leases.Add(name.Id, new LeaseRow(name.Home, ttlMillis, _meta.ShardTimeMillis + ttlMillis, 0, false), _meta.AppliedTerm);
         return Told(null);
     }
 

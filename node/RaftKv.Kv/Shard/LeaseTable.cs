@@ -1,5 +1,6 @@
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
@@ -31,15 +32,15 @@ internal readonly record struct LeaseRow(ulong Home, ulong TtlMillis, ulong Dead
 /// A shard's leases, and when they end. All are in memory, and each change goes to the batch as well: so a renewal costs one row and no
 /// read. Owned by APPLY.
 /// </summary>
-/// <remarks><code>pause row: no lease ends before ms u64 | is grace u8</code></remarks>
+/// <remarks><code>pause row: no lease ends before ms u64 | is grace u8 | term u64</code></remarks>
 internal sealed class LeaseTable
 {
-    public const int PauseRowBytes = 9;
+    public const int PauseRowBytes = 17;
 
     /// <summary>An expiry that comes so late shows that the shard took no entries meanwhile, so nobody could renew.</summary>
     private const ulong StallMillis = 500;
 
-    /// <summary>Holders then get this time to renew, once.</summary>
+    /// <summary>After that, and after a change of leader, holders get this time to renew. It is not extended for one that is due.</summary>
     private const ulong GraceMillis = 3_000;
 
     // One entry ends this many leases, or fewer with this many keys, and the next one follows after the pause.
@@ -52,7 +53,7 @@ internal sealed class LeaseTable
     private readonly WriteBatch _batch;
     private readonly ByteWriter _key = new();
     private readonly ByteWriter _value = new();
-    private (ulong UntilMillis, bool IsGrace) _pause;
+    private (ulong UntilMillis, bool IsGrace, Term Term) _pause;
 
     /// <summary>Throws <see cref="StoreDamagedException"/> for a row that does not parse.</summary>
     public LeaseTable(IOrderedStore store, WriteBatch batch)
@@ -61,7 +62,7 @@ internal sealed class LeaseTable
         if (store.Get(RowLayout.LeasePauseKey) is { } pause)
         {
             ByteReader reader = new(Whole(pause, PauseRowBytes));
-            _pause = (reader.U64(), reader.U8() != 0);
+            _pause = (reader.U64(), reader.U8() != 0, new Term(reader.U64()));
         }
 
         using IOrderedCursor cursor = store.OpenCursor([RowLayout.LeaseTag + 1]);
@@ -72,9 +73,18 @@ internal sealed class LeaseTable
     public int Count => _leases.Count;
 
     /// <summary>When <see cref="TakeDue"/> has something to do, in shard time.</summary>
-    public ulong? NextMillis => _leases.Count == 0 ? null : Math.Max(_byDeadline.Min.DeadlineMillis, _pause.UntilMillis);
+    public ulong? NextMillis(in ShardMeta meta) =>
+        _leases.Count == 0 ? null : _pause.Term != meta.AppliedTerm ? meta.ShardTimeMillis : DueMillis;
+
+    private ulong DueMillis => Math.Max(_byDeadline.Min.DeadlineMillis, _pause.UntilMillis);
 
     public LeaseRow? Find(long id) => _leases.TryGetValue(id, out LeaseRow lease) ? lease : null;
+
+    public void Add(long id, in LeaseRow lease, Term term)
+    {
+        if (_leases.Count == 0) Pause(0, isGrace: false, term);
+        Set(id, lease);
+    }
 
     public void Set(long id, in LeaseRow lease)
     {
@@ -83,7 +93,7 @@ internal sealed class LeaseTable
 #endif
         Keep(id, lease);
 #if MUTANTS
-        if (isRenewal && Raft.Mutants.On(Raft.Mutant.RenewalNotStored)) return;
+        if (isRenewal && Mutants.On(Mutant.RenewalNotStored)) return;
 #endif
         _value.Clear();
         lease.Write(_value);
@@ -98,26 +108,27 @@ internal sealed class LeaseTable
     }
 
     /// <summary>The leases that the entry with this stamp ends. The caller removes them.</summary>
-    public List<long> TakeDue(ulong nowMillis)
+    public List<long> TakeDue(ulong nowMillis, Term term)
     {
         List<long> due = [];
-        if (NextMillis is not { } next || next > nowMillis) return due;
-        bool hadGrace = _pause.IsGrace && next == _pause.UntilMillis;
-        if (nowMillis - next >= StallMillis && !hadGrace)
-        {
-            Pause(nowMillis + GraceMillis, isGrace: true);
-            return due;
-        }
+        if (_leases.Count == 0) return due;
+        bool hadGrace = _pause.IsGrace && DueMillis == _pause.UntilMillis;
+        if (!hadGrace && (term != _pause.Term || DueMillis + StallMillis <= nowMillis)) Pause(nowMillis + GraceMillis, isGrace: true, term);
+        else if (term != _pause.Term) Pause(_pause.UntilMillis, isGrace: true, term);
+        if (DueMillis > nowMillis) return due;
 
+        // A lease that has become due since the last grace may get its own, if this entry is late.
+        ulong last = hadGrace ? _pause.UntilMillis : nowMillis;
         long keys = 0;
         foreach (var (deadline, id) in _byDeadline)
         {
-            if (deadline > nowMillis || due.Count == MaxEndedLeases || keys >= MaxEndedKeys) break;
+            if (deadline > last || due.Count == MaxEndedLeases || keys >= MaxEndedKeys) break;
             due.Add(id);
             keys += _leases[id].Keys;
         }
 
-        Pause(nowMillis + PauseMillis, isGrace: false);
+        bool isLate = last + StallMillis <= nowMillis;
+        Pause(nowMillis + (isLate ? GraceMillis : PauseMillis), isLate, term);
         return due;
     }
 
@@ -128,12 +139,13 @@ internal sealed class LeaseTable
         _byDeadline.Add((lease.DeadlineMillis, id));
     }
 
-    private void Pause(ulong untilMillis, bool isGrace)
+    private void Pause(ulong untilMillis, bool isGrace, Term term)
     {
-        _pause = (untilMillis, isGrace);
+        _pause = (untilMillis, isGrace, term);
         _value.Clear();
         _value.U64(untilMillis);
         _value.U8(isGrace ? (byte)1 : (byte)0);
+        _value.U64(term.Value);
         _batch.Put(RowLayout.LeasePauseKey, _value.Written);
     }
 

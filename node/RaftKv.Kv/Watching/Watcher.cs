@@ -9,6 +9,9 @@ internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, Sha
     /// <summary>Recent events that a watcher which is behind looks at in one turn.</summary>
     private const int MaxSteps = 10_000;
 
+    /// <summary>The numbers take room too, in each watcher of a stream that is not read.</summary>
+    private const int MaxQueued = 512;
+
     private Queue<long>? _queue;
     private long _queuedBytes;
     private ulong _next = start;
@@ -57,7 +60,7 @@ internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, Sha
 #if MUTANTS
         if (Raft.Mutants.On(Raft.Mutant.WatchDropsOnOverflow) && _queuedBytes > stream.Options.QueueBytes) _next = change.Revision;
 #endif
-        if (_queuedBytes > stream.Options.QueueBytes) FallBehind();
+        if (_queuedBytes > stream.Options.QueueBytes || _queue.Count == MaxQueued) FallBehind();
         else Wake();
     }
 

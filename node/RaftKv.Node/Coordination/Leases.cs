@@ -33,8 +33,8 @@ internal sealed class Leases(Door door, LiveMap map)
         }
     }
 
-    public Task<KvResponse> RevokeAsync(LeaseName lease, long deadline) =>
-        door.AskAsync(new LeaseRequest([lease]).As(KvOperation.Revoke), lease.Home, deadline);
+    public Task<KvResponse> RevokeAsync(LeaseName lease, Fence? fence, long deadline) =>
+        door.AskAsync(new LeaseRequest([lease]).As(KvOperation.Revoke) with { Fence = fence }, lease.Home, deadline);
 
     /// <summary>The caller disposes of it when the keys are sent.</summary>
     public PendingCall BeginRead(LeaseName lease, bool wantsKeys, long deadline) =>

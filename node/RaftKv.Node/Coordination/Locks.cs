@@ -11,6 +11,9 @@ namespace RaftKv.Node.Coordination;
 /// <summary>Who holds a lock or leads an election, how many wait behind it, and in which state that was so.</summary>
 internal sealed record Holding(KeyValue? Holder, long Waiting, ResponseHeader At);
 
+/// <param name="Fence">Of another lock, without which it takes no place.</param>
+internal sealed record Contender(LockQueue Queue, long Lease, ByteString Value, Fence? Fence);
+
 /// <summary>
 /// Locks and elections for both APIs: it runs the transactions of a <see cref="LockQueue"/>, and waits between them. An election is a lock
 /// whose holder has a value. Every method throws <see cref="ApiException"/>.
@@ -19,6 +22,8 @@ internal sealed class Locks(Door door, LiveMap map, Watches watches)
 {
     /// <summary>A slash, a sign and 16 digits.</summary>
     private const int SuffixBytes = 18;
+
+    private static readonly TimeSpan s_withdrawalWait = TimeSpan.FromSeconds(5);
 
     private long Deadline => Door.DeadlineIn(door.Limits.DefaultDeadlineMillis);
 
@@ -38,11 +43,10 @@ internal sealed class Locks(Door door, LiveMap map, Watches watches)
     /// <summary>Waits until the lease holds the lock. A call that fails or is cancelled while it waits gives up its place.</summary>
     /// <param name="wait">For others to let go; may be infinite.</param>
     /// <param name="deadline">For taking a place.</param>
-    public async Task<Holding> AcquireAsync(LockQueue queue, long lease, ByteString value, TimeSpan wait, long deadline, CancellationToken gone)
+    public async Task<Holding> AcquireAsync(Contender contender, TimeSpan wait, long deadline, CancellationToken gone)
     {
-        ulong hash = queue.Keys.Hashes.Start;
-        KeyValue own = LockQueue.KeyIn(await RepeatAsync(queue.Enter(lease, value), hash, deadline))!;
-        own.Value = value;
+        LockQueue queue = contender.Queue;
+        KeyValue own = await EnterAsync(contender, deadline, gone);
         Fence place = LockQueue.PlaceOf(own);
         using CancellationTokenSource patience = CancellationTokenSource.CreateLinkedTokenSource(gone);
         patience.CancelAfter(wait);
@@ -53,14 +57,16 @@ internal sealed class Locks(Door door, LiveMap map, Watches watches)
         }
         catch (Exception reason) when (reason is OperationCanceledException or ApiException)
         {
-            await RepeatAsync(queue.Withdraw(place), hash, Deadline);
+            Task<TxnResponse> withdrawal = WithdrawAsync(queue, own);
+            await ((Task)withdrawal).WaitAsync(s_withdrawalWait, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             gone.ThrowIfCancellationRequested();
-            look = await RepeatAsync(queue.Look(place), hash, Deadline); // Its turn may have come just before.
+            if (!withdrawal.IsCompleted) throw new ApiException(ErrorCode.OutcomeUnknown, "its place may remain: release the lock, or revoke the lease");
+            look = await withdrawal;
             if (!look.Succeeded && reason is ApiException) throw;
-            if (!look.Succeeded) throw await HeldByOtherAsync(queue);
+            if (!look.Succeeded || LockQueue.KeyIn(look) is not null) throw await HeldByOtherAsync(queue);
         }
 
-        if (look.Succeeded && LockQueue.KeyIn(look) is null) return new Holding(own, look.Responses[0].ResponseRange.Count - 1, look.Header);
+        if (look.Succeeded) return new Holding(own, look.Responses[0].ResponseRange.Count - 1, look.Header);
         throw new ApiException(ErrorCode.PlaceLost, $"the key {ApiResponse.Show(place.Key.Span)} is gone: its lease has ended, or it was released");
     }
 
@@ -96,29 +102,60 @@ internal sealed class Locks(Door door, LiveMap map, Watches watches)
     }
 
     /// <summary>The header of the answer has the revision and the term.</summary>
-    public async Task<TxnResponse> RunAsync(TxnRequest txn, ulong hash, long deadline)
+    public async Task<TxnResponse> RunAsync(TxnRequest txn, ulong hash, long deadline, Fence? fence = null)
     {
         KvOperation operation = EtcdTxn.HasWrites(txn) ? KvOperation.EtcdTxn : KvOperation.EtcdRead;
-        KvResponse answer = await door.AskAsync(new KvRequest(operation, default, txn.ToByteArray()), hash, deadline);
+        KvResponse answer = await door.AskAsync(new KvRequest(operation, default, txn.ToByteArray()) { Fence = fence }, hash, deadline);
         TxnResponse response = TxnResponse.Parser.ParseFrom(answer.Value.Span);
         response.Header = new ResponseHeader { Revision = (long)answer.Revision, RaftTerm = answer.Term.Value };
         return response;
     }
 
-    /// <summary>For a transaction that does no harm if it is applied twice.</summary>
-    private async Task<TxnResponse> RepeatAsync(TxnRequest txn, ulong hash, long deadline)
+    private async Task<KeyValue> EnterAsync(Contender contender, long deadline, CancellationToken gone)
     {
+        var (queue, lease, value, fence) = contender;
+        ulong hash = queue.Keys.Hashes.Start;
         for (ApiException? unknown = null; ;)
         {
             try
             {
-                return await RunAsync(txn, hash, deadline);
+                TxnResponse entered = await RunAsync(queue.Enter(lease, value), hash, deadline, fence);
+                KeyValue own = new(LockQueue.KeyIn(entered)) { Value = value };
+
+                // An earlier call has taken the place, and its client has lost the connection. A write keeps that call from withdrawing it.
+                Fence place = LockQueue.PlaceOf(own);
+                if (entered.Succeeded && LockQueue.KeyIn(await RunAsync(queue.Look(place), hash, deadline)) is not null)
+                    own.ModRevision = (await RunAsync(LockQueue.Proclaim(place, value), hash, deadline)).Header.Revision;
+                return own;
             }
             catch (ApiException problem) when (problem.Error.Retryable && problem.Error != ErrorCode.OutOfSpace)
             {
                 if (problem.Error == ErrorCode.OutcomeUnknown) unknown = problem;
                 if (BootClock.NowMicros >= deadline) throw unknown ?? problem;
+                await Task.Delay(Watches.RetryPause, gone);
+            }
+        }
+    }
+
+    /// <summary>It outlasts a time without a leader. It returns a look from afterwards, because the turn may have come just before.</summary>
+    private async Task<TxnResponse> WithdrawAsync(LockQueue queue, KeyValue own)
+    {
+        ulong hash = KeyHash.Of(own.Key.Span);
+        while (true)
+        {
+            try
+            {
+                await RunAsync(queue.Withdraw(own), hash, Deadline);
+                return await RunAsync(queue.Look(LockQueue.PlaceOf(own)), hash, Deadline);
+            }
+            catch (ApiException problem) when (problem.Error.Retryable)
+            {
                 await Task.Delay(Watches.RetryPause);
+            }
+            catch (ApiException problem) when (problem.Error == ErrorCode.BatchTooLarge && own.Version == 1)
+            {
+                await RunAsync(LockQueue.Leave(LockQueue.PlaceOf(own)), hash, Deadline); // So many keys have the name that no look can succeed.
+                throw;
             }
         }
     }

@@ -14,6 +14,7 @@ internal sealed class Renewals(Door door, LiveMap map)
 
     private readonly Lock _lock = new();
     private readonly Dictionary<ulong, RenewalBatch> _byShard = [];
+    private readonly Dictionary<ulong, Task> _lastSent = [];
     private bool _isSending;
 
     public Renewal Begin(LeaseName lease)
@@ -23,10 +24,23 @@ internal sealed class Renewals(Door door, LiveMap map)
         {
             if (!_byShard.TryGetValue(shard, out RenewalBatch? batch)) _byShard[shard] = batch = new RenewalBatch();
             batch.Leases.Add(lease);
-            if (batch.Leases.Count == LeaseRequest.MaxLeases && _byShard.Remove(shard)) _ = SendAsync(batch);
+            if (batch.Leases.Count == LeaseRequest.MaxLeases && _byShard.Remove(shard)) Send(shard, batch);
             if (!_isSending) _ = Task.Run(SendAllAsync);
             _isSending = true;
             return new Renewal(batch, batch.Leases.Count - 1);
+        }
+    }
+
+    /// <summary>The lease's ttl in seconds, or 0 if it is gone. Throws <see cref="ApiException"/>.</summary>
+    public async Task<long> RenewAsync(LeaseName lease, CancellationToken cancellation)
+    {
+        while (true)
+        {
+            Renewal renewal = Begin(lease);
+            KvResponse answer = await renewal.Batch.Answer.Task.WaitAsync(cancellation);
+            if (answer.Error == ErrorCode.WrongShard) continue; // A split has parted the batch. The map shows that by now.
+            Door.Checked(answer);
+            return renewal.TtlSeconds;
         }
     }
 
@@ -37,10 +51,10 @@ internal sealed class Renewals(Door door, LiveMap map)
             int count = 0;
             lock (_lock)
             {
-                foreach (RenewalBatch batch in _byShard.Values)
+                foreach (var (shard, batch) in _byShard)
                 {
                     count += batch.Leases.Count;
-                    _ = SendAsync(batch);
+                    Send(shard, batch);
                 }
 
                 _byShard.Clear();
@@ -52,16 +66,16 @@ internal sealed class Renewals(Door door, LiveMap map)
         }
     }
 
-    private async Task SendAsync(RenewalBatch batch)
+    /// <summary>Under the lock. The batches of a shard are answered in the order in which they were sent.</summary>
+    private void Send(ulong shard, RenewalBatch batch) => _lastSent[shard] = SendAsync(batch, _lastSent.GetValueOrDefault(shard, Task.CompletedTask));
+
+    private async Task SendAsync(RenewalBatch batch, Task earlier)
     {
         byte[] request = new LeaseRequest(batch.Leases).As(KvOperation.Renew).Encode();
         long deadline = Door.DeadlineIn(door.Limits.DefaultDeadlineMillis);
         KvResponse answer = await door.CallAsync(request, KvOperation.Renew, batch.Leases[0].Home, deadline);
         if (answer.Error is null) batch.States = LeaseAnswer.Decode(answer.Value).Leases;
-
-        // A split has parted them. The map shows that by now.
-        bool isParted = answer.Error == ErrorCode.WrongShard && batch.Leases.DistinctBy(lease => map.Current.ByHash(lease.Home).Id).Count() > 1;
-        if (isParted) batch.Repeated = await Task.Run(() => batch.Leases.ConvertAll(Begin));
+        await earlier;
         batch.Answer.SetResult(answer);
     }
 }
@@ -74,8 +88,6 @@ internal sealed class RenewalBatch
     public TaskCompletionSource<KvResponse> Answer { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     public IReadOnlyList<LeaseState> States { get; set; } = [];
-
-    public List<Renewal>? Repeated { get; set; }
 }
 
 /// <summary>A renewal under way.</summary>
@@ -83,11 +95,6 @@ internal readonly record struct Renewal(RenewalBatch Batch, int Position)
 {
     public LeaseName Lease => Batch.Leases[Position];
 
-    /// <summary>The answer may be an error. Without one, 0 seconds mean that the lease is gone.</summary>
-    public async ValueTask<(long TtlSeconds, KvResponse Answer)> EndAsync(CancellationToken cancellation)
-    {
-        KvResponse answer = await Batch.Answer.Task.WaitAsync(cancellation);
-        if (Batch.Repeated is { } repeated) return await repeated[Position].EndAsync(cancellation);
-        return (answer.Error is null ? (long)Batch.States[Position].TtlMillis / 1000 : 0, answer);
-    }
+    /// <summary>When its batch was answered without an error. 0: the lease is gone.</summary>
+    public long TtlSeconds => (long)Batch.States[Position].TtlMillis / 1000;
 }

@@ -30,6 +30,7 @@ internal abstract class EtcdAnswers(HttpResponse response)
 internal sealed class GrpcAnswers(HttpResponse response) : EtcdAnswers(response)
 {
     private const int PrefixBytes = 5;
+    private const int FlushBytes = 256 * 1024;
 
     /// <summary>A buffer of the server. Asked for more at once, it would allocate.</summary>
     private const int BufferBytes = 4096;
@@ -47,8 +48,11 @@ internal sealed class GrpcAnswers(HttpResponse response) : EtcdAnswers(response)
         Begin(message, moreFields.Count == 0 ? 0 : moreFields.Sum(static piece => piece.Length));
         for (int i = 0; i < moreFields.Count; i++)
         {
-            if (i > 0) await FlushAsync(gone);
-            Response.BodyWriter.Write(moreFields[i].Span);
+            for (int at = 0; at < moreFields[i].Length; at += FlushBytes)
+            {
+                if (Response.BodyWriter.UnflushedBytes >= FlushBytes) await FlushAsync(gone);
+                Response.BodyWriter.Write(moreFields[i].Span.Slice(at, Math.Min(FlushBytes, moreFields[i].Length - at)));
+            }
         }
     }
 

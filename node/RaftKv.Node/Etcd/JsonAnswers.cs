@@ -27,8 +27,13 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
 
     public override Task WriteWholeAsync(IMessage message, IReadOnlyList<ReadOnlyMemory<byte>> moreFields, CancellationToken gone)
     {
-        foreach (ReadOnlyMemory<byte> piece in moreFields) message.MergeFrom(piece.Span);
-        return ApiResponse.WriteBytesAsync(Response.HttpContext, Encoding.UTF8.GetBytes(s_formatter.Format(message)), ContentType);
+        ArrayBufferWriter<byte> fields = new();
+        foreach (ReadOnlyMemory<byte> piece in moreFields) fields.Write(piece.Span);
+        message.MergeFrom(fields.WrittenSpan);
+        string json = s_formatter.Format(message);
+        if (!Response.HasStarted) return ApiResponse.WriteBytesAsync(Response.HttpContext, Encoding.UTF8.GetBytes(json), ContentType);
+        WriteLine("result", json);
+        return Task.CompletedTask;
     }
 
     public void WriteLine(string member, string json) => Response.BodyWriter.Write(Encoding.UTF8.GetBytes($"{{\"{member}\":{json}}}\n"));

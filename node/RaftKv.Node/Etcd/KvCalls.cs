@@ -3,7 +3,6 @@ using Grpc.Core;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
-using RaftKv.MultiRaft.Wire;
 using RaftKv.Node.Native;
 
 namespace RaftKv.Node.Etcd;
@@ -55,13 +54,12 @@ internal sealed class KvCalls(EtcdDoor door)
     private async Task<RangeResponse> StreamRowsAsync(RangeRequest request, EtcdAnswers answers, EtcdCall call)
     {
         using RangeReader reader = new(door, request, call);
-        for (ByteWriter field = new(); reader.WantsMore; reader.GiveBack())
+        for (; reader.WantsMore; reader.GiveBack())
         {
             call.ThrowIfStopping();
             if ((await reader.ReadAsync()).Rows is not { IsEmpty: false } rows) continue;
-            field.Clear();
-            EtcdWire.WriteField(field, RangeStreamResponse.RangeResponseFieldNumber, rows.Span);
-            await answers.WriteWholeAsync(new RangeStreamResponse(), [field.WrittenMemory], call.Gone);
+            byte[] head = EtcdWire.HeadOf(RangeStreamResponse.RangeResponseFieldNumber, rows.Length);
+            await answers.WriteWholeAsync(new RangeStreamResponse(), [head, rows], call.Gone);
             await answers.FlushAsync(call.Gone);
         }
 

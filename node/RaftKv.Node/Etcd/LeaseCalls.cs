@@ -1,4 +1,3 @@
-using System.Threading.Channels;
 using Google.Protobuf;
 using Grpc.Core;
 using RaftKv.Contracts;
@@ -12,9 +11,6 @@ namespace RaftKv.Node.Etcd;
 /// <summary>etcd's Lease service.</summary>
 internal sealed class LeaseCalls(EtcdDoor door, Leases leases, Renewals renewals)
 {
-    /// <summary>Renewals of one stream that wait for their answers. Then it is not read on.</summary>
-    private const int MaxUnanswered = 4_096;
-
     public async Task<LeaseGrantResponse> GrantAsync(LeaseGrantRequest request, EtcdCall call)
     {
         if (request.TTL > LeaseRequest.MaxTtlSeconds) throw new RpcException(EtcdError.TtlTooLarge);
@@ -24,7 +20,7 @@ internal sealed class LeaseCalls(EtcdDoor door, Leases leases, Renewals renewals
 
     public async Task<LeaseRevokeResponse> RevokeAsync(LeaseRevokeRequest request, EtcdCall call)
     {
-        KvResponse answer = await leases.RevokeAsync(LeaseName.Of(request.ID, call.TagHash), call.Deadline).WaitAsync(call.Gone);
+        KvResponse answer = await leases.RevokeAsync(LeaseName.Of(request.ID, call.TagHash), call.ReadFence(), call.Deadline).WaitAsync(call.Gone);
         return new LeaseRevokeResponse { Header = door.HeaderOf(answer, answer.Revision) };
     }
 
@@ -55,46 +51,9 @@ internal sealed class LeaseCalls(EtcdDoor door, Leases leases, Renewals renewals
         return response;
     }
 
-    /// <summary>Renews without waiting for earlier renewals, and answers in the order of the requests.</summary>
-    public Task KeepAliveAsync(IAsyncEnumerable<LeaseKeepAliveRequest> requests, EtcdAnswers answers, EtcdCall call)
+    public async Task KeepAliveAsync(IAsyncEnumerable<LeaseKeepAliveRequest> requests, EtcdAnswers answers, EtcdCall call)
     {
-        Channel<Renewal> unanswered = Channel.CreateBounded<Renewal>(MaxUnanswered);
-        return Duplex.RunAsync(call, ReceiveAsync, SendAsync);
-
-        async Task ReceiveAsync(CancellationToken end)
-        {
-            ulong? tag = call.TagHash;
-            await foreach (LeaseKeepAliveRequest request in requests.WithCancellation(end))
-                await unanswered.Writer.WriteAsync(renewals.Begin(LeaseName.Of(request.ID, tag)), end);
-            unanswered.Writer.Complete();
-        }
-
-        async Task SendAsync(CancellationToken end)
-        {
-            for (List<Renewal> open = []; open.Count > 0 || await unanswered.Reader.WaitToReadAsync(end);)
-            {
-                while (open.Count < MaxUnanswered && unanswered.Reader.TryRead(out Renewal next)) open.Add(next);
-                open = await AnswerAsync(open, answers, call, end);
-            }
-        }
-    }
-
-    /// <summary>Returns those that had to be begun again: as in etcd, a renewal waits for a leader.</summary>
-    private async Task<List<Renewal>> AnswerAsync(List<Renewal> open, EtcdAnswers answers, EtcdCall call, CancellationToken end)
-    {
-        await answers.StartAsync();
-        List<LeaseName> failed = [];
-        foreach (Renewal renewal in open)
-        {
-            if (!renewal.Batch.Answer.Task.IsCompleted) await answers.FlushAsync(end);
-            var (ttl, answer) = await renewal.EndAsync(end);
-            if (answer.Error is { } error) call.ThrowUnlessPatient(error);
-            if (answer.Error is not null) failed.Add(renewal.Lease);
-            else answers.Write(new LeaseKeepAliveResponse { Header = door.HeaderOf(answer, answer.Revision), ID = renewal.Lease.Id, TTL = ttl });
-        }
-
-        await answers.FlushAsync(end);
-        if (failed.Count > 0) await Task.Delay(Watches.RetryPause, end);
-        return failed.ConvertAll(renewals.Begin);
+        using KeepAliveCall stream = new(door, renewals, answers, call);
+        await stream.RunAsync(requests);
     }
 }

@@ -60,7 +60,7 @@ internal sealed class LockCalls(EtcdDoor door, Locks locks, Leases leases, KvCal
         LockQueue queue = locks.QueueOf(name.Memory);
         if (lease == 0) lease = (await leases.GrantAsync(0, queue.Keys.Hash, DefaultTtlSeconds, call.Deadline)).Id;
         using CancellationTokenSource end = call.UntilGoneOrStopping();
-        Holding held = await locks.AcquireAsync(queue, lease, value, Timeout.InfiniteTimeSpan, call.Deadline, end.Token);
+        Holding held = await locks.AcquireAsync(new(queue, lease, value, call.ReadFence()), Timeout.InfiniteTimeSpan, call.Deadline, end.Token);
         if (!call.Http.Response.HasStarted) call.Http.Response.Headers[LeaseText.FenceHeader] = LeaseText.Of(LockQueue.PlaceOf(held.Holder!));
         return held;
     }

@@ -12,6 +12,8 @@ namespace RaftKv.Node.Etcd;
 /// <summary>One stream of etcd's Watch service. It answers requests in their order, and goes on when the client sends no more.</summary>
 internal sealed class WatchCall(EtcdDoor door, Watches watches, EtcdAnswers answers, EtcdCall call) : IDisposable
 {
+    private const int MaxCopiedBytes = 256 * Limits.Kibi;
+
     private static readonly TimeSpan s_progressInterval = TimeSpan.FromSeconds(5);
 
     [ThreadStatic]
@@ -49,17 +51,19 @@ internal sealed class WatchCall(EtcdDoor door, Watches watches, EtcdAnswers answ
 
     private async Task SendAsync(CancellationToken end)
     {
-        Action sendNotes = () => _subscription.Take().ForEach(Send);
-        while (await _subscription.WaitAsync(end)) await InTurnAsync(sendNotes, end);
+        while (await _subscription.WaitAsync(end)) await InTurnAsync(null, end);
     }
 
-    private async ValueTask InTurnAsync(Action write, CancellationToken end)
+    /// <param name="answer">Null: the notes are sent.</param>
+    private async ValueTask InTurnAsync(Action? answer, CancellationToken end)
     {
         await _turn.WaitAsync(end);
         try
         {
             await answers.StartAsync();
-            write();
+            answer?.Invoke();
+            foreach (WatchNote note in answer is null ? _subscription.Take() : [])
+                if (!TrySendSmall(note)) await SendLargeAsync(note, end);
             await answers.FlushAsync(end);
         }
         finally
@@ -153,28 +157,45 @@ internal sealed class WatchCall(EtcdDoor door, Watches watches, EtcdAnswers answ
         }
     }
 
-    /// <summary>The header has the revision of the last event, because some clients resume behind that of the header.</summary>
-    private void Send(WatchNote note)
+    private bool TrySendSmall(WatchNote note)
     {
-        WatchResponse response = new() { Header = door.Header(_term, note.Revision), WatchId = note.Id };
-        if (note.End is { } end) SetEnd(response, end);
-        ByteWriter events = t_events ?? new ByteWriter();
+        ByteWriter events = t_events ??= new ByteWriter();
         events.Clear();
         for (int i = 0; i < note.Events.Count; i++)
         {
-            ReadOnlySpan<byte> change = note.Events[i].EncodedWith(note.WantsPrevious);
-            if (i > 0 && events.Length + change.Length > EtcdDoor.MaxRequestBytes && _fragmenting.Contains(note.Id))
-            {
-                answers.Write(new WatchResponse(response) { Fragment = true }, events.Written);
-                events.Clear();
-            }
-
+            ReadOnlySpan<byte> change = note.Events[i].EncodedWith(note.WantsPrevious).Span;
+            if (events.Length + change.Length > MaxCopiedBytes) return false;
             EtcdWire.WriteField(events, WatchResponse.EventsFieldNumber, change);
         }
 
+        WatchResponse response = ResponseOf(note, isFragment: false);
+        if (note.End is { } end) SetEnd(response, end);
         answers.Write(response, events.Written);
-        t_events = events.Length <= Limits.Mebi ? events : null;
+        return true;
     }
+
+    /// <summary>All streams send from the same bytes, each as fast as its client reads.</summary>
+    private async Task SendLargeAsync(WatchNote note, CancellationToken end)
+    {
+        (List<ReadOnlyMemory<byte>> pieces, long bytes) = ([], 0);
+        foreach (ReadOnlyMemory<byte> change in note.Events.Select(change => change.EncodedWith(note.WantsPrevious)))
+        {
+            if (bytes > 0 && bytes + change.Length > EtcdDoor.MaxRequestBytes && _fragmenting.Contains(note.Id))
+            {
+                await answers.WriteWholeAsync(ResponseOf(note, isFragment: true), pieces, end);
+                (pieces, bytes) = ([], 0);
+            }
+
+            pieces.AddRange(EtcdWire.HeadOf(WatchResponse.EventsFieldNumber, change.Length), change);
+            bytes += pieces[^2].Length + change.Length;
+        }
+
+        await answers.WriteWholeAsync(ResponseOf(note, isFragment: false), pieces, end);
+    }
+
+    /// <summary>The header has the revision of the last event, because some clients resume behind that of the header.</summary>
+    private WatchResponse ResponseOf(WatchNote note, bool isFragment) =>
+        new() { Header = door.Header(_term, note.Revision), WatchId = note.Id, Fragment = isFragment };
 
     private void SetEnd(WatchResponse response, WatchEnd end)
     {

@@ -27,8 +27,7 @@ internal sealed class LeaseEndpoint(Door door, BodyReader bodies, Leases leases,
         using CancellationTokenSource timeout = new(KvParameters.ReadTimeoutMillis(http.Request.Headers, door.Limits));
         try
         {
-            var (ttl, answer) = await renewals.Begin(lease).EndAsync(timeout.Token);
-            Door.Checked(answer);
+            long ttl = await renewals.RenewAsync(lease, timeout.Token);
             if (ttl == 0) throw new ApiException(ErrorCode.LeaseNotFound, $"lease {id} has ended, or a split has parted it from its keys");
             await ApiResponse.WriteJsonAsync(http, new LeaseJson(LeaseText.Of(lease.Id), ttl), ApiJson.Readable.LeaseJson);
         }
@@ -40,7 +39,7 @@ internal sealed class LeaseEndpoint(Door door, BodyReader bodies, Leases leases,
 
     public async Task RevokeAsync(HttpContext http, string id)
     {
-        KvResponse answer = await leases.RevokeAsync(NameOf(http, id), door.DeadlineOf(http));
+        KvResponse answer = await leases.RevokeAsync(NameOf(http, id), LeaseText.ReadFence(http.Request.Headers), door.DeadlineOf(http));
         await ApiResponse.WriteJsonAsync(http, new DeleteJson(true, answer.Revision), ApiJson.Readable.DeleteJson);
     }
 

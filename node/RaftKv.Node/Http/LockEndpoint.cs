@@ -22,7 +22,8 @@ internal sealed class LockEndpoint(Door door, BodyReader bodies, Locks locks, Ca
         using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(http.RequestAborted, stopping);
         try
         {
-            await AnswerAsync(http, await locks.AcquireAsync(queue, lease, value, wait, deadline, end.Token));
+            Contender contender = new(queue, lease, value, LeaseText.ReadFence(http.Request.Headers));
+            await AnswerAsync(http, await locks.AcquireAsync(contender, wait, deadline, end.Token));
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
         {
@@ -45,7 +46,7 @@ internal sealed class LockEndpoint(Door door, BodyReader bodies, Locks locks, Ca
         TxnRequest leave = parameters.ContainsKey("token")
             ? LockQueue.Leave(new Fence(key.Memory, ReadToken(parameters)))
             : EtcdTxn.Of(new RequestOp { RequestDeleteRange = new DeleteRangeRequest { Key = key } });
-        TxnResponse done = await locks.RunAsync(leave, KeyHash.Of(key.Span), door.DeadlineOf(http));
+        TxnResponse done = await locks.RunAsync(leave, KeyHash.Of(key.Span), door.DeadlineOf(http), LeaseText.ReadFence(http.Request.Headers));
         bool isDeleted = done.Succeeded && done.Responses[0].ResponseDeleteRange.Deleted > 0;
         await ApiResponse.WriteJsonAsync(http, new DeleteJson(isDeleted, (ulong)done.Header.Revision), ApiJson.Readable.DeleteJson);
     }
@@ -56,7 +57,7 @@ internal sealed class LockEndpoint(Door door, BodyReader bodies, Locks locks, Ca
         Fence place = new(QueueOf(name).KeyOf(ReadLease(parameters)).Memory, ReadToken(parameters));
         long deadline = door.DeadlineOf(http);
         TxnRequest proclaim = LockQueue.Proclaim(place, await ReadValueAsync(http, deadline));
-        TxnResponse done = await locks.RunAsync(proclaim, KeyHash.Of(place.Key.Span), deadline);
+        TxnResponse done = await locks.RunAsync(proclaim, KeyHash.Of(place.Key.Span), deadline, LeaseText.ReadFence(http.Request.Headers));
         if (!done.Succeeded) throw new ApiException(ErrorCode.Fenced, $"the lease does not lead with token {place.Token}");
         await ApiResponse.WriteJsonAsync(http, new ProclaimJson(done.Header.Revision), ApiJson.Readable.ProclaimJson);
     }

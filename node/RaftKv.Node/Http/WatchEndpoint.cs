@@ -41,7 +41,7 @@ internal sealed class WatchEndpoint(Door door, Watches watches, CancellationToke
                 await stream.FlushAsync(end.Token);
                 foreach (WatchNote note in await subscription.NextAsync(end.Token))
                 {
-                    Write(stream, note);
+                    await WriteAsync(stream, note);
                     sent = note.Revision;
                     if (note.End is not null) return;
                 }
@@ -53,7 +53,7 @@ internal sealed class WatchEndpoint(Door door, Watches watches, CancellationToke
         }
     }
 
-    private static void Write(EventStream stream, WatchNote note)
+    private static async ValueTask WriteAsync(EventStream stream, WatchNote note)
     {
         if (note.End is { } end)
         {
@@ -71,7 +71,12 @@ internal sealed class WatchEndpoint(Door door, Watches watches, CancellationToke
             stream.Begin("change", revision.Key);
             stream.Body.Json.WriteNumber("revision", revision.Key);
             stream.Body.Json.WriteStartArray("events");
-            foreach (WatchEvent change in revision) Write(stream.Body, change.Parse(note.WantsPrevious));
+            foreach (WatchEvent change in revision)
+            {
+                Write(stream.Body, change.Parse(note.WantsPrevious));
+                await stream.Body.YieldAsync();
+            }
+
             stream.Body.Json.WriteEndArray();
             stream.End();
         }

@@ -23,12 +23,14 @@ internal sealed class DrivenShard : IDisposable
     /// <summary>The stamp of the next entry.</summary>
     public ulong Now { get; set; } = 1_000_000;
 
+    public Term Term { get; set; } = new(6);
+
     public T Apply<T>(KvRequest request) => (T)Apply(request.Encode())!;
 
     public object? Apply(byte[] command)
     {
         Machine.Begin();
-        object? result = Machine.Apply(new Entry(new LogIndex(++_last), new Term(6), EntryKind.Command, 1, Now, 0, command), wantsResult: true);
+        object? result = Machine.Apply(new Entry(new LogIndex(++_last), Term, EntryKind.Command, 1, Now, 0, command), wantsResult: true);
         Machine.Commit();
         return result;
     }

@@ -45,6 +45,22 @@ public sealed class LeaseTests : IDisposable
     }
 
     [Fact]
+    public void A_new_leader_gives_time_to_renew_but_leaders_that_change_all_the_time_keep_no_lease_alive()
+    {
+        Grant(1);
+        _shard.Now += 3_900;
+        List<int> alive = [];
+        for (ulong term = 7; term < 11; term++)
+        {
+            _shard.Term = new Term(term);
+            _shard.ExpireAfter(1_000);
+            alive.Add(List().Count);
+        }
+
+        Assert.Equal([1, 1, 1, 0], alive);
+    }
+
+    [Fact]
     public void Leases_that_are_due_together_end_at_a_limited_rate()
     {
         for (int id = 1; id <= 300; id++) Grant(id);

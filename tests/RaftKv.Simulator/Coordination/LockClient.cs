@@ -26,14 +26,14 @@ internal sealed class LockClient(World world, CoordinationOracle oracle, SplitMi
         Send(new LeaseRequest([_lease], 1_000 + (ulong)random.Below(4_000)).As(KvOperation.Grant), _ => Enter());
     }
 
-    private void Enter() => Run(Queue.Enter(_lease.Id, ByteString.Empty), (entered, _) => Look(LockQueue.PlaceOf(LockQueue.KeyIn(entered)!)));
+    private void Enter() => Run(Queue.Enter(_lease.Id, ByteString.Empty), (entered, _) => Look(LockQueue.KeyIn(entered)!));
 
-    private void Look(Fence place) => Run(Queue.Look(place), (look, revision) =>
+    private void Look(KeyValue own) => Run(Queue.Look(LockQueue.PlaceOf(own)), (look, revision) =>
     {
         if (!look.Succeeded) Start();
-        else if (LockQueue.KeyIn(look) is null) Hold(place, revision);
-        else if (random.Chance(50_000)) Run(Queue.Withdraw(place), (_, _) => Enter());
-        else Look(place);
+        else if (LockQueue.KeyIn(look) is null) Hold(LockQueue.PlaceOf(own), revision);
+        else if (random.Chance(50_000)) Run(Queue.Withdraw(own), (_, _) => Enter());
+        else Look(own);
     });
 
     private void Hold(Fence place, long revision)

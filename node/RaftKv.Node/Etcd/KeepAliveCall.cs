@@ -1,0 +1,101 @@
+using System.Threading.Channels;
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+using RaftKv.Kv;
+using RaftKv.Node.Coordination;
+
+namespace RaftKv.Node.Etcd;
+
+/// <summary>
+/// One stream of etcd's LeaseKeepAlive. A client has one for all its leases, so each shard's answers leave as they come: a shard without a
+/// leader must not cost the leases of others. As in etcd, its own renewals wait for one.
+/// </summary>
+internal sealed class KeepAliveCall(EtcdDoor door, Renewals renewals, EtcdAnswers answers, EtcdCall call) : IDisposable
+{
+    /// <summary>With so many renewals unanswered, the stream is not read on.</summary>
+    private const int MaxUnanswered = 65_536;
+
+    private readonly SemaphoreSlim _room = new(MaxUnanswered);
+    private readonly Channel<bool> _answered = Channel.CreateBounded<bool>(1);
+    private readonly Lock _lock = new();
+    private readonly OrderedDictionary<RenewalBatch, List<(int Position, bool IsRepetition)>> _open = [];
+
+    /// <summary>Clients send again when no answer comes. Only one failed renewal of each lease is repeated.</summary>
+    private readonly HashSet<long> _repeating = [];
+    private volatile bool _hasAllRequests;
+
+    public Task RunAsync(IAsyncEnumerable<LeaseKeepAliveRequest> requests) => Duplex.RunAsync(call, end => ReceiveAsync(requests, end), SendAsync);
+
+    public void Dispose() => _room.Dispose();
+
+    private async Task ReceiveAsync(IAsyncEnumerable<LeaseKeepAliveRequest> requests, CancellationToken end)
+    {
+        ulong? tag = call.TagHash;
+        await foreach (LeaseKeepAliveRequest request in requests.WithCancellation(end))
+        {
+            await _room.WaitAsync(end);
+            Add(renewals.Begin(LeaseName.Of(request.ID, tag)), isRepetition: false);
+        }
+
+        _hasAllRequests = true;
+        Wake();
+    }
+
+    private void Add(Renewal renewal, bool isRepetition)
+    {
+        lock (_lock)
+        {
+            if (!_open.TryGetValue(renewal.Batch, out var own))
+            {
+                _open.Add(renewal.Batch, own = []);
+                renewal.Batch.Answer.Task.GetAwaiter().UnsafeOnCompleted(Wake);
+            }
+
+            own.Add((renewal.Position, isRepetition));
+        }
+    }
+
+    private void Wake() => _answered.Writer.TryWrite(true);
+
+    private async Task SendAsync(CancellationToken end)
+    {
+        while (!_hasAllRequests || _room.CurrentCount < MaxUnanswered)
+        {
+            await _answered.Reader.ReadAsync(end);
+            await answers.StartAsync();
+            ErrorCode? failure = null;
+            foreach (var (batch, own) in TakeAnswered())
+            {
+                KvResponse answer = await batch.Answer.Task;
+                failure ??= answer.Error;
+                foreach (var (position, isRepetition) in own) Answer(new Renewal(batch, position), isRepetition, answer);
+            }
+
+            await answers.FlushAsync(end);
+            if (failure is null) continue;
+            call.ThrowUnlessPatient(failure);
+            await Task.Delay(Watches.RetryPause, end);
+        }
+    }
+
+    private KeyValuePair<RenewalBatch, List<(int Position, bool IsRepetition)>>[] TakeAnswered()
+    {
+        lock (_lock)
+        {
+            // From the last to the first: a shard's batches end in order, so none is found before an earlier one.
+            var answered = _open.Reverse().Where(static pair => pair.Key.Answer.Task.IsCompleted).Reverse().ToArray();
+            foreach (var (batch, _) in answered) _open.Remove(batch);
+            return answered;
+        }
+    }
+
+    private void Answer(Renewal renewal, bool isRepetition, KvResponse answer)
+    {
+        long id = renewal.Lease.Id;
+        if (isRepetition) _repeating.Remove(id);
+        if (answer.Error is null)
+            answers.Write(new LeaseKeepAliveResponse { Header = door.HeaderOf(answer, answer.Revision), ID = id, TTL = renewal.TtlSeconds });
+        if (answer.Error is not null && _repeating.Add(id)) Add(renewals.Begin(renewal.Lease), isRepetition: true);
+        else _room.Release();
+    }
+}
