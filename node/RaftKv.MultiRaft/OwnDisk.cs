@@ -18,7 +18,7 @@ public sealed class OwnDisk(ulong diskId, string name, int peers)
     private readonly Lock _lock = new();
 
     /// <summary>Why this node must not go on, in one clear line; null when it may.</summary>
-    /// <param name="isAdmitted">This node lets the other take part: see <see cref="PeerDisks.Refusal"/>.</param>
+    /// <param name="isAdmitted">This node lets the other take part (<see cref="PeerDisks.Refusal"/>), or cannot know better.</param>
     public string? Denial(Hello other, bool isAdmitted)
     {
         lock (_lock)

@@ -18,6 +18,14 @@ public interface IMembership
     /// </summary>
     string? Admit(Hello other) => null;
 
+    /// <summary>
+    /// Hears a Hello that is refused only for its initial map. This node may have lost its disk, and made its map anew with other options
+    /// or as another release. It may block on a disk.
+    /// </summary>
+    void OnOtherMap(Hello other)
+    {
+    }
+
     /// <summary>Whether a connection that was admitted with this Hello may stay open.</summary>
     bool Keeps(Hello other) => true;
 

@@ -188,6 +188,7 @@ internal sealed class PeerListener(
             if (refusal is not null)
             {
                 Refuse(connection, hello, reason, refusal);
+                if (Handshake.DiffersOnlyInMap(own, hello)) membership.OnOtherMap(hello);
                 return (null, false);
             }
 

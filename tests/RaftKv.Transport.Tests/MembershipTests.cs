@@ -55,11 +55,28 @@ public sealed class MembershipTests
             PeerExchange.AskAsync("127.0.0.1", node.Port, question, TestNode.Quick, CancellationToken.None);
     }
 
+    [Fact]
+    public async Task Both_sides_hear_a_hello_that_is_refused_only_for_its_map()
+    {
+        await using TestNode dialler = await TestNode.ListenAsync(1);
+        await using TestNode acceptor = await TestNode.ListenAsync(TestNode.HelloOf(2) with { MapDigest = 9 });
+        Members[] sides = [new(), new()];
+        (dialler.Membership, acceptor.Membership) = (sides[0], sides[1]);
+        acceptor.Prepare(null);
+        dialler.Start(null, acceptor.Address);
+        foreach (Members side in sides) await side.HeardOtherMap.Task.Soon();
+        Assert.False(Handshake.DiffersOnlyInMap(dialler.Hello, acceptor.Hello with { ClusterId = 9 }));
+    }
+
     private sealed class Members : IMembership
     {
+        public TaskCompletionSource HeardOtherMap { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
         public bool IsKept { get; set; } = true;
 
         public ulong MapNumber => 7;
+
+        public void OnOtherMap(Hello other) => HeardOtherMap.TrySetResult();
 
         public bool Keeps(Hello other) => IsKept;
 

@@ -12,7 +12,7 @@ using RaftKv.Transport;
 namespace RaftKv.Node.Cluster;
 
 /// <summary>Keeps the links in step with the cluster's state: whom they dial, where, and whom they admit. From any thread.</summary>
-internal sealed class PeerMembership(BootedNode node, PeerDisks disks, AddressBook addresses) : IMembership
+internal sealed class PeerMembership(BootedNode node, DataDirectory directory, PeerDisks disks, AddressBook addresses) : IMembership
 {
     private const int MaxFetches = 4;
     private static readonly TimeSpan FetchPause = TimeSpan.FromMilliseconds(500);
@@ -35,6 +35,11 @@ internal sealed class PeerMembership(BootedNode node, PeerDisks disks, AddressBo
     public Task Removed => _removed.Task;
 
     public ulong MapNumber => _state.Number;
+
+    /// <summary>
+    /// No peer vouches for this disk, so it believes any denial. A sole founder on an empty disk does not know the nodes that had joined.
+    /// </summary>
+    private bool HasMetNobody => _state.Nodes.Keys.All(peer => peer == node.Own.Id || DiskOf(peer) == 0);
 
     /// <summary>The last line of a removed node.</summary>
     public static string RemovalOf(string name) =>
@@ -67,18 +72,18 @@ internal sealed class PeerMembership(BootedNode node, PeerDisks disks, AddressBo
     public string? Admit(Hello other)
     {
         string? refusal = RefusalOf(other);
-        // A peer with an older state still knows this name by the disk before.
-        if (other.MapNumber >= _joinedAt && _ownDisk.Denial(other, isAdmitted: refusal is null) is { } denial)
-        {
-            if (Interlocked.Exchange(ref _denial, denial) is null) _ = EndAsync(other, denial);
-        }
-        else if (other.MapNumber > _state.Number)
-        {
+        if (!TryEndIfDenied(other, isBelieved: refusal is null || HasMetNobody) && other.MapNumber > _state.Number)
             _ = CatchUpAsync(other); // Also if it is admitted here: its Hello does not say whether it refuses this node.
-        }
 
         if (refusal is null && other.PeerAddress.Length > 0 && addresses.TryHear(other.Node, other.PeerAddress)) _ = Task.Run(Relink);
         return refusal ?? (_denial is null ? null : "this node is known with another disk");
+    }
+
+    /// <summary>A node that was met here had this map. So one of its name with another map is a stranger, and is not heard.</summary>
+    public void OnOtherMap(Hello other)
+    {
+        if (HasMetNobody || (_state.Members.Any(member => member.Id == other.Node) && DiskOf(other.Node) == 0))
+            TryEndIfDenied(other, isBelieved: true);
     }
 
     public bool Keeps(Hello other) =>
@@ -103,6 +108,14 @@ internal sealed class PeerMembership(BootedNode node, PeerDisks disks, AddressBo
             FatalError.Exit("handshake", failure);
             throw;
         }
+    }
+
+    private bool TryEndIfDenied(Hello other, bool isBelieved)
+    {
+        // A peer with an older state still knows this name by the disk before.
+        if (other.MapNumber < _joinedAt || _ownDisk.Denial(other, isBelieved) is not { } denial) return false;
+        if (Interlocked.Exchange(ref _denial, denial) is null) _ = EndAsync(other, denial);
+        return true;
     }
 
     private void Relink()
@@ -133,7 +146,16 @@ internal sealed class PeerMembership(BootedNode node, PeerDisks disks, AddressBo
     private async Task EndAsync(Hello other, string denial)
     {
         ClusterState? newer = other.MapNumber > _state.Number ? await _exchange!.FetchAsync(AddressesOf(other)) : null;
-        if (!Admission.HasRemoved(newer ?? _state, node.Own)) FatalError.Refuse(denial);
+        if (Admission.HasRemoved(newer ?? _state, node.Own)) return;
+        try
+        {
+            // It may dial nobody, and would serve again after each restart. A disk that has met peers may still go back to them.
+            if (HasMetNobody) directory.WriteDenial(denial);
+        }
+        finally
+        {
+            FatalError.Refuse(denial);
+        }
     }
 
     private async Task CatchUpAsync(Hello other)

@@ -1,5 +1,6 @@
 using System.Globalization;
 using System.Runtime.InteropServices;
+using System.Text;
 using Microsoft.Win32.SafeHandles;
 using RaftKv.Contracts;
 using RaftKv.Controller;
@@ -71,7 +72,7 @@ internal sealed class DataDirectory : IDisposable
     /// <summary>Call this before the disk gets its identity. It durably clears what an earlier disk has left here.</summary>
     public void BeginDisk(bool isJoined)
     {
-        string[] left = Array.FindAll([_layout.Joined, _layout.Cluster, _layout.Peers, _layout.ListenedAt], File.Exists);
+        string[] left = Array.FindAll([_layout.Joined, _layout.Cluster, _layout.Peers, _layout.ListenedAt, _layout.Denied], File.Exists);
         Array.ForEach(left, File.Delete);
         if (isJoined) Replace(_layout.Joined, []);
         else if (left.Length > 0) PosixDisk.SyncDirectory(Path);
@@ -98,6 +99,12 @@ internal sealed class DataDirectory : IDisposable
 
     /// <summary>A loss of it in a crash is mended by the next start at the same address.</summary>
     public void WriteListenedAt(string address) => File.WriteAllText(_layout.ListenedAt, address + "\n");
+
+    /// <summary>The line with which this disk has ended because a peer knows its name by another disk; null if it never has.</summary>
+    public string? ReadDenial() => File.Exists(_layout.Denied) ? File.ReadAllText(_layout.Denied).Trim() : null;
+
+    /// <summary>Durably.</summary>
+    public void WriteDenial(string line) => Replace(_layout.Denied, Encoding.UTF8.GetBytes(line + "\n"));
 
     /// <summary>A clean end: nobody lives here any more.</summary>
     public void MoveOut() => File.Delete(_layout.Pid);

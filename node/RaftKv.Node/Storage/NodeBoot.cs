@@ -130,6 +130,7 @@ internal static class NodeBoot
     {
         DiskIdentity identity = recovered.Identity!;
         if (identity.Name != options.Name) throw new StartRefusedException($"{directory.Path} belongs to node {identity.Name}, this is {options.Name}");
+        if (directory.ReadDenial() is { } denial) throw new StartRefusedException(denial);
         ShardMap map = ShardMap.FromFile(identity.InitialMap.Span);
         if (LeaseComplaint(options, map) is { } complaint) throw new StartRefusedException($"{directory.Path} {complaint}");
 

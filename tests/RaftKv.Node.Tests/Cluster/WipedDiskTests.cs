@@ -35,6 +35,29 @@ public sealed class WipedDiskTests
         Assert.Equal("value", await Client.GetAsync(wiped.Url, "kept?consistency=stale"));
     }
 
+    [Fact]
+    public async Task A_sole_founder_that_founds_again_is_ended_by_a_joined_node_whatever_its_map_and_stays_ended()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(1);
+        NodeUnderTest founder = cluster.Nodes[0];
+        await using NodeUnderTest joined = cluster.Outsider("n2");
+        joined.Start(arguments: joined.Joining(founder.PeerPort));
+        await joined.WaitReadyAsync();
+        await founder.KillAsync();
+
+        foreach (string shards in (string[])["2", "1"])
+        {
+            Directory.Delete(founder.Directory, recursive: true);
+            founder.Start(arguments: [.. founder.Arguments[..^2], "--initial-shards", shards]);
+            Assert.Equal(1, await founder.WaitForExitAsync());
+        }
+
+        await joined.KillAsync();
+        founder.Start();
+        Assert.Equal(1, await founder.WaitForExitAsync());
+        Assert.Equal(3, founder.Output.Split('\n').Count(line => line.Contains("node n2 has met n1 with disk", StringComparison.Ordinal)));
+    }
+
     [Fact(Explicit = true)] // Long: make faults runs it.
     public async Task A_node_with_a_swapped_directory_is_refused_and_ends_and_does_not_take_the_others_with_it()
     {
