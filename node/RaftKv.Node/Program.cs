@@ -77,10 +77,7 @@ internal static class Program
         using ILoggerFactory loggers = ConsoleLog.Create(levels, options.LogFormat);
         Joiner? joiner = options.Join is { } members ? new(options, members, loggers.CreateLogger<Joiner>(), stop.Token) : null;
         if (isNew && joiner is not null)
-        {
-            _ = OwnFacts.PeerAddressOf(options, ports.Peer, options.InitialCluster ?? [], listenedAt: null);
-            await joiner.DescribeAsync();
-        }
+            await joiner.CheckAsync(OwnFacts.PeerAddressOf(options, ports.Peer, options.InitialCluster ?? [], listenedAt: null));
 
         using DataDirectory directory = DataDirectory.Open(options.DataDirectory);
         NodeProcess node = await NodeProcess.StartAsync(options, files, ports, directory, joiner, loggers, levels);

@@ -31,15 +31,27 @@ internal sealed partial class Joiner(
     public async Task<Description> DescribeAsync()
     {
         _cluster ??= await AskAsync(new Question());
+        if (Founders.IsOtherToken(options.ClusterToken, _cluster.ClusterId, _cluster.Map, _cluster.State))
+            throw new OptionException(
+                $"--join {Member.Address} belongs to cluster {_cluster.ClusterId:x16}, which was not founded with this --cluster-token");
         return NodeBoot.LeaseComplaint(options, _cluster.Map) is { } why
             ? throw new OptionException($"--join {Member.Address} {why}")
             : _cluster;
+    }
+
+    /// <summary>Refuses options that do not suit the cluster. It changes nothing, here or there.</summary>
+    public async Task CheckAsync(string ownAddress)
+    {
+        Description cluster = await DescribeAsync();
+        if (await Loopback.ComplaintAsync(Member, options, ownAddress, cluster.State) is { } why)
+            throw new OptionException($"--join {Member.Address} {why}");
     }
 
     /// <summary>Returns a state that knows this disk.</summary>
     /// <param name="wasMember">The disk has held replicas. It may have been removed since, so it must not be admitted as a new one.</param>
     public async Task<ClusterState> JoinAsync(ulong clusterId, NodeFacts own, bool wasMember)
     {
+        if (!wasMember) await CheckAsync(own.PeerAddress);
         long? conflictSince = null;
         while (true)
         {

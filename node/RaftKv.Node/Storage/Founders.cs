@@ -1,3 +1,4 @@
+using RaftKv.Contracts;
 using RaftKv.Controller;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Node.Options;
@@ -7,6 +8,9 @@ namespace RaftKv.Node.Storage;
 /// <summary>Compares --initial-cluster and --cluster-token with a directory. Throws <see cref="StartRefusedException"/>.</summary>
 internal static class Founders
 {
+    /// <summary>Each one doubles the work of <see cref="IsOtherToken"/>.</summary>
+    private const int MaxDoubtfulNames = 16;
+
     /// <summary>
     /// The founders: those of the options if they make this cluster's id, else those of the file of peers. The token is kept nowhere but in
     /// that id.
@@ -40,6 +44,28 @@ internal static class Founders
         if (others.Length == 0 || others.Any(name => state.NodeNamed(name) is not null)) return;
         throw new StartRefusedException(
             $"{Belongs(directory, identity)} of {Text(state.Members.Select(node => node.Name))}; --initial-cluster names {Text(named)}");
+    }
+
+    /// <summary>
+    /// Whether a token is given and is surely not the cluster's, for a node without a list of the founders. A founder with a new disk looks
+    /// like any joined node, and the initial map may name only the first founders. So each choice of the later joined names is tried.
+    /// </summary>
+    public static bool IsOtherToken(string token, ulong clusterId, ShardMap initial, ClusterState state)
+    {
+        if (token.Length == 0) return false;
+        string[] mapped = [.. initial.Shards.SelectMany(shard => shard.Replicas).Select(replica => replica.Node).Distinct()];
+        string[] sure = [.. mapped.Union(state.Nodes.Values.Where(node => node.JoinedAt == 0).Select(node => node.Name))];
+        string last = mapped.Max(StringComparer.Ordinal)!;
+        string[] doubtful = [.. state.Nodes.Values.Select(node => node.Name).Except(sure).Where(n => string.CompareOrdinal(n, last) > 0)];
+        return doubtful.Length <= MaxDoubtfulNames && Enumerable.Range(0, 1 << doubtful.Length).All(
+            choice => NodeBoot.ClusterIdOf(token, sure.Concat(doubtful.Where((_, i) => (choice & (1 << i)) != 0))) != clusterId);
+    }
+
+    /// <summary>The check of the token on a disk that has joined.</summary>
+    public static void CheckToken(NodeOptions options, DataDirectory directory, DiskIdentity identity, ShardMap initial, ClusterState state)
+    {
+        if (IsOtherToken(options.ClusterToken, identity.ClusterId, initial, state))
+            throw new StartRefusedException($"{Belongs(directory, identity)}, which was not founded with this --cluster-token");
     }
 
     private static string Belongs(DataDirectory directory, DiskIdentity identity) =>

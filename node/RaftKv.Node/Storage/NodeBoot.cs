@@ -161,6 +161,7 @@ internal static class NodeBoot
             RefuseIfRemoved(state, identity);
         }
 
+        if (isJoined) Founders.CheckToken(options, directory, identity, map, state);
         return new BootedNode(log, logDisk, recovered, identity, map, own, hints, initial, state);
     }
 

@@ -34,6 +34,9 @@ public sealed class JoinTests
         Assert.Equal(2, founder.Output.Split('\n').Count(line => line == "raftkv-node: node n1 " + Removal));
 
         await joined.KillAsync();
+        joined.Start(arguments: [.. joined.Joining(founder.PeerPort), "--cluster-token", "other"]);
+        Assert.Equal(1, await joined.WaitForExitAsync());
+        await joined.SaysAsync("was not founded with this --cluster-token");
         joined.Start(arguments: joined.Joining(founder.PeerPort));
         await joined.WaitReadyAsync();
         await load.CheckAsync(joined);
@@ -98,6 +101,10 @@ public sealed class JoinTests
         await using TestCluster cluster = await TestCluster.StartAsync(1);
         await using TestCluster elsewhere = TestCluster.Make(1);
         NodeUnderTest twin = elsewhere.Nodes[0];
+        twin.Start(arguments: [.. twin.Joining(cluster.Nodes[0].PeerPort), "--cluster-token", "other"]);
+        Assert.Equal(2, await twin.WaitForExitAsync());
+        Assert.False(Directory.Exists(twin.Directory));
+
         twin.Start(arguments: twin.Joining(cluster.Nodes[0].PeerPort));
         await twin.SaysAsync("Waiting to join: a node named n1 is running with another disk");
         await twin.TerminateAsync();

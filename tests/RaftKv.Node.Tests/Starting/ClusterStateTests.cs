@@ -4,6 +4,7 @@ using RaftKv.Contracts;
 using RaftKv.Controller;
 using RaftKv.Node.Cluster;
 using RaftKv.Node.Options;
+using RaftKv.Node.Storage;
 using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Starting;
@@ -69,6 +70,33 @@ public sealed class ClusterStateTests
             NullLogger<StateKeeper>.Instance);
         keeper.OnState(With(20));
         Assert.Equal(20UL, await saved.Task.WaitAsync(Wait.Limit, TestContext.Current.CancellationToken));
+    }
+
+    [Theory]
+    [InlineData("192.0.2.1", "127.0.0.1:3", "192.0.2.1:1", "this node's peer address 127.0.0.1:3")]
+    [InlineData("192.0.2.1", "[::1]:3", "192.0.2.1:1", "this node's peer address [::1]:3")]
+    [InlineData("192.0.2.1", "192.0.2.3:3", "localhost:1", "node n1 is known only at localhost:1")]
+    [InlineData("192.0.2.1", "192.0.2.3:3", "192.0.2.1:1", null)]
+    [InlineData("127.0.0.1", "127.0.0.1:3", "127.0.0.1:1", null)]
+    [InlineData("localhost", "127.0.0.1:3", "127.0.0.1:1", null)]
+    public async Task A_join_across_hosts_takes_no_loopback_address(string target, string own, string founder, string? complaint)
+    {
+        NodeOptions options = OptionParser.Parse(["--name", "n3", "--data-dir", "d"], _ => null)!;
+        string? said = await Loopback.ComplaintAsync(new("", target, 1), options, own, With(9, new NodeRecord(new("n1", 1, founder))));
+        if (complaint is null) Assert.Null(said);
+        else Assert.Contains(complaint, said, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData("blue", false)]
+    [InlineData("", false)]
+    [InlineData("green", true)]
+    public void A_token_is_checked_also_when_the_founders_have_new_disks(string token, bool isOther)
+    {
+        ClusterState state = With(30, [.. Enumerable.Range(0, 4).Select(i => new NodeRecord(new($"n{i}", 8), JoinedAt: 20))]);
+        string[] founders = ["n1", "n2"];
+        ulong cluster = NodeBoot.ClusterIdOf("blue", founders);
+        Assert.Equal(isOther, Founders.IsOtherToken(token, cluster, ShardMap.Initial(founders, 1, 1), state));
     }
 
     private static ClusterState With(ulong number, params NodeRecord[] nodes) =>
