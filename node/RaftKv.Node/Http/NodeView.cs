@@ -36,7 +36,7 @@ internal sealed class NodeView(
 
     /// <summary>
     /// The map that this node routes by, with the members that a replica here has applied if those are newer. The leader of a shard without
-    /// a replica here is the node that last answered a forwarded request.
+    /// a replica here is the node that last answered a forwarded request, while that node has a replica.
     /// </summary>
     public Task<ShardsJson> ShardsAsync(int timeoutMillis) => AskStepAsync(timeoutMillis, _ =>
     {
@@ -46,13 +46,16 @@ internal sealed class NodeView(
 
     /// <summary>
     /// Why this node is not ready: a shard here knows no leader, or has applied nothing of its leader's term; the disk hangs; STEP does not
-    /// answer. An empty list means that it is ready.
+    /// answer; it has no voter and hears nobody. An empty list means that it is ready.
     /// </summary>
     public async Task<IReadOnlyList<string>> WhyNotReadyAsync(int timeoutMillis)
     {
         try
         {
-            return await AskStepAsync(timeoutMillis, _ => host.Worker.Groups.Select(WhyNotReady).Prepend(host.Worker.IsDiskStalled ? "the raft log's disk stands still" : null).OfType<string>().ToArray());
+            return await AskStepAsync(timeoutMillis, now => host.Worker.Groups.Select(WhyNotReady)
+                .Prepend(host.Worker.IsDiskStalled ? "the raft log's disk stands still" : null)
+                .Append(IsCutOff(now) ? "this node has no voter of a shard, and hears no other member" : null)
+                .OfType<string>().ToArray());
         }
         catch (ApiException busy)
         {
@@ -111,12 +114,16 @@ internal sealed class NodeView(
         GroupId group = new(shard.Id);
         if (here?.Epoch.Version != shard.Epoch.Version || here.Epoch.ConfVersion < shard.Epoch.ConfVersion) here = null;
         ShardEpoch epoch = here?.Epoch ?? shard.Epoch;
-        NodeId? leader = host.Worker.Find(group) is null ? front.LeaderHintOf(group) : host.Worker.LeaderNodeOf(group);
+        NodeId? leader = host.Worker.Find(group) is null ? HintWithin(shard, front.LeaderHintOf(group)) : host.Worker.LeaderNodeOf(group);
         return new ShardJson(
             shard.Id, HashRange.FormatBound(shard.Range.Start), HashRange.FormatBound(shard.Range.End), epoch.Version, epoch.ConfVersion, leader is { } node ? NameOf(node) : null,
             here is null ? [.. shard.Replicas.Select(replica => new ReplicaJson(replica.Node, ApiResponse.Text(replica.ReplicaId), RoleText(replica.Role == ReplicaRole.Voter)))] : ReplicasOf(here.Configuration, NameOf),
             shard.Keyspace);
     }
+
+    /// <summary>A hint lasts until the next forwarded request, so the shard may have left that node long ago.</summary>
+    internal static NodeId? HintWithin(ShardDescription shard, NodeId? hint) =>
+        shard.Replicas.Any(replica => NodeIdentity.IdOf(replica.Node) == hint?.Value) ? hint : null;
 
     /// <summary>While members change, this lists those of both configurations. A member that votes in one of them is a voter.</summary>
     internal static ReplicaJson[] ReplicasOf(Configuration configuration, Func<NodeId, string> nameOf) =>
@@ -143,6 +150,14 @@ internal sealed class NodeView(
         if (controller.State.Shards.GetValueOrDefault(group.Group) is not { } shard || shard.Members.HasRemoved(group.Replica)) return null;
         if (group.Leader.IsNone) return $"shard {group.Group.Value}: no leader is known in term {group.Term.Value}";
         return group.TermAt(group.Applied) == group.Term ? null : $"shard {group.Group.Value}: nothing of term {group.Term.Value} is applied yet, index {group.Applied.Value} of {group.LastIndex.Value}";
+    }
+
+    /// <summary>A node without a voter only forwards. It has no shard that would miss its leader.</summary>
+    private bool IsCutOff(long now)
+    {
+        if (host.Worker.Groups.Any(group => !group.Group.IsController && group.Configuration.IsVoter(group.Replica))) return false;
+        NodeRecord[] others = [.. controller.State.Members.Where(member => member.Id != identity.Node)];
+        return others.Length > 0 && !others.Any(other => host.Worker.IsAlive(now, other.Id));
     }
 
     private static string Hex(ulong id) => NodeIdentity.FormatId(id);

@@ -44,6 +44,8 @@ public sealed class WipedDiskTests
         joined.Start(arguments: joined.Joining(founder.PeerPort));
         await joined.WaitReadyAsync();
         await founder.KillAsync();
+        await Wait.UntilAsync("the node without a voter is not ready", async () =>
+            (await RawHttp.OnceAsync(joined.ClientPort, "GET", "/readyz")).Text.Contains("hears no other", StringComparison.Ordinal));
 
         foreach (string shards in (string[])["2", "1"])
         {

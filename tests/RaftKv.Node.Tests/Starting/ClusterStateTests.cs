@@ -3,6 +3,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Contracts;
 using RaftKv.Controller;
 using RaftKv.Node.Cluster;
+using RaftKv.Node.Http;
 using RaftKv.Node.Options;
 using RaftKv.Node.Storage;
 using RaftKv.Node.Tests.Support;
@@ -97,6 +98,14 @@ public sealed class ClusterStateTests
         string[] founders = ["n1", "n2"];
         ulong cluster = NodeBoot.ClusterIdOf("blue", founders);
         Assert.Equal(isOther, Founders.IsOtherToken(token, cluster, ShardMap.Initial(founders, 1, 1), state));
+    }
+
+    [Fact]
+    public void A_hint_at_a_node_without_a_replica_is_shown_as_no_leader()
+    {
+        ShardDescription shard = Initial.Descriptions().Single();
+        Assert.Equal(new NodeFacts("n1").Id, NodeView.HintWithin(shard, new NodeFacts("n1").Id));
+        Assert.Null(NodeView.HintWithin(shard, new NodeFacts("n2").Id));
     }
 
     private static ClusterState With(ulong number, params NodeRecord[] nodes) =>
