@@ -37,7 +37,9 @@ internal sealed class PlaygroundRun(Screen screen, PlaygroundSettings settings, 
             string starting = $"starting {settings}";
             await screen.WithSpinnerAsync(starting, async say =>
             {
-                await WaitUntilReadyAsync(taken => say($"{starting}: {taken} of {PlaygroundSettings.Plural(settings.Shards, "shard")} ready"), signals.Stop);
+                await WaitUntilReadyAsync(
+                    taken => say($"{starting}: {taken} of {PlaygroundSettings.Plural(settings.Shards, "shard")} ready"),
+                    screen.IsTerminal ? say : text.Waiting, signals.Stop);
                 return true;
             });
             text.Welcome(_clock.Elapsed, nodes.Select(node => (node, IsUp: _started.Any(started => started.Node == node && !started.Exited.IsCompleted))));
@@ -61,22 +63,32 @@ internal sealed class PlaygroundRun(Screen screen, PlaygroundSettings settings, 
     }
 
     /// <summary>Returns when every node that runs says that it is ready, and every shard has taken a write.</summary>
-    private async Task WaitUntilReadyAsync(Action<int> onTaken, CancellationToken stop)
+    private async Task WaitUntilReadyAsync(Action<int> onTaken, Action<string> onAbsent, CancellationToken stop)
     {
         using CancellationTokenSource giveUp = CancellationTokenSource.CreateLinkedTokenSource(stop);
         Task probe = ReadinessProbe.RunAsync([.. nodes.Select(node => node.Client)], settings.InitialMap(), StartPatience, onTaken, giveUp.Token);
         Task ready = Task.WhenAll(probe, WaitUntilNodesReadyAsync(giveUp.Token));
-        List<Task> open = [ready, .. _started.Select(started => started.Exited)];
+        Task late = Task.Delay(ClusterWatch.Patience, giveUp.Token);
+        List<Task> open = [ready, late, .. _started.Select(started => started.Exited)];
         try
         {
             while (!ready.IsCompleted)
             {
-                open.Remove(await Task.WhenAny(open));
+                Task ended = await Task.WhenAny(open);
+                open.Remove(ended);
                 stop.ThrowIfCancellationRequested(); // Ctrl-C reaches the nodes too. Then their end is no failure.
                 FailIfHopeless();
+                if (ended != late) continue;
+                if (await AbsentMembers.AdviceAsync(_looker, nodes, stop) is { } advice) onAbsent(advice);
+                else open.Add(late = Task.Delay(ClusterWatch.Patience, giveUp.Token));
             }
 
             await ready;
+        }
+        catch (CommandException failure) when (ready.IsFaulted)
+        {
+            if (await AbsentMembers.AdviceAsync(_looker, nodes, stop) is not { } advice) throw;
+            throw new CommandException(ExitCode.Unhealthy, $"{failure.Message}; {advice}");
         }
         finally
         {

@@ -27,6 +27,8 @@ internal sealed class PlaygroundText(Screen screen, PlaygroundSettings settings,
         screen.Line("Ctrl-C stops the nodes. What happens to them is shown here.");
     }
 
+    public void Waiting(string why) => Event($"not ready yet; {why}", "yellow");
+
     public void Died(PlaygroundNode node, string how, string command)
     {
         Event($"{node.Name} is down: {how}. Start it again with:", "red");
