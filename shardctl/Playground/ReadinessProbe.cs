@@ -30,10 +30,8 @@ internal static class ReadinessProbe
         ParallelOptions options = new() { MaxDegreeOfParallelism = Parallelism, CancellationToken = cancellation };
         await Parallel.ForEachAsync(Keys(map), options, async (key, token) =>
         {
-            WriteResult result;
-            while ((result = await client.DeleteAsync(key, cancellation: token)).Outcome == RequestOutcome.Unknown)
-                await Task.Delay(PauseAfterUnknown, token); // It may have been applied. To delete nothing once more does no harm.
-            if (result.Outcome == RequestOutcome.Rejected) throw new CommandException(ExitCode.Unhealthy, $"shard {map.ByKey(key).Id} takes no writes: {result.Error}");
+            if (await WhyNotTakenAsync(client, key, timeout, token) is { } why)
+                throw new CommandException(ExitCode.Unhealthy, $"shard {map.ByKey(key).Id} takes no writes: {why}");
             onTaken(Interlocked.Increment(ref taken));
         });
     }
@@ -49,5 +47,22 @@ internal static class ReadinessProbe
         }
 
         return keys.Values;
+    }
+
+    private static async Task<string?> WhyNotTakenAsync(RaftKvClient client, byte[] key, TimeSpan timeout, CancellationToken cancellation)
+    {
+        using CancellationTokenSource deadline = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        deadline.CancelAfter(timeout);
+        try
+        {
+            WriteResult result;
+            while ((result = await client.DeleteAsync(key, cancellation: deadline.Token)).Outcome == RequestOutcome.Unknown)
+                await Task.Delay(PauseAfterUnknown, deadline.Token); // It may have been applied. To delete nothing once more does no harm.
+            return result.Outcome == RequestOutcome.Rejected ? $"{result.Error}" : null;
+        }
+        catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
+        {
+            return $"none was acknowledged within {timeout.TotalSeconds} s";
+        }
     }
 }

@@ -1,4 +1,5 @@
 using RaftKv.Client;
+using RaftKv.Contracts;
 using RaftKv.Shardctl.Playground;
 using RaftKv.Tests.Fakes;
 
@@ -22,5 +23,14 @@ public sealed class AbsentMembersTests
         Assert.Equal(
             "nodes that have joined must be started by hand: n4 (peers at 127.0.0.1:4)",
             await AbsentMembers.AdviceAsync(client, own, TestContext.Current.CancellationToken));
+    }
+
+    [Fact]
+    public async Task The_probe_gives_up_when_every_outcome_is_unknown()
+    {
+        await using FakeNode node = new(FakeReply.Problem(504, "outcome-unknown", "unknown"));
+        using CancellationTokenSource limit = new(TimeSpan.FromSeconds(30));
+        await Assert.ThrowsAsync<CommandException>(() => ReadinessProbe.RunAsync(
+            [node.Endpoint], ShardMap.Initial(["n1"], 1, 1), TimeSpan.FromMilliseconds(200), _ => { }, limit.Token));
     }
 }
