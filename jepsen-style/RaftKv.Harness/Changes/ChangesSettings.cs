@@ -1,10 +1,12 @@
 namespace RaftKv.Harness.Changes;
 
 /// <param name="ShardMebibytes">The values in the large shard.</param>
+/// <param name="Rate">Puts a second on the large shard, of all clients; 0: as fast as they are answered.</param>
 /// <param name="Watch">How long the warm-up and the control run last, and how long the split is watched.</param>
 /// <param name="Changes">How many changes of small shards are made at least.</param>
 /// <param name="Directory">Absolute, and of this command alone.</param>
-internal sealed record ChangesSettings(int ShardMebibytes, int Clients, TimeSpan Watch, int Changes, string NodeProgram, string Directory);
+internal sealed record ChangesSettings(
+    int ShardMebibytes, int Clients, int Rate, TimeSpan Watch, int Changes, string NodeProgram, string Directory);
 
 /// <summary>What one round has measured, and its goal if it has one.</summary>
 internal sealed record Figure(string Name, double Value, double? AtLeast = null, double? AtMost = null)

@@ -87,7 +87,9 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
             [.. KeySpace.LanesOf(ShardMap.Initial(["n1"], 2, 1), [1, 2], keys).Select(half => half.RemoveAll(key => key < _fillKeys))];
         AcknowledgementLog log = new(2, 2);
         Tally tally = new();
-        await using Load load = Load.Start(await PlanAsync(settings.Clients) with { Keys = keys, Lanes = halves, Seed = ++_seed }, log);
+        TimeSpan pace = settings.Rate == 0 ? TimeSpan.Zero : s_second * settings.Clients / settings.Rate;
+        LoadPlan plan = await PlanAsync(settings.Clients) with { Keys = keys, Lanes = halves, Seed = ++_seed, Pace = pace };
+        await using Load load = Load.Start(plan, log);
         await _steering.WaitAsync("the first writes", () => Task.FromResult(log.HasSucceededSince([0, 1], 0)));
         load.CountInto(tally);
         long from = Stopwatch.GetTimestamp();

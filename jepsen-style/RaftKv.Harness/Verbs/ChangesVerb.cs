@@ -18,16 +18,18 @@ internal static class ChangesVerb
         Option<int?> size = RunVerb.Number("--shard-mib", "Of the large shard; 0 leaves it out. [default: 1024]");
         Option<int?> changes = RunVerb.Number("--changes", "Of small shards; 0 leaves them out. [default: 1000]");
         Option<int?> clients = RunVerb.Number("--clients", "Each has one request under way. [default: 64]");
+        Option<int?> rate = RunVerb.Number("--rate", "Puts a second on the large shard; 0: as fast as they are answered. [default: 0]");
         Option<int?> seconds = RunVerb.Number("--seconds", "How long the control run and the split are watched. [default: 30]");
         Option<string> output = new("--out") { Description = "For the nodes.", HelpName = "DIR", DefaultValueFactory = _ => "out/changes" };
         Command command = new("changes", "Measure what clients notice of splits, moves and rebuilds. A round takes some eight minutes.")
         {
-            rounds, size, changes, clients, seconds, output,
+            rounds, size, changes, clients, rate, seconds, output,
         };
         command.SetAction((result, _) =>
         {
             ChangesSettings settings = new(
-                Value(size, 1024, 0, 16_384), Value(clients, 64, 2, 1_000), TimeSpan.FromSeconds(Value(seconds, 30, 1, 300)),
+                Value(size, 1024, 0, 16_384), Value(clients, 64, 2, 1_000), Value(rate, 0, 0, 1_000_000),
+                TimeSpan.FromSeconds(Value(seconds, 30, 1, 300)),
                 Value(changes, 1000, 0, 5_000), NodeProgramFile.Find(Environment.GetEnvironmentVariable(NodeProgramFile.Variable)),
                 Path.GetFullPath(Path.Combine(result.GetValue(output)!, $"{DateTime.UtcNow:yyyyMMdd-HHmmss}-{Environment.ProcessId}")));
             return RunAsync(screen, settings, Value(rounds, 3, 1, 100));
