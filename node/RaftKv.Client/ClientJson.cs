@@ -5,7 +5,8 @@ using System.Text.Json.Serialization;
 namespace RaftKv.Client;
 
 /// <summary>The members of a problem document (RFC 9457) that a client acts on.</summary>
-internal sealed record ProblemDocument(string? Title, string? Detail, string? Code, string? Outcome, bool? Retryable, ulong? Operation);
+internal sealed record ProblemDocument(
+    string? Title, string? Detail, string? Code, string? Outcome, bool? Retryable, ulong? Operation, long? Limit);
 
 /// <summary>An item of a batch, transaction or list. Members that it does not have are 0, false or null.</summary>
 /// <param name="Status">Null in a transaction, whose items have no outcome of their own.</param>
@@ -20,7 +21,7 @@ internal sealed record ItemDocument(
 
     public Position Position => new(Node ?? "", Shard, Epoch ?? "", Term, Index, Item);
 
-    private static byte[]? BytesOf(string? text, byte[]? bytes) => text is null ? bytes : Encoding.UTF8.GetBytes(text);
+    public static byte[]? BytesOf(string? text, byte[]? bytes) => text is null ? bytes : Encoding.UTF8.GetBytes(text);
 }
 
 internal sealed record BatchDocument(ItemDocument[]? Results);

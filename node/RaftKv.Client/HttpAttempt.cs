@@ -37,6 +37,12 @@ internal sealed record HttpAttempt(AttemptResult Result, ClientEndpoint Endpoint
         return new HttpAttempt(result, endpoint, answer.StatusCode, answer.Headers, body, error);
     }
 
+    /// <summary>The open answer to an <see cref="EventRequest"/>. Whoever made the request disposes of it.</summary>
+    public HttpResponseMessage? Events { get; init; }
+
+    /// <summary>It failed, and the same request may pass elsewhere or later.</summary>
+    public bool MayPassLater => Result is not (AttemptResult.Answered or AttemptResult.Refused or AttemptResult.Settled);
+
     public ulong ETag => Headers?.ETag is { } tag && ulong.TryParse(tag.Tag.AsSpan().Trim('"'), NumberStyles.None, CultureInfo.InvariantCulture, out ulong revision) ? revision : 0;
 
     public long RetryAfterMicros => (long)(Headers?.RetryAfter?.Delta?.TotalMicroseconds ?? 0);
@@ -65,7 +71,7 @@ internal sealed record HttpAttempt(AttemptResult Result, ClientEndpoint Endpoint
         return line.Length > 0 && !line.Any(char.IsControl) ? line : null;
     }
 
-    private static ProblemDocument? TryReadProblem(byte[] body)
+    public static ProblemDocument? TryReadProblem(byte[] body)
     {
         try
         {

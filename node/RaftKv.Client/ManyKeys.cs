@@ -17,6 +17,9 @@ public enum OperationKind
 /// <param name="Revision">For a get, in a batch only: the revision to read at; 0 for the newest.</param>
 public sealed record Operation(OperationKind Kind, ReadOnlyMemory<byte> Key, ReadOnlyMemory<byte> Value = default, TimeSpan? Ttl = null, WriteCondition Condition = default, ulong Revision = 0)
 {
+    /// <summary>For a put without a ttl: the key is deleted when this lease ends.</summary>
+    public LeaseId? Lease { get; init; }
+
     public bool IsWrite => Kind != OperationKind.Get;
 
     public static Operation Put(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, TimeSpan? ttl = null, WriteCondition condition = default) => new(OperationKind.Put, key, value, ttl, condition);

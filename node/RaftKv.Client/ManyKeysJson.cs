@@ -74,6 +74,7 @@ internal static class ManyKeysJson
             WriteBytes(json, "key", operation.Key.Span);
             if (operation.Kind == OperationKind.Put) WriteBytes(json, "value", operation.Value.Span);
             if (operation.Ttl is { } ttl) json.WriteNumber("ttl", (long)Math.Ceiling(ttl.TotalSeconds));
+            if (operation.Lease is { } lease) json.WriteString("lease", lease.ToString());
             if (operation.Revision > 0) json.WriteNumber("revision", operation.Revision);
             if (operation.Condition.IsIfAbsent) json.WriteBoolean("ifAbsent", true);
             if (operation.Condition.Revision > 0) json.WriteNumber("ifRevision", operation.Condition.Revision);

@@ -85,8 +85,11 @@ public sealed partial class RaftKvClient
     {
         WriteKey? writeKey = hasWrites ? MakeKey() : null;
         RequestKind kind = !hasWrites ? RequestKind.Read : writeKey is null ? RequestKind.Write : RequestKind.KeyedWrite;
-        return RunAsync(kind, () => new HttpRequestMessage(HttpMethod.Post, target) { Content = new WriteContent(document) { Headers = { ContentType = s_json } } }, cancellation, writeKey, plan);
+        return RunAsync(kind, () => Fenced(JsonPost(target, document)), cancellation, writeKey, plan);
     }
+
+    private static HttpRequestMessage JsonPost(string target, ReadOnlyMemory<byte> document) =>
+        new(HttpMethod.Post, target) { Content = new WriteContent(document) { Headers = { ContentType = s_json } } };
 
     /// <summary>The document of a successful answer; null if the call has no such answer.</summary>
     private static T? Read<T>(HttpAttempt attempt, JsonTypeInfo<T> type)

@@ -12,7 +12,7 @@ namespace RaftKv.Client;
 /// </summary>
 /// <remarks>
 /// Thread-safe. Cancellation abandons the wait, not the write: then its outcome is unknown. Requests on several keys are in
-/// RaftKvClient.ManyKeys.cs.
+/// RaftKvClient.ManyKeys.cs; watches, leases and locks are in Coordination/.
 /// </remarks>
 public sealed partial class RaftKvClient : IDisposable
 {
@@ -22,7 +22,11 @@ public sealed partial class RaftKvClient : IDisposable
     private readonly HttpClient _http;
     private readonly ServerClock _serverClock;
     private readonly EndpointLink[] _links;
+    private readonly CancellationTokenSource _disposed = new();
     private int _seed;
+
+    /// <summary>Set in a view that <see cref="WithFence"/> has made.</summary>
+    private Fence? _fence;
 
     /// <summary>The endpoint that answered last.</summary>
     private volatile int _preferred;
@@ -46,7 +50,9 @@ public sealed partial class RaftKvClient : IDisposable
         _http = HttpConnections.Create(options.Timeout);
     }
 
-    private long NowMicros => (long)_time.GetElapsedTime(0).TotalMicroseconds;
+    internal TimeProvider Time => _time;
+
+    internal long NowMicros => (long)_time.GetElapsedTime(0).TotalMicroseconds;
 
     /// <summary>Reads a key. If the key is absent, the outcome is Applied and the value null.</summary>
     public async Task<GetResult> GetAsync(ReadOnlyMemory<byte> key, GetOptions options = default, CancellationToken cancellation = default)
@@ -57,7 +63,11 @@ public sealed partial class RaftKvClient : IDisposable
         if (run.Outcome != RequestOutcome.Applied) return new GetResult(run.Outcome, null, 0, 0, 0, last.Position, last.Error, "", null);
         bool exists = last.Status == HttpStatusCode.OK;
         return new GetResult(
-            run.Outcome, exists ? last.Body : null, exists ? last.ETag : 0, last.Number("RaftKv-Created"), last.Number("RaftKv-Version"), last.Position, null, last.Text("RaftKv-Consistency"), last.Age, last.Ttl);
+            run.Outcome, exists ? last.Body : null, exists ? last.ETag : 0, last.Number("RaftKv-Created"), last.Number("RaftKv-Version"),
+            last.Position, null, last.Text("RaftKv-Consistency"), last.Age, last.Ttl)
+        {
+            Lease = LeaseId.TryParse(last.Text("RaftKv-Lease"), out LeaseId lease) ? lease : null,
+        };
     }
 
     /// <param name="ttl">How long the value lives, in whole seconds from 1; null for ever, even if the value before had a ttl.</param>
@@ -77,7 +87,25 @@ public sealed partial class RaftKvClient : IDisposable
     public Task<WriteResult> DeleteAsync(ReadOnlyMemory<byte> key, WriteCondition condition = default, string? idempotencyKey = null, CancellationToken cancellation = default) =>
         WriteAsync(HttpMethod.Delete, key, "", default, condition, idempotencyKey, cancellation);
 
-    public void Dispose() => _http.Dispose();
+    /// <summary>
+    /// A view of this client whose puts, deletes, batches and transactions are applied only while the fence's lock is held. Otherwise they
+    /// are refused with the code <c>fenced</c>. The view is cheap, shares this client's connections, and need not be disposed.
+    /// </summary>
+    public RaftKvClient WithFence(Fence fence)
+    {
+        ArgumentNullException.ThrowIfNull(fence);
+        RaftKvClient view = (RaftKvClient)MemberwiseClone();
+        (view._fence, view._seed) = (fence, Interlocked.Increment(ref _seed));
+        return view;
+    }
+
+    /// <summary>Also ends its watches, and stops renewing its leases.</summary>
+    public void Dispose()
+    {
+        if (_fence is not null) return;
+        _disposed.Cancel();
+        _http.Dispose();
+    }
 
     /// <summary>Uses <c>key64</c>, so that no URL parser on the way can take a byte of the key for syntax.</summary>
     private static string TargetOf(ReadOnlyMemory<byte> key) => "v1/kv?key64=" + Base64Url.EncodeToString(key.Span);
@@ -96,8 +124,14 @@ public sealed partial class RaftKvClient : IDisposable
             HttpRequestMessage request = new(method, TargetOf(key) + query) { Content = new WriteContent(value) };
             if (condition.IsIfAbsent) request.Headers.IfNoneMatch.Add(EntityTagHeaderValue.Any);
             else if (condition.Revision > 0) request.Headers.IfMatch.Add(new EntityTagHeaderValue(string.Create(CultureInfo.InvariantCulture, $"\"{condition.Revision}\"")));
-            return request;
+            return Fenced(request);
         }
+    }
+
+    private HttpRequestMessage Fenced(HttpRequestMessage request)
+    {
+        if (_fence is not null) request.Headers.Add("RaftKv-Fence", _fence.ToString());
+        return request;
     }
 
     /// <summary>The key of a new write; null if the client's options want none.</summary>
@@ -105,12 +139,16 @@ public sealed partial class RaftKvClient : IDisposable
 
     /// <param name="writeKey">For a write that has one: all its attempts carry it.</param>
     /// <param name="options">Null: those of the client.</param>
-    private async Task<Run> RunAsync(RequestKind kind, Func<HttpRequestMessage> makeRequest, CancellationToken cancellation, WriteKey? writeKey = null, RequestPlanOptions? options = null)
+    /// <param name="first">The endpoint to begin with; null: the one that answered last.</param>
+    private async Task<Run> RunAsync(
+        RequestKind kind, Func<HttpRequestMessage> makeRequest, CancellationToken cancellation, WriteKey? writeKey = null,
+        RequestPlanOptions? options = null, int? first = null)
     {
-        RequestPlan plan = new(kind, options ?? _plan, _preferred, Interlocked.Increment(ref _seed));
+        RequestPlan plan = new(kind, options ?? _plan, first ?? _preferred, Interlocked.Increment(ref _seed));
         PlanStep step = plan.Start(NowMicros);
         HttpAttempt? last = null;
         RequestError? said = null;
+        (int Endpoint, long AtMicros) sent = default;
         while (step.Outcome is null)
         {
             TimeSpan wait = TimeSpan.FromMicroseconds(step.SendAtMicros - NowMicros);
@@ -118,6 +156,7 @@ public sealed partial class RaftKvClient : IDisposable
             if (step.NeedsNewKey) writeKey!.Replace(_serverClock.Now);
             using HttpRequestMessage request = makeRequest();
             writeKey?.AddTo(request);
+            sent = (step.Endpoint, NowMicros);
             last = await TryAsync(request, step, cancellation);
             if (last.Result == AttemptResult.Answered) _preferred = step.Endpoint;
             if (writeKey is { IsOwn: true } && AttemptClassifier.IsMistimed(last.Error?.Code)) last = last with { Result = AttemptResult.Mistimed, Error = WithClock(last.Error!) };
@@ -125,7 +164,7 @@ public sealed partial class RaftKvClient : IDisposable
             step = plan.OnAttempt(last.Result, NowMicros, last.RetryAfterMicros);
         }
 
-        return new Run(step.Outcome.Value, last!, plan.MayBeApplied, said); // A plan begins with an attempt.
+        return new Run(step.Outcome.Value, last!, plan.MayBeApplied, said, sent.Endpoint, sent.AtMicros); // A plan begins with an attempt.
     }
 
     /// <summary>The server speaks of the time in a key, which the caller has never seen. What the caller can mend is the clock.</summary>
@@ -154,6 +193,7 @@ public sealed partial class RaftKvClient : IDisposable
         using CancellationTokenRegistration givesUp = connecting.Token.Register(GiveUpUnlessOpen);
         try
         {
+            if (request is EventRequest events) return await events.SendAsync(_http, endpoint, both.Token);
             using HttpResponseMessage answer = await _http.SendAsync(request, both.Token);
             _serverClock.Observe(answer.Headers.Date, sentAt);
             return HttpAttempt.Answered(endpoint, answer, await answer.Content.ReadAsByteArrayAsync(both.Token));
@@ -185,5 +225,7 @@ public sealed partial class RaftKvClient : IDisposable
     /// <summary>A request with all its attempts.</summary>
     /// <param name="MayBeApplied">An attempt was lost. It may have applied what the last attempt says is not applied.</param>
     /// <param name="Unavailable">The last reason that a node gave for not serving the request now.</param>
-    private readonly record struct Run(RequestOutcome Outcome, HttpAttempt Last, bool MayBeApplied, RequestError? Unavailable);
+    /// <param name="Endpoint">Where the last attempt went. It did not leave before <paramref name="SentAtMicros"/>.</param>
+    private readonly record struct Run(
+        RequestOutcome Outcome, HttpAttempt Last, bool MayBeApplied, RequestError? Unavailable, int Endpoint, long SentAtMicros);
 }

@@ -94,6 +94,9 @@ public readonly record struct GetOptions(ReadConsistency Consistency = ReadConsi
 /// </param>
 public sealed record GetResult(RequestOutcome Outcome, byte[]? Value, ulong Revision, ulong Created, ulong Version, Position Position, RequestError? Error, string Consistency, TimeSpan? Age, TimeSpan? Ttl = null)
 {
+    /// <summary>The lease that the value was put with; null for none.</summary>
+    public LeaseId? Lease { get; init; }
+
     /// <summary>The value as UTF-8 text; null if there is none. Throws <see cref="DecoderFallbackException"/> when the bytes are no text.</summary>
     public string? Text() => Value is null ? null : new UTF8Encoding(false, throwOnInvalidBytes: true).GetString(Value);
 }

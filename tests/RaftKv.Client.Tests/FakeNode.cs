@@ -22,6 +22,9 @@ internal sealed record FakeReply(int Status, string Body = "", params (string Na
     /// <summary>Whether to answer as a node, which names itself in every answer.</summary>
     public bool IsOfNode { get; private init; } = true;
 
+    /// <summary>The body never ends, as in a stream that falls silent.</summary>
+    public bool IsUnfinished { get; init; }
+
     /// <summary>An answer of a server that is no RaftKv node.</summary>
     public static FakeReply Foreign(int status, string body = "<html>", params (string Name, string Value)[] headers) => new(status, body, headers) { IsOfNode = false };
 
@@ -137,8 +140,9 @@ internal sealed class FakeNode : IAsyncDisposable
     private async Task WriteAsync(NetworkStream stream, FakeReply reply)
     {
         byte[] body = Encoding.UTF8.GetBytes(reply.Body);
+        int length = body.Length + (reply.IsUnfinished ? 1 : 0);
         StringBuilder head = new();
-        head.Append(CultureInfo.InvariantCulture, $"HTTP/1.1 {reply.Status} Fake\r\nContent-Length: {body.Length}\r\n");
+        head.Append(CultureInfo.InvariantCulture, $"HTTP/1.1 {reply.Status} Fake\r\nContent-Length: {length}\r\n");
         if (reply.IsOfNode && reply.Headers.All(header => header.Name != "RaftKv-Node")) head.Append("RaftKv-Node: fake\r\n");
         foreach (var (name, value) in reply.Headers) head.Append(CultureInfo.InvariantCulture, $"{name}: {value}\r\n");
         head.Append("\r\n");

@@ -1,0 +1,19 @@
+namespace RaftKv.Client;
+
+/// <summary>A request for server-sent events. Its attempt ends with the head of the answer, and leaves the body open.</summary>
+internal sealed class EventRequest : HttpRequestMessage
+{
+    public EventRequest(string target, ulong? lastEventId)
+        : base(HttpMethod.Get, target)
+    {
+        if (lastEventId is not null) Headers.Add("Last-Event-ID", $"{lastEventId}");
+    }
+
+    public async Task<HttpAttempt> SendAsync(HttpClient http, ClientEndpoint endpoint, CancellationToken cancellation)
+    {
+        HttpResponseMessage answer = await http.SendAsync(this, HttpCompletionOption.ResponseHeadersRead, cancellation);
+        if (answer.IsSuccessStatusCode && HttpAttempt.Answered(endpoint, answer, []) is { Error: null } open)
+            return open with { Events = answer };
+        using (answer) return HttpAttempt.Answered(endpoint, answer, await answer.Content.ReadAsByteArrayAsync(cancellation));
+    }
+}

@@ -1,0 +1,56 @@
+using System.Text;
+
+namespace RaftKv.Client;
+
+/// <summary>Who holds a lock or leads an election, and how many wait behind it.</summary>
+public sealed record LockHolder(byte[] Value, LeaseId? Lease, Fence Fence, long Waiting)
+{
+    /// <summary>Throws <see cref="DecoderFallbackException"/> when the value is not UTF-8.</summary>
+    public string Text() => RaftKvClient.TextOf(Value);
+}
+
+/// <summary>A lock that this process holds, or an election that it leads. It has a lease of its own. Thread-safe.</summary>
+public sealed class HeldLock : IAsyncDisposable
+{
+    private readonly RaftKvClient _client;
+    private readonly Contender _contender;
+    private int _isWatched;
+
+    internal HeldLock(RaftKvClient client, Contender contender, Fence fence) => (_client, _contender, Fence) = (client, contender, fence);
+
+    public string Name => _contender.Name;
+
+    /// <summary>For <see cref="RaftKvClient.WithFence"/>.</summary>
+    public Fence Fence { get; }
+
+    /// <summary>Each later holder has a higher one. Another system can refuse tokens below the highest that it has seen.</summary>
+    public ulong Token => Fence.Token;
+
+    /// <summary>Keys that are put with this lease go when the lock is released or runs out.</summary>
+    public LeaseId LeaseId => _contender.Lease.Id;
+
+    /// <summary>Fires as <see cref="Lease.Lost"/> does, and when somebody else deletes the holder's key.</summary>
+    /// <remarks>The first use begins a watch of that key, which takes a connection.</remarks>
+    public CancellationToken Lost
+    {
+        get
+        {
+            if (Interlocked.Exchange(ref _isWatched, 1) == 0) _ = Task.Run(() => _client.GuardAsync(_contender, Token));
+            return _contender.Lease.Lost;
+        }
+    }
+
+    /// <summary>Changes the value that observers see. Throws <see cref="RaftKvException"/>, with <c>fenced</c> after a loss.</summary>
+    public Task ProclaimAsync(string value, CancellationToken cancellation = default) =>
+        _client.ProclaimAsync(_contender, Fence, value, cancellation);
+
+    /// <summary>Releases the lock, or resigns. If no node answers, the lock runs out with its lease; this does not throw.</summary>
+    public ValueTask DisposeAsync() => _contender.Lease.DisposeAsync();
+}
+
+/// <summary>A lease that asks for a lock.</summary>
+internal sealed record Contender(string Name, byte[] Value, Lease Lease)
+{
+    /// <summary>Its place in the lock's queue.</summary>
+    public string Key => $"{Name}/{Lease.Id.Value:x}";
+}

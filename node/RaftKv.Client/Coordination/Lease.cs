@@ -1,0 +1,94 @@
+namespace RaftKv.Client;
+
+/// <summary>A lease that renews itself after each third of its ttl, until it is disposed or lost. Thread-safe.</summary>
+public sealed class Lease : IAsyncDisposable
+{
+    /// <summary>A longer ttl counts as this one, because timers cannot wait for years.</summary>
+    private const long MaxTtlMicros = 30 * TimeSpan.MicrosecondsPerDay;
+
+    private readonly RaftKvClient _client;
+    private readonly long _ttlMicros;
+
+    /// <summary>Never disposed, so that its token stays usable. Cancelling it frees its timer.</summary>
+    private readonly CancellationTokenSource _lost;
+    private readonly Lazy<Task> _end;
+
+    /// <param name="sentAtMicros">When the acknowledged grant or renewal was sent.</param>
+    internal Lease(RaftKvClient client, LeaseInfo lease, long sentAtMicros, CancellationToken clientDisposed)
+    {
+        (_client, Id, Ttl) = (client, lease.Id, lease.Ttl);
+        _ttlMicros = Math.Min((long)Ttl.TotalMicroseconds, MaxTtlMicros);
+        _lost = new CancellationTokenSource(Timeout.InfiniteTimeSpan, client.Time);
+        _end = new Lazy<Task>(EndAsync);
+        TrustFrom(sentAtMicros);
+        _ = Task.Run(() => RenewAsync(sentAtMicros, clientDisposed), CancellationToken.None);
+    }
+
+    public LeaseId Id { get; }
+
+    public TimeSpan Ttl { get; }
+
+    /// <summary>
+    /// Fires when the lease can no longer be relied on: a node says that it has ended, or it is disposed, or nine tenths of its ttl have
+    /// passed since the last acknowledged renewal was sent. It is not renewed after that.
+    /// </summary>
+    public CancellationToken Lost => _lost.Token;
+
+    /// <summary>Revokes the lease, which deletes its keys. If no node answers, it runs out by itself; this does not throw.</summary>
+    public ValueTask DisposeAsync() => new(_end.Value);
+
+    /// <summary>The token has fired on return. Its callbacks run elsewhere, so they can neither block nor break the caller.</summary>
+    internal void GiveUp() => _ = _lost.CancelAsync();
+
+    /// <summary>
+    /// The shard counts the ttl from some moment between request and answer, so only the request's time is safe. The last tenth is for
+    /// clocks that differ in speed, and for the holder to stop.
+    /// </summary>
+    private void TrustFrom(long sentAtMicros)
+    {
+        TimeSpan left = Until(sentAtMicros + (_ttlMicros / 10 * 9));
+        if (left > TimeSpan.Zero) _lost.CancelAfter(left);
+        else GiveUp();
+    }
+
+    private async Task RenewAsync(long sentAtMicros, CancellationToken clientDisposed)
+    {
+        using CancellationTokenRegistration link = clientDisposed.Register(GiveUp);
+        try
+        {
+            while (true)
+            {
+                await Task.Delay(Until(sentAtMicros + (_ttlMicros / 3)), _client.Time, Lost);
+                try
+                {
+                    // Half the ttl is shared among the endpoints, so a silent one leaves time for the others.
+                    (_, sentAtMicros) = await _client.RenewWithinAsync(Id, _ttlMicros / 2, Lost);
+                    TrustFrom(sentAtMicros);
+                }
+                catch (RaftKvException failure) when (failure.Error.Code != Contracts.ErrorCode.LeaseNotFound.Code)
+                {
+                    await _client.PauseAsync(Lost);
+                }
+            }
+        }
+        catch (Exception exception) when (exception is RaftKvException or OperationCanceledException or ObjectDisposedException)
+        {
+            GiveUp();
+        }
+    }
+
+    private async Task EndAsync()
+    {
+        GiveUp();
+        try
+        {
+            await _client.RevokeLeaseAsync(Id, CancellationToken.None);
+        }
+        catch (Exception exception) when (exception is RaftKvException or ObjectDisposedException)
+        {
+            // Nobody renews it any more.
+        }
+    }
+
+    private TimeSpan Until(long micros) => TimeSpan.FromMicroseconds(Math.Max(0, micros - _client.NowMicros));
+}

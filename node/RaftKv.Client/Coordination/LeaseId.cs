@@ -1,0 +1,20 @@
+using System.Collections.Immutable;
+using System.Globalization;
+
+namespace RaftKv.Client;
+
+/// <summary>Names a lease. Its text is 16 hex digits, as in the HTTP API and in etcdctl.</summary>
+public readonly record struct LeaseId(long Value)
+{
+    public static bool TryParse(string? text, out LeaseId id)
+    {
+        bool isNumber = long.TryParse(text, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out long value);
+        id = new LeaseId(value);
+        return isNumber && value != 0;
+    }
+
+    public override string ToString() => Value.ToString("x16", CultureInfo.InvariantCulture);
+}
+
+/// <summary>A lease as its shard saw it. <c>Keys</c> is empty unless they were asked for.</summary>
+public sealed record LeaseInfo(LeaseId Id, TimeSpan Ttl, TimeSpan Remaining, ImmutableArray<byte[]> Keys);

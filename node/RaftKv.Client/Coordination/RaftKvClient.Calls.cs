@@ -1,0 +1,34 @@
+using System.Text.Json.Serialization.Metadata;
+
+namespace RaftKv.Client;
+
+/// <content>What watches, leases and locks share.</content>
+public sealed partial class RaftKvClient
+{
+    internal static byte[] BytesOf(string text) => s_strict.GetBytes(text);
+
+    internal static string TextOf(byte[] bytes) => s_strict.GetString(bytes);
+
+    /// <summary>Between two tries of work that has no deadline. It is random, so that clients do not return together.</summary>
+    internal Task PauseAsync(CancellationToken cancellation) =>
+        Task.Delay(TimeSpan.FromMilliseconds(new Random(Interlocked.Increment(ref _seed)).Next(50, 150)), _time, cancellation);
+
+    private static long WholeSeconds(TimeSpan time) => (long)Math.Ceiling(time.TotalSeconds);
+
+    private static HttpRequestMessage Writing(HttpMethod method, string target, ReadOnlyMemory<byte> body = default) =>
+        new(method, target) { Content = new WriteContent(body) };
+
+    /// <summary>A node's reason says more than the silence of the endpoint that was tried last.</summary>
+    private static RaftKvException FailureOf(Run run) =>
+        new(run.Outcome, run is { Last.Status: 0, Unavailable: { } why } ? why : run.Last.Error!) { MayPassLater = run.Last.MayPassLater };
+
+    private static T DocumentOf<T>(Run run, JsonTypeInfo<T> type)
+        where T : class
+    {
+        if (run.Outcome != RequestOutcome.Applied) throw FailureOf(run);
+        return Read(run.Last, type) ?? throw new RaftKvException(RequestOutcome.Rejected, NotRaftKv(run.Last));
+    }
+
+    private Task<Run> ReadAsync(string target, CancellationToken cancellation) =>
+        RunAsync(RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, target), cancellation);
+}

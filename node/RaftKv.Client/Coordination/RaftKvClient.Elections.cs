@@ -1,0 +1,36 @@
+using System.Runtime.CompilerServices;
+
+namespace RaftKv.Client;
+
+/// <content>Elections. An election is a lock whose holder has a value, such as its address.</content>
+public sealed partial class RaftKvClient
+{
+    /// <summary>Waits until this process leads, as <see cref="AcquireLockAsync"/> does. Dispose of the result to resign.</summary>
+    public async Task<HeldLock> CampaignAsync(string name, string value, TimeSpan? ttl = null, CancellationToken cancellation = default) =>
+        (await AcquireAsync(name, BytesOf(value), Timeout.InfiniteTimeSpan, ttl, cancellation))!;
+
+    /// <summary>
+    /// The leader now, and again whenever it or its value has changed; null while there is none. It heals itself as a watch does. It shows
+    /// the newest state, so it may skip one that passes quickly. Throws <see cref="RaftKvException"/>.
+    /// </summary>
+    public async IAsyncEnumerable<LockHolder?> ObserveAsync(string name, [EnumeratorCancellation] CancellationToken cancellation = default)
+    {
+        LockHolder? told = await GetHolderAsync(name, cancellation);
+        yield return told;
+
+        // The node's own stream of leaders has no progress, so it would not show that the node hangs.
+        WatchQuery contenders = WatchQuery.OfPrefix(name + "/");
+        await foreach (LockHolder? leader in FollowAsync(contenders, () => GetHolderAsync(name, cancellation), cancellation))
+        {
+            bool isSame = leader?.Fence == told?.Fence && (leader is null || leader.Value.SequenceEqual(told!.Value));
+            if (!isSame) yield return told = leader;
+        }
+    }
+
+    /// <summary>It is a fenced put, because that has an idempotency key: a late attempt cannot undo a later value.</summary>
+    internal async Task ProclaimAsync(Contender leader, Fence fence, string value, CancellationToken cancellation)
+    {
+        WriteResult written = await WithFence(fence).PutAsync(leader.Key, value, leader.Lease.Id, cancellation: cancellation);
+        if (written.Error is { } error) throw new RaftKvException(written.Outcome, error);
+    }
+}

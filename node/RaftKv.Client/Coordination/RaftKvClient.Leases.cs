@@ -1,0 +1,85 @@
+using System.Runtime.CompilerServices;
+using System.Text.Json;
+using RaftKv.Contracts;
+
+namespace RaftKv.Client;
+
+/// <content>Leases. But for the puts, every call throws <see cref="RaftKvException"/> when it fails.</content>
+public sealed partial class RaftKvClient
+{
+    /// <summary>Grants a lease that renews itself until it is disposed.</summary>
+    /// <param name="ttl">In whole seconds. The servers grant at least 2.</param>
+    /// <param name="tag">The {tag} of the lease's keys, with or without braces. A cluster of several shards needs it.</param>
+    public async Task<Lease> KeepLeaseAsync(TimeSpan ttl, string? tag = null, CancellationToken cancellation = default)
+    {
+        Run run = await GrantAsync(ttl, tag, cancellation);
+        return new Lease(this, LeaseOf(run), run.SentAtMicros, _disposed.Token);
+    }
+
+    /// <summary>Takes over a lease that exists: it is renewed from now on, and revoked when it is disposed.</summary>
+    public async Task<Lease> KeepLeaseAsync(LeaseId id, CancellationToken cancellation = default)
+    {
+        var (lease, sentAtMicros) = await RenewWithinAsync(id, _plan.TimeoutMicros, cancellation);
+        return new Lease(this, lease, sentAtMicros, _disposed.Token);
+    }
+
+    /// <summary>Grants a lease that runs out unless the caller renews it.</summary>
+    /// <inheritdoc cref="KeepLeaseAsync(TimeSpan, string?, CancellationToken)" path="/param"/>
+    public async Task<LeaseInfo> GrantLeaseAsync(TimeSpan ttl, string? tag = null, CancellationToken cancellation = default) =>
+        LeaseOf(await GrantAsync(ttl, tag, cancellation));
+
+    /// <summary>Gives a lease its whole ttl again, once. It fails with the code <c>lease-not-found</c> if the lease has ended.</summary>
+    public async Task<LeaseInfo> RenewLeaseAsync(LeaseId id, CancellationToken cancellation = default) =>
+        (await RenewWithinAsync(id, _plan.TimeoutMicros, cancellation)).Lease;
+
+    /// <summary>Ends a lease, and deletes its keys at one revision. False if it is known to have ended before this call.</summary>
+    public async Task<bool> RevokeLeaseAsync(LeaseId id, CancellationToken cancellation = default)
+    {
+        Run run = await RunAsync(RequestKind.KeyedWrite, () => Writing(HttpMethod.Delete, $"v1/leases/{id}"), cancellation);
+        if (run.Outcome == RequestOutcome.Applied) return true;
+        return run.Last.Error?.Code == ErrorCode.LeaseNotFound.Code ? run.MayBeApplied : throw FailureOf(run);
+    }
+
+    /// <summary>Null if there is no such lease.</summary>
+    public async Task<LeaseInfo?> GetLeaseAsync(LeaseId id, bool withKeys = false, CancellationToken cancellation = default)
+    {
+        Run run = await ReadAsync($"v1/leases/{id}{(withKeys ? "?keys" : "")}", cancellation);
+        return run.Last.Error?.Code == ErrorCode.LeaseNotFound.Code ? null : LeaseOf(run);
+    }
+
+    /// <summary>The leases of all shards, without their keys.</summary>
+    public async Task<IReadOnlyList<LeaseInfo>> ListLeasesAsync(CancellationToken cancellation = default)
+    {
+        Run run = await ReadAsync("v1/leases", cancellation);
+        return [.. DocumentOf(run, CoordinationJson.Default.LeasesDocument).Leases.Select(lease => lease.ToInfo())];
+    }
+
+    /// <summary>Stores a value that is deleted when the lease ends.</summary>
+    [OverloadResolutionPriority(-2)] // PutAsync(key, value, default) must go on meaning the overload with a condition.
+    public Task<WriteResult> PutAsync(
+        ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, LeaseId lease, WriteCondition condition = default,
+        string? idempotencyKey = null, CancellationToken cancellation = default) =>
+        WriteAsync(HttpMethod.Put, key, $"&lease={lease}", value, condition, idempotencyKey, cancellation);
+
+    /// <summary>Stores a text that is deleted when the lease ends.</summary>
+    [OverloadResolutionPriority(-3)]
+    public Task<WriteResult> PutAsync(
+        string key, string value, LeaseId lease, WriteCondition condition = default, string? idempotencyKey = null,
+        CancellationToken cancellation = default) => PutAsync(BytesOf(key), BytesOf(value), lease, condition, idempotencyKey, cancellation);
+
+    internal async Task<(LeaseInfo Lease, long SentAtMicros)> RenewWithinAsync(LeaseId id, long micros, CancellationToken cancellation)
+    {
+        RequestPlanOptions plan = _plan with { TimeoutMicros = Math.Min(micros, _plan.TimeoutMicros) };
+        Run run = await RunAsync(RequestKind.KeyedWrite, () => Writing(HttpMethod.Post, $"v1/leases/{id}/renew"), cancellation, null, plan);
+        return (LeaseOf(run), run.SentAtMicros);
+    }
+
+    private static LeaseInfo LeaseOf(Run run) => DocumentOf(run, CoordinationJson.Default.LeaseDocument).ToInfo();
+
+    /// <summary>It is repeated like a read. A lease whose answer was lost has no keys, and runs out.</summary>
+    private Task<Run> GrantAsync(TimeSpan ttl, string? tag, CancellationToken cancellation)
+    {
+        byte[] body = JsonSerializer.SerializeToUtf8Bytes(new GrantRequest(WholeSeconds(ttl), tag), CoordinationJson.Default.GrantRequest);
+        return RunAsync(RequestKind.Read, () => JsonPost("v1/leases", body), cancellation);
+    }
+}

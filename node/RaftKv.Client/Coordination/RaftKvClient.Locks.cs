@@ -1,0 +1,148 @@
+using System.Globalization;
+using RaftKv.Contracts;
+
+namespace RaftKv.Client;
+
+/// <content>Locks. Every call throws <see cref="RaftKvException"/> when it fails.</content>
+public sealed partial class RaftKvClient
+{
+    /// <summary>The longest wait that a node takes. A contender that waits longer asks again.</summary>
+    private const long MaxWaitMicros = TimeSpan.MicrosecondsPerDay;
+
+    private static readonly TimeSpan DefaultLockTtl = TimeSpan.FromSeconds(10);
+
+    /// <summary>Waits for a lock. A call that fails or is cancelled leaves nothing held. Locks are not reentrant.</summary>
+    /// <param name="name">On several shards it needs a {tag}: that of the keys which its fence guards.</param>
+    /// <param name="ttl">How long the lock outlives a holder that dies; 10 s by default.</param>
+    public async Task<HeldLock> AcquireLockAsync(string name, TimeSpan? ttl = null, CancellationToken cancellation = default) =>
+        (await AcquireAsync(name, [], Timeout.InfiniteTimeSpan, ttl, cancellation))!;
+
+    /// <summary>As <see cref="AcquireLockAsync"/>, but null if another still holds the lock after <paramref name="wait"/>.</summary>
+    public Task<HeldLock?> TryAcquireLockAsync(
+        string name, TimeSpan wait = default, TimeSpan? ttl = null, CancellationToken cancellation = default) =>
+        AcquireAsync(name, [], wait, ttl, cancellation);
+
+    /// <summary>Who holds a lock or leads an election; null if nobody does.</summary>
+    public async Task<LockHolder?> GetHolderAsync(string name, CancellationToken cancellation = default)
+    {
+        Run run = await ReadAsync(LockPath(name), cancellation);
+        if (run.Outcome == RequestOutcome.Applied) return HolderOf(run.Last);
+        return run.Last.Error?.Code == ErrorCode.NotHeld.Code ? null : throw FailureOf(run);
+    }
+
+    /// <summary>Gives the lease up when the holder's key is gone, or can no longer be watched.</summary>
+    internal async Task GuardAsync(Contender holder, ulong token)
+    {
+        CancellationToken lost = holder.Lease.Lost;
+        try
+        {
+            await FollowAsync(WatchQuery.OfKey(holder.Key), () => PlaceOfAsync(holder, lost), lost).AnyAsync(place => place != token, lost);
+        }
+        catch (Exception exception) when (exception is RaftKvException or OperationCanceledException or ObjectDisposedException)
+        {
+            // The token tells the holder.
+        }
+
+        holder.Lease.GiveUp();
+    }
+
+    private static string LockPath(string name) => name is "" or "." or ".." || BytesOf(name).Contains((byte)0)
+        ? throw new ArgumentException($"the name '{name}' must not be empty, '.' or '..', nor have a NUL")
+        : "v1/locks/" + Uri.EscapeDataString(name);
+
+    private static LockHolder HolderOf(HttpAttempt answer) =>
+        Read(answer, CoordinationJson.Default.HolderDocument) is { } holder && Fence.TryParse(holder.Fence, out Fence? fence)
+            ? new LockHolder(ItemDocument.BytesOf(holder.Value, holder.ValueBase64) ?? [], holder.Lease, fence, holder.Waiting)
+            : throw new RaftKvException(RequestOutcome.Rejected, NotRaftKv(answer));
+
+    private async Task<HeldLock?> AcquireAsync(string name, byte[] value, TimeSpan wait, TimeSpan? ttl, CancellationToken cancellation)
+    {
+        string path = LockPath(name);
+        if (wait != Timeout.InfiniteTimeSpan) ArgumentOutOfRangeException.ThrowIfLessThan(wait, TimeSpan.Zero);
+        long deadline = NowMicros + (long)(wait == Timeout.InfiniteTimeSpan ? TimeSpan.MaxValue : wait).TotalMicroseconds;
+        while (true)
+        {
+            Lease lease = await KeepLeaseAsync(ttl ?? DefaultLockTtl, tag: name, cancellation); // The node takes the {tag} from the name.
+            using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(cancellation, lease.Lost);
+            Contender contender = new(name, value, lease);
+            HeldLock? held = null;
+            try
+            {
+                if (await ContendAsync(contender, path, deadline, end.Token) is not { } fence) return null;
+                end.Token.ThrowIfCancellationRequested();
+                return held = new HeldLock(this, contender, fence);
+            }
+            catch (Exception failure) when (failure is OperationCanceledException || lease.Lost.IsCancellationRequested)
+            {
+                cancellation.ThrowIfCancellationRequested();
+                if (NowMicros - deadline < _plan.TimeoutMicros) continue;
+                RequestError error = new(RequestError.NoAnswer, 0, $"lease {lease.Id} was not renewed", _options.Endpoints[_preferred]);
+                throw new RaftKvException(RequestOutcome.Rejected, error);
+            }
+            finally
+            {
+                // An attempt may still be under way. Without its lease it can neither take the lock nor keep it.
+                if (held is null) await lease.DisposeAsync();
+            }
+        }
+    }
+
+    /// <summary>Asks one endpoint after the other with the same lease. Null if another holds the lock at the deadline.</summary>
+    private async Task<Fence?> ContendAsync(Contender contender, string path, long deadline, CancellationToken cancellation)
+    {
+        for (int endpoint = _preferred; ; endpoint = (endpoint + 1) % _links.Length)
+        {
+            long waitMicros = Math.Clamp(deadline - NowMicros, 0, MaxWaitMicros);
+            HttpAttempt answer = await AwaitTurnAsync(contender, path, endpoint, waitMicros, cancellation);
+            if (answer.Error is not { } error) return HolderOf(answer).Fence;
+            if (error.Code == ErrorCode.LockHeld.Code && waitMicros < MaxWaitMicros) return null;
+            if (error.Code == ErrorCode.LeaseNotFound.Code) contender.Lease.GiveUp();
+            bool mayPass = answer.MayPassLater || error.Code == ErrorCode.PlaceLost.Code || error.Code == ErrorCode.LockHeld.Code;
+            if (!mayPass || NowMicros - deadline >= _plan.TimeoutMicros) throw new RaftKvException(RequestOutcome.Rejected, error);
+            await Task.Delay(TimeSpan.FromMicroseconds(answer.RetryAfterMicros), _time, cancellation);
+            await PauseAsync(cancellation);
+        }
+    }
+
+    /// <summary>
+    /// One attempt. A node that waits is as silent as one that hangs. So the queue is also checked from time to time; otherwise this lease
+    /// could hold the lock for ever, renewed at another node, and the caller would never learn of it.
+    /// </summary>
+    private async Task<HttpAttempt> AwaitTurnAsync(
+        Contender contender, string path, int endpoint, long waitMicros, CancellationToken cancellation)
+    {
+        string target = string.Create(CultureInfo.InvariantCulture, $"{path}?lease={contender.Lease.Id}&wait={waitMicros / 1e6:0.###}");
+        PlanStep step = new RequestPlan(RequestKind.KeyedWrite, _plan, endpoint, seed: 0).Start(NowMicros);
+        using HttpRequestMessage request = Writing(HttpMethod.Post, target, contender.Value);
+        using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        Task<HttpAttempt>[] both =
+        [
+            TryAsync(request, step with { AbandonAtMicros = step.AbandonAtMicros + waitMicros }, end.Token),
+            CheckQueueAsync(contender, path, endpoint, end.Token),
+        ];
+        Task<HttpAttempt> first = await Task.WhenAny(both);
+        await end.CancelAsync();
+        await ((Task)Task.WhenAll(both)).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return await first;
+    }
+
+    /// <summary>Returns when the contender holds the lock, or has no place in the queue.</summary>
+    private async Task<HttpAttempt> CheckQueueAsync(Contender contender, string path, int endpoint, CancellationToken cancellation)
+    {
+        while (true)
+        {
+            await Task.Delay(_options.Timeout, _time, cancellation);
+            HttpAttempt look = (await ReadAsync(path, cancellation)).Last;
+            if (look.Error is null && HolderOf(look).Lease == contender.Lease.Id) return look;
+            if (await GetAsync(contender.Key, cancellation: cancellation) is { Error: null, Value: null })
+                return HttpAttempt.Failed(_options.Endpoints[endpoint], AttemptResult.Lost, "no answer in time");
+        }
+    }
+
+    /// <summary>The revision at which the contender's key was created; 0 if it is gone.</summary>
+    private async Task<ulong> PlaceOfAsync(Contender contender, CancellationToken cancellation)
+    {
+        Run run = await ReadAsync(TargetOf(BytesOf(contender.Key)), cancellation);
+        return run.Outcome == RequestOutcome.Applied ? run.Last.Number("RaftKv-Created") : throw FailureOf(run);
+    }
+}

@@ -1,0 +1,95 @@
+using System.Runtime.CompilerServices;
+using RaftKv.Contracts;
+
+namespace RaftKv.Client;
+
+/// <content>Watches.</content>
+public sealed partial class RaftKvClient
+{
+    /// <summary>
+    /// The changes of a key or a prefix: in order, each once, without a gap. The watch begins when the enumeration does. If its node fails,
+    /// stops, loses the leader or falls silent, it goes on at another one, however long that takes.
+    /// </summary>
+    /// <exception cref="WatchEndedException">The history was compacted, or a split has parted the keys.</exception>
+    /// <exception cref="RaftKvException">The watch could not begin within the client's timeout.</exception>
+    public async IAsyncEnumerable<WatchChange> WatchAsync(
+        WatchQuery query, [EnumeratorCancellation] CancellationToken cancellation = default)
+    {
+        using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(cancellation, _disposed.Token);
+        long progress = WholeSeconds(query.ProgressInterval);
+        string keys = $"{(query.IsPrefix ? "prefix" : "key")}={PercentEncode(query.Key.Span)}";
+        string target = $"v1/watch?{keys}&progress={progress}{(query.WithPrevious ? "&prev" : "")}";
+        ulong? seen = query.StartRevision == 0 ? null : query.StartRevision - 1;
+        for (int? next = null; ; await PauseAsync(end.Token))
+        {
+            Run run = await RunAsync(RequestKind.Read, () => new EventRequest(target, seen), end.Token, first: next);
+            bool isFirst = next is null;
+            next = (run.Endpoint + 1) % _links.Length;
+            ClientEndpoint endpoint = run.Last.Endpoint;
+            using HttpResponseMessage? answer = run.Last.Events;
+            if (answer is null)
+            {
+                RaftKvException failure = FailureOf(run);
+                if (isFirst && failure.Error.Code != ErrorCode.RevisionCompacted.Code) throw failure;
+                if (!failure.MayPassLater) throw Ended(failure.Error, (ulong)(HttpAttempt.TryReadProblem(run.Last.Body)?.Limit ?? 0));
+                Reconnecting(failure.Error);
+                continue;
+            }
+
+            using WatchReader reader = new(await answer.Content.ReadAsStreamAsync(end.Token), TimeSpan.FromSeconds(2 * progress), _time);
+            RequestError? canceled = null;
+            while (await reader.NextAsync(end.Token) is var (name, id, data))
+            {
+                seen = id;
+                if (data.Error is { } error)
+                {
+                    canceled = new RequestError(error.Code, error.Status, error.Detail, endpoint);
+                    if (error.Retryable) break;
+                    throw Ended(canceled, data.ResumeAt);
+                }
+
+                if (name == "created") query.OnStatus?.Invoke(new WatchStatus(WatchState.Live, id, endpoint, null));
+                if (data.Events is { } events) yield return new WatchChange(id, [.. events.Select(change => change.ToEvent())]);
+                else if (query.WithProgress) yield return new WatchChange(id, []);
+            }
+
+            Reconnecting(canceled ?? new RequestError(RequestError.NoAnswer, 0, reader.Failure, endpoint));
+        }
+
+        void Reconnecting(RequestError why) =>
+            query.OnStatus?.Invoke(new WatchStatus(WatchState.Reconnecting, seen ?? 0, why.Endpoint, why));
+
+        WatchEndedException Ended(RequestError why, ulong oldest) => why.Code == ErrorCode.RevisionCompacted.Code
+            ? new WatchCompactedException(why, seen + 1 ?? 0, oldest)
+            : new WatchEndedException(why, seen + 1 ?? 0);
+    }
+
+    /// <summary>
+    /// Reads a state once the watch has begun, and again after each change. It starts over after a compaction and after a failure that may
+    /// pass, so it may skip a state or repeat one.
+    /// </summary>
+    private async IAsyncEnumerable<T> FollowAsync<T>(
+        WatchQuery query, Func<Task<T>> read, [EnumeratorCancellation] CancellationToken cancellation)
+    {
+        for (; ; await PauseAsync(cancellation))
+        {
+            await using IAsyncEnumerator<WatchChange> changes = WatchAsync(query with { WithProgress = true }, cancellation)
+                .Where((change, index) => index == 0 || !change.Events.IsEmpty).GetAsyncEnumerator(cancellation);
+            while (true)
+            {
+                T state;
+                try
+                {
+                    await changes.MoveNextAsync();
+                    state = await read();
+                }
+                catch (RaftKvException failure) when (failure.MayPassLater || failure is WatchCompactedException)
+                {
+                    break;
+                }
+
+                yield return state;
+            }
+        }
+    }
+}

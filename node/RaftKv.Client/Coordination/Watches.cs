@@ -1,0 +1,79 @@
+using System.Collections.Immutable;
+using System.Text;
+
+namespace RaftKv.Client;
+
+/// <summary>What to watch: one key, or all keys that begin with <c>Key</c>. On several shards a prefix must include a {tag}.</summary>
+public sealed record WatchQuery(ReadOnlyMemory<byte> Key, bool IsPrefix = false)
+{
+    /// <summary>The first revision wanted; 0: whatever happens after a node has accepted the watch.</summary>
+    public ulong StartRevision { get; init; }
+
+    /// <summary>Events also have the value that they replaced or deleted.</summary>
+    public bool WithPrevious { get; init; }
+
+    /// <summary>Also yield changes without events: one whenever a node accepts the watch, and one for each progress.</summary>
+    public bool WithProgress { get; init; }
+
+    /// <summary>How often the node reports progress, in whole seconds up to an hour. A node that is silent twice as long is left.</summary>
+    public TimeSpan ProgressInterval { get; init; } = TimeSpan.FromSeconds(10);
+
+    /// <summary>Called inside the enumeration, whenever the state changes and after each round of failed attempts.</summary>
+    public Action<WatchStatus>? OnStatus { get; init; }
+
+    public static WatchQuery OfKey(string key) => new(RaftKvClient.BytesOf(key));
+
+    public static WatchQuery OfPrefix(string prefix) => new(RaftKvClient.BytesOf(prefix), IsPrefix: true);
+}
+
+/// <summary>All events of one revision. A new watch goes on without a gap from <c>Revision + 1</c>.</summary>
+public sealed record WatchChange(ulong Revision, ImmutableArray<KeyEvent> Events);
+
+/// <summary>A put or a delete.</summary>
+/// <param name="Current">Null for a delete.</param>
+/// <param name="Previous">Null if it was not asked for, if the key was absent, or if the history no longer has it.</param>
+public sealed record KeyEvent(byte[] Key, WatchedValue? Current, WatchedValue? Previous)
+{
+    public bool IsDelete => Current is null;
+
+    /// <summary>Throws <see cref="DecoderFallbackException"/> when the key is not UTF-8.</summary>
+    public string KeyText() => RaftKvClient.TextOf(Key);
+}
+
+/// <summary>One version of a key. The numbers are those of <see cref="GetResult"/>.</summary>
+public sealed record WatchedValue(byte[] Value, ulong Revision, ulong Created, ulong Version, LeaseId? Lease)
+{
+    /// <summary>Throws <see cref="DecoderFallbackException"/> when the value is not UTF-8.</summary>
+    public string Text() => RaftKvClient.TextOf(Value);
+}
+
+public enum WatchState
+{
+    /// <summary>A node serves the watch.</summary>
+    Live,
+
+    /// <summary>No node does. What the caller has seen may be out of date.</summary>
+    Reconnecting,
+}
+
+/// <summary>How a watch stands.</summary>
+/// <param name="Revision">The caller has every event up to here.</param>
+/// <param name="Error">Why it is reconnecting; null while it is live.</param>
+public sealed record WatchStatus(WatchState State, ulong Revision, ClientEndpoint Endpoint, RequestError? Error);
+
+/// <summary>No node can go on with a watch. With the code <c>spans-shards</c>, a split has parted its keys.</summary>
+public class WatchEndedException(RequestError error, ulong nextRevision) : RaftKvException(RequestOutcome.Rejected, error)
+{
+    /// <summary>The first revision that the watch has not delivered.</summary>
+    public ulong NextRevision { get; } = nextRevision;
+
+    public override string Message => $"the watch cannot go on at revision {NextRevision}: {base.Message}";
+}
+
+/// <summary>The history no longer has the next revision of a watch. Begin a new watch, and read the keys again.</summary>
+public sealed class WatchCompactedException(RequestError error, ulong nextRevision, ulong oldestRevision)
+    : WatchEndedException(error, nextRevision)
+{
+    /// <summary>The oldest revision that a watch can start at.</summary>
+    public ulong OldestRevision { get; } = oldestRevision;
+}
