@@ -90,7 +90,7 @@ microbench: ## Measure the stages of the write path, each alone; FILTER=*Persist
 	@dotnet build tests/RaftKv.Benchmarks --configuration Release --verbosity quiet
 	@artifacts/bin/RaftKv.Benchmarks/release/RaftKv.Benchmarks --filter '$(or $(FILTER),*)'
 
-dist: ## Make what people install, in dist/: an archive for each platform, and the NuGet packages RaftKv.Client and shardctl; ONLY=packages, linux-x64 or linux-arm64
+dist: ## Make what people install, in dist/: an archive for each platform, and the NuGet packages; ONLY=packages, linux-x64 or linux-arm64
 	@build/dist.sh $(ONLY)
 
 dist-test: ## Install the files of dist/ elsewhere and use each for what it is for

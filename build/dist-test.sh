@@ -3,11 +3,12 @@
 #
 #   archive   this platform's archive: three nodes take a put, and jepsen-style finds nothing wrong when it kills one, without .NET
 #   client    a new C# project with the package RaftKv.Client writes and reads
+#   adapters  the same with RaftKv.Caching, and with RaftKv.DistributedLock
 #   tool      the .NET tool shardctl reads from the nodes, and what a stopped one has left
 #   foreign   the other platform's archive has the same files, compiled for that platform
 #   clone     a clone by URL builds what make up starts
 #
-#   build/dist-test.sh [archive|client|tool|foreign|clone]...     all of them, or those named
+#   build/dist-test.sh [archive|client|adapters|tool|foreign|clone]...     all of them, or those named
 #
 # The last line is "N passed, N failed".
 set -euo pipefail
@@ -83,21 +84,25 @@ archive() {
     expect 'raftkv-node: libssl is missing: install ' without_libssl "$root/bin/raftkv-node" --name n1 --data-dir "$place/none"
 }
 
-# The program is the one in the package's README.
-client() {
-  local package=$NUGET_PACKAGES/raftkv.client/$version file
-  mkdir "$place/program"
-  cd "$place/program"
+# run_readme PACKAGE TEXT [FILE]...: the package has these files too, and the program in its README prints the text.
+run_readme() {
+  local package=$NUGET_PACKAGES/${1,,}/$version file
+  mkdir -p "$place/$1/program"
+  cd "$place/$1/program"
   cat >nuget.config <<<"<configuration><packageSources><add key=\"dist\" value=\"$checkout/dist\" /></packageSources></configuration>"
   dotnet new console --output . || return 1
-  dotnet add package RaftKv.Client --version "$version" || return 1
-  for file in README.md lib/net10.0/RaftKv.{Client,Contracts}.{dll,xml}; do
+  dotnet add package "$1" --version "$version" || return 1
+  for file in README.md lib/net10.0/"$1".{dll,xml} "${@:3}"; do
     [ -s "$package/$file" ] || { echo "the package has no $file"; return 1; }
   done
   sed -n '/^```csharp$/,/^```$/ { /^```/d; p }' "$package/README.md" |
     sed "s/:2379/:$port/; s/:2389/:$((port + 10))/; s/:2399/:$((port + 20))/" >Program.cs
-  expect 'Applied green Rejected green' bash -c 'set -o pipefail; dotnet run | paste --serial --delimiters " "'
+  expect "$2" bash -c 'set -o pipefail; dotnet run | paste --serial --delimiters " "'
 }
+
+client() { run_readme RaftKv.Client 'Applied green Rejected green' lib/net10.0/RaftKv.Contracts.{dll,xml}; }
+
+adapters() { run_readme RaftKv.Caching ada && run_readme RaftKv.DistributedLock 'True Applied'; }
 
 tool() {
   local node
@@ -134,7 +139,7 @@ clone() {
 
 passed=0
 failed=0
-[ $# -gt 0 ] || set -- archive client tool foreign clone
+[ $# -gt 0 ] || set -- archive client adapters tool foreign clone
 for part in "$@"; do
   began=$SECONDS
   if start_cluster && ("$part") >"$place/$part.log" 2>&1; then

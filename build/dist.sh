@@ -3,6 +3,8 @@
 #
 #   raftkv-VERSION-linux-x64.tar.gz, -linux-arm64.tar.gz   raftkv-node, shardctl and jepsen-style, with the .NET runtime
 #   RaftKv.Client.VERSION.nupkg                            the client library
+#   RaftKv.Caching.VERSION.nupkg                           an IDistributedCache on it
+#   RaftKv.DistributedLock.VERSION.nupkg                   a provider for DistributedLock on it
 #   shardctl.VERSION.nupkg                                 shardctl as a .NET tool
 #
 #   build/dist.sh [linux-x64] [linux-arm64] [packages]     all of them, or those named
@@ -53,8 +55,12 @@ archive() {
 }
 
 packages() {
-  echo "making RaftKv.Client.$version.nupkg and shardctl.$version.nupkg"
-  dotnet pack node/RaftKv.Client --configuration Release --verbosity quiet --property:ClientPackage=true --output dist
+  local library
+  for library in RaftKv.{Client,Caching,DistributedLock}; do
+    echo "making $library.$version.nupkg"
+    dotnet pack "node/$library" --configuration Release --verbosity quiet --property:ClientPackage=true --output dist
+  done
+  echo "making shardctl.$version.nupkg"
   dotnet pack shardctl --configuration Release --verbosity quiet --property:ReleaseFor=tool --output dist
 }
 

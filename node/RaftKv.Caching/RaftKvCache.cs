@@ -1,0 +1,83 @@
+using System.Text;
+using Microsoft.Extensions.Caching.Distributed;
+using RaftKv.Client;
+
+namespace RaftKv.Caching;
+
+/// <summary>A cache in which each entry is one key, so it works on any number of shards. Thread-safe.</summary>
+/// <remarks>
+/// The clock of the caller decides whether an entry has expired, and the key's ttl frees its space. Calls that fail throw
+/// <see cref="RaftKvException"/>.
+/// </remarks>
+/// <param name="client">The caller disposes of it.</param>
+/// <param name="prefix">Stands before every key.</param>
+public sealed class RaftKvCache(RaftKvClient client, string prefix = "cache/", TimeProvider? time = null) : IDistributedCache
+{
+    /// <summary>Nodes refuse a ttl of more than a hundred years. An entry that lives longer has none.</summary>
+    private const long MaxTtlMillis = 100 * 365 * TimeSpan.MillisecondsPerDay;
+
+    private static readonly UTF8Encoding s_strict = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
+
+    private long NowMillis => (time ?? TimeProvider.System).GetUtcNow().ToUnixTimeMilliseconds();
+
+    /// <summary>Returns the value even if its sliding expiry cannot be written, for example because the disk is full.</summary>
+    public async Task<byte[]?> GetAsync(string key, CancellationToken token = default) => (await UseAsync(KeyOf(key), token)).Value;
+
+    public async Task RefreshAsync(string key, CancellationToken token = default)
+    {
+        if ((await UseAsync(KeyOf(key), token)).Slide is { Error.Status: not 412 } failed) Check(failed);
+    }
+
+    public async Task SetAsync(string key, byte[] value, DistributedCacheEntryOptions options, CancellationToken token = default)
+    {
+        ArgumentNullException.ThrowIfNull(value);
+        ArgumentNullException.ThrowIfNull(options);
+        long now = NowMillis;
+        long absolute = Math.Min(
+            options.AbsoluteExpiration?.ToUnixTimeMilliseconds() ?? CacheEntry.Never,
+            now + MillisOf(options.AbsoluteExpirationRelativeToNow) ?? CacheEntry.Never);
+        if (absolute <= now)
+            throw new ArgumentOutOfRangeException(nameof(options), options.AbsoluteExpiration, "AbsoluteExpiration must be in the future");
+        CacheEntry entry = new(absolute, absolute, MillisOf(options.SlidingExpiration) ?? 0, value);
+        Check(await PutAsync(KeyOf(key), entry.UsedAt(now), now, WriteCondition.None, token));
+    }
+
+    public async Task RemoveAsync(string key, CancellationToken token = default) =>
+        Check(await client.DeleteAsync(KeyOf(key), cancellation: token));
+
+    // These run on the thread pool. Otherwise they would deadlock on a thread with a synchronization context.
+    public byte[]? Get(string key) => Task.Run(() => GetAsync(key)).GetAwaiter().GetResult();
+
+    public void Refresh(string key) => Task.Run(() => RefreshAsync(key)).GetAwaiter().GetResult();
+
+    public void Set(string key, byte[] value, DistributedCacheEntryOptions options) =>
+        Task.Run(() => SetAsync(key, value, options)).GetAwaiter().GetResult();
+
+    public void Remove(string key) => Task.Run(() => RemoveAsync(key)).GetAwaiter().GetResult();
+
+    private static long? MillisOf(TimeSpan? span) => span is null ? null : (long)Math.Ceiling(span.Value.TotalMilliseconds);
+
+    private static void Check(WriteResult written)
+    {
+        if (written.Error is { } error) throw new RaftKvException(written.Outcome, error);
+    }
+
+    private byte[] KeyOf(string key) => s_strict.GetBytes(prefix + (key ?? throw new ArgumentNullException(nameof(key))));
+
+    /// <summary>Reads an entry and slides it. The write demands the revision that was read, so it undoes no Set and no Remove.</summary>
+    private async Task<(byte[]? Value, WriteResult? Slide)> UseAsync(byte[] key, CancellationToken token)
+    {
+        GetResult read = await client.GetAsync(key, cancellation: token);
+        if (read.Error is { } error) throw new RaftKvException(read.Outcome, error);
+        long now = NowMillis;
+        if (CacheEntry.TryDecode(read.Value) is not { } entry || entry.ExpiresAtMillis <= now) return default;
+        if (!entry.MustSlide(now)) return (entry.Value, null);
+        return (entry.Value, await PutAsync(key, entry.UsedAt(now), now, WriteCondition.IfRevision(read.Revision), token));
+    }
+
+    private Task<WriteResult> PutAsync(byte[] key, CacheEntry entry, long nowMillis, WriteCondition condition, CancellationToken token)
+    {
+        long left = entry.ExpiresAtMillis - nowMillis;
+        return client.PutAsync(key, entry.Encode(), condition, left > MaxTtlMillis ? null : TimeSpan.FromMilliseconds(left), null, token);
+    }
+}

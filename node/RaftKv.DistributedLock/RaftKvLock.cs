@@ -1,0 +1,27 @@
+using Medallion.Threading;
+using RaftKv.Client;
+
+namespace RaftKv.DistributedLock;
+
+/// <summary>The lock of exactly this name. Its handles are <see cref="RaftKvLockHandle"/>s. It is not reentrant. Thread-safe.</summary>
+/// <remarks>Calls throw <see cref="RaftKvException"/> when the cluster cannot answer.</remarks>
+public sealed class RaftKvLock(RaftKvClient client, string name, TimeSpan? ttl = null) : IDistributedLock
+{
+    public string Name => name;
+
+    public async ValueTask<IDistributedSynchronizationHandle?> TryAcquireAsync(
+        TimeSpan timeout = default, CancellationToken cancellationToken = default) =>
+        await client.TryAcquireLockAsync(name, timeout, ttl, cancellationToken) is { } held ? new RaftKvLockHandle(held) : null;
+
+    public async ValueTask<IDistributedSynchronizationHandle> AcquireAsync(
+        TimeSpan? timeout = null, CancellationToken cancellationToken = default) =>
+        await TryAcquireAsync(timeout ?? Timeout.InfiniteTimeSpan, cancellationToken)
+        ?? throw new TimeoutException($"another still holds the lock {name} after {timeout}");
+
+    // These run on the thread pool. Otherwise they would deadlock on a thread with a synchronization context.
+    public IDistributedSynchronizationHandle? TryAcquire(TimeSpan timeout = default, CancellationToken cancellationToken = default) =>
+        Task.Run(() => TryAcquireAsync(timeout, cancellationToken).AsTask(), cancellationToken).GetAwaiter().GetResult();
+
+    public IDistributedSynchronizationHandle Acquire(TimeSpan? timeout = null, CancellationToken cancellationToken = default) =>
+        Task.Run(() => AcquireAsync(timeout, cancellationToken).AsTask(), cancellationToken).GetAwaiter().GetResult();
+}

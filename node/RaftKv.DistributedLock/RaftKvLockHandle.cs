@@ -1,0 +1,42 @@
+using Medallion.Threading;
+using RaftKv.Client;
+
+namespace RaftKv.DistributedLock;
+
+/// <summary>One hold of a <see cref="RaftKvLock"/>. Disposing of it releases the lock. Thread-safe.</summary>
+public sealed class RaftKvLockHandle : IDistributedSynchronizationHandle
+{
+    private readonly HeldLock _held;
+    private readonly Lock _lock = new();
+    private CancellationTokenSource? _lost;
+    private bool _isDisposed;
+
+    internal RaftKvLockHandle(HeldLock held) => _held = held;
+
+    /// <summary>For <see cref="RaftKvClient.WithFence"/>.</summary>
+    public Fence Fence => _held.Fence;
+
+    /// <summary>Fires as <see cref="HeldLock.Lost"/> does, but not when this handle is disposed.</summary>
+    public CancellationToken HandleLostToken
+    {
+        get
+        {
+            lock (_lock)
+            {
+                ObjectDisposedException.ThrowIf(_isDisposed, this);
+                return (_lost ??= CancellationTokenSource.CreateLinkedTokenSource(_held.Lost)).Token;
+            }
+        }
+    }
+
+    public ValueTask DisposeAsync() => new(ReleaseAsync());
+
+    public void Dispose() => ReleaseAsync().GetAwaiter().GetResult();
+
+    private Task ReleaseAsync()
+    {
+        lock (_lock) _isDisposed = true;
+        _lost?.Dispose(); // On the caller's thread: any other would wait for a callback of the token that disposes of this handle.
+        return Task.Run(() => _held.DisposeAsync().AsTask());
+    }
+}

@@ -1,0 +1,24 @@
+using System.Security.Cryptography;
+using System.Text;
+using Medallion.Threading;
+using RaftKv.Client;
+
+namespace RaftKv.DistributedLock;
+
+/// <summary>Makes locks of any name. The name becomes the lock's {tag}, so locks spread over all shards. Thread-safe.</summary>
+/// <param name="client">The caller disposes of it.</param>
+/// <param name="prefix">Stands before every name: <c>jobs</c> is the lock <c>locks/{jobs}</c>.</param>
+/// <param name="ttl">How long a lock outlives a holder that dies; 10 s by default.</param>
+public sealed class RaftKvLockProvider(RaftKvClient client, string prefix = "locks/", TimeSpan? ttl = null) : IDistributedLockProvider
+{
+    private const int MaxTagChars = 1_000;
+
+    public RaftKvLock CreateLock(string name) => new(client, $"{prefix}{{{TagOf(name)}}}", ttl);
+
+    IDistributedLock IDistributedLockProvider.CreateLock(string name) => CreateLock(name);
+
+    /// <summary>Percent-encoding leaves no brace and no '#', so different names have different tags.</summary>
+    private static string TagOf(string name) => Uri.EscapeDataString(name) is { Length: > 0 and <= MaxTagChars } tag
+        ? tag
+        : "#" + Convert.ToHexStringLower(SHA256.HashData(Encoding.UTF8.GetBytes(name)));
+}
