@@ -1,5 +1,6 @@
 using System.CommandLine;
 using RaftKv.Client;
+using RaftKv.Shardctl.Coordination;
 
 namespace RaftKv.Shardctl;
 
@@ -10,6 +11,7 @@ internal static class DeleteVerb
     {
         Option<ulong> ifRevision = KeyArgument.IfRevision("Delete it");
         Command command = new("del", "Delete a key. One that is not there ends with exit code 4.") { ifRevision };
+        command.Options.Add(CoordinationOptions.Fence);
         KeyInput key = new(command);
         command.SetAction((result, cancellation) => RunAsync(screen, result, key.Read(result).Key, result.GetValue(ifRevision), cancellation));
         return command;
@@ -20,7 +22,8 @@ internal static class DeleteVerb
         bool isJson = GlobalOptions.IsJson(result);
         IReadOnlyList<ClientEndpoint> endpoints = GlobalOptions.EndpointsOf(result);
         using RaftKvClient client = KeyArgument.Connect(result, endpoints);
-        WriteResult written = await client.DeleteAsync(key, ifRevision > 0 ? WriteCondition.IfRevision(ifRevision) : WriteCondition.None, cancellation: cancellation);
+        WriteCondition condition = ifRevision > 0 ? WriteCondition.IfRevision(ifRevision) : WriteCondition.None;
+        WriteResult written = await client.FencedBy(result).DeleteAsync(key, condition, cancellation: cancellation);
         if (written.Error is { Status: 412 }) throw Outcomes.PreconditionFailure(written, KeyInput.Shown(key));
         if (written.Error is { } error) throw Outcomes.Failure(written.Outcome, error, KeyInput.Shown(key), endpoints);
 

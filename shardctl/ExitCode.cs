@@ -18,4 +18,7 @@ internal static class ExitCode
     /// <summary>A write that may have been applied, or may be yet; or an operation whose end was not seen.</summary>
     public const int OutcomeUnknown = 7;
     public const int Denied = 8;
+
+    /// <summary>A lock was lost while its command ran.</summary>
+    public const int LockLost = 9;
 }

@@ -33,6 +33,8 @@ internal sealed class KeyInput
         command.Options.Add(_base64);
     }
 
+    public bool IsGiven(ParseResult result) => (result.GetValue(_text) ?? result.GetValue(_base64)) is not null;
+
     /// <summary>
     /// The key, 1 byte or more, and what follows it; that is empty if there is no such argument. Throws <see cref="CommandException"/>.
     /// </summary>

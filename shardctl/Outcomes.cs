@@ -16,6 +16,17 @@ internal static class Outcomes
         return new CommandException(ExitCodeOf(error), $"{key}: {error.Detail} ({error.Code}, {error.Endpoint})");
     }
 
+    /// <summary>For a watch, a lease or a lock.</summary>
+    public static CommandException Failure(RaftKvException failure, string verb, IReadOnlyList<ClientEndpoint> endpoints) => failure switch
+    {
+        WatchEndedException => new(ExitCode.Error, failure.Message),
+        { Outcome: RequestOutcome.Unknown } =>
+            new(ExitCode.OutcomeUnknown, $"{verb}: outcome unknown ({failure.Error}); you may repeat it"),
+        _ when failure.Error.Code == ErrorCode.NoSuchRoute.Code =>
+            new(ExitCode.Unhealthy, $"{verb}: {failure.Error.Endpoint} runs a release without this call; upgrade all nodes first"),
+        _ => Failure(failure.Outcome, failure.Error, verb, endpoints),
+    };
+
     /// <summary>For a condition that does not hold. It names the revision that the key has.</summary>
     public static CommandException PreconditionFailure(WriteResult result, string key) => new(
         ExitCode.Precondition, result.CurrentRevision == 0 ? $"{key}: not done, the key has no value" : $"{key}: not done, the key's revision is {result.CurrentRevision}");
@@ -32,6 +43,8 @@ internal static class Outcomes
         404 => ExitCode.NotFound,
         401 or 403 => ExitCode.Denied,
         409 when error.Code == ErrorCode.ChangeRefused.Code || error.Code == ErrorCode.ShardBusy.Code => ExitCode.Precondition,
+        409 when error.Code == ErrorCode.Fenced.Code => ExitCode.Precondition,
+        409 when error.Code == ErrorCode.SpansShards.Code || error.Code == ErrorCode.LeaseElsewhere.Code => ExitCode.Usage,
         412 => ExitCode.Precondition,
         // No leader, shutting down, or the time was up before anything was appended.
         503 or 504 => ExitCode.Unhealthy,

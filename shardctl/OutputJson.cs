@@ -8,6 +8,7 @@ using System.Text.Json.Serialization.Metadata;
 using System.Text.Unicode;
 using RaftKv.Contracts.Admin;
 using RaftKv.Shardctl.Bench;
+using RaftKv.Shardctl.Coordination;
 using RaftKv.Shardctl.Offline;
 
 namespace RaftKv.Shardctl;
@@ -79,6 +80,9 @@ internal sealed record TransferOutput(ulong Shard, string Leader, ulong Term);
 [JsonSerializable(typeof(CopyOutput))]
 [JsonSerializable(typeof(PutOutput))]
 [JsonSerializable(typeof(DeleteOutput))]
+[JsonSerializable(typeof(ChangeOutput))]
+[JsonSerializable(typeof(LeasesOutput))]
+[JsonSerializable(typeof(RevokeOutput))]
 [JsonSerializable(typeof(StatusOutput))]
 [JsonSerializable(typeof(DebugGroupOutput))]
 [JsonSerializable(typeof(TransferOutput))]
@@ -90,6 +94,9 @@ internal sealed partial class OutputJson : JsonSerializerContext
 {
     /// <summary>For documents about keys: members that are null are left out.</summary>
     public static readonly OutputJson OfKey = new(OptionsWith(JsonIgnoreCondition.WhenWritingNull));
+
+    /// <summary>The same on one line, for streams.</summary>
+    public static readonly OutputJson OfLine = new(new(OptionsWith(JsonIgnoreCondition.WhenWritingNull)) { WriteIndented = false });
 
     /// <summary>For documents about the cluster: every member is always there, and null is unknown.</summary>
     public static readonly OutputJson OfCluster = new(OptionsWith(JsonIgnoreCondition.Never));

@@ -1,7 +1,9 @@
 using System.CommandLine;
 using System.CommandLine.Help;
 using System.CommandLine.Parsing;
+using RaftKv.Client;
 using RaftKv.Shardctl.Cluster;
+using RaftKv.Shardctl.Coordination;
 using RaftKv.Shardctl.JsonLines;
 using RaftKv.Shardctl.Offline;
 
@@ -46,6 +48,13 @@ internal static class Program
             screen.Complain(exception.Message);
             return exception.ExitCode;
         }
+        catch (RaftKvException exception)
+        {
+            string verb = PathOf(result.CommandResult.Command)[(root.Name.Length + 1)..];
+            CommandException failure = Outcomes.Failure(exception, verb, GlobalOptions.EndpointsOf(result));
+            screen.Complain(failure.Message);
+            return failure.ExitCode;
+        }
         catch (IOException exception)
         {
             // The output's disk is full, for example. A pipe whose reader has gone causes no exception.
@@ -68,6 +77,9 @@ internal static class Program
             root.Subcommands.Add(command);
         }
 
+        root.Subcommands.Add(WatchVerb.Create(screen));
+        root.Subcommands.Add(LockVerb.Create(screen));
+        root.Subcommands.Add(LeaseVerb.Create(screen));
         root.Subcommands.Add(NodeVerb.Create(screen));
         root.Subcommands.Add(ShardVerb.Create(screen));
         root.Subcommands.Add(WhyVerb.Create(screen));

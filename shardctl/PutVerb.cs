@@ -3,6 +3,7 @@ using System.CommandLine.Parsing;
 using System.Globalization;
 using RaftKv.Client;
 using RaftKv.Contracts;
+using RaftKv.Shardctl.Coordination;
 
 namespace RaftKv.Shardctl;
 
@@ -23,16 +24,20 @@ internal static class PutVerb
         Option<long> ttl = new("--ttl") { Description = "After so long the key goes by itself. Without it the value stays, also if the one before had a ttl.", HelpName = "SECONDS", CustomParser = TtlOf };
         Option<string?> file = new Option<string?>(File) { Description = "Read the value from this file, in place of the argument; '-' is standard input.", HelpName = "FILE" }.AsPath();
         Command command = new("put", "Store a value.") { file, ifAbsent, ifRevision, ttl };
+        command.Options.Add(CoordinationOptions.Lease);
+        command.Options.Add(CoordinationOptions.Fence);
         KeyInput key = new(command, value);
         command.SetAction((result, cancellation) => RunAsync(screen, result, key.Read(result, result.GetValue(file) is null ? null : File), result.GetValue(file), ConditionOf(result.GetValue(ifAbsent), result.GetValue(ifRevision)), result.GetValue(ttl), cancellation));
         return command;
     }
 
     /// <summary>Checks only what no cluster accepts. The cluster has a limit of its own.</summary>
-    private static long TtlOf(ArgumentResult argument)
+    public static long TtlOf(ArgumentResult argument)
     {
         string text = argument.Tokens[0].Value;
-        if (!long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long seconds) || seconds is 0 or > MaxTtlSeconds) argument.AddError($"--ttl {text}: must be a whole number of seconds, from 1.");
+        string name = (argument.Parent as OptionResult)?.Option.Name ?? argument.Argument.Name;
+        if (!long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long seconds) || seconds is 0 or > MaxTtlSeconds)
+            argument.AddError($"{name} {text}: must be a whole number of seconds, from 1.");
         return seconds;
     }
 
@@ -48,10 +53,15 @@ internal static class PutVerb
     {
         bool isJson = GlobalOptions.IsJson(result);
         (byte[] key, string value) = given;
+        LeaseId? lease = result.GetValue(CoordinationOptions.Lease);
+        if (lease is not null && ttl > 0) throw new CommandException(ExitCode.Usage, "--lease and --ttl exclude each other");
         IReadOnlyList<ClientEndpoint> endpoints = GlobalOptions.EndpointsOf(result);
         using RaftKvClient client = KeyArgument.Connect(result, endpoints);
         byte[] body = await ReadValueAsync(screen, value, file, cancellation);
-        WriteResult written = await client.PutAsync(key, body, condition, ttl == 0 ? null : TimeSpan.FromSeconds(ttl), cancellation: cancellation);
+        RaftKvClient writer = client.FencedBy(result);
+        WriteResult written = lease is { } id
+            ? await writer.PutAsync(key, body, id, condition, cancellation: cancellation)
+            : await writer.PutAsync(key, body, condition, ttl == 0 ? null : TimeSpan.FromSeconds(ttl), cancellation: cancellation);
         if (written.Error is { Status: 412 }) throw Outcomes.PreconditionFailure(written, KeyInput.Shown(key));
         if (written.Error is { } error) throw Outcomes.Failure(written.Outcome, error, KeyInput.Shown(key), endpoints);
 

@@ -55,7 +55,7 @@ public sealed partial class ReadmeTests
     {
         string document = DocumentExamples.Read(Document);
         int[] codes = [.. typeof(ExitCode).GetFields(BindingFlags.Static | BindingFlags.Public | BindingFlags.NonPublic).Where(field => field.IsLiteral).Select(field => (int)field.GetRawConstantValue()!)];
-        Assert.Equal(Enumerable.Range(0, 9), codes.Order());
+        Assert.Equal(Enumerable.Range(0, 10), codes.Order());
         Assert.All(codes, code => Assert.Contains($"\n| {code.ToString(CultureInfo.InvariantCulture)} | ", document, StringComparison.Ordinal));
     }
 

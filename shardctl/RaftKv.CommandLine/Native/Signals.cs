@@ -6,6 +6,7 @@ namespace RaftKv.CommandLine.Native;
 public static partial class Signals
 {
     private const int Killed = 9;
+    private const int BrokenPipe = 13;
     private const int Terminate = 15;
     private const int Continue = 18;
     private const int Stop = 19;
@@ -21,6 +22,19 @@ public static partial class Signals
 
     /// <inheritdoc cref="SendStop"/>
     public static void SendContinue(int processId) => _ = Kill(processId, Continue);
+
+    /// <summary>Sends a signal by its number. Nothing happens if the process has gone.</summary>
+    public static void Send(int processId, int signal) => _ = Kill(processId, signal);
+
+    /// <summary>
+    /// The runtime ignores SIGPIPE, and children inherit that: <c>yes | head</c> in a script would fail with an error. A handler is not
+    /// inherited, so this installs one that does nothing.
+    /// </summary>
+    public static void LetChildrenEndAtBrokenPipes() =>
+        _ = Handle(BrokenPipe, NativeLibrary.GetExport(NativeLibrary.GetMainProgramHandle(), "getpid"));
+
+    [LibraryImport("libc", EntryPoint = "signal")]
+    private static partial nint Handle(int signal, nint handler);
 
     [LibraryImport("libc", EntryPoint = "kill")]
     private static partial int Kill(int processId, int signal);

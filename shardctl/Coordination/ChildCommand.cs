@@ -1,0 +1,97 @@
+using System.ComponentModel;
+using System.Diagnostics;
+using System.Runtime.InteropServices;
+using RaftKv.CommandLine.Native;
+
+namespace RaftKv.Shardctl.Coordination;
+
+/// <summary>A command that shares this process's input and output, and gets its signals. Thread-safe.</summary>
+internal sealed class ChildCommand : IDisposable
+{
+    private const int Hangup = 1, Interrupt = 2, Quit = 3, User1 = 10, User2 = 12, Terminate = 15;
+
+    private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(20);
+
+    private readonly Lock _lock = new();
+    private readonly CancellationTokenSource _interrupted = new();
+    private readonly PosixSignalRegistration[] _registrations;
+    private Process? _process;
+    private bool _isDisposed;
+
+    public ChildCommand() => _registrations = [.. ((int[])[Hangup, Interrupt, Quit, User1, User2, Terminate]).Select(Register)];
+
+    /// <summary>Fires at a signal that comes before the command runs. <see cref="Interruption"/> is its number.</summary>
+    public CancellationToken Interrupted => _interrupted.Token;
+
+    public int Interruption { get; private set; }
+
+    /// <summary>Returns the exit code as a shell reports it. Throws <see cref="OperationCanceledException"/> if interrupted.</summary>
+    public async Task<int> RunAsync(string[] words, Dictionary<string, string> variables)
+    {
+        // env looks the program up as a shell does. .NET would prefer a file in the current directory to those of PATH.
+        ProcessStartInfo start = new("/usr/bin/env", ["--", .. words]);
+        foreach (var (name, value) in variables) start.Environment[name] = value;
+        Signals.LetChildrenEndAtBrokenPipes();
+        try
+        {
+            lock (_lock)
+            {
+                Interrupted.ThrowIfCancellationRequested();
+                _process = Process.Start(start)!;
+            }
+        }
+        catch (Win32Exception failure)
+        {
+            throw new CommandException(ExitCode.Error, failure.Message);
+        }
+
+        await _process.WaitForExitAsync(CancellationToken.None);
+        return _process.ExitCode;
+    }
+
+    /// <summary>Sends SIGTERM to the command and its descendants, and SIGKILL to those that outlive <paramref name="grace"/>.</summary>
+    public async Task EndAsync(TimeSpan grace)
+    {
+        if (_process is not { HasExited: false }) return;
+        Stopwatch since = Stopwatch.StartNew();
+        List<ProcessEntry> family = ProcessEntry.TryRead(_process.Id) is { } root ? ProcessEntry.WithDescendants([root]) : [];
+        foreach (ProcessEntry member in family) Signals.SendTerminate(member.Id);
+        while (family.Count > 0 && since.Elapsed < grace)
+        {
+            await Task.Delay(LookEvery, CancellationToken.None);
+            family = ProcessEntry.WithDescendants(family);
+        }
+
+        foreach (ProcessEntry member in family) Signals.SendKill(member.Id);
+        _process.Kill(entireProcessTree: true); // For a system without /proc.
+    }
+
+    public void Dispose()
+    {
+        lock (_lock) _isDisposed = true;
+        foreach (PosixSignalRegistration registration in _registrations) registration.Dispose();
+        _process?.Dispose();
+        _interrupted.Dispose();
+    }
+
+    private PosixSignalRegistration Register(int signal) => PosixSignalRegistration.Create((PosixSignal)signal, context =>
+    {
+        context.Cancel = true;
+        lock (_lock) OnSignal(signal);
+    });
+
+    private void OnSignal(int signal)
+    {
+        if (_isDisposed) return;
+        if (_process is null)
+        {
+            Interruption = signal;
+            _ = _interrupted.CancelAsync();
+            return;
+        }
+
+        // The terminal sends Ctrl-C to the command too. Many programs take a second one as the order to skip their cleanup.
+        bool hasItAlready = signal is Interrupt or Quit && ProcessEntry.TryRead(_process.Id) is { IsInForeground: true };
+        if (!hasItAlready && !_process.HasExited) Signals.Send(_process.Id, signal);
+    }
+}

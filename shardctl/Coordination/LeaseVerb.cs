@@ -1,0 +1,82 @@
+using System.CommandLine;
+using RaftKv.Client;
+using RaftKv.Contracts;
+using RaftKv.Shardctl.Cluster;
+
+namespace RaftKv.Shardctl.Coordination;
+
+/// <summary><c>shardctl lease grant|show|list|renew|revoke</c>.</summary>
+internal static class LeaseVerb
+{
+    public static Command Create(Screen screen)
+    {
+        Argument<long> ttl = new("ttl") { Description = "In seconds; at least 2 are granted.", CustomParser = PutVerb.TtlOf };
+        Argument<LeaseId> id = new("id") { Description = "As 'lease grant' prints it.", CustomParser = CoordinationOptions.LeaseOf };
+        Option<string?> tag = new("--tag") { Description = "The {tag} of its keys; needed on several shards.", HelpName = "TAG" };
+        Command grant = new("grant", "Make a lease, and print its id.") { ttl, tag };
+        return new Command("lease", "Grant, renew and revoke leases. A key that is put with a lease goes when the lease ends.")
+        {
+            Session.Verb(screen, grant, session => GrantAsync(session, session.Line.GetValue(ttl), session.Line.GetValue(tag))),
+            OnLease("show", "Show the time that a lease has left, and its keys.", ShowAsync),
+            Session.Verb(screen, new Command("list", "Show the leases of all shards."), ListAsync),
+            OnLease("renew", "Give a lease its whole ttl again.", RenewAsync),
+            OnLease("revoke", "End a lease, and delete its keys.", RevokeAsync),
+        };
+
+        Command OnLease(string name, string description, Func<Session, LeaseId, Task> work) =>
+            Session.Verb(screen, new Command(name, description) { id }, session => work(session, session.Line.GetValue(id)));
+    }
+
+    private static async Task GrantAsync(Session session, long seconds, string? tag)
+    {
+        try
+        {
+            LeaseInfo granted = await session.Client.GrantLeaseAsync(TimeSpan.FromSeconds(seconds), tag);
+            session.Show(Describe(granted), OutputJson.OfKey.LeaseOutput, (screen, lease) => screen.Line(lease.Id));
+        }
+        catch (RaftKvException failure) when (failure.Error.Code == ErrorCode.SpansShards.Code)
+        {
+            throw new CommandException(ExitCode.Usage, "this cluster has several shards: name the {tag} of the lease's keys with --tag");
+        }
+    }
+
+    private static async Task ShowAsync(Session session, LeaseId id)
+    {
+        LeaseInfo found = await session.Client.GetLeaseAsync(id, withKeys: true) ?? throw NotFound(id);
+        LeaseKeyOutput[] keys = [.. found.Keys.Select(OutputJson.Split).Select(key => new LeaseKeyOutput(key.Text, key.Base64))];
+        session.Show(Describe(found) with { Keys = keys }, OutputJson.OfKey.LeaseOutput, (screen, lease) =>
+        {
+            screen.Line($"{lease.RemainingMillis / 1000} of {lease.Ttl} s left, {keys.Length} {(keys.Length == 1 ? "key" : "keys")}");
+            foreach (byte[] key in found.Keys) screen.Line(KeyInput.Shown(key));
+        });
+    }
+
+    private static async Task ListAsync(Session session)
+    {
+        LeaseOutput[] leases = [.. (await session.Client.ListLeasesAsync()).Select(Describe)];
+        session.Show(new LeasesOutput(leases), OutputJson.OfKey.LeasesOutput, (screen, _) =>
+        {
+            if (leases.Length == 0) screen.Line("There is no lease.");
+            else screen.Table(["lease", "ttl", "left"], [.. leases.Select(Row)]);
+        });
+
+        static Cell[] Row(LeaseOutput lease) => [new(lease.Id, "bold"), $"{lease.Ttl}s", $"{lease.RemainingMillis / 1000}s"];
+    }
+
+    private static async Task RenewAsync(Session session, LeaseId id)
+    {
+        LeaseOutput renewed = Describe(await session.Client.RenewLeaseAsync(id));
+        session.Show(renewed, OutputJson.OfKey.LeaseOutput, (screen, lease) => screen.Line($"renewed for {lease.Ttl} s"));
+    }
+
+    private static async Task RevokeAsync(Session session, LeaseId id)
+    {
+        if (!await session.Client.RevokeLeaseAsync(id)) throw NotFound(id);
+        session.Show(new RevokeOutput($"{id}", true), OutputJson.OfKey.RevokeOutput, (screen, _) => screen.Line("revoked"));
+    }
+
+    private static CommandException NotFound(LeaseId id) => new(ExitCode.NotFound, $"{id}: no such lease");
+
+    private static LeaseOutput Describe(LeaseInfo lease) =>
+        new($"{lease.Id}", (long)lease.Ttl.TotalSeconds, (long)lease.Remaining.TotalMilliseconds);
+}

@@ -1,0 +1,96 @@
+using System.CommandLine;
+using System.CommandLine.Parsing;
+using RaftKv.Client;
+using RaftKv.Shardctl.Cluster;
+
+namespace RaftKv.Shardctl.Coordination;
+
+/// <summary><c>shardctl lock NAME -- COMMAND</c>: runs a command while it holds a lock.</summary>
+internal static class LockVerb
+{
+    /// <summary>A shell reports an end by a signal as this plus the signal's number.</summary>
+    private const int Signalled = 128;
+
+    public static Command Create(Screen screen)
+    {
+        Argument<string> name = new("name") { Description = "The lock. On a cluster of several shards its name needs a {tag}." };
+        Argument<string[]> words = new("command") { Description = "Behind '--': the program and its arguments." };
+        Option<long> ttl = new("--ttl")
+        {
+            Description = "How long the lock outlives this process if that is killed or cut off.",
+            HelpName = "SECONDS",
+            CustomParser = PutVerb.TtlOf,
+            DefaultValueFactory = _ => 10,
+        };
+        Option<double?> wait = new("--wait")
+        {
+            Description = "End with exit code 6 if another still holds the lock after so long; 0 does not wait. [default: for ever]",
+            HelpName = "SECONDS",
+            CustomParser = argument => GlobalOptions.DecimalNumber(argument),
+        };
+        Command command = new("lock", "Run a command while holding a lock. The command is ended if the lock is lost.")
+        {
+            name, words, ttl, wait, GlobalOptions.Endpoints, GlobalOptions.Seconds,
+        };
+        command.SetAction(async (line, _) =>
+        {
+            if (line.GetResult(GlobalOptions.Output) is { Implicit: false }) throw Usage("lock does not know --output");
+            if (line.GetValue(wait) is < 0 and var seconds) throw Usage($"--wait {seconds}: must be from 0");
+
+            // Without '--', options of the command would be taken for ours.
+            string[] program = line.GetValue(words) ?? [];
+            if (program.Length == 0 || line.Tokens.SkipWhile(token => token.Type != TokenType.DoubleDash).Count() <= program.Length)
+                throw Usage("the command stands behind '--': shardctl lock NAME -- COMMAND");
+            using Session session = new(screen, line);
+            return await RunAsync(session, line.GetValue(name)!, program, TimeSpan.FromSeconds(line.GetValue(ttl)), line.GetValue(wait));
+        });
+        return command;
+    }
+
+    private static async Task<int> RunAsync(Session session, string name, string[] program, TimeSpan ttl, double? waitSeconds)
+    {
+        using ChildCommand child = new();
+        try
+        {
+            await using HeldLock held = await AcquireAsync(session.Client, name, ttl, waitSeconds, child.Interrupted);
+            CancellationToken lost = held.Lost;
+            Task<int> run = child.RunAsync(program, new Dictionary<string, string>
+            {
+                ["RAFTKV_LOCK"] = name,
+                ["RAFTKV_FENCE"] = $"{held.Fence}",
+                ["RAFTKV_TOKEN"] = $"{held.Token}",
+                ["RAFTKV_LEASE"] = $"{held.LeaseId}",
+                [GlobalOptions.EndpointsVariable] = string.Join(',', session.Endpoints),
+            });
+            await Task.WhenAny(run, Task.Delay(Timeout.Infinite, lost));
+            if (!lost.IsCancellationRequested) return await run;
+
+            // A lease that cannot be renewed has a tenth of its ttl left now. The command gets half of that.
+            await child.EndAsync(ttl / 20);
+            await run;
+            throw new CommandException(
+                ExitCode.LockLost, $"{name}: the lock was taken away or could not be renewed; the command has ended");
+        }
+        catch (OperationCanceledException) when (child.Interrupted.IsCancellationRequested)
+        {
+            throw new CommandException(Signalled + child.Interruption, $"{name}: stopped while waiting; the command was not run");
+        }
+    }
+
+    private static async Task<HeldLock> AcquireAsync(
+        RaftKvClient client, string name, TimeSpan ttl, double? seconds, CancellationToken stop)
+    {
+        try
+        {
+            TimeSpan wait = seconds is null ? Timeout.InfiniteTimeSpan : TimeSpan.FromSeconds(seconds.Value);
+            return await client.TryAcquireLockAsync(name, wait, ttl, stop)
+                ?? throw new CommandException(ExitCode.Precondition, $"{name}: another holds the lock; the command was not run");
+        }
+        catch (ArgumentException wrong)
+        {
+            throw Usage(wrong.Message);
+        }
+    }
+
+    private static CommandException Usage(string complaint) => new(ExitCode.Usage, complaint);
+}

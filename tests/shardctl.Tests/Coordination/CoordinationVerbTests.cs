@@ -1,0 +1,92 @@
+using System.Diagnostics;
+using RaftKv.Client;
+using RaftKv.Node.Tests.Support;
+using RaftKv.Shardctl.Coordination;
+
+namespace RaftKv.Shardctl.Tests.Coordination;
+
+[Collection(nameof(ShardedNode))]
+public sealed class CoordinationVerbTests(ShardedNode node)
+{
+    [Fact]
+    public async Task A_watch_shows_the_life_of_a_leased_key()
+    {
+        string id = (await node.RunAsync("lease grant 600 --tag cli")).Out.Trim();
+        await node.RunAsync($"put {{cli}}/a one --lease {id}");
+        ulong at = (await node.Client.GetAsync("{cli}/a")).Revision;
+        Assert.EndsWith(" of 600 s left, 1 key\n{cli}/a\n", (await node.RunAsync($"lease show {id}")).Out, StringComparison.Ordinal);
+        Assert.Contains($"\n{id}  600s", (await node.RunAsync("lease list")).Out, StringComparison.Ordinal);
+        Assert.Equal("renewed for 600 s\n", (await node.RunAsync($"lease renew {id}")).Out);
+        Assert.Equal("revoked\n", (await node.RunAsync($"lease revoke {id}")).Out);
+        foreach (string verb in (string[])["show", "renew", "revoke"])
+            Shardctl.Complained(await node.RunAsync($"lease {verb} {id}"), ExitCode.NotFound, id);
+
+        Shardctl.Ended lines = await node.RunAsync($"watch --prefix {{cli}}/ --revision {at} --prev --limit 2").WaitAsync(Wait.Limit);
+        Assert.Equal(new(0, $"{at}\tput\t{{cli}}/a\tone\n{at + 1}\tdelete\t{{cli}}/a\t\tone\n", ""), lines);
+        string put = $$"""{"op":"put","key":"{cli}/a","value":"one","revision":{{at}},"created":{{at}},"version":1,"lease":"{{id}}"}""";
+        Shardctl.Ended json = await node.RunAsync($"watch {{cli}}/a --revision {at} --limit 1 -o json");
+        Assert.Equal($$"""{"revision":{{at}},"events":[{{put}}]}""" + "\n", json.Out);
+    }
+
+    [Theory]
+    [InlineData("watch", "either a key or --prefix")]
+    [InlineData("watch a --prefix b", "either a key or --prefix")]
+    [InlineData("watch --prefix b", "{tag}")]
+    [InlineData("lease grant 60", "--tag")]
+    [InlineData("lease show xyz", "hex digits")]
+    [InlineData("put a b --lease 1 --ttl 5", "exclude each other")]
+    [InlineData("del a --fence 7", "TOKEN:KEY")]
+    [InlineData("lock {a} true", "behind '--'")]
+    [InlineData("lock a -- true", "needs a {tag}")]
+    [InlineData("lock .. -- true", "must not be")]
+    public async Task A_wrong_line_says_what_to_change(string line, string text) =>
+        Shardctl.Complained(await node.RunAsync(line), ExitCode.Usage, text);
+
+    [Fact]
+    public async Task A_command_gets_the_fence_and_signals_and_its_exit_code_is_passed_on()
+    {
+        using Process holder = Lock("{run}", "trap 'kill -9 $!; exit 42' TERM; yes | head -n0; sleep 60 & echo $RAFTKV_FENCE; wait");
+        string? fence = await holder.StandardOutput.ReadLineAsync().WaitAsync(Wait.Limit);
+        Assert.Equal(0, (await node.RunAsync($"put {{run}}a x --fence {fence}")).ExitCode);
+        Shardctl.Complained(await node.RunAsync("lock {run} --wait 0 -- true"), ExitCode.Precondition, "another holds the lock");
+        Posix.Signal(holder.Id, Posix.Terminate);
+        Assert.Equal((42, ""), await EndAsync(holder));
+        Shardctl.Complained(await node.RunAsync($"put {{run}}a y --fence {fence}"), ExitCode.Precondition, "fenced");
+        Shardctl.Complained(await node.RunAsync($"del {{run}}a --fence {fence}"), ExitCode.Precondition, "fenced");
+    }
+
+    [Fact]
+    public async Task A_lost_lock_ends_the_command_and_a_descendant_that_ignores_SIGTERM()
+    {
+        using Process holder = Lock("{lost}", """sh -c 'trap "" TERM; echo $RAFTKV_LEASE $$; exec sleep 60' & wait""");
+        string[] said = (await holder.StandardOutput.ReadLineAsync().WaitAsync(Wait.Limit))!.Split(' ');
+        await node.RunAsync($"lease revoke {said[0]}");
+        Assert.Equal(ExitCode.LockLost, (await EndAsync(holder)).ExitCode);
+        await Wait.UntilAsync("the descendant has ended", () => Task.FromResult(ProcessEntry.TryRead(int.Parse(said[1])) is null));
+    }
+
+    [Fact]
+    public async Task A_signal_ends_the_wait_for_a_lock()
+    {
+        await using HeldLock held = await node.Client.AcquireLockAsync("{wait}", ShardedNode.Long);
+        using Process waiter = Lock("{wait}", "true");
+        await node.OneWaitsAsync("{wait}");
+        Posix.Signal(waiter.Id, Posix.Terminate);
+        Assert.Equal((143, "shardctl: {wait}: stopped while waiting; the command was not run\n"), await EndAsync(waiter));
+        Assert.Equal(0, (await node.Client.GetHolderAsync("{wait}"))!.Waiting);
+    }
+
+    private static async Task<(int ExitCode, string Error)> EndAsync(Process process)
+    {
+        string error = await process.StandardError.ReadToEndAsync().WaitAsync(Wait.Limit);
+        await process.WaitForExitAsync().WaitAsync(Wait.Limit);
+        return (process.ExitCode, error);
+    }
+
+    private Process Lock(string name, string script)
+    {
+        string[] arguments = ["lock", name, "--endpoints", node.Endpoint, "--ttl", "20", "--", "sh", "-c", script];
+        string program = Path.Combine(AppContext.BaseDirectory, "shardctl");
+        return Process.Start(new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true })!;
+    }
+}
