@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Runtime.CompilerServices;
 using Google.Protobuf;
 using RaftKv.Contracts;
@@ -18,12 +19,14 @@ internal sealed record Contender(LockQueue Queue, long Lease, ByteString Value, 
 /// Locks and elections for both APIs: it runs the transactions of a <see cref="LockQueue"/>, and waits between them. An election is a lock
 /// whose holder has a value. Every method throws <see cref="ApiException"/>.
 /// </summary>
-internal sealed class Locks(Door door, LiveMap map, Watches watches)
+internal sealed class Locks(Door door, LiveMap map, Watches watches, CancellationToken stopping)
 {
     /// <summary>A slash, a sign and 16 digits.</summary>
     private const int SuffixBytes = 18;
 
     private static readonly TimeSpan s_withdrawalWait = TimeSpan.FromSeconds(5);
+
+    private readonly ConcurrentDictionary<Task, bool> _contending = [];
 
     private long Deadline => Door.DeadlineIn(door.Limits.DefaultDeadlineMillis);
 
@@ -45,30 +48,26 @@ internal sealed class Locks(Door door, LiveMap map, Watches watches)
     /// <param name="deadline">For taking a place.</param>
     public async Task<Holding> AcquireAsync(Contender contender, TimeSpan wait, long deadline, CancellationToken gone)
     {
-        LockQueue queue = contender.Queue;
-        KeyValue own = await EnterAsync(contender, deadline, gone);
-        Fence place = LockQueue.PlaceOf(own);
-        using CancellationTokenSource patience = CancellationTokenSource.CreateLinkedTokenSource(gone);
-        patience.CancelAfter(wait);
-        TxnResponse look;
+        using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(gone, stopping);
+        Task<Holding> contending = ContendAsync(contender, wait, deadline, end.Token);
+        _contending[contending] = true;
         try
         {
-            look = await AwaitTurnAsync(queue, place, patience.Token);
+            return await contending;
         }
-        catch (Exception reason) when (reason is OperationCanceledException or ApiException)
+        catch (OperationCanceledException) when (stopping.IsCancellationRequested)
         {
-            Task<TxnResponse> withdrawal = WithdrawAsync(queue, own);
-            await ((Task)withdrawal).WaitAsync(s_withdrawalWait, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-            gone.ThrowIfCancellationRequested();
-            if (!withdrawal.IsCompleted) throw new ApiException(ErrorCode.OutcomeUnknown, "its place may remain: release the lock, or revoke the lease");
-            look = await withdrawal;
-            if (!look.Succeeded && reason is ApiException) throw;
-            if (!look.Succeeded || LockQueue.KeyIn(look) is not null) throw await HeldByOtherAsync(queue);
+            throw new ApiException(ErrorCode.ShuttingDown, $"node {door.NodeName} is stopping: ask another, with the same lease");
         }
-
-        if (look.Succeeded) return new Holding(own, look.Responses[0].ResponseRange.Count - 1, look.Header);
-        throw new ApiException(ErrorCode.PlaceLost, $"the key {ApiResponse.Show(place.Key.Span)} is gone: its lease has ended, or it was released");
+        finally
+        {
+            _contending.TryRemove(contending, out _);
+        }
     }
+
+    /// <summary>A node that stops waits for its contenders to give up their places. They need its peers for that.</summary>
+    public async Task AwaitWithdrawalsAsync() =>
+        await Task.WhenAll(_contending.Keys).WaitAsync(s_withdrawalWait).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
 
     public async Task<Holding> HoldingAsync(LockQueue queue, long deadline)
     {
@@ -109,6 +108,34 @@ internal sealed class Locks(Door door, LiveMap map, Watches watches)
         TxnResponse response = TxnResponse.Parser.ParseFrom(answer.Value.Span);
         response.Header = new ResponseHeader { Revision = (long)answer.Revision, RaftTerm = answer.Term.Value };
         return response;
+    }
+
+    private async Task<Holding> ContendAsync(Contender contender, TimeSpan wait, long deadline, CancellationToken gone)
+    {
+        gone.ThrowIfCancellationRequested();
+        LockQueue queue = contender.Queue;
+        KeyValue own = await EnterAsync(contender, deadline, gone);
+        Fence place = LockQueue.PlaceOf(own);
+        using CancellationTokenSource patience = CancellationTokenSource.CreateLinkedTokenSource(gone);
+        patience.CancelAfter(wait);
+        TxnResponse look;
+        try
+        {
+            look = await AwaitTurnAsync(queue, place, patience.Token);
+        }
+        catch (Exception reason) when (reason is OperationCanceledException or ApiException)
+        {
+            Task<TxnResponse> withdrawal = WithdrawAsync(queue, own);
+            await ((Task)withdrawal).WaitAsync(s_withdrawalWait, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            gone.ThrowIfCancellationRequested();
+            if (!withdrawal.IsCompleted) throw new ApiException(ErrorCode.OutcomeUnknown, "its place may remain: release the lock, or revoke the lease");
+            look = await withdrawal;
+            if (!look.Succeeded && reason is ApiException) throw;
+            if (!look.Succeeded || LockQueue.KeyIn(look) is not null) throw await HeldByOtherAsync(queue);
+        }
+
+        if (look.Succeeded) return new Holding(own, look.Responses[0].ResponseRange.Count - 1, look.Header);
+        throw new ApiException(ErrorCode.PlaceLost, $"the key {ApiResponse.Show(place.Key.Span)} is gone: its lease has ended, or it was released");
     }
 
     private async Task<KeyValue> EnterAsync(Contender contender, long deadline, CancellationToken gone)

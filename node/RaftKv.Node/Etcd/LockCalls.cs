@@ -59,8 +59,8 @@ internal sealed class LockCalls(EtcdDoor door, Locks locks, Leases leases, KvCal
     {
         LockQueue queue = locks.QueueOf(name.Memory);
         if (lease == 0) lease = (await leases.GrantAsync(0, queue.Keys.Hash, DefaultTtlSeconds, call.Deadline)).Id;
-        using CancellationTokenSource end = call.UntilGoneOrStopping();
-        Holding held = await locks.AcquireAsync(new(queue, lease, value, call.ReadFence()), Timeout.InfiniteTimeSpan, call.Deadline, end.Token);
+        Contender contender = new(queue, lease, value, call.ReadFence());
+        Holding held = await locks.AcquireAsync(contender, Timeout.InfiniteTimeSpan, call.Deadline, call.Gone);
         if (!call.Http.Response.HasStarted) call.Http.Response.Headers[LeaseText.FenceHeader] = LeaseText.Of(LockQueue.PlaceOf(held.Holder!));
         return held;
     }

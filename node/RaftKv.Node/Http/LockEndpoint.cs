@@ -19,16 +19,8 @@ internal sealed class LockEndpoint(Door door, BodyReader bodies, Locks locks, Ca
         (LockQueue queue, long lease, TimeSpan wait) = (QueueOf(name), ReadLease(parameters), ReadWait(parameters));
         long deadline = door.DeadlineOf(http);
         ByteString value = await ReadValueAsync(http, deadline);
-        using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(http.RequestAborted, stopping);
-        try
-        {
-            Contender contender = new(queue, lease, value, LeaseText.ReadFence(http.Request.Headers));
-            await AnswerAsync(http, await locks.AcquireAsync(contender, wait, deadline, end.Token));
-        }
-        catch (OperationCanceledException) when (stopping.IsCancellationRequested)
-        {
-            throw new ApiException(ErrorCode.ShuttingDown, $"node {door.NodeName} is stopping: ask another, with the same lease");
-        }
+        Contender contender = new(queue, lease, value, LeaseText.ReadFence(http.Request.Headers));
+        await AnswerAsync(http, await locks.AcquireAsync(contender, wait, deadline, http.RequestAborted));
     }
 
     public async Task ReadAsync(HttpContext http, RequestTarget target, string name)
