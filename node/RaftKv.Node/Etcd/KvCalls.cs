@@ -88,6 +88,7 @@ internal sealed class KvCalls(EtcdDoor door)
     {
         EtcdDoor.Check(request, EtcdTxn.RefusalOf(request));
         door.CheckKey(request.Key);
+        if (request is { IgnoreValue: true, Lease: not 0 }) return await AttachAsync(request, call);
         if (request.PrevKv || request.IgnoreValue || request.IgnoreLease)
             return (await RunAsync(new RequestOp { RequestPut = request }, call)).ResponsePut;
         KvRequest put = new(KvOperation.Put, request.Key.Memory, request.Value.Memory) { Lease = request.Lease };
@@ -115,6 +116,21 @@ internal sealed class KvCalls(EtcdDoor door)
         TxnResponse response = TxnResponse.Parser.ParseFrom(answer.Value.Span);
         response.Header = door.HeaderOf(answer, answer.Revision);
         return response;
+    }
+
+    /// <summary>If both the key and the lease are missing, etcd names the key in a transaction, but the lease for a single put.</summary>
+    private async Task<PutResponse> AttachAsync(PutRequest request, EtcdCall call)
+    {
+        try
+        {
+            return (await RunAsync(new RequestOp { RequestPut = request }, call)).ResponsePut;
+        }
+        catch (RpcException refusal) when (refusal.Status.Equals(EtcdError.Of(ErrorCode.KeyNotFound, "")))
+        {
+            LeaseName lease = LeaseName.Of(request.Lease, KeyHash.Of(request.Key.Span));
+            await door.AskAsync(new LeaseRequest([lease]).As(KvOperation.ReadLease), lease.Home, call);
+            throw;
+        }
     }
 
     /// <summary>Runs one operation as a transaction. Its header becomes that of the whole.</summary>
