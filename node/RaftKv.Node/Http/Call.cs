@@ -27,6 +27,7 @@ internal enum Call
     Nodes,
     Status,
     Limits,
+    OpenApi,
     TransferLeader,
 
     // The controller's calls. Switches name them as the range from AdminNodes to Cancel.

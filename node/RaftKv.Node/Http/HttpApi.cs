@@ -7,6 +7,7 @@ using RaftKv.Contracts;
 using RaftKv.Kv;
 using RaftKv.Node.Admin;
 using RaftKv.Node.Etcd;
+using RaftKv.Node.OpenApi;
 using RaftKv.Node.Telemetry;
 
 namespace RaftKv.Node.Http;
@@ -139,6 +140,7 @@ internal sealed partial class HttpApi(
             Call.Nodes => new(ApiResponse.WriteJsonAsync(http, view.Nodes(), ApiJson.Readable.NodesJson)),
             Call.Status => new(AnswerStatusAsync(http)),
             Call.Limits => new(ApiResponse.WriteJsonAsync(http, door.Limits, ApiJson.Readable.Limits)),
+            Call.OpenApi => new(ApiResponse.WriteBytesAsync(http, OpenApiDocument.Json, ApiBody.JsonType)),
             Call.TransferLeader => new(transfer.HandleAsync(http, route!.ParameterOf(target.Path))),
             >= Call.AdminNodes and <= Call.Cancel => new(admin.HandleAsync(http, target, route!, call)),
             Call.Live => new(ApiResponse.WriteBytesAsync(http, s_live, "text/plain")),

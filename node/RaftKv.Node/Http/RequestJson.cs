@@ -1,3 +1,4 @@
+using System.ComponentModel.DataAnnotations;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using RaftKv.Contracts;
@@ -6,9 +7,10 @@ using RaftKv.Contracts.Admin;
 namespace RaftKv.Node.Http;
 
 // The JSON that clients send. A key is in the member key, or as base64 in keyBase64. Values are the same.
+// Required and AllowedValues are for the OpenAPI document. The endpoints check, so that their errors can name the place.
 
 /// <summary>POST /v1/batch.</summary>
-internal sealed record BatchRequestJson(OperationJson[]? Operations);
+internal sealed record BatchRequestJson([property: Required] OperationJson[]? Operations);
 
 /// <summary>POST /v1/txn. If all comparisons hold the operations of <c>then</c> run, else those of <c>else</c>.</summary>
 internal sealed record TxnRequestJson(CompareJson[]? Compare, OperationJson[]? Then, OperationJson[]? Else);
@@ -22,15 +24,17 @@ internal sealed record TransferRequestJson(string? To);
 /// One comparison. <c>op</c> is =, !=, &lt; or &gt;, and = if it is left out. Exactly one of the other members is there. It says what is
 /// compared, and with what.
 /// </summary>
-internal sealed record CompareJson(string? Key, string? KeyBase64, string? Op, string? Value, string? ValueBase64, ulong? Revision, ulong? Version, ulong? Created, bool? Exists);
+internal sealed record CompareJson(
+    string? Key, string? KeyBase64, [property: AllowedValues("=", "!=", "<", ">")] string? Op, string? Value, string? ValueBase64,
+    ulong? Revision, ulong? Version, ulong? Created, bool? Exists);
 
 /// <summary>One put, get or delete. <c>ttl</c> is in seconds. <c>revision</c> is the one at which a get reads.</summary>
 internal sealed record OperationJson(
-    string? Op, string? Key, string? KeyBase64, string? Value, string? ValueBase64, ulong? Ttl, ulong? Revision, ulong? IfRevision, bool? IfAbsent,
-    string? Lease = null);
+    [property: Required, AllowedValues("put", "get", "delete")] string? Op, string? Key, string? KeyBase64, string? Value,
+    string? ValueBase64, ulong? Ttl, ulong? Revision, ulong? IfRevision, bool? IfAbsent, string? Lease = null);
 
 /// <summary>POST /v1/leases. <c>ttl</c> is in seconds.</summary>
-internal sealed record GrantJson(long? Ttl, string? Tag);
+internal sealed record GrantJson([property: Required] long? Ttl, string? Tag);
 
 [JsonSourceGenerationOptions(
     PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase, UnmappedMemberHandling = JsonUnmappedMemberHandling.Disallow, AllowDuplicateProperties = false, MaxDepth = 8)]

@@ -46,6 +46,7 @@ internal sealed class Route
         Admin("operations", ("GET", Call.Operations)),
         Admin("operations/{id}", ("GET", Call.Operation)),
         Admin("operations/{id}/cancel", ("POST", Call.Cancel)),
+        new("/openapi/v1.json", ("GET", Call.OpenApi)),
         new("/livez", ("GET", Call.Live)),
         new("/readyz", ("GET", Call.Ready)),
         new("/metrics", ("GET", Call.Metrics)),

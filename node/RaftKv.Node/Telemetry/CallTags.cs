@@ -27,7 +27,7 @@ internal static class CallTags
         Call.EtcdKv => "etcd-kv",
         Call.Grpc => "grpc",
         Call.EtcdJson => "etcd-json",
-        Call.Shards or Call.Nodes or Call.Status or Call.Limits => "view",
+        Call.Shards or Call.Nodes or Call.Status or Call.Limits or Call.OpenApi => "view",
         Call.TransferLeader or (>= Call.AdminNodes and <= Call.Cancel) => "admin",
         Call.Live or Call.Ready => "health",
         Call.Metrics => "metrics",
