@@ -32,3 +32,44 @@ run user list
 run role list
 run alarm list
 run endpoint health --write-out=simple | sed -E 's/took = .*//'
+
+# Commands that stay. `begin` leaves the descriptor of their output in $out, and their process in $pid.
+begin() { echo "\$ etcdctl $* &"; exec {out}< <(exec etcdctl "$@" 2>&1); pid=$!; }
+lines() { for _ in $(seq "$2"); do read -r -u "$1" line && echo "$line" || exit 1; done; }
+end() { kill "$1"; wait "$1"; }
+
+coordinate() {
+    trap 'kill $watch $first $pid 2>/dev/null' EXIT
+    run watch greeting --rev=3
+    begin watch --prefix co/ --prev-kv --rev=10
+    watch=$pid events=$out
+
+    lease=$(etcdctl lease grant 3600 | cut -d' ' -f2)
+    run put co/session 1 --lease="$lease"
+    run put co/session 2 --ignore-lease
+    run lease timetolive --keys "$lease"
+    run lease keep-alive --once "$lease"
+    run lease list
+    run lease revoke "$lease"
+    run lease timetolive "$lease"
+    run put co/session 3 --lease="$lease"
+    lines $events 13
+
+    run lock co/jobs printenv ETCD_LOCK_KEY ETCD_LOCK_REV
+    lines $events 8
+
+    begin elect co/leader first
+    first=$pid
+    lines $out 2
+    begin elect co/leader second
+    lines $events 6 # Both are in the queue.
+    end $first
+    lines $out 2
+    end $pid
+    lines $events 10
+    end $watch
+    trap - EXIT
+}
+
+set -o pipefail
+coordinate | sed -E 's/[0-9a-f]{10,16}/LEASE/g; s/remaining\([0-9]+s\)/remaining/'

@@ -1,5 +1,6 @@
 """The client that Debian ships for Python."""
 import sys
+from itertools import islice
 from urllib.parse import urlparse
 
 import etcd3
@@ -36,3 +37,26 @@ except Exception as error:  # The library lets errors it does not know pass as t
 client.defragment()
 print([member.name != "" for member in client.members], list(client.list_alarms()))
 print(len(client.status().version.split(".")))
+
+events, cancel = client.watch_prefix("python/", prev_kv=True)
+lease = client.lease(3600, lease_id=7)
+client.put("python/a", "1", lease=lease)
+revision = client.put("python/a", "2", lease=lease).header.revision
+print(lease.granted_ttl, lease.remaining_ttl > 0, lease.keys, [answer.TTL for answer in lease.refresh()])
+lease.revoke()
+print(lease.remaining_ttl, [answer.TTL for answer in lease.refresh()])
+for event in islice(events, 3):
+    print(type(event).__name__, event.key, event.value, event.mod_revision, event.lease, event.prev_value)
+cancel()
+
+print(client.watch_once("python/a", start_revision=revision).value)
+client.compact(revision)
+try:
+    next(client.watch("python/a", start_revision=revision - 1)[0])
+except etcd3.exceptions.RevisionCompactedError as error:
+    print("compacted", error.compacted_revision)
+
+# This client has locks, and no elections.
+with client.lock("python", ttl=3600) as lock:
+    print(lock.is_acquired(), client.lock("python").is_acquired(), [answer.TTL for answer in lock.refresh()])
+print(lock.is_acquired())

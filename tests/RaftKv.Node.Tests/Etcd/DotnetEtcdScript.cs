@@ -1,7 +1,11 @@
 using System.Text.RegularExpressions;
+using System.Threading.Channels;
 using Etcdserverpb;
 using Google.Protobuf;
 using Grpc.Core;
+using RaftKv.Node.Tests.Support;
+using V3Electionpb;
+using V3Lockpb;
 
 namespace RaftKv.Node.Tests.Etcd;
 
@@ -38,8 +42,37 @@ internal static partial class DotnetEtcdScript
             await client.DeleteRangeAsync("dotnet/"),
             (await client.MemberListAsync(new MemberListRequest())).Members.Count,
             (await client.AlarmAsync(new AlarmRequest())).Alarms,
+            .. await CoordinateAsync(client).WaitAsync(Wait.Limit),
         ];
         return IdsAndTerms().Replace(string.Join('\n', answers), "");
+    }
+
+    private static async Task<List<object>> CoordinateAsync(dotnet_etcd.EtcdClient client)
+    {
+        ByteString name = ByteString.CopyFromUtf8("jobs");
+        LeaseGrantResponse lease = await client.LeaseGrantAsync(new LeaseGrantRequest { ID = 7, TTL = 3_600 });
+        WatchCreateRequest all =
+            new() { Key = name, RangeEnd = ByteString.CopyFrom(0), StartRevision = lease.Header.Revision + 1, PrevKv = true };
+        Channel<WatchResponse> watched = Channel.CreateUnbounded<WatchResponse>();
+        await client.WatchAsync(new WatchRequest { CreateRequest = all }, (WatchResponse response) => watched.Writer.TryWrite(response));
+
+        LockResponse locked = await client.LockAsync(new LockRequest { Name = name, Lease = 7 });
+        List<object> answers = [lease, locked, await client.UnlockAsync(new UnlockRequest { Key = locked.Key })];
+        CampaignResponse won = await client.CampaignAsync(new CampaignRequest { Name = name, Lease = 7, Value = name });
+        ProclaimRequest proclaim = new() { Leader = won.Leader, Value = ByteString.CopyFromUtf8("news") };
+        return
+        [
+            .. answers,
+            won,
+            await client.ProclaimAsync(proclaim),
+            await client.LeaderAsync(new LeaderRequest { Name = name }),
+            await client.ResignAsync(new ResignRequest { Leader = won.Leader }),
+            await RefusalOfAsync(client.ProclaimAsync(proclaim)),
+            await client.PutAsync(new PutRequest { Key = name, Lease = 7 }),
+            (await client.LeaseTimeToLiveAsync(new LeaseTimeToLiveRequest { ID = 7, Keys = true })).Keys,
+            await client.LeaseRevokeAsync(new LeaseRevokeRequest { ID = 7 }),
+            .. await watched.Reader.ReadAllAsync().SelectMany(response => response.Events).Take(7).ToListAsync(),
+        ];
     }
 
     private static async Task<string> RefusalOfAsync(Task call)

@@ -6,14 +6,22 @@ using RaftKv.Contracts.Etcd;
 namespace RaftKv.Node.Tests.Etcd;
 
 /// <summary>Speaks etcd's API to one server. An answer is a text: the message, or the code and text of the error.</summary>
-internal sealed class EtcdClient(Uri url) : IDisposable
+internal sealed class EtcdClient(Uri url, params (string Name, string Value)[] metadata) : IDisposable
 {
+    public const string Lock = "v3lockpb.Lock";
+    public const string Election = "v3electionpb.Election";
+
     private static readonly JsonFormatter s_formatter = new(JsonFormatter.Settings.Default.WithPreserveProtoFieldNames(true));
     private readonly GrpcChannel _channel = GrpcChannel.ForAddress(url, new GrpcChannelOptions { MaxReceiveMessageSize = null, DisposeHttpClient = true });
 
+    /// <summary>Of the last answer that was made a text.</summary>
+    public long Revision { get; private set; } = 1;
+
+    public static ByteString Bytes(string text) => ByteString.CopyFromUtf8(text);
+
     public static string Show(IMessage message) => s_formatter.Format(message);
 
-    /// <summary>Sends one of the requests of the KV service.</summary>
+    /// <summary>Sends one of the requests of the services KV, Lease, Lock and Election.</summary>
     public async Task<string> CallAsync(IMessage request)
     {
         try
@@ -25,6 +33,18 @@ internal sealed class EtcdClient(Uri url) : IDisposable
                 DeleteRangeRequest delete => await CallAsync<DeleteRangeRequest, DeleteRangeResponse>("KV", "DeleteRange", delete),
                 TxnRequest txn => await CallAsync<TxnRequest, TxnResponse>("KV", "Txn", txn),
                 CompactionRequest compaction => await CallAsync<CompactionRequest, CompactionResponse>("KV", "Compact", compaction),
+                LeaseGrantRequest grant => await CallAsync<LeaseGrantRequest, LeaseGrantResponse>("Lease", "LeaseGrant", grant),
+                LeaseRevokeRequest revoke => await CallAsync<LeaseRevokeRequest, LeaseRevokeResponse>("Lease", "LeaseRevoke", revoke),
+                LeaseKeepAliveRequest one => await CallAsync<LeaseKeepAliveRequest, LeaseKeepAliveResponse>("Lease", "LeaseKeepAlive", one),
+                LeaseTimeToLiveRequest one =>
+                    await CallAsync<LeaseTimeToLiveRequest, LeaseTimeToLiveResponse>("Lease", "LeaseTimeToLive", one),
+                LeaseLeasesRequest list => await CallAsync<LeaseLeasesRequest, LeaseLeasesResponse>("Lease", "LeaseLeases", list),
+                LockRequest take => await CallAsync<LockRequest, LockResponse>(Lock, "Lock", take),
+                UnlockRequest unlock => await CallAsync<UnlockRequest, UnlockResponse>(Lock, "Unlock", unlock),
+                CampaignRequest campaign => await CallAsync<CampaignRequest, CampaignResponse>(Election, "Campaign", campaign),
+                ProclaimRequest proclaim => await CallAsync<ProclaimRequest, ProclaimResponse>(Election, "Proclaim", proclaim),
+                LeaderRequest leader => await CallAsync<LeaderRequest, LeaderResponse>(Election, "Leader", leader),
+                ResignRequest resign => await CallAsync<ResignRequest, ResignResponse>(Election, "Resign", resign),
                 _ => throw new ArgumentException($"no call takes a {request.GetType().Name}", nameof(request)),
             };
             Mask(response);
@@ -40,8 +60,9 @@ internal sealed class EtcdClient(Uri url) : IDisposable
         where TRequest : class, IMessage<TRequest>, new()
         where TResponse : class, IMessage<TResponse>, new()
     {
-        Method<TRequest, TResponse> called = new(MethodType.Unary, $"etcdserverpb.{service}", method, MarshallerOf<TRequest>(), MarshallerOf<TResponse>());
-        using AsyncUnaryCall<TResponse> call = _channel.CreateCallInvoker().AsyncUnaryCall(called, null, new CallOptions(deadline: DateTime.UtcNow.AddSeconds(30)), request);
+        Method<TRequest, TResponse> called =
+            new(MethodType.Unary, NameOf(service), method, MarshallerOf<TRequest>(), MarshallerOf<TResponse>());
+        using AsyncUnaryCall<TResponse> call = _channel.CreateCallInvoker().AsyncUnaryCall(called, null, OptionsOf(null), request);
         return await call;
     }
 
@@ -60,17 +81,50 @@ internal sealed class EtcdClient(Uri url) : IDisposable
         where TRequest : class, IMessage<TRequest>, new()
         where TResponse : class, IMessage<TResponse>, new()
     {
-        Method<TRequest, TResponse> called = new(MethodType.ServerStreaming, $"etcdserverpb.{service}", method, MarshallerOf<TRequest>(), MarshallerOf<TResponse>());
-        CallOptions options = new(deadline: DateTime.UtcNow + (patience ?? TimeSpan.FromSeconds(30)));
-        return _channel.CreateCallInvoker().AsyncServerStreamingCall(called, null, options, request);
+        Method<TRequest, TResponse> called =
+            new(MethodType.ServerStreaming, NameOf(service), method, MarshallerOf<TRequest>(), MarshallerOf<TResponse>());
+        return _channel.CreateCallInvoker().AsyncServerStreamingCall(called, null, OptionsOf(patience), request);
     }
+
+    public EtcdWatch Watch()
+    {
+        Method<WatchRequest, WatchResponse> called =
+            new(MethodType.DuplexStreaming, NameOf("Watch"), "Watch", MarshallerOf<WatchRequest>(), MarshallerOf<WatchResponse>());
+        return new EtcdWatch(_channel.CreateCallInvoker().AsyncDuplexStreamingCall(called, null, OptionsOf(TimeSpan.FromHours(1))));
+    }
+
+    /// <summary>Returns the revision.</summary>
+    public async Task<long> PutAsync(string key, int valueBytes = 0, long lease = 0)
+    {
+        PutRequest put = new() { Key = Bytes(key), Value = ByteString.CopyFrom(new byte[valueBytes]), Lease = lease };
+        return (await CallAsync<PutRequest, PutResponse>("KV", "Put", put)).Header.Revision;
+    }
+
+    /// <summary>A lease that outlasts the test.</summary>
+    public async Task<long> GrantAsync(long id = 0) =>
+        (await CallAsync<LeaseGrantRequest, LeaseGrantResponse>("Lease", "LeaseGrant", new() { ID = id, TTL = 3_600 })).ID;
 
     public void Dispose() => _channel.Dispose();
 
-    /// <summary>Ids and terms are each server's own.</summary>
-    private static void Mask(IMessage response)
+    private static string NameOf(string service) => service.Contains('.', StringComparison.Ordinal) ? service : $"etcdserverpb.{service}";
+
+    private CallOptions OptionsOf(TimeSpan? patience) =>
+        new([.. metadata.Select(one => new Metadata.Entry(one.Name, one.Value))], DateTime.UtcNow + (patience ?? TimeSpan.FromSeconds(30)));
+
+    /// <summary>Ids, terms and the time that has passed are each server's own. etcd lists leases and their keys in any order.</summary>
+    private void Mask(IMessage response)
     {
-        if (response.Descriptor.FindFieldByName("header")?.Accessor.GetValue(response) is ResponseHeader header) (header.ClusterId, header.MemberId, header.RaftTerm) = (0, 0, 0);
+        if (response.Descriptor.FindFieldByName("header")?.Accessor.GetValue(response) is ResponseHeader header)
+            (header.ClusterId, header.MemberId, header.RaftTerm, Revision) = (0, 0, 0, header.Revision);
+        if (response is LeaseLeasesResponse list) Sort(list.Leases, lease => $"{lease.ID}");
+        if (response is not LeaseTimeToLiveResponse left) return;
+        left.TTL = Math.Sign(left.TTL);
+        Sort(left.Keys, key => key.ToBase64());
+    }
+
+    private static void Sort<T>(IList<T> items, Func<T, string> by)
+    {
+        foreach (var (i, item) in items.OrderBy(by, StringComparer.Ordinal).ToArray().Index()) items[i] = item;
     }
 
     private static Marshaller<T> MarshallerOf<T>()

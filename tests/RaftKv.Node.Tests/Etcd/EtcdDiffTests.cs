@@ -6,12 +6,17 @@ using RaftKv.Node.Tests.Support;
 namespace RaftKv.Node.Tests.Etcd;
 
 /// <summary>
-/// The same random calls go to a real etcd and to a RaftKv of one shard. Every answer and every error must be equal.
+/// The same random calls go to a real etcd and to a RaftKv of one shard. Every answer, error and watch must be equal.
 /// </summary>
 /// <remarks><c>make etcd-diff SEEDS=2000</c> runs more of them, and <c>make etcd-diff SEED=17</c> one alone.</remarks>
 public sealed class EtcdDiffTests
 {
     private const int CallsOfSequence = 200;
+
+    /// <summary>
+    /// Only in so many last calls do watchers begin in the past. etcd serves those every 100 ms, and a compaction must wait.
+    /// </summary>
+    private const int CallsWithPast = 20;
 
     [Fact]
     public Task Random_calls_are_answered_as_etcd_answers_them() => CompareAsync(first: 1, count: 20);
@@ -30,20 +35,17 @@ public sealed class EtcdDiffTests
         for (int seed = first; seed < first + count; seed++) await CompareAsync(seed, theirs, ours);
     }
 
-    /// <summary>Both servers are at the same revision and have no keys, before and after.</summary>
+    /// <summary>Both servers are at the same revision and have no keys and leases, before and after.</summary>
     private static async Task CompareAsync(int seed, EtcdClient theirs, EtcdClient ours)
     {
-        RandomCalls calls = new(seed);
-        List<string> trace = [];
-        ByteString all = ByteString.CopyFrom(0);
-        for (int i = 0; i <= CallsOfSequence; i++)
-        {
-            long revision = (await theirs.CallAsync<RangeRequest, RangeResponse>("KV", "Range", new RangeRequest { Key = all })).Header.Revision;
-            IMessage call = i < CallsOfSequence ? calls.Next(revision) : new DeleteRangeRequest { Key = all, RangeEnd = all };
-            string expected = await theirs.CallAsync(call);
-            string actual = await ours.CallAsync(call);
-            trace.Add($"{call.Descriptor.Name} {EtcdClient.Show(call)}\n  {expected}");
-            if (expected != actual) Assert.Fail($"seed {seed}, call {i + 1}, at revision {revision}:\n{string.Join('\n', trace.TakeLast(8))}\nRaftKv answered\n  {actual}");
-        }
+        RandomCoordination calls = new(seed);
+        using ComparedServers servers = new(seed, theirs, ours);
+        await servers.BeginAsync();
+        for (int left = CallsOfSequence; left > 0; left--)
+            await servers.SendAsync(
+                left > CallsWithPast ? calls.Next(theirs.Revision) : calls.NextWithPast(theirs.Revision, servers.Compacted));
+        foreach (long lease in RandomCoordination.Leases) await servers.SendAsync(new LeaseRevokeRequest { ID = lease });
+        await servers.EndWatchesAsync();
+        await servers.SendAsync(new DeleteRangeRequest { Key = ByteString.CopyFrom(0), RangeEnd = ByteString.CopyFrom(0) });
     }
 }

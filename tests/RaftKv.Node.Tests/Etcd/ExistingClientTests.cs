@@ -20,9 +20,9 @@ public sealed class ExistingClientTests
     {
         await using EtcdServer etcd = await EtcdServer.StartAsync();
         await using TestCluster cluster = await TestCluster.StartAsync(1);
-        string expected = await RunAsync(program, script, etcd.Url);
-        Assert.NotEmpty(expected);
-        Assert.Equal(expected, await RunAsync(program, script, cluster.Nodes[0].Url));
+        string[] printed = await Task.WhenAll(RunAsync(program, script, etcd.Url), RunAsync(program, script, cluster.Nodes[0].Url));
+        Assert.NotEmpty(printed[0]);
+        Assert.Equal(printed[0], printed[1]);
     }
 
     [Fact]
@@ -39,9 +39,10 @@ public sealed class ExistingClientTests
         start.Environment["NODE_PATH"] = DocumentExamples.PathOf("artifacts/etcd-clients/node_modules"); // tests/deps.sh fills it.
         using Process process = Process.Start(start)!;
         Task<string> errors = process.StandardError.ReadToEndAsync();
-        string output = await process.StandardOutput.ReadToEndAsync();
         using CancellationTokenSource limit = new(s_patience);
-        await process.WaitForExitAsync(limit.Token);
+        await using CancellationTokenRegistration ending = limit.Token.Register(() => process.Kill(entireProcessTree: true));
+        string output = await process.StandardOutput.ReadToEndAsync();
+        await process.WaitForExitAsync();
         return process.ExitCode == 0 ? output : throw new InvalidOperationException($"{script} with {url} ended with {process.ExitCode}: {output}\n{await errors}");
     }
 }

@@ -18,11 +18,32 @@ public sealed class JsonGatewayTests
         ("kv/range", """{"key":"YQ==","revision":2}"""),
         ("kv/range", ""),
         ("kv/put", """{"key":"YQ==","lease":"7"}"""),
+        ("lease/grant", """{"ID":7,"TTL":3600}"""),
+        ("lease/grant", """{"ID":"7","TTL":"3600"}"""),
+        ("kv/lease/leases", "{}"),
+        ("lease/timetolive", """{"ID":8}"""),
+        ("lock/lock", """{"name":"bA==","lease":7}"""),
+        ("lock/unlock", """{"key":"bC83"}"""),
+        ("election/leader", """{"name":"ZQ=="}"""),
+        ("election/campaign", """{"name":"ZQ==","lease":7,"value":"MQ=="}"""),
+        ("election/proclaim", """{"leader":{"name":"ZQ==","key":"ZS83","rev":9,"lease":7},"value":"Mg=="}"""),
+        ("election/proclaim", """{"leader":{"name":"ZQ==","key":"ZS83","rev":8,"lease":7},"value":"Mw=="}"""),
+        ("election/leader", """{"name":"ZQ=="}"""),
+        ("election/resign", "{}"),
+        ("kv/lease/revoke", """{"ID":8}"""),
         ("auth/enable", "{}"),
         ("auth/authenticate", """{"name":"root","password":"x"}"""),
         ("auth/user/get", """{"name":"nobody"}"""),
         ("auth/role/get", """{"role":"none"}"""),
         ("maintenance/transfer-leadership", """{"targetID":"7"}"""),
+    ];
+
+    private static readonly (string Path, string Body, int Lines)[] s_streams =
+    [
+        ("watch", """{"create_request":{"key":"ZS83","start_revision":9,"prev_kv":true}}""", 2),
+        ("watch", """{"create_request":{"key":"YQ==","start_revision":2}}""", 2),
+        ("lease/keepalive", """{"ID":7}""", 1),
+        ("election/observe", """{"name":"ZQ=="}""", 1),
     ];
 
     private static readonly string[] s_malformed =
@@ -40,10 +61,32 @@ public sealed class JsonGatewayTests
         using HttpClient ours = new() { BaseAddress = cluster.Nodes[0].Url };
         foreach (var (path, body) in s_calls) Assert.Equal((await PostAsync(theirs, path, body)).Answer, (await PostAsync(ours, path, body)).Answer);
 
+        foreach (var (path, body, lines) in s_streams)
+            Assert.Equal(await StreamAsync(theirs, path, body, lines), await StreamAsync(ours, path, body, lines));
+
+        Assert.Matches("\"ID\":\"8\"}\n.*\"TTL\":\"3600\"", await StreamAsync(ours, "lease/keepalive", """{"ID":8} {"ID":7}""", 2));
+        foreach (string body in (string[])["{", "{} 7", """{"create_request":{"key":"!"}}"""])
+            await ExpectRefusalAsync(ours, "watch", body, 400, "code=3");
         foreach (string body in s_malformed) await ExpectRefusalAsync(ours, "kv/range", body, 400, "code=3");
         await ExpectRefusalAsync(ours, "maintenance/snapshot", "{}", 501, "shardctl export");
         foreach (string change in (string[])["add", "update", "promote"]) await ExpectRefusalAsync(ours, $"cluster/member/{change}", "{}", 400, "code=9");
         await ExpectRefusalAsync(ours, "cluster/member/remove", "{}", 404, "code=5");
+    }
+
+    private static async Task<string> StreamAsync(HttpClient http, string path, string body, int lines)
+    {
+        using HttpRequestMessage request = new(HttpMethod.Post, $"/v3/{path}") { Content = new StringContent(body) };
+        using HttpResponseMessage response = await http.SendAsync(request, HttpCompletionOption.ResponseHeadersRead);
+        using StreamReader reader = new(await response.Content.ReadAsStreamAsync());
+        List<string> results = [];
+        while (results.Count < lines)
+        {
+            JsonNode result = JsonNode.Parse((await reader.ReadLineAsync().WaitAsync(Wait.Limit))!)!["result"]!;
+            result["header"] = result["header"]!["revision"]?.DeepClone();
+            results.Add(result.ToJsonString());
+        }
+
+        return string.Join('\n', results);
     }
 
     private static async Task ExpectRefusalAsync(HttpClient http, string path, string body, int status, string text)

@@ -5,7 +5,8 @@ using RaftKv.Contracts.Etcd;
 namespace RaftKv.Node.Tests.Etcd;
 
 /// <summary>Random calls of etcd's KV service over a few keys, so that they meet. Some of them are wrong.</summary>
-internal sealed class RandomCalls(int seed)
+/// <param name="leases">Some puts take one of these.</param>
+internal sealed class RandomCalls(int seed, params long[] leases)
 {
     private static readonly ByteString[] s_keys = [.. new[] { "a", "a/1", "a/2", "a/2\0", "b", "b/1", "c", "\0", "z" }.Select(ByteString.CopyFromUtf8)];
     private readonly Random _random = new(seed);
@@ -25,6 +26,7 @@ internal sealed class RandomCalls(int seed)
         PutRequest put = new() { Key = Key(), PrevKv = Rarely(), IgnoreValue = Rarely(), IgnoreLease = Rarely() };
         if (!put.IgnoreValue || Seldom()) put.Value = Value();
         if (Seldom()) put.Lease = 77;
+        if (leases.Length > 0 && !put.IgnoreLease && _random.Next(3) == 0) put.Lease = leases[_random.Next(leases.Length)];
         return put;
     }
 
@@ -88,9 +90,9 @@ internal sealed class RandomCalls(int seed)
         return compare;
     }
 
-    private ByteString Key() => Seldom() ? ByteString.Empty : s_keys[_random.Next(s_keys.Length)];
+    public ByteString Key() => Seldom() ? ByteString.Empty : s_keys[_random.Next(s_keys.Length)];
 
-    private ByteString End() => _random.Next(6) switch
+    public ByteString End() => _random.Next(6) switch
     {
         0 => ByteString.CopyFrom(0),
         1 => ByteString.CopyFromUtf8("b"),

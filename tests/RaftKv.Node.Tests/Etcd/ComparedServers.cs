@@ -1,0 +1,151 @@
+using Google.Protobuf;
+using RaftKv.Contracts.Etcd;
+
+namespace RaftKv.Node.Tests.Etcd;
+
+/// <summary>
+/// Sends one sequence of calls to etcd and to RaftKv, with a stream of watchers at each, and fails at the first difference.
+/// </summary>
+/// <remarks>
+/// The progress of etcd 3.4 may overtake events. So watcher 0 watches a key of its own, the mark: when a put of it arrives, etcd has sent
+/// all earlier events of the watchers that have caught up.
+/// </remarks>
+internal sealed class ComparedServers(int seed, EtcdClient theirs, EtcdClient ours) : IDisposable
+{
+    private static readonly ByteString s_mark = EtcdClient.Bytes("~mark");
+
+    private readonly EtcdWatch _theirWatch = theirs.Watch();
+    private readonly EtcdWatch _ourWatch = ours.Watch();
+    private readonly List<string> _trace = [];
+    private readonly Dictionary<long, WatchCreateRequest> _watchers = [];
+
+    /// <summary>Watchers that begin at the compacted revision. etcd 3.4 loses its deletes at some moment after the compaction.</summary>
+    private readonly HashSet<(long Watcher, long Revision)> _withoutDeletes = [];
+    private bool _isEtcdCatchingUp;
+
+    /// <summary>By this sequence; 0 before its first compaction.</summary>
+    public long Compacted { get; private set; }
+
+    public Task BeginAsync() => CreateAsync(new WatchCreateRequest { Key = s_mark });
+
+    public async Task SendAsync(IMessage call)
+    {
+        // Both would race with the events that are on their way.
+        if (call is CompactionRequest or WatchCancelRequest) await SettleAsync();
+        await (call switch
+        {
+            WatchCreateRequest create => CreateAsync(create),
+            WatchCancelRequest cancel => CancelAsync(cancel),
+            _ => CallAsync(call),
+        });
+    }
+
+    /// <summary>RaftKv's progress shows that it has no more to tell than etcd had. It comes once every watcher has begun.</summary>
+    public async Task EndWatchesAsync()
+    {
+        while (theirs.Revision < _watchers.Values.Max(watcher => watcher.StartRevision)) await MarkAsync();
+        await SettleAsync();
+        Assert.Equal(theirs.Revision, (await _ourWatch.ProgressAsync()).Header.Revision);
+        _ourWatch.Told.RemoveAt(_ourWatch.Told.Count - 1);
+        CompareTold();
+    }
+
+    public void Dispose()
+    {
+        _theirWatch.Dispose();
+        _ourWatch.Dispose();
+    }
+
+    private async Task CallAsync(IMessage call)
+    {
+        string[] answers = await Task.WhenAll(theirs.CallAsync(call), ours.CallAsync(call));
+        _trace.Add($"{call.Descriptor.Name} {EtcdClient.Show(call)}\n  {answers[0]}");
+        if (answers[0] != answers[1]) Fail($"RaftKv answered\n  {answers[1]}");
+        if (call is CompactionRequest compaction && answers[0].StartsWith('{')) Compacted = compaction.Revision;
+    }
+
+    private async Task<long> CreateAsync(WatchCreateRequest create)
+    {
+        WatchResponse created = (await Task.WhenAll(_theirWatch.CreateAsync(create), _ourWatch.CreateAsync(create)))[0];
+        if (!created.Canceled) _watchers[created.WatchId] = create;
+        if (create.StartRevision == Compacted) _withoutDeletes.Add((created.WatchId, Compacted));
+        _isEtcdCatchingUp |= create.StartRevision > 0 && create.StartRevision <= created.Header.Revision;
+        return created.WatchId;
+    }
+
+    private async Task CancelAsync(WatchCancelRequest cancel)
+    {
+        await Task.WhenAll(_theirWatch.CancelAsync(cancel), _ourWatch.CancelAsync(cancel));
+        if (!_watchers.Remove(cancel.WatchId)) return;
+        await Task.WhenAll(_theirWatch.UntilAsync(told => told.Canceled), _ourWatch.UntilAsync(told => told.Canceled));
+    }
+
+    private async Task<long> MarkAsync()
+    {
+        await CallAsync(new PutRequest { Key = s_mark });
+        return theirs.Revision;
+    }
+
+    /// <summary>Reads all that etcd has to tell, and as much from RaftKv.</summary>
+    private async Task SettleAsync()
+    {
+        if (_isEtcdCatchingUp)
+        {
+            // etcd serves all watchers of the past in one round. When this one has its event, that round has begun, and puts wait for it.
+            long last = await CreateAsync(new WatchCreateRequest { Key = s_mark, StartRevision = await MarkAsync() });
+            await _theirWatch.UntilAsync(told => told.WatchId == last);
+            _isEtcdCatchingUp = false;
+        }
+
+        // The watchers of the mark itself get it in any order.
+        long mark = await MarkAsync();
+        HashSet<long> waiting = [.. _watchers.Where(watcher => Sees(watcher.Value, mark)).Select(watcher => watcher.Key)];
+        waiting.ExceptWith(_theirWatch.Told.Where(told => told.CompactRevision > 0).Select(told => told.WatchId));
+        while (waiting.Count > 0)
+        {
+            WatchResponse told = await _theirWatch.NextAsync();
+            if (told.CompactRevision > 0 || told.Events.Any(change => change.Kv.ModRevision == mark)) waiting.Remove(told.WatchId);
+        }
+
+        int missing = _theirWatch.Told.SelectMany(ItemsOf).Count() - _ourWatch.Told.SelectMany(ItemsOf).Count();
+        Exception? silence = await Record.ExceptionAsync(async () =>
+        {
+            while (missing > 0) missing -= ItemsOf(await _ourWatch.NextAsync()).Count();
+        });
+        CompareTold(silence?.Message);
+    }
+
+    private static bool Sees(WatchCreateRequest watcher, long mark) =>
+        (watcher.Key == s_mark || watcher.RangeEnd.Span is [0]) && watcher.StartRevision <= mark
+        && !watcher.Filters.Contains(WatchCreateRequest.Types.FilterType.Noput);
+
+    /// <summary>Compares what each watcher was told since the last time, and forgets it.</summary>
+    private void CompareTold(string? note = null)
+    {
+        foreach (long id in _theirWatch.Told.Concat(_ourWatch.Told).Select(told => told.WatchId).Distinct())
+        {
+            (WatchResponse[] expected, WatchResponse[] actual) = (ToldTo(_theirWatch, id), ToldTo(_ourWatch, id));
+            if (expected.SequenceEqual(actual)) continue;
+            int same = expected.Zip(actual).TakeWhile(pair => pair.First.Equals(pair.Second)).Count();
+            Fail($"watcher {id}, {_watchers.GetValueOrDefault(id)}, was told by etcd\n  {expected.ElementAtOrDefault(same)}\n"
+                + $"and by RaftKv\n  {actual.ElementAtOrDefault(same)} {note}");
+        }
+
+        foreach (WatchResponse ended in _theirWatch.Told.Where(told => told.CompactRevision > 0)) _watchers.Remove(ended.WatchId);
+        _theirWatch.Told.Clear();
+        _ourWatch.Told.Clear();
+    }
+
+    private WatchResponse[] ToldTo(EtcdWatch watch, long id) => [.. watch.Told.Where(told => told.WatchId == id).SelectMany(ItemsOf)];
+
+    /// <summary>One item for each revision of a response. So revisions may be grouped otherwise, but one that is divided differs.</summary>
+    private IEnumerable<WatchResponse> ItemsOf(WatchResponse told) => told.Events.Count == 0
+        ? [new WatchResponse(told) { Header = new ResponseHeader { Revision = told.Header.Revision } }]
+        : told.Events
+            .Where(change => change.Type == Event.Types.EventType.Put || !_withoutDeletes.Contains((told.WatchId, change.Kv.ModRevision)))
+            .GroupBy(change => change.Kv.ModRevision, (_, events) => new WatchResponse { Events = { events } });
+
+    private void Fail(string difference) =>
+        Assert.Fail(
+            $"seed {seed}, at revision {theirs.Revision}, compacted {Compacted}:\n{string.Join('\n', _trace.TakeLast(8))}\n{difference}");
+}
