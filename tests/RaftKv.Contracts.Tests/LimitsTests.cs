@@ -22,6 +22,8 @@ public sealed class LimitsTests
         Assert.Equal((3_162_240_000, 65_536, 268_435_456, 268_435_456, 268_435_456), (limits.MaxTtlSeconds, limits.MaxCallsAtOnce, limits.MaxCallBytes, limits.MaxArrivingBodyBytes, limits.MaxUntakenAnswerBytes));
         Assert.Equal((32_768, 100), (limits.MaxHeaderBytes, limits.MaxHeaders));
         Assert.Equal((600_000, 120_000, 60_000), (limits.IdempotencyWindowMillis, limits.ShortIdempotencyWindowMillis, limits.MaxIdempotencyKeyAheadMillis));
+        Assert.Equal((1_000_000, 100_000), (limits.MaxLeasesPerShard, limits.MaxKeysPerLease));
+        Assert.Equal((100_000, 67_108_864), (limits.MaxWatchers, limits.MaxWatchRevisionBytes));
         Assert.Equal(5_000, limits.DefaultDeadlineMillis);
         Assert.Equal(60_000, limits.MaxDeadlineMillis);
     }

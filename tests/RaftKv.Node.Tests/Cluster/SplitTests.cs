@@ -4,15 +4,13 @@ using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Tests.Etcd;
 using RaftKv.Node.Tests.Support;
+using static RaftKv.Node.Tests.Support.Tags;
 
 namespace RaftKv.Node.Tests.Cluster;
 
 /// <summary>Calls that are under way while the only shard splits in the middle.</summary>
 public sealed class SplitTests
 {
-    private static readonly string Lower = TagOf(isUpper: false);
-    private static readonly string Upper = TagOf(isUpper: true);
-
     [Fact]
     public async Task A_stream_follows_its_keys_to_the_child_and_one_over_both_halves_ends_with_an_error()
     {
@@ -78,7 +76,4 @@ public sealed class SplitTests
     }
 
     private static ByteString Bytes(string text) => ByteString.CopyFromUtf8(text);
-
-    private static string TagOf(bool isUpper) =>
-        Enumerable.Range(0, 100).Select(i => $"{{{i}}}").First(tag => (KeyHash.Of(Bytes(tag).Span) >= 1UL << 63) == isUpper);
 }

@@ -1,7 +1,5 @@
-using System.Text;
 using System.Text.Json;
 using System.Text.RegularExpressions;
-using Microsoft.AspNetCore.WebUtilities;
 using RaftKv.Contracts;
 using RaftKv.Node.Tests.Support;
 
@@ -16,10 +14,10 @@ public sealed partial class HttpApiDocumentTests(HttpApiDocumentTests.Fixture fi
 {
     private const string Document = "docs/reference/http-api.md";
     private const string ErrorsAndLimits = "docs/reference/errors-and-limits.md";
-    private const int FirstClientPort = 2379;
 
     [Fact]
-    public Task Every_example_prints_what_the_document_says() => DocumentExamples.CheckAsync(Document, CurlAsync, Mask);
+    public Task Every_example_prints_what_the_document_says() =>
+        DocumentExamples.CheckAsync(Document, new Curl(fixture.Cluster).RunAsync, Mask);
 
     [Theory]
     [InlineData("/v1/shards")]
@@ -53,36 +51,6 @@ public sealed partial class HttpApiDocumentTests(HttpApiDocumentTests.Fixture fi
         string document = DocumentExamples.Read(ErrorsAndLimits);
         foreach (JsonProperty limit in (await RawHttp.OnceAsync(fixture.Cluster.Nodes[0].ClientPort, "GET", "/v1/limits")).Json.EnumerateObject())
             Assert.Contains($"| `{limit.Name}` | {limit.Value.GetInt64()} |", document, StringComparison.Ordinal);
-    }
-
-    /// <summary>The part of curl that the examples use. What it prints leaves out the header Date.</summary>
-    private async Task<string> CurlAsync(string[] words)
-    {
-        Assert.Equal("curl", words[0]);
-        string? method = null;
-        byte[]? body = null;
-        Uri? url = null;
-        bool showsHead = false;
-        List<(string, string)> headers = [];
-        for (int i = 1; i < words.Length; i++)
-        {
-            switch (words[i])
-            {
-                case "-X": method = words[++i]; break;
-                case "-H": headers.Add(words[++i].Split(": ", 2) is var pair ? (pair[0], pair[1]) : default); break;
-                case "-d" or "--data-binary": body = Encoding.UTF8.GetBytes(words[++i]); break;
-                case "-i": showsHead = true; break;
-                case "-I": (method, showsHead) = ("HEAD", true); break;
-                default: url = new Uri(words[i], new UriCreationOptions { DangerousDisablePathAndQueryCanonicalization = true }); break;
-            }
-        }
-
-        if (url!.Query.Contains("stale", StringComparison.Ordinal)) await fixture.Cluster.WaitLevelAsync();
-        int port = fixture.Cluster.Nodes[(url.Port - FirstClientPort) / 10].ClientPort;
-        RawResponse answer = await RawHttp.OnceAsync(port, method ?? (body is null ? "GET" : "POST"), url.PathAndQuery, body, [.. headers]);
-        if (!showsHead) return answer.Text;
-        string head = string.Concat(answer.Headers.Where(header => header.Key != "Date").Select(header => $"{header.Key}: {header.Value}\n"));
-        return $"HTTP/1.1 {answer.Status} {ReasonPhrases.GetReasonPhrase(answer.Status)}\n{head}\n{answer.Text}";
     }
 
     /// <summary>

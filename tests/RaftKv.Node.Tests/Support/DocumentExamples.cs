@@ -19,14 +19,20 @@ internal static partial class DocumentExamples
     /// </summary>
     /// <param name="document">Its path below the repository's root.</param>
     /// <param name="run">From a command's words to what it prints.</param>
-    public static async Task CheckAsync(string document, Func<string[], Task<string>> run, Func<string, string> mask)
+    public static Task CheckAsync(string document, Func<string[], Task<string>> run, Func<string, string> mask) =>
+        CheckAsync(document, (words, _) => run(words), mask);
+
+    /// <summary>
+    /// The same for commands without an end. They also get what the document shows, to know when they have printed as much.
+    /// </summary>
+    public static async Task CheckAsync(string document, Func<string[], string, Task<string>> run, Func<string, string> mask)
     {
         Part[] parts = [.. Split(File.ReadAllLines(PathOf(document)))];
         StringBuilder differences = new();
         foreach (Part part in parts.Where(part => part.Command.Count > 0))
         {
             string expected = Joined(part.Lines);
-            string printed = Joined((await run(WordsOf(string.Join('\n', part.Command)[Prompt.Length..]))).Split('\n'));
+            string printed = Joined((await run(WordsOf(string.Join('\n', part.Command)[Prompt.Length..]), expected)).Split('\n'));
             if (mask(expected) == mask(printed)) continue;
             differences.Append($"\n{Joined(part.Command)}\nprints\n{printed}\nand not\n{expected}\n");
             part.Lines = [.. printed.Length == 0 ? [] : printed.Split('\n')];
