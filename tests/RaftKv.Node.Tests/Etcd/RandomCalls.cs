@@ -33,7 +33,7 @@ internal sealed class RandomCalls(int seed, params long[] leases)
     private RangeRequest Range(long revision)
     {
         RangeRequest range = new() { Key = Key(), RangeEnd = End(), Limit = Rarely() ? _random.Next(-1, 5) : 0, KeysOnly = Rarely(), CountOnly = Rarely(), Serializable = Rarely() };
-        if (Rarely()) range.Revision = revision - _random.Next(-1, 15);
+        if (Rarely()) range.Revision = Math.Max(0, revision - _random.Next(-1, 15));
         if (Rarely()) range.SortTarget = (RangeRequest.Types.SortTarget)_random.Next(5);
         if (Rarely()) range.SortOrder = (RangeRequest.Types.SortOrder)_random.Next(3);
         if (Rarely()) range.MinModRevision = revision - _random.Next(15);
