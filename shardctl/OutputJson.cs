@@ -81,7 +81,7 @@ internal sealed record TransferOutput(ulong Shard, string Leader, ulong Term);
 [JsonSerializable(typeof(PutOutput))]
 [JsonSerializable(typeof(DeleteOutput))]
 [JsonSerializable(typeof(ChangeOutput))]
-[JsonSerializable(typeof(LeasesOutput))]
+[JsonSerializable(typeof(LeaseListOutput))]
 [JsonSerializable(typeof(RevokeOutput))]
 [JsonSerializable(typeof(StatusOutput))]
 [JsonSerializable(typeof(DebugGroupOutput))]

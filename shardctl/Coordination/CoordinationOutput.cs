@@ -14,7 +14,7 @@ internal sealed record LeaseOutput(string Id, long Ttl, long RemainingMillis, IR
 internal sealed record LeaseKeyOutput(string? Key, string? KeyBase64);
 
 /// <summary>lease list.</summary>
-internal sealed record LeasesOutput(IReadOnlyList<LeaseOutput> Leases);
+internal sealed record LeaseListOutput(IReadOnlyList<LeaseOutput> Leases);
 
 /// <summary>lease revoke.</summary>
 internal sealed record RevokeOutput(string Id, bool Revoked);

@@ -54,7 +54,7 @@ internal static class LeaseVerb
     private static async Task ListAsync(Session session)
     {
         LeaseOutput[] leases = [.. (await session.Client.ListLeasesAsync()).Select(Describe)];
-        session.Show(new LeasesOutput(leases), OutputJson.OfKey.LeasesOutput, (screen, _) =>
+        session.Show(new LeaseListOutput(leases), OutputJson.OfKey.LeaseListOutput, (screen, _) =>
         {
             if (leases.Length == 0) screen.Line("There is no lease.");
             else screen.Table(["lease", "ttl", "left"], [.. leases.Select(Row)]);
