@@ -57,12 +57,12 @@ bench: ## Measure RaftKv beside PEER=etcd (dotnext, dotnext-durable, none): BENC
 	$(if $(filter dotnext%,$(PEER)),@dotnet build shardctl/Bench/DotNextKv --configuration Release --verbosity quiet)
 	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && exec bin/shardctl bench compare $(BENCH) $(if $(PEER),--peer $(PEER)) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(DURATION),--seconds $(DURATION)) $(if $(ETCD),--etcd $(ETCD))
 
-jepsen: ## Break real nodes on purpose and check every answer: every workload once, the main faults; some ten minutes
+jepsen: ## Break real nodes on purpose and check every answer: every workload once, the main faults; some 15 minutes
 	@tests/deps.sh run
 	@$(MAKE) --no-print-directory build
 	@exec bin/jepsen-style tour $(if $(SEED),--seed $(SEED))
 
-jepsen-all: ## Every workload under every fault, some five hours; goes on where it was stopped
+jepsen-all: ## Every workload under every fault, some seven hours; goes on where it was stopped
 	@tests/deps.sh run
 	@$(MAKE) --no-print-directory build
 	@exec bin/jepsen-style matrix $(if $(SEED),--seed $(SEED))

@@ -9,7 +9,7 @@ public sealed class BadInputTests : IDisposable
 
     [Theory]
     [InlineData("there is no workload 'dance'; there are register, append, ", "run", "dance")]
-    [InlineData("workload 'watch': unsupported", "run", "watch")]
+    [InlineData("ttl, watch, lease, lock", "run", "locks")]
     [InlineData("there is no fault 'boredom'", "run", "register", "--faults", "kill,boredom")]
     [InlineData("fault 'merge': not yet, it needs shards that merge", "run", "register", "--faults", "merge")]
     [InlineData("drain needs 4 nodes", "run", "register", "--faults", "drain")]

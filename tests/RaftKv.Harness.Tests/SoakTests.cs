@@ -1,6 +1,7 @@
 using RaftKv.Harness.Faults;
 using RaftKv.Harness.Plans;
 using RaftKv.Harness.Runs;
+using RaftKv.Harness.Workloads;
 
 namespace RaftKv.Harness.Tests;
 
@@ -21,7 +22,7 @@ public sealed class SoakTests : IDisposable
             RunPlan[] plans = Deal(seed, Runs);
             Dictionary<string, int> injected = plans.SelectMany(plan => plan.Faults).CountBy(fault => fault).ToDictionary();
             Assert.All(FaultCatalog.All, fault => Assert.True(injected.GetValueOrDefault(fault.Name) >= 2, $"seed {seed}: {fault.Name} comes {injected.GetValueOrDefault(fault.Name)} times"));
-            Assert.All(plans.CountBy(plan => plan.Workload), workload => Assert.Equal(Runs / 10, workload.Value));
+            Assert.All(WorkloadCatalog.All, workload => Assert.InRange(plans.Count(plan => plan.Workload == workload.Name), 3, 4));
         }
     }
 

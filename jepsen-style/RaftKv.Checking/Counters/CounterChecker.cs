@@ -78,9 +78,5 @@ public static class CounterChecker
         return low;
     }
 
-    private static Finding Find(string sentence, params ClientCall[] calls)
-    {
-        ClientCall[] distinct = [.. calls.Distinct(ReferenceEqualityComparer.Instance).Cast<ClientCall>().OrderBy(call => call.Call)];
-        return new Finding(Name, sentence, distinct, CallText.Lines(distinct));
-    }
+    private static Finding Find(string sentence, params ClientCall[] calls) => Finding.Of(Name, sentence, calls);
 }

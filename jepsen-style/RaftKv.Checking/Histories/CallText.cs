@@ -13,12 +13,17 @@ public static class CallText
     /// <summary>Writes who asked, when, what, and what the answer was, on one line.</summary>
     public static string Of(ClientCall call)
     {
+        string kind = call.Kind.ToString().ToLowerInvariant();
         string asked = call.Kind switch
         {
-            CallKind.List => $"list {Quoted(call.Prefix)}",
-            CallKind.Batch or CallKind.Txn => $"{call.Kind.ToString().ToLowerInvariant()} {Of(call.Operations)}",
+            CallKind.List or CallKind.Watch or CallKind.Lock or CallKind.Unlock => $"{kind} {Quoted(call.Prefix)}",
+            CallKind.Grant => $"grant for {call.TtlSeconds} s",
+            CallKind.Renew or CallKind.Revoke => kind,
+            CallKind.Batch or CallKind.Txn => $"{kind} {Of(call.Operations)}",
             _ => Of(call.Operations),
         };
+        if (call.Lease is not null) asked += $", lease {call.Lease}";
+        if (call.Token != 0) asked += $", token {call.Token}";
         string times = call.LatestEffect == Operation.Never ? $"from {At(call.Call)}" : $"{At(call.Call)} to {At(call.Return)}";
         return $"p{call.Process} {times}: {asked} → {Answer(call)}";
     }
@@ -62,6 +67,8 @@ public static class CallText
     {
         if (call.Outcome is OutcomeKind.Unknown or OutcomeKind.Failed) return call.Error.Length == 0 ? call.Outcome.ToString().ToLowerInvariant() : $"{call.Outcome.ToString().ToLowerInvariant()} ({call.Error})";
         if (call.Kind == CallKind.List) return $"{call.Results.Length} keys";
+        if (call.Watch is { Messages: [.., var last] } watch) return $"revisions behind {watch.After} up to {last.Revision}";
+        if (call.Kind >= CallKind.Watch) return "ok";
         string branch = call.Kind == CallKind.Txn && !call.Succeeded ? "else: " : "";
         string shown = string.Join(", ", call.Results.Take(MostOperations).Select(Of));
         return $"{branch}{shown}{(call.Results.Length > MostOperations ? $" and {call.Results.Length - MostOperations} more" : "")}{(call.IsReplay ? " (replay)" : "")}";

@@ -17,6 +17,14 @@ public enum CallKind : byte
 
     /// <summary>All keys with a prefix. Each shard shows one state; different shards may show states of different times.</summary>
     List,
+
+    /// <summary>One connection of a watcher. This and the following kinds have no operations.</summary>
+    Watch,
+    Grant,
+    Renew,
+    Revoke,
+    Lock,
+    Unlock,
 }
 
 /// <summary>How fresh a read has to be.</summary>
@@ -61,8 +69,20 @@ public sealed record ClientCall(int Process, long Call, long Return, CallKind Ki
     /// <summary>For a transaction that is Ok: whether the comparisons held.</summary>
     public bool Succeeded { get; init; }
 
-    /// <summary>For a list: the prefix of the keys.</summary>
+    /// <summary>For a list or watch: the prefix of the keys. For a lock or unlock: the lock's name.</summary>
     public string Prefix { get; init; } = "";
+
+    /// <summary>For a watch that is Ok: what it delivered.</summary>
+    public WatchSession? Watch { get; init; }
+
+    /// <summary>The lease that the call was granted or names. For a fenced write: the lease of the lock.</summary>
+    public string? Lease { get; init; }
+
+    /// <summary>For a grant: how long the lease lives without a renewal.</summary>
+    public int TtlSeconds { get; init; }
+
+    /// <summary>The fencing token that a lock gave, or that an unlock or a write named; otherwise 0.</summary>
+    public ulong Token { get; init; }
 
     /// <summary>For a get or list: the consistency that was asked for.</summary>
     public Freshness Freshness { get; init; }

@@ -76,7 +76,7 @@ public sealed class LogicalRequest
     /// </summary>
     public IEnumerable<LogicalOperation> Operations() => Kind switch
     {
-        CallKind.List => [],
+        CallKind.List or >= CallKind.Watch => [],
         CallKind.Batch => BatchItems(),
         CallKind.Txn => TxnItems(),
         _ => [new LogicalOperation(Answer.Operations[0], Attempts, Answer, 0, Call, Return, Outcome, Outcome is OutcomeKind.Ok or OutcomeKind.Refused ? Placed(ResultOf(Answer, 0), Answer.Operations[0], 0) : null)],

@@ -58,11 +58,7 @@ public static class MonotonicChecker
         return null;
     }
 
-    private static Finding Find(string sentence, params ClientCall[] calls)
-    {
-        ClientCall[] distinct = [.. calls.Distinct(ReferenceEqualityComparer.Instance).Cast<ClientCall>().OrderBy(call => call.Call)];
-        return new Finding(Name, sentence, distinct, CallText.Lines(distinct));
-    }
+    private static Finding Find(string sentence, params ClientCall[] calls) => Finding.Of(Name, sentence, calls);
 
     /// <summary>A write whose position is known.</summary>
     private readonly record struct PlacedWrite(Position Position, LogicalOperation Operation);

@@ -4,7 +4,7 @@ namespace RaftKv.Checking.Replay;
 
 /// <summary>Replays a history while it is still growing. It reports a contradiction as soon as no open call can explain it.</summary>
 /// <remarks>
-/// <para>It replays only up to the first call that puts a key with a ttl, or that has an idempotency key which other calls may share. Only
+/// <para>It replays only up to the first call that puts a key with a ttl or lease, or has an idempotency key which others may share. Only
 /// the complete history shows which keys expire and which calls are attempts of one write. While such a call is open, it replays nothing
 /// that can have seen its effect. It also ends when a key changes its shard: see <see cref="LastShards"/>.</para>
 /// <para>It never convicts a history that has a valid order. But it may convict one that <see cref="ReplayVerdict"/> accepts. That one
@@ -44,5 +44,6 @@ public sealed class OnlineReplay
         return new CheckVerdict(ReplayVerdict.Name, involved.Count, new Finding(ReplayVerdict.Name, violation.Sentence, [.. history.Where(call => involved.Contains((call.Process, call.Call)))]));
     }
 
-    private static bool NeedsAll(ClientCall call) => call.IdempotencyKey.Length > 0 || call.Operations.Concat(call.Else).Any(operation => operation.TtlSeconds is not null);
+    private static bool NeedsAll(ClientCall call) => call.IdempotencyKey.Length > 0 || call is { Lease: not null, IsWrite: true, Token: 0 }
+        || call.Operations.Concat(call.Else).Any(operation => operation.TtlSeconds is not null);
 }

@@ -198,10 +198,6 @@ public static class TtlChecker
             return null;
         }
 
-        private static Finding Find(string sentence, params ClientCall[] calls)
-        {
-            ClientCall[] distinct = [.. calls.Distinct(ReferenceEqualityComparer.Instance).Cast<ClientCall>().OrderBy(call => call.Call)];
-            return new Finding(Name, sentence, distinct, CallText.Lines(distinct));
-        }
+        private static Finding Find(string sentence, params ClientCall[] calls) => Finding.Of(Name, sentence, calls);
     }
 }

@@ -33,7 +33,8 @@ internal sealed class Run(RunPlan plan, string program, string directory, Action
         Fault[] faults = [.. plan.Faults.Select(FaultCatalog.Named)];
         ClockError clocks = faults.Aggregate(ClockError.None, (all, fault) => all.And(fault.Clocks));
         // Shard time stands still while nobody leads, and while a node is suspended. A fault may last this long.
-        if (plan.FaultSeconds is { } each && (clocks.LostMicros > 0 || plan.Workload == TtlWorkload.Title)) clocks = clocks.And(new ClockError(LostMicros: (long)(each * 1_000_000)));
+        if (plan.FaultSeconds is { } each && (clocks.LostMicros > 0 || plan.Workload is TtlWorkload.Title or LeaseWorkload.Title))
+            clocks = clocks.And(new ClockError(LostMicros: (long)(each * 1_000_000)));
         Workload workload = WorkloadCatalog.Make(plan, clocks);
         foreach (Fault fault in faults)
             if ((FaultCatalog.MissingFor(fault) is { } missing ? $"fault '{fault.Name}' {missing}" : fault.UnfitFor(plan.Nodes)) is { } why) throw new CommandException(ExitCode.Usage, why);
@@ -62,7 +63,7 @@ internal sealed class Run(RunPlan plan, string program, string directory, Action
         try
         {
             if (faults.Any(fault => fault is ChangeFault)) await cluster.WaitForControllerAsync(stop);
-            await workload.PrepareAsync(workers[0], stop);
+            await workload.PrepareAsync(workers[0], quit.Token);
             tell($"{_clock.Now.TotalSeconds,6:F1} s  {plan.Concurrency} clients at work");
             TimeSpan zero = _clock.Now;
             end.CancelAfter(time);
@@ -106,7 +107,7 @@ internal sealed class Run(RunPlan plan, string program, string directory, Action
         finally
         {
             await quit.CancelAsync();
-            await working.ContinueWith(_ => { }, CancellationToken.None, TaskContinuationOptions.ExecuteSynchronously, TaskScheduler.Default);
+            await Task.WhenAll(working, workload.Background).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             await end.CancelAsync();
             contradiction = await replaying;
             foreach (Worker worker in workers) worker.Dispose();
@@ -162,7 +163,8 @@ internal sealed class Run(RunPlan plan, string program, string directory, Action
         ClientEndpoint[] endpoints = roams ? [.. all[home..], .. all[..home]] : [all[home]];
         int seed = Seeds.Of(plan.Seed, 1_000 + index);
         bool hasKeys = index % 4 < 2;
-        return new Worker(index, ClientOf(endpoints), [.. all.Select(node => ClientOf([node]))], new Random(seed));
+        CoordinationClient coordination = new(endpoints, TimeSpan.FromMilliseconds(plan.TimeoutMillis), recorder, _processes);
+        return new Worker(index, ClientOf(endpoints), [.. all.Select(node => ClientOf([node]))], coordination, new Random(seed));
 
         ApiClient ClientOf(ClientEndpoint[] nodes) => new(nodes, hasKeys, TimeSpan.FromMilliseconds(plan.TimeoutMillis), seed, recorder, _processes);
     }

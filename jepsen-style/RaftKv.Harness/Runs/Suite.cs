@@ -28,13 +28,14 @@ internal sealed partial class SuiteJson : JsonSerializerContext;
 /// <summary>Many runs, one after the other. Finished runs are stored, so that a suite that was stopped goes on where it was.</summary>
 internal static class Suite
 {
-    /// <summary>Every workload once, each with faults of its own, and a cluster that changes. It takes some ten minutes.</summary>
+    /// <summary>Every workload once, each with faults of its own, and a cluster that changes. It takes some 15 minutes.</summary>
     public static IReadOnlyList<(string Name, RunPlan Plan)> Tour(int seed)
     {
         string[][] faults =
         [
             ["kill-leader", "partition"], ["pause-leader", "one-way"], ["kill-all", "isolate-leader"], ["crash-loop", "flapping"], ["stop", "transfer-storm"],
             ["kill-majority", "reset"], ["pause", "slow-links"], ["isolate-leader", "kill"], ["kill-all", "corrupt"], ["kill-leader", "bridge"],
+            ["kill", "partition", "split"], ["pause-leader", "kill-leader"], ["pause", "partition"],
         ];
         RunPlan changes = new(
             "register", Nodes: 5, Faults: ["join", "drain", "replace-node", "split", "move", "kill", "partition"], Seconds: 90, Seed: seed);

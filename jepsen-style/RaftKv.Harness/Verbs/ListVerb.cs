@@ -40,10 +40,7 @@ internal static class ListVerb
     }
 
     private static ListOutput All() => new(
-        [
-            .. WorkloadCatalog.All.Select(row => new ListedWorkload(row.Name, IsSupported: true, row.Summary)),
-            .. WorkloadCatalog.Unsupported.Select(row => new ListedWorkload(row.Name, IsSupported: false, $"unsupported: RaftKv has no {row.Missing} yet")),
-        ],
+        [.. WorkloadCatalog.All.Select(row => new ListedWorkload(row.Name, IsSupported: true, row.Summary))],
         [
             .. FaultCatalog.All.Select(fault => new ListedFault(fault.Name, fault.Track.ToString().ToLowerInvariant(), FaultCatalog.MissingFor(fault) ?? Yes, fault.Summary)),
             .. FaultCatalog.NotYet.SelectMany(row => row.Name.Split(", ").Select(name => new ListedFault(name, "", NotYet, $"needs {row.Missing}"))),
@@ -51,7 +48,7 @@ internal static class ListVerb
 
     private static void Show(Screen screen, ListOutput output)
     {
-        screen.Table(["workload", "what it shows"], [.. output.Workloads.Select(row => (Cell[])[new(row.Name, row.IsSupported ? "bold" : "grey"), new(row.Summary, row.IsSupported ? null : "grey")])]);
+        screen.Table(["workload", "what it shows"], [.. output.Workloads.Select(row => (Cell[])[new(row.Name, "bold"), row.Summary])]);
         screen.Line();
         screen.Table(["fault", "track", "here", "what it does"], [.. output.Faults.Select(row => (Cell[])
         [

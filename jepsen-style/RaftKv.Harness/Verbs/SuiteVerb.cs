@@ -17,7 +17,7 @@ internal static class SuiteVerb
     {
         Option<int> seed = Seed();
         Option<string> output = Output("out/tour");
-        Command command = new("tour", "Every workload once, under the main faults: some ten minutes.") { seed, output };
+        Command command = new("tour", "Every workload once, under the main faults: some 15 minutes.") { seed, output };
         command.SetAction((result, _) => RunAsync(screen, Suite.Tour(result.GetValue(seed)), result.GetValue(output)!, resumes: false));
         return command;
     }
@@ -27,7 +27,7 @@ internal static class SuiteVerb
         Option<int> seed = Seed();
         Option<double> seconds = new("--seconds") { Description = "Of each run.", HelpName = "N", DefaultValueFactory = _ => 20 };
         Option<string> output = Output("out/matrix");
-        Command command = new("matrix", "Every workload under every fault: some five hours. Goes on where it was stopped, as long as the nodes' build is the same.") { seed, seconds, output };
+        Command command = new("matrix", "Every workload under every fault: some seven hours. Goes on where it was stopped, as long as the nodes' build is the same.") { seed, seconds, output };
         command.SetAction((result, _) => RunAsync(screen, Suite.Matrix(result.GetValue(seed), result.GetValue(seconds)), result.GetValue(output)!, resumes: true));
         return command;
     }

@@ -24,6 +24,9 @@ internal abstract class Workload
     /// </summary>
     public virtual int LeastSuccesses(CallKind kind, double seconds) => Math.Max(5, (int)seconds);
 
+    /// <summary>What <see cref="PrepareAsync"/> has left running. It ends at the latest when that call's token is cancelled.</summary>
+    public Task Background { get; protected set; } = Task.CompletedTask;
+
     /// <summary>Runs before the first step, while the cluster is healthy.</summary>
     public virtual Task PrepareAsync(Worker worker, CancellationToken stop) => Task.CompletedTask;
 
@@ -64,7 +67,8 @@ internal abstract class Workload
 /// <param name="Client">The client for ordinary calls.</param>
 /// <param name="ByNode">For each node, a client that asks no other node.</param>
 /// <param name="Random">It depends on the run's seed and the index.</param>
-internal sealed record Worker(int Index, ApiClient Client, IReadOnlyList<ApiClient> ByNode, Random Random) : IDisposable
+internal sealed record Worker(int Index, ApiClient Client, IReadOnlyList<ApiClient> ByNode, CoordinationClient Coordination, Random Random)
+    : IDisposable
 {
     /// <summary>A client that asks only one node, which is chosen at random.</summary>
     public ApiClient AtAnyNode() => ByNode[Random.Next(ByNode.Count)];
@@ -72,6 +76,7 @@ internal sealed record Worker(int Index, ApiClient Client, IReadOnlyList<ApiClie
     public void Dispose()
     {
         Client.Dispose();
+        Coordination.Dispose();
         foreach (ApiClient client in ByNode) client.Dispose();
     }
 }

@@ -1,0 +1,35 @@
+using RaftKv.Checking.Coordination;
+using RaftKv.Checking.Histories;
+
+namespace RaftKv.Harness.Workloads;
+
+/// <summary>Puts, deletes and transactions of several keys, under prefixes that are watched.</summary>
+internal sealed class WatchWorkload : WatchedWorkload
+{
+    private const int Keys = 16;
+
+    /// <inheritdoc/>
+    public override string Name => "watch";
+
+    /// <inheritdoc/>
+    public override string Summary => "all watchers see every write once, in one order, also when they resume";
+
+    /// <inheritdoc/>
+    public override IReadOnlyList<CallKind> Needs => [CallKind.Put, CallKind.Txn];
+
+    /// <inheritdoc/>
+    public override Task StepAsync(Worker worker, CancellationToken stop)
+    {
+        string prefix = PrefixOf(worker.Random.Next());
+        int first = worker.Random.Next(Keys);
+        return worker.Random.Next(2) == 0
+            ? worker.Client.WriteAsync(WriteOf(first), stop: stop)
+            : worker.Client.TxnAsync([], [.. Enumerable.Range(first, worker.Random.Next(2, 5)).Select(WriteOf)], [], stop);
+
+        KvOperation WriteOf(int key) =>
+            worker.Random.Next(4) == 0 ? KvOperation.Delete($"{prefix}{key % Keys}") : KvOperation.Put($"{prefix}{key % Keys}", NextValue());
+    }
+
+    /// <inheritdoc/>
+    public override IEnumerable<CheckVerdict> Check(IReadOnlyList<ClientCall> history) => [WatchChecker.Check(history)];
+}
