@@ -57,10 +57,13 @@ internal static class WatchersSuite
 
         static double P99(WatchersRoundOutput round) => round.P99Micros;
 
-        FindingOutput CostOfStalled(string what, Func<WatchersRoundOutput, double> figure) => Findings.Below(
-            $"{what} with a stalled watcher, to that without",
-            SpreadOutput.OfRatios(measured[(CompareSettings.RaftKv, true)], measured[(CompareSettings.RaftKv, false)], figure)?.Median,
-            MaxStalledRatio);
+        FindingOutput CostOfStalled(string what, Func<WatchersRoundOutput, double> figure)
+        {
+            var (stalled, plain) = (measured[(CompareSettings.RaftKv, true)], measured[(CompareSettings.RaftKv, false)]);
+            bool hasKeptUp = stalled.Concat(plain).All(round => round.Delivered == round.Expected);
+            double? ratio = hasKeptUp ? SpreadOutput.OfRatios(stalled, plain, figure)?.Median : null;
+            return Findings.Below($"{what} with a stalled watcher, to that without", ratio, MaxStalledRatio);
+        }
     }
 
     private static IEnumerable<FindingOutput> Judge(WatchersOutput one)

@@ -87,6 +87,22 @@ public sealed class CompareTests
     }
 
     [Fact]
+    public void Watchers_that_miss_one_event_reach_no_ratio()
+    {
+        Assert.All(Report(delivered: 1_000_000).Findings, finding => Assert.True(finding.IsReached));
+        BenchOutput behind = Report(delivered: 999_999);
+        Assert.Equal([false, true, null, false, true, null, null, null], behind.Findings.Select(finding => finding.IsReached));
+        Assert.Matches("raftkv +99.9% .*≥ 10.0", Shown(screen => CompareText.Show(screen, behind)));
+
+        static BenchOutput Report(long delivered)
+        {
+            (string System, bool)[] cases = [("etcd", false), ("etcd", true), ("raftkv", false), ("raftkv", true)];
+            WatchersRoundOutput own = new(1_000_000, delivered, 0, 0, 1_000, 10_000, 1 << 20, new CoresOutput(1, 0, 0));
+            return WatchersSuite.Report(1_000, cases.ToLookup(one => one, one => one.System == "etcd" ? own with { P99Micros = 20_000 } : own));
+        }
+    }
+
+    [Fact]
     public void Idle_clusters_kills_and_allocations_have_tables_of_their_own()
     {
         UseOutput node = UseOutput.Of(Sample.Server("n1"), 0);
