@@ -21,7 +21,7 @@ internal static class LeasesSuite
         FindingOutput failures = Findings.None("renewals that failed", raftKv.Failures);
         if (etcd is null) return new BenchOutput(Name, title, [failures], Leases: [raftKv]);
         double? ratio = SpreadOutput.OfRatios(raftKv.Rounds, etcd.Rounds, round => round.Cores.Servers)?.Median;
-        FindingOutput cpu = Findings.Below("CPU of the three servers to etcd's", raftKv.Failures == 0 ? ratio : null, 1);
+        FindingOutput cpu = Findings.Below("CPU of the three servers to etcd's", raftKv.Failures + etcd.Failures == 0 ? ratio : null, 1);
         return new BenchOutput(Name, title, [failures, cpu], Leases: [etcd, raftKv]);
     }
 

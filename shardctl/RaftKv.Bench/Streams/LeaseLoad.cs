@@ -20,6 +20,7 @@ public sealed class LeaseLoad(ClientEndpoint server, int leases, CancellationTok
     private readonly long[] _ids = new long[leases];
     private Task _renewing = Task.CompletedTask;
     private long _sent;
+    private long _answered;
     private long _renewed;
 
     /// <summary>Answers so far that gave a lease its time again.</summary>
@@ -34,7 +35,11 @@ public sealed class LeaseLoad(ClientEndpoint server, int leases, CancellationTok
         LeaseGrantRequest grant = new() { TTL = TtlSeconds };
         ParallelOptions options = new() { MaxDegreeOfParallelism = GrantsAtOnce, CancellationToken = cancellation };
         await Parallel.ForAsync(0, leases, options, async (lease, end) =>
-            _ids[lease] = (await connection.CallAsync("/etcdserverpb.Lease/LeaseGrant", grant, LeaseGrantResponse.Parser, end)).ID);
+        {
+            await CatchUpAsync(TimeSpan.FromSeconds(2));
+            _ids[lease] = (await connection.CallAsync("/etcdserverpb.Lease/LeaseGrant", grant, LeaseGrantResponse.Parser, end)).ID;
+        });
+        await CatchUpAsync(TimeSpan.FromSeconds(0.2));
 
         void Renew(long lease)
         {
@@ -60,8 +65,17 @@ public sealed class LeaseLoad(ClientEndpoint server, int leases, CancellationTok
         await _streams.DisposeAsync();
     }
 
+    /// <summary>etcd's renewals queue up behind grants. Without this wait it would lose leases, and a round would pay for the rest.</summary>
+    private async Task CatchUpAsync(TimeSpan lag)
+    {
+        double allowed = lag.TotalSeconds * leases / RenewSeconds;
+        if (!await _streams.WaitAsync(() => _sent - _answered <= allowed, TimeSpan.FromSeconds(TtlSeconds)))
+            throw new LoadException($"{server} is still {_sent - _answered} renewals behind after {TtlSeconds} s; try fewer --leases");
+    }
+
     private bool Read(ReadOnlySpan<byte> message, long arrival)
     {
+        Interlocked.Increment(ref _answered);
         for (ProtoFields field = new(message); field.MoveNext();)
             if (field is { Number: LeaseKeepAliveResponse.TTLFieldNumber, Value: > 0 }) Interlocked.Increment(ref _renewed);
         return true;
