@@ -21,7 +21,8 @@ internal sealed record EnvironmentOutput(
 internal sealed record BenchOutput(
     string Bench, string Title, ImmutableArray<FindingOutput> Findings, ImmutableArray<CaseOutput>? Loads = null, ImmutableArray<IdleOutput>? Idle = null,
     ImmutableArray<KillsOutput>? Kills = null, ImmutableArray<AllocationOutput>? Allocations = null,
-    ImmutableArray<PrefixOutput>? Prefix = null, ImmutableArray<MemoryOutput>? Memory = null, ImmutableArray<WatchersOutput>? Watchers = null,
+    ImmutableArray<PrefixOutput>? Prefix = null, ImmutableArray<MemoryOutput>? Memory = null,
+    ImmutableArray<WatchersOutput>? Watchers = null,
     ImmutableArray<IdleWatchersOutput>? IdleWatchers = null, ImmutableArray<LeasesOutput>? Leases = null);
 
 /// <summary>A figure that has a goal.</summary>
@@ -96,7 +97,8 @@ internal sealed record WatchersOutput(
 /// <summary>One round of <see cref="WatchersOutput"/>. If events are missing, the percentiles are lower bounds.</summary>
 /// <param name="PeakResidentBytes">Of the leader, within this round.</param>
 internal sealed record WatchersRoundOutput(
-    long Expected, long Delivered, long OutOfOrder, long FailedPuts, long P50Micros, long P99Micros, long PeakResidentBytes, CoresOutput Cores);
+    long Expected, long Delivered, long OutOfOrder, long FailedPuts, long P50Micros, long P99Micros, long PeakResidentBytes,
+    CoresOutput Cores);
 
 /// <summary>The server that holds many idle watchers, in several rounds.</summary>
 internal sealed record IdleWatchersOutput(

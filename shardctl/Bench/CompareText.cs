@@ -88,7 +88,8 @@ internal static class CompareText
             WatchersSuite.LoadOf(one.HasStalled), new(one.System, "bold"), $"{perMille / 10.0:0.#}%",
             Failed(one.Rounds.Sum(round => round.OutOfOrder)), Failed(one.Rounds.Sum(round => round.FailedPuts)),
             bound + Millis(SpreadOutput.Of(one.Rounds, round => round.P50Micros)), bound + Millis(one.P99Micros), Text(one.P99Ratio),
-            Mebibytes(SpreadOutput.Of(one.Rounds, round => round.PeakResidentBytes)), .. Cores([.. one.Rounds.Select(round => round.Cores)]),
+            Mebibytes(SpreadOutput.Of(one.Rounds, round => round.PeakResidentBytes)),
+            .. Cores([.. one.Rounds.Select(round => round.Cores)]),
         ];
     }
 

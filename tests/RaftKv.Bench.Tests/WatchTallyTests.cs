@@ -43,7 +43,8 @@ public sealed class WatchTallyTests
     [Fact]
     public void A_cancel_a_strange_watcher_and_a_cut_message_are_failures()
     {
-        byte[][] messages = [new WatchResponse { Canceled = true }.ToByteArray(), Events(2, 1).ToByteArray(), Events(0, 1).ToByteArray()[..^1]];
+        byte[][] messages =
+            [new WatchResponse { Canceled = true }.ToByteArray(), Events(2, 1).ToByteArray(), Events(0, 1).ToByteArray()[..^1]];
         Assert.All(messages, message => Assert.Throws<WireException>(() => _tally.Read(message, Second(2))));
     }
 

@@ -58,5 +58,6 @@ public sealed class LockCheckerTests
     private static ClientCall NewWrite(long at, ulong revision) => Write(at, revision, "k") with { Lease = "new", Token = 7 };
 
     private static CheckVerdict Check(params ClientCall[] more) =>
-        LockChecker.Check([Grant(0, "old"), Done(CallKind.Lock, 10, "old") with { Token = 5 }, Grant(1_800, "new"), .. more], ClockError.None);
+        LockChecker.Check(
+            [Grant(0, "old"), Done(CallKind.Lock, 10, "old") with { Token = 5 }, Grant(1_800, "new"), .. more], ClockError.None);
 }

@@ -60,7 +60,8 @@ public sealed class WatchCheckerTests
         AssertUnknown(Check(Watch(0, s_a, s_bc, s_d)), "resumed");
     }
 
-    private static WatchMessage At(ulong revision, params string[] keys) => new(revision, 0, [.. keys.Select(key => new WatchedChange(key, key, 0))]);
+    private static WatchMessage At(ulong revision, params string[] keys) =>
+        new(revision, 0, [.. keys.Select(key => new WatchedChange(key, key, 0))]);
 
     private static CheckVerdict Check(params ClientCall[] more) =>
         WatchChecker.Check([Write(10, 2, "a"), Write(20, 4, "b", "c"), Write(30, 6, "d"), Write(40, 0, "x", "y").Unanswered(), .. more]);

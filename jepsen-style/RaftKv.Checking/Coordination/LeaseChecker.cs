@@ -21,9 +21,11 @@ public static class LeaseChecker
             leases++;
             LogicalOperation[] puts = [.. LogicalRequest.OperationsOf(lease.Calls).Where(put => put.MayHaveChanged)];
             // That a read finds nothing says something only after the put.
-            Look[] looks = [.. puts.SelectMany(put => byKey[put.Key].Where(look => look.IsThere || look.IsDelete || look.From > put.Return))];
+            Look[] looks =
+                [.. puts.SelectMany(put => byKey[put.Key].Where(look => look.IsThere || look.IsDelete || look.From > put.Return))];
             Look[] all = [.. looks, .. LooksAt(lease)];
-            Finding? finding = Early(lease, all) ?? Torn(lease, puts, looks) ?? Back(lease, all) ?? Late(lease, looks, graceMicros, clocks, silent);
+            Finding? finding =
+                Early(lease, all) ?? Torn(lease, puts, looks) ?? Back(lease, all) ?? Late(lease, looks, graceMicros, clocks, silent);
             if (finding is not null) return new CheckVerdict(Name, leases, finding);
 
             if (looks.Any(look => look.IsThere && look.From > lease.Grant.Return + lease.TtlMicros && look.To < lease.SafeUntil)) renewed++;
@@ -40,7 +42,8 @@ public static class LeaseChecker
     private static Finding? Early(LeaseLife lease, Look[] looks)
     {
         if (FirstGone(looks) is not { } gone || gone.To >= lease.SafeUntil) return null;
-        string sentence = $"early: {lease} got its time at {CallText.At(lease.LastRenewal.Call)} or later, and had ended by {CallText.At(gone.To)}";
+        string sentence =
+            $"early: {lease} got its time at {CallText.At(lease.LastRenewal.Call)} or later, and had ended by {CallText.At(gone.To)}";
         return Finding.Of(Name, sentence, lease.LastRenewal, gone.Teller);
     }
 
@@ -61,7 +64,8 @@ public static class LeaseChecker
 
     private static Finding? Back(LeaseLife lease, Look[] looks) =>
         FirstGone(looks) is { } gone && looks.FirstOrDefault(look => look.IsThere && look.From > gone.To) is { } back
-            ? Finding.Of(Name, $"back: {lease} had ended by {CallText.At(gone.To)}, and it or a key was there later", gone.Teller, back.Teller)
+            ? Finding.Of(
+                Name, $"back: {lease} had ended by {CallText.At(gone.To)}, and it or a key was there later", gone.Teller, back.Teller)
             : null;
 
     /// <summary>Each renewal of unknown outcome may have arrived just before the lease's end, and given it another life.</summary>
@@ -73,7 +77,8 @@ public static class LeaseChecker
         long allowed = (lives * (clocks.AtMost(lease.TtlMicros) + graceMicros))
             + silent.MicrosWithin(last.Teller.Results[0].Position?.Shard, since, last.From);
         if (last.From - since <= allowed) return null;
-        string sentence = $"late: {lease} had a key {CallText.For(last.From - since)} after it got its time; {CallText.For(allowed)} are allowed";
+        string sentence =
+            $"late: {lease} had a key {CallText.For(last.From - since)} after it got its time; {CallText.For(allowed)} are allowed";
         return Finding.Of(Name, sentence, lease.LastRenewal, last.Teller);
     }
 

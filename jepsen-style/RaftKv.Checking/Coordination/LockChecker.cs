@@ -41,7 +41,8 @@ public static class LockChecker
         if (successor?.Return < taken.Call)
             yield return Finding.Of(Name, $"tokens must grow: {token} was given after token {successor.Token}", successor, taken);
         if (successor?.Return < lease.SafeUntil)
-            yield return Finding.Of(Name, $"two holders: token {successor.Token} was given while {token} was valid", lease.Grant, taken, successor);
+            yield return Finding.Of(
+                Name, $"two holders: token {successor.Token} was given while {token} was valid", lease.Grant, taken, successor);
         foreach (ClientCall end in new[] { successor, lease.Release }.OfType<ClientCall>())
         {
             foreach (ClientCall write in hold.Applied.Where(write => write.Call > end.Return))
@@ -57,7 +58,8 @@ public static class LockChecker
     {
         foreach (var same in holds.GroupBy(hold => hold.Taken.Token, hold => hold.Taken).Where(same => same.Count() > 1))
             yield return Finding.Of(Name, $"tokens must grow: token {same.Key} was given twice", [.. same]);
-        ClientCall[] writes = [.. holds.SelectMany(hold => hold.Applied).OrderBy(write => write.Results.Max(result => (ulong?)result.Revision))];
+        ClientCall[] writes =
+            [.. holds.SelectMany(hold => hold.Applied).OrderBy(write => write.Results.Max(result => (ulong?)result.Revision))];
         foreach (var (first, second) in writes.Zip(writes.Skip(1)).Where(pair => pair.Second.Token < pair.First.Token))
             yield return Finding.Of(Name, $"stale: token {second.Token} wrote at a later revision than token {first.Token}", first, second);
     }

@@ -49,7 +49,8 @@ public static class WatchChecker
         foreach (WatchMessage message in watch.Watch.Messages)
         {
             if (message.Revision < last || (message.Revision == last && message.Changes.Count > 0))
-                yield return Finding.Of(Name, $"out of order: revision {message.Revision} came when the watcher had all up to {last}", watch);
+                yield return Finding.Of(
+                    Name, $"out of order: revision {message.Revision} came when the watcher had all up to {last}", watch);
             last = message.Revision;
         }
     }
@@ -58,7 +59,8 @@ public static class WatchChecker
         from other in same
         let first = same.First()
         where !other.Changes.SequenceEqual(first.Changes)
-        select Finding.Of(Name, $"revision {same.Key} differs: one client was told {first}, and another {other}", first.Teller, other.Teller);
+        select Finding.Of(
+            Name, $"revision {same.Key} differs: one client was told {first}, and another {other}", first.Teller, other.Teller);
 
     private static IEnumerable<Finding> Gaps(ClientCall watch, Told[] sequence, ulong[] revisions)
     {
@@ -69,7 +71,8 @@ public static class WatchChecker
             for (; next < sequence.Length && revisions[next] <= message.Revision; next++)
             {
                 if (revisions[next] == message.Revision && message.Changes.Count > 0) continue;
-                string sentence = $"gap: a watcher came to revision {message.Revision} without {sequence[next]} of revision {revisions[next]}";
+                string sentence =
+                    $"gap: a watcher came to revision {message.Revision} without {sequence[next]} of revision {revisions[next]}";
                 yield return Finding.Of(Name, sentence, sequence[next].Teller, watch);
             }
         }
@@ -116,12 +119,13 @@ public static class WatchChecker
         select new Told(call.Key.Revision, [.. call], call.Key.Answer);
 
     private static IEnumerable<Told> ToldBy(ClientCall watch) =>
-        watch.Watch!.Messages.Where(message => message.Changes.Count > 0).Select(message => new Told(message.Revision, message.Changes, watch));
+        watch.Watch!.Messages.Where(message => message.Changes.Count > 0)
+            .Select(message => new Told(message.Revision, message.Changes, watch));
 
     /// <summary>What a writer or a watcher was told of one revision.</summary>
     private sealed record Told(ulong Revision, IReadOnlyList<WatchedChange> Changes, ClientCall Teller)
     {
         public override string ToString() =>
-            $"[{string.Join(", ", Changes.Select(change => $"\"{change.Key}\" = {CallText.Quoted(change.Value)} over {change.Previous}"))}]";
+            $"[{string.Join(", ", Changes.Select(one => $"\"{one.Key}\" = {CallText.Quoted(one.Value)} over {one.Previous}"))}]";
     }
 }

@@ -62,15 +62,16 @@ internal sealed class CoordinationClient(IReadOnlyList<ClientEndpoint> nodes, Ti
     }
 
     /// <summary>
-    /// Watches on one connection until it breaks, <paramref name="end"/> is cancelled, or revision <paramref name="last"/> has come. Returns
-    /// the revision to resume behind.
+    /// Watches on one connection until it breaks, <paramref name="end"/> is cancelled, or revision <paramref name="last"/> has come.
+    /// Returns the revision to resume behind.
     /// </summary>
     /// <param name="node">Any number that is not negative.</param>
     public async Task<ulong> WatchAsync(int node, string prefix, ulong after, ulong last, CancellationToken end)
     {
         Uri url = new(nodes[node % nodes.Count].Url, $"/v1/watch?prefix={Uri.EscapeDataString(prefix)}&prev&progress=1");
         using HttpRequestMessage request = new(HttpMethod.Get, url) { Headers = { { "Last-Event-ID", $"{after}" } } };
-        ClientCall call = new(processes.Next(), recorder.Begin(), Operation.Never, CallKind.Watch, [], OutcomeKind.Failed) { Prefix = prefix };
+        ClientCall call =
+            new(processes.Next(), recorder.Begin(), Operation.Never, CallKind.Watch, [], OutcomeKind.Failed) { Prefix = prefix };
         List<WatchMessage> messages = [];
         try
         {
@@ -83,7 +84,8 @@ internal sealed class CoordinationClient(IReadOnlyList<ClientEndpoint> nodes, Ti
             call = call with { Error = "no-answer" };
         }
 
-        recorder.End(messages.Count == 0 ? call : call with { Outcome = OutcomeKind.Ok, Error = "", Watch = new WatchSession(after, messages) });
+        recorder.End(
+            messages.Count == 0 ? call : call with { Outcome = OutcomeKind.Ok, Error = "", Watch = new WatchSession(after, messages) });
         return messages.Count == 0 ? after : messages[^1].Revision;
     }
 
@@ -138,7 +140,8 @@ internal sealed class CoordinationClient(IReadOnlyList<ClientEndpoint> nodes, Ti
 
     private HttpRequestMessage TxnOf(ImmutableArray<KvOperation> puts, string? lease)
     {
-        JsonNode[] then = [.. puts.Select(put => new JsonObject { ["op"] = "put", ["key"] = put.Key, ["value"] = put.Value, ["lease"] = lease })];
+        JsonNode[] then =
+            [.. puts.Select(put => new JsonObject { ["op"] = "put", ["key"] = put.Key, ["value"] = put.Value, ["lease"] = lease })];
         return Request(HttpMethod.Post, "txn", new JsonObject { ["then"] = new JsonArray(then) });
     }
 
@@ -146,13 +149,15 @@ internal sealed class CoordinationClient(IReadOnlyList<ClientEndpoint> nodes, Ti
         call with { Succeeded = true, Results = [.. answer["results"]!.AsArray().Select(ResultOf)] };
 
     private static KvResult ResultOf(JsonNode? put, int item) => new(
-        (string)put!["key"]!, OutcomeKind.Ok, Number(put, "prevRevision") > 0, null, Number(put, "revision"), Number(put, "prevRevision"), 0,
+        (string)put!["key"]!, OutcomeKind.Ok, Number(put, "prevRevision") > 0, null, Number(put, "revision"), Number(put,
+        "prevRevision"), 0,
         Position.OfWrite(Number(put, "shard"), Number(put, "index"), item));
 
     private static async Task<JsonNode> BodyOfAsync(HttpResponseMessage response, CancellationToken stop) =>
         await response.Content.ReadAsStringAsync(stop) is ['{', ..] text ? JsonNode.Parse(text)! : new JsonObject();
 
-    private static string CodeOf(HttpResponseMessage response, JsonNode problem) => (string?)problem["code"] ?? $"http-{response.StatusCode:D}";
+    private static string CodeOf(HttpResponseMessage response, JsonNode problem) =>
+        (string?)problem["code"] ?? $"http-{response.StatusCode:D}";
 
     private static ulong Number(JsonNode? parent, string name) => (ulong?)parent?[name] ?? 0;
 

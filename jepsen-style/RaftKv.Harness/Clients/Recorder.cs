@@ -15,8 +15,8 @@ internal sealed class Recorder(HistoryWriter writer, RunClock clock)
     private readonly List<ClientCall> _calls = [];
 
     /// <summary>
-    /// When the open calls were made, the oldest first. There is at most one for each process. A client that is stopped during a list leaves
-    /// its call open.
+    /// When the open calls were made, the oldest first. There is at most one for each process. A client that is stopped during a list
+    /// leaves its call open.
     /// </summary>
     private readonly List<long> _open = [];
 

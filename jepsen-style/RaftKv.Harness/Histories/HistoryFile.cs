@@ -122,7 +122,8 @@ internal static class HistoryReader
         if (call.Return < call.Call) return $"return {call.Return} lies before call {call.Call}";
         if (call.Operations.Concat(call.Else).Any(operation => operation?.Key is null) || call.Results.Any(result => result?.Key is null) || call.Compares.Any(compare => compare?.Key is null)) return "an operation, a result or a comparison without a key";
         if (call.Operations.Concat(call.Else).Any(operation => operation.Kind == RequestKind.Put && operation.Value is null)) return "a put without a value";
-        if (call.Watch is { } watch && !IsWhole(watch)) return "a watch without messages, a message without changes, or a change without a key";
+        if (call.Watch is { } watch && !IsWhole(watch))
+            return "a watch without messages, a message without changes, or a change without a key";
         if (call.Kind == CallKind.List) return null;
         if (call.Kind is CallKind.Get or CallKind.Put or CallKind.Delete && call.Operations.Length != 1) return $"a {call.Kind.ToString().ToLowerInvariant()} of {call.Operations.Length} operations; it has one";
         if (call is { Kind: CallKind.Batch or CallKind.Txn, Outcome: OutcomeKind.Refused }) return $"a {call.Kind.ToString().ToLowerInvariant()} is never refused: its operations are, or the branch else runs";

@@ -45,7 +45,8 @@ internal sealed class LeaseWorkload(ClockError clocks) : WatchedWorkload
         long start = Stopwatch.GetTimestamp();
         TimeSpan patience = TimeSpan.FromMicroseconds(clocks.AtMost((LongestSeconds + 1) * 1_000_000L) + GraceMicros);
         foreach (Lease lease in _ofWorkers.Values.SelectMany(leases => leases))
-            while (!await IsGoneAsync(worker, lease, stop) && Stopwatch.GetElapsedTime(start) < patience) await Task.Delay(s_lookInterval, stop);
+            while (!await IsGoneAsync(worker, lease, stop) && Stopwatch.GetElapsedTime(start) < patience)
+                await Task.Delay(s_lookInterval, stop);
         return await base.ReadFinallyAsync(worker, stop);
     }
 

@@ -28,7 +28,9 @@ internal sealed class LockWorkload(ClockError clocks) : Workload
 
     private static IEnumerable<string> Counters => Enumerable.Range(0, Locks).Select(CounterOf);
 
-    /// <summary>Each hold has a new lease. With an old one it could get its old token, under which a write may still be on its way.</summary>
+    /// <summary>
+    /// Each hold has a new lease. With an old one it could get its old token, under which a write may still be on its way.
+    /// </summary>
     public override async Task StepAsync(Worker worker, CancellationToken stop)
     {
         int number = worker.Random.Next(Locks);

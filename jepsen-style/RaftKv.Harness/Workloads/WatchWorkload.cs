@@ -27,7 +27,8 @@ internal sealed class WatchWorkload : WatchedWorkload
             : worker.Client.TxnAsync([], [.. Enumerable.Range(first, worker.Random.Next(2, 5)).Select(WriteOf)], [], stop);
 
         KvOperation WriteOf(int key) =>
-            worker.Random.Next(4) == 0 ? KvOperation.Delete($"{prefix}{key % Keys}") : KvOperation.Put($"{prefix}{key % Keys}", NextValue());
+            worker.Random.Next(4) == 0
+                ? KvOperation.Delete($"{prefix}{key % Keys}") : KvOperation.Put($"{prefix}{key % Keys}", NextValue());
     }
 
     /// <inheritdoc/>

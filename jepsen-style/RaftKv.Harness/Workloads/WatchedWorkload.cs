@@ -24,7 +24,8 @@ internal abstract class WatchedWorkload : Workload
     /// <inheritdoc/>
     public override Task PrepareAsync(Worker worker, CancellationToken stop)
     {
-        Background = Task.WhenAll(Enumerable.Range(0, Watchers).Select(n => WatchAsync(worker, PrefixOf(n), new(worker.Random.Next()), stop)));
+        Background =
+            Task.WhenAll(Enumerable.Range(0, Watchers).Select(n => WatchAsync(worker, PrefixOf(n), new(worker.Random.Next()), stop)));
         return Task.CompletedTask;
     }
 

@@ -44,7 +44,8 @@ internal static class IdleWatchersSuite
 
     private static double Growth(IdleWatchersRoundOutput round) => Math.Max(0, round.After.ResidentBytes - round.Before.ResidentBytes);
 
-    private static async Task<IdleWatchersRoundOutput> MeasureAsync(BenchCluster cluster, CompareSettings settings, CancellationToken cancellation)
+    private static async Task<IdleWatchersRoundOutput> MeasureAsync(
+        BenchCluster cluster, CompareSettings settings, CancellationToken cancellation)
     {
         await using (cluster)
         {

@@ -3,7 +3,9 @@ using RaftKv.Shardctl.Bench.Servers;
 
 namespace RaftKv.Shardctl.Bench.Suites;
 
-/// <summary>The CPU that renewals of many leases cost. RaftKv has all its rounds before etcd: a held cluster would lose its leases.</summary>
+/// <summary>
+/// The CPU that renewals of many leases cost. RaftKv has all its rounds before etcd: a held cluster would lose its leases.
+/// </summary>
 internal static class LeasesSuite
 {
     public const string Name = "leases";
@@ -17,7 +19,8 @@ internal static class LeasesSuite
 
     internal static BenchOutput Report(int leases, LeasesOutput raftKv, LeasesOutput? etcd)
     {
-        string title = $"{leases} leases of {LeaseLoad.TtlSeconds} s, each renewed every {LeaseLoad.RenewSeconds} s, over gRPC, at the leader";
+        string title =
+            $"{leases} leases of {LeaseLoad.TtlSeconds} s, each renewed every {LeaseLoad.RenewSeconds} s, over gRPC, at the leader";
         FindingOutput failures = Findings.None("renewals that failed", raftKv.Failures);
         if (etcd is null) return new BenchOutput(Name, title, [failures], Leases: [raftKv]);
         double? ratio = SpreadOutput.OfRatios(raftKv.Rounds, etcd.Rounds, round => round.Cores.Servers)?.Median;

@@ -29,7 +29,8 @@ public sealed class LeaseLoad(ClientEndpoint server, int leases, CancellationTok
     /// <summary>Returns when all leases are granted. Renewals begin at once, so that none ends while others are granted.</summary>
     public async Task StartAsync()
     {
-        ChannelWriter<IMessage>[] streams = [.. Enumerable.Range(0, Math.Min(leases, GrpcStreams.Clients)).Select(_ => _streams.Open(Read))];
+        ChannelWriter<IMessage>[] streams =
+            [.. Enumerable.Range(0, Math.Min(leases, GrpcStreams.Clients)).Select(_ => _streams.Open(Read))];
         _renewing = FixedRate.RunAsync((double)leases / RenewSeconds, long.MaxValue, step => Renew(step % leases), _stop.Token);
         using GrpcConnection connection = new(server);
         LeaseGrantRequest grant = new() { TTL = TtlSeconds };
@@ -65,7 +66,9 @@ public sealed class LeaseLoad(ClientEndpoint server, int leases, CancellationTok
         await _streams.DisposeAsync();
     }
 
-    /// <summary>etcd's renewals queue up behind grants. Without this wait it would lose leases, and a round would pay for the rest.</summary>
+    /// <summary>
+    /// etcd's renewals queue up behind grants. Without this wait it would lose leases, and a round would pay for the rest.
+    /// </summary>
     private async Task CatchUpAsync(TimeSpan lag)
     {
         double allowed = lag.TotalSeconds * leases / RenewSeconds;

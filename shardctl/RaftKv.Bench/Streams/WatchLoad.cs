@@ -50,7 +50,8 @@ public sealed class WatchLoad(ClientEndpoint server, int watchers, CancellationT
         await WatchAsync(_ => key, PutsIn(warmUp));
         long[] sent = new long[PutsIn(warmUp) + PutsIn(duration)];
         List<Task> puts = [];
-        await FixedRate.RunAsync(PutsPerSecond, sent.Length, put => puts.Add(PutAsync(key, sent[put] = Stopwatch.GetTimestamp())), cancellation);
+        await FixedRate.RunAsync(
+            PutsPerSecond, sent.Length, put => puts.Add(PutAsync(key, sent[put] = Stopwatch.GetTimestamp())), cancellation);
 
         long expected = (long)sent.Length * watchers;
         Task answered = Task.WhenAll(puts);

@@ -71,5 +71,6 @@ internal sealed class WatchTally(int watchers, int warmUpPuts)
         if (version > warmUpPuts) Record(sent, arrival);
     }
 
-    private void Record(long sent, long arrival) => Delays.Record(Stopwatch.GetElapsedTime(sent, arrival).Ticks / TimeSpan.TicksPerMicrosecond);
+    private void Record(long sent, long arrival) =>
+        Delays.Record(Stopwatch.GetElapsedTime(sent, arrival).Ticks / TimeSpan.TicksPerMicrosecond);
 }

@@ -19,9 +19,11 @@ internal static class CoordinationCalls
         Results = [.. keys.Select(key => Calls.Written(key, revision))],
     };
 
-    public static ClientCall Watch(ulong after, params WatchMessage[] messages) => Done(CallKind.Watch, 0) with { Watch = new(after, messages) };
+    public static ClientCall Watch(ulong after, params WatchMessage[] messages) =>
+        Done(CallKind.Watch, 0) with { Watch = new(after, messages) };
 
-    public static ClientCall Rejected(this ClientCall call, string code) => call with { Outcome = OutcomeKind.Failed, Error = code, Results = [] };
+    public static ClientCall Rejected(this ClientCall call, string code) =>
+        call with { Outcome = OutcomeKind.Failed, Error = code, Results = [] };
 
     public static ClientCall Unanswered(this ClientCall call) => call.UnknownFrom(call.Call) with { Results = [] };
 }

@@ -98,7 +98,8 @@ public sealed class CompareTests
         {
             (string System, bool)[] cases = [("etcd", false), ("etcd", true), ("raftkv", false), ("raftkv", true)];
             WatchersRoundOutput own = new(1_000_000, delivered, 0, 0, 1_000, 10_000, 1 << 20, new CoresOutput(1, 0, 0));
-            return WatchersSuite.Report(1_000, cases.ToLookup(one => one, one => one.System == "etcd" ? own with { P99Micros = 20_000 } : own));
+            return WatchersSuite.Report(
+                1_000, cases.ToLookup(one => one, one => one.System == "etcd" ? own with { P99Micros = 20_000 } : own));
         }
     }
 
