@@ -51,7 +51,7 @@ internal static class RunText
     {
         screen.Line($"{finding.Checker}: {finding.Sentence}", "bold red");
         foreach (ClientCall call in finding.Calls) screen.Line($"  {CallText.Of(call)}");
-        if (isInDetail && finding.Detail.Length > 0) screen.Line(finding.Detail);
+        if (isInDetail && finding.Detail.Length > 0 && finding.Detail != CallText.Lines(finding.Calls)) screen.Line(finding.Detail);
         screen.Line();
     }
 
