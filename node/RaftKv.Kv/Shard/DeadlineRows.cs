@@ -45,7 +45,7 @@ internal sealed class DeadlineRows(byte tag)
     {
         _key.Clear();
         RowLayout.WriteDeadline(_key, tag, deadline);
-        IOrderedCursor cursor = store.OpenCursor();
+        IOrderedCursor cursor = store.OpenCursor([(byte)(tag + 1)]);
         cursor.Seek(_key.Written);
         return cursor;
     }

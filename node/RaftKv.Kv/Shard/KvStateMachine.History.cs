@@ -55,7 +55,7 @@ public sealed partial class KvStateMachine
     /// </remarks>
     private void Sweep()
     {
-        using IOrderedCursor cursor = _store.OpenCursor();
+        using IOrderedCursor cursor = _store.OpenCursor([RowLayout.ChangeTag + 1]);
         ulong swept = _meta.SweptRevision;
         int rows = 0;
         _key.Clear();
@@ -91,7 +91,7 @@ public sealed partial class KvStateMachine
     /// <summary>The same from the versions, for what older builds wrote.</summary>
     private Change FindChange(ReadOnlySpan<byte> key, ulong revision)
     {
-        using IOrderedCursor cursor = _store.OpenCursor();
+        using IOrderedCursor cursor = OpenVersions();
         KeyVersion superseded = revision > 1 ? Seek(cursor, key, revision - 1) : default;
         return new Change(superseded.HasValue ? superseded.Revision : 0, Seek(cursor, key, revision).IsDelete);
     }

@@ -15,7 +15,7 @@ public sealed partial class KvStateMachine
     private const int MaxWalkRows = 1_000;
 
     private const int MaxWalkBytes = Limits.Mebi;
-    private const ulong PurgePauseMillis = 40;
+    private const ulong PurgePauseMillis = 100;
 
     /// <summary>The version row at which the purge goes on; null when there is none under way.</summary>
     private byte[]? _purgeFrom;
@@ -109,7 +109,7 @@ public sealed partial class KvStateMachine
     /// <summary>Visits some version rows in order. Returns the row to go on with; null behind the last.</summary>
     private byte[]? WalkVersions(byte[] from, RowVisitor visit)
     {
-        using IOrderedCursor cursor = _store.OpenCursor([RowLayout.VersionTag + 1]);
+        using IOrderedCursor cursor = OpenVersions();
         cursor.Seek(from);
         for (int rows = 0, bytes = 0; cursor.IsValid; rows++, cursor.Next())
         {
