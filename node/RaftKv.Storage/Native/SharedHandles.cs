@@ -21,12 +21,22 @@ internal sealed unsafe class RocksCacheHandle : SafeHandle
 }
 
 /// <summary>RocksDB's operating system port and its background threads; referenced by open databases like the cache.</summary>
-internal sealed unsafe class RocksEnvHandle : SafeHandle
+internal sealed unsafe partial class RocksEnvHandle : SafeHandle
 {
+    /// <summary>A third of the weight of other threads. RocksDB's own switch for this would starve compactions on a busy machine.</summary>
+    private const int CompactionNiceness = 5;
+
     public RocksEnvHandle(int compactionThreads, int flushThreads) : base(0, ownsHandle: true)
     {
         SetHandle((nint)rocksdb_create_default_env());
-        rocksdb_env_set_background_threads(Pointer, compactionThreads);
+        Thread starter = new(() =>
+        {
+            // On Linux each thread has its own niceness, and hands it down to those that it starts. A failure costs only latency.
+            _ = Nice(CompactionNiceness);
+            rocksdb_env_set_background_threads(Pointer, compactionThreads);
+        });
+        starter.Start();
+        starter.Join();
         rocksdb_env_set_high_priority_background_threads(Pointer, flushThreads);
     }
 
@@ -39,4 +49,7 @@ internal sealed unsafe class RocksEnvHandle : SafeHandle
         rocksdb_env_destroy(Pointer);
         return true;
     }
+
+    [LibraryImport("libc", EntryPoint = "nice")]
+    private static partial int Nice(int increment);
 }
