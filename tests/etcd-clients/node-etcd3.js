@@ -18,6 +18,7 @@ async function main() {
   await lockAndElect(client);
   await client.delete().all();
   client.close();
+  process.exit(); // A renewal that is answered after revoke() makes this client start a timer of the lease's ttl, and never stop it.
 }
 
 async function watchLease(client) {
