@@ -19,8 +19,11 @@ internal sealed class ComparedServers(int seed, EtcdClient theirs, EtcdClient ou
     private readonly List<string> _trace = [];
     private readonly Dictionary<long, WatchCreateRequest> _watchers = [];
 
-    /// <summary>Watchers that begin at the compacted revision. etcd 3.4 loses its deletes at some moment after the compaction.</summary>
-    private readonly HashSet<(long Watcher, long Revision)> _withoutDeletes = [];
+    /// <summary>
+    /// Watchers that begin at the compacted revision. etcd 3.4 loses its deletes at some moment after the compaction. RaftKv knows its
+    /// previous values for as long as the events are in memory.
+    /// </summary>
+    private readonly HashSet<(long Watcher, long Revision)> _atCompaction = [];
     private bool _isEtcdCatchingUp;
 
     /// <summary>By this sequence; 0 before its first compaction.</summary>
@@ -68,7 +71,7 @@ internal sealed class ComparedServers(int seed, EtcdClient theirs, EtcdClient ou
     {
         WatchResponse created = (await Task.WhenAll(_theirWatch.CreateAsync(create), _ourWatch.CreateAsync(create)))[0];
         if (!created.Canceled) _watchers[created.WatchId] = create;
-        if (create.StartRevision == Compacted) _withoutDeletes.Add((created.WatchId, Compacted));
+        if (create.StartRevision == Compacted) _atCompaction.Add((created.WatchId, Compacted));
         _isEtcdCatchingUp |= create.StartRevision > 0 && create.StartRevision <= created.Header.Revision;
         return created.WatchId;
     }
@@ -142,7 +145,8 @@ internal sealed class ComparedServers(int seed, EtcdClient theirs, EtcdClient ou
     private IEnumerable<WatchResponse> ItemsOf(WatchResponse told) => told.Events.Count == 0
         ? [new WatchResponse(told) { Header = new ResponseHeader { Revision = told.Header.Revision } }]
         : told.Events
-            .Where(change => change.Type == Event.Types.EventType.Put || !_withoutDeletes.Contains((told.WatchId, change.Kv.ModRevision)))
+            .Where(change => change.Type == Event.Types.EventType.Put || !_atCompaction.Contains((told.WatchId, change.Kv.ModRevision)))
+            .Select(change => _atCompaction.Contains((told.WatchId, change.Kv.ModRevision)) ? new Event(change) { PrevKv = null } : change)
             .GroupBy(change => change.Kv.ModRevision, (_, events) => new WatchResponse { Events = { events } });
 
     private void Fail(string difference) =>
