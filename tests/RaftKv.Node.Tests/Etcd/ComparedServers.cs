@@ -1,5 +1,6 @@
 using Google.Protobuf;
 using RaftKv.Contracts.Etcd;
+using RaftKv.Kv;
 
 namespace RaftKv.Node.Tests.Etcd;
 
@@ -24,6 +25,9 @@ internal sealed class ComparedServers(int seed, EtcdClient theirs, EtcdClient ou
     /// previous values for as long as the events are in memory.
     /// </summary>
     private readonly HashSet<(long Watcher, long Revision)> _atCompaction = [];
+
+    /// <summary>Revisions that put a key and delete it again. etcd tells of both, and RaftKv of the delete.</summary>
+    private readonly HashSet<long> _writtenTwice = [];
     private bool _isEtcdCatchingUp;
 
     /// <summary>By this sequence; 0 before its first compaction.</summary>
@@ -65,6 +69,23 @@ internal sealed class ComparedServers(int seed, EtcdClient theirs, EtcdClient ou
         _trace.Add($"{call.Descriptor.Name} {EtcdClient.Show(call)}\n  {answers[0]}");
         if (answers[0] != answers[1]) Fail($"RaftKv answered\n  {answers[1]}");
         if (call is CompactionRequest compaction && answers[0].StartsWith('{')) Compacted = compaction.Revision;
+        if (call is TxnRequest txn && answers[0].Contains("response_txn", StringComparison.Ordinal)
+            && DeletesOwnPut(txn, TxnResponse.Parser.ParseJson(answers[0]), []))
+            _writtenTwice.Add(theirs.Revision);
+    }
+
+    /// <summary>etcd's check for duplicate keys misses a put that a later nested transaction deletes.</summary>
+    private static bool DeletesOwnPut(TxnRequest txn, TxnResponse answer, List<ByteString> put)
+    {
+        foreach (var (operation, result) in (answer.Succeeded ? txn.Success : txn.Failure).Zip(answer.Responses))
+        {
+            if (operation.RequestPut is { } one) put.Add(one.Key);
+            if (operation.RequestTxn is { } nested && DeletesOwnPut(nested, result.ResponseTxn, put)) return true;
+            if (operation.RequestDeleteRange is { } delete && put.Any(key => EtcdRange.Of(delete.Key, delete.RangeEnd).Contains(key.Span)))
+                return true;
+        }
+
+        return false;
     }
 
     private async Task<long> CreateAsync(WatchCreateRequest create)
@@ -145,6 +166,7 @@ internal sealed class ComparedServers(int seed, EtcdClient theirs, EtcdClient ou
     private IEnumerable<WatchResponse> ItemsOf(WatchResponse told) => told.Events.Count == 0
         ? [new WatchResponse(told) { Header = new ResponseHeader { Revision = told.Header.Revision } }]
         : told.Events
+            .Where(change => !_writtenTwice.Contains(change.Kv.ModRevision))
             .Where(change => change.Type == Event.Types.EventType.Put || !_atCompaction.Contains((told.WatchId, change.Kv.ModRevision)))
             .Select(change => _atCompaction.Contains((told.WatchId, change.Kv.ModRevision)) ? new Event(change) { PrevKv = null } : change)
             .GroupBy(change => change.Kv.ModRevision, (_, events) => new WatchResponse { Events = { events } });
