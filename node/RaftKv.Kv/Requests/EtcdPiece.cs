@@ -1,3 +1,6 @@
+using System.Buffers;
+using System.Buffers.Binary;
+using System.Runtime.InteropServices;
 using RaftKv.Contracts.Etcd;
 using RaftKv.MultiRaft.Wire;
 
@@ -11,13 +14,22 @@ public sealed record EtcdPiece(KvListChunk Chunk, ReadOnlyMemory<byte> Rows)
 {
     public IList<KeyValue> ParseRows() => RangeResponse.Parser.ParseFrom(Rows.Span).Kvs;
 
+    /// <summary>The array is rented. As garbage, the pieces of large ranges would take ten times their size until a full collection.</summary>
     public ReadOnlyMemory<byte> Encode()
     {
         ReadOnlyMemory<byte> chunk = Chunk.Encode();
-        ByteWriter writer = new(4 + chunk.Length + Rows.Length);
-        writer.Block(chunk.Span);
-        writer.Raw(Rows.Span);
-        return writer.WrittenMemory;
+        int rowsAt = 4 + chunk.Length;
+        Memory<byte> bytes = ArrayPool<byte>.Shared.Rent(rowsAt + Rows.Length).AsMemory(0, rowsAt + Rows.Length);
+        BinaryPrimitives.WriteInt32LittleEndian(bytes.Span, chunk.Length);
+        chunk.CopyTo(bytes[4..]);
+        Rows.CopyTo(bytes[rowsAt..]);
+        return bytes;
+    }
+
+    /// <summary>Whoever got what <see cref="Encode"/> made in this process may give it back, once, when nothing reads it any more.</summary>
+    public static void Return(ReadOnlyMemory<byte> encoded)
+    {
+        if (MemoryMarshal.TryGetArray(encoded, out ArraySegment<byte> rented)) ArrayPool<byte>.Shared.Return(rented.Array!);
     }
 
     /// <summary>Throws <see cref="MalformedException"/>.</summary>

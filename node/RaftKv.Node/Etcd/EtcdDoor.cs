@@ -20,6 +20,8 @@ internal sealed class EtcdDoor(Door door, LiveMap live, DiskIdentity identity)
 
     public Limits Limits => door.Limits;
 
+    public string NodeName => door.NodeName;
+
     /// <summary>Refuses what is wrong with a request, and one that is larger than etcd takes.</summary>
     public static void Check(IMessage request, EtcdRefusal? refusal)
     {

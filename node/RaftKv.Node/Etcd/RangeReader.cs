@@ -11,11 +11,13 @@ namespace RaftKv.Node.Etcd;
 /// <remarks>The values of the pieces count until <see cref="GiveBack"/>, or until the reader is disposed of.</remarks>
 internal sealed class RangeReader(EtcdDoor door, RangeRequest asked, EtcdCall call) : IDisposable
 {
-    private const uint MaxPieceBytes = Limits.Mebi;
+    /// <summary>With its last row a piece mostly fits an array of 512 KiB.</summary>
+    private const uint MaxPieceBytes = 500 * Limits.Kibi;
 
     private readonly ulong _hash = door.HashOf([EtcdRange.Of(asked.Key, asked.RangeEnd)]);
     private readonly EtcdRange _range = EtcdRange.Of(asked.Key, asked.RangeEnd);
     private readonly List<IDisposable> _held = [];
+    private readonly List<ReadOnlyMemory<byte>> _rented = [];
 
     /// <summary>How many keys decide the answer; 0: all.</summary>
     private readonly long _wanted = EtcdRows.IsPlain(asked) ? Math.Max(0, asked.Limit) : EtcdRows.WantedOf(asked);
@@ -39,11 +41,13 @@ internal sealed class RangeReader(EtcdDoor door, RangeRequest asked, EtcdCall ca
         return new RangeResponse { Header = door.HeaderOf(First!, First!.Revision), Count = _count, More = !asked.CountOnly && _count > read };
     }
 
-    /// <summary>Gives back the room of what was sent already.</summary>
+    /// <summary>Gives back the room and the bytes of the pieces so far. They must not be read afterwards.</summary>
     public void GiveBack()
     {
         foreach (IDisposable piece in _held) piece.Dispose();
         _held.Clear();
+        _rented.ForEach(EtcdPiece.Return);
+        _rented.Clear();
     }
 
     public void Dispose() => GiveBack();
@@ -55,11 +59,13 @@ internal sealed class RangeReader(EtcdDoor door, RangeRequest asked, EtcdCall ca
         // A shard answers for those of the wanted hashes that it owns. Asked for one hash, it refuses after a split, and the call follows.
         KvListRequest list = new(_range.Hashes, _next!.Value, _range.End!.Value, _at, maxRows, MaxPieceBytes, !EtcdRows.NeedsValues(asked), countOnly);
         KvResponse answer = await AskAsync(new KvRequest(KvOperation.EtcdList, default, list.Encode(), Consistency: ConsistencyOf(asked)));
+        if (answer.Node == door.NodeName) _rented.Add(answer.Value);
         EtcdPiece piece = EtcdPiece.Decode(answer.Value);
         if (piece.Chunk.Covered != list.Range)
             throw new RpcException(EtcdError.Of(ErrorCode.SpansShards, "the cluster's only shard was split while the range was read"));
         First ??= answer with { Value = default };
         (_at, _next) = (piece.Chunk.Revision, piece.Chunk.Next);
+        if (_next is { } next) _next = next.ToArray();
         _count += (long)piece.Chunk.Count;
         return piece;
     }
