@@ -18,6 +18,9 @@ internal sealed class ChildCommand : IDisposable
     private Process? _process;
     private bool _isDisposed;
 
+    /// <summary>The command and its descendants since the first signal. A shell dies at once, and leaves its children running.</summary>
+    private List<ProcessEntry> _family = [];
+
     public ChildCommand() => _registrations = [.. ((int[])[Hangup, Interrupt, Quit, User1, User2, Terminate]).Select(Register)];
 
     /// <summary>Fires at a signal that comes before the command runs. <see cref="Interruption"/> is its number.</summary>
@@ -28,8 +31,8 @@ internal sealed class ChildCommand : IDisposable
     /// <summary>Returns the exit code as a shell reports it. Throws <see cref="OperationCanceledException"/> if interrupted.</summary>
     public async Task<int> RunAsync(string[] words, Dictionary<string, string> variables)
     {
-        // env looks the program up as a shell does. .NET would prefer a file in the current directory to those of PATH.
-        ProcessStartInfo start = new("/usr/bin/env", ["--", .. words]);
+        // The shell looks the program up. .NET would prefer a file in the current directory to those of PATH.
+        ProcessStartInfo start = new("/bin/sh", ["-c", "exec \"$@\"", "shardctl", .. words]);
         foreach (var (name, value) in variables) start.Environment[name] = value;
         Signals.LetChildrenEndAtBrokenPipes();
         try
@@ -46,23 +49,19 @@ internal sealed class ChildCommand : IDisposable
         }
 
         await _process.WaitForExitAsync(CancellationToken.None);
+        foreach (ProcessEntry orphan in Family()) Signals.SendTerminate(orphan.Id);
+        while (Family().Count > 0) await Task.Delay(LookEvery, CancellationToken.None);
         return _process.ExitCode;
     }
 
     /// <summary>Sends SIGTERM to the command and its descendants, and SIGKILL to those that outlive <paramref name="grace"/>.</summary>
     public async Task EndAsync(TimeSpan grace)
     {
-        if (_process is not { HasExited: false }) return;
+        if (_process is null) return;
         Stopwatch since = Stopwatch.StartNew();
-        List<ProcessEntry> family = ProcessEntry.TryRead(_process.Id) is { } root ? ProcessEntry.WithDescendants([root]) : [];
-        foreach (ProcessEntry member in family) Signals.SendTerminate(member.Id);
-        while (family.Count > 0 && since.Elapsed < grace)
-        {
-            await Task.Delay(LookEvery, CancellationToken.None);
-            family = ProcessEntry.WithDescendants(family);
-        }
-
-        foreach (ProcessEntry member in family) Signals.SendKill(member.Id);
+        foreach (ProcessEntry member in Family()) Signals.SendTerminate(member.Id);
+        while (Family().Count > 0 && since.Elapsed < grace) await Task.Delay(LookEvery, CancellationToken.None);
+        foreach (ProcessEntry member in Family()) Signals.SendKill(member.Id);
         _process.Kill(entireProcessTree: true); // For a system without /proc.
     }
 
@@ -72,6 +71,16 @@ internal sealed class ChildCommand : IDisposable
         foreach (PosixSignalRegistration registration in _registrations) registration.Dispose();
         _process?.Dispose();
         _interrupted.Dispose();
+    }
+
+    /// <summary>Those that still live, with all that they have started since.</summary>
+    private List<ProcessEntry> Family()
+    {
+        lock (_lock)
+        {
+            if (_family.Count == 0 && _process is { HasExited: false } && ProcessEntry.TryRead(_process.Id) is { } root) _family = [root];
+            return _family.Count == 0 ? _family : _family = ProcessEntry.WithDescendants(_family);
+        }
     }
 
     private PosixSignalRegistration Register(int signal) => PosixSignalRegistration.Create((PosixSignal)signal, context =>
@@ -89,6 +98,8 @@ internal sealed class ChildCommand : IDisposable
             _ = _interrupted.CancelAsync();
             return;
         }
+
+        Family();
 
         // The terminal sends Ctrl-C to the command too. Many programs take a second one as the order to skip their cleanup.
         bool hasItAlready = signal is Interrupt or Quit && ProcessEntry.TryRead(_process.Id) is { IsInForeground: true };

@@ -36,7 +36,10 @@ public sealed partial class RaftKvClient
         CancellationToken lost = holder.Lease.Lost;
         try
         {
-            await FollowAsync(WatchQuery.OfKey(holder.Key), () => PlaceOfAsync(holder, lost), lost).AnyAsync(place => place != token, lost);
+            // A node that hangs is left after two intervals.
+            TimeSpan interval = TimeSpan.FromSeconds(Math.Clamp((long)holder.Lease.Ttl.TotalSeconds / 3, 1, 10));
+            WatchQuery own = WatchQuery.OfKey(holder.Key) with { ProgressInterval = interval };
+            await FollowAsync(own, () => PlaceOfAsync(holder, lost), lost).AnyAsync(place => place != token, lost);
         }
         catch (Exception exception) when (exception is RaftKvException or OperationCanceledException or ObjectDisposedException)
         {

@@ -128,7 +128,7 @@ internal sealed class Locks(Door door, LiveMap map, Watches watches, Cancellatio
             Task<TxnResponse> withdrawal = WithdrawAsync(queue, own);
             await ((Task)withdrawal).WaitAsync(s_withdrawalWait, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
             gone.ThrowIfCancellationRequested();
-            if (!withdrawal.IsCompleted) throw new ApiException(ErrorCode.OutcomeUnknown, "its place may remain: release the lock, or revoke the lease");
+            if (!withdrawal.IsCompleted) throw PlaceMayRemain();
             look = await withdrawal;
             if (!look.Succeeded && reason is ApiException) throw;
             if (!look.Succeeded || LockQueue.KeyIn(look) is not null) throw await HeldByOtherAsync(queue);
@@ -148,16 +148,23 @@ internal sealed class Locks(Door door, LiveMap map, Watches watches, Cancellatio
             {
                 TxnResponse entered = await RunAsync(queue.Enter(lease, value), hash, deadline, fence);
                 KeyValue own = new(LockQueue.KeyIn(entered)) { Value = value };
+                if (!entered.Succeeded) return own;
 
                 // An earlier call has taken the place, and its client has lost the connection. A write keeps that call from withdrawing it.
+                unknown = PlaceMayRemain();
                 Fence place = LockQueue.PlaceOf(own);
-                if (entered.Succeeded && LockQueue.KeyIn(await RunAsync(queue.Look(place), hash, deadline)) is not null)
-                    own.ModRevision = (await RunAsync(LockQueue.Proclaim(place, value), hash, deadline)).Header.Revision;
-                return own;
+                TxnResponse kept = await RunAsync(queue.Look(place), hash, deadline);
+                if (LockQueue.KeyIn(kept) is not null)
+                {
+                    kept = await RunAsync(LockQueue.Proclaim(place, value), hash, deadline);
+                    own.ModRevision = kept.Header.Revision;
+                }
+
+                if (kept.Succeeded) return own;
             }
             catch (ApiException problem) when (problem.Error.Retryable && problem.Error != ErrorCode.OutOfSpace)
             {
-                if (problem.Error == ErrorCode.OutcomeUnknown) unknown = problem;
+                if (problem.Error == ErrorCode.OutcomeUnknown) unknown = PlaceMayRemain();
                 if (BootClock.NowMicros >= deadline) throw unknown ?? problem;
                 await Task.Delay(Watches.RetryPause, gone);
             }
@@ -226,4 +233,7 @@ internal sealed class Locks(Door door, LiveMap map, Watches watches, Cancellatio
     private async Task<ApiException> HeldByOtherAsync(LockQueue queue) => new(
         ErrorCode.LockHeld,
         (await HoldingAsync(queue, Deadline)).Holder is { } holder ? $"the key {ApiResponse.Show(holder.Key.Span)} holds it" : "it was held");
+
+    private static ApiException PlaceMayRemain() =>
+        new(ErrorCode.OutcomeUnknown, "the lease may have a place in the queue: repeat the call, release the lock, or revoke the lease");
 }

@@ -66,6 +66,16 @@ public sealed class CoordinationVerbTests(ShardedNode node)
     }
 
     [Fact]
+    public async Task A_signal_that_kills_a_shell_does_not_leave_its_child_running_without_the_lock()
+    {
+        using Process holder = Lock("{orphan}", "sh -c 'echo $$; exec sleep 60' 2>/dev/null; true");
+        int child = int.Parse((await holder.StandardOutput.ReadLineAsync().WaitAsync(Wait.Limit))!);
+        Posix.Signal(holder.Id, Posix.Terminate);
+        Assert.Equal(143, (await EndAsync(holder)).ExitCode);
+        Assert.Null(ProcessEntry.TryRead(child));
+    }
+
+    [Fact]
     public async Task A_signal_ends_the_wait_for_a_lock()
     {
         await using HeldLock held = await node.Client.AcquireLockAsync("{wait}", ShardedNode.Long);
