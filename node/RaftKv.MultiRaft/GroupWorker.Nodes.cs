@@ -89,6 +89,7 @@ public sealed partial class GroupWorker
     private void OnConnection(long now, NodeId node, ulong bootId)
     {
         bool isUp = _nodes.OnConnection(now, node, bootId);
+        _snapshots.OnConnection(node, bootId);
         foreach (HostedReplica replica in _replicas.Values)
         {
             if (LeaderNodeOf(replica) != node) continue;

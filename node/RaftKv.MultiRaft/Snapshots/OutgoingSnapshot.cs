@@ -22,6 +22,9 @@ internal sealed class OutgoingSnapshot(HostedReplica replica, Member target, ulo
     /// <summary>The follower has asked for some of it.</summary>
     public bool IsFetched { get; private set; }
 
+    /// <summary>The process that has.</summary>
+    public (NodeId Node, ulong BootId) Fetcher { get; set; }
+
     /// <summary>When to offer it (again); never while its term is not known, and once it is being fetched.</summary>
     public long OfferAtMicros { get; private set; } = long.MaxValue;
 

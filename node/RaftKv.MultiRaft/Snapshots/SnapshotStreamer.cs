@@ -49,6 +49,9 @@ public sealed partial class SnapshotStreamer : IDisposable
     private long _failed;
     private volatile GroupId[] _withoutRoom = [];
 
+    /// <summary>The processes that are fetching a snapshot from here.</summary>
+    private volatile (NodeId Node, ulong BootId)[] _fetchers = [];
+
     internal SnapshotStreamer(HostOptions options, StepInbox step, IStateMachines machines, IPeerLinks links)
     {
         _step = step;
@@ -93,6 +96,7 @@ public sealed partial class SnapshotStreamer : IDisposable
         if (works.Count == 0 && !isDue) return false;
         foreach (SnapshotWork work in works) Handle(now, work);
         PassTime(now);
+        _fetchers = [.. _outgoing.Where(outgoing => outgoing.IsFetched).Select(outgoing => outgoing.Fetcher)];
         NextDueAt = _outgoing.Select(outgoing => outgoing.IsSuspect ? now : Math.Min(outgoing.OfferAtMicros, outgoing.LastHeardMicros + _silenceMicros))
             .Concat(_incoming.Values.Where(incoming => !incoming.IsStaged).Select(incoming => incoming.IsComplete ? now : Math.Min(incoming.FetchAtMicros, incoming.LastHeardMicros + _silenceMicros)))
             .Concat(_waiting.Values.Select(offeredAt => offeredAt + _silenceMicros))
@@ -131,6 +135,13 @@ public sealed partial class SnapshotStreamer : IDisposable
 
     internal void Post(SnapshotWork work) => _inbox.AddAlways(work);
 
+    /// <summary>A node that has restarted knows nothing of the snapshot that it was fetching, and waits for a new offer. From any thread.</summary>
+    internal void OnConnection(NodeId node, ulong bootId)
+    {
+        foreach (var fetcher in _fetchers)
+            if (fetcher.Node == node && bootId != 0 && bootId != fetcher.BootId) Post(new FetcherGone(fetcher));
+    }
+
     private void Handle(long now, SnapshotWork work)
     {
         switch (work)
@@ -142,6 +153,9 @@ public sealed partial class SnapshotStreamer : IDisposable
                 break;
             case ReplicaAdded added: Add(added.Replica); break;
             case ReplicaRemoved removed: Forget(removed.Replica); break;
+            case FetcherGone gone:
+                EndOutgoing(_outgoing.Find(outgoing => outgoing.Fetcher == gone.Fetcher && !outgoing.IsSuspect), LogIndex.Zero, isNews: true);
+                break;
             case MakeFirstStore make: Make(make.Birth); break;
             case SnapshotSettled settled: Settle(settled); break;
         }
@@ -197,6 +211,7 @@ public sealed partial class SnapshotStreamer : IDisposable
     {
         SnapshotId id = fetch.Id;
         OutgoingSnapshot? outgoing = _outgoing.Find(candidate => candidate.Id == id);
+        if (outgoing is { IsFetched: false }) outgoing.Fetcher = (from, _links.BootIdOf(from));
         try
         {
             if (outgoing?.Read(fetch, _options.SnapshotChunkBytes, now) is { } frame) _links.SendBulk(from, frame.Span);
@@ -458,6 +473,8 @@ internal sealed record MadeCheckpoint(SnapshotId Id, LogIndex Index);
 
 /// <summary>The checkpoint of that transfer was made at or before this term.</summary>
 internal sealed record OfferSnapshot(SnapshotId Id, Term Term) : SnapshotWork;
+
+internal sealed record FetcherGone((NodeId Node, ulong BootId) Fetcher) : SnapshotWork;
 
 internal sealed record ReplicaAdded(HostedReplica Replica) : SnapshotWork;
 

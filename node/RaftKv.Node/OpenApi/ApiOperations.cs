@@ -139,7 +139,8 @@ internal static class ApiOperations
     private static ApiOperation Put(string line, string id, ApiParameter key) =>
         Of<PutAnswer>(line, id, "Store the body as a value", [key, .. OfPut]) with
         {
-            Request = Bytes, AnswerHeaders = [ETag, .. AfterWrite],
+            Request = Bytes,
+            AnswerHeaders = [ETag, .. AfterWrite],
         };
 
     private static ApiOperation Delete(string line, string id, ApiParameter key) =>

@@ -218,6 +218,18 @@ public sealed class SnapshotTransferTests
         Assert.Equal(1, network.Two.Host.Snapshots.Failed);
     }
 
+    [Theory]
+    [InlineData(0, false)]
+    [InlineData(1, false)]
+    [InlineData(2, true)]
+    public void A_transfer_ends_at_once_when_another_process_connects_from_the_receivers_node(ulong bootId, bool ends)
+    {
+        TestNetwork network = HalfWay();
+        network.One.Host.Worker.OnConnection(network.Two.Id, bootId);
+        network.Pass(50_000);
+        Assert.Equal(ends, network.One.Machine.Checkpoints[0].IsDisposed);
+    }
+
     // A new process knows nothing of the transfer. It says so, and the next one is another.
     [Fact]
     public void A_sender_that_restarts_ends_the_transfer_at_once_and_begins_another()
