@@ -64,12 +64,11 @@ public sealed class CompactionWithoutRoomTests : IDisposable
         using RocksOrderedStore store = RocksOrderedStore.Open(environment, Path.Combine(_directory, "disk", "store"), new RocksStoreOptions { CreateIfMissing = true, Compression = RocksCompression.None });
         disk.Fill();
         byte[] value = new byte[16 * 1024];
-        for (byte row = 0; !store.IsFull; row++)
-        {
-            WriteBatch batch = new();
-            batch.Put([row], value);
-            store.Write(batch);
-        }
+
+        // One write of three budgets makes it full. A second one would race with the flush that fails.
+        WriteBatch batch = new();
+        for (byte row = 0; row < 192; row++) batch.Put([row], value);
+        store.Write(batch);
 
         disk.Empty();
         await Wait.UntilAsync("it takes writes again", () => Task.FromResult(!store.IsFull), () => Describe(store.DirectoryPath));
