@@ -52,6 +52,8 @@ internal static class LockVerb
         using ChildCommand child = new();
         try
         {
+            if (session.Screen.IsTerminal && waitSeconds != 0 && await HolderAsync(session.Client, name, child.Interrupted) is { } holder)
+                session.Screen.Error.WriteLine($"waiting for the lock {name}{holder}");
             await using HeldLock held = await AcquireAsync(session.Client, name, ttl, waitSeconds, child.Interrupted);
             CancellationToken lost = held.Lost;
             Task<int> run = child.RunAsync(program, new Dictionary<string, string>
@@ -84,11 +86,27 @@ internal static class LockVerb
         {
             TimeSpan wait = seconds is null ? Timeout.InfiniteTimeSpan : TimeSpan.FromSeconds(seconds.Value);
             return await client.TryAcquireLockAsync(name, wait, ttl, stop)
-                ?? throw new CommandException(ExitCode.Precondition, $"{name}: another holds the lock; the command was not run");
+                ?? throw new CommandException(
+                    ExitCode.Precondition, $"{name}: another holds the lock{await HolderAsync(client, name, stop)}; the command was not run");
         }
         catch (ArgumentException wrong)
         {
             throw Usage(wrong.Message);
+        }
+    }
+
+    /// <summary>Names the holder's key, which may be data that someone has put below the lock's name. Null if none is known.</summary>
+    private static async Task<string?> HolderAsync(RaftKvClient client, string name, CancellationToken stop)
+    {
+        try
+        {
+            if (await client.GetHolderAsync(name, stop) is not { } holder) return null;
+            string key = Uri.UnescapeDataString($"{holder.Fence}".Split(':', 2)[1]);
+            return $" (key {key}{(holder.Lease is null ? ", which has no lease" : "")})";
+        }
+        catch (Exception failure) when (failure is RaftKvException or ArgumentException)
+        {
+            return null; // Acquiring reports what is wrong.
         }
     }
 

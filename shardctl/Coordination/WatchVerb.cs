@@ -14,6 +14,7 @@ internal static class WatchVerb
     {
         Option<string?> prefix = new("--prefix") { Description = "In place of the key: all keys that begin so.", HelpName = "TEXT" };
         Option<ulong> revision = KeyArgument.Revision("--revision", "Begin with this revision, and not with the next change.");
+        revision.Aliases.Add("--rev"); // As etcdctl has it.
         Option<bool> previous = new("--prev") { Description = "Also show the value that was replaced or deleted." };
         Option<int?> limit = new("--limit")
         {

@@ -40,7 +40,7 @@ internal sealed class Locks(Door door, LiveMap map, Watches watches, Cancellatio
         throw new ApiException(
             ErrorCode.SpansShards,
             $"this cluster has {map.Current.Shards.Length} shards, so the name {ApiResponse.Show(name.Span)} needs a {{tag}}: the same as its "
-            + "lease, and as the keys that it guards");
+            + "lease, and as the keys that it guards (curl drops braces without -g)");
     }
 
     /// <summary>Waits until the lease holds the lock. A call that fails or is cancelled while it waits gives up its place.</summary>

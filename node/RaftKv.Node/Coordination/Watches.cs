@@ -37,7 +37,7 @@ internal sealed class Watches
             throw new ApiException(
                 ErrorCode.SpansShards,
                 $"the keys from {ApiResponse.Show(keys.Start.Span)} on may be in any of {shards} shards. Watch one key, or give the keys the "
-                + "same {tag} and watch a prefix that includes it, or use a cluster of one shard");
+                + "same {tag} and watch a prefix that includes it (curl drops braces without -g), or use a cluster of one shard");
         }
 
         KvResponse answer = await _door.AskAsync(ChangesRequest.Head(keys).ToRequest(), keys.Hashes.Start, deadline).WaitAsync(cancellation);

@@ -116,7 +116,9 @@ internal sealed class LockEndpoint(Door door, BodyReader bodies, Locks locks, Ca
     private static ulong ReadToken(IReadOnlyDictionary<string, string> parameters) =>
         KvParameters.TryReadNumber(parameters.GetValueOrDefault("token"), long.MaxValue, out long token)
             ? (ulong)token
-            : throw new ApiException(ErrorCode.BadArgument, $"token '{parameters.GetValueOrDefault("token")}' is not a positive number");
+            : throw new ApiException(ErrorCode.BadArgument, parameters.TryGetValue("token", out string? text)
+                ? $"token '{text}' is not a positive number"
+                : "the parameter token is missing; the answer to the POST has it");
 
     private static TimeSpan ReadWait(IReadOnlyDictionary<string, string> parameters)
     {

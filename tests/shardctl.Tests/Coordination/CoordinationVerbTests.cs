@@ -48,7 +48,7 @@ public sealed class CoordinationVerbTests(ShardedNode node)
         using Process holder = Lock("{run}", "trap 'kill -9 $!; exit 42' TERM; yes | head -n0; sleep 60 & echo $RAFTKV_FENCE; wait");
         string? fence = await holder.StandardOutput.ReadLineAsync().WaitAsync(Wait.Limit);
         Assert.Equal(0, (await node.RunAsync($"put {{run}}a x --fence {fence}")).ExitCode);
-        Shardctl.Complained(await node.RunAsync("lock {run} --wait 0 -- true"), ExitCode.Precondition, "another holds the lock");
+        Shardctl.Complained(await node.RunAsync("lock {run} --wait 0 -- true"), ExitCode.Precondition, "holds the lock (key {run}/");
         Posix.Signal(holder.Id, Posix.Terminate);
         Assert.Equal((42, ""), await EndAsync(holder));
         Shardctl.Complained(await node.RunAsync($"put {{run}}a y --fence {fence}"), ExitCode.Precondition, "fenced");
