@@ -71,6 +71,9 @@ public sealed record HostOptions
     /// <summary>Applied entries that a compaction leaves for followers a little behind; at most half of those there are.</summary>
     public ulong CatchUpEntries { get; init; } = 10_000;
 
+    /// <summary>A learner that lacks more entries gets them at the <see cref="CatchUpPace"/>.</summary>
+    public ulong PacedLag { get; init; } = 10_000;
+
     /// <summary>One piece of a snapshot on its way.</summary>
     public int SnapshotChunkBytes { get; init; } = 512 * 1024;
 

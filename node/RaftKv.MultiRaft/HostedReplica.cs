@@ -66,6 +66,8 @@ internal sealed class HostedReplica(RaftGroup group, IStateMachine machine, Comm
 
     public LogCompaction Compaction { get; } = new();
 
+    public CatchUpPace CatchUp { get; } = new();
+
     /// <summary>Changed by APPLY when a snapshot is installed. SNAPSHOT reads it to make checkpoints; a store that is just closed refuses.</summary>
     public IStateMachine Machine
     {

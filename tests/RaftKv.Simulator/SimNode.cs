@@ -364,6 +364,7 @@ internal sealed partial class SimNode : IPeerLinks
             CatchUpEntries = (ulong)world.CatchUpEntries,
             SnapshotChunkBytes = world.SnapshotChunkBytes,
             SnapshotBytesPerSecond = world.SnapshotBytesPerSecond,
+            PacedLag = world.PacedLag,
             HasLeases = world.HasLeases,
             Clock = () => Now,
         };

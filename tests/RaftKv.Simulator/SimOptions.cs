@@ -120,6 +120,8 @@ internal sealed partial record SimOptions
 
     public int CatchUpEntries { get; private init; }
 
+    public ulong PacedLag { get; private init; } = 10_000;
+
     public int SnapshotChunkBytes { get; private init; }
 
     public long SnapshotBytesPerSecond { get; private init; } = 128 * 1024 * 1024;

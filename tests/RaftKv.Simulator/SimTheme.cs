@@ -19,6 +19,9 @@ internal enum SimTheme
 
     /// <summary>Never drawn, only asked for; so are those behind it.</summary>
     ForgottenSleepers = 12,
+
+    /// <summary>As <see cref="SmallLogs"/>, with many learners that count as far behind.</summary>
+    PacedLearners = 13,
     Leases = 14,
 
     /// <summary>Drawn for one seed in twelve, whatever else it would have been about.</summary>

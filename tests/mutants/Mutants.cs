@@ -307,6 +307,9 @@ public enum Mutant
 
     /// <summary>A contender that finds nobody before it does not look whether its own key is still there.</summary>
     LockGivenAfterLeaseEnded,
+
+    /// <summary>A learner that is far behind gets entries more slowly than clients write them.</summary>
+    LearnerPacedBelowWrites,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>
