@@ -39,7 +39,7 @@ public sealed class RefusalTests(OneShard shared)
     [InlineData("POST /v1/locks/a?lease=7&wait=-1", null, "bad-argument: wait '-1'.* 86400")]
     [InlineData("GET /v1/locks/nobody", null, "not-held: ")]
     [InlineData("DELETE /v1/locks/a?lease=7&token=0", null, "bad-argument: token '0'")]
-    [InlineData("PUT /v1/elections/a?lease=7", "", "bad-argument: token ''")]
+    [InlineData("PUT /v1/elections/a?lease=7", "", "bad-argument: the parameter token is missing")]
     public async Task Of_a_target_or_body(string line, string? body, string refusal) =>
         Expect(refusal, await shared.Node.AskAsync(line.Replace("LONG", new string('k', 5_000), StringComparison.Ordinal), body));
 
