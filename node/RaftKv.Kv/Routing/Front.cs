@@ -48,6 +48,12 @@ public sealed record FrontOptions(string NodeName, ulong BootId)
 /// </remarks>
 public sealed class Front : IFront
 {
+    /// <summary>
+    /// After a move, a node without a replica asks the old leader, then any member, then the leader that this names. It does not pause
+    /// between these attempts: two ticks would use up a short deadline.
+    /// </summary>
+    private const int PromptAttempts = 3;
+
     private readonly FrontOptions _options;
     private readonly LiveMap _map;
     private readonly GroupWorker _worker;
@@ -375,6 +381,7 @@ public sealed class Front : IFront
             _leaders.OnHint(call.Group, response.LeaderHint);
             // The replica here has heard of another leader while the call was on its way.
             if (_worker.LeaderNodeOf(call.Group) is { } leader && leader != from) Route(now, call);
+            else if (_map.IsKeptUp && _worker.Find(call.Group) is null && call.Attempts < PromptAttempts) Route(now, call);
             return;
         }
 
