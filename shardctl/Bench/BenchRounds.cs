@@ -65,7 +65,7 @@ internal sealed class BenchRounds(CompareSettings settings, StepProgress progres
             own.Sum(FailuresOf), [.. own]);
 
         SpreadOutput? Of(Func<LoadOutput, double?> figure) => SpreadOutput.Of(own.Select(figure));
-        SpreadOutput? Ratio(Func<LoadOutput, double?> figure) => other is null ? null : SpreadOutput.Of(own.Zip(other, (mine, its) => figure(its) is > 0 and var unit ? figure(mine) / unit : null));
+        SpreadOutput? Ratio(Func<LoadOutput, double?> figure) => other is null ? null : SpreadOutput.OfRatios(own, other, figure);
         static double? P50(LoadOutput load) => (load.Puts ?? load.Gets)?.P50Micros;
         static double? P99(LoadOutput load) => (load.Puts ?? load.Gets)?.P99Micros;
         static long FailuresOf(LoadOutput load) => load.Refused.Values.Sum() + load.Unknown.Values.Sum() + load.FailedGets.Values.Sum();

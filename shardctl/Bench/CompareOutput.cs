@@ -41,11 +41,11 @@ internal sealed record SpreadOutput(double Median, double Lowest, double Highest
         return new SpreadOutput(LoadOutput.Round(median), LoadOutput.Round(all[0]!.Value), LoadOutput.Round(all[^1]!.Value));
     }
 
-    public static SpreadOutput? Of<T>(IEnumerable<T> rounds, Func<T, double> figure) => Of(rounds.Select(round => (double?)figure(round)));
+    public static SpreadOutput? Of<T>(IEnumerable<T> rounds, Func<T, double?> figure) => Of(rounds.Select(figure));
 
     /// <summary>Of the ratios within each round.</summary>
-    public static SpreadOutput? OfRatios<T>(IEnumerable<T> rounds, IEnumerable<T> others, Func<T, double> figure) =>
-        Of(rounds.Zip(others, (mine, its) => figure(its) > 0 ? figure(mine) / figure(its) : (double?)null));
+    public static SpreadOutput? OfRatios<T>(IEnumerable<T> rounds, IEnumerable<T> others, Func<T, double?> figure) =>
+        Of(rounds.Zip(others, (mine, its) => figure(its) is > 0 and var unit ? figure(mine) / unit : null));
 }
 
 /// <summary>One load on one cluster, in several rounds.</summary>

@@ -63,9 +63,8 @@ public sealed class PrefixReader : IDisposable
     {
         byte[] end = KeySpace.Prefix.ToArray();
         end[^1]++;
-        ByteQueue body = new();
-        EtcdGrpc.AddMessage(body, new RangeRequest { Key = ByteString.CopyFrom(KeySpace.Prefix), RangeEnd = ByteString.CopyFrom(end) });
-        return GrpcConnection.RequestTo(server, EtcdGrpc.RangePath, new ByteArrayContent(body.Waiting.ToArray()));
+        RangeRequest range = new() { Key = ByteString.CopyFrom(KeySpace.Prefix), RangeEnd = ByteString.CopyFrom(end) };
+        return GrpcConnection.RequestTo(server, EtcdGrpc.RangePath, range);
     }
 
     private static void CheckKeys(RangeResponse answer, LoadPlan filled)

@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using System.Text;
 using RaftKv.Tests.Fakes;
 
@@ -332,12 +331,12 @@ public sealed class RaftKvClientTests
     [Fact]
     public async Task An_endpoint_that_is_named_twice_is_connected_if_either_is()
     {
-        HandTime time = new();
+        ManualTime time = new();
         int requests = 0;
         await using FakeNode node = new(_ =>
         {
             if (Interlocked.Increment(ref requests) == 1) return FakeReply.Problem(503, "shutting-down", "not-applied");
-            time.Pass(TimeSpan.FromSeconds(2));
+            time.MoveTo(2);
             return new FakeReply(200, "{}", Position);
         });
         using RaftKvClient client = new(new RaftKvClientOptions { Endpoints = [node.Endpoint, node.Endpoint], ConnectTimeout = TimeSpan.FromSeconds(1), IdempotencyKeys = false }, time);
@@ -362,53 +361,4 @@ public sealed class RaftKvClientTests
     private static RaftKvClient Unkeyed(params ClientEndpoint[] endpoints) => new(new RaftKvClientOptions { Endpoints = endpoints, IdempotencyKeys = false });
 
     private static Task<WriteResult> WriteAsync(RaftKvClient client, string method) => method == "PUT" ? client.PutAsync(Key, "x"u8.ToArray()) : client.DeleteAsync(Key);
-
-    /// <summary>Time that passes when a test says so.</summary>
-    private sealed class HandTime : TimeProvider
-    {
-        private readonly ConcurrentDictionary<HandTimer, bool> _timers = [];
-        private long _ticks;
-
-        public override long TimestampFrequency => TimeSpan.TicksPerSecond;
-
-        public override long GetTimestamp() => Volatile.Read(ref _ticks);
-
-        public override ITimer CreateTimer(TimerCallback callback, object? state, TimeSpan dueTime, TimeSpan period)
-        {
-            HandTimer timer = new(this, () => callback(state));
-            timer.Change(dueTime, period);
-            return timer;
-        }
-
-        public void Pass(TimeSpan time)
-        {
-            long now = Interlocked.Add(ref _ticks, time.Ticks);
-            foreach (HandTimer timer in _timers.Keys.Where(timer => timer.DueAt <= now)) timer.Ring();
-        }
-
-        private sealed class HandTimer(HandTime time, Action ring) : ITimer
-        {
-            public long DueAt { get; private set; }
-
-            public void Ring()
-            {
-                if (time._timers.TryRemove(this, out _)) ring();
-            }
-
-            public bool Change(TimeSpan dueTime, TimeSpan period)
-            {
-                DueAt = dueTime == Timeout.InfiniteTimeSpan ? long.MaxValue : time.GetTimestamp() + dueTime.Ticks;
-                time._timers[this] = true;
-                return true;
-            }
-
-            public void Dispose() => time._timers.TryRemove(this, out _);
-
-            public ValueTask DisposeAsync()
-            {
-                Dispose();
-                return ValueTask.CompletedTask;
-            }
-        }
-    }
 }

@@ -210,7 +210,7 @@ internal sealed class ManyKeysClient(World world, SplitMix random)
     /// <summary>Asks one node; what may be repeated is, elsewhere, until its outcome is known.</summary>
     private void Send(byte[] request, ulong hash, bool mayRepeat, Action<KvResponse> onDone, int attempt = 1, bool wasUnknown = false)
     {
-        SimNode node = world.Nodes[(int)random.Below(world.Nodes.Count)];
+        SimNode node = world.AnyNode(random);
         SimCall.Send(world, node, request, hash, DeadlineMicros, told =>
         {
             KvResponse answer = wasUnknown ? told.AfterUnknown() : told;

@@ -47,7 +47,7 @@ internal sealed class Nemesis(World world, SplitMix random)
     {
         world.Trace(() => $"nemesis: {fault}");
         world.CountFault(fault);
-        SimNode node = world.Nodes[(int)random.Below(world.Nodes.Count)];
+        SimNode node = world.AnyNode(random);
         switch (fault)
         {
             case Fault.KillNode: Crash(node, cutPower: false); break;
@@ -102,7 +102,7 @@ internal sealed class Nemesis(World world, SplitMix random)
         CutBoth(leader.Index, deaf.Index);
         for (long at = 0; at < 3_000_000; at += 20_000 + random.Below(60_000))
         {
-            SimNode voter = world.Nodes[(int)random.Below(world.Nodes.Count)];
+            SimNode voter = world.AnyNode(random);
             world.After(at, () =>
             {
                 // The deaf one has made it: now let the old leader not hear of it.

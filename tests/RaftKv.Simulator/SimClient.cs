@@ -46,7 +46,7 @@ internal sealed class SimClient(World world, SplitMix random, PlannedRequests? p
     {
         if (world.IsQuiet) return;
         int key = (int)random.Below(world.Options.Keys);
-        Call(key, Draw(key), world.Nodes[(int)random.Below(world.Nodes.Count)], _ => world.After(random.Below(2 * world.Options.ThinkMicros), Next));
+        Call(key, Draw(key), world.AnyNode(random), _ => world.After(random.Below(2 * world.Options.ThinkMicros), Next));
     }
 
     private RegisterRequest Draw(int key)
@@ -79,7 +79,7 @@ internal sealed class SimClient(World world, SplitMix random, PlannedRequests? p
 
         void Attempt(int number, bool wasUnknown)
         {
-            SimNode target = number == 1 ? node : world.Nodes[(int)random.Below(world.Nodes.Count)];
+            SimNode target = number == 1 ? node : world.AnyNode(random);
             world.Trace(() => $"client {_process} asks {target.Name}: {request} of {World.KeyName(key)}{(isKeyed ? $" with an idempotency key, attempt {number}" : "")}");
             SimCall.Send(world, target, Spelled(asked), KeyHash.Of(keyBytes), DeadlineMicros, answer =>
             {
@@ -131,7 +131,7 @@ internal sealed class SimClient(World world, SplitMix random, PlannedRequests? p
     {
         if (world.IsQuiet) return;
         byte[] request = new KvRequest(KvOperation.Get, keyBytes, Consistency: KvConsistency.Stale).Encode();
-        SimCall.Send(world, world.Nodes[(int)random.Below(world.Nodes.Count)], request, KeyHash.Of(keyBytes), DeadlineMicros, _ => { });
+        SimCall.Send(world, world.AnyNode(random), request, KeyHash.Of(keyBytes), DeadlineMicros, _ => { });
     }
 
     /// <summary>
@@ -141,7 +141,7 @@ internal sealed class SimClient(World world, SplitMix random, PlannedRequests? p
     {
         if (world.IsQuiet) return;
         byte[] request = new KvRequest(KvOperation.Get, keyBytes, Revision: revision).Encode();
-        SimCall.Send(world, world.Nodes[(int)random.Below(world.Nodes.Count)], request, KeyHash.Of(keyBytes), DeadlineMicros, answer =>
+        SimCall.Send(world, world.AnyNode(random), request, KeyHash.Of(keyBytes), DeadlineMicros, answer =>
         {
             world.CountPast(answer.Error);
             if (answer.Error is not null) return;
@@ -156,7 +156,7 @@ internal sealed class SimClient(World world, SplitMix random, PlannedRequests? p
     private void RepeatLate(byte[] encoded, byte[] keyBytes, RegisterOutcome first)
     {
         if (world.IsQuiet) return;
-        SimCall.Send(world, world.Nodes[(int)random.Below(world.Nodes.Count)], encoded, keyBytes, DeadlineMicros, told =>
+        SimCall.Send(world, world.AnyNode(random), encoded, keyBytes, DeadlineMicros, told =>
             Invariant.Holds(told.Kind is OutcomeKind.Unknown or OutcomeKind.Failed || told == first, $"a late repetition of {Encoding.UTF8.GetString(keyBytes)} was told {told}, at first it was {first}"));
     }
 

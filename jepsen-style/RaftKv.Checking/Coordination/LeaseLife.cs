@@ -1,13 +1,11 @@
 using RaftKv.Checking.Histories;
+using RaftKv.Checking.Ttl;
 
 namespace RaftKv.Checking.Coordination;
 
 /// <summary>The calls that name one granted lease, and what they promise about its end. Times are by the harness's clock.</summary>
 internal sealed class LeaseLife(ClientCall grant, ClientCall[] calls, ClockError clocks)
 {
-    /// <summary>The store counts in milliseconds, so a deadline may be up to one millisecond early.</summary>
-    private const long TickMicros = 1_000;
-
     public ClientCall Grant => grant;
 
     public IReadOnlyList<ClientCall> Calls => calls;
@@ -25,7 +23,7 @@ internal sealed class LeaseLife(ClientCall grant, ClientCall[] calls, ClockError
     public long LetGoAt { get; } = calls.Where(LetsGo).Min(call => (long?)call.Call) ?? Operation.Never;
 
     /// <summary>Before this time the lease must be there, with all its keys.</summary>
-    public long SafeUntil => Math.Min(LetGoAt, LastRenewal.Call + (TtlMicros * 1_000 / clocks.FastestPerMille) - TickMicros);
+    public long SafeUntil => Math.Min(LetGoAt, LastRenewal.Call + TtlChecker.ShortestLife(TtlMicros, clocks.FastestPerMille));
 
     public static IEnumerable<LeaseLife> Of(IEnumerable<ClientCall> history, ClockError clocks) =>
         from lease in history.Where(call => call.Lease is not null).GroupBy(call => call.Lease)

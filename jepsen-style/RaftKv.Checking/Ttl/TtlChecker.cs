@@ -22,6 +22,8 @@ public static class TtlChecker
     /// <summary>The store counts in milliseconds, so a deadline may be up to one millisecond early.</summary>
     private const long TickMicros = 1_000;
 
+    internal static long ShortestLife(long ttlMicros, long fastestPerMille) => ttlMicros * PerMille / fastestPerMille - TickMicros;
+
     /// <param name="graceMicros">How late a key may disappear while its shard answers. It covers the interval of the sweep, and short times
     /// without a leader.</param>
     /// <param name="fastestClockPerMille">The speed of the fastest node clock. 1100 if the faults make one 10 % too fast, and a ttl ends
@@ -153,7 +155,7 @@ public static class TtlChecker
             return null;
         }
 
-        private long EarliestEnd(LogicalOperation put, long ttlMicros) => put.Call + ttlMicros * PerMille / _fastestClockPerMille - TickMicros;
+        private long EarliestEnd(LogicalOperation put, long ttlMicros) => put.Call + ShortestLife(ttlMicros, _fastestClockPerMille);
 
         /// <summary>Whether a delete, or another put that has expired since, can have come in between.</summary>
         private bool MayBeGone(Put put, Read read) =>

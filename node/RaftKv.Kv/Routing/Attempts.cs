@@ -147,7 +147,8 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
         return null;
     }
 
-    private static string Compacted(ulong revision, ulong oldest) => $"revision {revision} is older than the history kept, which begins at {oldest}";
+    public static string Compacted(ulong revision, ulong oldest) =>
+        $"revision {revision} is older than the history kept, which begins at {oldest}";
 
     private KvResponse Place(GroupId group, LogIndex index, Term term) => new() { Node = Front.NodeName, Group = group, Term = term, Index = index };
 

@@ -374,7 +374,7 @@ public sealed class Front : IFront
         if (response.Error == ErrorCode.NoLeader)
         {
             // Definitely not appended there. Another node is asked at the next tick: without that pause, two nodes that name each other
-            // would be asked in a tight loop.
+            // would be asked in a tight loop. The two cases below cannot loop, and ask at once.
             call.MayBeAppended = false;
             Park(call);
             if (call.IsStaleRead) return;

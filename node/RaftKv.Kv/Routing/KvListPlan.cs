@@ -22,7 +22,7 @@ public sealed record KvListQuery(ReadOnlyMemory<byte> Start, ReadOnlyMemory<byte
     }
 
     /// <summary>No key can be in it.</summary>
-    public bool IsEmpty => !End.IsEmpty && Start.Span.SequenceCompareTo(End.Span) >= 0;
+    public bool IsEmpty => new EtcdRange(Start, End).IsEmpty;
 
     private static byte[] Largest(byte[] left, byte[] right) => left.AsSpan().SequenceCompareTo(right) >= 0 ? left : right;
 }

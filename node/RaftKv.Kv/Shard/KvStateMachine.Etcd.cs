@@ -88,7 +88,7 @@ public sealed partial class KvStateMachine
         ReadOnlySpan<byte> end = range.End!.Value.Span;
         List<EtcdRow> rows = [];
         long count = 0;
-        if (!end.IsEmpty && end.SequenceCompareTo(range.Start.Span) <= 0) return (rows, count);
+        if (range.IsEmpty) return (rows, count);
         using IOrderedCursor cursor = _store.OpenCursor(EndOfRows(end));
         for (SeekToKey(cursor, range.Start.Span); cursor.IsValid && --room >= 0; SkipKey(cursor))
         {

@@ -21,7 +21,7 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
 
     public override void Write(IMessage message, ReadOnlySpan<byte> moreFields = default)
     {
-        if (!moreFields.IsEmpty) message = message.Descriptor.Parser.ParseFrom((byte[])[.. message.ToByteArray(), .. moreFields]);
+        if (!moreFields.IsEmpty) message.MergeFrom(moreFields);
         WriteLine("result", s_formatter.Format(message));
     }
 

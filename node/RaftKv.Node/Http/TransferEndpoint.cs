@@ -18,7 +18,7 @@ internal sealed class TransferEndpoint(Door door, BodyReader bodies, LiveMap map
     {
         ShardDescription shard = ShardOf(id);
         ApiResponse.SetShard(http, shard);
-        long deadline = Door.DeadlineIn(KvParameters.ReadTimeoutMillis(http.Request.Headers, door.Limits));
+        long deadline = door.DeadlineOf(http);
         ReadOnlyMemory<byte> body = await bodies.ReadDocumentAsync(http.Request, deadline);
         string? to = body.IsEmpty ? null : RequestJson.Parse(body.Span, RequestJson.Default.TransferRequestJson).To;
 

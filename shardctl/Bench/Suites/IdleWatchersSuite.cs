@@ -40,9 +40,9 @@ internal static class IdleWatchersSuite
     private static IdleWatchersOutput Summarise(string system, List<IdleWatchersRoundOutput> rounds) =>
         new(system, SpreadOutput.Of(rounds, Resident), SpreadOutput.Of(rounds, Growth), [.. rounds]);
 
-    private static double Resident(IdleWatchersRoundOutput round) => round.After.ResidentBytes;
+    private static double? Resident(IdleWatchersRoundOutput round) => round.After.ResidentBytes;
 
-    private static double Growth(IdleWatchersRoundOutput round) => Math.Max(0, round.After.ResidentBytes - round.Before.ResidentBytes);
+    private static double? Growth(IdleWatchersRoundOutput round) => Math.Max(0, round.After.ResidentBytes - round.Before.ResidentBytes);
 
     private static async Task<IdleWatchersRoundOutput> MeasureAsync(
         BenchCluster cluster, CompareSettings settings, CancellationToken cancellation)

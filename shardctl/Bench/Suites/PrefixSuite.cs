@@ -40,7 +40,7 @@ internal static class PrefixSuite
         PrefixOutput own = Summarise(CompareSettings.RaftKv, raftKv);
         if (etcd is null) return new BenchOutput(Name, title, [], Prefix: [own]);
         PrefixOutput other = Summarise(Peer.Etcd, etcd);
-        SpreadOutput speed = SpreadOutput.Of(raftKv.Zip(etcd, (mine, its) => (double?)(its.MeanMicros / mine.MeanMicros)))!;
+        SpreadOutput speed = SpreadOutput.OfRatios(etcd, raftKv, round => round.MeanMicros)!;
         double memory = (double)own.PeakResidentBytes / other.PeakResidentBytes;
         ImmutableArray<FindingOutput> findings =
         [
@@ -51,7 +51,7 @@ internal static class PrefixSuite
     }
 
     private static PrefixOutput Summarise(string system, IReadOnlyList<PrefixRoundOutput> rounds) => new(
-        system, SpreadOutput.Of(rounds.Select(round => (double?)round.MeanMicros)), Ratio: null,
+        system, SpreadOutput.Of(rounds, round => round.MeanMicros), Ratio: null,
         rounds[0].ResidentBeforeBytes, rounds.Max(round => round.PeakResidentBytes), [.. rounds]);
 
     private static async Task<PrefixRoundOutput> MeasureAsync(BenchServer leader, LoadPlan plan, CompareSettings settings, CancellationToken cancellation)

@@ -55,9 +55,9 @@ internal static class WatchersSuite
             ],
             Watchers: [.. cases]);
 
-        static double P99(WatchersRoundOutput round) => round.P99Micros;
+        static double? P99(WatchersRoundOutput round) => round.P99Micros;
 
-        FindingOutput CostOfStalled(string what, Func<WatchersRoundOutput, double> figure)
+        FindingOutput CostOfStalled(string what, Func<WatchersRoundOutput, double?> figure)
         {
             var (stalled, plain) = (measured[(CompareSettings.RaftKv, true)], measured[(CompareSettings.RaftKv, false)]);
             bool hasKeptUp = stalled.Concat(plain).All(round => round.Delivered == round.Expected);

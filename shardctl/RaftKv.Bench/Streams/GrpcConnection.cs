@@ -22,11 +22,9 @@ internal sealed class GrpcConnection(ClientEndpoint server, int windowBytes = Gr
 
     public async Task<T> CallAsync<T>(string path, IMessage message, MessageParser<T> parser, CancellationToken end) where T : IMessage<T>
     {
-        ByteQueue body = new();
-        EtcdGrpc.AddMessage(body, message);
         try
         {
-            using HttpRequestMessage request = RequestTo(server, path, new ByteArrayContent(body.Waiting.ToArray()));
+            using HttpRequestMessage request = RequestTo(server, path, message);
             using HttpResponseMessage response = await _http.SendAsync(request, end);
             CheckStatus(response);
             return parser.ParseFrom(EtcdGrpc.MessageIn(await response.Content.ReadAsByteArrayAsync(end)));
@@ -64,7 +62,14 @@ internal sealed class GrpcConnection(ClientEndpoint server, int windowBytes = Gr
 
     public void Dispose() => _http.Dispose();
 
-    public static HttpRequestMessage RequestTo(ClientEndpoint server, string path, HttpContent content)
+    public static HttpRequestMessage RequestTo(ClientEndpoint server, string path, IMessage message)
+    {
+        ByteQueue body = new();
+        EtcdGrpc.AddMessage(body, message);
+        return RequestTo(server, path, new ByteArrayContent(body.Waiting.ToArray()));
+    }
+
+    private static HttpRequestMessage RequestTo(ClientEndpoint server, string path, HttpContent content)
     {
         content.Headers.TryAddWithoutValidation("content-type", "application/grpc");
         return new HttpRequestMessage(HttpMethod.Post, new Uri(server.Url, path))
