@@ -49,10 +49,10 @@ public sealed record FrontOptions(string NodeName, ulong BootId)
 public sealed class Front : IFront
 {
     /// <summary>
-    /// After a move, a node without a replica asks the old leader, then any member, then the leader that this names. It does not pause
-    /// between these attempts: two ticks would use up a short deadline.
+    /// After a move or a split, a node without a replica asks the old leader, then any member, then the leader that this names. So a call
+    /// may go on to another node this often between two ticks: a pause at each step would use up a short deadline.
     /// </summary>
-    private const int PromptAttempts = 3;
+    private const int RedirectsPerTick = 2;
 
     private readonly FrontOptions _options;
     private readonly LiveMap _map;
@@ -166,6 +166,7 @@ public sealed class Front : IFront
         foreach (KvCall call in _active)
         {
             if (call.IsCompleted) continue;
+            call.Redirects = 0;
             if (call.Misrouted is { } refusal) Complete(now, call, refusal);
             else if (now >= call.DeadlineMicros) Expire(call);
             else if (call.IsParked) Route(now, call);
@@ -381,7 +382,7 @@ public sealed class Front : IFront
             _leaders.OnHint(call.Group, response.LeaderHint);
             // The replica here has heard of another leader while the call was on its way.
             if (_worker.LeaderNodeOf(call.Group) is { } leader && leader != from) Route(now, call);
-            else if (_map.IsKeptUp && _worker.Find(call.Group) is null && call.Attempts < PromptAttempts) Route(now, call);
+            else if (_map.IsKeptUp && _worker.Find(call.Group) is null && call.Redirects++ < RedirectsPerTick) Route(now, call);
             return;
         }
 

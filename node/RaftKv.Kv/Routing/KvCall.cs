@@ -96,6 +96,9 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>Waiting for a leader to be known.</summary>
     internal bool IsParked { get; set; }
 
+    /// <summary>How often a node that does not lead has sent the call elsewhere since the last tick.</summary>
+    internal int Redirects { get; set; }
+
     /// <summary>
     /// The node has not answered in time: the next time it is given twice as long. Another node is not made to pay for it.
     /// </summary>
