@@ -13,7 +13,10 @@ internal sealed class WorkQueue<T>(int maxItems, long maxBytes)
     private List<T> _taken = [];
     private long _bytes;
 
-    /// <summary>Called after an item was added to an empty queue; wakes the consumer's thread. Set once, before the first item.</summary>
+    /// <summary>
+    /// Wakes the consumer. It is called for every item, because the producer of an earlier one may have put its wake-up off. It is called
+    /// outside the lock, which the consumer needs first. Set once, before the first item.
+    /// </summary>
     public Action OnWork { get; set; } = static () => { };
 
     public bool IsFull
@@ -40,6 +43,7 @@ internal sealed class WorkQueue<T>(int maxItems, long maxBytes)
             Add(item, bytes);
         }
 
+        OnWork();
         return true;
     }
 
@@ -47,6 +51,7 @@ internal sealed class WorkQueue<T>(int maxItems, long maxBytes)
     public void AddAlways(T item, long bytes = 0)
     {
         lock (_lock) Add(item, bytes);
+        OnWork();
     }
 
     /// <summary>Everything that waits, in order. Valid until the next call; for the consumer only.</summary>
@@ -65,6 +70,5 @@ internal sealed class WorkQueue<T>(int maxItems, long maxBytes)
     {
         _waiting.Add(item);
         _bytes += bytes;
-        if (_waiting.Count == 1) OnWork();
     }
 }

@@ -20,6 +20,9 @@ internal sealed class PeerConnection(IDuplexPipe pipe, string remote, Action abo
 
     public string Remote => remote;
 
+    /// <summary>Null if the transport has no such feature.</summary>
+    public IInlineReads? InlineReads { get; init; }
+
     /// <summary>Why this side ended the connection. Null if it has not.</summary>
     public string? AbortReason => Volatile.Read(ref _abortReason);
 

@@ -15,7 +15,10 @@ public sealed class PeerConnectionHandler(TcpPeerLinks links) : ConnectionHandle
     public override async Task OnConnectedAsync(ConnectionContext connection)
     {
         if (connection.Features.Get<IConnectionSocketFeature>() is { } transport) links.Listener.Tune(transport.Socket);
-        PeerConnection accepted = new(connection.Transport, RemoteOf(connection), () => Abort(connection));
+        PeerConnection accepted = new(connection.Transport, RemoteOf(connection), () => Abort(connection))
+        {
+            InlineReads = connection.Features.Get<IInlineReads>(),
+        };
 
         // These connections never end by themselves. Without this, Kestrel would wait for them until its time to shut down is over.
         CancellationToken serverStops = connection.Features.Get<IConnectionLifetimeNotificationFeature>()?.ConnectionClosedRequested ?? default;

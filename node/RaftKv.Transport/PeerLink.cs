@@ -74,6 +74,7 @@ internal sealed class PeerLink(
         while (!ended.IsCancellationRequested)
         {
             if (IsOnDemand && !await IsWantedAsync(ended.Token)) return;
+            await Task.Yield(); // A pump may have ended that wait.
             if (await TryOpenAnyAsync(ended.Token) is var (connection, hello)) await UseAsync(connection, hello, ended.Token);
             else GiveUpWaiting();
             await PauseAsync(ended.Token);
@@ -323,6 +324,10 @@ internal sealed class PeerLink(
         catch (Exception exception)
         {
             return CloseReason.Of(exception, connection);
+        }
+        finally
+        {
+            await Task.Yield(); // A pump may have run the loop. What follows logs, and may block.
         }
     }
 

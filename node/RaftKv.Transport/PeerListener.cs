@@ -12,7 +12,7 @@ namespace RaftKv.Transport;
 /// at worst this one connection is closed.
 /// </summary>
 /// <remarks>
-/// <see cref="ServeAsync"/> runs once for each connection, on the thread pool. It calls the receiver, and does not read on before the
+/// <see cref="ServeAsync"/> runs once for each connection. It calls the receiver, and does not read on before the
 /// receiver returns. At most MaxHandshaking connections may not have said hello yet. After that, each peer has one connection for each
 /// channel.
 /// </remarks>
@@ -211,14 +211,23 @@ internal sealed class PeerListener(
     /// <summary>Delivers frames until the connection ends. Returns the reason of the end.</summary>
     private async Task<string> ReceiveAsync(PeerLink link, PeerConnection connection)
     {
-        while (true)
+        if (link.Channel == PeerChannel.Messages) connection.InlineReads?.Begin();
+        try
         {
-            ReadResult read = await connection.Input.ReadAsync();
-            if (connection.AbortReason is { } reason) return reason;
-            ReadOnlySequence<byte> buffer = read.Buffer;
-            Deliver(link, ref buffer, connection);
-            connection.Input.AdvanceTo(buffer.Start, buffer.End);
-            if (read.IsCompleted) return buffer.IsEmpty ? CloseReason.ClosedByPeer : CloseReason.Truncated;
+            while (true)
+            {
+                ReadResult read = await connection.Input.ReadAsync();
+                if (connection.AbortReason is { } reason) return reason;
+                ReadOnlySequence<byte> buffer = read.Buffer;
+                Deliver(link, ref buffer, connection);
+                bool isWhole = buffer.IsEmpty;
+                connection.Input.AdvanceTo(buffer.Start, buffer.End);
+                if (read.IsCompleted) return isWhole ? CloseReason.ClosedByPeer : CloseReason.Truncated;
+            }
+        }
+        finally
+        {
+            await Task.Yield(); // What follows logs, and may block.
         }
     }
 

@@ -1,8 +1,6 @@
 using System.Net;
 using System.Threading.Channels;
 using Microsoft.AspNetCore.Connections;
-using Microsoft.AspNetCore.Server.Kestrel.Transport.Sockets;
-using Microsoft.Extensions.Options;
 
 namespace RaftKv.Node.Http;
 
@@ -20,39 +18,24 @@ internal sealed class SharedPortEndPoint(IPEndPoint address, bool isHttp2) : End
 /// Serves HTTP/1.1 and HTTP/2 on one port without TLS. Kestrel alone cannot, because it tells the versions apart by TLS. But an HTTP/2
 /// connection begins with 24 fixed bytes. The accept loop looks at these bytes, leaves them in place, and hands the connection on.
 /// </summary>
-internal sealed class SharedPortTransport(IOptionsFactory<SocketTransportOptions> options, ConnectionGate gate, ILoggerFactory loggers) : IConnectionListenerFactory, IConnectionListenerFactorySelector
+internal sealed class SharedPortTransport(Func<EndPoint, IConnectionListener> bind, ConnectionGate gate)
+    : IConnectionListenerFactory, IConnectionListenerFactorySelector
 {
-    private readonly SocketTransportFactory _sockets = new(new OptionsWrapper<SocketTransportOptions>(OfClients(options)), loggers);
     private readonly Dictionary<IPEndPoint, SharedPort> _ports = [];
 
     public bool CanBind(EndPoint endpoint) => endpoint is SharedPortEndPoint;
 
     /// <remarks>Kestrel binds the endpoints one after the other, so no lock is needed.</remarks>
-    public async ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default)
+    public ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default)
     {
         SharedPortEndPoint face = (SharedPortEndPoint)endpoint;
         if (!_ports.TryGetValue(face.Address, out SharedPort? port))
         {
-            port = new SharedPort(await _sockets.BindAsync(face.Address, cancellationToken), gate);
+            port = new SharedPort(bind(face.Address), gate);
             _ports.Add(face.Address, port);
         }
 
-        return port.Open(face);
-    }
-
-    /// <summary>
-    /// The options of the peer port, with one difference: when several requests of a connection arrive together, their answers leave
-    /// together.
-    /// </summary>
-    /// <remarks>
-    /// The options must come from the factory. Kestrel sets up the pool of buffers there. With <c>new</c>, the pool would return empty
-    /// buffers.
-    /// </remarks>
-    private static SocketTransportOptions OfClients(IOptionsFactory<SocketTransportOptions> options)
-    {
-        SocketTransportOptions clients = options.Create(Microsoft.Extensions.Options.Options.DefaultName);
-        clients.UnsafePreferInlineScheduling = false;
-        return clients;
+        return new(port.Open(face));
     }
 
     /// <summary>The socket, its accept loop, and a queue of connections for each protocol.</summary>

@@ -27,8 +27,23 @@ internal static class FatalError
         else End(Line(where, reason), ExitCode);
     }
 
+    /// <summary>A thread that is not started yet. An exception that leaves it ends the process.</summary>
+    public static Thread GuardedThread(string name, Action loop) => new(() => Guard(name, loop)) { Name = name, IsBackground = true };
+
     /// <summary>Ends the process with one line, as a refused start does. Does not return.</summary>
     public static void Refuse(string why) => End($"raftkv-node: {why}", RefusedExitCode);
+
+    private static void Guard(string name, Action loop)
+    {
+        try
+        {
+            loop();
+        }
+        catch (Exception reason)
+        {
+            Exit(name, reason);
+        }
+    }
 
     private static void End(string line, int exitCode)
     {

@@ -1,5 +1,3 @@
-using RaftKv.Bench.Wire;
-
 namespace RaftKv.Bench.Streams;
 
 /// <summary>Walks over the fields of a protobuf message without allocating. etcd's messages have only varints and bytes.</summary>

@@ -27,8 +27,3 @@ internal abstract class ClientWire
     /// </summary>
     public abstract int Read(ReadOnlySpan<byte> bytes, ByteQueue to, List<Answer> answers);
 }
-
-/// <summary>
-/// The peer has broken the protocol, or has ended the connection as the protocol provides. The message is a reason to count by.
-/// </summary>
-internal sealed class WireException(string message) : Exception(message);

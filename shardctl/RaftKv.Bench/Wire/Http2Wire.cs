@@ -61,7 +61,7 @@ internal abstract class Http2Wire : ClientWire
         BinaryPrimitives.WriteInt16BigEndian(settings[6..], SettingInitialWindow);
         BinaryPrimitives.WriteInt32BigEndian(settings[8..], OwnWindow);
         Http2Frame.Add(to, FrameType.Settings, 0, 0, settings);
-        AddWindowUpdate(to, OwnWindow - InitialWindow);
+        Http2Frame.AddWindowUpdate(to, OwnWindow - InitialWindow);
     }
 
     public override void Write(int slot, in Operation operation, ByteQueue to)
@@ -120,11 +120,11 @@ internal abstract class Http2Wire : ClientWire
         _receivedSinceRefill += frame.Length;
         if (_receivedSinceRefill > RefillAt)
         {
-            AddWindowUpdate(to, _receivedSinceRefill);
+            Http2Frame.AddWindowUpdate(to, _receivedSinceRefill);
             _receivedSinceRefill = 0;
         }
 
-        ReadOnlySpan<byte> data = WithoutPadding(frame, payload);
+        ReadOnlySpan<byte> data = frame.ContentOf(payload);
         if (!_slotOf.TryGetValue(frame.Stream, out int slot)) return; // The stream was reset meanwhile.
         _exchanges[slot].Body.Add(data);
         if (frame.Has(Http2Frame.EndStream)) Complete(slot, answers);
@@ -132,8 +132,7 @@ internal abstract class Http2Wire : ClientWire
 
     private void OnHeaders(in Http2Frame frame, ReadOnlySpan<byte> payload, List<Answer> answers)
     {
-        ReadOnlySpan<byte> fragment = WithoutPadding(frame, payload);
-        if (frame.Has(Http2Frame.WithPriority)) fragment = fragment.Length >= 5 ? fragment[5..] : throw new WireException("bad-http2");
+        ReadOnlySpan<byte> fragment = frame.ContentOf(payload);
         _streamWithOpenBlock = frame.Stream;
         _openBlockEndsStream = frame.Has(Http2Frame.EndStream);
         AddToBlock(fragment, frame.Has(Http2Frame.EndHeaders), answers);
@@ -167,7 +166,7 @@ internal abstract class Http2Wire : ClientWire
 
     private void OnReset(in Http2Frame frame, ReadOnlySpan<byte> payload, List<Answer> answers)
     {
-        int error = NumberIn(payload, 4);
+        int error = Http2Frame.NumberIn(payload, 4);
         if (!_slotOf.Remove(frame.Stream, out int slot)) return;
         _exchanges[slot].End();
         answers.Add(error == ErrorRefusedStream ? new Answer(slot, AnswerKind.Refused, "stream-refused") : new Answer(slot, AnswerKind.Unknown, $"stream-reset-{error}"));
@@ -181,7 +180,7 @@ internal abstract class Http2Wire : ClientWire
     {
         if (payload.Length < 8) throw new WireException("bad-http2");
         IsClosing = true;
-        int last = NumberIn(payload[..4], 4);
+        int last = Http2Frame.NumberIn(payload[..4], 4);
         foreach (int stream in _slotOf.Keys.Where(stream => stream > last).ToArray())
         {
             _slotOf.Remove(stream, out int slot);
@@ -217,7 +216,7 @@ internal abstract class Http2Wire : ClientWire
 
     private void OnWindowUpdate(in Http2Frame frame, ReadOnlySpan<byte> payload, ByteQueue to)
     {
-        int more = NumberIn(payload, 4);
+        int more = Http2Frame.NumberIn(payload, 4);
         if (frame.Stream == 0) _sendWindow += more;
         else if (_slotOf.TryGetValue(frame.Stream, out int slot)) _exchanges[slot].SendWindow += more;
         SendBodies(to);
@@ -242,22 +241,6 @@ internal abstract class Http2Wire : ClientWire
             exchange.SendWindow -= count;
             _sendWindow -= count;
         }
-    }
-
-    private static ReadOnlySpan<byte> WithoutPadding(in Http2Frame frame, ReadOnlySpan<byte> payload)
-    {
-        if (!frame.Has(Http2Frame.Padded)) return payload;
-        return payload.Length > 0 && payload[0] < payload.Length ? payload[1..^payload[0]] : throw new WireException("bad-http2");
-    }
-
-    private static int NumberIn(ReadOnlySpan<byte> payload, int length) =>
-        payload.Length == length ? BinaryPrimitives.ReadInt32BigEndian(payload) & int.MaxValue : throw new WireException("bad-http2");
-
-    private static void AddWindowUpdate(ByteQueue to, int more)
-    {
-        Span<byte> payload = stackalloc byte[4];
-        BinaryPrimitives.WriteInt32BigEndian(payload, more);
-        Http2Frame.Add(to, FrameType.WindowUpdate, 0, 0, payload);
     }
 
     private sealed class IgnoredFields : IHeaderSink

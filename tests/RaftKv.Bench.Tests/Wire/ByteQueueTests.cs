@@ -1,5 +1,3 @@
-using RaftKv.Bench.Wire;
-
 namespace RaftKv.Bench.Tests.Wire;
 
 public sealed class ByteQueueTests

@@ -1,5 +1,4 @@
 using System.Text;
-using RaftKv.Bench.Wire;
 
 namespace RaftKv.Bench.Tests.Wire;
 

@@ -1,5 +1,3 @@
-using RaftKv.Bench.Wire;
-
 namespace RaftKv.Bench.Tests.Wire;
 
 /// <summary>RFC 7541 §5.2 with the examples of appendix C.</summary>

@@ -46,7 +46,7 @@ public sealed class WorkQueueTests
     }
 
     [Fact]
-    public void The_consumer_is_woken_exactly_when_the_queue_becomes_non_empty()
+    public void The_consumer_is_woken_for_every_item_that_was_taken_in()
     {
         int woken = 0;
         WorkQueue<int> queue = new(2, 1000) { OnWork = () => woken++ };
@@ -57,12 +57,7 @@ public sealed class WorkQueueTests
         queue.TryAdd(2, 1);
         queue.TryAdd(3, 1);
         queue.AddAlways(4);
-        Assert.Equal(1, woken);
-        queue.TakeAll();
-        queue.TakeAll();
-        Assert.Equal(1, woken);
-        queue.AddAlways(5);
-        Assert.Equal(2, woken);
+        Assert.Equal(3, woken);
     }
 
     [Fact]
@@ -78,20 +73,12 @@ public sealed class WorkQueueTests
 
     /// <summary>A consumer that sleeps until it is woken gets everything: each item once, each producer's in order.</summary>
     [Fact]
-    public void Many_producers_lose_nothing_and_every_wake_has_its_take()
+    public void Many_producers_lose_nothing_and_no_wake_up()
     {
         const int Producers = 4;
         const int Items = 20_000;
         using SemaphoreSlim wake = new(0);
-        int woken = 0;
-        WorkQueue<(int Producer, int Number)> queue = new(64, 1 << 20)
-        {
-            OnWork = () =>
-            {
-                woken++; // Under the queue's lock.
-                wake.Release();
-            },
-        };
+        WorkQueue<(int Producer, int Number)> queue = new(64, 1 << 20) { OnWork = () => wake.Release() };
         Thread[] producers = [.. Enumerable.Range(0, Producers).Select(producer => new Thread(() =>
         {
             for (int i = 0; i < Items; i++)
@@ -103,20 +90,16 @@ public sealed class WorkQueueTests
         foreach (Thread thread in producers) thread.Start();
 
         int[] next = new int[Producers];
-        int takes = 0;
         int received = 0;
         while (received < Producers * Items)
         {
             Assert.True(wake.Wait(TimeSpan.FromSeconds(30)), $"not woken after {received} items");
             List<(int Producer, int Number)> taken = queue.TakeAll();
-            Assert.NotEmpty(taken);
-            takes++;
             received += taken.Count;
             foreach (var (producer, number) in taken) Assert.Equal(next[producer]++, number);
         }
 
         foreach (Thread thread in producers) thread.Join();
         Assert.False(queue.HasWork);
-        Assert.Equal(takes, woken);
     }
 }

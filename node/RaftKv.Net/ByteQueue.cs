@@ -1,14 +1,14 @@
 using System.Buffers;
 
-namespace RaftKv.Bench.Wire;
+namespace RaftKv.Net;
 
 /// <summary>
 /// Bytes between a socket and a protocol: written at the end, taken at the front. Keeps its memory for reuse. Not thread-safe.
 /// </summary>
-internal sealed class ByteQueue : IBufferWriter<byte>
+public sealed class ByteQueue : IBufferWriter<byte>
 {
     private const int FirstSize = 4096;
-    private byte[] _bytes = new byte[FirstSize];
+    private byte[] _bytes = [];
     private int _start;
     private int _end;
 
@@ -18,6 +18,12 @@ internal sealed class ByteQueue : IBufferWriter<byte>
     public Span<byte> Waiting => _bytes.AsSpan(_start.._end);
 
     public void Clear() => _start = _end = 0;
+
+    /// <summary>Gives the memory back to the pool if nothing waits.</summary>
+    public void ReleaseIfEmpty()
+    {
+        if (Length == 0) Replace([]);
+    }
 
     /// <summary>Removes bytes at the front.</summary>
     public void Take(int count)
@@ -35,6 +41,7 @@ internal sealed class ByteQueue : IBufferWriter<byte>
 
     public void Add(ReadOnlySpan<byte> bytes)
     {
+        if (bytes.IsEmpty) return;
         bytes.CopyTo(GetSpan(bytes.Length));
         _end += bytes.Length;
     }
@@ -47,21 +54,27 @@ internal sealed class ByteQueue : IBufferWriter<byte>
     }
 
     /// <inheritdoc/>
-    public Span<byte> GetSpan(int sizeHint = 0) => GetMemory(sizeHint).Span;
+    public Span<byte> GetSpan(int sizeHint = 0)
+    {
+        if (_bytes.Length - _end < Math.Max(sizeHint, 1)) MakeRoom(Length + Math.Max(sizeHint, 1));
+        return _bytes.AsSpan(_end);
+    }
 
     /// <inheritdoc/>
     public Memory<byte> GetMemory(int sizeHint = 0)
     {
-        int wanted = Math.Max(sizeHint, 1);
-        if (_bytes.Length - _end < wanted) MakeRoom(wanted);
+        _ = GetSpan(sizeHint);
         return _bytes.AsMemory(_end);
     }
 
-    private void MakeRoom(int wanted)
+    private void MakeRoom(int total) =>
+        Replace(total <= _bytes.Length / 2 ? _bytes : ArrayPool<byte>.Shared.Rent(Math.Max(Math.Max(FirstSize, 2 * _bytes.Length), total)));
+
+    private void Replace(byte[] target)
     {
-        byte[] target = Length + wanted <= _bytes.Length / 2 ? _bytes : new byte[Math.Max(_bytes.Length * 2, Length + wanted)];
         int length = Length;
         Waiting.CopyTo(target);
+        if (target != _bytes && _bytes.Length > 0) ArrayPool<byte>.Shared.Return(_bytes);
         _bytes = target;
         _start = 0;
         _end = length;

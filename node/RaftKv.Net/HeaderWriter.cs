@@ -1,10 +1,10 @@
-namespace RaftKv.Bench.Wire;
+namespace RaftKv.Net;
 
 /// <summary>
 /// Encodes the header blocks that we send on one HTTP/2 connection: RFC 7541, without Huffman coding. A field that repeats from request to
 /// request is sent once, and then by its number, as every client does.
 /// </summary>
-internal sealed class HeaderWriter
+public sealed class HeaderWriter
 {
     /// <summary>Numbers of names in the fixed table.</summary>
     public const int Path = 4;

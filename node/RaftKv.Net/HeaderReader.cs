@@ -1,14 +1,14 @@
-namespace RaftKv.Bench.Wire;
+namespace RaftKv.Net;
 
 /// <summary>Receives the fields of a header block, in order. The spans are valid during the call.</summary>
-internal interface IHeaderSink
+public interface IHeaderSink
 {
     void OnField(ReadOnlySpan<byte> name, ReadOnlySpan<byte> value);
 }
 
 /// <summary>Decodes the header blocks of one direction of one HTTP/2 connection, in order: RFC 7541.</summary>
 /// <remarks>Throws <see cref="WireException"/> when a header block is malformed.</remarks>
-internal sealed class HeaderReader
+public sealed class HeaderReader
 {
     private readonly HeaderTable _table = new();
     private readonly ByteQueue _name = new();

@@ -1,7 +1,7 @@
-namespace RaftKv.Bench.Wire;
+namespace RaftKv.Net;
 
 /// <summary>Decodes strings of HTTP/2 headers: RFC 7541 §5.2 and appendix B.</summary>
-internal static class Huffman
+public static class Huffman
 {
     private const int EndOfString = 256;
     private const int MaxBits = 30;

@@ -1,9 +1,9 @@
 using System.Text;
 
-namespace RaftKv.Bench.Wire;
+namespace RaftKv.Net;
 
 /// <summary>A header field, in one array: the name, then the value.</summary>
-internal sealed class HeaderField(byte[] bytes, int nameLength)
+public sealed class HeaderField(byte[] bytes, int nameLength)
 {
     public ReadOnlySpan<byte> Name => bytes.AsSpan(0, nameLength);
 
@@ -21,7 +21,7 @@ internal sealed class HeaderField(byte[] bytes, int nameLength)
 /// The table of HTTP/2 header fields by number: RFC 7541 §2.3. First come the 61 fixed fields, then the added ones, newest first.
 /// </summary>
 /// <remarks>Owned by one decoder or encoder.</remarks>
-internal sealed class HeaderTable
+public sealed class HeaderTable
 {
     /// <summary>Both sides assume this size until one of them names another.</summary>
     public const int DefaultBytes = 4096;

@@ -1,0 +1,56 @@
+using RaftKv.Net;
+
+namespace RaftKv.Node.Sockets;
+
+/// <summary>What a <see cref="ConnectionFilter"/> sees of its connection. Only <see cref="Post"/> is for other threads.</summary>
+internal interface IFilteredConnection
+{
+    /// <summary>What is sent to the client when the turn ends.</summary>
+    ByteQueue Output { get; }
+
+    /// <summary>All that the server has written is sent, and the server goes on.</summary>
+    bool IsOutputIdle { get; }
+
+    /// <summary>Another filter takes over with the next bytes.</summary>
+    ConnectionFilter Filter { set; }
+
+    void ToServer(ReadOnlySpan<byte> bytes);
+
+    void Post(ILoopWork work);
+
+    /// <summary>An answer waits for the client. The connection is aborted unless the result is disposed of in time.</summary>
+    IDisposable AwaitClient();
+
+    /// <summary>Sends what the socket takes at once, and closes it. With a reason, the client sees a reset.</summary>
+    void Close(Exception? reason);
+}
+
+/// <summary>Stands between a socket and the server, which is Kestrel. This one passes all bytes on. On its loop's thread.</summary>
+internal class ConnectionFilter(IFilteredConnection connection)
+{
+    /// <summary>It owes the client something, so the socket stays open after the server has ended.</summary>
+    public virtual bool IsBusy => false;
+
+    /// <summary>It takes no more of the server's output for now.</summary>
+    public virtual bool IsBlocked => false;
+
+    protected IFilteredConnection Connection => connection;
+
+    /// <summary>Returns how many bytes it took. It gets the others again: at once if it took some, else when something happens.</summary>
+    public virtual int OnInput(ReadOnlySpan<byte> bytes)
+    {
+        connection.ToServer(bytes);
+        return bytes.Length;
+    }
+
+    public virtual void OnServerOutput(ReadOnlySpan<byte> bytes) => connection.Output.Add(bytes);
+
+    /// <summary>The socket has taken as much of the output as it could. The filter may add more.</summary>
+    public virtual void OnSent()
+    {
+    }
+
+    public virtual void OnClosed()
+    {
+    }
+}

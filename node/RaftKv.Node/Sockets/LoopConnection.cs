@@ -1,0 +1,266 @@
+using System.Buffers;
+using System.IO.Pipelines;
+using System.Net.Sockets;
+using System.Runtime.CompilerServices;
+using System.Runtime.InteropServices;
+using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Connections.Features;
+using RaftKv.Net;
+using RaftKv.Node.Native;
+using RaftKv.Transport;
+
+namespace RaftKv.Node.Sockets;
+
+/// <summary>An accepted socket on a <see cref="SocketLoop"/>. Kestrel sees two pipes, and a filter stands between.</summary>
+/// <remarks>
+/// Memory is bounded both ways: the socket is not read while Kestrel lags, and Kestrel's output is not taken while the client lags.
+/// Kestrel's calls come from any thread and are posted. All else runs on the loop's thread. Hot path.
+/// </remarks>
+internal sealed class LoopConnection
+    : DefaultConnectionContext, IFilteredConnection, IDuplexPipe, IConnectionSocketFeature, IMemoryPoolFeature, ILoopWork
+{
+    // Both as in Kestrel's own transport.
+    private const int MaxInputBytes = 1024 * 1024;
+    private const int MaxOutputBytes = 64 * 1024;
+
+    /// <summary>Of Kestrel's output, what one turn takes.</summary>
+    private const int PullBytes = 256 * 1024;
+    private static readonly TimeSpan s_patience = TimeSpan.FromMinutes(10);
+
+    private readonly SocketLoop _loop;
+    private readonly Pipe _toServer;
+    private readonly Pipe _fromServer = new(OptionsOf(PipeScheduler.Inline, PipeScheduler.ThreadPool, MaxOutputBytes));
+    private readonly ByteQueue _unfiltered = new();
+    private readonly CancellationTokenSource _gone = new();
+    private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly Action _touch;
+    private ValueTaskAwaiter<ReadResult> _read;
+    private ValueTaskAwaiter<FlushResult> _flush;
+    private IDisposable? _lastWait;
+    private PollEvents _polled = PollEvents.Readable;
+    private bool _isReading;
+    private bool _isFlushing;
+    private bool _hasUnflushed;
+    private bool _isServerDeaf;
+    private bool _hasServerEnded;
+    private bool _hasClientEnded;
+    private bool _isClosed;
+
+    public LoopConnection(SocketLoop loop, Socket socket, MemoryPool<byte> pool, Func<IFilteredConnection, ConnectionFilter> filter)
+    {
+        (_loop, Socket, Descriptor) = (loop, socket, (int)socket.SafeHandle.DangerousGetHandle());
+        (LocalEndPoint, RemoteEndPoint) = (socket.LocalEndPoint, socket.RemoteEndPoint);
+        ReadScheduler reads = new();
+        _toServer = new Pipe(OptionsOf(reads, PipeScheduler.Inline, MaxInputBytes));
+        _touch = () => Post(this);
+        Transport = this;
+        MemoryPool = pool;
+        ConnectionClosed = _gone.Token;
+        Filter = filter(this);
+        Features.Set(this);
+        Features.Set<IMemoryPoolFeature>(this);
+        Features.Set<IConnectionSocketFeature>(this);
+        Features.Set<IInlineReads>(reads);
+        Post(new Work(() => loop.Add(this)));
+    }
+
+    public Socket Socket { get; }
+
+    public int Descriptor { get; }
+
+    /// <summary>Kestrel needs its own kind: the default pool would give it empty buffers.</summary>
+    public MemoryPool<byte> MemoryPool { get; }
+
+    /// <summary>The loop will call <see cref="EndTurn"/>.</summary>
+    public bool IsTouched { get; set; }
+
+    public ConnectionFilter Filter { get; set; }
+
+    public ByteQueue Output { get; } = new();
+
+    public bool IsOutputIdle => Output.Length == 0 && _isReading && !_read.IsCompleted;
+
+    PipeReader IDuplexPipe.Input => _toServer.Reader;
+
+    PipeWriter IDuplexPipe.Output => _fromServer.Writer;
+
+    public override void Abort(ConnectionAbortedException abortReason) => Post(new Work(() => Close(abortReason)));
+
+    /// <summary>Waits until all answers are sent.</summary>
+    public override async ValueTask DisposeAsync()
+    {
+        await _toServer.Reader.CompleteAsync();
+        await _fromServer.Writer.CompleteAsync();
+        await _closed.Task;
+        await base.DisposeAsync();
+    }
+
+    public void Post(ILoopWork work) => _loop.Post(this, work);
+
+    public IDisposable AwaitClient() =>
+        new Timer(_ => Abort(new ConnectionAbortedException("the client takes no answers")), null, s_patience, Timeout.InfiniteTimeSpan);
+
+    public void ToServer(ReadOnlySpan<byte> bytes)
+    {
+        if (_isServerDeaf || bytes.IsEmpty) return;
+        bytes.CopyTo(_toServer.Writer.GetSpan(bytes.Length));
+        _toServer.Writer.Advance(bytes.Length);
+        _hasUnflushed = true;
+    }
+
+    public void OnReady(PollEvents events)
+    {
+        if ((events & ~PollEvents.Writable) == 0) return;
+        if ((_polled & PollEvents.Readable) == 0)
+        {
+            Close(new ConnectionResetException("the client has gone"));
+            return;
+        }
+
+        int count = SocketCalls.Receive(Descriptor, _loop.Received);
+        if (count > 0) OnReceived(_loop.Received.AsSpan(0, count));
+        else if (count == 0) EndInput(reason: null);
+        else CloseUnlessWouldBlock(count);
+    }
+
+    /// <summary>Moves on whatever can move now, and says what to wait for.</summary>
+    public void EndTurn()
+    {
+        if (_isClosed) return;
+        if (_isFlushing && _flush.IsCompleted) EndFlush();
+        if (_isReading && _read.IsCompleted) EndRead();
+        CloseUnlessWouldBlock(Send());
+        if (!_isClosed) Filter.OnSent();
+        if (_unfiltered.Length > 0) OnReceived([]);
+        if (_hasServerEnded && Output.Length == 0 && !Filter.IsBusy) Close(reason: null);
+        if (_isClosed) return;
+        if (_hasServerEnded) _lastWait ??= AwaitClient();
+        else if (!_isReading && Output.Length < MaxOutputBytes && !Filter.IsBlocked) BeginRead();
+
+        bool hasRoom = !_hasClientEnded && !_isFlushing && _unfiltered.Length < SocketLoop.ReceiveBytes;
+        PollEvents wanted = (hasRoom ? PollEvents.Readable : 0) | (Output.Length > 0 ? PollEvents.Writable : 0);
+        if (wanted != _polled) _loop.Poll.Change(Socket, _polled = wanted, Descriptor);
+    }
+
+    public void Close(Exception? reason)
+    {
+        if (_isClosed) return;
+        _isClosed = true;
+        _ = Send();
+        _loop.Remove(this);
+        if (reason is null) Socket.Dispose();
+        else Socket.Close(timeout: 0);
+        EndInput(reason ?? new ConnectionAbortedException("the connection is closed"));
+        _isReading = false;
+        _fromServer.Reader.Complete();
+        _lastWait?.Dispose();
+        _closed.SetResult();
+        Filter.OnClosed();
+    }
+
+    /// <summary>A pipe is ready. <see cref="EndTurn"/> sees to it.</summary>
+    void ILoopWork.Run()
+    {
+    }
+
+    private static PipeOptions OptionsOf(PipeScheduler reader, PipeScheduler writer, int maxBytes) =>
+        new(pool: null, reader, writer, maxBytes, maxBytes / 2, useSynchronizationContext: false);
+
+    private void OnReceived(ReadOnlySpan<byte> bytes)
+    {
+        if (_unfiltered.Length == 0)
+        {
+            _unfiltered.Add(bytes[Pass(bytes)..]);
+            return;
+        }
+
+        _unfiltered.Add(bytes);
+        _unfiltered.Take(Pass(_unfiltered.Waiting));
+        _unfiltered.ReleaseIfEmpty();
+    }
+
+    /// <summary>Returns how many bytes the filter took.</summary>
+    private int Pass(ReadOnlySpan<byte> bytes)
+    {
+        int taken = 0;
+        for (int more = 1; more > 0 && taken < bytes.Length && !_isFlushing && !_hasClientEnded; taken += more)
+        {
+            more = Filter.OnInput(bytes[taken..]);
+            if (_hasUnflushed && !_isServerDeaf) BeginFlush();
+        }
+
+        return taken;
+    }
+
+#pragma warning disable CA2012 // Each awaiter is kept until it has completed, and is asked for its result once.
+    private void BeginFlush()
+    {
+        (_hasUnflushed, _isFlushing) = (false, true);
+        _flush = _toServer.Writer.FlushAsync().GetAwaiter();
+        if (_flush.IsCompleted) EndFlush();
+        else _flush.UnsafeOnCompleted(_touch);
+    }
+
+    private void BeginRead()
+    {
+        _isReading = true;
+        _read = _fromServer.Reader.ReadAsync().GetAwaiter();
+        if (_read.IsCompleted) _touch();
+        else _read.UnsafeOnCompleted(_touch);
+    }
+#pragma warning restore CA2012
+
+    private void EndFlush()
+    {
+        _isFlushing = false;
+        _isServerDeaf |= _flush.GetResult().IsCompleted;
+    }
+
+    private void EndRead()
+    {
+        _isReading = false;
+        ReadResult read = _read.GetResult();
+        ReadOnlySequence<byte> piece = read.Buffer.Slice(0, Math.Min(read.Buffer.Length, PullBytes));
+        foreach (ReadOnlyMemory<byte> segment in piece) Filter.OnServerOutput(segment.Span);
+        _hasServerEnded = read.IsCompleted && piece.Length == read.Buffer.Length;
+        _fromServer.Reader.AdvanceTo(piece.End);
+    }
+
+    private int Send()
+    {
+        if (Output.Length == 0) return 0;
+        int count = SocketCalls.Send(Descriptor, Output.Waiting);
+        Output.Take(Math.Max(0, count));
+        Output.ReleaseIfEmpty();
+        return count;
+    }
+
+    private void CloseUnlessWouldBlock(int result)
+    {
+        if (result is >= 0 or SocketCalls.WouldBlock) return;
+        SocketException cause = new((int)(result == SocketCalls.TimedOut ? SocketError.TimedOut : SocketError.ConnectionReset));
+        Close(new ConnectionResetException(Marshal.GetPInvokeErrorMessage(-result), cause));
+    }
+
+    private void EndInput(Exception? reason)
+    {
+        if (_hasClientEnded) return;
+        (_hasClientEnded, _isServerDeaf) = (true, true);
+        _toServer.Writer.Complete(reason);
+        _ = _gone.CancelAsync();
+    }
+
+    private sealed class Work(Action action) : ILoopWork
+    {
+        public void Run() => action();
+    }
+
+    private sealed class ReadScheduler : PipeScheduler, IInlineReads
+    {
+        private volatile PipeScheduler _current = ThreadPool;
+
+        public void Begin() => _current = Inline;
+
+        public override void Schedule(Action<object?> action, object? state) => _current.Schedule(action, state);
+    }
+}

@@ -1,0 +1,69 @@
+using System.Buffers;
+using System.Net;
+using System.Net.Sockets;
+using Microsoft.AspNetCore.Connections;
+
+namespace RaftKv.Node.Sockets;
+
+/// <summary>Kestrel's transport in a node: accepts connections, and deals them out to the socket loops.</summary>
+/// <param name="socketOf">The socket that listens on an address.</param>
+internal sealed class LoopTransport(Func<EndPoint, Socket> socketOf, MemoryPool<byte> pool, ILogger<SocketLoop> logger)
+    : IConnectionListenerFactory, IDisposable
+{
+    private const int MaxLoops = 8;
+
+    /// <summary>The other half of the cores is for the pumps and the stores.</summary>
+    private readonly SocketLoop[] _loops =
+        [.. Enumerable.Range(0, Math.Clamp(Environment.ProcessorCount / 2, 1, MaxLoops)).Select(_ => new SocketLoop(logger))];
+
+    public ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default) =>
+        new(Bind(endpoint, static connection => new ConnectionFilter(connection)));
+
+    public IConnectionListener Bind(EndPoint endpoint, Func<IFilteredConnection, ConnectionFilter> filter) =>
+        new Listener(endpoint, socketOf(endpoint), _loops, pool, filter);
+
+    /// <summary>Call this when the server and the pumps have stopped.</summary>
+    public void Dispose()
+    {
+        foreach (SocketLoop loop in _loops) loop.Dispose();
+    }
+
+    private sealed class Listener(
+        EndPoint endpoint, Socket socket, SocketLoop[] loops, MemoryPool<byte> pool, Func<IFilteredConnection, ConnectionFilter> filter)
+        : IConnectionListener
+    {
+        private uint _accepted;
+
+        public EndPoint EndPoint => endpoint;
+
+        public async ValueTask<ConnectionContext?> AcceptAsync(CancellationToken cancellationToken = default)
+        {
+            while (true)
+            {
+                Socket? accepted = null;
+                try
+                {
+                    accepted = await socket.AcceptAsync(cancellationToken);
+                    accepted.NoDelay = true;
+                    return new LoopConnection(loops[_accepted++ % loops.Length], accepted, pool, filter);
+                }
+                catch (ObjectDisposedException)
+                {
+                    return null;
+                }
+                catch (SocketException)
+                {
+                    accepted?.Dispose(); // It was reset in the backlog, or the next attempt finds the port closed.
+                }
+            }
+        }
+
+        public ValueTask UnbindAsync(CancellationToken cancellationToken = default) => DisposeAsync();
+
+        public ValueTask DisposeAsync()
+        {
+            socket.Dispose();
+            return ValueTask.CompletedTask;
+        }
+    }
+}
