@@ -55,12 +55,12 @@ public readonly record struct Http2Frame(int Length, FrameType Type, byte Flags,
         to.Add(payload);
     }
 
-    /// <summary>Adds a frame that widens the connection's window.</summary>
-    public static void AddWindowUpdate(ByteQueue to, int more)
+    /// <summary>Adds a frame that widens a window; that of stream 0 is the connection's.</summary>
+    public static void AddWindowUpdate(ByteQueue to, int more, int stream = 0)
     {
         Span<byte> payload = stackalloc byte[4];
         BinaryPrimitives.WriteInt32BigEndian(payload, more);
-        Add(to, FrameType.WindowUpdate, 0, 0, payload);
+        Add(to, FrameType.WindowUpdate, 0, stream, payload);
     }
 
     /// <summary>Adds a header block in as many frames as it takes.</summary>

@@ -18,7 +18,7 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, long? 
     /// When a question that is asked now must be answered, on the host's clock. A long answer takes many questions, and each has its own
     /// time. So the answer may take as long as the client waits.
     /// </summary>
-    public long Deadline => ClientDeadline is { } named ? Math.Min(named, Door.DeadlineIn(Limits.MaxDeadlineMillis)) : Door.DeadlineIn(Limits.DefaultDeadlineMillis);
+    public long Deadline => DeadlineOf(ClientDeadline, Limits);
 
     /// <summary>
     /// Fires when the client has gone or cancelled. The call then ends at once, but a write that it began goes on. HTTP/2 counts a
@@ -32,6 +32,9 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, long? 
     public ulong? TagHash => LeaseText.ReadTag(Http.Request.Headers);
 
     private CancellationToken Stopping => Http.RequestServices.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
+
+    public static long DeadlineOf(long? clientDeadline, Limits limits) =>
+        clientDeadline is { } named ? Math.Min(named, Door.DeadlineIn(limits.MaxDeadlineMillis)) : Door.DeadlineIn(limits.DefaultDeadlineMillis);
 
     /// <summary>The metadata raftkv-fence.</summary>
     public Fence? ReadFence()

@@ -25,6 +25,7 @@ internal static class EtcdError
     public static readonly Status NotLeaderOfElection = new(StatusCode.Unknown, "election: not leader");
     public static readonly Status NoLeaderOfElection = new(StatusCode.Unknown, "election: no leader");
     public static readonly Status LeaderKeyMissing = new(StatusCode.Unknown, "\"leader\" field must be provided");
+    public static readonly Status OldLeader = Of(ErrorCode.UpgradeUnfinished, "the node that leads the shard still runs the first release");
 
     public static Status Of(EtcdRefusal refusal) => refusal switch
     {

@@ -14,19 +14,18 @@ internal sealed class KvCalls(EtcdDoor door)
 {
     public async Task RangeStreamAsync(RangeRequest request, EtcdAnswers answers, EtcdCall call)
     {
-        EtcdDoor.Check(request, EtcdTxn.RefusalOf(request));
+        KvRequest? single = SingleOf(request);
         if (!EtcdRows.IsPlain(request))
             throw new RpcException(new Status(StatusCode.Unimplemented, "a stream of a range is in the order of the keys, without filters by revision"));
-        RangeResponse last = request.RangeEnd.IsEmpty ? await GetAsync(request, call) : await StreamRowsAsync(request, answers, call);
+        RangeResponse last = single is { } get ? AnswerOfGet(request, await AskAsync(get, call)) : await StreamRowsAsync(request, answers, call);
         await answers.WriteWholeAsync(new RangeStreamResponse { RangeResponse = last }, [], call.Gone);
     }
 
     public async Task RangeAsync(RangeRequest request, EtcdAnswers answers, EtcdCall call)
     {
-        EtcdDoor.Check(request, EtcdTxn.RefusalOf(request));
-        if (request.RangeEnd.IsEmpty)
+        if (SingleOf(request) is { } get)
         {
-            await answers.WriteWholeAsync(await GetAsync(request, call), [], call.Gone);
+            await answers.WriteWholeAsync(AnswerOfGet(request, await AskAsync(get, call)), [], call.Gone);
             return;
         }
 
@@ -86,23 +85,44 @@ internal sealed class KvCalls(EtcdDoor door)
 
     public async Task<PutResponse> PutAsync(PutRequest request, EtcdCall call)
     {
-        EtcdDoor.Check(request, EtcdTxn.RefusalOf(request));
-        door.CheckKey(request.Key);
+        if (SingleOf(request) is { } put) return AnswerOfPut(await AskAsync(put, call));
         if (request is { IgnoreValue: true, Lease: not 0 }) return await AttachAsync(request, call);
-        if (request.PrevKv || request.IgnoreValue || request.IgnoreLease)
-            return (await RunAsync(new RequestOp { RequestPut = request }, call)).ResponsePut;
-        KvRequest put = new(KvOperation.Put, request.Key.Memory, request.Value.Memory) { Lease = request.Lease };
-        KvResponse written = await door.AskAsync(put, KeyHash.Of(request.Key.Span), call);
-        return new PutResponse { Header = door.HeaderOf(written, written.Revision) };
+        return (await RunAsync(new RequestOp { RequestPut = request }, call)).ResponsePut;
     }
 
-    public async Task<DeleteRangeResponse> DeleteRangeAsync(DeleteRangeRequest request, EtcdCall call)
+    public async Task<DeleteRangeResponse> DeleteRangeAsync(DeleteRangeRequest request, EtcdCall call) => SingleOf(request) is { } delete
+        ? AnswerOfDelete(await AskAsync(delete, call))
+        : (await RunAsync(new RequestOp { RequestDeleteRange = request }, call)).ResponseDeleteRange;
+
+    /// <summary>Checks the call. Returns the ordinary request that it comes to; null if it takes more.</summary>
+    public KvRequest? SingleOf(PutRequest request)
     {
         EtcdDoor.Check(request, EtcdTxn.RefusalOf(request));
-        if (request.PrevKv || !request.RangeEnd.IsEmpty) return (await RunAsync(new RequestOp { RequestDeleteRange = request }, call)).ResponseDeleteRange;
-        KvResponse deleted = await door.AskAsync(new KvRequest(KvOperation.Delete, request.Key.Memory), KeyHash.Of(request.Key.Span), call);
-        return new DeleteRangeResponse { Header = door.HeaderOf(deleted, deleted.Revision), Deleted = deleted.Existed ? 1 : 0 };
+        door.CheckKey(request.Key);
+        if (request.PrevKv || request.IgnoreValue || request.IgnoreLease) return null;
+        return new KvRequest(KvOperation.Put, request.Key.Memory, request.Value.Memory) { Lease = request.Lease };
     }
+
+    /// <inheritdoc cref="SingleOf(PutRequest)"/>
+    public static KvRequest? SingleOf(DeleteRangeRequest request)
+    {
+        EtcdDoor.Check(request, EtcdTxn.RefusalOf(request));
+        return request.PrevKv || !request.RangeEnd.IsEmpty ? null : new KvRequest(KvOperation.Delete, request.Key.Memory);
+    }
+
+    /// <inheritdoc cref="SingleOf(PutRequest)"/>
+    public static KvRequest? SingleOf(RangeRequest request)
+    {
+        EtcdDoor.Check(request, EtcdTxn.RefusalOf(request));
+        if (!request.RangeEnd.IsEmpty) return null;
+        ulong revision = (ulong)Math.Max(0, request.Revision);
+        return new KvRequest(KvOperation.Get, request.Key.Memory, Revision: revision, Consistency: RangeReader.ConsistencyOf(request));
+    }
+
+    public PutResponse AnswerOfPut(KvResponse written) => new() { Header = door.HeaderOf(written, written.Revision) };
+
+    public DeleteRangeResponse AnswerOfDelete(KvResponse deleted) =>
+        new() { Header = door.HeaderOf(deleted, deleted.Revision), Deleted = deleted.Existed ? 1 : 0 };
 
     public async Task<TxnResponse> TxnAsync(TxnRequest request, EtcdCall call)
     {
@@ -143,11 +163,11 @@ internal sealed class KvCalls(EtcdDoor door)
         return result;
     }
 
-    private async Task<RangeResponse> GetAsync(RangeRequest request, EtcdCall call)
+    private ValueTask<KvResponse> AskAsync(KvRequest single, EtcdCall call) => door.AskAsync(single, KeyHash.Of(single.Key.Span), call);
+
+    public RangeResponse AnswerOfGet(RangeRequest request, KvResponse found)
     {
-        KvRequest get = new(KvOperation.Get, request.Key.Memory, Revision: (ulong)Math.Max(0, request.Revision), Consistency: RangeReader.ConsistencyOf(request));
-        KvResponse found = await door.AskAsync(get, KeyHash.Of(request.Key.Span), call);
-        if (found.ShardRevision is not { } revision) throw new RpcException(EtcdError.Of(ErrorCode.UpgradeUnfinished, "the node that leads the shard still runs the first release"));
+        if (found.ShardRevision is not { } revision) throw new RpcException(EtcdError.OldLeader);
         List<KeyValue> rows = [];
         if (found.Existed && !request.CountOnly && EtcdRows.Passes(request, found.Created, found.Revision))
             rows.Add(EtcdRows.Row(request.Key, UnsafeByteOperations.UnsafeWrap(found.Value), found.Created, found.Revision, found.Version, found.Lease));

@@ -1,6 +1,4 @@
-using System.Buffers;
 using System.Globalization;
-using System.IO.Pipelines;
 using System.Text;
 using System.Text.Json;
 using System.Text.Json.Serialization.Metadata;
@@ -15,46 +13,35 @@ namespace RaftKv.Node.Http;
 /// <summary>Writes answers: the headers with the position, JSON documents, and problems.</summary>
 internal static class ApiResponse
 {
-    private const string JsonType = "application/json";
+    public const string JsonType = "application/json";
     private const string ProblemType = "application/problem+json";
-    private static readonly JsonEncodedText s_key = JsonEncodedText.Encode("key");
-    private static readonly JsonEncodedText s_keyBase64 = JsonEncodedText.Encode("keyBase64");
-    private static readonly JsonEncodedText s_revision = JsonEncodedText.Encode("revision");
-    private static readonly JsonEncodedText s_created = JsonEncodedText.Encode("created");
-    private static readonly JsonEncodedText s_version = JsonEncodedText.Encode("version");
-    [ThreadStatic]
-    private static ArrayBufferWriter<byte>? t_buffer;
-    [ThreadStatic]
-    private static Utf8JsonWriter? t_json;
 
     /// <summary>
     /// Says which node served the request, and at which position of which shard. If no shard served it, the headers name the shard that
     /// <paramref name="map"/> gives for the hash.
     /// </summary>
-    public static void SetPosition(HttpContext http, KvResponse response, string ownName, LiveMap map, ulong hash)
+    public static void SetPosition(IAnswerHeaders headers, KvResponse response, string ownName, LiveMap map, ulong hash)
     {
-        IHeaderDictionary headers = http.Response.Headers;
-        headers["RaftKv-Node"] = response.Node.Length > 0 ? response.Node : ownName;
+        headers.Set("RaftKv-Node", response.Node.Length > 0 ? response.Node : ownName);
         if (response.Index.Value == 0)
         {
-            SetShard(http, map.Current.ByHash(hash));
-            if (response.Term.Value != 0) headers["RaftKv-Term"] = Text(response.Term.Value);
+            SetShard(headers, map.Current.ByHash(hash));
+            if (response.Term.Value != 0) headers.Set("RaftKv-Term", response.Term.Value);
             return;
         }
 
-        headers["RaftKv-Shard"] = Text(response.Group.Value);
-        headers["RaftKv-Epoch"] = response.Epoch.ToString();
-        headers["RaftKv-Term"] = Text(response.Term.Value);
-        headers["RaftKv-Index"] = Text(response.Index.Value);
-        headers["RaftKv-Revision"] = Text(response.Revision);
+        headers.Set("RaftKv-Shard", response.Group.Value);
+        headers.Set("RaftKv-Epoch", response.Epoch.ToString());
+        headers.Set("RaftKv-Term", response.Term.Value);
+        headers.Set("RaftKv-Index", response.Index.Value);
+        headers.Set("RaftKv-Revision", response.Revision);
     }
 
     /// <summary>Names the shard that a request is for, when no shard has served it.</summary>
-    public static void SetShard(HttpContext http, ShardDescription shard)
+    public static void SetShard(IAnswerHeaders headers, ShardDescription shard)
     {
-        IHeaderDictionary headers = http.Response.Headers;
-        headers["RaftKv-Shard"] = Text(shard.Id);
-        headers["RaftKv-Epoch"] = shard.Epoch.ToString();
+        headers.Set("RaftKv-Shard", shard.Id);
+        headers.Set("RaftKv-Epoch", shard.Epoch.ToString());
     }
 
     public static string ETagOf(ulong revision) => string.Create(CultureInfo.InvariantCulture, $"\"{revision}\"");
@@ -71,16 +58,26 @@ internal static class ApiResponse
         return WriteProblemAsync(http, problem.Error, problem.Message, problem.Limit, problem.Actual, problem.Operation);
     }
 
-    public static async Task WriteProblemAsync(
-        HttpContext http, ErrorCode error, string detail, long? limit = null, long? actual = null, ulong? operation = null)
+    public static Task WriteProblemAsync(
+        HttpContext http, ErrorCode error, string detail, long? limit = null, long? actual = null, ulong? operation = null) =>
+        WriteAsync(http, Problem(new KestrelHeaders(http), error, detail, limit, actual, operation));
+
+    public static Answer Problem(
+        IAnswerHeaders headers, ErrorCode error, string detail, long? limit = null, long? actual = null, ulong? operation = null)
     {
-        http.Response.StatusCode = error.HttpStatus;
         RequestTelemetry.OnProblem(error);
         // A 503 has none: a shard without a leader mostly gets one within milliseconds, and clients would wait for a whole second.
-        if (error.HttpStatus is StatusCodes.Status429TooManyRequests or StatusCodes.Status507InsufficientStorage) http.Response.Headers.RetryAfter = "1";
+        if (error.HttpStatus is StatusCodes.Status429TooManyRequests or StatusCodes.Status507InsufficientStorage) headers.Set("Retry-After", 1);
         ProblemJson problem = new(
             error.Title, error.HttpStatus, detail, error.Code, error.OutcomeText, error.Retryable, limit, actual, operation);
-        await WriteBytesAsync(http, JsonSerializer.SerializeToUtf8Bytes(problem, ApiJson.Readable.ProblemJson), ProblemType);
+        return new Answer(error.HttpStatus, ProblemType, JsonSerializer.SerializeToUtf8Bytes(problem, ApiJson.Readable.ProblemJson));
+    }
+
+    /// <summary>Kestrel has copied the body when this returns.</summary>
+    public static Task WriteAsync(HttpContext http, in Answer answer)
+    {
+        http.Response.StatusCode = answer.Status;
+        return answer.ContentType is null ? Task.CompletedTask : WriteBytesAsync(http, answer.Body, answer.ContentType);
     }
 
     public static async Task WriteBytesAsync(HttpContext http, ReadOnlyMemory<byte> body, string contentType)
@@ -89,30 +86,6 @@ internal static class ApiResponse
         http.Response.ContentLength = body.Length;
         if (http.Request.Method == HttpMethods.Head) return; // Kestrel too compares case-sensitively.
         await http.Response.BodyWriter.WriteAsync(body, http.RequestAborted);
-    }
-
-    /// <summary>
-    /// Writes the answer to a put. This is the hot path, so it allocates nothing. If the key is not UTF-8 its member is <c>keyBase64</c>:
-    /// <code>{"key":"greeting","revision":7,"created":3,"version":2}</code>
-    /// </summary>
-    public static ValueTask<FlushResult> WritePutAsync(HttpContext http, ReadOnlySpan<byte> key, ulong revision, ulong created, ulong version)
-    {
-        t_buffer ??= new ArrayBufferWriter<byte>();
-        t_json ??= new Utf8JsonWriter(t_buffer, new JsonWriterOptions { Encoder = ApiJson.Readable.Options.Encoder });
-        t_buffer.ResetWrittenCount();
-        t_json.Reset(t_buffer);
-        t_json.WriteStartObject();
-        if (Utf8.IsValid(key)) t_json.WriteString(s_key, key);
-        else t_json.WriteBase64String(s_keyBase64, key);
-        t_json.WriteNumber(s_revision, revision);
-        t_json.WriteNumber(s_created, created);
-        t_json.WriteNumber(s_version, version);
-        t_json.WriteEndObject();
-        t_json.Flush();
-        http.Response.ContentType = JsonType;
-        http.Response.ContentLength = t_buffer.WrittenCount;
-        http.Response.BodyWriter.Write(t_buffer.WrittenSpan);
-        return http.Response.BodyWriter.FlushAsync(http.RequestAborted);
     }
 
     /// <summary>

@@ -10,7 +10,7 @@ namespace RaftKv.Node.Http;
 /// <summary>Brings a request to the STEP thread, and its answer back.</summary>
 internal sealed class Door(string nodeName, Limits limits, GroupWorker worker, NodeMetrics metrics)
 {
-    private readonly AnswerRoom _room = new(limits.MaxUntakenAnswerBytes);
+    public AnswerRoom Room { get; } = new(limits.MaxUntakenAnswerBytes);
 
     public string NodeName => nodeName;
 
@@ -24,7 +24,7 @@ internal sealed class Door(string nodeName, Limits limits, GroupWorker worker, N
     /// disposes of the call when the answer is written. Until then the values of the answer count, and when there are too many of them
     /// further reads are refused.
     /// </summary>
-    public PendingCall Begin(byte[] request, KvOperation operation, ulong hash, long deadline) => Post(new PendingCall(request, operation, hash, deadline, _room));
+    public PendingCall Begin(byte[] request, KvOperation operation, ulong hash, long deadline) => Post(new PendingCall(request, operation, hash, deadline, Room));
 
     /// <summary>
     /// The same for an answer without values, or with values that have another bound: there may be only so many lists at once.
@@ -44,7 +44,7 @@ internal sealed class Door(string nodeName, Limits limits, GroupWorker worker, N
     public long DeadlineOf(HttpContext http) => DeadlineIn(KvParameters.ReadTimeoutMillis(http.Request.Headers, limits));
 
     /// <summary>Measures a write whose answer has been written.</summary>
-    public void OnAnswered(PendingCall call, KvResponse written)
+    public void OnAnswered(DoorCall call, KvResponse written)
     {
         if (written.Index.Value == 0) return; // It was not applied, or nobody knows.
         long now = BootClock.NowMicros;
@@ -52,7 +52,8 @@ internal sealed class Door(string nodeName, Limits limits, GroupWorker worker, N
         if (written.Node == nodeName) metrics.Replied(now - call.CompletedAt);
     }
 
-    private PendingCall Post(PendingCall call)
+    public T Post<T>(T call)
+        where T : DoorCall
     {
         if (!worker.TryPost(call, call.Request.Length)) call.Refuse(KvResponse.Fail(ErrorCode.Overloaded, "this node has too much waiting", nodeName));
         return call;

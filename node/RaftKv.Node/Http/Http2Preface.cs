@@ -6,6 +6,8 @@ namespace RaftKv.Node.Http;
 /// <summary>Every HTTP/2 connection begins with these 24 bytes (RFC 9113 §3.4), and no HTTP/1.1 request does.</summary>
 internal static class Http2Preface
 {
+    public const int Length = 24;
+
     private static ReadOnlySpan<byte> Bytes => "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"u8;
 
     /// <summary>
@@ -24,12 +26,13 @@ internal static class Http2Preface
     }
 
     /// <summary>Null if there are too few bytes to decide.</summary>
+    public static bool? Begins(ReadOnlySpan<byte> bytes) => bytes.StartsWith(Bytes) ? true : Bytes.StartsWith(bytes) ? null : false;
+
     private static bool? Decide(in ReadOnlySequence<byte> buffer, bool isEnd)
     {
-        Span<byte> begin = stackalloc byte[24];
+        Span<byte> begin = stackalloc byte[Length];
         int length = (int)Math.Min(begin.Length, buffer.Length);
         buffer.Slice(0, length).CopyTo(begin);
-        if (!begin[..length].SequenceEqual(Bytes[..length])) return false;
-        return length == begin.Length ? true : isEnd ? false : null;
+        return Begins(begin[..length]) ?? (isEnd ? false : null);
     }
 }

@@ -29,7 +29,7 @@ internal sealed partial class HttpApi(
     /// No cache may answer in the node's place. It would serve a value as linearizable after another client has replaced it. A client that
     /// wants to save a transfer sends If-None-Match.
     /// </summary>
-    private const string NoStore = "no-store";
+    public const string NoStore = "no-store";
 
     private static readonly TimeSpan LongestDrain = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan Quiet = TimeSpan.FromMilliseconds(100);
@@ -38,6 +38,9 @@ internal sealed partial class HttpApi(
     private volatile bool _isDraining;
     private volatile bool _isStopping;
     private long _drained;
+
+    /// <summary>Every request must come here: to be closed after its answer, to get a span, or to be logged.</summary>
+    public bool WantsAll => _isDraining || telemetry.IsDetailed;
 
     /// <summary>
     /// This node is stopping. It goes on serving for a moment and closes each connection with its next answer. So clients move to other

@@ -17,13 +17,13 @@ internal sealed class TransferEndpoint(Door door, BodyReader bodies, LiveMap map
     public async Task HandleAsync(HttpContext http, string id)
     {
         ShardDescription shard = ShardOf(id);
-        ApiResponse.SetShard(http, shard);
+        ApiResponse.SetShard(new KestrelHeaders(http), shard);
         long deadline = door.DeadlineOf(http);
         ReadOnlyMemory<byte> body = await bodies.ReadDocumentAsync(http.Request, deadline);
         string? to = body.IsEmpty ? null : RequestJson.Parse(body.Span, RequestJson.Default.TransferRequestJson).To;
 
         KvResponse answer = await door.CallAsync(KvRequest.TransferTo(to is null ? default : NodeOf(to)).Encode(), KvOperation.Transfer, shard.Range.Start, deadline);
-        ApiResponse.SetPosition(http, answer, door.NodeName, map, shard.Range.Start);
+        ApiResponse.SetPosition(new KestrelHeaders(http), answer, door.NodeName, map, shard.Range.Start);
         if (answer.Error is { } error) await ApiResponse.WriteProblemAsync(http, error, answer.Detail, answer.Exceeded?.Limit, answer.Exceeded?.Actual);
         else await ApiResponse.WriteJsonAsync(http, new TransferJson(shard.Id, NameOf(answer.LeaderHint), answer.Term.Value), ApiJson.Readable.TransferJson);
     }

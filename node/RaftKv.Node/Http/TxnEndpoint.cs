@@ -67,7 +67,7 @@ internal sealed class TxnEndpoint(Door door, BodyReader bodies, LiveMap map)
 
     private async Task AnswerAsync(HttpContext http, KvTxn txn, KvResponse answer, ulong hash)
     {
-        ApiResponse.SetPosition(http, answer, door.NodeName, map, hash);
+        ApiResponse.SetPosition(new KestrelHeaders(http), answer, door.NodeName, map, hash);
         if (answer.IsReplay) http.Response.Headers["Idempotency-Replayed"] = "true";
         if (answer.Error is { } error)
         {

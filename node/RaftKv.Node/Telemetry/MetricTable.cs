@@ -17,6 +17,9 @@ internal static class MetricTable
     public static readonly MetricName Requests = Seconds(
         "raftkv.server.request.duration", "Requests, from their head until their answer is written",
         "Many 429: the node has too much to do. 503 and 504: shards have no leader, or writes take too long; see /readyz and the stages below. 499 counts clients that went away.", Call, Status);
+    public static readonly MetricName DirectRequests = Counter(
+        "raftkv.server.requests.direct", "{request}", "Requests on one key that took the short way, past the web framework",
+        "Few of all such requests: let clients keep their connections. Traces and the log level debug close the short way.");
     public static readonly MetricName Connections = Gauge("raftkv.server.connections", "{connection}", "Open connections of clients", "Near `--max-connections`: let clients keep and share connections, or raise the limit.");
     public static readonly MetricName ConnectionsRefused = Counter("raftkv.server.connections.refused", "{connection}", "Connections of clients that were closed at once because there were too many", "Any growth: as above.");
     public static readonly MetricName Watchers = Gauge("raftkv.watchers", "{watcher}", "Open watches; a contender that waits for a lock has two", "Steady growth: a client does not cancel its watches.");
@@ -83,7 +86,7 @@ internal static class MetricTable
 
     public static IReadOnlyList<MetricSection> Sections { get; } =
     [
-        new("Requests", [Requests, Connections, ConnectionsRefused, Watchers, WatchHistoryReads]),
+        new("Requests", [Requests, DirectRequests, Connections, ConnectionsRefused, Watchers, WatchHistoryReads]),
         new("Writes, stage by stage", [Write, Persist, Commit, Apply, Reply]),
         new("The raft log", [SyncTime, Syncs, LogWritten, LogSize, LogBudget]),
         new("Stores and disk", [StoreSize, StoreLive, StoreMemory, DiskFree, DiskFloor, DiskFull, DiskStalled, ReplicasStopped]),

@@ -34,6 +34,7 @@ internal sealed class NodeMetrics : IDisposable
     private readonly Histogram<double> _syncs;
     private readonly Counter<long> _leaderChanges;
     private readonly Counter<long> _roleChanges;
+    private long _direct;
 
     public NodeMetrics()
     {
@@ -66,6 +67,7 @@ internal sealed class NodeMetrics : IDisposable
         Gauge(MetricTable.DiskFull, () => space.Latest.TakesPuts ? 0 : 1);
         Gauge(MetricTable.DiskStalled, () => pumps.IsDiskStalled ? 1 : 0);
         Gauge(MetricTable.ReplicasStopped, () => pumps.StoppedReplicas);
+        Counter(MetricTable.DirectRequests, () => Interlocked.Read(ref _direct));
         Gauge(MetricTable.Connections, () => gate.Open);
         Counter(MetricTable.ConnectionsRefused, () => gate.Refused);
 
@@ -92,6 +94,8 @@ internal sealed class NodeMetrics : IDisposable
 
     /// <param name="status">499 when the client went away before the answer.</param>
     public void Requested(Call call, int status, TimeSpan elapsed) => _requests.Record(elapsed.TotalSeconds, CallTags.Of(call, status));
+
+    public void ServedDirectly() => Interlocked.Increment(ref _direct);
 
     public void Persisted(long micros) => _persist.Record(micros / 1e6);
 

@@ -24,10 +24,13 @@ internal sealed partial class RequestTelemetry(NodeMetrics metrics, ILogger<Requ
     /// OpenTelemetry's value for a method that is none of the standard ones: clients must not be able to make new values.
     /// </summary>
     private const string OtherMethod = "_OTHER";
-    private const int ClientGone = StatusCodes.Status499ClientClosedRequest;
+    public const int ClientGone = StatusCodes.Status499ClientClosedRequest;
 
     private static readonly ActivitySource s_source = new(SourceName);
     private static readonly (string Header, string Tag)[] s_position = [("RaftKv-Shard", "raftkv.shard"), ("RaftKv-Term", "raftkv.term"), ("RaftKv-Index", "raftkv.index")];
+
+    /// <summary>Each request gets a span or a line in the log.</summary>
+    public bool IsDetailed => s_source.HasListeners() || logger.IsEnabled(LogLevel.Debug);
 
     /// <summary>A request has begun. Its span, if there is one, is the current one until <see cref="End"/>.</summary>
     /// <param name="route">Null when no call has this path.</param>

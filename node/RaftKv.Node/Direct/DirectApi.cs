@@ -1,0 +1,168 @@
+using System.Buffers.Binary;
+using Google.Protobuf;
+using Grpc.Core;
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+using RaftKv.Kv;
+using RaftKv.Node.Etcd;
+using RaftKv.Node.Http;
+using RaftKv.Node.Native;
+using RaftKv.Node.Telemetry;
+
+namespace RaftKv.Node.Direct;
+
+/// <summary>
+/// The requests that a socket loop serves itself: put, get and delete of one key, over HTTP and gRPC. It reads and answers them with the
+/// code of the endpoints. It refuses nothing: a request with a fault is left to Kestrel, whose endpoint then words the error.
+/// </summary>
+/// <remarks>Any loop's thread. Hot path.</remarks>
+/// <param name="isOpen">False while every request must pass <see cref="HttpApi"/>.</param>
+internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, NodeMetrics metrics, Func<bool> isOpen)
+{
+    /// <summary>Before each message of gRPC: whether it is compressed (u8), and its length (u32 BE).</summary>
+    public const int GrpcPrefixBytes = 5;
+
+    public bool TryPrepare(RequestHead head, out DirectRequest request)
+    {
+        request = default;
+        if (!head.IsPlain || !isOpen()) return false;
+        try
+        {
+            return head.IsGrpc ? TryPrepareGrpc(head, out request) : TryPrepareHttp(head, out request);
+        }
+        catch (ApiException)
+        {
+            return false;
+        }
+    }
+
+    /// <summary>Null if the body is a matter for Kestrel. Nothing has happened then.</summary>
+    public DirectCall? TryBegin(DirectFilter owner, in DirectRequest asked, ReadOnlySpan<byte> body)
+    {
+        if (asked.ContentLength is { } length && length != body.Length) return null;
+        if (asked.Call == Call.EtcdKv) return TryBeginGrpc(owner, asked, body);
+        if (asked.Call != Call.Put) return body.IsEmpty ? Begin(owner, asked, asked.Request.Key, asked.Request.Encode()) : null;
+        if (body.Length > door.Limits.MaxValueBytes) return null;
+        byte[] encoded = asked.Request.EncodeFor(body.Length, out Memory<byte> value);
+        body.CopyTo(value.Span);
+        return Begin(owner, asked, asked.Request.Key, encoded);
+    }
+
+    public Answer AnswerHttp(IAnswerHeaders headers, DirectCall call, KvResponse response)
+    {
+        headers.Set("Cache-Control", HttpApi.NoStore);
+        Answer answer = call.IsWrite
+            ? answers.OfWrite(headers, call.Operation, call.Key.Span, call.Hash, response)
+            : answers.OfRead(headers, call, response, conditions: default);
+        headers.Set("Content-Type", answer.ContentType!);
+        headers.Set("Content-Length", (ulong)answer.Body.Length);
+        Measure(call, response, answer.Status);
+        return answer;
+    }
+
+    /// <summary>Null for an error, which stands in the headers then.</summary>
+    public IMessage? AnswerGrpc(IAnswerHeaders headers, DirectCall call, KvResponse response)
+    {
+        headers.Set("Cache-Control", HttpApi.NoStore);
+        headers.Set("RaftKv-Node", door.NodeName);
+        headers.Set("Content-Type", "application/grpc");
+        Status status = StatusOf(call, response);
+        Measure(call, response, JsonGateway.HttpStatusOf(status.StatusCode));
+        if (status.StatusCode == StatusCode.OK)
+        {
+            return call.Message is RangeRequest range ? etcd.AnswerOfGet(range, response)
+                : call.Operation == KvOperation.Put ? etcd.AnswerOfPut(response) : etcd.AnswerOfDelete(response);
+        }
+
+        headers.Set("grpc-status", (ulong)status.StatusCode);
+        headers.Set("grpc-message", Uri.EscapeDataString(status.Detail));
+        return null;
+    }
+
+    /// <summary>Ends a call whose client has gone.</summary>
+    public void Drop(DirectCall call, KvResponse response)
+    {
+        Measure(call, response, RequestTelemetry.ClientGone);
+        call.Dispose();
+    }
+
+    private static Status StatusOf(DirectCall call, KvResponse response)
+    {
+        if (response.Error is not { } error) return call.IsWrite || response.ShardRevision is not null ? Status.DefaultSuccess : EtcdError.OldLeader;
+        bool isLate = call.IsClientDeadline && call.CompletedAt >= call.DeadlineMicros;
+        return isLate ? new Status(StatusCode.DeadlineExceeded, "Deadline Exceeded") : EtcdError.Of(error, response.Detail);
+    }
+
+    private bool TryPrepareHttp(RequestHead head, out DirectRequest prepared)
+    {
+        prepared = default;
+        RequestTarget target = RequestTarget.Parse(head.Target);
+        Call call = Route.Find(target.Path)?.CallOf(head.Method, target) ?? Call.None;
+        if (call is not (Call.Put or Call.Get or Call.Delete)) return false;
+        KvOperation operation = call == Call.Put ? KvOperation.Put : call == Call.Get ? KvOperation.Get : KvOperation.Delete;
+        byte[] key = KvParameters.ReadKey(target, operation, door.Limits);
+        KvRequest request = KvParameters.ReadRequest(key, target, head.Parameters, operation, door.Limits);
+        if (head.Parameters.Count > 0 && Preconditions.Read(head.Parameters) != default)
+        {
+            if (call == Call.Get || WriteCondition.Read(head.Parameters) is not { IsTxn: false } condition) return false;
+            request = condition.ApplyTo(request);
+        }
+
+        long deadline = Door.DeadlineIn(KvParameters.ReadTimeoutMillis(head.Parameters, door.Limits));
+        prepared = new DirectRequest(call, request, deadline, head.ContentLength);
+        return true;
+    }
+
+    private bool TryPrepareGrpc(RequestHead head, out DirectRequest prepared)
+    {
+        KvOperation? operation = head.Target switch
+        {
+            "/etcdserverpb.KV/Put" => KvOperation.Put,
+            "/etcdserverpb.KV/Range" => KvOperation.Get,
+            "/etcdserverpb.KV/DeleteRange" => KvOperation.Delete,
+            _ => null,
+        };
+        long? named = BootClock.NowMicros + head.GrpcTimeoutMicros;
+        long deadline = EtcdCall.DeadlineOf(named, door.Limits);
+        prepared = new(Call.EtcdKv, new KvRequest(operation ?? default, default), deadline, head.ContentLength) { IsClientDeadline = deadline == named };
+        return operation is not null && head.Method == "POST" && head.Parameters.Count == 0;
+    }
+
+    private DirectCall? TryBeginGrpc(DirectFilter owner, in DirectRequest asked, ReadOnlySpan<byte> body)
+    {
+        if (body.Length < GrpcPrefixBytes || body[0] != 0) return null;
+        ReadOnlySpan<byte> message = body[GrpcPrefixBytes..];
+        if (BinaryPrimitives.ReadInt32BigEndian(body[1..]) != message.Length) return null;
+        try
+        {
+            RangeRequest? range = null;
+            KvRequest? single = asked.Request.Operation switch
+            {
+                KvOperation.Put => etcd.SingleOf(PutRequest.Parser.ParseFrom(message)),
+                KvOperation.Get => KvCalls.SingleOf(range = RangeRequest.Parser.ParseFrom(message)),
+                _ => KvCalls.SingleOf(DeleteRangeRequest.Parser.ParseFrom(message)),
+            };
+            return single is { } request ? Begin(owner, asked, request.Key, request.Encode(), range) : null;
+        }
+        catch (Exception fault) when (fault is RpcException or InvalidProtocolBufferException)
+        {
+            return null;
+        }
+    }
+
+    private DirectCall Begin(DirectFilter owner, in DirectRequest asked, ReadOnlyMemory<byte> key, byte[] encoded, IMessage? message = null) =>
+        door.Post(new DirectCall(owner, encoded, asked.Request.Operation, KeyHash.Of(key.Span), asked.Deadline, door.Room)
+        {
+            Call = asked.Call,
+            Key = key,
+            Message = message,
+            IsClientDeadline = asked.IsClientDeadline,
+        });
+
+    private void Measure(DirectCall call, KvResponse response, int status)
+    {
+        metrics.ServedDirectly();
+        metrics.Requested(call.Call, status, new TimeSpan((BootClock.NowMicros - call.StartedAt) * TimeSpan.TicksPerMicrosecond));
+        if (call.IsWrite) door.OnAnswered(call, response);
+    }
+}

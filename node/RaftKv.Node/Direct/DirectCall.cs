@@ -1,0 +1,51 @@
+using Google.Protobuf;
+using RaftKv.Kv;
+using RaftKv.Node.Http;
+using RaftKv.Node.Sockets;
+
+namespace RaftKv.Node.Direct;
+
+/// <summary>A request on one key that is served without Kestrel, as far as its head tells.</summary>
+/// <param name="Request">Without a value. Of a gRPC call only the operation is known yet.</param>
+internal readonly record struct DirectRequest(Call Call, KvRequest Request, long Deadline, int? ContentLength)
+{
+    /// <summary>The deadline is the one that a gRPC client has named.</summary>
+    public bool IsClientDeadline { get; init; }
+}
+
+/// <summary>A call that its connection's loop answers.</summary>
+internal sealed class DirectCall(DirectFilter owner, byte[] request, KvOperation operation, ulong hash, long deadlineMicros, AnswerRoom room)
+    : DoorCall(request, operation, hash, deadlineMicros, room), ILoopWork
+{
+    private KvResponse? _response;
+
+    public required Call Call { get; init; }
+
+    public required ReadOnlyMemory<byte> Key { get; init; }
+
+    /// <inheritdoc cref="DirectRequest.IsClientDeadline"/>
+    public bool IsClientDeadline { get; init; }
+
+    /// <summary>The request of a gRPC call that reads.</summary>
+    public IMessage? Message { get; init; }
+
+    /// <summary>Of HTTP/2.</summary>
+    public int Stream { get; set; }
+
+    /// <summary>How far the stream's window is wider than the initial one.</summary>
+    public long Credit { get; set; }
+
+    /// <summary>The front holds a call until its next tick. The values of the answer must not live that long.</summary>
+    public void Run()
+    {
+        KvResponse response = _response!;
+        _response = null;
+        owner.OnCompleted(this, response);
+    }
+
+    protected override void Deliver(KvResponse response)
+    {
+        _response = response;
+        owner.Post(this);
+    }
+}

@@ -1,0 +1,39 @@
+using RaftKv.Kv;
+using RaftKv.Node.Http;
+using RaftKv.Node.Sockets;
+
+namespace RaftKv.Node.Direct;
+
+/// <summary>Takes the requests of <see cref="DirectApi"/> out of a client's connection. Kestrel gets the others.</summary>
+internal abstract class DirectFilter(IFilteredConnection connection) : ConnectionFilter(connection)
+{
+    private const int ServerTurnMillis = 10_000;
+    private long _serverTurnAt;
+
+    /// <summary>
+    /// Kestrel gets a connection's first request, and one every ten seconds. So its own timers tell an idle connection from a busy one.
+    /// </summary>
+    protected bool IsServersTurn => Environment.TickCount64 >= _serverTurnAt;
+
+    /// <summary>The filter for a new connection.</summary>
+    public static ConnectionFilter Of(IFilteredConnection connection, DirectApi api) => new Undecided(connection, api);
+
+    /// <summary>From any thread.</summary>
+    public void Post(DirectCall call) => Connection.Post(call);
+
+    /// <summary>Answers the call, and disposes of it when its answer takes no more room.</summary>
+    public abstract void OnCompleted(DirectCall call, KvResponse response);
+
+    protected void OnRequestToServer() => _serverTurnAt = Environment.TickCount64 + ServerTurnMillis;
+
+    private sealed class Undecided(IFilteredConnection connection, DirectApi api) : ConnectionFilter(connection)
+    {
+        public override int OnInput(ReadOnlySpan<byte> bytes)
+        {
+            if (Http2Preface.Begins(bytes) is not { } isHttp2) return 0;
+            DirectFilter filter = isHttp2 ? new Http2Filter(Connection, api) : new Http1Filter(Connection, api);
+            Connection.Filter = filter;
+            return isHttp2 ? base.OnInput(bytes[..Http2Preface.Length]) : filter.OnInput(bytes);
+        }
+    }
+}

@@ -1,0 +1,81 @@
+using System.Globalization;
+using System.Text;
+using RaftKv.Net;
+using RaftKv.Node.Http;
+
+namespace RaftKv.Node.Direct;
+
+/// <summary>Encodes the headers of a direct answer. For HTTP/2 it uses no table, because the connection's table is Kestrel's.</summary>
+internal sealed class HeaderBlock : IAnswerHeaders
+{
+    /// <summary>The longest string whose length is one byte in HTTP/2. All names are shorter.</summary>
+    private const int MaxShortBytes = 126;
+
+    [ThreadStatic]
+    private static HeaderBlock? t_shared;
+    private readonly ByteQueue _bytes = new();
+    private bool _isHttp2;
+    private (long Second, string Text) _date;
+
+    public Span<byte> Bytes => _bytes.Waiting;
+
+    /// <summary>A block with the date, and for HTTP/2 with status 200. It is valid until this thread begins another.</summary>
+    public static HeaderBlock Begin(bool isHttp2)
+    {
+        HeaderBlock block = t_shared ??= new HeaderBlock();
+        block._isHttp2 = isHttp2;
+        block._bytes.Clear();
+        if (isHttp2) block._bytes.Add("\u0008\u0003200"u8); // Name 8 of the fixed table, and a value of 3 bytes.
+        DateTime now = DateTime.UtcNow;
+        long second = now.Ticks / TimeSpan.TicksPerSecond;
+        if (second != block._date.Second) block._date = (second, now.ToString("R", CultureInfo.InvariantCulture));
+        block.Set("Date", block._date.Text);
+        return block;
+    }
+
+    /// <summary>For HTTP/2.</summary>
+    public void SetStatus(int status) => status.TryFormat(Bytes[2..5], out _, default, CultureInfo.InvariantCulture);
+
+    public void Set(string name, string value)
+    {
+        if (_isHttp2 && value.Length > MaxShortBytes)
+        {
+            HeaderWriter.AddOnce(_bytes, Encoding.ASCII.GetBytes(name.ToLowerInvariant()), Encoding.ASCII.GetBytes(value));
+            return;
+        }
+
+        Span<byte> field = BeginField(name, value.Length, out int at);
+        Ascii.FromUtf16(value, field[at..], out int length);
+        EndField(field, at, length);
+    }
+
+    public void Set(string name, ulong number)
+    {
+        Span<byte> field = BeginField(name, maxValueBytes: 20, out int at);
+        number.TryFormat(field[at..], out int length, default, CultureInfo.InvariantCulture);
+        EndField(field, at, length);
+    }
+
+    private Span<byte> BeginField(string name, int maxValueBytes, out int valueAt)
+    {
+        Span<byte> field = _bytes.GetSpan(name.Length + maxValueBytes + 4);
+        if (_isHttp2)
+        {
+            (field[0], field[1], valueAt) = (0, (byte)name.Length, name.Length + 3);
+            Ascii.ToLower(name, field[2..], out _);
+            return field;
+        }
+
+        Ascii.FromUtf16(name, field, out _);
+        ": "u8.CopyTo(field[name.Length..]);
+        valueAt = name.Length + 2;
+        return field;
+    }
+
+    private void EndField(Span<byte> field, int valueAt, int length)
+    {
+        if (_isHttp2) field[valueAt - 1] = (byte)length;
+        else "\r\n"u8.CopyTo(field[(valueAt + length)..]);
+        _bytes.Advance(valueAt + length + (_isHttp2 ? 0 : 2));
+    }
+}

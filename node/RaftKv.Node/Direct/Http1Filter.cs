@@ -1,0 +1,103 @@
+using System.Text;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.WebUtilities;
+using RaftKv.Kv;
+using RaftKv.Net;
+using RaftKv.Node.Http;
+using RaftKv.Node.Sockets;
+
+namespace RaftKv.Node.Direct;
+
+/// <summary>
+/// Shares an HTTP/1.1 connection with Kestrel. Answers keep their order: a request is taken only when all earlier answers are sent, and
+/// nothing behind it is looked at until its own is. It never waits for the rest of a request, so slow clients meet Kestrel's limits.
+/// </summary>
+internal sealed class Http1Filter(IFilteredConnection connection, DirectApi api) : DirectFilter(connection)
+{
+    /// <summary>Bytes that are still to come of Kestrel's request. All of them if its end is not known.</summary>
+    private long _forServer;
+
+    /// <summary>Requests that Kestrel has not answered yet. Its threads count them down.</summary>
+    private int _atServer;
+    private DirectCall? _call;
+    private IDisposable? _wait;
+    private bool _isAnswered;
+    private bool _isClosed;
+
+    public override bool IsBusy => _call is not null;
+
+    /// <summary>Call this for each request that Kestrel serves.</summary>
+    public static void Follow(HttpContext http)
+    {
+        if (http.Features.Get<LoopConnection>()?.Filter is not Http1Filter filter) return;
+        http.Response.OnCompleted(() =>
+        {
+            if (http.Response.Headers.Connection != "close") Interlocked.Decrement(ref filter._atServer);
+            return Task.CompletedTask;
+        });
+    }
+
+    public override int OnInput(ReadOnlySpan<byte> bytes)
+    {
+        if (_call is not null) return 0;
+        if (_forServer == 0)
+        {
+            RequestHead head = RequestHead.Begin(isHttp2: false);
+            long length = Http1Head.TryRead(bytes, head, out int headBytes, out int bodyBytes) ? (long)headBytes + bodyBytes : long.MaxValue;
+            if (length <= bytes.Length && TryBegin(head, bytes.Slice(headBytes, bodyBytes))) return (int)length;
+            _forServer = length;
+            Interlocked.Increment(ref _atServer);
+            OnRequestToServer();
+        }
+
+        int passed = base.OnInput(bytes[..(int)Math.Min(bytes.Length, _forServer)]);
+        _forServer -= passed;
+        return passed;
+    }
+
+    public override void OnCompleted(DirectCall call, KvResponse response)
+    {
+        if (_isClosed)
+        {
+            api.Drop(call, response);
+            return;
+        }
+
+        _isAnswered = true;
+        HeaderBlock headers = HeaderBlock.Begin(isHttp2: false);
+        Answer answer = api.AnswerHttp(headers, call, response);
+        ByteQueue output = Connection.Output;
+        if (answer.Status == StatusCodes.Status200OK) output.Add("HTTP/1.1 200 OK\r\n"u8);
+        else output.Add(Encoding.ASCII.GetBytes($"HTTP/1.1 {answer.Status} {ReasonPhrases.GetReasonPhrase(answer.Status)}\r\n"));
+        output.Add(headers.Bytes);
+        output.Add("\r\n"u8);
+        output.Add(answer.Body.Span);
+    }
+
+    public override void OnSent()
+    {
+        if (!_isAnswered) return;
+        if (Connection.Output.Length == 0) EndCall();
+        else _wait ??= Connection.AwaitClient();
+    }
+
+    public override void OnClosed()
+    {
+        _isClosed = true;
+        if (_isAnswered) EndCall();
+    }
+
+    private bool TryBegin(RequestHead head, ReadOnlySpan<byte> body)
+    {
+        if (Volatile.Read(ref _atServer) > 0 || !Connection.IsOutputIdle || IsServersTurn) return false;
+        _call = api.TryPrepare(head, out DirectRequest request) ? api.TryBegin(this, request, body) : null;
+        return _call is not null;
+    }
+
+    private void EndCall()
+    {
+        _call!.Dispose();
+        _wait?.Dispose();
+        (_call, _wait, _isAnswered) = (null, null, false);
+    }
+}

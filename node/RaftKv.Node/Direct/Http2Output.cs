@@ -1,0 +1,268 @@
+using System.Buffers.Binary;
+using Google.Protobuf;
+using RaftKv.Kv;
+using RaftKv.Net;
+using RaftKv.Node.Http;
+using RaftKv.Node.Sockets;
+
+namespace RaftKv.Node.Direct;
+
+/// <summary>Merges Kestrel's frames and the direct answers of one HTTP/2 connection, within the client's windows (RFC 9113 §5.2).</summary>
+/// <remarks>
+/// Kestrel does not know what direct answers take of the connection's window. That debt is paid from the client's next updates before
+/// Kestrel hears of them. Meanwhile Kestrel may send more than the client allows, and its frames wait here.
+/// </remarks>
+internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
+{
+    private const int FirstWindow = 65_535;
+    private const int InitialWindowSetting = 4;
+    private const int MaxCalls = 4096;
+
+    /// <summary>Beyond this, bodies stay with their calls, whose values count in the node's bound.</summary>
+    private const int MaxOutputBytes = 256 * 1024;
+
+    private readonly ByteQueue _fromServer = new();
+    private readonly ByteQueue _message = new();
+    private readonly Dictionary<int, DirectCall> _calls = [];
+    private readonly List<Unsent> _unsent = [];
+
+    /// <summary>For each SETTINGS that Kestrel has not acknowledged yet, the initial window that it names.</summary>
+    private readonly Queue<long?> _settings = [];
+    private long _window = FirstWindow;
+    private long _initialWindow = FirstWindow;
+    private long _debt;
+    private int _lastStream;
+
+    /// <summary>Calls that are not completed, cancelled ones included.</summary>
+    private int _running;
+
+    /// <summary>Kestrel has sent headers under the client's newest settings. The first block must tell a new size of the table.</summary>
+    private bool _isSettled;
+    private bool _isGoingAway;
+
+    /// <summary>Whether another direct call may begin.</summary>
+    public bool HasRoom => _isSettled && !_isGoingAway && !IsBlocked && _running < MaxCalls && _unsent.Count == 0 && OutputRoom > 0;
+
+    public bool IsBusy => _calls.Count > 0 || IsBlocked;
+
+    /// <summary>A frame of Kestrel's waits for the connection's window.</summary>
+    public bool IsBlocked { get; private set; }
+
+    private static ReadOnlySpan<byte> GrpcOk => "\0\u000Bgrpc-status\u00010"u8;
+
+    private int OutputRoom => MaxOutputBytes - connection.Output.Length;
+
+    public bool Has(int stream) => _calls.ContainsKey(stream);
+
+    public void Add(DirectCall call)
+    {
+        _calls.Add(call.Stream, call);
+        _lastStream = Math.Max(_lastStream, call.Stream);
+        _running++;
+    }
+
+    /// <summary>The client widens the connection's window. Returns how much of that Kestrel is told.</summary>
+    public int Widen(int more)
+    {
+        int paid = (int)Math.Min(_debt, more);
+        (_window, _debt) = (_window + more, _debt - paid);
+        return more - paid;
+    }
+
+    public bool TryWiden(int stream, int more)
+    {
+        if (!_calls.TryGetValue(stream, out DirectCall? call)) return false;
+        call.Credit += more;
+        return true;
+    }
+
+    public void OnSettings(ReadOnlySpan<byte> payload)
+    {
+        long? window = null;
+        for (; payload.Length >= 6; payload = payload[6..])
+            if (BinaryPrimitives.ReadUInt16BigEndian(payload) == InitialWindowSetting) window = BinaryPrimitives.ReadUInt32BigEndian(payload[2..]);
+        _settings.Enqueue(window);
+        _isSettled = false;
+    }
+
+    /// <summary>As at the endpoints: a cancelled gRPC call is not tried again, and an HTTP request gives up only its answer.</summary>
+    public bool TryCancel(int stream)
+    {
+        if (!_calls.Remove(stream, out DirectCall? call)) return false;
+        if (call.Call == Call.EtcdKv) call.Abandon();
+        if (_unsent.Find(unsent => unsent.Call == call) is not { } cancelled) return true;
+        _unsent.Remove(cancelled);
+        cancelled.Wait.Dispose();
+        call.Dispose();
+        return true;
+    }
+
+    public void CancelAll()
+    {
+        foreach (int stream in _calls.Keys.ToArray()) TryCancel(stream);
+    }
+
+    /// <summary>Ends the connection for a fault of the client.</summary>
+    public void Fail(int lastStream, int error)
+    {
+        Span<byte> payload = stackalloc byte[8];
+        BinaryPrimitives.WriteInt64BigEndian(payload, ((long)lastStream << 32) | (uint)error);
+        Http2Frame.Add(connection.Output, FrameType.GoAway, 0, 0, payload);
+        connection.Close(reason: null);
+    }
+
+    public void Answer(DirectCall call, KvResponse response)
+    {
+        _running--;
+        if (!Has(call.Stream))
+        {
+            api.Drop(call, response);
+            return;
+        }
+
+        HeaderBlock headers = HeaderBlock.Begin(isHttp2: true);
+        ReadOnlySpan<byte> body = call.Call == Call.EtcdKv ? BodyOf(api.AnswerGrpc(headers, call, response)) : BodyOf(headers, call, response);
+        Http2Frame.AddHeaders(connection.Output, call.Stream, headers.Bytes, endsStream: body.IsEmpty);
+        body = body[SendBody(call, body)..];
+        if (body.IsEmpty) End(call);
+        else _unsent.Add(new Unsent(call, connection.AwaitClient()) { Body = body.ToArray() });
+        _message.ReleaseIfEmpty();
+    }
+
+    public void OnServerOutput(ReadOnlySpan<byte> bytes)
+    {
+        _fromServer.Add(bytes);
+        PassServerFrames();
+    }
+
+    /// <summary>Sends what windows or the socket have room for by now.</summary>
+    public void Resume()
+    {
+        if (_unsent.Count > 0) _unsent.RemoveAll(TrySendRest);
+        if (IsBlocked) PassServerFrames();
+    }
+
+    /// <summary>The length of the first frame, or of all frames of a header block, which nothing may part. 0 if not complete.</summary>
+    private static int LengthOfFirst(ReadOnlySpan<byte> bytes)
+    {
+        for (int length = 0; bytes.Length - length >= Http2Frame.HeadBytes;)
+        {
+            Http2Frame frame = Http2Frame.Read(bytes[length..]);
+            length += Http2Frame.HeadBytes + frame.Length;
+            bool goesOn = frame.Type is FrameType.Headers or FrameType.Continuation && !frame.Has(Http2Frame.EndHeaders);
+            if (!goesOn && length <= bytes.Length) return length;
+        }
+
+        return 0;
+    }
+
+    private ReadOnlySpan<byte> BodyOf(HeaderBlock headers, DirectCall call, KvResponse response)
+    {
+        Answer answer = api.AnswerHttp(headers, call, response);
+        headers.SetStatus(answer.Status);
+        return answer.Body.Span;
+    }
+
+    private ReadOnlySpan<byte> BodyOf(IMessage? message)
+    {
+        if (message is null) return [];
+        int length = message.CalculateSize();
+        Span<byte> body = _message.GetSpan(DirectApi.GrpcPrefixBytes + length)[..(DirectApi.GrpcPrefixBytes + length)];
+        body[0] = 0;
+        BinaryPrimitives.WriteInt32BigEndian(body[1..], length);
+        message.WriteTo(body[DirectApi.GrpcPrefixBytes..]);
+        return body;
+    }
+
+    /// <summary>Returns how many bytes there was room for. Ends the stream behind the last.</summary>
+    private int SendBody(DirectCall call, ReadOnlySpan<byte> body)
+    {
+        int room = (int)Math.Clamp(Math.Min(Math.Min(_window, _initialWindow + call.Credit), OutputRoom), 0, body.Length);
+        (_window, _debt, call.Credit) = (_window - room, _debt + room, call.Credit - room);
+        for (int at = 0; at < room; at += Http2Frame.MaxLength)
+        {
+            int end = Math.Min(room, at + Http2Frame.MaxLength);
+            (bool isLast, bool hasTrailers) = (end == body.Length, call.Call == Call.EtcdKv);
+            Http2Frame.Add(connection.Output, FrameType.Data, isLast && !hasTrailers ? Http2Frame.EndStream : default, call.Stream, body[at..end]);
+            if (isLast && hasTrailers) Http2Frame.AddHeaders(connection.Output, call.Stream, GrpcOk, endsStream: true);
+        }
+
+        return room;
+    }
+
+    private bool TrySendRest(Unsent unsent)
+    {
+        unsent.Body = unsent.Body[SendBody(unsent.Call, unsent.Body.Span)..];
+        if (!unsent.Body.IsEmpty) return false;
+        unsent.Wait.Dispose();
+        End(unsent.Call);
+        return true;
+    }
+
+    private void End(DirectCall call)
+    {
+        _calls.Remove(call.Stream);
+        call.Dispose();
+    }
+
+    private void PassServerFrames()
+    {
+        while (LengthOfFirst(_fromServer.Waiting) is > 0 and var length)
+        {
+            Http2Frame frame = Http2Frame.Read(_fromServer.Waiting);
+            Span<byte> payload = _fromServer.Waiting.Slice(Http2Frame.HeadBytes, frame.Length);
+            IsBlocked = frame.Type == FrameType.Data && frame.Length > _window;
+            if (IsBlocked)
+            {
+                PassPart(frame, payload[..(int)_window]);
+                return;
+            }
+
+            Note(frame, payload);
+            connection.Output.Add(_fromServer.Waiting[..length]);
+            _fromServer.Take(length);
+        }
+
+        _fromServer.ReleaseIfEmpty();
+    }
+
+    /// <summary>A client may widen its window only when all of it is used. Kestrel pads no frame.</summary>
+    private void PassPart(in Http2Frame data, ReadOnlySpan<byte> part)
+    {
+        if (part.IsEmpty) return;
+        Http2Frame.Add(connection.Output, FrameType.Data, 0, data.Stream, part);
+        _window -= part.Length;
+        _fromServer.Take(part.Length);
+        (data with { Length = data.Length - part.Length }).Write(_fromServer.Waiting);
+    }
+
+    private void Note(in Http2Frame frame, Span<byte> payload)
+    {
+        switch (frame.Type)
+        {
+            case FrameType.Data:
+                _window -= frame.Length;
+                break;
+            case FrameType.Headers:
+                _isSettled = _settings.Count == 0;
+                break;
+            case FrameType.Settings when frame.Has(Http2Frame.Acknowledgement):
+                _initialWindow = _settings.Dequeue() ?? _initialWindow;
+                break;
+            case FrameType.GoAway:
+                // A client sends the requests above this id again, as never begun. A direct write among them would be applied twice.
+                BinaryPrimitives.WriteInt32BigEndian(payload, Math.Max(_lastStream, Http2Frame.NumberIn(payload[..4], 4)));
+                _isGoingAway = true;
+                break;
+        }
+    }
+
+    private sealed class Unsent(DirectCall call, IDisposable wait)
+    {
+        public DirectCall Call => call;
+
+        public IDisposable Wait => wait;
+
+        public ReadOnlyMemory<byte> Body { get; set; }
+    }
+}

@@ -1,0 +1,171 @@
+using System.Buffers;
+using System.Globalization;
+using System.Text;
+using Microsoft.AspNetCore.Http;
+
+namespace RaftKv.Node.Direct;
+
+/// <summary>What the head of a request says, in either version of HTTP, and whether all of that is understood here.</summary>
+/// <remarks>A header that is not listed here leaves its request to Kestrel. So no header with a meaning is ever overlooked.</remarks>
+internal sealed class RequestHead
+{
+    // Both are far below the server's limits.
+    private const int MaxFields = 32;
+    private const int MaxBytes = 8 * 1024;
+
+    private static readonly SearchValues<byte> s_hostBytes =
+        SearchValues.Create("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_:[]"u8);
+
+    /// <summary>By the length of their names.</summary>
+    private static readonly (byte[] Name, string Text, Field Kind)[][] s_fields = ByLength(
+    [
+        (Field.Method, ":method"), (Field.Scheme, ":scheme"), (Field.Path, ":path"), (Field.Authority, ":authority"), (Field.Host, "host"),
+        (Field.Length, "content-length"), (Field.Type, "content-type"), (Field.Connection, "connection"), (Field.Te, "te"),
+        (Field.GrpcTimeout, "grpc-timeout"),
+        (Field.Parameter, "idempotency-key raftkv-idempotency-window raftkv-timeout raftkv-fence if-match if-none-match"),
+        (Field.Ignored, "user-agent accept accept-encoding accept-language sec-fetch-mode traceparent tracestate via forwarded"),
+        (Field.Ignored, "x-forwarded-for x-forwarded-proto x-forwarded-host x-real-ip x-request-id"),
+        (Field.Ignored, "grpc-accept-encoding client-api-version hasleader"),
+    ]);
+
+    [ThreadStatic]
+    private static RequestHead? t_shared;
+    private bool _isHttp2;
+    private bool _isUnderstood;
+    private Field _seen;
+    private int _fields;
+    private int _bytes;
+
+    [Flags]
+    private enum Field
+    {
+        Unknown = 0,
+        Method = 1,
+        Scheme = 2,
+        Path = 4,
+        Authority = 8,
+        Pseudo = Method | Scheme | Path | Authority,
+        Host = 16,
+        Length = 32,
+        Type = 64,
+        Connection = 128,
+        Te = 256,
+        GrpcTimeout = 512,
+        Parameter = 1024,
+        Ignored = 2048,
+    }
+
+    public bool IsPlain => _isUnderstood && (_isHttp2 ? (_seen & Field.Pseudo) == Field.Pseudo : (_seen & Field.Host) != 0);
+
+    public string Method { get; private set; } = "";
+
+    public string Target { get; private set; } = "";
+
+    public int? ContentLength { get; private set; }
+
+    public bool IsGrpc { get; private set; }
+
+    public long? GrpcTimeoutMicros { get; private set; }
+
+    /// <summary>The headers that the API reads.</summary>
+    public HeaderDictionary Parameters { get; } = [];
+
+    /// <summary>An empty head. It is valid until this thread begins another.</summary>
+    public static RequestHead Begin(bool isHttp2)
+    {
+        RequestHead head = t_shared ??= new RequestHead();
+        (head._isHttp2, head._isUnderstood, head._seen, head._fields, head._bytes) = (isHttp2, true, Field.Unknown, 0, 0);
+        (head.ContentLength, head.IsGrpc, head.GrpcTimeoutMicros) = (null, false, null);
+        head.Parameters.Clear();
+        return head;
+    }
+
+    public static bool TryReadLength(ReadOnlySpan<byte> digits, out int length) =>
+        int.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out length);
+
+    /// <summary>The request line of HTTP/1.1.</summary>
+    public void SetLine(ReadOnlySpan<byte> method, ReadOnlySpan<byte> target) => _isUnderstood = TrySetMethod(method) && TrySetTarget(target);
+
+    public void Add(ReadOnlySpan<byte> name, ReadOnlySpan<byte> value)
+    {
+        if (!_isUnderstood) return;
+        var (text, kind) = Find(name);
+        bool isRepeated = kind < Field.Parameter && (_seen & kind) != 0;
+        bool isLate = kind < Field.Pseudo && _seen > Field.Pseudo;
+        _seen |= kind;
+        _bytes += value.Length;
+        _isUnderstood = !isRepeated && !isLate && ++_fields <= MaxFields && _bytes <= MaxBytes
+            && !value.ContainsAnyExceptInRange((byte)' ', (byte)'~') && TryTake(kind, text, value);
+    }
+
+    private static (byte[], string, Field)[][] ByLength((Field Kind, string Names)[] kinds)
+    {
+        var fields = new (byte[], string, Field)[32][];
+        Array.Fill(fields, []);
+        foreach (var (kind, names) in kinds)
+            foreach (string name in names.Split(' ')) fields[name.Length] = [.. fields[name.Length], (Encoding.ASCII.GetBytes(name), name, kind)];
+        return fields;
+    }
+
+    private (string Text, Field Kind) Find(ReadOnlySpan<byte> name)
+    {
+        foreach (var (known, text, kind) in name.Length < s_fields.Length ? s_fields[name.Length] : [])
+            if (_isHttp2 ? name.SequenceEqual(known) : Ascii.EqualsIgnoreCase(name, known)) return (text, kind);
+        return ("", Field.Unknown);
+    }
+
+    private bool TryTake(Field kind, string name, ReadOnlySpan<byte> value)
+    {
+        switch (kind)
+        {
+            case Field.Method: return TrySetMethod(value);
+            case Field.Path: return TrySetTarget(value);
+            case Field.Scheme: return value.SequenceEqual("http"u8);
+            case Field.Authority or Field.Host: return !value.ContainsAnyExcept(s_hostBytes);
+            case Field.Connection: return !_isHttp2 && Ascii.EqualsIgnoreCase(value, "keep-alive"u8);
+            case Field.Te: return value.SequenceEqual("trailers"u8);
+            case Field.GrpcTimeout: return TrySetTimeout(value);
+            case Field.Parameter: return !value.IsEmpty && Parameters.TryAdd(name, Encoding.ASCII.GetString(value));
+            case Field.Ignored: return true;
+            case Field.Length when TryReadLength(value, out int length):
+                ContentLength = length;
+                return true;
+            case Field.Type:
+                IsGrpc = _isHttp2 && (value.SequenceEqual("application/grpc"u8) || value.SequenceEqual("application/grpc+proto"u8));
+                return true;
+            default: return false;
+        }
+    }
+
+    private bool TrySetMethod(ReadOnlySpan<byte> method)
+    {
+        Method = method.SequenceEqual("GET"u8) ? "GET" : method.SequenceEqual("PUT"u8) ? "PUT"
+            : method.SequenceEqual("POST"u8) ? "POST" : method.SequenceEqual("DELETE"u8) ? "DELETE" : "";
+        return Method.Length > 0;
+    }
+
+    /// <summary>Kestrel refuses an encoded zero in a path.</summary>
+    private bool TrySetTarget(ReadOnlySpan<byte> target)
+    {
+        if (target is not [(byte)'/', ..] || target.Length > MaxBytes || target.ContainsAnyExceptInRange((byte)'!', (byte)'~')) return false;
+        Target = Encoding.ASCII.GetString(target);
+        return target.IndexOf("%00"u8) < 0;
+    }
+
+    /// <summary>At most eight digits, and a unit.</summary>
+    private bool TrySetTimeout(ReadOnlySpan<byte> text)
+    {
+        if (text.Length is < 2 or > 9 || !TryReadLength(text[..^1], out int count)) return false;
+        GrpcTimeoutMicros = (char)text[^1] switch
+        {
+            'H' => count * 3_600_000_000L,
+            'M' => count * 60_000_000L,
+            'S' => count * 1_000_000L,
+            'm' => count * 1_000L,
+            'u' => count,
+            'n' => count / 1_000,
+            _ => 0,
+        };
+        return GrpcTimeoutMicros > 0;
+    }
+}

@@ -1,0 +1,103 @@
+using System.Buffers;
+using System.Text.Json;
+using System.Text.Unicode;
+using Microsoft.AspNetCore.Http;
+using RaftKv.Contracts;
+using RaftKv.Kv;
+using RaftKv.Node.Coordination;
+using RaftKv.Node.Native;
+
+namespace RaftKv.Node.Http;
+
+/// <summary>The answers to PUT, GET and DELETE of one key, whether Kestrel sends them or the socket loop. Hot path.</summary>
+internal sealed class KvAnswers(string nodeName, LiveMap map)
+{
+    private static readonly JsonEncodedText s_key = JsonEncodedText.Encode("key");
+    private static readonly JsonEncodedText s_keyBase64 = JsonEncodedText.Encode("keyBase64");
+    private static readonly JsonEncodedText s_revision = JsonEncodedText.Encode("revision");
+    private static readonly JsonEncodedText s_created = JsonEncodedText.Encode("created");
+    private static readonly JsonEncodedText s_version = JsonEncodedText.Encode("version");
+    [ThreadStatic]
+    private static ArrayBufferWriter<byte>? t_buffer;
+    [ThreadStatic]
+    private static Utf8JsonWriter? t_json;
+
+    public Answer OfRead(IAnswerHeaders headers, DoorCall call, KvResponse read, Preconditions conditions)
+    {
+        SetConsistency(headers, call, read);
+        ApiResponse.SetPosition(headers, read, nodeName, map, call.Hash);
+        if (read.Error is { } error)
+        {
+            (long Limit, long Actual)? exceeded = ApiResponse.ExceededBy(KvRequest.Decode(call.Request), read);
+            return ApiResponse.Problem(headers, error, read.Detail, exceeded?.Limit, exceeded?.Actual);
+        }
+
+        if (!read.Existed) return ApiResponse.Problem(headers, ErrorCode.KeyNotFound, "the key has no value");
+        string etag = ApiResponse.ETagOf(read.Revision);
+        headers.Set("ETag", etag);
+        headers.Set("RaftKv-Created", read.Created);
+        headers.Set("RaftKv-Version", read.Version);
+        if (read.Lease != 0) headers.Set("RaftKv-Lease", LeaseText.Of(read.Lease));
+        if (read.TtlMillis > 0) headers.Set("RaftKv-Ttl", (read.TtlMillis + 999) / 1000);
+        return conditions.StatusOfRead(etag) switch
+        {
+            StatusCodes.Status200OK => new Answer(StatusCodes.Status200OK, "application/octet-stream", read.Value),
+            StatusCodes.Status304NotModified => new Answer(StatusCodes.Status304NotModified, null, default),
+            _ => ApiResponse.Problem(headers, ErrorCode.PreconditionFailed, $"the key's revision is {read.Revision}"),
+        };
+    }
+
+    /// <param name="operation">Put or Delete.</param>
+    public Answer OfWrite(IAnswerHeaders headers, KvOperation operation, ReadOnlySpan<byte> key, ulong hash, KvResponse written)
+    {
+        ApiResponse.SetPosition(headers, written, nodeName, map, hash);
+        if (written.IsReplay) headers.Set("Idempotency-Replayed", "true");
+        if (written.Error is { } error)
+        {
+            bool isUnmet = error == ErrorCode.PreconditionFailed;
+            if (isUnmet && written is { Existed: true, Revision: > 0 }) headers.Set("ETag", ApiResponse.ETagOf(written.Revision));
+            string detail = isUnmet && !written.Existed ? "the key has no value" : written.Detail;
+            return ApiResponse.Problem(headers, error, detail, written.Exceeded?.Limit, written.Exceeded?.Actual);
+        }
+
+        headers.Set("RaftKv-Prev-Revision", written.PrevRevision);
+        if (operation == KvOperation.Put) headers.Set("ETag", ApiResponse.ETagOf(written.Revision));
+        ReadOnlyMemory<byte> body = operation == KvOperation.Put
+            ? JsonOfPut(key, written)
+            : JsonSerializer.SerializeToUtf8Bytes(new DeleteJson(written.Existed, written.Revision), ApiJson.Readable.DeleteJson);
+        return new Answer(StatusCodes.Status200OK, ApiResponse.JsonType, body);
+    }
+
+    /// <summary>
+    /// The node that served a stale read tells its age at the moment it was asked. That was not before the call began, so the time since
+    /// then is added.
+    /// </summary>
+    private static void SetConsistency(IAnswerHeaders headers, DoorCall call, KvResponse read)
+    {
+        if (read.Index.Value == 0) return;
+        headers.Set("RaftKv-Consistency", call.IsStaleRead ? "stale" : read.IsByLease ? "lease" : "linearizable");
+        if (!call.IsStaleRead) return;
+        if (read.AgeMicros is { } age) headers.Set("RaftKv-Age-Ms", (ulong)(age + BootClock.NowMicros - call.StartedAt + 999) / 1000);
+        else headers.Set("RaftKv-Age-Ms", "unknown");
+    }
+
+    /// <summary>
+    /// If the key is not UTF-8 its member is <c>keyBase64</c>: <code>{"key":"greeting","revision":7,"created":3,"version":2}</code>
+    /// </summary>
+    private static ReadOnlyMemory<byte> JsonOfPut(ReadOnlySpan<byte> key, KvResponse written)
+    {
+        ArrayBufferWriter<byte> buffer = t_buffer ??= new ArrayBufferWriter<byte>();
+        Utf8JsonWriter json = t_json ??= new Utf8JsonWriter(buffer, new JsonWriterOptions { Encoder = ApiJson.Readable.Options.Encoder });
+        buffer.ResetWrittenCount();
+        json.Reset(buffer);
+        json.WriteStartObject();
+        if (Utf8.IsValid(key)) json.WriteString(s_key, key);
+        else json.WriteBase64String(s_keyBase64, key);
+        json.WriteNumber(s_revision, written.Revision);
+        json.WriteNumber(s_created, written.Created);
+        json.WriteNumber(s_version, written.Version);
+        json.WriteEndObject();
+        json.Flush();
+        return buffer.WrittenMemory;
+    }
+}
