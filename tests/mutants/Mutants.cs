@@ -164,6 +164,18 @@ public enum Mutant
     /// <summary>A delete leaves the version that it deleted in the cache of newest versions.</summary>
     DeleteLeavesCachedVersion,
 
+    /// <summary>A cached value is served although its key was written since.</summary>
+    CachedValueOfAnyRevision,
+
+    /// <summary>After a restart, a key that is not in the cache yet counts as having no value.</summary>
+    UnloadedKeyCountsAsAbsent,
+
+    /// <summary>A repeated write counts as new once the filter of recent writes has forgotten it.</summary>
+    ForgottenWritesCountAsNew,
+
+    /// <summary>The filter of recent writes is trusted while records from before a restart are in the store.</summary>
+    RecordsBeforeRestartCountAsNew,
+
     /// <summary>A read looks at the store only, not at the rows that are applied and wait to be written to it.</summary>
     ReadMissesHeldRows,
 

@@ -53,6 +53,7 @@ public sealed class Front : IFront
     /// may go on to another node this often between two ticks: a pause at each step would use up a short deadline.
     /// </summary>
     private const int RedirectsPerTick = 2;
+    private const int FewCalls = 128;
 
     private readonly FrontOptions _options;
     private readonly LiveMap _map;
@@ -66,6 +67,7 @@ public sealed class Front : IFront
     /// <summary>Calls whose last attempt was forwarded, by the number of that attempt.</summary>
     private readonly Dictionary<ulong, KvCall> _forwarded = [];
     private long _activeBytes;
+    private int _forgetAtCount = FewCalls;
     private ulong _nextNumber;
 
     public Front(FrontOptions options, ShardMap map, GroupWorker worker, IPeerLinks links)
@@ -173,13 +175,7 @@ public sealed class Front : IFront
             else if (now - call.AttemptedAt >= call.RetryAfterMicros && !call.AwaitsChange) OnSilence(now, call);
         }
 
-        _active.RemoveAll(call =>
-        {
-            if (!call.IsCompleted) return false;
-            ForgetForward(call);
-            _activeBytes -= call.Request.Length;
-            return true;
-        });
+        ForgetCompleted();
     }
 
     /// <summary>
@@ -204,8 +200,22 @@ public sealed class Front : IFront
         _worker.SendToPeer(origin, known.ToFrame().Written);
     }
 
+    /// <summary>Also between ticks: each collection of garbage would otherwise copy thousands of answered calls.</summary>
+    private void ForgetCompleted()
+    {
+        _active.RemoveAll(call =>
+        {
+            if (!call.IsCompleted) return false;
+            ForgetForward(call);
+            _activeBytes -= call.Request.Length;
+            return true;
+        });
+        _forgetAtCount = Math.Max(FewCalls, 2 * _active.Count);
+    }
+
     private void OnCall(long now, KvCall call)
     {
+        if (_active.Count >= _forgetAtCount) ForgetCompleted();
         if (IsClosed)
         {
             call.TryComplete(Fail(ErrorCode.ShuttingDown, $"node {NodeName} is being removed"));

@@ -22,6 +22,10 @@ public sealed partial class KvStateMachine
 
     /// <summary>Records among the rows held, and where in the batch each stands.</summary>
     private readonly Dictionary<WriteId, (int At, int Length)> _recorded = [];
+    private readonly RecentWrites _recent;
+
+    /// <summary>No record that the store had at its opening has a later deadline. Null when they are all gone.</summary>
+    private ulong? _earlierRecordsEndMillis;
 
     /// <summary>Applies a write, unless its idempotency key says that it was applied or refused before.</summary>
     private KvApplied ApplyOnce(in Entry entry, in KvRequest request, in WriteName name, Fence? fence)
@@ -63,10 +67,12 @@ public sealed partial class KvStateMachine
     private Recollection Recall(ulong hash, ReadOnlySpan<byte> key, in WriteName name)
     {
         WriteId id = default;
+        ulong? keyMillis = IdempotencyKey.TimestampMillis(name.IdempotencyKey.Span);
         if (_meta.FeatureLevel > 0)
         {
             id = WriteId.Of(hash, key, name.IdempotencyKey.Span, name.Item, _row);
-            if (FindRecord(id) is { } record) return record.Fingerprint == name.Fingerprint ? new Recollection(id) { First = record } : new Recollection(id) { Refusal = ErrorCode.IdempotencyKeyReused };
+            if (MayHaveRecord(id, keyMillis ?? 0) && FindRecord(id) is { } record)
+                return record.Fingerprint == name.Fingerprint ? new Recollection(id) { First = record } : new Recollection(id) { Refusal = ErrorCode.IdempotencyKeyReused };
         }
 
         if (FindOldRecord(key, name) is { } old) return old;
@@ -77,8 +83,16 @@ public sealed partial class KvStateMachine
 #if MUTANTS
         if (Mutants.On(Mutant.DedupFloorIgnored)) floor = 0;
 #endif
-        bool isPast = IdempotencyKey.TimestampMillis(name.IdempotencyKey.Span) is { } timestamp && timestamp <= floor;
-        return new Recollection(id) { Refusal = isPast ? ErrorCode.IdempotencyWindowPassed : null };
+        return new Recollection(id) { Refusal = keyMillis <= floor ? ErrorCode.IdempotencyWindowPassed : null };
+    }
+
+    private bool MayHaveRecord(in WriteId id, ulong keyMillis)
+    {
+        if (_recordDeadlines.NextMillis is not { } first || first > _earlierRecordsEndMillis) _earlierRecordsEndMillis = null;
+#if MUTANTS
+        if (Mutants.On(Mutant.RecordsBeforeRestartCountAsNew)) _earlierRecordsEndMillis = null;
+#endif
+        return _earlierRecordsEndMillis is not null || !_recent.IsSurelyNew(id, keyMillis);
     }
 
     private WriteRecord? FindRecord(in WriteId id)
@@ -103,6 +117,7 @@ public sealed partial class KvStateMachine
         _key.Clear();
         RowLayout.WriteRecordKey(_key, id);
         ExpiringRecord expiring = new(name.IsShort, (ulong)(_key.Length + _row.Length), IdempotencyKey.TimestampMillis(name.IdempotencyKey.Span) ?? 0);
+        _recent.Add(id, expiring.KeyMillis);
         _recorded[id] = (_batch.Put(_key.Written, _row.Written), _row.Length);
 
         ulong deadline = _meta.ShardTimeMillis + KeptMillis(name) + name.KeyAheadMillis;

@@ -1,55 +1,72 @@
 using System.Runtime.InteropServices;
+#if MUTANTS
+using RaftKv.Raft;
+#endif
 
 namespace RaftKv.Kv;
 
 /// <summary>
-/// The newest versions, without their values, of the keys that were written or read last: so that a write to a key in use need not look for
-/// the version that it replaces in every level of the store, where each key's newest version lies beside old ones and no filter tells
-/// where. Owned by APPLY.
+/// The newest versions of the keys in use, and the small values that were read last. In the store each key's newest version lies beside
+/// old ones, in any level, and no filter tells where. Owned by APPLY.
 /// </summary>
-/// <remarks>
-/// Two generations: when the young one has half the room, it becomes the old one, and what was in the old one is forgotten but for what was
-/// used meanwhile. Bounded by <paramref name="maxBytes"/>, an estimate of what keys and tables take; 0 keeps nothing. Allocates only for a
-/// key that it does not hold.
-/// </remarks>
+/// <param name="maxBytes">For the versions. The values take up to half as much again. 0 keeps nothing.</param>
 internal sealed class NewestVersions(long maxBytes)
 {
-    /// <summary>A dictionary's entry, its share of the buckets and of the room to grow, and a key's header.</summary>
-    private const int OverheadBytes = 140;
+    private const int MaxValueBytes = 2048;
 
-    private Dictionary<byte[], KeyVersion> _young = new(ByteArrayComparer.Instance);
-    private Dictionary<byte[], KeyVersion> _old = new(ByteArrayComparer.Instance);
-    private long _youngBytes;
-    private long _maxBytes = maxBytes;
+    /// <summary>Revision, created, version; then, unless all are 0: is a delete, deadline, lease.</summary>
+    private readonly KeyCache _versions = new(maxBytes);
+
+    /// <summary>Revision, value. A write need not touch it: the value counts only at its revision.</summary>
+    private readonly KeyCache _values = new(maxBytes / 2);
+
+    /// <inheritdoc cref="KeyCache.HasForgotten"/>
+    public bool HasForgotten => _versions.HasForgotten;
 
     /// <summary>From any thread. The cache shrinks as keys come.</summary>
-    public void Resize(long bytes) => Volatile.Write(ref _maxBytes, Math.Max(1, bytes));
+    public void Resize(long bytes)
+    {
+        _versions.Resize(bytes);
+        _values.Resize(bytes / 2);
+    }
 
     public bool TryGet(ReadOnlySpan<byte> key, out KeyVersion version)
     {
-        if (_young.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(key, out version)) return true;
-        if (!_old.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(key, out byte[]? held, out version)) return false;
-        Add(held, version);
-        return true;
+        ReadOnlySpan<ulong> fields = MemoryMarshal.Cast<byte, ulong>(_versions.Get(key));
+        version = fields.Length switch
+        {
+            0 => default,
+            3 => new KeyVersion(fields[0], false, fields[1], fields[2], 0),
+            _ => new KeyVersion(fields[0], fields[3] != 0, fields[1], fields[2], fields[4], (long)fields[5]),
+        };
+        return !fields.IsEmpty;
     }
 
     public void Set(ReadOnlySpan<byte> key, in KeyVersion version)
     {
-        ref KeyVersion known = ref CollectionsMarshal.GetValueRefOrNullRef(_young.GetAlternateLookup<ReadOnlySpan<byte>>(), key);
-        if (!System.Runtime.CompilerServices.Unsafe.IsNullRef(ref known)) known = version;
-        else if (_old.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(key, out byte[]? held, out _)) Add(held, version);
-        else Add(key.ToArray(), version);
+        ReadOnlySpan<ulong> fields =
+            [version.Revision, version.Created, version.Version, version.IsDelete ? 1UL : 0, version.DeadlineMillis, (ulong)version.Lease];
+        _versions.Set(key, MemoryMarshal.AsBytes(fields[3..] is [0, 0, 0] ? fields[..3] : fields));
     }
 
-    private void Add(byte[] key, in KeyVersion version)
+    /// <summary>Null if it is not here.</summary>
+    public byte[]? ValueAt(ReadOnlySpan<byte> key, ulong revision)
     {
-        if (_maxBytes == 0) return;
-        _young.Add(key, version);
-        _youngBytes += key.Length + OverheadBytes;
-        if (_youngBytes < _maxBytes / 2) return;
-        _old.Clear();
-        if (_old.Capacity > 4 * _young.Count) _old.TrimExcess(_young.Count);
-        (_young, _old) = (_old, _young);
-        _youngBytes = 0;
+        ReadOnlySpan<byte> data = _values.Get(key);
+#if MUTANTS
+        if (Mutants.On(Mutant.CachedValueOfAnyRevision) && !data.IsEmpty) return data[8..].ToArray();
+#endif
+        return !data.IsEmpty && MemoryMarshal.Read<ulong>(data) == revision ? data[8..].ToArray() : null;
+    }
+
+    /// <summary>Keeps a value that was read, and returns a copy.</summary>
+    public byte[] KeepValue(ReadOnlySpan<byte> key, ulong revision, ReadOnlySpan<byte> value)
+    {
+        if (value.Length > MaxValueBytes) return value.ToArray();
+        Span<byte> data = stackalloc byte[8 + value.Length];
+        MemoryMarshal.Write(data, revision);
+        value.CopyTo(data[8..]);
+        _values.Set(key, data);
+        return value.ToArray();
     }
 }

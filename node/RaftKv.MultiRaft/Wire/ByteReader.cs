@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Runtime.CompilerServices;
 using System.Text;
 
 namespace RaftKv.MultiRaft.Wire;
@@ -14,6 +15,7 @@ public sealed class MalformedException(string message) : Exception(message);
 public ref struct ByteReader(ReadOnlyMemory<byte> bytes)
 {
     private readonly ReadOnlyMemory<byte> _bytes = bytes;
+    private readonly ReadOnlySpan<byte> _span = bytes.Span;
 
     public int Position { get; private set; }
 
@@ -36,7 +38,7 @@ public ref struct ByteReader(ReadOnlyMemory<byte> bytes)
     public ReadOnlyMemory<byte> Block()
     {
         uint length = U32();
-        if (length > (uint)Remaining) throw new MalformedException($"block of {length} bytes at {Position}, only {Remaining} remain");
+        if (length > (uint)Remaining) throw TooFew("block of", length);
         ReadOnlyMemory<byte> block = _bytes.Slice(Position, (int)length);
         Position += (int)length;
         return block;
@@ -59,10 +61,13 @@ public ref struct ByteReader(ReadOnlyMemory<byte> bytes)
         if (Remaining != 0) throw new MalformedException($"{Remaining} bytes too many at {Position}");
     }
 
+    private readonly MalformedException TooFew(string wanted, long count) => new($"{wanted} {count} bytes at {Position}, only {Remaining} remain");
+
+    [MethodImpl(MethodImplOptions.AggressiveInlining)]
     private ReadOnlySpan<byte> Take(int count)
     {
-        if (count > Remaining) throw new MalformedException($"{count} bytes wanted at {Position}, only {Remaining} remain");
-        ReadOnlySpan<byte> span = _bytes.Span.Slice(Position, count);
+        if (count > Remaining) throw TooFew("field of", count);
+        ReadOnlySpan<byte> span = _span.Slice(Position, count);
         Position += count;
         return span;
     }

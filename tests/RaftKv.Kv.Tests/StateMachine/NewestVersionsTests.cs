@@ -6,7 +6,7 @@ public sealed class NewestVersionsTests
     [Theory]
     [InlineData(0)]
     [InlineData(1_000)]
-    [InlineData(20_000)]
+    [InlineData(5_000)]
     [InlineData(1_000_000)]
     public void What_it_knows_is_what_was_set_last(int maxBytes)
     {
@@ -46,7 +46,7 @@ public sealed class NewestVersionsTests
         }
 
         Assert.False(cache.TryGet(BitConverter.GetBytes(0), out _));
-        Assert.InRange(Enumerable.Range(0, 10_000).Count(i => cache.TryGet(BitConverter.GetBytes(i), out _)), 1, 10_000 / 140);
+        Assert.InRange(Enumerable.Range(0, 10_000).Count(i => cache.TryGet(BitConverter.GetBytes(i), out _)), 1, 10_000 / 40);
     }
 
     [Fact]

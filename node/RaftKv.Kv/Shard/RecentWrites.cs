@@ -1,0 +1,47 @@
+#if MUTANTS
+using RaftKv.Raft;
+
+#endif
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Tells without the store that a write has no idempotency record yet. Nearly all have none, and the store would look into each of its
+/// files. It knows only records that it was told of, and only keys that carry their time. Owned by APPLY.
+/// </summary>
+/// <remarks>Two Bloom filters, a young and an old one. Invariant: each record whose key is later than _forgottenMillis is in one.</remarks>
+/// <param name="words">Of each filter, at least 1. A filter takes twice as many writes, and errs for one in a hundred.</param>
+internal sealed class RecentWrites(int words)
+{
+    private (ulong[] Bits, ulong LatestMillis) _young = ([], 0);
+    private (ulong[] Bits, ulong LatestMillis) _old = ([], 0);
+    private ulong _forgottenMillis;
+    private int _room;
+
+    /// <summary>False says nothing.</summary>
+    public bool IsSurelyNew(in WriteId id, ulong keyMillis) => keyMillis > _forgottenMillis && !Has(_young.Bits, id) && !Has(_old.Bits, id);
+
+    public void Add(in WriteId id, ulong keyMillis)
+    {
+        if (_room == 0) ForgetOld();
+        _room--;
+        _young.Bits[WordOf(id)] |= BitsOf(id);
+        _young.LatestMillis = Math.Max(_young.LatestMillis, keyMillis);
+    }
+
+    private static ulong BitsOf(in WriteId id) => (1UL << (int)(id.Name >> 32)) | (1UL << (int)(id.Name >> 40));
+
+    private uint WordOf(in WriteId id) => (uint)id.Name % (uint)words;
+
+    private bool Has(ulong[] filter, in WriteId id) => filter.Length > 0 && (filter[WordOf(id)] & BitsOf(id)) == BitsOf(id);
+
+    private void ForgetOld()
+    {
+        _forgottenMillis = Math.Max(_forgottenMillis, _old.LatestMillis);
+#if MUTANTS
+        if (Mutants.On(Mutant.ForgottenWritesCountAsNew)) _forgottenMillis = 0;
+#endif
+        Array.Clear(_old.Bits);
+        (_young, _old) = ((_old.Bits.Length > 0 ? _old.Bits : new ulong[words], 0), _young);
+        _room = 2 * words;
+    }
+}
