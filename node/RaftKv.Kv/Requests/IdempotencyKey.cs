@@ -1,3 +1,4 @@
+using System.Buffers;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
@@ -7,6 +8,7 @@ public static class IdempotencyKey
 {
     private const byte Quote = (byte)'"';
     private const byte Escape = (byte)'\\';
+    private static readonly SearchValues<byte> s_uuidBytes = SearchValues.Create("0123456789abcdefABCDEF-"u8);
 
     /// <summary>
     /// The Unix time in milliseconds of a UUIDv7 (RFC 9562 §5.7) in its canonical 36-character form, or null when the key is anything else:
@@ -15,22 +17,11 @@ public static class IdempotencyKey
     public static ulong? TimestampMillis(ReadOnlySpan<byte> key)
     {
         // Digit by digit: this is decided at apply, on every replica alike, so it may not hang on a parser's leniency.
-        if (key.Length != 36 || key[14] != (byte)'7') return null;
+        if (key.Length != 36 || key[14] != '7' || key.ContainsAnyExcept(s_uuidBytes) || key.Count((byte)'-') != 4) return null;
+        if (key[8] != '-' || key[13] != '-' || key[18] != '-' || key[23] != '-') return null;
         ulong millis = 0;
-        int digits = 0;
-        for (int i = 0; i < key.Length; i++)
-        {
-            if (i is 8 or 13 or 18 or 23)
-            {
-                if (key[i] != (byte)'-') return null;
-                continue;
-            }
-
-            int digit = HexDigit(key[i]);
-            if (digit < 0) return null;
-            if (digits++ < 12) millis = millis << 4 | (uint)digit;
-        }
-
+        foreach (byte digit in key[..13])
+            if (digit != '-') millis = millis << 4 | (uint)HexDigit(digit);
         return millis;
     }
 
@@ -70,11 +61,5 @@ public static class IdempotencyKey
         return text.ToArray();
     }
 
-    private static int HexDigit(byte value) => value switch
-    {
-        >= (byte)'0' and <= (byte)'9' => value - '0',
-        >= (byte)'a' and <= (byte)'f' => value - 'a' + 10,
-        >= (byte)'A' and <= (byte)'F' => value - 'A' + 10,
-        _ => -1,
-    };
+    private static int HexDigit(byte digit) => digit <= '9' ? digit - '0' : (digit | 0x20) - 'a' + 10;
 }
