@@ -8,7 +8,7 @@ namespace RaftKv.Storage;
 /// snapshots, and are stepped over by every scan.
 /// </summary>
 /// <remarks>Called by the store's writer, and disposed before the database. The work is done in RocksDB's own pool.</remarks>
-internal sealed unsafe class FullCompaction(RocksDatabaseHandle database) : IDisposable
+internal sealed unsafe class FullCompaction(RocksDatabaseHandle database, Action flush) : IDisposable
 {
     private Task _last = Task.CompletedTask;
 
@@ -25,6 +25,7 @@ internal sealed unsafe class FullCompaction(RocksDatabaseHandle database) : IDis
     /// <summary>A failure shows like that of any compaction: see <see cref="RocksOrderedStore.ThrowIfFailed"/>.</summary>
     private void Run()
     {
+        flush();
         using (database.Use()) rocksdb_compact_range(database.Pointer, null, 0, null, 0);
     }
 }

@@ -6,15 +6,14 @@ namespace RaftKv.Storage;
 /// </summary>
 /// <remarks>
 /// After each <see cref="Account.OnWritten"/>, rows that no flush was asked for take at most <paramref name="budgetBytes"/> together, and
-/// at most <paramref name="storeBytes"/> in one store. All of these are estimates: the rows, and what RocksDB keeps beside each.
+/// at most <paramref name="storeBytes"/> in one store. All of these are estimates: the rows, and their index.
 /// <para>
 /// The thread that applies entries serves every shard, so it must not wait for a flush. When flushes do not keep up, <see cref="IsFull"/>
 /// says so at twice the budget, and the node takes no new writes until it is false again. What it had taken by then still fits. Only what
 /// comes without being asked for, the log that a start applies again, can reach four times the budget. Then the writer does wait.
 /// </para>
 /// <para>
-/// The rows of a store that has failed do not count: it takes no more writes, and all others would wait for it. If a store still takes
-/// writes after a flush has failed, the flush is tried again, and its rows count until it succeeds.
+/// The rows of a store that has failed do not count: it takes no more writes, and all others would wait for it.
 /// </para>
 /// Thread-safe. One lock, never held during a flush.
 /// </remarks>
@@ -29,9 +28,6 @@ internal sealed class MemtableBudget(long budgetBytes, long storeBytes)
     /// <summary>Those, and the rows on their way to the disk.</summary>
     private long _unflushed;
 
-    /// <summary>The last flush is to be tried again. Nobody knows how long that takes, so no writer waits for it.</summary>
-    private bool _hasNoRoom;
-
     /// <summary>Flushes do not keep up with writes. Any thread may ask.</summary>
     public bool IsFull => Volatile.Read(ref _unflushed) > 2 * budgetBytes;
 
@@ -43,9 +39,10 @@ internal sealed class MemtableBudget(long budgetBytes, long storeBytes)
 
     /// <summary>One store's part. Its owner disposes it before the store is closed.</summary>
     /// <param name="beginFlush">Has the store flushed, and returns at once.</param>
-    public Account Open(Action beginFlush)
+    /// <param name="maxBytes">The store's own bound, in place of the usual one.</param>
+    public Account Open(Action beginFlush, long? maxBytes = null)
     {
-        Account account = new(this, beginFlush);
+        Account account = new(this, beginFlush) { MaxBytes = maxBytes ?? storeBytes };
         lock (_gate) _accounts.Add(account);
         return account;
     }
@@ -59,13 +56,13 @@ internal sealed class MemtableBudget(long budgetBytes, long storeBytes)
             account.Written += bytes;
             _written += bytes;
             _unflushed += bytes;
-            if (account.Written > storeBytes) largest = account;
+            if (account.Written > account.MaxBytes) largest = account;
             else if (_written > budgetBytes) largest = _accounts.MaxBy(open => open.Written);
         }
 
         largest?.BeginFlush();
         lock (_gate)
-            while (_unflushed > 4 * budgetBytes && _unflushed > _written && !_hasNoRoom) Monitor.Wait(_gate);
+            while (_unflushed > 4 * budgetBytes && _unflushed > _written) Monitor.Wait(_gate);
     }
 
     private void Ask(Account account)
@@ -78,18 +75,13 @@ internal sealed class MemtableBudget(long budgetBytes, long storeBytes)
         }
     }
 
-    private void End(Account account, long bytes, bool hadRoom)
+    private void End(Account account, long bytes)
     {
         lock (_gate)
         {
             if (!_accounts.Contains(account)) return;
-            _hasNoRoom = !hadRoom;
-            if (hadRoom)
-            {
-                account.Asked -= bytes;
-                _unflushed -= bytes;
-            }
-
+            account.Asked -= bytes;
+            _unflushed -= bytes;
             Monitor.PulseAll(_gate);
         }
     }
@@ -109,6 +101,8 @@ internal sealed class MemtableBudget(long budgetBytes, long storeBytes)
     /// <summary>What one store has told.</summary>
     public sealed class Account(MemtableBudget budget, Action beginFlush) : IDisposable
     {
+        internal long MaxBytes { get; init; }
+
         /// <summary>Bytes that no flush was asked for. Under the budget's lock.</summary>
         internal long Written { get; set; }
 
@@ -128,8 +122,7 @@ internal sealed class MemtableBudget(long budgetBytes, long storeBytes)
             lock (budget._gate) return Asked;
         }
 
-        /// <param name="hadRoom">False: the rows are still in memory, and the flush will be tried again.</param>
-        public void OnFlushEnded(long bytes, bool hadRoom = true) => budget.End(this, bytes, hadRoom);
+        public void OnFlushEnded(long bytes) => budget.End(this, bytes);
 
         public void Dispose() => budget.Close(this);
 

@@ -19,9 +19,9 @@ internal static unsafe class RocksOpening
     private const int Levels = 7;
     private const int FilesBeforeCompaction = 8;
 
-    /// <summary>Of memtables or files, a number that no store comes to.</summary>
+    /// <summary>Of files, a number that no store comes to.</summary>
     private const int Never = 1_000_000;
-    private const ulong FirstLevelBytes = 64 * 1024 * 1024;
+    private const ulong FirstLevelBytes = 256 * 1024 * 1024;
     private const ulong TableFileBytes = 16 * 1024 * 1024;
 
     /// <summary>
@@ -71,6 +71,14 @@ internal static unsafe class RocksOpening
         string? failure = RocksError.Take(error);
         if (db == null) throw RocksError.Failure(path, "open", $"{Explain(failure)} ({ManifestOf(path)})");
         return new RocksDatabaseHandle(db, cache, environment.Env);
+    }
+
+    /// <summary>For the files of a flush. The caller destroys them.</summary>
+    public static Options* CreateTableOptions(RocksEnvironment environment)
+    {
+        Options* native = rocksdb_options_create();
+        Configure(native, environment, environment.Cache, RocksStoreOptions.Default, RocksCompression.None);
+        return native;
     }
 
     /// <summary>RocksDB's errors do not name the MANIFEST, which is what an opening mostly reads.</summary>
@@ -123,10 +131,9 @@ internal static unsafe class RocksOpening
         rocksdb_options_set_env(native, environment.Env.Pointer);
         rocksdb_options_set_create_if_missing(native, options.CreateIfMissing ? (byte)1 : (byte)0);
         rocksdb_options_set_paranoid_checks(native, 1);
-        rocksdb_options_set_write_buffer_size(native, (nuint)(options.WriteBufferBytes + options.WriteBufferBytes / 4)); // A backstop: the budget, which estimates, comes first.
-        rocksdb_options_set_arena_block_size(native, (nuint)options.ArenaBlockBytes);
         rocksdb_options_set_max_compaction_bytes(native, MaxCompactionBytes);
         rocksdb_options_set_max_open_files(native, options.MaxOpenFiles);
+        rocksdb_options_set_bytes_per_sync(native, 1024 * 1024); // A whole file at once would hold up the raft log's syncs.
         ConfigureForManyStores(native);
         NeverStall(native);
         ConfigureTables(native, cache);
@@ -135,7 +142,8 @@ internal static unsafe class RocksOpening
 
     /// <summary>
     /// Versions are kept, so a compaction mostly copies. With twice the files that RocksDB gathers by default, and none of those compressed, compactions took a
-    /// tenth of the CPU of a put instead of a third. The first level is small because flushes may be (64 busy shards share the memory of memtables): each compaction into it rewrites it.
+    /// tenth of the CPU of a put instead of a third. RocksDB also compacts when those files are as large as the first level, so that
+    /// is as large as a busy store's flushes come to.
     /// </summary>
     private static void ConfigureLevels(Options* native, RocksCompression compression)
     {
@@ -148,13 +156,12 @@ internal static unsafe class RocksOpening
     }
 
     /// <summary>
-    /// RocksDB holds up or stops a store's writes when it has two full memtables, 20 files in level 0, or 64 GiB to compact. The thread that writes here applies the entries of
+    /// RocksDB holds up or stops a store's writes when it has 20 files in level 0 or 64 GiB to compact. The thread that writes here applies the entries of
     /// every shard, and all of them would wait for one. So none of these limits counts. The bounds are <see cref="MemtableBudget"/> and <see cref="RocksOrderedStore.IsFull"/>, and
     /// whoever asks for a write is told to come back later.
     /// </summary>
     private static void NeverStall(Options* native)
     {
-        rocksdb_options_set_max_write_buffer_number(native, Never);
         rocksdb_options_set_level0_slowdown_writes_trigger(native, Never);
         rocksdb_options_set_level0_stop_writes_trigger(native, Never);
         rocksdb_options_set_soft_pending_compaction_bytes_limit(native, 0);

@@ -3,6 +3,7 @@ using System.Runtime.InteropServices;
 using System.Text;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
+using RaftKv.Storage.Memory;
 using RaftKv.Storage.Native;
 using static RaftKv.Storage.Native.RocksNative;
 
@@ -10,18 +11,16 @@ namespace RaftKv.Storage;
 
 /// <summary>
 /// A shard replica's store in RocksDB: one directory, the default column family, never a write-ahead log.
-/// Background flushes keep the promise of the port because memtables are cut between batches and flushed in order.
+/// Rows gather in a <see cref="Memtable"/> of our own, and RocksDB gets them as <see cref="TableFiles"/>. That keeps the promise of the port,
+/// because memtables are cut between batches and flushed in order.
 /// </summary>
 /// <remarks>
-/// Owned by its replica. Writes and flushes come from one thread at a time; reads from any thread beside them. Every
+/// Owned by its replica. Writes come from one thread at a time; reads and flushes from any thread beside them. Every
 /// error of RocksDB is a <see cref="StoreFailedException"/> with the store's path. Use after <see cref="Dispose"/> is an
-/// <see cref="ObjectDisposedException"/>. Hot path: a read allocates its result, a write nothing.
+/// <see cref="ObjectDisposedException"/>. Hot path: a read allocates its result, a write its index.
 /// </remarks>
 public sealed unsafe class RocksOrderedStore : IOrderedStore
 {
-    /// <summary>What RocksDB keeps beside a row in a memtable: the links of a skip list, sequence number, lengths.</summary>
-    private const int MemtableRowBytes = 40;
-
     /// <summary>Where RocksDB would stop writes by default. Each read looks into every one of these files.</summary>
     private const int FullAtFiles = 36;
 
@@ -32,17 +31,25 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
 
     /// <summary>Held during a flush, so that the store is not closed meanwhile.</summary>
     private readonly Lock _flush = new();
-    private int _writers;
+
+    /// <summary>Held while memtables are written, searched or exchanged; never while a disk works.</summary>
+    private readonly Lock _gate = new();
+
+    /// <summary>The last one takes the writes. One before it is being flushed. None when the store is closed.</summary>
+    private Memtable[] _tables = [new()];
+
+    /// <summary>Of a flush. Later rows must not become durable without those, so the store takes no more.</summary>
+    private volatile StoreFailedException? _failure;
     private bool _isFlushAsked;
     private bool _hasManyFiles;
 
-    /// <param name="budget">None: it is only read.</param>
-    private RocksOrderedStore(RocksEnvironment environment, RocksDatabaseHandle database, string path, MemtableBudget? budget)
+    /// <param name="options">None: it is only read.</param>
+    private RocksOrderedStore(RocksEnvironment environment, RocksDatabaseHandle database, string path, RocksStoreOptions? options)
     {
         _environment = environment;
         _database = database;
         DirectoryPath = path;
-        _memory = budget?.Open(AskForFlushUnlessClosed);
+        _memory = options is null ? null : environment.Memtables.Open(AskForFlushUnlessClosed, options.WriteBufferBytes);
         environment.Add(this);
     }
 
@@ -62,8 +69,9 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     /// </remarks>
     public static RocksOrderedStore Open(RocksEnvironment environment, string path, RocksStoreOptions? options = null)
     {
-        RocksDatabaseHandle database = RocksOpening.Open(environment, path, options ?? RocksStoreOptions.Default);
-        return new RocksOrderedStore(environment, database, path, environment.Memtables);
+        RocksDatabaseHandle database = RocksOpening.Open(environment, path, options ??= RocksStoreOptions.Default);
+        TableFiles.DeleteLeftovers(path);
+        return new RocksOrderedStore(environment, database, path, options);
     }
 
     /// <summary>
@@ -72,41 +80,45 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     /// </summary>
     /// <param name="withOwnCache">What is read comes from the disk then, even if the node's block cache holds it.</param>
     public static RocksOrderedStore OpenReadOnly(RocksEnvironment environment, string path, bool withOwnCache = false) =>
-        new(environment, RocksOpening.OpenReadOnly(environment, path, withOwnCache), path, budget: null);
+        new(environment, RocksOpening.OpenReadOnly(environment, path, withOwnCache), path, options: null);
 
     public byte[]? Get(ReadOnlySpan<byte> key)
     {
         using RocksDatabaseHandle.UseScope use = _database.Use();
-        return Read(key, _database.ReadNewest);
+        lock (_gate)
+        {
+            for (int i = OpenTables().Length - 1; i >= 0; i--)
+                if (_tables[i].Find(key) is { } row) return row.IsPut ? row.Value.ToArray() : null;
+        }
+
+        return Read(key);
     }
 
     public byte[]? GetPersisted(ReadOnlySpan<byte> key)
     {
         using RocksDatabaseHandle.UseScope use = _database.Use();
-        return Read(key, _database.ReadPersisted);
+        return Read(key);
     }
 
     /// <inheritdoc/>
     /// <remarks>A cursor that is still open when the store is disposed keeps the database open until it is closed.</remarks>
-    public IOrderedCursor OpenCursor(ReadOnlySpan<byte> end = default) => new RocksCursor(_database, DirectoryPath, end);
+    public IOrderedCursor OpenCursor(ReadOnlySpan<byte> end = default)
+    {
+        // Both under the lock: the files must not have rows that are newer than those of the memtables.
+        lock (_gate)
+        {
+            Memtable[] tables = OpenTables();
+            RocksCursor files = new(_database, DirectoryPath, end);
+            return tables is [{ Runs: [] }] ? files : new MergedCursor(files, tables, end);
+        }
+    }
 
     public void Write(WriteBatch batch)
     {
-        using RocksDatabaseHandle.UseScope use = _database.Use();
-        Invariant.Holds(Interlocked.Exchange(ref _writers, 1) == 0, $"two writers at once in store {DirectoryPath}");
-        byte* error = null;
-        try
-        {
-            _database.Batch.Fill(batch);
-            rocksdb_write(_database.Pointer, _database.WriteWithoutLog, _database.Batch.Pointer, &error);
-            _database.Batch.Trim(batch.Bytes.Length);
-        }
-        finally
-        {
-            Volatile.Write(ref _writers, 0);
-        }
-        RocksError.ThrowIfSet(error, DirectoryPath, "write");
-        _memory?.OnWritten(batch.Bytes.Length + (long)batch.Count * MemtableRowBytes);
+        ThrowIfFailed();
+        if (_memory is null) throw RocksError.Failure(DirectoryPath, "write", "it is open for reading only");
+        lock (_gate) OpenTables()[^1].Add(batch);
+        _memory.OnWritten(Memtable.BytesOf(batch));
     }
 
     /// <inheritdoc/>
@@ -121,11 +133,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     }
 
     /// <inheritdoc/>
-    public void BeginReclaim()
-    {
-        AskForFlush();
-        (_reclaim ??= new FullCompaction(_database)).Begin();
-    }
+    public void BeginReclaim() => (_reclaim ??= new FullCompaction(_database, FlushUnlessFailed)).Begin();
 
     /// <inheritdoc/>
     public ICheckpoint CreateCheckpoint() => RocksCheckpoint.Create(_environment, _database, DirectoryPath);
@@ -146,15 +154,17 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     /// </remarks>
     public void ThrowIfFailed()
     {
+        if (_failure is { } failure) throw failure;
         if (BackgroundFailures == 0) return;
         using RocksDatabaseHandle.UseScope use = _database.Use();
-        using RocksBatchHandle nothing = new();
+        Batch* nothing = rocksdb_writebatch_create();
         byte* error = null;
-        rocksdb_write(_database.Pointer, _database.WriteWithoutLog, nothing.Pointer, &error);
+        rocksdb_write(_database.Pointer, _database.WriteWithoutLog, nothing, &error);
+        rocksdb_writebatch_destroy(nothing);
         RocksError.ThrowIfSet(error, DirectoryPath, "background work");
     }
 
-    /// <summary>Flushes and compactions that failed since the store was opened, whether it goes on or not.</summary>
+    /// <summary>Compactions that failed since the store was opened, whether it goes on or not.</summary>
     internal ulong BackgroundFailures => Property("rocksdb.background-errors\0"u8);
 
     /// <inheritdoc/>
@@ -163,14 +173,15 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
         get
         {
             using RocksDatabaseHandle.UseScope use = _database.Use();
-            long memory = (long)Property("rocksdb.cur-size-all-mem-tables\0"u8); // First: what a flush moves meanwhile counts twice rather than not at all.
+            Memtable[] tables = Volatile.Read(ref _tables); // First: what a flush moves meanwhile counts twice rather than not at all.
+            long rows = tables.Sum(table => table.Runs.Sum(run => run.Rows.Length)) + (long)Property("rocksdb.estimate-num-keys\0"u8);
             long live = (long)Property("rocksdb.estimate-live-data-size\0"u8);
-            return new StoreSize((long)Property("rocksdb.total-sst-files-size\0"u8), live, memory, (long)Property("rocksdb.estimate-num-keys\0"u8));
+            return new StoreSize((long)Property("rocksdb.total-sst-files-size\0"u8), live, tables.Sum(table => table.Bytes), rows);
         }
     }
 
     /// <summary>
-    /// Closes the store. RocksDB flushes at a clean close, but does not report whether that worked: whoever relies on
+    /// Flushes and closes the store, but does not report whether that worked: whoever relies on
     /// what was written calls <see cref="Flush"/> first.
     /// </summary>
     public void Dispose()
@@ -179,10 +190,18 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
         _reclaim?.Dispose();
         lock (_flush)
         {
+            FlushUnlessFailed();
             _memory?.Dispose();
             _database.Dispose();
+            lock (_gate)
+            {
+                foreach (Memtable table in _tables) table.Dispose();
+                _tables = [];
+            }
         }
     }
+
+    private Memtable[] OpenTables() => _tables.Length > 0 ? _tables : throw new ObjectDisposedException(nameof(RocksOrderedStore));
 
     private void AskForFlush()
     {
@@ -207,28 +226,22 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
         }
     }
 
-    /// <summary>
-    /// The flush that <see cref="BeginFlush"/> asked for. On the <see cref="FlushThread"/>. False: it has failed, but the store still takes
-    /// writes, so it is to be tried again.
-    /// </summary>
-    internal bool TryFlushInTurn()
+    /// <summary>A flush that nobody waits for.</summary>
+    internal void FlushUnlessFailed()
     {
         Volatile.Write(ref _isFlushAsked, false); // First: whoever asks from here on may have written something that this flush misses.
         try
         {
             RunFlush();
-            return true;
         }
-        catch (ObjectDisposedException)
+        catch (Exception gone) when (gone is StoreFailedException or ObjectDisposedException)
         {
-            return true; // Closed meanwhile.
-        }
-        catch (StoreFailedException)
-        {
-            // RocksDB remembers it. The replica hears of it by its next write, or when it next asks for a flush.
-            return HasFailed();
+            // The replica hears of a failure by its next write, or when it next asks for a flush.
         }
     }
+
+    /// <summary>For tests: no other thread flushes while this is held.</summary>
+    internal Lock FlushLock => _flush;
 
     /// <summary>
     /// Counts the files that are not compacted. On the <see cref="FlushThread"/>. Returns <see cref="IsFull"/> as far as this store is
@@ -271,11 +284,40 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
         {
             using RocksDatabaseHandle.UseScope use = _database.Use();
             long bytes = _memory?.OnFlushBegun() ?? 0;
-            byte* error = null;
-            rocksdb_flush(_database.Pointer, _database.FlushAndWait, &error);
-            _memory?.OnFlushEnded(bytes, hadRoom: error == null || HasFailed());
-            RocksError.ThrowIfSet(error, DirectoryPath, "flush");
+            try
+            {
+                ThrowIfFailed();
+                FlushMemtable();
+            }
+            catch (Exception fault) when (fault is StoreFailedException or IOException or UnauthorizedAccessException)
+            {
+                throw _failure ??= fault as StoreFailedException ?? RocksError.Failure(DirectoryPath, "flush", fault.Message);
+            }
+            finally
+            {
+                _memory?.OnFlushEnded(bytes);
+            }
         }
+    }
+
+    private void FlushMemtable()
+    {
+        Memtable full;
+        lock (_gate)
+        {
+            full = _tables[0];
+            if (full.Bytes == 0) return;
+            _tables = [full, new Memtable()];
+        }
+
+        using (TableFiles files = new(DirectoryPath, RocksOpening.CreateTableOptions(_environment)))
+        {
+            files.Write(full.Merged());
+            files.MoveInto(_database.Pointer);
+        }
+
+        lock (_gate) _tables = [_tables[1]];
+        full.Dispose();
     }
 
     private int FilesInFirstLevel()
@@ -304,12 +346,12 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     }
 
     /// <summary>Pinned, so that a value in the block cache is copied once, into the result.</summary>
-    private byte[]? Read(ReadOnlySpan<byte> key, ReadOptions* options)
+    private byte[]? Read(ReadOnlySpan<byte> key)
     {
         byte* error = null;
         PinnedValue* pinned;
         fixed (byte* start = key)
-            pinned = rocksdb_get_pinned(_database.Pointer, options, start, (nuint)key.Length, &error);
+            pinned = rocksdb_get_pinned(_database.Pointer, _database.ReadNewest, start, (nuint)key.Length, &error);
         RocksError.ThrowIfSet(error, DirectoryPath, "get");
         if (pinned == null) return null;
         try

@@ -12,10 +12,7 @@ public sealed record RocksStoreOptions
     public bool CreateIfMissing { get; init; }
 
     /// <summary>A memtable of this size is flushed in the background; sooner, if the node's stores together hold more than <see cref="MemtableBudget"/> allows.</summary>
-    public int WriteBufferBytes { get; init; } = 16 * 1024 * 1024;
-
-    /// <summary>Memtables grow in steps of this size, which is thus about what an idle store costs.</summary>
-    public int ArenaBlockBytes { get; init; } = 64 * 1024;
+    public int WriteBufferBytes { get; init; } = 48 * 1024 * 1024;
 
     /// <summary>Table files kept open, besides a handful of others. RocksDB takes no fewer than 20.</summary>
     public int MaxOpenFiles { get; init; } = 128;

@@ -10,7 +10,7 @@ internal static class CrashWriter
 {
     private const int KeyCount = 200;
 
-    public static RocksStoreOptions Options { get; } = new() { CreateIfMissing = true, WriteBufferBytes = 256 * 1024, ArenaBlockBytes = 4096 };
+    public static RocksStoreOptions Options { get; } = new() { CreateIfMissing = true, WriteBufferBytes = 256 * 1024 };
 
     /// <summary>The row that every batch overwrites with its number.</summary>
     public static ReadOnlySpan<byte> NumberKey => "number"u8;

@@ -62,18 +62,6 @@ public sealed class MemtableBudgetTests
         Assert.Equal((90L, 30L), (bytes, _budget.WrittenBytes));
     }
 
-    [Fact]
-    public void Rows_count_until_there_is_room_to_flush_them()
-    {
-        FakeStore store = new(_budget);
-        store.Account.OnWritten(201);
-        store.Account.OnFlushEnded(store.Account.OnFlushBegun(), hadRoom: false);
-        Assert.True(_budget.IsFull);
-        store.Account.OnWritten(300); // Does not wait: nobody knows for how long.
-        store.Account.OnFlushEnded(store.Account.OnFlushBegun());
-        Assert.False(_budget.IsFull);
-    }
-
     /// <summary>A start applies a long log again without being asked to: its memory must have a bound, too.</summary>
     [Fact]
     public async Task A_writer_waits_above_four_times_the_budget_until_a_flush_has_ended()

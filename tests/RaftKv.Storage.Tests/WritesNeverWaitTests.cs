@@ -1,4 +1,3 @@
-using System.Runtime.InteropServices;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.OrderedStores;
 
@@ -6,7 +5,7 @@ namespace RaftKv.Storage.Tests;
 
 /// <summary>
 /// The thread that writes to the stores applies the entries of every shard, so neither a write nor the beginning of a flush may wait for
-/// RocksDB's work in the background. RocksDB can be told to stop that work: then a call that waits for it never returns.
+/// work in the background. These tests stop that work: then a call that waits for it never returns.
 /// </summary>
 /// <remarks>Not beside other tests: a process has one pool of threads for compactions.</remarks>
 [CollectionDefinition(nameof(WritesNeverWaitTests), DisableParallelization = true)]
@@ -14,9 +13,6 @@ namespace RaftKv.Storage.Tests;
 public sealed unsafe class WritesNeverWaitTests : IDisposable
 {
     private readonly TemporaryStores _stores = new();
-    private readonly nint _library;
-
-    public WritesNeverWaitTests() => _library = NativeLibrary.Load(_stores.Environment.LibraryName);
 
     public void Dispose() => _stores.Dispose();
 
@@ -37,7 +33,6 @@ public sealed unsafe class WritesNeverWaitTests : IDisposable
         Expect.Bytes([4], store.GetPersisted([4]));
     }
 
-    /// <summary>By default RocksDB stops writes when a second memtable is full.</summary>
     [Fact]
     public void Writes_go_on_when_memtables_are_full_and_none_can_be_flushed()
     {
@@ -124,11 +119,9 @@ public sealed unsafe class WritesNeverWaitTests : IDisposable
         SetCompactionThreads(1);
     }
 
-    private void Pause(RocksOrderedStore store) => Call("rocksdb_pause_background_work", store);
+    private static void Pause(RocksOrderedStore store) => store.FlushLock.Enter();
 
-    private void Continue(RocksOrderedStore store) => Call("rocksdb_continue_background_work", store);
-
-    private void Call(string function, RocksOrderedStore store) => ((delegate* unmanaged<void*, void>)NativeLibrary.GetExport(_library, function))(store.Database.Pointer);
+    private static void Continue(RocksOrderedStore store) => store.FlushLock.Exit();
 
     private void SetCompactionThreads(int count) => Native.RocksNative.rocksdb_env_set_background_threads(_stores.Environment.Env.Pointer, count);
 }

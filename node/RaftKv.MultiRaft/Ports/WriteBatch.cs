@@ -15,7 +15,7 @@ namespace RaftKv.MultiRaft.Ports;
 /// </remarks>
 public sealed class WriteBatch
 {
-    private const byte PutTag = 1;
+    public const byte PutTag = 1;
     private const byte DeleteTag = 2;
 
     /// <summary>A larger buffer is given back when it is cleared, lest a thousand shards keep their largest each.</summary>

@@ -4,17 +4,15 @@ using static RaftKv.Storage.Native.RocksNative;
 namespace RaftKv.Storage.Native;
 
 /// <summary>
-/// An open database with the option objects and the write batch of its calls. Reads in progress and open iterators hold a reference: closing
+/// An open database with the option objects of its calls. Reads in progress and open iterators hold a reference: closing
 /// it while there are some ends new use at once and closes the database when the last is gone.
 /// </summary>
 /// <remarks>
-/// Release order, first to last: iterators and pinned values, the database, its option objects and batch, then the references on the
+/// Release order, first to last: iterators and pinned values, the database, its option objects, then the references on the
 /// node's cache and Env. RocksDB asserts parts of that order, and Debian's build has assertions on.
 /// </remarks>
 internal sealed unsafe class RocksDatabaseHandle : SafeHandle
 {
-    private const int PersistedReadTier = 2; // ReadTier::kPersistedTier: memtables are skipped once something was written without WAL
-
     private readonly RocksCacheHandle _cache;
     private readonly RocksEnvHandle _env;
     private volatile bool _isDisposed;
@@ -28,12 +26,8 @@ internal sealed unsafe class RocksDatabaseHandle : SafeHandle
         _cache = cache;
         _env = env;
         ReadNewest = rocksdb_readoptions_create();
-        ReadPersisted = rocksdb_readoptions_create();
-        rocksdb_readoptions_set_read_tier(ReadPersisted, PersistedReadTier);
         WriteWithoutLog = rocksdb_writeoptions_create();
         rocksdb_writeoptions_disable_WAL(WriteWithoutLog, 1);
-        FlushAndWait = rocksdb_flushoptions_create();
-        rocksdb_flushoptions_set_wait(FlushAndWait, 1);
         SetHandle((nint)db);
     }
 
@@ -44,14 +38,7 @@ internal sealed unsafe class RocksDatabaseHandle : SafeHandle
 
     public ReadOptions* ReadNewest { get; }
 
-    public ReadOptions* ReadPersisted { get; }
-
     public WriteOptions* WriteWithoutLog { get; }
-
-    public FlushOptions* FlushAndWait { get; }
-
-    /// <summary>For the store's single writer. Here, so that closing the store beside a write cannot free it under the writer.</summary>
-    public RocksBatchHandle Batch { get; } = new();
 
     /// <summary>Keeps the database open until the scope is disposed; throws <see cref="ObjectDisposedException"/> when it is disposed.</summary>
     public UseScope Use() => new(this);
@@ -75,10 +62,7 @@ internal sealed unsafe class RocksDatabaseHandle : SafeHandle
     {
         rocksdb_close(Pointer);
         rocksdb_readoptions_destroy(ReadNewest);
-        rocksdb_readoptions_destroy(ReadPersisted);
         rocksdb_writeoptions_destroy(WriteWithoutLog);
-        rocksdb_flushoptions_destroy(FlushAndWait);
-        Batch.Dispose();
         _env.DangerousRelease();
         _cache.DangerousRelease();
         return true;

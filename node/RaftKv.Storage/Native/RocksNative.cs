@@ -24,7 +24,9 @@ internal static unsafe partial class RocksNative
     internal struct Env;
     internal struct ReadOptions;
     internal struct WriteOptions;
-    internal struct FlushOptions;
+    internal struct EnvOptions;
+    internal struct IngestOptions;
+    internal struct TableWriter;
     internal struct Batch;
     internal struct Iterator;
     internal struct PinnedValue;
@@ -44,19 +46,17 @@ internal static unsafe partial class RocksNative
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_env(Options* options, Env* env);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_create_if_missing(Options* options, byte value);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_paranoid_checks(Options* options, byte value);
-    [LibraryImport(Library)] internal static partial void rocksdb_options_set_write_buffer_size(Options* options, nuint bytes);
-    [LibraryImport(Library)] internal static partial void rocksdb_options_set_max_write_buffer_number(Options* options, int count);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_level0_slowdown_writes_trigger(Options* options, int files);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_level0_stop_writes_trigger(Options* options, int files);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_soft_pending_compaction_bytes_limit(Options* options, nuint bytes);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_hard_pending_compaction_bytes_limit(Options* options, nuint bytes);
-    [LibraryImport(Library)] internal static partial void rocksdb_options_set_arena_block_size(Options* options, nuint bytes);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_max_compaction_bytes(Options* options, ulong bytes);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_level0_file_num_compaction_trigger(Options* options, int files);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_max_bytes_for_level_base(Options* options, ulong bytes);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_target_file_size_base(Options* options, ulong bytes);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_compression_per_level(Options* options, int* levels, nuint count);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_max_open_files(Options* options, int count);
+    [LibraryImport(Library)] internal static partial void rocksdb_options_set_bytes_per_sync(Options* options, ulong bytes);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_max_file_opening_threads(Options* options, int count);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_manifest_preallocation_size(Options* options, nuint bytes);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_info_log_level(Options* options, int level);
@@ -82,7 +82,6 @@ internal static unsafe partial class RocksNative
     // Options of calls.
     [LibraryImport(Library)] internal static partial ReadOptions* rocksdb_readoptions_create();
     [LibraryImport(Library)] internal static partial void rocksdb_readoptions_destroy(ReadOptions* options);
-    [LibraryImport(Library)] internal static partial void rocksdb_readoptions_set_read_tier(ReadOptions* options, int tier);
     [LibraryImport(Library)] internal static partial void rocksdb_readoptions_set_fill_cache(ReadOptions* options, byte value);
     [LibraryImport(Library)] internal static partial void rocksdb_readoptions_set_readahead_size(ReadOptions* options, nuint bytes);
     /// <summary>Keeps the pointer: <paramref name="key"/> must stay until the options' iterators are gone.</summary>
@@ -90,9 +89,6 @@ internal static unsafe partial class RocksNative
     [LibraryImport(Library)] internal static partial WriteOptions* rocksdb_writeoptions_create();
     [LibraryImport(Library)] internal static partial void rocksdb_writeoptions_destroy(WriteOptions* options);
     [LibraryImport(Library)] internal static partial void rocksdb_writeoptions_disable_WAL(WriteOptions* options, int disable);
-    [LibraryImport(Library)] internal static partial FlushOptions* rocksdb_flushoptions_create();
-    [LibraryImport(Library)] internal static partial void rocksdb_flushoptions_destroy(FlushOptions* options);
-    [LibraryImport(Library)] internal static partial void rocksdb_flushoptions_set_wait(FlushOptions* options, byte value);
 
     // The database.
     [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)] internal static partial Db* rocksdb_open(Options* options, string path, byte** error);
@@ -100,7 +96,6 @@ internal static unsafe partial class RocksNative
     [LibraryImport(Library)] internal static partial void rocksdb_close(Db* db);
     [LibraryImport(Library)] internal static partial void rocksdb_write(Db* db, WriteOptions* options, Batch* batch, byte** error);
     [LibraryImport(Library)] internal static partial PinnedValue* rocksdb_get_pinned(Db* db, ReadOptions* options, byte* key, nuint length, byte** error);
-    [LibraryImport(Library)] internal static partial void rocksdb_flush(Db* db, FlushOptions* options, byte** error);
     [LibraryImport(Library)] internal static partial void rocksdb_compact_range(Db* db, byte* start, nuint startLength, byte* end, nuint endLength);
     [LibraryImport(Library)] internal static partial void rocksdb_disable_manual_compaction(Db* db);
     /// <summary>Returns 0 when the property exists and is a number.</summary>
@@ -119,12 +114,26 @@ internal static unsafe partial class RocksNative
     [LibraryImport(Library), SuppressGCTransition] internal static partial byte* rocksdb_pinnableslice_value(PinnedValue* value, nuint* length);
     [LibraryImport(Library)] internal static partial void rocksdb_pinnableslice_destroy(PinnedValue* value);
 
-    // A batch of rows.
+    // Table files that are written outside the database, and taken in.
+    [LibraryImport(Library)] internal static partial EnvOptions* rocksdb_envoptions_create();
+    [LibraryImport(Library)] internal static partial void rocksdb_envoptions_destroy(EnvOptions* options);
+    [LibraryImport(Library)] internal static partial TableWriter* rocksdb_sstfilewriter_create(EnvOptions* env, Options* options);
+    [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)]
+    internal static partial void rocksdb_sstfilewriter_open(TableWriter* writer, string path, byte** error);
+    [LibraryImport(Library)]
+    internal static partial void rocksdb_sstfilewriter_put(TableWriter* writer, byte* key, nuint length, byte* value, nuint bytes, byte** error);
+    [LibraryImport(Library)] internal static partial void rocksdb_sstfilewriter_delete(TableWriter* writer, byte* key, nuint length, byte** error);
+    [LibraryImport(Library)] internal static partial void rocksdb_sstfilewriter_finish(TableWriter* writer, byte** error);
+    [LibraryImport(Library)] internal static partial void rocksdb_sstfilewriter_destroy(TableWriter* writer);
+    [LibraryImport(Library)] internal static partial IngestOptions* rocksdb_ingestexternalfileoptions_create();
+    [LibraryImport(Library)] internal static partial void rocksdb_ingestexternalfileoptions_set_move_files(IngestOptions* options, byte value);
+    [LibraryImport(Library)] internal static partial void rocksdb_ingestexternalfileoptions_destroy(IngestOptions* options);
+    [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)]
+    internal static partial void rocksdb_ingest_external_file(Db* db, string[] paths, nuint count, IngestOptions* options, byte** error);
+
+    // An empty batch, to ask whether the database takes writes.
     [LibraryImport(Library)] internal static partial Batch* rocksdb_writebatch_create();
     [LibraryImport(Library)] internal static partial void rocksdb_writebatch_destroy(Batch* batch);
-    [LibraryImport(Library)] internal static partial void rocksdb_writebatch_clear(Batch* batch);
-    [LibraryImport(Library)] internal static partial void rocksdb_writebatch_put(Batch* batch, byte* key, nuint keyLength, byte* value, nuint valueLength);
-    [LibraryImport(Library)] internal static partial void rocksdb_writebatch_delete(Batch* batch, byte* key, nuint keyLength);
 
     // An iterator. Key, value and next assert that it stands on a row: in Debian's build a wrong call aborts the process.
     [LibraryImport(Library)] internal static partial Iterator* rocksdb_create_iterator(Db* db, ReadOptions* options);

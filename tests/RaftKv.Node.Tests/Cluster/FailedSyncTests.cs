@@ -34,8 +34,8 @@ public sealed class FailedSyncTests
         new("rename", "EIO", 1, "log/segment.new"),
         new("pwrite64", "EIO", 10, "log/0000000000000002.log", "log/0000000000000003.log", "log/0000000000000004.log"),
         new("pwrite64", "ENOSPC", 10, "log/0000000000000003.log", "log/0000000000000004.log", "log/0000000000000005.log"),
-        new("fdatasync", "EIO", 1, "shards/1/1/######.sst"),
-        new("write", "ENOSPC", 1, "shards/1/1/######.sst"),
+        new("fdatasync", "EIO", 1, "shards/1/1/######.flush"),
+        new("write", "ENOSPC", 1, "shards/1/1/######.flush"),
         new("fsync", "EIO", 3, "shards/1/1"),
         new("fdatasync", "EIO", 2, "shards/1/1/MANIFEST-######"),
     ];

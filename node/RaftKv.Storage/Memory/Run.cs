@@ -1,0 +1,69 @@
+namespace RaftKv.Storage.Memory;
+
+/// <summary>At least one row, all of one kind, with growing keys. Immutable.</summary>
+internal sealed class Run(Row[] rows, int count)
+{
+    /// <summary>How far ahead of a walk rows are prefetched.</summary>
+    public const int Ahead = 8;
+
+    public byte Kind { get; } = Row.KindOf(rows[0].Key);
+
+    public ReadOnlySpan<Row> Rows => rows.AsSpan(0, count);
+
+    /// <summary>Of one batch's rows, in the order in which they were written. The last one of a key counts.</summary>
+    public static Run Of(Row[] rows)
+    {
+        int count = 1;
+        while (count < rows.Length && IsBefore(rows[count - 1], rows[count])) count++;
+        if (count == rows.Length) return new Run(rows, count);
+        Array.Sort(rows);
+        count = 0;
+        for (int i = 0; i < rows.Length; i++)
+            if (i + 1 == rows.Length || IsBefore(rows[i], rows[i + 1])) rows[count++] = rows[i];
+        return new Run(rows, count);
+    }
+
+    /// <summary>Of equal keys the newer run's row counts.</summary>
+    public static Run Merge(Run older, Run newer)
+    {
+        ReadOnlySpan<Row> old = older.Rows, young = newer.Rows;
+        Row[] merged = GC.AllocateUninitializedArray<Row>(old.Length + young.Length);
+        // Where keys only grow, this copy is all that is to be done.
+        int count = older.IndexOf(young[0].Key);
+        old[..count].CopyTo(merged);
+        old = old[count..];
+        while (!old.IsEmpty && !young.IsEmpty)
+        {
+            int order = old[0].Key.SequenceCompareTo(young[0].Key);
+            merged[count++] = order < 0 ? old[0] : young[0];
+            if (order <= 0) old = Rest(old);
+            if (order >= 0) young = Rest(young);
+        }
+
+        (old.IsEmpty ? young : old).CopyTo(merged.AsSpan(count));
+        return new Run(merged, count + old.Length + young.Length);
+    }
+
+    /// <summary>Of the first row at or above the key; the number of rows if there is none.</summary>
+    public int IndexOf(ReadOnlySpan<byte> key)
+    {
+        if (Row.KindOf(key) != Kind) return Row.KindOf(key) < Kind ? 0 : count;
+        int start = 0;
+        for (int end = count; start < end;)
+        {
+            int middle = (start + end) >>> 1;
+            if (rows[middle].Key.SequenceCompareTo(key) < 0) start = middle + 1;
+            else end = middle;
+        }
+
+        return start;
+    }
+
+    private static bool IsBefore(Row one, Row other) => one.Key.SequenceCompareTo(other.Key) < 0;
+
+    private static ReadOnlySpan<Row> Rest(ReadOnlySpan<Row> rows)
+    {
+        if (rows.Length > Ahead) rows[Ahead].Prefetch();
+        return rows[1..];
+    }
+}

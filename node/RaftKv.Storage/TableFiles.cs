@@ -1,0 +1,108 @@
+using RaftKv.Storage.Memory;
+using RaftKv.Storage.Native;
+using static RaftKv.Storage.Native.RocksNative;
+
+namespace RaftKv.Storage;
+
+/// <summary>
+/// One flush: writes a memtable's rows as table files, and has RocksDB take them in. One synced record of its manifest
+/// names all of them, so a crash keeps all rows or none.
+/// </summary>
+/// <remarks>
+/// A kind with many rows begins a file of its own, and so do many puts behind many deletes. Where keys only grow, as in the change index,
+/// such a file overlaps no other. It then goes straight to the lowest level, and compactions of other kinds do not rewrite it.
+/// </remarks>
+internal sealed unsafe class TableFiles(string directory, Options* options) : IDisposable
+{
+    public const int ManyRows = 8_192;
+    private const string Extension = ".flush";
+
+    private readonly List<string> _paths = [];
+    private TableWriter* _writer;
+    private int _rowsInFile;
+
+    /// <summary>Deletes what a crash left of a flush. Call this when the store is locked.</summary>
+    public static void DeleteLeftovers(string directory)
+    {
+        foreach (string path in Directory.GetFiles(directory, "*" + Extension)) File.Delete(path);
+    }
+
+    /// <param name="kinds">At least one, in order.</param>
+    public void Write(Run[] kinds)
+    {
+        foreach (Run kind in kinds)
+        {
+            int deletes = 0;
+            while (deletes < kind.Rows.Length && !kind.Rows[deletes].IsPut) deletes++;
+            if (deletes < ManyRows) deletes = 0;
+            Add(kind.Rows[..deletes]);
+            Add(kind.Rows[deletes..]);
+        }
+
+        Finish();
+    }
+
+    public void MoveInto(Db* database)
+    {
+        IngestOptions* ingest = rocksdb_ingestexternalfileoptions_create();
+        rocksdb_ingestexternalfileoptions_set_move_files(ingest, 1);
+        byte* error = null;
+        rocksdb_ingest_external_file(database, [.. _paths], (nuint)_paths.Count, ingest, &error);
+        rocksdb_ingestexternalfileoptions_destroy(ingest);
+        Check(error);
+    }
+
+    public void Dispose()
+    {
+        if (_writer != null) rocksdb_sstfilewriter_destroy(_writer);
+        rocksdb_options_destroy(options);
+    }
+
+    private void Add(ReadOnlySpan<Row> rows)
+    {
+        if (rows.Length >= ManyRows && _rowsInFile >= ManyRows) Finish();
+        if (_writer == null) Begin();
+        byte* error = null;
+        for (int i = 0; i < rows.Length && error == null; i++)
+        {
+            if (i + Run.Ahead < rows.Length) rows[i + Run.Ahead].Prefetch(Math.Min(rows[i].Bytes, 512));
+            Row row = rows[i];
+            fixed (byte* key = row.Key, value = row.IsPut ? row.Value : default)
+            {
+                if (row.IsPut) rocksdb_sstfilewriter_put(_writer, key, (nuint)row.Key.Length, value, (nuint)row.Value.Length, &error);
+                else rocksdb_sstfilewriter_delete(_writer, key, (nuint)row.Key.Length, &error);
+            }
+        }
+
+        Check(error);
+        _rowsInFile += rows.Length;
+    }
+
+    private void Begin()
+    {
+        EnvOptions* environment = rocksdb_envoptions_create();
+        _writer = rocksdb_sstfilewriter_create(environment, options);
+        rocksdb_envoptions_destroy(environment);
+        _paths.Add(Path.Combine(directory, $"{_paths.Count + 1:D6}{Extension}"));
+        File.Delete(_paths[^1]); // If RocksDB failed to remove this name, it is a link to a live table.
+        byte* error = null;
+        rocksdb_sstfilewriter_open(_writer, _paths[^1], &error);
+        Check(error);
+    }
+
+    /// <summary>Syncs the file.</summary>
+    private void Finish()
+    {
+        byte* error = null;
+        rocksdb_sstfilewriter_finish(_writer, &error);
+        rocksdb_sstfilewriter_destroy(_writer);
+        _writer = null;
+        _rowsInFile = 0;
+        Check(error);
+        // The writer drops its file from the page cache. Reads of the newest rows would then wait for the disk, and all shards with them.
+        using FileStream written = File.OpenRead(_paths[^1]);
+        written.CopyTo(Stream.Null);
+    }
+
+    private void Check(byte* error) => RocksError.ThrowIfSet(error, directory, "flush");
+}
