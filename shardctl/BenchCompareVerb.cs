@@ -30,6 +30,11 @@ internal static class BenchCompareVerb
         new(WatchersSuite.Name, "how soon many watchers of one key get its events, beside etcd's", HasPeer: true, WatchersSuite.RunAsync),
         new(IdleWatchersSuite.Name, "resident memory with many idle watchers, beside etcd's", HasPeer: true, IdleWatchersSuite.RunAsync),
         new(LeasesSuite.Name, "CPU for the renewals of many leases, beside etcd's", HasPeer: true, LeasesSuite.RunAsync),
+        new(MixedSuite.Name, "95 and 50 % gets among puts, beside the peer's", HasPeer: true, MixedSuite.RunAsync),
+        new(ValuesSuite.Name, "puts of 4 and 64 KiB beside the peer's", HasPeer: true, ValuesSuite.RunAsync),
+        new(LoadedSuite.Name, "puts to a store with many keys beside an empty one", HasPeer: false, LoadedSuite.RunAsync),
+        new(H2LoadSuite.Name, "gRPC calls from h2load beside etcd's", HasPeer: true, H2LoadSuite.RunAsync, H2LoadRun.Program.WhyMissing),
+        new(DotNextSuite.Name, $"puts beside {Peer.DotNextDurable}", HasPeer: false, DotNextSuite.RunAsync, DotNextCluster.WhyMissing),
     ];
 
     private static readonly Argument<string[]> s_benches = new("bench")
@@ -53,12 +58,30 @@ internal static class BenchCompareVerb
     private static readonly Option<int> s_idleWatchers = BenchVerb.Whole("--idle-watchers", "How many idle watchers to create.", 10_000);
     private static readonly Option<int> s_leases = BenchVerb.Whole("--leases", "How many leases to renew.", 100_000);
     private static readonly Option<int> s_seed = BenchVerb.Whole("--seed", "Equal seeds draw equal requests.", 1);
+    private static readonly Option<int> s_loadedKeys = BenchVerb.Whole("--loaded-keys", "How many keys the loaded store holds.", 1_000_000);
+    private static readonly Option<bool> s_noKeyed = new("--no-keyed") { Description = "Leave out the puts with idempotency keys." };
+    private static readonly Option<double> s_firstWarmUp =
+        BenchVerb.Seconds("--first-warm-up", "How long a cluster is under load before its first round of throughput.", 10);
+
+    private static readonly Option<string> s_clients =
+        new("--clients") { Description = "Numbers of clients in the benches of throughput. [default: the bench's]", HelpName = "N,..." };
+
+    private static readonly Option<string> s_connections = new("--connections")
+    {
+        Description = "Whether those clients have a connection each, or share a few.",
+        HelpName = "own|shared|both",
+        DefaultValueFactory = _ => "both",
+    };
+
+    private static readonly Option<string> s_charts =
+        new Option<string>("--charts") { Description = "Where to write an SVG of each bench of throughput.", HelpName = "DIR" }.AsPath();
 
     public static Command Create(Screen screen)
     {
-        Command command = new("compare", "Start three RaftKv nodes and three servers of a peer on this machine and measure one beside the other. Never both at once; all of it takes some 80 minutes.")
+        Command command = new("compare", "Start three RaftKv nodes and three servers of a peer on this machine and measure one beside the other. Never both at once; all of it takes some two hours.")
         {
-            s_benches, s_peer, s_etcd, s_directory, s_rounds, s_seconds, s_warmUp, s_kills, s_idleSeconds, s_allocationSeconds,
+            s_benches, s_peer, s_etcd, s_directory, s_rounds, s_seconds, s_warmUp, s_firstWarmUp, s_clients, s_connections, s_noKeyed,
+            s_charts, s_loadedKeys, s_kills, s_idleSeconds, s_allocationSeconds,
             s_prefixKeys, s_memoryKeys, s_watchers, s_idleWatchers, s_leases, s_seed, GlobalOptions.Output,
         };
         command.SetAction(async (result, _) =>
@@ -94,13 +117,22 @@ internal static class BenchCompareVerb
         {
             CompareSettings settings = SettingsOf(result, directory.FullName);
             if (suites.Any(suite => suite.HasPeer)) settings = settings with { Peer = await Peer.FindAsync(peer, etcd, cancellation) };
+            string? charts = BenchVerb.OutputDirectory(result, s_charts);
             EnvironmentOutput environment = EnvironmentOf(settings, etcd);
             if (!isJson) CompareText.Show(screen, environment);
             List<BenchOutput> outputs = [];
             foreach (Suite suite in suites)
             {
+                if (suite.WhyMissing?.Invoke() is { } why)
+                {
+                    screen.Error.WriteLine($"the bench {suite.Name} is left out: {why}");
+                    continue;
+                }
+
                 outputs.Add(await screen.WithSpinnerAsync(suite.Name, say => suite.Run(settings, new StepProgress(screen, text => say($"{suite.Name}: {text}")), cancellation)));
                 if (!isJson) CompareText.Show(screen, outputs[^1]);
+                if (charts is not null && outputs[^1] is { Loads: { } loads, Title: var title })
+                    screen.Error.WriteLine($"chart: {LoadChart.Draw(title, loads).Save(charts, suite.Name)}");
             }
 
             if (isJson) screen.Line(OutputJson.Write(new CompareOutput(environment, [.. outputs]), OutputJson.OfCluster.CompareOutput));
@@ -115,6 +147,8 @@ internal static class BenchCompareVerb
     {
         string? unknown = names.FirstOrDefault(name => s_suites.All(suite => suite.Name != name));
         if (unknown is not null) throw new CommandException(ExitCode.Usage, $"there is no bench '{unknown}'; there are {string.Join(", ", s_suites.Select(suite => suite.Name))}");
+        foreach (Suite named in s_suites.Where(suite => names.Contains(suite.Name)))
+            if (named.WhyMissing?.Invoke() is { } why) throw new CommandException(ExitCode.Usage, why);
         return [.. s_suites.Where(suite => names.Length == 0 || names.Contains(suite.Name))];
     }
 
@@ -136,17 +170,17 @@ internal static class BenchCompareVerb
     private static CompareSettings SettingsOf(ParseResult result, string directory)
     {
         return new CompareSettings(
-            AtLeastOne(s_rounds), Positive(s_seconds), WarmUp(), AtLeastOne(s_kills), Positive(s_idleSeconds), Positive(s_allocationSeconds),
+            AtLeastOne(s_rounds), Positive(s_seconds), BenchVerb.WarmUpOf(result, s_warmUp), AtLeastOne(s_kills),
+            Positive(s_idleSeconds), Positive(s_allocationSeconds),
             Keys(s_prefixKeys), Keys(s_memoryKeys), Keys(s_watchers), Keys(s_idleWatchers), Keys(s_leases),
-            result.GetValue(s_seed), directory, NodeProgramFile.Find(Environment.GetEnvironmentVariable(NodeProgramFile.Variable)), Peer: null);
+            result.GetValue(s_seed), directory, NodeProgramFile.Find(Environment.GetEnvironmentVariable(NodeProgramFile.Variable)), Peer: null,
+            BenchVerb.WarmUpOf(result, s_firstWarmUp), Keys(s_loadedKeys),
+            LoadChoice.Parse(result.GetValue(s_clients), result.GetValue(s_connections)!, hasKeyed: !result.GetValue(s_noKeyed)));
 
         int AtLeastOne(Option<int> option) => result.GetValue(option) is > 0 and var number ? number : throw new CommandException(ExitCode.Usage, $"{option.Name} {result.GetValue(option)}: must be at least 1");
         int Keys(Option<int> option) => result.GetValue(option) is > 0 and <= LoadPlan.MaxKeys and var keys
             ? keys
             : throw new CommandException(ExitCode.Usage, $"{option.Name} {result.GetValue(option)}: must be from 1 to {LoadPlan.MaxKeys}");
-        TimeSpan WarmUp() => result.GetValue(s_warmUp) is >= 0 and <= LoadPlan.MaxSeconds and var seconds
-            ? TimeSpan.FromSeconds(seconds)
-            : throw new CommandException(ExitCode.Usage, string.Create(CultureInfo.InvariantCulture, $"{s_warmUp.Name} {result.GetValue(s_warmUp)}: must be from 0 to {LoadPlan.MaxSeconds}"));
         TimeSpan Positive(Option<double> option) => result.GetValue(option) is > 0 and <= LoadPlan.MaxSeconds and var seconds
             ? TimeSpan.FromSeconds(seconds)
             : throw new CommandException(ExitCode.Usage, string.Create(CultureInfo.InvariantCulture, $"{option.Name} {result.GetValue(option)}: must be above 0 and at most {LoadPlan.MaxSeconds}"));
@@ -158,11 +192,14 @@ internal static class BenchCompareVerb
         return new EnvironmentOutput(
             settings.NodeProgram, hasEtcd ? etcd : null, hasEtcd ? settings.Peer!.Version : null, Environment.ProcessorCount, Environment.OSVersion.Version.ToString(),
             BlockDevice.Under(settings.Directory).Filesystem, LoadAverage(), settings.Rounds, settings.Duration.TotalSeconds, settings.WarmUp.TotalSeconds, settings.Seed,
-            settings.Peer is { } peer ? $"{peer.Version}, {peer.Settings}" : null);
+            settings.Peer is { } peer ? $"{peer.Version}, {peer.Settings}" : null, settings.FirstWarmUp.TotalSeconds);
     }
 
     private static double LoadAverage() => double.Parse(File.ReadAllText("/proc/loadavg").Split(' ')[0], CultureInfo.InvariantCulture);
 
     /// <summary>One bench.</summary>
-    private sealed record Suite(string Name, string Description, bool HasPeer, Func<CompareSettings, StepProgress, CancellationToken, Task<BenchOutput>> Run);
+    /// <param name="WhyMissing">Says which program the bench lacks, or returns null.</param>
+    private sealed record Suite(
+        string Name, string Description, bool HasPeer, Func<CompareSettings, StepProgress, CancellationToken, Task<BenchOutput>> Run,
+        Func<string?>? WhyMissing = null);
 }

@@ -100,6 +100,27 @@ internal static class BenchVerb
     private static int ProcessIdOf(string text) =>
         int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int id) && Directory.Exists($"/proc/{id}") ? id : throw new CommandException(ExitCode.Usage, $"--server-pids: there is no process '{text}'");
 
+    /// <summary>Makes the directory before the measurement, so that a wrong name wastes none. Null when the option has no value.</summary>
+    internal static string? OutputDirectory(ParseResult result, Option<string> option)
+    {
+        if (result.GetValue(option) is not { } directory) return null;
+        try
+        {
+            Directory.CreateDirectory(directory);
+            return directory;
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+        {
+            throw new CommandException(ExitCode.Usage, $"{option.Name} {directory}: {exception.Message}");
+        }
+    }
+
+    internal static TimeSpan WarmUpOf(ParseResult result, Option<double> option) =>
+        result.GetValue(option) is >= 0 and <= LoadPlan.MaxSeconds and var seconds
+            ? TimeSpan.FromSeconds(seconds)
+            : throw new CommandException(
+                ExitCode.Usage, $"{option.Name} {result.GetValue(option)}: must be from 0 to {LoadPlan.MaxSeconds}");
+
     internal static Option<int> Whole(string name, string description, int value) => new(name) { CustomParser = GlobalOptions.WholeNumber, Description = description, HelpName = "N", DefaultValueFactory = _ => value };
 
     internal static Option<double> Seconds(string name, string description, double value) => new(name)

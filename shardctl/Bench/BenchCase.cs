@@ -11,4 +11,7 @@ internal sealed record BenchCase(string Load, BenchCluster Cluster, LoadPlan Pla
 {
     /// <summary>The case of the same rounds that this one is compared with.</summary>
     public BenchCase? ComparedWith { get; init; }
+
+    /// <summary>Whether h2load makes the load, and not our own generator.</summary>
+    public bool IsByH2Load { get; init; }
 }

@@ -13,6 +13,7 @@ internal sealed class BenchRounds(CompareSettings settings, StepProgress progres
 {
     /// <summary>A run is repeated when leadership moved during it, but at most this often.</summary>
     private const int MaxRepeats = 3;
+    private readonly HashSet<BenchServer> _warm = [];
     private BenchCluster? _running;
 
     /// <summary>Starts the clusters one after the other, and stops the processes of all but the last.</summary>
@@ -47,7 +48,7 @@ internal sealed class BenchRounds(CompareSettings settings, StepProgress progres
                 progress.Step($"round {round} of {settings.Rounds}: {one.Cluster.Name}, {one.Load}");
                 await SwitchToAsync(one.Cluster);
                 // Each run has its own seed. Puts with the same values again would compress as no real data does.
-                rounds[one].Add(await RunAsync(one, settings.Seed + (round * cases.Count) + number));
+                rounds[one].Add(await RunAsync(one, cases, settings.Seed + (round * cases.Count) + number));
             }
         }
 
@@ -81,17 +82,39 @@ internal sealed class BenchRounds(CompareSettings settings, StepProgress progres
         _running = cluster;
     }
 
-    private async Task<LoadOutput> RunAsync(BenchCase one, int seed)
+    private async Task<LoadOutput> RunAsync(BenchCase one, IReadOnlyList<BenchCase> cases, int seed)
     {
         for (int attempt = 1; ; attempt++)
         {
             progress.Detail("looking for the leader");
             BenchServer leader = await one.Cluster.LeaderAsync(cancellation);
-            IEnumerable<BenchServer> servers = one.IsSpread ? one.Cluster.Servers : [leader];
-            LoadPlan plan = one.Plan with { Endpoints = [.. servers.Select(server => server.EndpointFor(one.Plan.Protocol))], WarmUp = settings.WarmUp, Duration = settings.Duration, Seed = seed };
-            LoadResult result = await LoadRun.RunAsync(plan, one.Cluster.Meter, BlockDevice.Under(settings.Directory), progress.Detail, cancellation);
+            await WarmUpOnceAsync(one.Cluster, leader, cases);
+            LoadPlan plan = PlanOf(one, leader) with { WarmUp = settings.WarmUp, Duration = settings.Duration, Seed = seed };
+            LoadResult result = one.IsByH2Load
+                ? await new H2LoadRun(plan, one.Cluster.Meter, settings.Directory).RunAsync(cancellation)
+                : await LoadRun.RunAsync(plan, one.Cluster.Meter, BlockDevice.Under(settings.Directory), progress.Detail, cancellation);
             if (attempt == MaxRepeats || await one.Cluster.LeaderAsync(cancellation) == leader) return LoadOutput.Of(plan, result);
             progress.Step($"leadership of {one.Cluster.Name} moved meanwhile: once more");
         }
+    }
+
+    /// <summary>Runs each load of the cluster for an equal part of the first warm-up, unless this leader is warm already.</summary>
+    private async Task WarmUpOnceAsync(BenchCluster cluster, BenchServer leader, IReadOnlyList<BenchCase> cases)
+    {
+        if (settings.FirstWarmUp == TimeSpan.Zero || !_warm.Add(leader)) return;
+        if (!cluster.CompilesUnderLoad) _warm.UnionWith(cluster.Servers);
+        BenchCase[] own = [.. cases.Where(one => one.Cluster == cluster)];
+        foreach ((int number, BenchCase one) in own.Index())
+        {
+            progress.Detail($"first warm-up of {leader.Name}, load {number + 1} of {own.Length}");
+            await using Load load = Load.Start(PlanOf(one, leader) with { Seed = settings.Seed + number });
+            await load.WaitAsync(settings.FirstWarmUp / own.Length, _ => { }, cancellation);
+        }
+    }
+
+    private static LoadPlan PlanOf(BenchCase one, BenchServer leader)
+    {
+        IEnumerable<BenchServer> servers = one.IsSpread ? one.Cluster.Servers : [leader];
+        return one.Plan with { Endpoints = [.. servers.Select(server => server.EndpointFor(one.Plan.Protocol))] };
     }
 }

@@ -15,7 +15,8 @@ internal sealed record CompareOutput(EnvironmentOutput Environment, ImmutableArr
 /// <param name="LoadAverage">Of the minute before the comparison began: what else the machine had to do.</param>
 /// <param name="Seconds">How long each load was measured in each round.</param>
 internal sealed record EnvironmentOutput(
-    string RaftKvProgram, string? EtcdProgram, string? EtcdVersion, int Cores, string Kernel, string Filesystem, double LoadAverage, int Rounds, double Seconds, double WarmUpSeconds, int Seed, string? Peer = null);
+    string RaftKvProgram, string? EtcdProgram, string? EtcdVersion, int Cores, string Kernel, string Filesystem, double LoadAverage,
+    int Rounds, double Seconds, double WarmUpSeconds, int Seed, string? Peer = null, double FirstWarmUpSeconds = 0);
 
 /// <summary>One bench. It has the lists that belong to it; the others are null.</summary>
 internal sealed record BenchOutput(

@@ -13,9 +13,12 @@ namespace RaftKv.Shardctl.Bench;
 /// <param name="Directory">Absolute. Everything is kept in it, and is deleted at the end.</param>
 /// <param name="NodeProgram">raftkv-node.</param>
 /// <param name="Peer">Null when RaftKv is measured alone.</param>
+/// <param name="FirstWarmUp">How long a server leads under load before it is first measured.</param>
+/// <param name="LoadedKeys">How many keys the loaded store holds.</param>
 internal sealed record CompareSettings(
     int Rounds, TimeSpan Duration, TimeSpan WarmUp, int Kills, TimeSpan IdleTime, TimeSpan AllocationTime, int PrefixKeys, int MemoryKeys,
-    int Watchers, int IdleWatchers, int Leases, int Seed, string Directory, string NodeProgram, Peer? Peer)
+    int Watchers, int IdleWatchers, int Leases, int Seed, string Directory, string NodeProgram, Peer? Peer,
+    TimeSpan FirstWarmUp, int LoadedKeys, LoadChoice Choice)
 {
     public const string RaftKv = "raftkv";
 
@@ -24,6 +27,9 @@ internal sealed record CompareSettings(
 
     public BenchCluster? NewPeer() => Peer?.NewCluster(Path.Combine(Directory, Peer.Name));
 
-    /// <summary>For benches of etcd's API, which the other peers do not speak. Null unless the peer is etcd.</summary>
-    public BenchCluster? NewEtcd() => Peer?.Name == Peer.Etcd ? NewPeer() : null;
+    /// <summary>For benches of etcd's API, which the other peers do not speak: no peer unless it is etcd.</summary>
+    public CompareSettings ForEtcdApi() => Peer?.Name == Peer.Etcd ? this : this with { Peer = null };
+
+    /// <summary>Null unless the peer is etcd.</summary>
+    public BenchCluster? NewEtcd() => ForEtcdApi().NewPeer();
 }

@@ -28,6 +28,9 @@ internal abstract class BenchCluster(string name, string directory) : IAsyncDisp
     /// <summary>The protocol of clients that share connections.</summary>
     public virtual LoadProtocol SharedProtocol => LoadProtocol.RaftKvHttp2;
 
+    /// <summary>Whether a server compiles its hot code while it runs, and so is slow when it first leads.</summary>
+    public virtual bool CompilesUnderLoad => true;
+
     public abstract IReadOnlyList<BenchServer> Servers { get; }
 
     /// <summary>Measures what the servers use.</summary>

@@ -7,7 +7,7 @@ namespace RaftKv.Shardctl.Bench.Servers;
 /// </summary>
 internal static class BenchPorts
 {
-    private const int Lowest = 20_000;
+    private const int Lowest = 24_000;
     private const int Highest = 30_000;
 
     /// <summary>

@@ -27,12 +27,12 @@ internal sealed class DotNextCluster : BenchCluster
     /// <summary>
     /// Finds the program where the build leaves it, beside this one. Throws <see cref="CommandException"/> when it was not built.
     /// </summary>
-    public static string FindProgram()
-    {
-        string configuration = Path.GetFileName(Path.TrimEndingDirectorySeparator(AppContext.BaseDirectory));
-        string program = Path.GetFullPath(Path.Combine(AppContext.BaseDirectory, $"../../DotNextKv/{configuration}/DotNextKv"));
-        return File.Exists(program) ? program : throw new CommandException(ExitCode.Usage, $"--peer dotnext: there is no {program}; make bench PEER=dotnext builds it");
-    }
+    public static string FindProgram() =>
+        WhyMissing() is { } why ? throw new CommandException(ExitCode.Usage, $"--peer dotnext: {why}") : ProgramFile();
+
+    /// <summary>A line that says how to get the program. Null when it is built.</summary>
+    public static string? WhyMissing() =>
+        File.Exists(ProgramFile()) ? null : $"there is no {ProgramFile()}; make bench PEER=dotnext builds it";
 
     /// <summary>The version of DotNext.</summary>
     public static async Task<string> VersionAsync(string program, CancellationToken cancellation)
@@ -68,6 +68,12 @@ internal sealed class DotNextCluster : BenchCluster
             cancellation.ThrowIfCancellationRequested();
             return null;
         }
+    }
+
+    private static string ProgramFile()
+    {
+        string configuration = Path.GetFileName(Path.TrimEndingDirectorySeparator(AppContext.BaseDirectory));
+        return Path.GetFullPath(Path.Combine(AppContext.BaseDirectory, $"../../DotNextKv/{configuration}/DotNextKv"));
     }
 
     private static Process Start(string program, PlaygroundNode node, PlaygroundNode[] all, bool isDurable)

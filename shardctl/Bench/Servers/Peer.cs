@@ -8,7 +8,7 @@ internal sealed record Peer(string Name, string Version, string Settings, Func<s
 {
     public const string Etcd = "etcd";
     private const string DotNext = "dotnext";
-    private const string DotNextDurable = "dotnext-durable";
+    public const string DotNextDurable = "dotnext-durable";
     private const string None = "none";
 
     /// <summary>What <c>--peer</c> may be.</summary>

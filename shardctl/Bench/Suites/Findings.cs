@@ -1,20 +1,22 @@
+using System.Collections.Immutable;
+
 namespace RaftKv.Shardctl.Bench.Suites;
 
 /// <summary>Findings: figures of a compared load that have a goal.</summary>
 internal static class Findings
 {
-    /// <summary>RaftKv's throughput is to be this many times etcd's.</summary>
-    private const double ThroughputGoal = 1.5;
-
-    public static FindingOutput Throughput(CaseOutput one) => Throughput(one, ThroughputGoal);
-
     public static FindingOutput Throughput(CaseOutput one, double goal) =>
         new($"{one.Load}: ops/s to {one.ComparedWith}", one.Ratio?.Median, $"≥ {goal}", one.Ratio?.Median >= goal);
 
-    public static IEnumerable<FindingOutput> ThroughputAndTail(CaseOutput one) => ThroughputAndTail(one, ThroughputGoal);
+    /// <summary>A finding for each case that is compared with another.</summary>
+    public static ImmutableArray<FindingOutput> Throughputs(IEnumerable<CaseOutput> cases, double goal) =>
+        [.. cases.Where(one => one.ComparedWith is not null).Select(one => Throughput(one, goal))];
 
-    public static IEnumerable<FindingOutput> ThroughputAndTail(CaseOutput one, double goal) =>
-        [Throughput(one, goal), new FindingOutput($"{one.Load}: p99 to {one.ComparedWith}", one.P99Ratio?.Median, "≤ 1", one.P99Ratio?.Median <= 1)];
+    public static IEnumerable<FindingOutput> ThroughputAndTail(CaseOutput one, double goal, double tailGoal = 1) =>
+    [
+        Throughput(one, goal),
+        new($"{one.Load}: p99 to {one.ComparedWith}", one.P99Ratio?.Median, $"≤ {tailGoal}", one.P99Ratio?.Median <= tailGoal),
+    ];
 
     public static FindingOutput Below(string figure, double? value, double goal) =>
         new(figure, value, $"< {goal}", value is null ? null : value < goal);

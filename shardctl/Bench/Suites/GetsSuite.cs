@@ -7,28 +7,15 @@ namespace RaftKv.Shardctl.Bench.Suites;
 internal static class GetsSuite
 {
     public const string Name = "gets";
+    private const double Goal = 3.5;
 
     public static async Task<BenchOutput> RunAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
     {
-        await using BenchCluster? peer = settings.NewPeer();
-        await using RaftKvCluster raftKv = settings.NewRaftKv(shards: 1);
-        BenchRounds rounds = new(settings, progress, cancellation);
-        await rounds.StartAsync(peer is null ? [raftKv] : [peer, raftKv]);
-        BenchCase[] all = [.. CasesOf(peer, raftKv, 64), .. CasesOf(peer, raftKv, 256)];
-        foreach (BenchCase one in all.DistinctBy(one => one.Cluster)) await rounds.FillAsync(one.Cluster, one.Plan);
-        ImmutableArray<CaseOutput> cases = await rounds.RunAsync(all);
-        IEnumerable<CaseOutput> besidePeer = settings.Peer is { HasGoals: true } ? cases.Where(one => one.ComparedWith is not null) : [];
-        return new BenchOutput(Name, "linearizable gets, one shard, at the leader", [.. besidePeer.Select(one => Findings.Throughput(one))], cases);
-    }
+        ImmutableArray<CaseOutput> cases = await SideBySide.RunAsync(settings, CasesOf, progress, cancellation);
+        ImmutableArray<FindingOutput> findings = settings.Peer is { HasGoals: true } ? Findings.Throughputs(cases, Goal) : [];
+        return new BenchOutput(Name, "linearizable gets, one shard, at the leader", findings, cases);
 
-    private static IEnumerable<BenchCase> CasesOf(BenchCluster? peer, BenchCluster raftKv, int clients)
-    {
-        BenchCase? peerOwn = peer is null ? null : Reading(Loads.Own(peer, clients));
-        BenchCase? peerShared = peer is null ? null : Reading(Loads.Shared(peer, clients));
-        BenchCase own = Reading(Loads.Own(raftKv, clients)) with { ComparedWith = peerOwn };
-        BenchCase shared = Reading(Loads.Shared(raftKv, clients)) with { ComparedWith = peerShared };
-        return new[] { peerOwn, own, shared, peerShared }.OfType<BenchCase>();
+        IEnumerable<BenchCase> CasesOf(BenchCluster cluster) =>
+            Loads.Of(cluster, settings.Choice.Shapes(64, 256)).Select(one => one with { Plan = one.Plan with { ReadShare = 1 } });
     }
-
-    private static BenchCase Reading(BenchCase one) => one with { Plan = one.Plan with { ReadShare = 1 } };
 }

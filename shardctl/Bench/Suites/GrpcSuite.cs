@@ -14,35 +14,23 @@ internal static class GrpcSuite
     private const double ThroughputGoal = 2;
 
     public static Task<BenchOutput> RunPutsAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation) =>
-        RunAsync(Puts, "puts", readShare: 0, settings, new BenchRounds(settings, progress, cancellation));
+        RunAsync(Puts, "puts", readShare: 0, settings, progress, cancellation);
 
     public static Task<BenchOutput> RunGetsAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation) =>
-        RunAsync(Gets, "linearizable ranges of one key", readShare: 1, settings, new BenchRounds(settings, progress, cancellation));
+        RunAsync(Gets, "linearizable ranges of one key", readShare: 1, settings, progress, cancellation);
 
-    internal static IEnumerable<BenchCase> CasesOf(BenchCluster? etcd, BenchCluster raftKv, int clients, double readShare)
-    {
-        BenchCase own = OverGrpc(Loads.Own(raftKv, clients));
-        BenchCase shared = OverGrpc(Loads.Shared(raftKv, clients));
-        if (etcd is null) return [own, shared];
-        BenchCase etcdOwn = own with { Cluster = etcd };
-        BenchCase etcdShared = shared with { Cluster = etcd };
-        return [etcdOwn, own with { ComparedWith = etcdOwn }, shared with { ComparedWith = etcdShared }, etcdShared];
-
-        BenchCase OverGrpc(BenchCase one) => one with { Plan = one.Plan with { Protocol = LoadProtocol.EtcdGrpc, ReadShare = readShare } };
-    }
+    internal static IEnumerable<BenchCase> CasesOf(BenchCluster cluster, IEnumerable<LoadShape> shapes, double readShare) =>
+        from one in Loads.Of(cluster, shapes)
+        select one with { Plan = one.Plan with { Protocol = LoadProtocol.EtcdGrpc, ReadShare = readShare } };
 
     internal static ImmutableArray<FindingOutput> Judge(IEnumerable<CaseOutput> cases) =>
         [.. cases.Where(one => one.ComparedWith is not null).SelectMany(one => Findings.ThroughputAndTail(one, ThroughputGoal))];
 
-    private static async Task<BenchOutput> RunAsync(string name, string calls, double readShare, CompareSettings settings, BenchRounds rounds)
+    private static async Task<BenchOutput> RunAsync(
+        string name, string calls, double readShare, CompareSettings settings, StepProgress progress, CancellationToken cancellation)
     {
-        await using BenchCluster? etcd = settings.NewEtcd();
-        await using RaftKvCluster raftKv = settings.NewRaftKv(shards: 1);
-        await rounds.StartAsync(etcd is null ? [raftKv] : [etcd, raftKv]);
-        BenchCase[] all = [.. CasesOf(etcd, raftKv, 64, readShare), .. CasesOf(etcd, raftKv, 256, readShare)];
-        if (readShare > 0)
-            foreach (BenchCase one in all.DistinctBy(one => one.Cluster)) await rounds.FillAsync(one.Cluster, one.Plan);
-        ImmutableArray<CaseOutput> cases = await rounds.RunAsync(all);
+        ImmutableArray<CaseOutput> cases = await SideBySide.RunAsync(
+            settings.ForEtcdApi(), cluster => CasesOf(cluster, settings.Choice.Shapes(64, 256), readShare), progress, cancellation);
         return new BenchOutput(name, $"{calls} over gRPC, one shard, at the leader", Judge(cases), cases);
     }
 }

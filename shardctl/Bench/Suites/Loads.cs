@@ -12,11 +12,13 @@ internal static class Loads
     /// <summary>Every client has a connection of its own. It speaks HTTP/1.1, or gRPC with one stream.</summary>
     public static LoadPlan Own(LoadProtocol protocol, int clients) => new() { Protocol = protocol, Endpoints = [], Clients = clients, Connections = clients };
 
-    /// <summary>The case of a cluster whose clients have a connection each.</summary>
-    public static BenchCase Own(BenchCluster cluster, int clients) => new($"{clients} clients, a connection each", cluster, Own(cluster.OwnProtocol, clients));
-
-    /// <summary>The case of a cluster whose clients share a few connections.</summary>
-    public static BenchCase Shared(BenchCluster cluster, int clients) => new($"{clients} clients, {FewConnections} connections", cluster, Shared(cluster.SharedProtocol, clients));
+    /// <summary>A case of puts for each shape, in the protocols that the cluster speaks.</summary>
+    public static IEnumerable<BenchCase> Of(BenchCluster cluster, IEnumerable<LoadShape> shapes, int fewConnections = FewConnections) =>
+        from shape in shapes
+        let few = Math.Min(fewConnections, shape.Clients)
+        select shape.IsShared
+            ? new BenchCase($"{shape.Clients} clients, {few} connections", cluster, Shared(cluster.SharedProtocol, shape.Clients, few))
+            : new BenchCase($"{shape.Clients} clients, a connection each", cluster, Own(cluster.OwnProtocol, shape.Clients));
 
     /// <summary>Clients share a few connections, as streams of HTTP/2.</summary>
     public static LoadPlan Shared(LoadProtocol protocol, int clients, int connections = FewConnections) => Own(protocol, clients) with { Connections = connections };

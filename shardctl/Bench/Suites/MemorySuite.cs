@@ -33,7 +33,7 @@ internal static class MemorySuite
     {
         await using (cluster)
         {
-            BenchRounds rounds = new(settings with { Rounds = 1 }, progress, cancellation);
+            BenchRounds rounds = new(settings with { Rounds = 1, FirstWarmUp = TimeSpan.Zero }, progress, cancellation);
             await rounds.StartAsync(cluster);
             await rounds.FillAsync(cluster, plan);
             CaseOutput reads = (await rounds.RunAsync([new BenchCase("reading", cluster, plan with { ReadShare = 1 }, IsSpread: true)]))[0];

@@ -9,24 +9,66 @@ internal static class PutsSuite
     public const string Name = "puts";
     private const string WithKeys = ", with idempotency keys";
 
+    // The goals are ratios to the compared case, except for the bytes.
+    private const double OwnConnectionsGoal = 3.5;
+    private const double SharedConnectionsGoal = 3;
+    private const double TailGoal = 0.4;
+    private const double KeyedGoal = 0.9;
+    private const double DotNextGoal = 1.5;
+    private const int MaxBytesPerPut = 3_000;
+    private const int ClientsOfBytesGoal = 256;
+
     public static async Task<BenchOutput> RunAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
     {
         await using BenchCluster? peer = settings.NewPeer();
         await using RaftKvCluster raftKv = settings.NewRaftKv(shards: 1);
         BenchRounds rounds = new(settings, progress, cancellation);
         await rounds.StartAsync(peer is null ? [raftKv] : [peer, raftKv]);
-        ImmutableArray<CaseOutput> cases = await rounds.RunAsync([.. CasesOf(peer, raftKv, 64), .. CasesOf(peer, raftKv, 256)]);
-        IEnumerable<CaseOutput> besidePeer = settings.Peer is { HasGoals: true } ? cases.Where(one => one.ComparedWith is not null && !one.Rounds[0].IdempotencyKeys) : [];
-        return new BenchOutput(Name, "puts, one shard, at the leader", [.. besidePeer.SelectMany(one => Findings.ThroughputAndTail(one))], cases);
+        ImmutableArray<CaseOutput> cases = await rounds.RunAsync([.. CasesOf(peer, raftKv, settings.Choice)]);
+        IEnumerable<CaseOutput> own = cases.Where(one => one.System == raftKv.Name);
+        return new BenchOutput(Name, "puts, one shard, at the leader", [.. own.SelectMany(one => Judge(one, peer?.Name))], cases);
     }
 
-    private static IEnumerable<BenchCase> CasesOf(BenchCluster? peer, BenchCluster raftKv, int clients)
+    internal static IEnumerable<BenchCase> CasesOf(BenchCluster? peer, BenchCluster raftKv, LoadChoice choice)
     {
-        BenchCase? peerOwn = peer is null ? null : Loads.Own(peer, clients);
-        BenchCase? peerShared = peer is null ? null : Loads.Shared(peer, clients);
-        BenchCase own = Loads.Own(raftKv, clients) with { ComparedWith = peerOwn };
-        BenchCase shared = Loads.Shared(raftKv, clients) with { ComparedWith = peerShared };
-        return new[] { peerOwn, own, Keyed(own), Keyed(shared), shared, peerShared }.OfType<BenchCase>();
+        IEnumerable<LoadShape> shapes = choice.Shapes(64, 256);
+        bool followsPeer = true;
+        foreach (BenchCase one in SideBySide.Pair(peer is null ? null : Loads.Of(peer, shapes), Loads.Of(raftKv, shapes)))
+        {
+            // A plain case runs between the two that it is compared with: the peer's and the keyed one.
+            bool hasKeyed = choice.HasKeyed && one.Cluster == raftKv;
+            if (hasKeyed && !followsPeer) yield return Keyed(one);
+            yield return one;
+            if (hasKeyed && followsPeer) yield return Keyed(one);
+            if (hasKeyed) followsPeer = !followsPeer;
+        }
+    }
+
+    /// <param name="one">A case of RaftKv.</param>
+    internal static IEnumerable<FindingOutput> Judge(CaseOutput one, string? peer)
+    {
+        LoadOutput load = one.Rounds[0];
+        if (load.IdempotencyKeys) return [Findings.Throughput(one, KeyedGoal)];
+        double etcdGoal = load.Connections == load.Clients ? OwnConnectionsGoal : SharedConnectionsGoal;
+        IEnumerable<FindingOutput> besidePeer = peer switch
+        {
+            Peer.Etcd => Findings.ThroughputAndTail(one, etcdGoal, TailGoal),
+            Peer.DotNextDurable => [Findings.Throughput(one, DotNextGoal)],
+            _ => [],
+        };
+        return load.Clients == ClientsOfBytesGoal ? [.. besidePeer, BytesWritten(one)] : besidePeer;
+    }
+
+    /// <summary>Divides the bytes of all rounds by their puts. A median would leave out the rounds in which the store compacts.</summary>
+    private static FindingOutput BytesWritten(CaseOutput one)
+    {
+        double? bytes = one.DeviceBytesPerOperation is null
+            ? null
+            : Math.Round(one.Rounds.Sum(round => round.DeviceBytesPerOperation!.Value * Puts(round)) / one.Rounds.Sum(Puts));
+        string figure = $"{one.Load}: bytes written a put, three nodes, over all rounds";
+        return new FindingOutput(figure, bytes, $"≤ {MaxBytesPerPut}", bytes is null ? null : bytes <= MaxBytesPerPut);
+
+        static long Puts(LoadOutput round) => round.Puts!.Count;
     }
 
     private static BenchCase Keyed(BenchCase plain) => plain with { Load = plain.Load + WithKeys, Plan = plain.Plan with { HasIdempotencyKeys = true }, ComparedWith = plain };

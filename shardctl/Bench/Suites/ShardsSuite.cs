@@ -1,5 +1,4 @@
 using System.Collections.Immutable;
-using RaftKv.Bench;
 using RaftKv.Shardctl.Bench.Servers;
 
 namespace RaftKv.Shardctl.Bench.Suites;
@@ -15,7 +14,7 @@ internal static class ShardsSuite
 
     /// <summary>A multiple of the nodes, so that each gets the same number.</summary>
     private const int FewConnections = 9;
-    private const double Goal = 0.85;
+    private const double Goal = 0.95;
 
     public static async Task<BenchOutput> RunAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
     {
@@ -23,9 +22,10 @@ internal static class ShardsSuite
         await using RaftKvCluster many = settings.NewRaftKv(Shards, $"{Shards} shards");
         BenchRounds rounds = new(settings, progress, cancellation);
         await rounds.StartAsync(one, many);
-        BenchCase oneOwn = new($"{Clients} clients, a connection each", one, Loads.Own(LoadProtocol.RaftKvHttp1, Clients), IsSpread: true);
-        BenchCase oneShared = new($"{Clients} clients, {FewConnections} connections", one, Loads.Shared(LoadProtocol.RaftKvHttp2, Clients, FewConnections), IsSpread: true);
-        ImmutableArray<CaseOutput> cases = await rounds.RunAsync([oneOwn, oneOwn with { Cluster = many, ComparedWith = oneOwn }, oneShared with { Cluster = many, ComparedWith = oneShared }, oneShared]);
-        return new BenchOutput(Name, $"puts to {Shards} shards and to one, clients at all nodes", [.. cases.Where(one => one.ComparedWith is not null).Select(one => Findings.Throughput(one, Goal))], cases);
+        ImmutableArray<CaseOutput> cases = await rounds.RunAsync(SideBySide.Pair(CasesOf(one), CasesOf(many)));
+        return new BenchOutput(Name, $"puts to {Shards} shards and to one, clients at all nodes", Findings.Throughputs(cases, Goal), cases);
+
+        IEnumerable<BenchCase> CasesOf(BenchCluster cluster) =>
+            Loads.Of(cluster, settings.Choice.Shapes(Clients), FewConnections).Select(load => load with { IsSpread = true });
     }
 }

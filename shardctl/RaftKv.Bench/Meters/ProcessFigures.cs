@@ -31,13 +31,18 @@ public sealed record ProcessFigures(long CpuMicros, long ResidentBytes, long? Di
     /// Reads the fields behind the command's name in <c>stat</c> (proc_pid_stat(5)): state is number 3, utime 14, stime 15, rss in pages
     /// 24. The name may hold spaces and parentheses.
     /// </summary>
-    internal static ProcessFigures Parse(string stat, int pageBytes, long? dirtiedBytes)
-    {
-        string[] fields = stat[(stat.LastIndexOf(')') + 2)..].Split(' ');
-        return new ProcessFigures((Field(14) + Field(15)) * MicrosPerTick, Field(24) * pageBytes, dirtiedBytes);
+    internal static ProcessFigures Parse(string stat, int pageBytes, long? dirtiedBytes) =>
+        new((Field(stat, 14) + Field(stat, 15)) * MicrosPerTick, Field(stat, 24) * pageBytes, dirtiedBytes);
 
-        long Field(int number) => long.Parse(fields[number - 3], CultureInfo.InvariantCulture);
+    /// <summary>User and system time of the programs that this process has run to their end: cutime and cstime.</summary>
+    internal static long EndedChildrenCpuMicros()
+    {
+        string stat = File.ReadAllText("/proc/self/stat");
+        return (Field(stat, 16) + Field(stat, 17)) * MicrosPerTick;
     }
+
+    private static long Field(string stat, int number) =>
+        long.Parse(stat[(stat.LastIndexOf(')') + 2)..].Split(' ')[number - 3], CultureInfo.InvariantCulture);
 
     private static long? TryReadDirtied(string file)
     {

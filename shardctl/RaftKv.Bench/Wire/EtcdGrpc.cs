@@ -12,11 +12,12 @@ namespace RaftKv.Bench.Wire;
 internal sealed class EtcdGrpc(string authority, int slots) : Http2Wire(slots)
 {
     public const string RangePath = "/etcdserverpb.KV/Range";
+    public const string PutPath = "/etcdserverpb.KV/Put";
     public const int PrefixBytes = 5;
     private static readonly HeaderField s_post = HeaderField.Of(":method", "POST");
     private static readonly HeaderField s_scheme = HeaderField.Of(":scheme", "http");
     private static readonly HeaderField s_range = HeaderField.Of(":path", RangePath);
-    private static readonly HeaderField s_put = HeaderField.Of(":path", "/etcdserverpb.KV/Put");
+    private static readonly HeaderField s_put = HeaderField.Of(":path", PutPath);
     private static readonly HeaderField s_contentType = HeaderField.Of("content-type", "application/grpc");
     private static readonly HeaderField s_trailers = HeaderField.Of("te", "trailers");
 

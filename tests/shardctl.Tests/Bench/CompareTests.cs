@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using System.Text;
+using System.Xml.Linq;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
 using RaftKv.Shardctl.Bench;
@@ -61,8 +62,8 @@ public sealed class CompareTests
     [Fact]
     public void A_goal_is_reached_missed_or_unknown()
     {
-        Assert.Equal((2.0, true), (Findings.Throughput(Summarise([1_000], [2_000])) is var reached ? (reached.Value, reached.IsReached) : default));
-        Assert.Equal((1.2, false), (Findings.Throughput(Summarise([1_000], [1_200])) is var missed ? (missed.Value, missed.IsReached) : default));
+        Assert.Equal((2.0, true), (Findings.Throughput(Summarise([1_000], [2_000]), 1.5) is var reached ? (reached.Value, reached.IsReached) : default));
+        Assert.Equal((1.2, false), (Findings.Throughput(Summarise([1_000], [1_200]), 1.5) is var missed ? (missed.Value, missed.IsReached) : default));
         Assert.True(Findings.Throughput(Summarise([1_000], [900]), 0.85).IsReached);
         Assert.Null(new FindingOutput("f", null, "g", null).IsReached);
     }
@@ -71,7 +72,7 @@ public sealed class CompareTests
     public void A_bench_is_shown_as_a_table_and_findings()
     {
         CaseOutput one = Summarise([1_000, 2_000], [2_000, 3_000]);
-        string shown = Shown(screen => CompareText.Show(screen, new BenchOutput("puts", "to one shard", [Findings.Throughput(one)], [one])));
+        string shown = Shown(screen => CompareText.Show(screen, new BenchOutput("puts", "to one shard", [Findings.Throughput(one, 1.5)], [one])));
         Assert.Equal(
             """
 
@@ -140,7 +141,9 @@ public sealed class CompareTests
     [Fact]
     public void Over_grpc_both_systems_get_the_same_load()
     {
-        BenchCase[] own = [.. GrpcSuite.CasesOf(Base.Cluster, Compared.Cluster, 64, readShare: 1).Where(one => one.Cluster == Compared.Cluster)];
+        LoadShape[] shapes = [new(64, IsShared: false), new(64, IsShared: true)];
+        BenchCase[] all = SideBySide.Pair(GrpcSuite.CasesOf(Base.Cluster, shapes, 1), GrpcSuite.CasesOf(Compared.Cluster, shapes, 1));
+        BenchCase[] own = [.. all.Where(one => one.Cluster == Compared.Cluster)];
         Assert.Equal([64, Loads.FewConnections], own.Select(one => one.Plan.Connections));
         Assert.All(own, one => Assert.Equal((LoadProtocol.EtcdGrpc, 1.0), (one.Plan.Protocol, one.Plan.ReadShare)));
         Assert.All(own, one => Assert.Equal((Base.Cluster, one.Plan), (one.ComparedWith!.Cluster, one.ComparedWith.Plan)));
@@ -173,6 +176,53 @@ public sealed class CompareTests
         Assert.Equal(isReached, Assert.Single(bench.Findings).IsReached);
         Assert.Matches($"raftkv +200 {largest} +100 150 +300 500 +0\n", Shown(screen => CompareText.Show(screen, bench)));
         Assert.Empty(MemorySuite.Report(Sample.Plan, own, etcd: null).Findings);
+    }
+
+    [Theory]
+    [InlineData(null, "own", false, "etcd 64/64, raftkv 64/64, raftkv 256/256, etcd 256/256")]
+    [InlineData("16", "both", true, "etcd 16/16, raftkv 16/16, keyed 16/16, keyed 16/8, raftkv 16/8, etcd 16/8")]
+    [InlineData("3,3", "shared", false, "etcd 3/3, raftkv 3/3")]
+    public void The_chosen_loads_run_next_to_those_they_are_compared_with(string? clients, string connections, bool hasKeyed, string order)
+    {
+        List<BenchCase> cases = [.. PutsSuite.CasesOf(Base.Cluster, Compared.Cluster, LoadChoice.Parse(clients, connections, hasKeyed))];
+        Assert.Equal(
+            order.Split(", "),
+            cases.Select(one => $"{(one.Plan.HasIdempotencyKeys ? "keyed" : one.Cluster.Name)} {one.Plan.Clients}/{one.Plan.Connections}"));
+        Assert.All(
+            cases.Where(one => one.Cluster == Compared.Cluster),
+            one => Assert.Equal(1, Math.Abs(cases.IndexOf(one) - cases.IndexOf(one.ComparedWith!))));
+    }
+
+    [Theory]
+    [InlineData("etcd", 64, false, "≥ 3.5 False, ≤ 0.4 False")]
+    [InlineData("etcd", 8, false, "≥ 3 True, ≤ 0.4 False")]
+    [InlineData("dotnext-durable", 64, false, "≥ 1.5 True")]
+    [InlineData("dotnext", 64, false, "")]
+    [InlineData(null, 64, true, "≥ 0.9 True")]
+    public void The_goal_of_puts_depends_on_what_they_are_compared_with(string? peer, int connections, bool isKeyed, string goals)
+    {
+        CaseOutput one = Summarise([1_000], [3_200]);
+        one = one with { Rounds = [one.Rounds[0] with { Connections = connections, IdempotencyKeys = isKeyed }] };
+        Assert.Equal(goals, string.Join(", ", PutsSuite.Judge(one, peer).Select(finding => $"{finding.Goal} {finding.IsReached}")));
+    }
+
+    [Fact]
+    public void Bytes_written_include_the_round_that_a_median_would_leave_out()
+    {
+        CaseOutput one = Summarise([1, 1, 1], [1_900, 1_900, 200]);
+        one = one with { Rounds = [.. one.Rounds.Select(round => round with { Clients = 256 })] };
+        FindingOutput bytes = Assert.Single(PutsSuite.Judge(one, null));
+        Assert.Equal((3_072, false), (bytes.Value, bytes.IsReached));
+        Assert.Null(Assert.Single(PutsSuite.Judge(one with { DeviceBytesPerOperation = null }, null)).IsReached);
+    }
+
+    [Fact]
+    public void A_chart_draws_median_and_spread_to_scale_and_names_failures()
+    {
+        CaseOutput one = Summarise([1_000, 2_000], [2_000, 6_000]) with { P99Micros = null, Failures = 7 };
+        XElement chart = XElement.Parse(LoadChart.Draw("a < b", [one]).ToString());
+        Assert.Equal([200, 200, 0, 0], chart.Elements().Attributes("width").Skip(1).Select(width => (double)width));
+        Assert.Matches(@"^a < b.*7 requests failed.*400 \(2.50 ×\)\?", chart.Value);
     }
 
     private static CaseOutput Summarise(int[] basePuts, int[] puts) => BenchRounds.Summarise(Compared, new Dictionary<BenchCase, List<LoadOutput>>
