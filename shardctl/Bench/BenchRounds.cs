@@ -102,8 +102,8 @@ internal sealed class BenchRounds(CompareSettings settings, StepProgress progres
     private async Task WarmUpOnceAsync(BenchCluster cluster, BenchServer leader, IReadOnlyList<BenchCase> cases)
     {
         if (settings.FirstWarmUp == TimeSpan.Zero || !_warm.Add(leader)) return;
-        if (!cluster.CompilesUnderLoad) _warm.UnionWith(cluster.Servers);
         BenchCase[] own = [.. cases.Where(one => one.Cluster == cluster)];
+        if (!cluster.CompilesUnderLoad || own.All(one => one.IsSpread)) _warm.UnionWith(cluster.Servers);
         foreach ((int number, BenchCase one) in own.Index())
         {
             progress.Detail($"first warm-up of {leader.Name}, load {number + 1} of {own.Length}");

@@ -56,7 +56,10 @@ internal abstract class BenchCluster(string name, string directory) : IAsyncDisp
         if (!_isPaused) return;
         foreach (BenchServer server in Servers) server.Resume();
         _isPaused = false;
+        BenchServer? before = _leader;
         await WaitReadyAsync(cancellation);
+        // A pause often ends in an election. Only the old leader has compiled what a leader does.
+        if (before is not null && await TryMakeLeaderAsync(before, cancellation)) _leader = before;
     }
 
     /// <summary>Waits until leadership has settled, and returns the leader. If there are several groups, it is the first group's.</summary>
@@ -117,6 +120,9 @@ internal abstract class BenchCluster(string name, string directory) : IAsyncDisp
 
     /// <summary>Returns when the cluster takes writes.</summary>
     protected virtual Task WaitWritableAsync(CancellationToken cancellation) => Task.CompletedTask;
+
+    /// <summary>Hands leadership to the server, if the system can. Returns whether the server leads now.</summary>
+    protected virtual Task<bool> TryMakeLeaderAsync(BenchServer server, CancellationToken cancellation) => Task.FromResult(false);
 
     /// <summary>The server that says it leads. Null when none does.</summary>
     protected abstract Task<BenchServer?> LookForLeaderAsync(CancellationToken cancellation);

@@ -48,6 +48,13 @@ internal sealed class RaftKvCluster : BenchCluster
     protected override Task WaitWritableAsync(CancellationToken cancellation) =>
         ReadinessProbe.RunAsync([.. Servers.Select(server => server.Endpoint)], Map, WriteTimeout, _ => { }, cancellation);
 
+    protected override async Task<bool> TryMakeLeaderAsync(BenchServer server, CancellationToken cancellation)
+    {
+        if (Map.Shards.Length > 1) return false; // The scheduler places their leaders.
+        using RaftKvClient client = new(new RaftKvClientOptions { Endpoints = [server.Endpoint], Timeout = AskTimeout });
+        return (await client.TransferLeaderAsync(_shard, server.Name, cancellation)).Error is null;
+    }
+
     protected override async Task<BenchServer?> LookForLeaderAsync(CancellationToken cancellation)
     {
         (BenchServer Server, GroupStatus? Group)[] looks = await Task.WhenAll(Servers.Select(async server => (server, await GroupAsync(server, cancellation))));
