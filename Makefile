@@ -11,7 +11,7 @@ export DOTNET_NOLOGO = 1
 export DOTNET_CLI_TELEMETRY_OPTOUT = 1
 
 .DEFAULT_GOAL := help
-.PHONY: help build up test faults sim sim-scheduler etcd-diff golden mutants bench jepsen jepsen-all soak failover changes kill-table microbench dist dist-test fmt clean
+.PHONY: help build up test faults sim sim-scheduler etcd-diff golden mutants bench profile jepsen jepsen-all soak failover changes kill-table microbench dist dist-test fmt clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z][a-z-]*:.*## / { printf "%-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -57,6 +57,11 @@ bench: ## Measure RaftKv beside PEER=etcd (dotnext, dotnext-durable, none): BENC
 	$(if $(filter dotnext%,$(PEER) $(or $(BENCH),dotnext)),@dotnet build shardctl/Bench/DotNextKv --configuration Release --verbosity quiet)
 	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && exec bin/shardctl bench compare $(BENCH) $(if $(PEER),--peer $(PEER)) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(DURATION),--seconds $(DURATION)) $(if $(ETCD),--etcd $(ETCD)) \
 		$(if $(CLIENTS),--clients $(CLIENTS)) --charts $(or $(OUT),out/bench) $(OPTIONS)
+
+profile: ## Where the nodes of a running make up spend their time under load, by perf: CLIENTS=64, PROTOCOL=http1, DURATION=5 (s), more in OPTIONS; flame graph in out/profile
+	@test -x bin/shardctl || build/build.sh programs # A build would replace files of the running nodes.
+	@exec bin/shardctl bench profile $(if $(CLIENTS),--clients $(CLIENTS)) $(if $(PROTOCOL),--protocol $(PROTOCOL)) \
+		$(if $(DURATION),--seconds $(DURATION)) $(if $(OUT),--out $(OUT)) $(OPTIONS)
 
 jepsen: ## Break real nodes on purpose and check every answer: every workload once, the main faults; some 15 minutes
 	@tests/deps.sh run

@@ -78,7 +78,10 @@ internal static class BenchCompareVerb
 
     public static Command Create(Screen screen)
     {
-        Command command = new("compare", "Start three RaftKv nodes and three servers of a peer on this machine and measure one beside the other. Never both at once; all of it takes some two hours.")
+        Command command = new(
+            "compare",
+            "Start three RaftKv nodes and three servers of a peer on this machine and measure one beside the other. " +
+            "Never both at once; all of it takes some two hours.")
         {
             s_benches, s_peer, s_etcd, s_directory, s_rounds, s_seconds, s_warmUp, s_firstWarmUp, s_clients, s_connections, s_noKeyed,
             s_charts, s_loadedKeys, s_kills, s_idleSeconds, s_allocationSeconds,
@@ -173,8 +176,8 @@ internal static class BenchCompareVerb
             AtLeastOne(s_rounds), Positive(s_seconds), BenchVerb.WarmUpOf(result, s_warmUp), AtLeastOne(s_kills),
             Positive(s_idleSeconds), Positive(s_allocationSeconds),
             Keys(s_prefixKeys), Keys(s_memoryKeys), Keys(s_watchers), Keys(s_idleWatchers), Keys(s_leases),
-            result.GetValue(s_seed), directory, NodeProgramFile.Find(Environment.GetEnvironmentVariable(NodeProgramFile.Variable)), Peer: null,
-            BenchVerb.WarmUpOf(result, s_firstWarmUp), Keys(s_loadedKeys),
+            result.GetValue(s_seed), directory, NodeProgramFile.Find(Environment.GetEnvironmentVariable(NodeProgramFile.Variable)),
+            Peer: null, BenchVerb.WarmUpOf(result, s_firstWarmUp), Keys(s_loadedKeys),
             LoadChoice.Parse(result.GetValue(s_clients), result.GetValue(s_connections)!, hasKeyed: !result.GetValue(s_noKeyed)));
 
         int AtLeastOne(Option<int> option) => result.GetValue(option) is > 0 and var number ? number : throw new CommandException(ExitCode.Usage, $"{option.Name} {result.GetValue(option)}: must be at least 1");

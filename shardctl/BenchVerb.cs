@@ -33,6 +33,8 @@ internal static class BenchVerb
             s_target, s_protocol, s_clients, s_connections, s_valueBytes, s_keys, s_reads, s_seconds, s_warmUp, s_seed, s_fill, s_idempotencyKeys, s_serverPids,
         };
         command.Subcommands.Add(BenchCompareVerb.Create(screen));
+        command.Subcommands.Add(BenchProfileVerb.Create(
+            screen, s_target, s_protocol, s_clients, s_connections, s_valueBytes, s_keys, s_reads, s_seed, s_fill, s_idempotencyKeys));
         command.SetAction((result, cancellation) => RunAsync(screen, result, cancellation));
         return command;
     }
@@ -57,7 +59,7 @@ internal static class BenchVerb
         }
     }
 
-    private static LoadPlan PlanOf(ParseResult result)
+    internal static LoadPlan PlanOf(ParseResult result)
     {
         LoadProtocol protocol = ProtocolOf(result);
         int clients = result.GetValue(s_clients);

@@ -16,7 +16,7 @@ internal static class LoadChart
         IGrouping<string, CaseOutput>[] loads = [.. cases.GroupBy(one => one.Load)];
         Svg svg = new(Names + (2 * Panel), Top + ((cases.Count + (1.5 * loads.Length)) * Row));
         svg.Text(Margin, 22, title, isBold: true);
-        svg.Text(Margin, 40, "A bar is the median of the rounds. Its line goes from the lowest round to the highest.");
+        svg.Text(Margin, 40, "Bar: the median. Line: lowest to highest round. In brackets: the median of the ratios within each round.");
         svg.Text(Names, 66, "operations a second", isBold: true);
         svg.Text(Names + Panel, 66, "p99, ms", isBold: true);
         double y = Top;

@@ -29,13 +29,16 @@ internal sealed record LoadOutput(
 {
     public static LoadOutput Of(LoadPlan plan, LoadResult load) => new(
         plan.Protocol == LoadProtocol.EtcdGrpc ? "etcd" : "raftkv",
-        plan.Protocol switch { LoadProtocol.RaftKvHttp1 => "http1", LoadProtocol.RaftKvHttp2 => "http2", _ => "grpc" },
+        NameOf(plan.Protocol),
         [.. plan.Endpoints.Select(endpoint => endpoint.ToString())], plan.Clients, plan.Connections, plan.ValueBytes, plan.Keys, plan.ReadShare, plan.HasIdempotencyKeys, plan.Seed,
         plan.WarmUp.TotalSeconds, Round(load.Elapsed.TotalSeconds), Round(load.Throughput),
         LatencyOutput.Of(load.Tally.Puts, load.Elapsed), LatencyOutput.Of(load.Tally.Gets, load.Elapsed), load.Tally.Absent,
         load.Tally.Refused, load.Tally.Unknown, load.Tally.FailedGets, load.LostConnections, load.FailedConnects,
         PerOperation(load, load.ClientCpuMicros), Round(load.ClientBusyShare), load.OthersBusyCores is { } others ? Round(others) : null, PerOperation(load, load.DeviceWrittenBytes),
         load.Servers.Count == 0 ? null : UseOutput.Total(load), [.. load.Servers.Select(server => UseOutput.Of(server, load.Tally.Operations))]);
+
+    public static string NameOf(LoadProtocol protocol) =>
+        protocol switch { LoadProtocol.RaftKvHttp1 => "http1", LoadProtocol.RaftKvHttp2 => "http2", _ => "grpc" };
 
     private static double? PerOperation(LoadResult load, long? figure) => load.Tally.Operations == 0 || figure is null ? null : Round(figure.Value / (double)load.Tally.Operations);
 

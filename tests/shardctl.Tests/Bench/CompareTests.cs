@@ -62,8 +62,8 @@ public sealed class CompareTests
     [Fact]
     public void A_goal_is_reached_missed_or_unknown()
     {
-        Assert.Equal((2.0, true), (Findings.Throughput(Summarise([1_000], [2_000]), 1.5) is var reached ? (reached.Value, reached.IsReached) : default));
-        Assert.Equal((1.2, false), (Findings.Throughput(Summarise([1_000], [1_200]), 1.5) is var missed ? (missed.Value, missed.IsReached) : default));
+        Assert.True(Findings.Throughput(Summarise([1_000], [2_000]), 1.5) is { Value: 2.0, IsReached: true });
+        Assert.True(Findings.Throughput(Summarise([1_000], [1_200]), 1.5) is { Value: 1.2, IsReached: false });
         Assert.True(Findings.Throughput(Summarise([1_000], [900]), 0.85).IsReached);
         Assert.Null(new FindingOutput("f", null, "g", null).IsReached);
     }
@@ -72,7 +72,8 @@ public sealed class CompareTests
     public void A_bench_is_shown_as_a_table_and_findings()
     {
         CaseOutput one = Summarise([1_000, 2_000], [2_000, 3_000]);
-        string shown = Shown(screen => CompareText.Show(screen, new BenchOutput("puts", "to one shard", [Findings.Throughput(one, 1.5)], [one])));
+        BenchOutput bench = new("puts", "to one shard", [Findings.Throughput(one, 1.5)], [one]);
+        string shown = Shown(screen => CompareText.Show(screen, bench));
         Assert.Equal(
             """
 

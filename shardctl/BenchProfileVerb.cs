@@ -1,0 +1,93 @@
+using System.CommandLine;
+using RaftKv.Bench;
+using RaftKv.Bench.Meters;
+using RaftKv.Client;
+using RaftKv.Shardctl.Bench;
+using RaftKv.Shardctl.Bench.Profile;
+
+namespace RaftKv.Shardctl;
+
+/// <summary><c>shardctl bench profile</c>: where the nodes of a running playground spend their CPU time under a load.</summary>
+internal static class BenchProfileVerb
+{
+    /// <summary>All samples are held in memory.</summary>
+    private const int MaxSeconds = 30;
+    private static readonly Option<double> s_seconds = BenchVerb.Seconds("--seconds", "How long to measure without perf, and with it.", 5);
+    private static readonly Option<double> s_warmUp = BenchVerb.Seconds("--warm-up", "How long to run before that.", 15);
+    private static readonly Option<string> s_dataDirectory = DirectoryOption("--data-dir", "The playground's directory.", ".data");
+    private static readonly Option<string> s_out = DirectoryOption("--out", "Where to write the flame graph.", "out/profile");
+
+    /// <param name="loadOptions">The options of bench that describe the load.</param>
+    public static Command Create(Screen screen, params IEnumerable<Option> loadOptions)
+    {
+        Command command = new("profile", "Put load on a running playground, and show with perf where its nodes spend their CPU time.")
+        {
+            s_dataDirectory, s_out, s_seconds, s_warmUp,
+        };
+        foreach (Option option in loadOptions) command.Options.Add(option);
+        command.SetAction(async (result, _) =>
+        {
+            using StopSignals signals = new();
+            try
+            {
+                await RunAsync(screen, result, signals.Stop);
+                return ExitCode.Ok;
+            }
+            catch (OperationCanceledException) when (signals.Stop.IsCancellationRequested)
+            {
+                throw new CommandException(ExitCode.Error, "stopped");
+            }
+            catch (Exception failure) when (failure is LoadException or NodeUnreachableException or UnauthorizedAccessException)
+            {
+                throw new CommandException(failure is NodeUnreachableException ? ExitCode.CannotConnect : ExitCode.Error, failure.Message);
+            }
+        });
+        return command;
+    }
+
+    private static async Task RunAsync(Screen screen, ParseResult result, CancellationToken cancellation)
+    {
+        GlobalOptions.Refuse(result, "profile", GlobalOptions.Endpoints, GlobalOptions.Output);
+        LoadPlan plan = PlanOf(result);
+        string playground = result.GetValue(s_dataDirectory)!;
+        using NodeClient client = new(plan.RequestTimeout);
+        ProfileTarget target = await ProfileTarget.FindAsync(playground, client, cancellation);
+        if (Perf.Program.WhyMissing() is { } why) throw new CommandException(ExitCode.Usage, why);
+        string directory = BenchVerb.OutputDirectory(result, s_out)!;
+        RaftKvMeter meter = new(client, target.Nodes);
+        ProfileResult profile = await screen.WithSpinnerAsync(
+            "starting", say => new ProfileRun(target, meter, new StepProgress(screen, say), cancellation).RunAsync(target.Aim(plan)));
+
+        string protocol = LoadOutput.NameOf(plan.Protocol);
+        string title = $"{protocol}, {plan.Clients} clients on {plan.Connections} connections to the leader, " +
+            $"values of {plan.ValueBytes} bytes{(plan.HasIdempotencyKeys ? ", idempotency keys" : "")}, {plan.ReadShare:0%} gets";
+        screen.Line(title, "bold");
+        ProfileText.Show(screen, profile, plan.ReadShare switch { 0 => "put", 1 => "get", _ => "request" });
+        Svg graph = FlameGraph.Draw(title, profile.Samples, target.ProcessIds[0]);
+        screen.Line();
+        screen.Line($"flame graph: {graph.Save(directory, $"{protocol}-{plan.Clients}")}");
+        if ((await ProfileTarget.FindAsync(playground, client, cancellation)).Term != target.Term)
+            throw new CommandException(ExitCode.Unhealthy, "there was an election meanwhile, so the columns may be mixed up; run it again");
+    }
+
+    private static LoadPlan PlanOf(ParseResult result)
+    {
+        double seconds = result.GetValue(s_seconds);
+        if (seconds is <= 0 or > MaxSeconds)
+            throw new CommandException(ExitCode.Usage, $"--seconds {seconds}: must be above 0 and at most {MaxSeconds}");
+        TimeSpan warmUp = BenchVerb.WarmUpOf(result, s_warmUp);
+        LoadPlan plan = BenchVerb.PlanOf(result) with { Duration = TimeSpan.FromSeconds(seconds), WarmUp = warmUp };
+        try
+        {
+            plan.Check();
+            return plan;
+        }
+        catch (LoadException refused)
+        {
+            throw new CommandException(ExitCode.Usage, refused.Message);
+        }
+    }
+
+    private static Option<string> DirectoryOption(string name, string description, string value) =>
+        new Option<string>(name) { Description = description, HelpName = "DIR", DefaultValueFactory = _ => value }.AsPath();
+}
