@@ -11,7 +11,7 @@ export DOTNET_NOLOGO = 1
 export DOTNET_CLI_TELEMETRY_OPTOUT = 1
 
 .DEFAULT_GOAL := help
-.PHONY: help build up test faults sim sim-scheduler etcd-diff golden mutants bench jepsen jepsen-all soak failover changes kill-table microbench dist dist-test fmt clean
+.PHONY: help build up test faults sim sim-scheduler etcd-diff golden mutants bench profile jepsen jepsen-all soak failover changes kill-table microbench dist dist-test fmt clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z][a-z-]*:.*## / { printf "%-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -51,11 +51,17 @@ golden: ## Rewrite the expected text of the scenario files; read the diff before
 mutants: ## Search SEEDS=1000 seeds for each deliberate fault of tests/mutants, and note which catch it
 	@SEEDS=$(SEEDS) tests/mutants/run.sh --search
 
-bench: ## Measure RaftKv beside PEER=etcd (dotnext, dotnext-durable, none): BENCH="puts gets grpc-puts grpc-gets prefix memory shards idle kills allocations watchers idle-watchers leases", ROUNDS=5, DURATION=10 (s), ETCD=program
+bench: ## Measure RaftKv beside PEER=etcd (dotnext, dotnext-durable, none): BENCH="puts gets grpc-puts grpc-gets prefix memory shards idle kills allocations watchers idle-watchers leases mixed values loaded h2load dotnext", ROUNDS=5, DURATION=10 (s), CLIENTS=64,256, ETCD=program, more in OPTIONS; charts go to out/bench
 	@tests/deps.sh run
 	@build/build.sh programs
-	$(if $(filter dotnext%,$(PEER)),@dotnet build shardctl/Bench/DotNextKv --configuration Release --verbosity quiet)
-	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && exec bin/shardctl bench compare $(BENCH) $(if $(PEER),--peer $(PEER)) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(DURATION),--seconds $(DURATION)) $(if $(ETCD),--etcd $(ETCD))
+	$(if $(filter dotnext%,$(PEER) $(or $(BENCH),dotnext)),@dotnet build shardctl/Bench/DotNextKv --configuration Release --verbosity quiet)
+	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && exec bin/shardctl bench compare $(BENCH) $(if $(PEER),--peer $(PEER)) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(DURATION),--seconds $(DURATION)) $(if $(ETCD),--etcd $(ETCD)) \
+		$(if $(CLIENTS),--clients $(CLIENTS)) --charts $(or $(OUT),out/bench) $(OPTIONS)
+
+profile: ## Where the nodes of a running make up spend their time under load, by perf: CLIENTS=64, PROTOCOL=http1, DURATION=5 (s), more in OPTIONS; flame graph in out/profile
+	@test -x bin/shardctl || build/build.sh programs # A build would replace files of the running nodes.
+	@exec bin/shardctl bench profile $(if $(CLIENTS),--clients $(CLIENTS)) $(if $(PROTOCOL),--protocol $(PROTOCOL)) \
+		$(if $(DURATION),--seconds $(DURATION)) $(if $(OUT),--out $(OUT)) $(OPTIONS)
 
 jepsen: ## Break real nodes on purpose and check every answer: every workload once, the main faults; some 15 minutes
 	@tests/deps.sh run

@@ -33,6 +33,8 @@ internal static class BenchVerb
             s_target, s_protocol, s_clients, s_connections, s_valueBytes, s_keys, s_reads, s_seconds, s_warmUp, s_seed, s_fill, s_idempotencyKeys, s_serverPids,
         };
         command.Subcommands.Add(BenchCompareVerb.Create(screen));
+        command.Subcommands.Add(BenchProfileVerb.Create(
+            screen, s_target, s_protocol, s_clients, s_connections, s_valueBytes, s_keys, s_reads, s_seed, s_fill, s_idempotencyKeys));
         command.SetAction((result, cancellation) => RunAsync(screen, result, cancellation));
         return command;
     }
@@ -57,7 +59,7 @@ internal static class BenchVerb
         }
     }
 
-    private static LoadPlan PlanOf(ParseResult result)
+    internal static LoadPlan PlanOf(ParseResult result)
     {
         LoadProtocol protocol = ProtocolOf(result);
         int clients = result.GetValue(s_clients);
@@ -99,6 +101,27 @@ internal static class BenchVerb
 
     private static int ProcessIdOf(string text) =>
         int.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out int id) && Directory.Exists($"/proc/{id}") ? id : throw new CommandException(ExitCode.Usage, $"--server-pids: there is no process '{text}'");
+
+    /// <summary>Makes the directory before the measurement, so that a wrong name wastes none. Null when the option has no value.</summary>
+    internal static string? OutputDirectory(ParseResult result, Option<string> option)
+    {
+        if (result.GetValue(option) is not { } directory) return null;
+        try
+        {
+            Directory.CreateDirectory(directory);
+            return directory;
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+        {
+            throw new CommandException(ExitCode.Usage, $"{option.Name} {directory}: {exception.Message}");
+        }
+    }
+
+    internal static TimeSpan WarmUpOf(ParseResult result, Option<double> option) =>
+        result.GetValue(option) is >= 0 and <= LoadPlan.MaxSeconds and var seconds
+            ? TimeSpan.FromSeconds(seconds)
+            : throw new CommandException(
+                ExitCode.Usage, $"{option.Name} {result.GetValue(option)}: must be from 0 to {LoadPlan.MaxSeconds}");
 
     internal static Option<int> Whole(string name, string description, int value) => new(name) { CustomParser = GlobalOptions.WholeNumber, Description = description, HelpName = "N", DefaultValueFactory = _ => value };
 
