@@ -9,6 +9,9 @@ namespace RaftKv.MultiRaft;
 /// </summary>
 internal readonly struct EntryCopies
 {
+    /// <summary>So few are not worth the lock of a pool that another thread fills. With many shards most runs are that short.</summary>
+    private const int Few = 4;
+
     private readonly Entry[] _rented;
 
     private EntryCopies(Entry[] rented, int length)
@@ -24,14 +27,14 @@ internal readonly struct EntryCopies
     public static EntryCopies Of(ReadOnlySpan<Entry> entries)
     {
         if (entries.IsEmpty) return default;
-        Entry[] rented = ArrayPool<Entry>.Shared.Rent(entries.Length);
+        Entry[] rented = entries.Length <= Few ? new Entry[entries.Length] : ArrayPool<Entry>.Shared.Rent(entries.Length);
         entries.CopyTo(rented);
         return new EntryCopies(rented, entries.Length);
     }
 
     public void Return()
     {
-        if (Length == 0) return;
+        if (Length <= Few) return;
         _rented.AsSpan(0, Length).Clear(); // or the pool would hold their payloads
         ArrayPool<Entry>.Shared.Return(_rented);
     }

@@ -41,6 +41,12 @@ internal sealed class DeadlineRows(byte tag)
         NextMillis = cursor.IsValid ? RowLayout.DeadlineOf(cursor.Key, tag) : null;
     }
 
+    public bool HasAfter(IOrderedStore store, ulong deadline)
+    {
+        using IOrderedCursor cursor = SeekTo(store, deadline + 1);
+        return cursor.IsValid;
+    }
+
     private IOrderedCursor SeekTo(IOrderedStore store, ulong deadline)
     {
         _key.Clear();

@@ -24,7 +24,7 @@ internal sealed class KeyCache(long maxBytes)
 
     /// <summary>All chunks but the one being filled, oldest first.</summary>
     private readonly Queue<(int Chunk, int Length)> _filled = [];
-    private readonly int _chunkBytes = (int)Math.Clamp(maxBytes / 16, 128, 64 * 1024);
+    private int _chunkBytes;
     private ulong[] _slots = new ulong[FirstSlots];
     private (int Chunk, int Length) _open;
     private int _count;
@@ -36,7 +36,7 @@ internal sealed class KeyCache(long maxBytes)
     /// <summary>Some key that was set is not here any more.</summary>
     public bool HasForgotten { get; private set; }
 
-    /// <summary>From any thread. A cache that has twice as much begins anew with its next record.</summary>
+    /// <summary>From any thread. A cache that has outgrown it by far begins anew with its next record.</summary>
     public void Resize(long bytes) => Volatile.Write(ref _maxBytes, bytes);
 
     /// <summary>Empty if the key is not here. Valid until the next <see cref="Set"/>.</summary>
@@ -52,7 +52,8 @@ internal sealed class KeyCache(long maxBytes)
     /// <summary>The key's former data is gone, even if the new one is too large to be kept.</summary>
     public void Set(ReadOnlySpan<byte> key, ReadOnlySpan<byte> data)
     {
-        if (Bytes >= 2 * _maxBytes && _count > 0) Clear();
+        if (_count > 0 && (Bytes >= 2 * _maxBytes || 8L * _slots.Length > _maxBytes * 3 / 4)) Clear();
+        if (_open.Chunk == 0) _chunkBytes = (int)Math.Clamp(_maxBytes / 16, 128, 64 * 1024);
         (uint hash, int length) = (HashOf(key), HeadBytes + key.Length + data.Length);
         int at = Find(key, hash);
         if (_slots[at] == 0 || RecordAt(_slots[at]).Length != length)

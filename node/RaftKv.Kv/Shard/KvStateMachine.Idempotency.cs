@@ -86,6 +86,15 @@ public sealed partial class KvStateMachine
         return new Recollection(id) { Refusal = keyMillis <= floor ? ErrorCode.IdempotencyWindowPassed : null };
     }
 
+    private static int FilterWordsFor(long versionCacheBytes) => (int)Math.Max(1, versionCacheBytes / 2048);
+
+    /// <summary>The limits say when that is. The store is asked too, because its records may have been made under other limits.</summary>
+    private ulong EndOfStoredRecords()
+    {
+        ulong end = _meta.ShardTimeMillis + (ulong)(_limits.IdempotencyWindowMillis + _limits.MaxIdempotencyKeyAheadMillis);
+        return _recordDeadlines.HasAfter(_store, end) ? ulong.MaxValue : end;
+    }
+
     private bool MayHaveRecord(in WriteId id, ulong keyMillis)
     {
         if (_recordDeadlines.NextMillis is not { } first || first > _earlierRecordsEndMillis) _earlierRecordsEndMillis = null;

@@ -21,12 +21,10 @@ public sealed partial class KvStateMachine
     private bool TryGetKnown(ReadOnlySpan<byte> key, out KeyVersion version)
     {
         if (_newest.TryGet(key, out version)) return true;
-        bool isHeld = _writtenLookup.TryGetValue(key, out Written written);
-        version = written.Version;
+        if (_newest.HasForgotten) return _held.TryGet(key, out version, out _);
 #if MUTANTS
-        if (Mutants.On(Mutant.UnloadedKeyCountsAsAbsent) && !_newest.HasForgotten) return true;
+        if (Mutants.On(Mutant.UnloadedKeyCountsAsAbsent)) return true;
 #endif
-        if (isHeld || _newest.HasForgotten) return isHeld;
         if (_loadFrom is null) return true;
         if (_misses++ % MissesPerPiece == 0) LoadKeys(_loadFrom);
         return false;

@@ -33,7 +33,11 @@ public sealed partial class KvStateMachine
     public GroupId? ChildOf(in Entry next) => ShardSplit.In(next) is { } split && IsDue(split) ? split.Child : null;
 
     /// <summary>From any thread: the node has more or fewer shards now, which share its memory.</summary>
-    public void ResizeVersionCache(long bytes) => _newest.Resize(bytes);
+    public void ResizeVersionCache(long bytes)
+    {
+        _newest.Resize(bytes);
+        _recent.Resize(FilterWordsFor(bytes));
+    }
 
     /// <summary>Counts the next rows. On the APPLY thread, between batches.</summary>
     public void CountOn(LiveBytesCount count)

@@ -16,6 +16,10 @@ internal sealed class RecentWrites(int words)
     private (ulong[] Bits, ulong LatestMillis) _old = ([], 0);
     private ulong _forgottenMillis;
     private int _room;
+    private volatile int _words = words;
+
+    /// <summary>From any thread. It holds from the next filter on.</summary>
+    public void Resize(int count) => _words = count;
 
     /// <summary>False says nothing.</summary>
     public bool IsSurelyNew(in WriteId id, ulong keyMillis) => keyMillis > _forgottenMillis && !Has(_young.Bits, id) && !Has(_old.Bits, id);
@@ -24,15 +28,15 @@ internal sealed class RecentWrites(int words)
     {
         if (_room == 0) ForgetOld();
         _room--;
-        _young.Bits[WordOf(id)] |= BitsOf(id);
+        _young.Bits[WordOf(_young.Bits, id)] |= BitsOf(id);
         _young.LatestMillis = Math.Max(_young.LatestMillis, keyMillis);
     }
 
     private static ulong BitsOf(in WriteId id) => (1UL << (int)(id.Name >> 32)) | (1UL << (int)(id.Name >> 40));
 
-    private uint WordOf(in WriteId id) => (uint)id.Name % (uint)words;
+    private static uint WordOf(ulong[] filter, in WriteId id) => (uint)id.Name % (uint)filter.Length;
 
-    private bool Has(ulong[] filter, in WriteId id) => filter.Length > 0 && (filter[WordOf(id)] & BitsOf(id)) == BitsOf(id);
+    private static bool Has(ulong[] filter, in WriteId id) => filter.Length > 0 && (filter[WordOf(filter, id)] & BitsOf(id)) == BitsOf(id);
 
     private void ForgetOld()
     {
@@ -41,7 +45,7 @@ internal sealed class RecentWrites(int words)
         if (Mutants.On(Mutant.ForgottenWritesCountAsNew)) _forgottenMillis = 0;
 #endif
         Array.Clear(_old.Bits);
-        (_young, _old) = ((_old.Bits.Length > 0 ? _old.Bits : new ulong[words], 0), _young);
-        _room = 2 * words;
+        (_young, _old) = ((_old.Bits.Length == _words ? _old.Bits : new ulong[_words], 0), _young);
+        _room = 2 * _young.Bits.Length;
     }
 }
