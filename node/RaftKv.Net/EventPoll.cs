@@ -81,7 +81,8 @@ public sealed unsafe partial class EventPoll : IDisposable
         fixed (byte* pointer = one) Check(Control(_poll, operation, file, pointer));
     }
 
-    private static int Check(int result) => result >= 0 ? result : throw new InvalidOperationException($"epoll: {Marshal.GetLastPInvokeErrorMessage()}");
+    private static int Check(int result) =>
+        result >= 0 ? result : throw new InvalidOperationException($"epoll: {Marshal.GetLastPInvokeErrorMessage()}");
 
     [LibraryImport("libc", EntryPoint = "epoll_create1", SetLastError = true)]
     private static partial int Create(int flags);

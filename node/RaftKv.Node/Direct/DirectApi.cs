@@ -88,7 +88,8 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
 
     private static Status StatusOf(DirectCall call, KvResponse response)
     {
-        if (response.Error is not { } error) return call.IsWrite || response.ShardRevision is not null ? Status.DefaultSuccess : EtcdError.OldLeader;
+        if (response.Error is not { } error)
+            return call.IsWrite || response.ShardRevision is not null ? Status.DefaultSuccess : EtcdError.OldLeader;
         bool isLate = call.IsClientDeadline && call.CompletedAt >= call.DeadlineMicros;
         return isLate ? new Status(StatusCode.DeadlineExceeded, "Deadline Exceeded") : EtcdError.Of(error, response.Detail);
     }
@@ -124,7 +125,10 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
         };
         long? named = BootClock.NowMicros + head.GrpcTimeoutMicros;
         long deadline = EtcdCall.DeadlineOf(named, door.Limits);
-        prepared = new(Call.EtcdKv, new KvRequest(operation ?? default, default), deadline, head.ContentLength) { IsClientDeadline = deadline == named };
+        prepared = new(Call.EtcdKv, new KvRequest(operation ?? default, default), deadline, head.ContentLength)
+        {
+            IsClientDeadline = deadline == named,
+        };
         return operation is not null && head.Method == "POST" && head.Parameters.Count == 0;
     }
 
@@ -150,7 +154,8 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
         }
     }
 
-    private DirectCall Begin(DirectFilter owner, in DirectRequest asked, ReadOnlyMemory<byte> key, byte[] encoded, IMessage? message = null) =>
+    private DirectCall Begin(
+        DirectFilter owner, in DirectRequest asked, ReadOnlyMemory<byte> key, byte[] encoded, IMessage? message = null) =>
         door.Post(new DirectCall(owner, encoded, asked.Request.Operation, KeyHash.Of(key.Span), asked.Deadline, door.Room)
         {
             Call = asked.Call,

@@ -14,7 +14,8 @@ internal readonly record struct DirectRequest(Call Call, KvRequest Request, long
 }
 
 /// <summary>A call that its connection's loop answers.</summary>
-internal sealed class DirectCall(DirectFilter owner, byte[] request, KvOperation operation, ulong hash, long deadlineMicros, AnswerRoom room)
+internal sealed class DirectCall(
+    DirectFilter owner, byte[] request, KvOperation operation, ulong hash, long deadlineMicros, AnswerRoom room)
     : DoorCall(request, operation, hash, deadlineMicros, room), ILoopWork
 {
     private KvResponse? _response;

@@ -43,7 +43,8 @@ internal sealed class Http1Filter(IFilteredConnection connection, DirectApi api)
         if (_forServer == 0)
         {
             RequestHead head = RequestHead.Begin(isHttp2: false);
-            long length = Http1Head.TryRead(bytes, head, out int headBytes, out int bodyBytes) ? (long)headBytes + bodyBytes : long.MaxValue;
+            bool isEndKnown = Http1Head.TryRead(bytes, head, out int headBytes, out int bodyBytes);
+            long length = isEndKnown ? (long)headBytes + bodyBytes : long.MaxValue;
             if (length <= bytes.Length && TryBegin(head, bytes.Slice(headBytes, bodyBytes))) return (int)length;
             _forServer = length;
             Interlocked.Increment(ref _atServer);

@@ -62,7 +62,8 @@ internal sealed class Http2Filter(IFilteredConnection connection, DirectApi api)
         }
         catch (WireException fault)
         {
-            _output.Fail(_lastStream, fault.Message switch { "bad-http2" => ProtocolError, "frame-size" => FrameSizeError, _ => CompressionError });
+            int error = fault.Message switch { "bad-http2" => ProtocolError, "frame-size" => FrameSizeError, _ => CompressionError };
+            _output.Fail(_lastStream, error);
             return bytes.Length;
         }
 

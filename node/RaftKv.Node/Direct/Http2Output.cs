@@ -121,7 +121,8 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         }
 
         HeaderBlock headers = HeaderBlock.Begin(isHttp2: true);
-        ReadOnlySpan<byte> body = call.Call == Call.EtcdKv ? BodyOf(api.AnswerGrpc(headers, call, response)) : BodyOf(headers, call, response);
+        ReadOnlySpan<byte> body =
+            call.Call == Call.EtcdKv ? BodyOf(api.AnswerGrpc(headers, call, response)) : BodyOf(headers, call, response);
         Http2Frame.AddHeaders(connection.Output, call.Stream, headers.Bytes, endsStream: body.IsEmpty);
         body = body[SendBody(call, body)..];
         if (body.IsEmpty) End(call);
@@ -183,7 +184,8 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         {
             int end = Math.Min(room, at + Http2Frame.MaxLength);
             (bool isLast, bool hasTrailers) = (end == body.Length, call.Call == Call.EtcdKv);
-            Http2Frame.Add(connection.Output, FrameType.Data, isLast && !hasTrailers ? Http2Frame.EndStream : default, call.Stream, body[at..end]);
+            byte flags = isLast && !hasTrailers ? Http2Frame.EndStream : default;
+            Http2Frame.Add(connection.Output, FrameType.Data, flags, call.Stream, body[at..end]);
             if (isLast && hasTrailers) Http2Frame.AddHeaders(connection.Output, call.Stream, GrpcOk, endsStream: true);
         }
 

@@ -84,7 +84,8 @@ internal sealed class RequestHead
         int.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out length);
 
     /// <summary>The request line of HTTP/1.1.</summary>
-    public void SetLine(ReadOnlySpan<byte> method, ReadOnlySpan<byte> target) => _isUnderstood = TrySetMethod(method) && TrySetTarget(target);
+    public void SetLine(ReadOnlySpan<byte> method, ReadOnlySpan<byte> target) =>
+        _isUnderstood = TrySetMethod(method) && TrySetTarget(target);
 
     public void Add(ReadOnlySpan<byte> name, ReadOnlySpan<byte> value)
     {
@@ -103,7 +104,8 @@ internal sealed class RequestHead
         var fields = new (byte[], string, Field)[32][];
         Array.Fill(fields, []);
         foreach (var (kind, names) in kinds)
-            foreach (string name in names.Split(' ')) fields[name.Length] = [.. fields[name.Length], (Encoding.ASCII.GetBytes(name), name, kind)];
+            foreach (string name in names.Split(' '))
+                fields[name.Length] = [.. fields[name.Length], (Encoding.ASCII.GetBytes(name), name, kind)];
         return fields;
     }
 
@@ -147,7 +149,8 @@ internal sealed class RequestHead
     /// <summary>Kestrel refuses an encoded zero in a path.</summary>
     private bool TrySetTarget(ReadOnlySpan<byte> target)
     {
-        if (target is not [(byte)'/', ..] || target.Length > MaxBytes || target.ContainsAnyExceptInRange((byte)'!', (byte)'~')) return false;
+        if (target is not [(byte)'/', ..] || target.Length > MaxBytes || target.ContainsAnyExceptInRange((byte)'!', (byte)'~'))
+            return false;
         Target = Encoding.ASCII.GetString(target);
         return target.IndexOf("%00"u8) < 0;
     }

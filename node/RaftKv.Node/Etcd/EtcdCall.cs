@@ -33,8 +33,9 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, long? 
 
     private CancellationToken Stopping => Http.RequestServices.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
 
-    public static long DeadlineOf(long? clientDeadline, Limits limits) =>
-        clientDeadline is { } named ? Math.Min(named, Door.DeadlineIn(limits.MaxDeadlineMillis)) : Door.DeadlineIn(limits.DefaultDeadlineMillis);
+    public static long DeadlineOf(long? clientDeadline, Limits limits) => clientDeadline is { } named
+        ? Math.Min(named, Door.DeadlineIn(limits.MaxDeadlineMillis))
+        : Door.DeadlineIn(limits.DefaultDeadlineMillis);
 
     /// <summary>The metadata raftkv-fence.</summary>
     public Fence? ReadFence()

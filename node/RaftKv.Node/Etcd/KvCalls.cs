@@ -17,7 +17,8 @@ internal sealed class KvCalls(EtcdDoor door)
         KvRequest? single = SingleOf(request);
         if (!EtcdRows.IsPlain(request))
             throw new RpcException(new Status(StatusCode.Unimplemented, "a stream of a range is in the order of the keys, without filters by revision"));
-        RangeResponse last = single is { } get ? AnswerOfGet(request, await AskAsync(get, call)) : await StreamRowsAsync(request, answers, call);
+        RangeResponse last =
+            single is { } get ? AnswerOfGet(request, await AskAsync(get, call)) : await StreamRowsAsync(request, answers, call);
         await answers.WriteWholeAsync(new RangeStreamResponse { RangeResponse = last }, [], call.Gone);
     }
 

@@ -67,7 +67,8 @@ internal static class ApiResponse
     {
         RequestTelemetry.OnProblem(error);
         // A 503 has none: a shard without a leader mostly gets one within milliseconds, and clients would wait for a whole second.
-        if (error.HttpStatus is StatusCodes.Status429TooManyRequests or StatusCodes.Status507InsufficientStorage) headers.Set("Retry-After", 1);
+        if (error.HttpStatus is StatusCodes.Status429TooManyRequests or StatusCodes.Status507InsufficientStorage)
+            headers.Set("Retry-After", 1);
         ProblemJson problem = new(
             error.Title, error.HttpStatus, detail, error.Code, error.OutcomeText, error.Retryable, limit, actual, operation);
         return new Answer(error.HttpStatus, ProblemType, JsonSerializer.SerializeToUtf8Bytes(problem, ApiJson.Readable.ProblemJson));

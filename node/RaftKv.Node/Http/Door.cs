@@ -24,7 +24,8 @@ internal sealed class Door(string nodeName, Limits limits, GroupWorker worker, N
     /// disposes of the call when the answer is written. Until then the values of the answer count, and when there are too many of them
     /// further reads are refused.
     /// </summary>
-    public PendingCall Begin(byte[] request, KvOperation operation, ulong hash, long deadline) => Post(new PendingCall(request, operation, hash, deadline, Room));
+    public PendingCall Begin(byte[] request, KvOperation operation, ulong hash, long deadline) =>
+        Post(new PendingCall(request, operation, hash, deadline, Room));
 
     /// <summary>
     /// The same for an answer without values, or with values that have another bound: there may be only so many lists at once.

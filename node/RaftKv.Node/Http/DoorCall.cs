@@ -36,13 +36,18 @@ internal abstract class DoorCall(byte[] request, KvOperation operation, ulong ha
     /// <summary>Call this once, after the answer was delivered.</summary>
     public void Dispose() => room?.GiveBack(_roomTaken);
 
+    private static KvResponse NoRoom(AnswerRoom room, KvResponse read)
+    {
+        string detail = $"{room.Bytes} bytes of answers wait for clients that do not take them, the limit is {room.MaxBytes}";
+        return KvResponse.Fail(ErrorCode.Overloaded, detail, read.Node, read.Group).Over(room.MaxBytes, room.Bytes);
+    }
+
     private KvResponse WithRoom(KvResponse response)
     {
         long bytes = response.ValueBytes;
         if (room is null || bytes == 0) return response;
         if (IsWrite) room.Take(bytes);
-        else if (!room.TryTake(bytes))
-            return KvResponse.Fail(ErrorCode.Overloaded, $"{room.Bytes} bytes of answers wait for clients that do not take them, the limit is {room.MaxBytes}", response.Node, response.Group).Over(room.MaxBytes, room.Bytes);
+        else if (!room.TryTake(bytes)) return NoRoom(room, response);
         _roomTaken = bytes;
         return response;
     }

@@ -169,7 +169,8 @@ internal sealed class ListEndpoint(Door door, LiveMap map)
     private void ThrowIfFailed(HttpContext http, KvResponse? failure)
     {
         if (failure is null) return;
-        if (map.Current.ById(failure.Group.Value) is { } shard) ApiResponse.SetPosition(new KestrelHeaders(http), failure, door.NodeName, map, shard.Range.Start);
+        if (map.Current.ById(failure.Group.Value) is { } shard)
+            ApiResponse.SetPosition(new KestrelHeaders(http), failure, door.NodeName, map, shard.Range.Start);
         throw new ApiException(failure.Error!, failure.Detail, failure.Exceeded?.Limit, failure.Exceeded?.Actual);
     }
 }
