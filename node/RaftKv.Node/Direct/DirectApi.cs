@@ -75,7 +75,7 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
         }
 
         headers.Set("grpc-status", (ulong)status.StatusCode);
-        headers.Set("grpc-message", Uri.EscapeDataString(status.Detail));
+        headers.Set("grpc-message", GrpcApi.MessageOf(status));
         return null;
     }
 

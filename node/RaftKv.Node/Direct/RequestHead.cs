@@ -14,7 +14,8 @@ internal sealed class RequestHead
     private const int MaxBytes = 8 * 1024;
 
     private static readonly SearchValues<byte> s_hostBytes =
-        SearchValues.Create("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_:[]"u8);
+        SearchValues.Create("abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_"u8);
+    private static readonly SearchValues<byte> s_addressBytes = SearchValues.Create("abcdefABCDEF0123456789.:"u8);
 
     /// <summary>By the length of their names.</summary>
     private static readonly (byte[] Name, string Text, Field Kind)[][] s_fields = ByLength(
@@ -109,6 +110,16 @@ internal sealed class RequestHead
         return fields;
     }
 
+    /// <summary>A name, or an IPv6 address in brackets, and perhaps a port.</summary>
+    private static bool IsHost(ReadOnlySpan<byte> host)
+    {
+        int colon = host.LastIndexOfAnyExceptInRange((byte)'0', (byte)'9');
+        if (colon > 0 && colon < host.Length - 1 && host[colon] == ':') host = host[..colon];
+        return host is [(byte)'[', .. { Length: >= 3 } address, (byte)']']
+            ? !address.ContainsAnyExcept(s_addressBytes)
+            : !host.ContainsAnyExcept(s_hostBytes);
+    }
+
     private (string Text, Field Kind) Find(ReadOnlySpan<byte> name)
     {
         foreach (var (known, text, kind) in name.Length < s_fields.Length ? s_fields[name.Length] : [])
@@ -123,7 +134,7 @@ internal sealed class RequestHead
             case Field.Method: return TrySetMethod(value);
             case Field.Path: return TrySetTarget(value);
             case Field.Scheme: return value.SequenceEqual("http"u8);
-            case Field.Authority or Field.Host: return !value.ContainsAnyExcept(s_hostBytes);
+            case Field.Authority or Field.Host: return IsHost(value);
             case Field.Connection: return !_isHttp2 && Ascii.EqualsIgnoreCase(value, "keep-alive"u8);
             case Field.Te: return value.SequenceEqual("trailers"u8);
             case Field.GrpcTimeout: return TrySetTimeout(value);

@@ -1,4 +1,5 @@
 using System.Collections.Frozen;
+using System.Text;
 using Grpc.AspNetCore.Server.Model;
 using Grpc.Core;
 using Grpc.Health.V1;
@@ -94,8 +95,21 @@ internal sealed class GrpcApi(EtcdMethods methods, HealthCalls health)
         http.Response.StatusCode = StatusCodes.Status200OK;
         http.Response.ContentType = "application/grpc";
         http.Response.Headers["grpc-status"] = ((int)status.StatusCode).ToString(System.Globalization.CultureInfo.InvariantCulture);
-        http.Response.Headers["grpc-message"] = Uri.EscapeDataString(status.Detail);
+        http.Response.Headers["grpc-message"] = MessageOf(status);
         return http.Response.CompleteAsync();
+    }
+
+    /// <summary>The header grpc-message. It escapes only what gRPC must: clients compare the text, and not all decode "%3A".</summary>
+    public static string MessageOf(Status status)
+    {
+        StringBuilder text = new(status.Detail.Length);
+        foreach (char next in Encoding.UTF8.GetBytes(status.Detail))
+        {
+            if (next is >= ' ' and <= '~' and not '%') text.Append(next);
+            else text.Append(Uri.HexEscape(next));
+        }
+
+        return text.ToString();
     }
 
     private sealed class Endpoints(IServiceProvider services) : IEndpointRouteBuilder
