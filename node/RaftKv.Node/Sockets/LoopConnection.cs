@@ -36,7 +36,7 @@ internal sealed class LoopConnection
     private readonly Action _touch;
     private ValueTaskAwaiter<ReadResult> _read;
     private ValueTaskAwaiter<FlushResult> _flush;
-    private IDisposable? _lastWait;
+    private int _handedBytes;
     private PollEvents _polled = PollEvents.Readable;
     private bool _isReading;
     private bool _isFlushing;
@@ -84,14 +84,22 @@ internal sealed class LoopConnection
 
     PipeWriter IDuplexPipe.Output => _fromServer.Writer;
 
-    public override void Abort(ConnectionAbortedException abortReason) => Post(new Work(() => Close(abortReason)));
+    /// <summary>No more output will come. A client that has ended widens no window, so answers that wait for one are lost.</summary>
+    private bool IsOver => _hasClientEnded ? _hasServerEnded || Filter.IsBlocked : _hasServerEnded && !Filter.IsBusy;
+
+    /// <summary>What the server has written before still leaves, if the socket takes it at once. It may tell the reason.</summary>
+    public override void Abort(ConnectionAbortedException abortReason) => Post(new Work(() =>
+    {
+        if (_isReading && _read.IsCompleted) EndRead();
+        Close(abortReason);
+    }));
 
     /// <summary>Waits until all answers are sent.</summary>
     public override async ValueTask DisposeAsync()
     {
         await _toServer.Reader.CompleteAsync();
         await _fromServer.Writer.CompleteAsync();
-        await _closed.Task;
+        using (AwaitClient()) await _closed.Task;
         await base.DisposeAsync();
     }
 
@@ -102,6 +110,7 @@ internal sealed class LoopConnection
 
     public void ToServer(ReadOnlySpan<byte> bytes)
     {
+        _handedBytes += bytes.Length;
         if (_isServerDeaf || bytes.IsEmpty) return;
         bytes.CopyTo(_toServer.Writer.GetSpan(bytes.Length));
         _toServer.Writer.Advance(bytes.Length);
@@ -132,10 +141,10 @@ internal sealed class LoopConnection
         CloseUnlessWouldBlock(Send());
         if (!_isClosed) Filter.OnSent();
         if (_unfiltered.Length > 0) OnReceived([]);
-        if (_hasServerEnded && Output.Length == 0 && !Filter.IsBusy) Close(reason: null);
+        _handedBytes = 0;
+        if (Output.Length == 0 && IsOver) Close(reason: null);
         if (_isClosed) return;
-        if (_hasServerEnded) _lastWait ??= AwaitClient();
-        else if (!_isReading && Output.Length < MaxOutputBytes && !Filter.IsBlocked) BeginRead();
+        if (!_hasServerEnded && !_isReading && Output.Length < MaxOutputBytes && !Filter.IsBlocked) BeginRead();
 
         bool hasRoom = !_hasClientEnded && !_isFlushing && _unfiltered.Length < SocketLoop.ReceiveBytes;
         PollEvents wanted = (hasRoom ? PollEvents.Readable : 0) | (Output.Length > 0 ? PollEvents.Writable : 0);
@@ -153,7 +162,6 @@ internal sealed class LoopConnection
         EndInput(reason ?? new ConnectionAbortedException("the connection is closed"));
         _isReading = false;
         _fromServer.Reader.Complete();
-        _lastWait?.Dispose();
         _closed.SetResult();
         Filter.OnClosed();
     }
@@ -185,6 +193,13 @@ internal sealed class LoopConnection
         int taken = 0;
         for (int more = 1; more > 0 && taken < bytes.Length && !_isFlushing && !_hasClientEnded; taken += more)
         {
+            // Compressed headers may grow a thousandfold in the filter. Then the rest waits for the next turn.
+            if (_handedBytes > SocketLoop.ReceiveBytes)
+            {
+                _touch();
+                break;
+            }
+
             more = Filter.OnInput(bytes[taken..]);
             if (_hasUnflushed && !_isServerDeaf) BeginFlush();
         }

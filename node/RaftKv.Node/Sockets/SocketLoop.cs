@@ -22,6 +22,9 @@ internal sealed partial class SocketLoop : IDisposable
     public const int ReceiveBytes = 256 * 1024;
     private const int MaxPostedPerTurn = 1024;
 
+    /// <summary>A pump may post an answer, and block on a disk before its turn ends. The answer then leaves this much later.</summary>
+    private const int MaxSleepMillis = 250;
+
     private readonly Dictionary<int, LoopConnection> _connections = [];
     private readonly ConcurrentQueue<(LoopConnection Connection, ILoopWork Work)> _posted = new();
     private readonly List<LoopConnection> _touched = [];
@@ -78,7 +81,7 @@ internal sealed partial class SocketLoop : IDisposable
         while (!_isStopping)
         {
             Interlocked.Exchange(ref _isAsleep, 1);
-            int ready = Poll.Wait(_posted.IsEmpty ? Timeout.Infinite : 0);
+            int ready = Poll.Wait(_posted.IsEmpty ? MaxSleepMillis : 0);
             Volatile.Write(ref _isAsleep, 0);
             for (int i = 0; i < ready; i++)
             {
