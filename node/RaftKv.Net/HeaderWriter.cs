@@ -28,7 +28,7 @@ public sealed class HeaderWriter
     /// <summary>Call it before the first field of a block.</summary>
     public void Begin(ByteQueue to)
     {
-        if (_mustEmptyTable) AddNumber(to, 0x20, 5, 0);
+        if (_mustEmptyTable) AddTableSize(to, 0);
         _mustEmptyTable = false;
     }
 
@@ -63,6 +63,9 @@ public sealed class HeaderWriter
         AddString(to, name);
         AddString(to, value);
     }
+
+    /// <summary>Only before the first field of a block.</summary>
+    public static void AddTableSize(ByteQueue to, int bytes) => AddNumber(to, 0x20, 5, bytes);
 
     private static void AddString(ByteQueue to, ReadOnlySpan<byte> text)
     {

@@ -10,11 +10,12 @@ namespace RaftKv.Node.Direct;
 /// <summary>Merges Kestrel's frames and the direct answers of one HTTP/2 connection, within the client's windows (RFC 9113 §5.2).</summary>
 /// <remarks>
 /// Kestrel does not know what direct answers take of the connection's window. That debt is paid from the client's next updates before
-/// Kestrel hears of them. Meanwhile Kestrel may send more than the client allows, and its frames wait here.
+/// Kestrel hears of them. Meanwhile Kestrel may send more than the client allows, and its frames are held here.
 /// </remarks>
 internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
 {
     private const int FirstWindow = 65_535;
+    private const int TableSizeSetting = 1;
     private const int InitialWindowSetting = 4;
     private const int MaxCalls = 4096;
 
@@ -22,12 +23,18 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
     private const int MaxOutputBytes = 256 * 1024;
 
     private readonly ByteQueue _fromServer = new();
+
+    /// <summary>Whole frames of Kestrel's. The first is DATA, and waits for the connection's window.</summary>
+    private readonly ByteQueue _held = new();
     private readonly ByteQueue _message = new();
     private readonly Dictionary<int, DirectCall> _calls = [];
     private readonly List<Unsent> _unsent = [];
 
-    /// <summary>For each SETTINGS that Kestrel has not acknowledged yet, the initial window that it names.</summary>
-    private readonly Queue<long?> _settings = [];
+    /// <summary>For each SETTINGS that Kestrel has not acknowledged yet, the initial window and the least table that it names.</summary>
+    private readonly Queue<(long? Window, int TableBytes)> _settings = [];
+
+    /// <summary>If it is below the default, the next header block must begin with it (RFC 7541 §4.2).</summary>
+    private int _untoldTableBytes = HeaderTable.DefaultBytes;
     private long _window = FirstWindow;
     private long _initialWindow = FirstWindow;
     private long _debt;
@@ -36,17 +43,16 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
     /// <summary>Calls that are not completed, cancelled ones included.</summary>
     private int _running;
 
-    /// <summary>Kestrel has sent headers under the client's newest settings. The first block must tell a new size of the table.</summary>
+    /// <summary>Kestrel has accepted the client's newest settings, and has sent headers since.</summary>
     private bool _isSettled;
     private bool _isGoingAway;
 
     /// <summary>Whether another direct call may begin.</summary>
-    public bool HasRoom => _isSettled && !_isGoingAway && !IsBlocked && _running < MaxCalls && _unsent.Count == 0 && OutputRoom > 0;
+    public bool HasRoom => _isSettled && !_isGoingAway && _held.Length == 0 && _running < MaxCalls && _unsent.Count == 0 && OutputRoom > 0;
 
-    public bool IsBusy => _calls.Count > 0 || IsBlocked;
+    public bool IsBusy => _calls.Count > 0 || _held.Length > 0;
 
-    /// <summary>A frame of Kestrel's waits for the connection's window.</summary>
-    public bool IsBlocked { get; private set; }
+    public bool IsBlocked => _held.Length >= MaxOutputBytes;
 
     private static ReadOnlySpan<byte> GrpcOk => "\0\u000Bgrpc-status\u00010"u8;
 
@@ -78,10 +84,15 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
 
     public void OnSettings(ReadOnlySpan<byte> payload)
     {
-        long? window = null;
+        (long? window, long tableBytes) = (null, HeaderTable.DefaultBytes);
         for (; payload.Length >= 6; payload = payload[6..])
-            if (BinaryPrimitives.ReadUInt16BigEndian(payload) == InitialWindowSetting) window = BinaryPrimitives.ReadUInt32BigEndian(payload[2..]);
-        _settings.Enqueue(window);
+        {
+            (int setting, long value) = (BinaryPrimitives.ReadUInt16BigEndian(payload), BinaryPrimitives.ReadUInt32BigEndian(payload[2..]));
+            if (setting == InitialWindowSetting) window = value;
+            if (setting == TableSizeSetting) tableBytes = Math.Min(tableBytes, value);
+        }
+
+        _settings.Enqueue((window, (int)tableBytes));
         _isSettled = false;
     }
 
@@ -123,24 +134,34 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         HeaderBlock headers = HeaderBlock.Begin(isHttp2: true);
         ReadOnlySpan<byte> body =
             call.Call == Call.EtcdKv ? BodyOf(api.AnswerGrpc(headers, call, response)) : BodyOf(headers, call, response);
-        Http2Frame.AddHeaders(connection.Output, call.Stream, headers.Bytes, endsStream: body.IsEmpty);
+        SendHeaders(call.Stream, headers.Bytes, endsStream: body.IsEmpty);
         body = body[SendBody(call, body)..];
         if (body.IsEmpty) End(call);
-        else _unsent.Add(new Unsent(call, connection.AwaitClient()) { Body = body.ToArray() });
+        else _unsent.Add(new Unsent(call, connection.AwaitClient()) { Body = Keep(body, response.Value) });
         _message.ReleaseIfEmpty();
     }
 
     public void OnServerOutput(ReadOnlySpan<byte> bytes)
     {
         _fromServer.Add(bytes);
-        PassServerFrames();
+        while (LengthOfFirst(_fromServer.Waiting) is > 0 and var length)
+        {
+            // Flow control must not hold back a ping or a window: the client may wait for either before it reads on.
+            Http2Frame frame = Http2Frame.Read(_fromServer.Waiting);
+            bool mustWait = _held.Length > 0 ? frame.Type is not (FrameType.Ping or FrameType.WindowUpdate) : !Fits(frame);
+            if (mustWait) _held.Add(_fromServer.Waiting[..length]);
+            else Pass(frame, _fromServer.Waiting[..length]);
+            _fromServer.Take(length);
+        }
+
+        _fromServer.ReleaseIfEmpty();
     }
 
     /// <summary>Sends what windows or the socket have room for by now.</summary>
     public void Resume()
     {
         if (_unsent.Count > 0) _unsent.RemoveAll(TrySendRest);
-        if (IsBlocked) PassServerFrames();
+        if (_held.Length > 0) PassHeld();
     }
 
     /// <summary>The length of the first frame, or of all frames of a header block, which nothing may part. 0 if not complete.</summary>
@@ -156,6 +177,10 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
 
         return 0;
     }
+
+    /// <summary>The rest of a value needs no copy. Any other body lies in a buffer that the next answer uses.</summary>
+    private static ReadOnlyMemory<byte> Keep(ReadOnlySpan<byte> rest, ReadOnlyMemory<byte> value) =>
+        value.Span.Overlaps(rest, out int at) ? value.Slice(at, rest.Length) : rest.ToArray();
 
     private ReadOnlySpan<byte> BodyOf(HeaderBlock headers, DirectCall call, KvResponse response)
     {
@@ -175,6 +200,20 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         return body;
     }
 
+    private void SendHeaders(int stream, ReadOnlySpan<byte> block, bool endsStream)
+    {
+        if (_untoldTableBytes < HeaderTable.DefaultBytes)
+        {
+            ByteQueue told = new();
+            HeaderWriter.AddTableSize(told, _untoldTableBytes);
+            told.Add(block);
+            block = told.Waiting;
+            _untoldTableBytes = HeaderTable.DefaultBytes;
+        }
+
+        Http2Frame.AddHeaders(connection.Output, stream, block, endsStream);
+    }
+
     /// <summary>Returns how many bytes there was room for. Ends the stream behind the last.</summary>
     private int SendBody(DirectCall call, ReadOnlySpan<byte> body)
     {
@@ -186,7 +225,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
             (bool isLast, bool hasTrailers) = (end == body.Length, call.Call == Call.EtcdKv);
             byte flags = isLast && !hasTrailers ? Http2Frame.EndStream : default;
             Http2Frame.Add(connection.Output, FrameType.Data, flags, call.Stream, body[at..end]);
-            if (isLast && hasTrailers) Http2Frame.AddHeaders(connection.Output, call.Stream, GrpcOk, endsStream: true);
+            if (isLast && hasTrailers) SendHeaders(call.Stream, GrpcOk, endsStream: true);
         }
 
         return room;
@@ -207,25 +246,30 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         call.Dispose();
     }
 
-    private void PassServerFrames()
+    private bool Fits(in Http2Frame frame) => frame.Type != FrameType.Data || frame.Length <= _window;
+
+    private void PassHeld()
     {
-        while (LengthOfFirst(_fromServer.Waiting) is > 0 and var length)
+        while (LengthOfFirst(_held.Waiting) is > 0 and var length)
         {
-            Http2Frame frame = Http2Frame.Read(_fromServer.Waiting);
-            Span<byte> payload = _fromServer.Waiting.Slice(Http2Frame.HeadBytes, frame.Length);
-            IsBlocked = frame.Type == FrameType.Data && frame.Length > _window;
-            if (IsBlocked)
+            Http2Frame frame = Http2Frame.Read(_held.Waiting);
+            if (!Fits(frame))
             {
-                PassPart(frame, payload[..(int)_window]);
+                PassPart(frame, _held.Waiting.Slice(Http2Frame.HeadBytes, (int)_window));
                 return;
             }
 
-            Note(frame, payload);
-            connection.Output.Add(_fromServer.Waiting[..length]);
-            _fromServer.Take(length);
+            Pass(frame, _held.Waiting[..length]);
+            _held.Take(length);
         }
 
-        _fromServer.ReleaseIfEmpty();
+        _held.ReleaseIfEmpty();
+    }
+
+    private void Pass(in Http2Frame first, Span<byte> frames)
+    {
+        Note(first, frames.Slice(Http2Frame.HeadBytes, first.Length));
+        connection.Output.Add(frames);
     }
 
     /// <summary>A client may widen its window only when all of it is used. Kestrel pads no frame.</summary>
@@ -234,8 +278,8 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         if (part.IsEmpty) return;
         Http2Frame.Add(connection.Output, FrameType.Data, 0, data.Stream, part);
         _window -= part.Length;
-        _fromServer.Take(part.Length);
-        (data with { Length = data.Length - part.Length }).Write(_fromServer.Waiting);
+        _held.Take(part.Length);
+        (data with { Length = data.Length - part.Length }).Write(_held.Waiting);
     }
 
     private void Note(in Http2Frame frame, Span<byte> payload)
@@ -246,10 +290,11 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
                 _window -= frame.Length;
                 break;
             case FrameType.Headers:
-                _isSettled = _settings.Count == 0;
+                (_isSettled, _untoldTableBytes) = (_settings.Count == 0, HeaderTable.DefaultBytes);
                 break;
             case FrameType.Settings when frame.Has(Http2Frame.Acknowledgement):
-                _initialWindow = _settings.Dequeue() ?? _initialWindow;
+                var (window, tableBytes) = _settings.Dequeue();
+                (_initialWindow, _untoldTableBytes) = (window ?? _initialWindow, Math.Min(_untoldTableBytes, tableBytes));
                 break;
             case FrameType.GoAway:
                 // A client sends the requests above this id again, as never begun. A direct write among them would be applied twice.
