@@ -74,6 +74,7 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
                 : call.Operation == KvOperation.Put ? etcd.AnswerOfPut(response) : etcd.AnswerOfDelete(response);
         }
 
+        headers.Set("Content-Length", 0);
         headers.Set("grpc-status", (ulong)status.StatusCode);
         headers.Set("grpc-message", GrpcApi.MessageOf(status));
         return null;
