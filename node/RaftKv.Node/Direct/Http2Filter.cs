@@ -44,6 +44,12 @@ internal sealed class Http2Filter(IFilteredConnection connection, DirectApi api)
 
     public override bool IsBlocked => _output.IsBlocked;
 
+    /// <summary>
+    /// A closed socket answers a late window update with a reset, which may destroy the last answers. And .NET's client drops the
+    /// trailers of a stream on which it still sends, if the connection ends right behind them.
+    /// </summary>
+    public override bool Lingers => _output.EndsGracefully;
+
     public override int OnInput(ReadOnlySpan<byte> bytes)
     {
         int at = 0;

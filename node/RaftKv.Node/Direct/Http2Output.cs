@@ -54,6 +54,9 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
 
     public bool IsBlocked => _held.Length >= MaxOutputBytes;
 
+    /// <summary>Kestrel's last GOAWAY names no error.</summary>
+    public bool EndsGracefully { get; private set; }
+
     private static ReadOnlySpan<byte> GrpcOk => "\0\u000Bgrpc-status\u00010"u8;
 
     private int OutputRoom => MaxOutputBytes - connection.Output.Length;
@@ -299,7 +302,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
             case FrameType.GoAway:
                 // A client sends the requests above this id again, as never begun. A direct write among them would be applied twice.
                 BinaryPrimitives.WriteInt32BigEndian(payload, Math.Max(_lastStream, Http2Frame.NumberIn(payload[..4], 4)));
-                _isGoingAway = true;
+                (_isGoingAway, EndsGracefully) = (true, BinaryPrimitives.ReadInt32BigEndian(payload[4..]) == 0);
                 break;
         }
     }

@@ -34,6 +34,9 @@ internal class ConnectionFilter(IFilteredConnection connection)
     /// <summary>It takes no more of the server's output for now.</summary>
     public virtual bool IsBlocked => false;
 
+    /// <summary>After the last answer, the client gets a moment to close first.</summary>
+    public virtual bool Lingers => false;
+
     protected IFilteredConnection Connection => connection;
 
     /// <summary>Returns how many bytes it took. It gets the others again: at once if it took some, else when something happens.</summary>

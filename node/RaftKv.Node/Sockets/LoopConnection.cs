@@ -26,6 +26,7 @@ internal sealed class LoopConnection
     /// <summary>Of Kestrel's output, what one turn takes.</summary>
     private const int PullBytes = 256 * 1024;
     private static readonly TimeSpan s_patience = TimeSpan.FromMinutes(10);
+    private static readonly TimeSpan s_linger = TimeSpan.FromSeconds(1);
 
     private readonly SocketLoop _loop;
     private readonly Pipe _toServer;
@@ -36,6 +37,7 @@ internal sealed class LoopConnection
     private readonly Action _touch;
     private ValueTaskAwaiter<ReadResult> _read;
     private ValueTaskAwaiter<FlushResult> _flush;
+    private Timer? _lingering;
     private int _handedBytes;
     private PollEvents _polled = PollEvents.Readable;
     private bool _isReading;
@@ -94,7 +96,7 @@ internal sealed class LoopConnection
         Close(abortReason);
     }));
 
-    /// <summary>Waits until all answers are sent.</summary>
+    /// <summary>Waits until all answers are sent and the socket is closed. It may be called again.</summary>
     public override async ValueTask DisposeAsync()
     {
         await _toServer.Reader.CompleteAsync();
@@ -142,7 +144,7 @@ internal sealed class LoopConnection
         if (!_isClosed) Filter.OnSent();
         if (_unfiltered.Length > 0) OnReceived([]);
         _handedBytes = 0;
-        if (Output.Length == 0 && IsOver) Close(reason: null);
+        if (Output.Length == 0 && IsOver) CloseOrLinger();
         if (_isClosed) return;
         if (!_hasServerEnded && !_isReading && Output.Length < MaxOutputBytes && !Filter.IsBlocked) BeginRead();
 
@@ -162,6 +164,7 @@ internal sealed class LoopConnection
         EndInput(reason ?? new ConnectionAbortedException("the connection is closed"));
         _isReading = false;
         _fromServer.Reader.Complete();
+        _lingering?.Dispose();
         _closed.SetResult();
         Filter.OnClosed();
     }
@@ -248,6 +251,12 @@ internal sealed class LoopConnection
         Output.Take(Math.Max(0, count));
         Output.ReleaseIfEmpty();
         return count;
+    }
+
+    private void CloseOrLinger()
+    {
+        if (_hasClientEnded || !Filter.Lingers) Close(reason: null);
+        else _lingering ??= new Timer(_ => Post(new Work(() => Close(reason: null))), null, s_linger, Timeout.InfiniteTimeSpan);
     }
 
     private void CloseUnlessWouldBlock(int result)
