@@ -17,7 +17,7 @@ internal sealed record RawResponse(int Status, IReadOnlyDictionary<string, strin
 /// <summary>One connection on which requests are written by hand: the target goes out as it is given.</summary>
 internal sealed class RawHttp(int port) : IDisposable
 {
-    private readonly TcpClient _client = new("127.0.0.1", port);
+    private readonly TcpClient _client = new("127.0.0.1", port) { NoDelay = true };
 
     public static async Task<RawResponse> OnceAsync(int port, string method, string target, byte[]? body = null, params (string Name, string Value)[] headers)
     {
