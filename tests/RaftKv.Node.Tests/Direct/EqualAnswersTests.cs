@@ -77,7 +77,8 @@ public sealed class EqualAnswersTests(EqualAnswersTests.Twins twins) : IClassFix
             string line = $"POST /etcdserverpb.KV/{request.Descriptor.Name[..^"Request".Length]}";
             string body = Encoding.Latin1.GetString(Framed(request));
             RawResponse expected = await AskAsync(twins.Kestrel, 2, isDirect: false, line, body, [AsGrpc, ByKestrel]);
-            RawResponse actual = await AskAsync(twins.Direct, 2, isDirect, line, body, [AsGrpc, ("te", "trailers"), ("grpc-timeout", "9S")]);
+            RawResponse actual =
+                await AskAsync(twins.Direct, 2, isDirect, line, body, [AsGrpc, ("te", "trailers"), ("grpc-timeout", "9S")]);
             Assert.Equal(HeadOf(expected), HeadOf(actual));
             Assert.Equal(MessageOf(request, expected), MessageOf(request, actual));
         }
