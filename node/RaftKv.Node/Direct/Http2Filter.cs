@@ -44,6 +44,12 @@ internal sealed class Http2Filter(IFilteredConnection connection, DirectApi api)
 
     public override bool IsBlocked => _output.IsBlocked;
 
+    /// <summary>
+    /// A closed socket answers a late window update with a reset, which may destroy the last answers. And .NET's client drops the
+    /// trailers of a stream on which it still sends, if the connection ends right behind them.
+    /// </summary>
+    public override bool Lingers => _output.EndsGracefully;
+
     public override int OnInput(ReadOnlySpan<byte> bytes)
     {
         int at = 0;
@@ -62,7 +68,8 @@ internal sealed class Http2Filter(IFilteredConnection connection, DirectApi api)
         }
         catch (WireException fault)
         {
-            _output.Fail(_lastStream, fault.Message switch { "bad-http2" => ProtocolError, "frame-size" => FrameSizeError, _ => CompressionError });
+            int error = fault.Message switch { "bad-http2" => ProtocolError, "frame-size" => FrameSizeError, _ => CompressionError };
+            _output.Fail(_lastStream, error);
             return bytes.Length;
         }
 
