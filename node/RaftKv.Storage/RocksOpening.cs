@@ -48,6 +48,7 @@ internal static unsafe class RocksOpening
         using RocksEnvironment.UseScope use = environment.Use();
         PrepareDirectory(path, options.CreateIfMissing);
         if (RoomAt(path) is < RoomToOpen and var room) throw new StoreFailedException($"store {path}: open failed: its disk has {room} bytes left, and {RoomToOpen} are needed");
+        FlushLeftovers.Restore(path);
         Db* db = TryOpen(environment, path, options, options.Compression, out string? failure);
         if (db == null && IsUnsupportedCompression(failure))
             db = TryOpen(environment, path, options, RocksCompression.None, out failure);
@@ -60,6 +61,7 @@ internal static unsafe class RocksOpening
     {
         using RocksEnvironment.UseScope use = environment.Use();
         PrepareDirectory(path, createIfMissing: false);
+        FlushLeftovers.ThrowIfNeeded(path);
         using RocksCacheHandle? own = withOwnCache ? new RocksCacheHandle(OwnCacheBytes) : null; // Which the handle keeps as long as it needs it.
         RocksCacheHandle cache = own ?? environment.Cache;
         Options* native = rocksdb_options_create();

@@ -70,7 +70,16 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     public static RocksOrderedStore Open(RocksEnvironment environment, string path, RocksStoreOptions? options = null)
     {
         RocksDatabaseHandle database = RocksOpening.Open(environment, path, options ??= RocksStoreOptions.Default);
-        TableFiles.DeleteLeftovers(path);
+        try
+        {
+            FlushLeftovers.Delete(path);
+        }
+        catch (StoreFailedException)
+        {
+            database.Dispose();
+            throw;
+        }
+
         return new RocksOrderedStore(environment, database, path, options);
     }
 
@@ -289,7 +298,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
                 ThrowIfFailed();
                 FlushMemtable();
             }
-            catch (Exception fault) when (fault is StoreFailedException or IOException or UnauthorizedAccessException)
+            catch (Exception fault) // Of any kind: another flush would drop the second memtable.
             {
                 throw _failure ??= fault as StoreFailedException ?? RocksError.Failure(DirectoryPath, "flush", fault.Message);
             }

@@ -15,17 +15,10 @@ namespace RaftKv.Storage;
 internal sealed unsafe class TableFiles(string directory, Options* options) : IDisposable
 {
     public const int ManyRows = 8_192;
-    private const string Extension = ".flush";
 
     private readonly List<string> _paths = [];
     private TableWriter* _writer;
     private int _rowsInFile;
-
-    /// <summary>Deletes what a crash left of a flush. Call this when the store is locked.</summary>
-    public static void DeleteLeftovers(string directory)
-    {
-        foreach (string path in Directory.GetFiles(directory, "*" + Extension)) File.Delete(path);
-    }
 
     /// <param name="kinds">At least one, in order.</param>
     public void Write(Run[] kinds)
@@ -83,7 +76,7 @@ internal sealed unsafe class TableFiles(string directory, Options* options) : ID
         EnvOptions* environment = rocksdb_envoptions_create();
         _writer = rocksdb_sstfilewriter_create(environment, options);
         rocksdb_envoptions_destroy(environment);
-        _paths.Add(Path.Combine(directory, $"{_paths.Count + 1:D6}{Extension}"));
+        _paths.Add(FlushLeftovers.PathOf(directory, _paths.Count));
         File.Delete(_paths[^1]); // If RocksDB failed to remove this name, it is a link to a live table.
         byte* error = null;
         rocksdb_sstfilewriter_open(_writer, _paths[^1], &error);
@@ -99,9 +92,21 @@ internal sealed unsafe class TableFiles(string directory, Options* options) : ID
         _writer = null;
         _rowsInFile = 0;
         Check(error);
-        // The writer drops its file from the page cache. Reads of the newest rows would then wait for the disk, and all shards with them.
-        using FileStream written = File.OpenRead(_paths[^1]);
-        written.CopyTo(Stream.Null);
+        ReadBack(_paths[^1]);
+    }
+
+    /// <summary>The writer drops its file from the page cache. Reads of the newest rows would then wait for the disk.</summary>
+    private void ReadBack(string path)
+    {
+        using FileStream written = File.OpenRead(path);
+        try
+        {
+            written.CopyTo(Stream.Null);
+        }
+        catch (IOException fault)
+        {
+            throw RocksError.Unreadable(directory, "flush", fault);
+        }
     }
 
     private void Check(byte* error) => RocksError.ThrowIfSet(error, directory, "flush");

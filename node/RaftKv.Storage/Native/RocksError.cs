@@ -19,6 +19,10 @@ internal static unsafe partial class RocksError
         return IsDamage(text) ? new StoreDamagedException(message) : new StoreFailedException(message);
     }
 
+    /// <summary>A read of our own has failed. That counts like one of RocksDB's.</summary>
+    public static StoreFailedException Unreadable(string path, string operation, IOException fault) =>
+        Failure(path, operation, $"IO error: While reading: {fault.Message}");
+
     /// <summary>
     /// Whether RocksDB says that bytes are not what was written, or cannot be read any more. What failed decides, not who asked: whatever a compaction has read in vain, the next
     /// write or flush is refused with, and an opening also writes. Everything else is a failure of this process, or of its disk to write.
