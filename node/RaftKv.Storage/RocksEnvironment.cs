@@ -6,7 +6,7 @@ namespace RaftKv.Storage;
 
 /// <summary>
 /// What all RocksDB stores of a node share: one block cache, which bounds the memory of reads, one budget for memtables, which bounds that of writes, and one Env
-/// with the threads that flush and compact.
+/// with the threads that compact.
 /// </summary>
 /// <remarks>
 /// Owned by the node; thread-safe. Dispose it after its stores; a store or cursor still open keeps its share alive. The
@@ -25,7 +25,7 @@ public sealed class RocksEnvironment : IDisposable
     /// a little more, or four times that while a start applies the log again.
     /// </param>
     /// <param name="compactionThreads">At least 1.</param>
-    /// <param name="flushThreads">At least 1; they are apart, so that a flush never waits for a compaction.</param>
+    /// <param name="flushThreads">At least 1. RocksDB's pool for urgent work; rows are flushed by <see cref="FlushThread"/>.</param>
     public RocksEnvironment(long blockCacheBytes, long memtableBytes = DefaultMemtableBytes, int compactionThreads = 1, int flushThreads = 1)
     {
         ArgumentOutOfRangeException.ThrowIfNegative(blockCacheBytes);

@@ -26,7 +26,8 @@ internal static unsafe class RocksOpening
 
     /// <summary>
     /// Of what one compaction rewrites, and needs room for beside it, above a file or two. By default 1.6 GB: more than the free disk below which a node takes no puts, 1 GiB.
-    /// Table files are cut so that they overlap no more of the level below.
+    /// Table files are cut so that they overlap no more of the level below. A compaction of level 0 is bound by
+    /// <see cref="RocksStoreOptions.FullAtMebibytes"/> instead.
     /// </summary>
     private const ulong MaxCompactionBytes = 256 * 1024 * 1024;
 
@@ -151,6 +152,8 @@ internal static unsafe class RocksOpening
     {
         rocksdb_options_set_level0_file_num_compaction_trigger(native, FilesBeforeCompaction);
         rocksdb_options_set_max_bytes_for_level_base(native, FirstLevelBytes);
+        // Not the default in 7.8. With fixed sizes the low levels never fill, so deletes that are ingested there are never compacted.
+        rocksdb_options_set_level_compaction_dynamic_level_bytes(native, 1);
         rocksdb_options_set_target_file_size_base(native, TableFileBytes);
         int* levels = stackalloc int[Levels];
         for (int level = 0; level < Levels; level++) levels[level] = level == 0 ? (int)RocksCompression.None : (int)compression;

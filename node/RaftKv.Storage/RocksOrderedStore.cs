@@ -11,8 +11,8 @@ namespace RaftKv.Storage;
 
 /// <summary>
 /// A shard replica's store in RocksDB: one directory, the default column family, never a write-ahead log.
-/// Rows gather in a <see cref="Memtable"/> of our own, and RocksDB gets them as <see cref="TableFiles"/>. That keeps the promise of the port,
-/// because memtables are cut between batches and flushed in order.
+/// Rows gather in a <see cref="Memtable"/> of our own, and RocksDB gets them as <see cref="TableFiles"/>. That keeps the promise of
+/// the port, because memtables are cut between batches and flushed in order.
 /// </summary>
 /// <remarks>
 /// Owned by its replica. Writes come from one thread at a time; reads and flushes from any thread beside them. Every
@@ -28,6 +28,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     private readonly RocksDatabaseHandle _database;
     private FullCompaction? _reclaim;
     private readonly MemtableBudget.Account? _memory;
+    private readonly int _fullAtMebibytes;
 
     /// <summary>Held during a flush, so that the store is not closed meanwhile.</summary>
     private readonly Lock _flush = new();
@@ -50,6 +51,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
         _database = database;
         DirectoryPath = path;
         _memory = options is null ? null : environment.Memtables.Open(AskForFlushUnlessClosed, options.WriteBufferBytes);
+        _fullAtMebibytes = (options ?? RocksStoreOptions.Default).FullAtMebibytes;
         environment.Add(this);
     }
 
@@ -164,7 +166,8 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     public void ThrowIfFailed()
     {
         if (_failure is { } failure) throw failure;
-        if (BackgroundFailures == 0) return;
+        // Both questions to RocksDB would wait for an ingestion. The flush has just asked them, and fails if the store stands still.
+        if (Volatile.Read(ref _tables).Length > 1 || BackgroundFailures == 0) return;
         using RocksDatabaseHandle.UseScope use = _database.Use();
         Batch* nothing = rocksdb_writebatch_create();
         byte* error = null;
@@ -184,8 +187,10 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
             using RocksDatabaseHandle.UseScope use = _database.Use();
             Memtable[] tables = Volatile.Read(ref _tables); // First: what a flush moves meanwhile counts twice rather than not at all.
             long rows = tables.Sum(table => table.Runs.Sum(run => run.Rows.Length)) + (long)Property("rocksdb.estimate-num-keys\0"u8);
-            long live = (long)Property("rocksdb.estimate-live-data-size\0"u8);
-            return new StoreSize((long)Property("rocksdb.total-sst-files-size\0"u8), live, tables.Sum(table => table.Bytes), rows);
+            // RocksDB's estimate of live data leaves out each file that overlaps a lower one, and every flush overlaps at the meta row.
+            long live = (long)Property("rocksdb.estimate-live-data-size\0"u8) + ((LevelZero().Mebibytes + 1) << 20);
+            long files = (long)Property("rocksdb.total-sst-files-size\0"u8);
+            return new StoreSize(files, Math.Min(live, files), tables.Sum(table => table.Bytes), rows);
         }
     }
 
@@ -261,8 +266,9 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
         bool isFull = false;
         try
         {
+            var (files, mebibytes) = LevelZero();
             // Nobody writes to a full store. One that has failed would therefore never say so.
-            isFull = FilesInFirstLevel() >= FullAtFiles && !HasFailed();
+            isFull = (files >= FullAtFiles || mebibytes >= _fullAtMebibytes) && !HasFailed();
         }
         catch (ObjectDisposedException)
         {
@@ -319,25 +325,27 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
             _tables = [full, new Memtable()];
         }
 
-        using (TableFiles files = new(DirectoryPath, RocksOpening.CreateTableOptions(_environment)))
+        using (TableFiles files = new(_database, DirectoryPath, RocksOpening.CreateTableOptions(_environment)))
         {
             files.Write(full.Merged());
-            files.MoveInto(_database.Pointer);
+            files.Ingest();
         }
 
         lock (_gate) _tables = [_tables[1]];
         full.Dispose();
     }
 
-    private int FilesInFirstLevel()
+    /// <summary>The size is rounded.</summary>
+    private (int Files, long Mebibytes) LevelZero()
     {
         using RocksDatabaseHandle.UseScope use = _database.Use();
         byte* text;
-        fixed (byte* name = "rocksdb.num-files-at-level0\0"u8) text = rocksdb_property_value(_database.Pointer, name);
+        fixed (byte* name = "rocksdb.levelstats\0"u8) text = rocksdb_property_value(_database.Pointer, name);
         Invariant.Holds(text != null, $"RocksDB does not know how many files {DirectoryPath} has in level 0");
-        int files = int.Parse(MemoryMarshal.CreateReadOnlySpanFromNullTerminated(text), CultureInfo.InvariantCulture);
+        string table = Marshal.PtrToStringUTF8((nint)text)!;
         rocksdb_free(text);
-        return files;
+        string[] cells = table.Split('\n', 4)[2].Split(' ', StringSplitOptions.RemoveEmptyEntries); // Below the head: level, files, MiB.
+        return (int.Parse(cells[1], CultureInfo.InvariantCulture), long.Parse(cells[2], CultureInfo.InvariantCulture));
     }
 
     /// <param name="name">Ends with a zero byte.</param>

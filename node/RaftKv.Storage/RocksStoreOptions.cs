@@ -14,6 +14,11 @@ public sealed record RocksStoreOptions
     /// <summary>A memtable of this size is flushed in the background; sooner, if the node's stores together hold more than <see cref="MemtableBudget"/> allows.</summary>
     public int WriteBufferBytes { get; init; } = 48 * 1024 * 1024;
 
+    /// <summary>
+    /// With so much in level 0 the store is full. One compaction rewrites all of that and the next level, and should fit the disk's floor.
+    /// </summary>
+    internal int FullAtMebibytes { get; init; } = 576;
+
     /// <summary>Table files kept open, besides a handful of others. RocksDB takes no fewer than 20.</summary>
     public int MaxOpenFiles { get; init; } = 128;
 

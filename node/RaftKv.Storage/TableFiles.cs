@@ -9,38 +9,36 @@ namespace RaftKv.Storage;
 /// names all of them, so a crash keeps all rows or none.
 /// </summary>
 /// <remarks>
-/// A kind with many rows begins a file of its own, and so do many puts behind many deletes. Where keys only grow, as in the change index,
-/// such a file overlaps no other. It then goes straight to the lowest level, and compactions of other kinds do not rewrite it.
+/// Many puts above all stored keys, as in the change index, get a file of their own. It goes straight to the lowest level, and compactions
+/// of other rows do not rewrite it. All other rows share one file. RocksDB compacts by the number of files in level 0, so with several
+/// there from each flush it would rewrite the next level at every flush.
 /// </remarks>
-internal sealed unsafe class TableFiles(string directory, Options* options) : IDisposable
+internal sealed unsafe class TableFiles(RocksDatabaseHandle database, string directory, Options* options) : IDisposable
 {
     public const int ManyRows = 8_192;
 
     private readonly List<string> _paths = [];
     private TableWriter* _writer;
-    private int _rowsInFile;
 
     /// <param name="kinds">At least one, in order.</param>
     public void Write(Run[] kinds)
     {
-        foreach (Run kind in kinds)
-        {
-            int deletes = 0;
-            while (deletes < kind.Rows.Length && !kind.Rows[deletes].IsPut) deletes++;
-            if (deletes < ManyRows) deletes = 0;
-            Add(kind.Rows[..deletes]);
-            Add(kind.Rows[deletes..]);
-        }
-
+        foreach (Run kind in kinds[..^1]) Add(kind.Rows);
+        ReadOnlySpan<Row> last = kinds[^1].Rows;
+        int deletes = 0;
+        while (deletes < last.Length && !last[deletes].IsPut) deletes++;
+        Add(last[..deletes]);
+        if (_writer != null && last.Length - deletes >= ManyRows && IsAboveAllStored(last[deletes].Key)) Finish();
+        Add(last[deletes..]);
         Finish();
     }
 
-    public void MoveInto(Db* database)
+    public void Ingest()
     {
         IngestOptions* ingest = rocksdb_ingestexternalfileoptions_create();
         rocksdb_ingestexternalfileoptions_set_move_files(ingest, 1);
         byte* error = null;
-        rocksdb_ingest_external_file(database, [.. _paths], (nuint)_paths.Count, ingest, &error);
+        rocksdb_ingest_external_file(database.Pointer, [.. _paths], (nuint)_paths.Count, ingest, &error);
         rocksdb_ingestexternalfileoptions_destroy(ingest);
         Check(error);
     }
@@ -51,9 +49,16 @@ internal sealed unsafe class TableFiles(string directory, Options* options) : ID
         rocksdb_options_destroy(options);
     }
 
+    private bool IsAboveAllStored(ReadOnlySpan<byte> key)
+    {
+        using RocksCursor stored = new(database, directory, end: []);
+        stored.Seek(key);
+        return !stored.IsValid;
+    }
+
     private void Add(ReadOnlySpan<Row> rows)
     {
-        if (rows.Length >= ManyRows && _rowsInFile >= ManyRows) Finish();
+        if (rows.IsEmpty) return;
         if (_writer == null) Begin();
         byte* error = null;
         for (int i = 0; i < rows.Length && error == null; i++)
@@ -68,7 +73,6 @@ internal sealed unsafe class TableFiles(string directory, Options* options) : ID
         }
 
         Check(error);
-        _rowsInFile += rows.Length;
     }
 
     private void Begin()
@@ -90,7 +94,6 @@ internal sealed unsafe class TableFiles(string directory, Options* options) : ID
         rocksdb_sstfilewriter_finish(_writer, &error);
         rocksdb_sstfilewriter_destroy(_writer);
         _writer = null;
-        _rowsInFile = 0;
         Check(error);
         ReadBack(_paths[^1]);
     }

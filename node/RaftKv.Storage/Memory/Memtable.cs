@@ -58,7 +58,8 @@ internal sealed unsafe class Memtable() : SafeHandle(0, ownsHandle: true)
     {
         Run[] runs = _runs;
         for (int i = runs.Length - 1; i >= 0; i--)
-            if (runs[i].Kind == Row.KindOf(key) && runs[i].Rows[runs[i].IndexOf(key)..] is [var row, ..] && row.Key.SequenceEqual(key)) return row;
+            if (runs[i].Kind == Row.KindOf(key) && runs[i].Rows[runs[i].IndexOf(key)..] is [var row, ..] && row.Key.SequenceEqual(key))
+                return row;
         return null;
     }
 
