@@ -30,6 +30,8 @@ test: ## Build, check the format, run every test, SIM_SEEDS=200 simulations and 
 faults: ## The tests of real nodes that are too long for make test: every sync and write made to fail, each in a life of its own; some ten minutes, needs strace
 	@dotnet build tests/RaftKv.Node.Tests --configuration Release --verbosity quiet
 	@artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -showLiveOutput
+	@dotnet build tests/RaftKv.Storage.Tests --configuration Release --verbosity quiet
+	@artifacts/bin/RaftKv.Storage.Tests/release/RaftKv.Storage.Tests -explicit only
 
 sim: ## Simulate SEEDS=1000 clusters, from START on if given; the same command goes on where it was stopped (FRESH=1: anew); SEED=n replays one with its trace
 	@dotnet build tests/RaftKv.Simulator --configuration Release --verbosity quiet

@@ -15,6 +15,7 @@ internal static class Program
             [ChildProcess.Probe] => ProbeLibrary(),
             [ChildProcess.OpenStore, string directory] => OpenStore(directory, RocksStoreOptions.Default),
             [ChildProcess.CreateStore, string directory] => OpenStore(directory, new RocksStoreOptions { CreateIfMissing = true }),
+            [ChildProcess.FlushRows, string directory, string revisions] => FlushRows(directory, int.Parse(revisions)),
             _ => await ConsoleRunner.Run(args),
         };
     }
@@ -26,6 +27,15 @@ internal static class Program
         using var environment = new RocksEnvironment(1024 * 1024);
         using var store = RocksOrderedStore.Open(environment, directory, options);
         return "opened";
+    });
+
+    private static int FlushRows(string directory, int revisions) => Report(() =>
+    {
+        using var environment = new RocksEnvironment(1024 * 1024);
+        using var store = RocksOrderedStore.Open(environment, directory);
+        ShardLikeRows.Write(store, revisions);
+        store.Flush();
+        return "flushed";
     });
 
     private static int Report(Func<string> action)

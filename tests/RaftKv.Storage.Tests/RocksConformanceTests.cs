@@ -13,7 +13,7 @@ public sealed class RocksConformanceTests : OrderedStoreConformance, IDisposable
     protected override IOrderedStore Open(string name) => _stores.Open(name);
 }
 
-/// <summary>The same with memtables so small that RocksDB flushes and compacts by itself all the time.</summary>
+/// <summary>The same with memtables so small that the store flushes and compacts by itself all the time.</summary>
 public sealed class RocksConformanceWithTinyMemtablesTests : OrderedStoreConformance, IDisposable
 {
     private readonly TemporaryStores _stores = new();

@@ -9,7 +9,7 @@ namespace RaftKv.Node.Tests.Storage;
 /// </summary>
 public sealed class CompactionWithoutRoomTests : IDisposable
 {
-    private const int TablesThatCompact = 8;
+    private const int TablesThatCompact = 9; // The first goes to the lowest level.
     private readonly string _directory = Directory.CreateTempSubdirectory("raftkv-compaction-").FullName;
 
     public void Dispose() => Directory.Delete(_directory, recursive: true);
@@ -23,7 +23,7 @@ public sealed class CompactionWithoutRoomTests : IDisposable
         using (RocksOrderedStore store = RocksOrderedStore.Open(environment, path, new RocksStoreOptions { CreateIfMissing = true, Compression = RocksCompression.None }))
         {
             for (int table = 0; table < TablesThatCompact - 1; table++) WriteTable(store, table, mebibytes: 3);
-            disk.Fill(mebibytes: 20); // Leaves some seven, of which the compaction needs twenty-two.
+            disk.Fill(mebibytes: 17); // Leaves some seven, and the compaction needs twenty-five.
             WriteTable(store, TablesThatCompact - 1, mebibytes: 1);
             await Wait.UntilAsync("a compaction has failed", () => Task.FromResult(store.BackgroundFailures > 0), () => Describe(path));
             await Wait.UntilAsync("what it had written is deleted", () => Task.FromResult(new DriveInfo(path).AvailableFreeSpace > 4 * 1024 * 1024), () => Describe(path));
@@ -72,7 +72,7 @@ public sealed class CompactionWithoutRoomTests : IDisposable
 
         disk.Empty();
         await Wait.UntilAsync("it takes writes again", () => Task.FromResult(!store.IsFull), () => Describe(store.DirectoryPath));
-        // RocksDB does not get over a flush that has failed. Then it refuses writes, which ends the node, and the next start applies the log again.
+        // After a flush that has failed the store refuses writes, which ends the node, and the next start applies the log again.
         if (store.GetPersisted([0]) is { } flushed) Assert.Equal(value, flushed);
         else Assert.Contains("No space left on device", Assert.Throws<StoreFailedException>(store.ThrowIfFailed).Message, StringComparison.Ordinal);
     }

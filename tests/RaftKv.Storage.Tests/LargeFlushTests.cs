@@ -1,0 +1,129 @@
+using RaftKv.MultiRaft.Ports;
+using static RaftKv.Storage.TableFiles;
+
+namespace RaftKv.Storage.Tests;
+
+/// <summary>Flushes with so many rows that they may make two files.</summary>
+public sealed class LargeFlushTests : IDisposable
+{
+    private readonly TemporaryStores _stores = new();
+
+    public void Dispose() => _stores.Dispose();
+
+    [Fact]
+    public async Task Readers_and_checkpoints_see_whole_batches_beside_writes_flushes_and_closing()
+    {
+        using RocksOrderedStore store = _stores.Open(options: new() { CreateIfMissing = true, WriteBufferBytes = 1024 * 1024 });
+        ShardLikeRows.Write(store, 1);
+        store.Flush();
+        Task[] readers =
+        [
+            UntilClosed(() => Assert.True(ShardLikeRows.RevisionsIn(store) <= ShardLikeRows.Check(store))),
+            UntilClosed(() =>
+            {
+                int newest = ShardLikeRows.RevisionsIn(store) - 1;
+                Assert.Null(store.Get(ShardLikeRows.KeyOf(ShardLikeRows.Scattered, newest - ShardLikeRows.Kept)));
+                byte[]? value = store.Get(ShardLikeRows.KeyOf(ShardLikeRows.Scattered, newest));
+                if (ShardLikeRows.RevisionsIn(store) <= newest + ShardLikeRows.Kept) Assert.Equal(BitConverter.GetBytes(newest), value);
+            }),
+        ];
+        for (int round = 0; round < 8; round++)
+        {
+            ShardLikeRows.Write(store, 12_000);
+            int persisted = CrashWriter.NumberIn(store.GetPersisted([1]));
+            using var checkpoint = (RocksCheckpoint)store.CreateCheckpoint();
+            Assert.DoesNotContain(checkpoint.Files, file => Path.GetExtension(file.Name) == ".flush");
+            checkpoint.MoveTo(_stores.PathOf($"{round}"));
+            using RocksOrderedStore child = _stores.Open($"{round}");
+            ShardLikeRows.Write(child, 1);
+            child.Flush();
+            Assert.True(ShardLikeRows.Check(child) > persisted);
+        }
+
+        ShardLikeRows.Write(store, 999);
+        using IOrderedCursor cursor = store.OpenCursor();
+        ShardLikeRows.Write(store, 1);
+        store.Dispose();
+        await Task.WhenAll(readers);
+        Assert.Equal(97_000, ShardLikeRows.Check(cursor));
+    }
+
+    [Fact]
+    public void A_file_of_growing_keys_is_not_rewritten_with_the_others()
+    {
+        using RocksOrderedStore store = _stores.Open();
+        Flush(store, ManyRows);
+        string[] files = [.. Directory.GetFiles(store.DirectoryPath, "*.sst").Order(StringComparer.Ordinal)];
+        Assert.Equal(2, files.Length);
+        Flush(store, ManyRows);
+        for (byte flush = 0; flush < 7; flush++)
+        {
+            store.Put([1], [flush]);
+            store.Flush();
+        }
+
+        Assert.True(SpinWait.SpinUntil(() => !File.Exists(files[0]), TimeSpan.FromMinutes(1)), "nothing is compacted");
+        store.Dispose(); // Waits until the compaction has deleted all that it replaced.
+        Assert.True(File.Exists(files[1]));
+    }
+
+    [Fact]
+    public void The_files_of_deleted_rows_go_as_writes_go_on()
+    {
+        using RocksOrderedStore store = _stores.Open();
+        Flush(store, ManyRows);
+        string[] first = Directory.GetFiles(store.DirectoryPath, "*.sst");
+        for (int flush = 0; flush < 8; flush++) Flush(store, ManyRows);
+        Assert.True(SpinWait.SpinUntil(() => !first.Any(File.Exists), TimeSpan.FromMinutes(1)), $"{store.Size}");
+        Assert.Equal(9 * ManyRows, ShardLikeRows.Check(store));
+    }
+
+    [Theory]
+    [InlineData(ShardLikeRows.Growing - 1, 2)]
+    [InlineData(ShardLikeRows.Growing + 1, 1)]
+    public void Only_puts_above_all_stored_keys_get_a_file_of_their_own(byte stored, int filesPerFlush)
+    {
+        using RocksOrderedStore store = _stores.Open();
+        store.Put([stored], [1]);
+        store.Flush();
+        for (int flush = 0; flush < 3; flush++) Flush(store, ManyRows); // The last one has many deletes.
+        Assert.Equal(1 + (3 * filesPerFlush), Directory.GetFiles(store.DirectoryPath, "*.sst").Length);
+    }
+
+    [Fact]
+    public void A_store_is_full_when_few_files_that_wait_for_a_compaction_are_large()
+    {
+        using RocksOrderedStore store = _stores.Open(options: new() { CreateIfMissing = true, FullAtMebibytes = 2 });
+        for (int flush = 0; flush < 3; flush++) // The first goes to the lowest level.
+        {
+            Assert.False(store.LookWhetherFull());
+            store.Put([1], new byte[1024 * 1024]);
+            store.Flush();
+        }
+
+        Assert.True(store.LookWhetherFull());
+    }
+
+    [Fact]
+    public void Rows_count_as_live_before_they_are_compacted()
+    {
+        using RocksOrderedStore store = _stores.Open();
+        Flush(store, 1);
+        store.Put([2], new byte[3_000_000]);
+        Flush(store, 1);
+        Assert.InRange(store.Size.LiveBytes, 3_000_000, store.Size.FileBytes);
+    }
+
+    private static void Flush(RocksOrderedStore store, int revisions)
+    {
+        ShardLikeRows.Write(store, revisions);
+        store.Flush();
+    }
+
+    private static Task<ObjectDisposedException> UntilClosed(Action read) => Task.Factory.StartNew(
+        () => Assert.Throws<ObjectDisposedException>(void () =>
+        {
+            for (; ; Thread.Yield()) read();
+        }),
+        CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+}
