@@ -17,13 +17,13 @@ public sealed class CompactionWithoutRoomTests : IDisposable
     [Fact(Explicit = true)]
     public async Task A_store_whose_compaction_finds_no_room_goes_on_and_compacts_when_there_is_room()
     {
-        using SmallDisk disk = new(Path.Combine(_directory, "disk"), mebibytes: 48);
+        using SmallDisk disk = new(Path.Combine(_directory, "disk"), mebibytes: 56);
         string path = Path.Combine(_directory, "disk", "store");
         using RocksEnvironment environment = new(1024 * 1024);
         using (RocksOrderedStore store = RocksOrderedStore.Open(environment, path, new RocksStoreOptions { CreateIfMissing = true, Compression = RocksCompression.None }))
         {
             for (int table = 0; table < TablesThatCompact - 1; table++) WriteTable(store, table, mebibytes: 3);
-            disk.Fill(mebibytes: 17); // Leaves some seven, and the compaction needs twenty-five.
+            disk.Fill(mebibytes: 25); // Leaves some seven, and the compaction needs twenty-five.
             WriteTable(store, TablesThatCompact - 1, mebibytes: 1);
             await Wait.UntilAsync("a compaction has failed", () => Task.FromResult(store.BackgroundFailures > 0), () => Describe(path));
             await Wait.UntilAsync("what it had written is deleted", () => Task.FromResult(new DriveInfo(path).AvailableFreeSpace > 4 * 1024 * 1024), () => Describe(path));
