@@ -123,12 +123,15 @@ internal static unsafe partial class RocksNative
     [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)]
     internal static partial void rocksdb_sstfilewriter_open(TableWriter* writer, string path, byte** error);
     [LibraryImport(Library)]
-    internal static partial void rocksdb_sstfilewriter_put(TableWriter* writer, byte* key, nuint length, byte* value, nuint bytes, byte** error);
-    [LibraryImport(Library)] internal static partial void rocksdb_sstfilewriter_delete(TableWriter* writer, byte* key, nuint length, byte** error);
+    internal static partial void rocksdb_sstfilewriter_put(
+        TableWriter* writer, byte* key, nuint length, byte* value, nuint bytes, byte** error);
+    [LibraryImport(Library)]
+    internal static partial void rocksdb_sstfilewriter_delete(TableWriter* writer, byte* key, nuint length, byte** error);
     [LibraryImport(Library)] internal static partial void rocksdb_sstfilewriter_finish(TableWriter* writer, byte** error);
     [LibraryImport(Library)] internal static partial void rocksdb_sstfilewriter_destroy(TableWriter* writer);
     [LibraryImport(Library)] internal static partial IngestOptions* rocksdb_ingestexternalfileoptions_create();
-    [LibraryImport(Library)] internal static partial void rocksdb_ingestexternalfileoptions_set_move_files(IngestOptions* options, byte value);
+    [LibraryImport(Library)]
+    internal static partial void rocksdb_ingestexternalfileoptions_set_move_files(IngestOptions* options, byte value);
     [LibraryImport(Library)] internal static partial void rocksdb_ingestexternalfileoptions_destroy(IngestOptions* options);
     [LibraryImport(Library, StringMarshalling = StringMarshalling.Utf8)]
     internal static partial void rocksdb_ingest_external_file(Db* db, string[] paths, nuint count, IngestOptions* options, byte** error);

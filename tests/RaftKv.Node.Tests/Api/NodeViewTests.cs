@@ -41,9 +41,11 @@ public sealed class NodeViewTests(SingleNode single)
             await single.SendAsync("PUT", $"/v1/kv/sized/{i}", value);
         }
 
-        Assert.InRange(await DataBytesAsync() - before, 10 * value.Length, 100 * value.Length); // Memory is taken in steps; the last one may have had room.
+        long after = await DataBytesAsync();
+        Assert.InRange(after - before, 10 * value.Length, 100 * value.Length); // Each shard may hold its last rows back from its store.
         MetricsText metrics = await MetricsText.OfAsync(single.Node);
-        Assert.True(metrics["raftkv_store_live_bytes"] + metrics["raftkv_store_memory_bytes"] >= 20 * value.Length);
+        // The metrics also count the controller's store.
+        Assert.InRange(metrics["raftkv_store_live_bytes"] + metrics["raftkv_store_memory_bytes"], after, 2 * after);
         Assert.True(metrics["raftkv_store_size_bytes"] >= 0);
 
         async Task<long> DataBytesAsync()
