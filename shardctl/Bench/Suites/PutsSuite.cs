@@ -22,24 +22,28 @@ internal static class PutsSuite
     {
         await using BenchCluster? peer = settings.NewPeer();
         await using RaftKvCluster raftKv = settings.NewRaftKv(shards: 1);
+        // In one store, plain puts would pay for flushing and compacting the rows of keyed ones.
+        await using RaftKvCluster? keyed = settings.Choice.HasKeyed
+            ? new(raftKv.Name, settings.NodeProgram, Path.Combine(settings.Directory, "keyed"), shards: 1)
+            : null;
         BenchRounds rounds = new(settings, progress, cancellation);
-        await rounds.StartAsync(peer is null ? [raftKv] : [peer, raftKv]);
-        ImmutableArray<CaseOutput> cases = await rounds.RunAsync([.. CasesOf(peer, raftKv, settings.Choice)]);
+        await rounds.StartAsync([.. new[] { peer, keyed, raftKv }.OfType<BenchCluster>()]);
+        ImmutableArray<CaseOutput> cases = await rounds.RunAsync([.. CasesOf(peer, raftKv, keyed, settings.Choice)]);
         IEnumerable<CaseOutput> own = cases.Where(one => one.System == raftKv.Name);
         return new BenchOutput(Name, "puts, one shard, at the leader", [.. own.SelectMany(one => Judge(one, peer?.Name))], cases);
     }
 
-    internal static IEnumerable<BenchCase> CasesOf(BenchCluster? peer, BenchCluster raftKv, LoadChoice choice)
+    internal static IEnumerable<BenchCase> CasesOf(BenchCluster? peer, BenchCluster raftKv, BenchCluster? keyed, LoadChoice choice)
     {
         IEnumerable<LoadShape> shapes = choice.Shapes(64, 256);
         bool followsPeer = true;
         foreach (BenchCase one in SideBySide.Pair(peer is null ? null : Loads.Of(peer, shapes), Loads.Of(raftKv, shapes)))
         {
             // A plain case runs between the two that it is compared with: the peer's and the keyed one.
-            bool hasKeyed = choice.HasKeyed && one.Cluster == raftKv;
-            if (hasKeyed && !followsPeer) yield return Keyed(one);
+            bool hasKeyed = keyed is not null && one.Cluster == raftKv;
+            if (hasKeyed && !followsPeer) yield return Keyed(one, keyed!);
             yield return one;
-            if (hasKeyed && followsPeer) yield return Keyed(one);
+            if (hasKeyed && followsPeer) yield return Keyed(one, keyed!);
             if (hasKeyed) followsPeer = !followsPeer;
         }
     }
@@ -71,5 +75,11 @@ internal static class PutsSuite
         static long Puts(LoadOutput round) => round.Puts!.Count;
     }
 
-    private static BenchCase Keyed(BenchCase plain) => plain with { Load = plain.Load + WithKeys, Plan = plain.Plan with { HasIdempotencyKeys = true }, ComparedWith = plain };
+    private static BenchCase Keyed(BenchCase plain, BenchCluster cluster) => plain with
+    {
+        Cluster = cluster,
+        Load = plain.Load + WithKeys,
+        Plan = plain.Plan with { HasIdempotencyKeys = true },
+        ComparedWith = plain,
+    };
 }

@@ -185,7 +185,8 @@ public sealed class CompareTests
     [InlineData("3,3", "shared", false, "etcd 3/3, raftkv 3/3")]
     public void The_chosen_loads_run_next_to_those_they_are_compared_with(string? clients, string connections, bool hasKeyed, string order)
     {
-        List<BenchCase> cases = [.. PutsSuite.CasesOf(Base.Cluster, Compared.Cluster, LoadChoice.Parse(clients, connections, hasKeyed))];
+        LoadChoice choice = LoadChoice.Parse(clients, connections, hasKeyed);
+        List<BenchCase> cases = [.. PutsSuite.CasesOf(Base.Cluster, Compared.Cluster, hasKeyed ? Compared.Cluster : null, choice)];
         Assert.Equal(
             order.Split(", "),
             cases.Select(one => $"{(one.Plan.HasIdempotencyKeys ? "keyed" : one.Cluster.Name)} {one.Plan.Clients}/{one.Plan.Connections}"));
