@@ -3,6 +3,8 @@ using System.Text.Json;
 using RaftKv.Client;
 using RaftKv.Contracts;
 using RaftKv.Node.Tests.Support;
+using RaftKv.RaftLog;
+using RaftKv.RaftLog.Posix;
 using RaftKv.Shardctl.Offline;
 
 namespace RaftKv.Shardctl.Tests;
@@ -61,7 +63,8 @@ public sealed class OfflineTests(StoppedNodeFixture stopped) : IClassFixture<Sto
     [Fact]
     public async Task Rot_in_a_closed_segment_names_file_and_offset()
     {
-        string segment = Copy(StoppedNodeFixture.Segments)[0];
+        string segment = CopyWithOneSegment();
+        AppendBatches(1, RaftLogOptions.ForSegmentsOf(4096)); // It begins another segment.
         Flip(segment, 4096 + 50);
         await FindsAsync($"log/{Path.GetFileName(segment)}", offset: 4096);
         Shardctl.Complained(await Shardctl.RunAsync("inspect", _directory), ExitCode.Error, $"log/{Path.GetFileName(segment)} at offset 4096");
@@ -70,7 +73,7 @@ public sealed class OfflineTests(StoppedNodeFixture stopped) : IClassFixture<Sto
     [Fact]
     public async Task Rot_in_the_middle_of_the_last_segment_names_file_and_offset()
     {
-        string segment = Copy(StoppedNodeFixture.Segments)[^1];
+        string segment = CopyWithOneSegment();
         Flip(segment, 4096 + 50);
         await FindsAsync($"log/{Path.GetFileName(segment)}", offset: 4096);
     }
@@ -78,7 +81,7 @@ public sealed class OfflineTests(StoppedNodeFixture stopped) : IClassFixture<Sto
     [Fact]
     public async Task A_torn_end_of_the_log_is_told_and_no_problem_of_the_log()
     {
-        string segment = Copy(StoppedNodeFixture.Segments)[^1];
+        string segment = CopyWithOneSegment();
         byte[] bytes = File.ReadAllBytes(segment);
         // Find it by its number: a recycled file may hold batches of its former life behind the valid ones.
         int last = Enumerable.Range(1, bytes.Length / 4096 - 1).Select(block => block * 4096).Where(offset => bytes.AsSpan(offset, 4).SequenceEqual("RKVB"u8)).MaxBy(offset => BitConverter.ToUInt64(bytes, offset + 8));
@@ -186,6 +189,28 @@ public sealed class OfflineTests(StoppedNodeFixture stopped) : IClassFixture<Sto
         foreach (string directory in System.IO.Directory.GetDirectories(stopped.Directory, "*", SearchOption.AllDirectories)) System.IO.Directory.CreateDirectory(Path.Combine(_directory, Path.GetRelativePath(stopped.Directory, directory)));
         foreach (string file in System.IO.Directory.GetFiles(stopped.Directory, "*", SearchOption.AllDirectories)) File.Copy(file, Path.Combine(_directory, Path.GetRelativePath(stopped.Directory, file)));
         return files(_directory);
+    }
+
+    /// <summary>
+    /// Where the node's log ended is chance. Rot in a segment's only batch would look like a torn end, and a batch that has freed a segment
+    /// cannot be torn. So batches are added: one frees each older segment, and the last frees none.
+    /// </summary>
+    private string CopyWithOneSegment()
+    {
+        AppendBatches(Copy(StoppedNodeFixture.Segments).Length, new RaftLogOptions());
+        return Assert.Single(StoppedNodeFixture.Segments(_directory));
+    }
+
+    private void AppendBatches(int count, RaftLogOptions options)
+    {
+        PosixDisk disk = PosixDisk.OpenDirectory(Path.Combine(_directory, "log"));
+        using SegmentedRaftLog log = SegmentedRaftLog.Open(disk, options, saltSeed: 1, out var recovered);
+        var group = recovered.Groups[^1];
+        for (int i = 0; i < count; i++)
+        {
+            log.AddHardState(group.Group, group.CommitPoint.Replica, group.HardState);
+            log.Commit();
+        }
     }
 
     private static void Flip(string file, int offset)
