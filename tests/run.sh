@@ -92,11 +92,11 @@ limited() {
   timeout "${timeout_options[@]}" "${SUITE_TIMEOUT:-600}" "$@" </dev/null
 }
 
-# compute NAME COMMAND...: runs a program that only computes, with what others leave of the cores. add_computed says what became of it.
-compute() {
+# record NAME COMMAND...: runs a program, and keeps its output, exit code and seconds.
+record() {
   local name=$1 start=$SECONDS status=0
   shift
-  limited nice -n 19 "$@" >"$results/$name.log" 2>&1 || status=$?
+  limited "$@" >"$results/$name.log" 2>&1 || status=$?
   echo "$status $((SECONDS - start))" >"$results/$name.status"
 }
 
@@ -117,12 +117,24 @@ add_computed() {
   settle "$name" "$start" "$status" "$log" "$here_passed" "$here_failed" "$here_not_run"
 }
 
-# suite NAME: the xunit.v3 program of tests/NAME. Counts and reasons come from its XML report, not from its output.
-suite() {
-  local name=$1 start=$SECONDS status=0 log="$results/$1.log" xml="$results/$1.xml" summary here_failed line here_not_run=0
-  local program="artifacts/bin/$name/release/$name"
+# run_suite NAME [WRAPPER...]: runs the xunit.v3 program of tests/NAME. add_suite says what became of it.
+run_suite() {
+  local name=$1 xml="$results/$1.xml"
+  shift
   rm -f "$xml"
-  (limited "$program" -noColor -noLogo -xml "$xml") >"$log" 2>&1 || status=$?
+  record "$name" "$@" "artifacts/bin/$name/release/$name" -noColor -noLogo -xml "$xml"
+}
+
+suite() {
+  (run_suite "$1") # In a subshell: else a trap's closing lines would go to the log.
+  add_suite "$1"
+}
+
+# add_suite NAME: counts and reasons come from its XML report, not from its output.
+add_suite() {
+  local name=$1 start status seconds log="$results/$1.log" xml="$results/$1.xml" summary here_failed line here_not_run=0
+  read -r status seconds <"$results/$name.status"
+  start=$((SECONDS - seconds))
   summary=$(grep -o '<assembly [^>]*>' "$xml" 2>/dev/null | head -n 1) || summary=""
   here_failed=$(($(attribute failed "$summary") + $(attribute errors "$summary")))
   if [ -n "$summary" ]; then
@@ -199,6 +211,9 @@ all_suites() {
 
 has_processes() { case $1 in RaftKv.Node.Tests | RaftKv.Harness.Tests | RaftKv.Bench.Tests | shardctl.Tests) true ;; *) false ;; esac; }
 
+# No test of these looks at a clock, so they can do with what others leave of the cores.
+only_computes() { [[ $1 =~ ^RaftKv\.(Checking|Contracts|Controller|Kv|Raft|RaftLog|Repository|Simulator)\.Tests$ ]]; }
+
 run_some() {
   local name
   for name in "$@"; do
@@ -219,7 +234,7 @@ run_all() {
   wait "$installing"
   # Suites that start processes and watch their times wait until the node is compiled.
   begin compile-node compile_node
-  for name in $(all_suites); do if ! has_processes "$name"; then suite "$name"; fi; done
+  for name in $(all_suites); do if ! has_processes "$name" && ! only_computes "$name"; then suite "$name"; fi; done
   if finish compile-node; then export RAFTKV_NODE=$PWD/artifacts/release/tests/publish/RaftKv.Node; fi
   # Those suites wait most of the time, for elections and deadlines.
   compute_all &
@@ -227,6 +242,7 @@ run_all() {
   for name in $(all_suites); do if has_processes "$name"; then process_suite "$name"; fi; done
   wait "$computing"
   computing=
+  for name in $(all_suites); do if only_computes "$name"; then add_suite "$name"; fi; done
   add_computed simulator
   add_computed mutants
 }
@@ -234,8 +250,10 @@ run_all() {
 compute_all() {
   trap - EXIT # The closing lines are not its to write.
   timeout_options=(--kill-after=30) # Ctrl-C does not reach the background. When close ends timeout, that ends its process group.
-  compute simulator artifacts/bin/RaftKv.Simulator/release/RaftKv.Simulator run --fresh --seeds "${SIM_SEEDS:-200}"
-  compute mutants tests/mutants/run.sh
+  local name
+  for name in $(all_suites); do if only_computes "$name"; then run_suite "$name" nice -n 19; fi; done
+  record simulator nice -n 19 artifacts/bin/RaftKv.Simulator/release/RaftKv.Simulator run --fresh --seeds "${SIM_SEEDS:-200}"
+  record mutants nice -n 19 tests/mutants/run.sh
 }
 
 mkdir -p "$results"
