@@ -176,6 +176,9 @@ public enum Mutant
     /// <summary>The filter of recent writes is trusted while records from before a restart are in the store.</summary>
     RecordsBeforeRestartCountAsNew,
 
+    /// <summary>A replica that opens its store does not go on with the deadline row that the others still fill.</summary>
+    OpenDeadlineRowForgottenAtRestart,
+
     /// <summary>A read looks at the store only, not at the rows that are applied and wait to be written to it.</summary>
     ReadMissesHeldRows,
 

@@ -6,6 +6,7 @@ namespace RaftKv.Kv;
 /// <summary>What idempotency keys say beside being a name: some carry their time, and some stand in quotes.</summary>
 public static class IdempotencyKey
 {
+    internal const int TimestampBits = 48;
     private const byte Quote = (byte)'"';
     private const byte Escape = (byte)'\\';
     private static readonly SearchValues<byte> s_uuidBytes = SearchValues.Create("0123456789abcdefABCDEF-"u8);

@@ -18,19 +18,16 @@ internal sealed class DeadlineRows(byte tag)
     /// <summary>Another row will be written.</summary>
     public void Note(ulong deadline) => NextMillis = NextMillis is { } next ? Math.Min(next, deadline) : deadline;
 
-    /// <summary>At most so many rows of the store whose deadline has passed, in order. The caller deletes them.</summary>
-    public List<(byte[] Key, byte[] Value)> Passed(IOrderedStore store, ulong nowMillis, int limit)
+    /// <summary>The rows of the store whose deadline has passed, in order. The caller deletes those that it takes.</summary>
+    public IEnumerable<(byte[] Key, byte[] Value)> Passed(IOrderedStore store, ulong nowMillis)
     {
-        List<(byte[] Key, byte[] Value)> passed = [];
-        if (NextMillis is not { } first || first > nowMillis) return passed;
+        if (NextMillis is not { } first || first > nowMillis) yield break;
         using IOrderedCursor cursor = SeekTo(store, first);
-        for (; cursor.IsValid && RowLayout.DeadlineOf(cursor.Key, tag) is { } deadline && deadline <= nowMillis && passed.Count < limit; cursor.Next())
+        for (; cursor.IsValid && RowLayout.DeadlineOf(cursor.Key, tag) is { } deadline && deadline <= nowMillis; cursor.Next())
         {
-            passed.Add((cursor.Key.ToArray(), cursor.Value.ToArray()));
             NextMillis = deadline;
+            yield return (cursor.Key.ToArray(), cursor.Value.ToArray());
         }
-
-        return passed;
     }
 
     /// <summary>Looks it up, in a store that holds everything written.</summary>
@@ -39,12 +36,6 @@ internal sealed class DeadlineRows(byte tag)
         if (NextMillis is not { } first) return;
         using IOrderedCursor cursor = SeekTo(store, first);
         NextMillis = cursor.IsValid ? RowLayout.DeadlineOf(cursor.Key, tag) : null;
-    }
-
-    public bool HasAfter(IOrderedStore store, ulong deadline)
-    {
-        using IOrderedCursor cursor = SeekTo(store, deadline + 1);
-        return cursor.IsValid;
     }
 
     private IOrderedCursor SeekTo(IOrderedStore store, ulong deadline)

@@ -46,9 +46,9 @@ public sealed partial class KvStateMachine
     private void Expire(ulong revisionFloor)
     {
         foreach (long lease in _leases.TakeDue(_meta.ShardTimeMillis, _meta.AppliedTerm)) EndLease(lease, revisionFloor);
-        foreach (var (row, value) in _recordDeadlines.Passed(_store, _meta.ShardTimeMillis, MaxExpiredPerEntry)) ExpireRecord(row, value);
-        foreach (var (row, _) in _dedupDeadlines.Passed(_store, _meta.ShardTimeMillis, MaxExpiredPerEntry)) ExpireOldRecord(row);
-        foreach (var (row, _) in _ttlDeadlines.Passed(_store, _meta.ShardTimeMillis, MaxExpiredPerEntry))
+        ExpireRecords();
+        foreach (var (row, _) in _dedupDeadlines.Passed(_store, _meta.ShardTimeMillis).Take(MaxExpiredPerEntry)) ExpireOldRecord(row);
+        foreach (var (row, _) in _ttlDeadlines.Passed(_store, _meta.ShardTimeMillis).Take(MaxExpiredPerEntry))
         {
             ReadOnlySpan<byte> key = RowLayout.TtlKeyOf(row);
             if (!Owns(key))

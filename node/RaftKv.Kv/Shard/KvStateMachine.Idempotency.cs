@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv;
@@ -23,23 +24,20 @@ public sealed partial class KvStateMachine
     /// <summary>Records among the rows held, and where in the batch each stands.</summary>
     private readonly Dictionary<WriteId, (int At, int Length)> _recorded = [];
     private readonly RecentWrites _recent;
-
-    /// <summary>No record that the store had at its opening has a later deadline. Null when they are all gone.</summary>
-    private ulong? _earlierRecordsEndMillis;
+    private readonly OpenDeadlineRow _openDeadline;
 
     /// <summary>Applies a write, unless its idempotency key says that it was applied or refused before.</summary>
     private KvApplied ApplyOnce(in Entry entry, in KvRequest request, in WriteName name, Fence? fence)
     {
         // The sender only guessed which shard owns the key. Here, at this index, it is decided.
-        ulong hash = KeyHash.Of(request.Key.Span);
-        bool isOwn = _meta.Range.Contains(hash);
+        bool isOwn = Owns(request.Key.Span);
 #if MUTANTS
         isOwn |= Mutants.On(Mutant.RangeCheckedOnlyWhenProposed);
 #endif
         if (!isOwn) return Refused(ErrorCode.WrongShard);
         if (name.IdempotencyKey.IsEmpty) return ApplyWrite(request, entry.RevisionFloor, fence);
 
-        Recollection recalled = Recall(hash, request.Key.Span, name);
+        Recollection recalled = Recall(request.Key.Span, name);
 #if MUTANTS
         if (Mutants.On(Mutant.DedupLookupSkipped) && recalled.IsKnown) return ApplyWrite(request, entry.RevisionFloor, fence);
 #endif
@@ -63,16 +61,13 @@ public sealed partial class KvStateMachine
     }
 
     /// <summary>What an idempotency key says of a write: its first result, or why it must not be applied; neither for a new one.</summary>
-    /// <param name="hash">Of the user key.</param>
-    private Recollection Recall(ulong hash, ReadOnlySpan<byte> key, in WriteName name)
+    private Recollection Recall(ReadOnlySpan<byte> key, in WriteName name)
     {
-        WriteId id = default;
-        ulong? keyMillis = IdempotencyKey.TimestampMillis(name.IdempotencyKey.Span);
-        if (_meta.FeatureLevel > 0)
+        WriteId id = WriteId.Of(key, name.IdempotencyKey.Span, name.Item, _row);
+        if (_meta.FeatureLevel > 0 && !_recent.IsSurelyNew(id) && FindRecord(id) is { } record)
         {
-            id = WriteId.Of(hash, key, name.IdempotencyKey.Span, name.Item, _row);
-            if (MayHaveRecord(id, keyMillis ?? 0) && FindRecord(id) is { } record)
-                return record.Fingerprint == name.Fingerprint ? new Recollection(id) { First = record } : new Recollection(id) { Refusal = ErrorCode.IdempotencyKeyReused };
+            if (record.Fingerprint == name.Fingerprint) return new Recollection(id) { First = record };
+            return new Recollection(id) { Refusal = ErrorCode.IdempotencyKeyReused };
         }
 
         if (FindOldRecord(key, name) is { } old) return old;
@@ -83,33 +78,45 @@ public sealed partial class KvStateMachine
 #if MUTANTS
         if (Mutants.On(Mutant.DedupFloorIgnored)) floor = 0;
 #endif
-        return new Recollection(id) { Refusal = keyMillis <= floor ? ErrorCode.IdempotencyWindowPassed : null };
+        bool hasPassed = id.KeyMillis <= floor && IdempotencyKey.TimestampMillis(name.IdempotencyKey.Span) is not null;
+        return new Recollection(id) { Refusal = hasPassed ? ErrorCode.IdempotencyWindowPassed : null };
     }
 
     private static int FilterWordsFor(long versionCacheBytes) => (int)Math.Max(1, versionCacheBytes / 2048);
 
-    /// <summary>The limits say when that is. The store is asked too, because its records may have been made under other limits.</summary>
-    private ulong EndOfStoredRecords()
+    /// <summary>
+    /// No stored record has a key of a later time. A cursor cannot step back, so this bisects. It begins at the higher floor, above which
+    /// the store has no traces of deleted records to walk over.
+    /// </summary>
+    private ulong LatestStoredKeyMillis()
     {
-        ulong end = _meta.ShardTimeMillis + (ulong)(_limits.IdempotencyWindowMillis + _limits.MaxIdempotencyKeyAheadMillis);
-        return _recordDeadlines.HasAfter(_store, end) ? ulong.MaxValue : end;
+#if MUTANTS
+        if (Mutants.On(Mutant.RecordsBeforeRestartCountAsNew)) return 0;
+#endif
+        ulong latest = _meta.ShortWindows.FloorMillis;
+        if (_meta.ShortWindows.Records + _meta.LongWindows.Records == 0) return latest;
+        using IOrderedCursor cursor = _store.OpenCursor([RowLayout.RecordTag + 1]);
+        for (ulong step = 1UL << (IdempotencyKey.TimestampBits - 1); step > 0; step >>= 1)
+        {
+            cursor.Seek(RecordKey(new WriteId(latest + step, 0)));
+            if (cursor.IsValid) latest += step;
+        }
+
+        return latest;
     }
 
-    private bool MayHaveRecord(in WriteId id, ulong keyMillis)
+    /// <summary>In _key.</summary>
+    private ReadOnlySpan<byte> RecordKey(in WriteId id)
     {
-        if (_recordDeadlines.NextMillis is not { } first || first > _earlierRecordsEndMillis) _earlierRecordsEndMillis = null;
-#if MUTANTS
-        if (Mutants.On(Mutant.RecordsBeforeRestartCountAsNew)) _earlierRecordsEndMillis = null;
-#endif
-        return _earlierRecordsEndMillis is not null || !_recent.IsSurelyNew(id, keyMillis);
+        _key.Clear();
+        RowLayout.WriteRecordKey(_key, id);
+        return _key.Written;
     }
 
     private WriteRecord? FindRecord(in WriteId id)
     {
         if (_recorded.TryGetValue(id, out var held)) return WriteRecord.Read(_batch.Bytes.Slice(held.At, held.Length).ToArray());
-        _row.Clear();
-        RowLayout.WriteRecordKey(_row, id);
-        return _store.Get(_row.Written) is { } row ? WriteRecord.Read(row) : null;
+        return _store.Get(RecordKey(id)) is { } row ? WriteRecord.Read(row) : null;
     }
 
     /// <summary>The bound that leaves no room for a further record; null while there is some.</summary>
@@ -123,18 +130,12 @@ public sealed partial class KvStateMachine
     /// <summary>Writes the record that stands in _row, and the deadline at which it goes.</summary>
     private void Record(in WriteId id, in WriteName name)
     {
-        _key.Clear();
-        RowLayout.WriteRecordKey(_key, id);
-        ExpiringRecord expiring = new(name.IsShort, (ulong)(_key.Length + _row.Length), IdempotencyKey.TimestampMillis(name.IdempotencyKey.Span) ?? 0);
-        _recent.Add(id, expiring.KeyMillis);
-        _recorded[id] = (_batch.Put(_key.Written, _row.Written), _row.Length);
+        _recent.Add(id);
+        _recorded[id] = (_batch.Put(RecordKey(id), _row.Written), _row.Length);
 
+        ExpiringRecord expiring = new(name.IsShort, (ulong)(_key.Length + _row.Length), id);
         ulong deadline = _meta.ShardTimeMillis + KeptMillis(name) + name.KeyAheadMillis;
-        _key.Clear();
-        RowLayout.WriteRecordDeadlineKey(_key, deadline, id);
-        _row.Clear();
-        expiring.Write(_row);
-        _batch.Put(_key.Written, _row.Written);
+        _openDeadline.Add(deadline, expiring);
         _recordDeadlines.Note(deadline);
         IdempotencyTally tally = name.IsShort ? _meta.ShortWindows : _meta.LongWindows;
         SetTally(name.IsShort, tally with { Records = tally.Records + 1, Bytes = tally.Bytes + expiring.Bytes });
@@ -147,13 +148,25 @@ public sealed partial class KvStateMachine
     private ulong KeptMillis(in WriteName name) =>
         name.IsShort ? (ulong)Math.Max(name.WindowMillis, _limits.ShortIdempotencyWindowMillis / 2) : (ulong)_limits.IdempotencyWindowMillis;
 
-    private void ExpireRecord(byte[] deadlineRow, byte[] value)
+    /// <summary>A deadline row goes whole, so the last one may pass the bound by a few records.</summary>
+    private void ExpireRecords()
     {
-        ExpiringRecord expired = ExpiringRecord.Read(value);
-        _batch.Delete(deadlineRow);
-        _batch.Delete(RowLayout.RecordKeyOf(deadlineRow));
+        int count = 0;
+        foreach (var (row, value) in _recordDeadlines.Passed(_store, _meta.ShardTimeMillis))
+        {
+            _batch.Delete(row);
+            _openDeadline.OnPassed(row);
+            List<ExpiringRecord> records = ExpiringRecord.AllOf(row, value);
+            records.ForEach(ExpireRecord);
+            if ((count += records.Count) >= MaxExpiredPerEntry) return;
+        }
+    }
+
+    private void ExpireRecord(ExpiringRecord expired)
+    {
+        _batch.Delete(RecordKey(expired.Id));
         IdempotencyTally tally = expired.IsShort ? _meta.ShortWindows : _meta.LongWindows;
-        SetTally(expired.IsShort, new IdempotencyTally(Math.Max(tally.FloorMillis, expired.KeyMillis), tally.Records - 1, tally.Bytes - expired.Bytes));
+        SetTally(expired.IsShort, new IdempotencyTally(Math.Max(tally.FloorMillis, expired.Id.KeyMillis), tally.Records - 1, tally.Bytes - expired.Bytes));
     }
 
     /// <summary>

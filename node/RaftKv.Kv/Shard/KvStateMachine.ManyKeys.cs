@@ -34,7 +34,7 @@ public sealed partial class KvStateMachine
 
         WriteName name = NameOf(entry, request);
         ReadOnlyMemory<byte> smallest = txn.SmallestKey;
-        Recollection recalled = Recall(KeyHash.Of(smallest.Span), smallest.Span, name);
+        Recollection recalled = Recall(smallest.Span, name);
         if (recalled.First is { } first) return wantsResult ? WithValues(first.ReplayTxn(_meta.Epoch), txn) : first.ReplayTxn(_meta.Epoch);
         if (recalled.OldFirst is { } oldFirst) return KvTxnApplied.Replay(oldFirst, _meta.Epoch);
         if (recalled.Refusal is { } refusal) return RefusedTxn(refusal, recalled.Exceeded);
@@ -93,7 +93,7 @@ public sealed partial class KvStateMachine
     {
         ulong hash = KeyHash.Of(request.Key.Span);
         if (!_meta.Range.Contains(hash)) return RefusedTxn(ErrorCode.WrongShard);
-        Recollection recalled = Recall(hash, request.Key.Span, NameOf(_meta.FeatureLevel, request, 0, BinaryPrimitives.ReadUInt64LittleEndian(request.Value.Span)));
+        Recollection recalled = Recall(request.Key.Span, NameOf(_meta.FeatureLevel, request, 0, BinaryPrimitives.ReadUInt64LittleEndian(request.Value.Span)));
         if (recalled.First is { } first) return first.ReplayTxn(_meta.Epoch);
         if (recalled.OldFirst is { } oldFirst) return KvTxnApplied.Replay(oldFirst, _meta.Epoch);
         return recalled.Refusal is { } refusal ? RefusedTxn(refusal) : null;

@@ -15,7 +15,9 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
     public IStateMachine Open(GroupId group, ulong generation) => stores.Open(group, generation).GiveTo(store =>
     {
 #if MUTANTS
-        if (Mutants.On(Mutant.DedupNotInSnapshot) && generation > 1) KvStateMachine.Forget(store, RowLayout.DedupTag, RowLayout.DedupDeadlineTag, RowLayout.RecordTag, RowLayout.RecordDeadlineTag);
+        if (Mutants.On(Mutant.DedupNotInSnapshot) && generation > 1)
+            KvStateMachine.Forget(store, RowLayout.DedupTag, RowLayout.DedupDeadlineTag,
+                RowLayout.OpenDeadlineTag, RowLayout.RecordTag, RowLayout.RecordDeadlineTag);
         if (Mutants.On(Mutant.ValuesNotInSnapshot) && generation > 1) KvStateMachine.Forget(store, RowLayout.VersionTag);
 #endif
         return new KvStateMachine(group, store, limits, versionCacheBytes, heldBytes);
@@ -31,7 +33,8 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
         return stores.Open(group, generation).GiveTo(store =>
         {
 #if MUTANTS
-            if (Mutants.On(Mutant.DedupLostOnSplit)) KvStateMachine.Forget(store, RowLayout.RecordTag, RowLayout.RecordDeadlineTag);
+            if (Mutants.On(Mutant.DedupLostOnSplit))
+                KvStateMachine.Forget(store, RowLayout.OpenDeadlineTag, RowLayout.RecordTag, RowLayout.RecordDeadlineTag);
             if (Mutants.On(Mutant.TtlLostOnSplit)) KvStateMachine.Forget(store, RowLayout.TtlDeadlineTag);
 #endif
             KvStateMachine child = new(group, store, limits, versionCacheBytes, heldBytes);

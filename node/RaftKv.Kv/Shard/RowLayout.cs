@@ -12,6 +12,9 @@ namespace RaftKv.Kv;
 /// history           03                                               see <see cref="History"/>
 /// purge             04                                               after a split: the version row at which the purge goes on
 /// lease pause       05                                               see <see cref="LeaseTable"/>
+/// open deadline     06                                               the key of the <see cref="OpenDeadlineRow"/>
+/// write record      08 | <see cref="WriteId"/>                       see <see cref="WriteRecord"/>
+/// record deadline   09 | deadline ms (u64 BE) | <see cref="WriteId"/>                    see <see cref="ExpiringRecord"/>
 /// version           10 | escaped key | ~revision (u64 BE)            kind u8 (0 put, 1 delete) | created u64 LE | version u64 LE | deadline ms u64 LE | value
 ///                   (kind 2 is a put with a lease, whose id stands in the place of the deadline)
 /// change index      20 | revision (u64 BE) | item (u32 BE) | superseded (u64 BE) | kind u8 (0 put, 1 delete)          key
@@ -19,8 +22,6 @@ namespace RaftKv.Kv;
 /// dedup record      30 | escaped key | length u8 | idempotency key | item (u32 BE)      see <see cref="DedupRecord"/>; made at feature level 0 only
 /// dedup deadline    31 | deadline ms (u64 BE) | dedup record's key without its tag      empty
 /// ttl deadline      32 | deadline ms (u64 BE) | revision (u64 BE) | key                  empty
-/// write record      33 | <see cref="WriteId"/>                                           see <see cref="WriteRecord"/>
-/// record deadline   34 | deadline ms (u64 BE) | <see cref="WriteId"/>                    see <see cref="ExpiringRecord"/>
 /// lease             40 | id (u64 BE)                                 see <see cref="LeaseRow"/>
 /// attachment        41 | id (u64 BE) | key                           empty
 ///
@@ -36,16 +37,20 @@ internal static class RowLayout
     public const byte HistoryTag = 0x03;
     public const byte PurgeTag = 0x04;
     public const byte LeasePauseTag = 0x05;
+    public const byte OpenDeadlineTag = 0x06;
+
+    /// <summary>Below the change index, which a store can keep out of its compactions while no other rows follow it.</summary>
+    public const byte RecordTag = 0x08;
+    public const byte RecordDeadlineTag = 0x09;
     public const byte VersionTag = 0x10;
     public const byte ChangeTag = 0x20;
     public const byte DedupTag = 0x30;
     public const byte DedupDeadlineTag = 0x31;
     public const byte TtlDeadlineTag = 0x32;
-    public const byte RecordTag = 0x33;
-    public const byte RecordDeadlineTag = 0x34;
     public const byte LeaseTag = 0x40;
     public const byte AttachmentTag = 0x41;
     public const int LeaseKeyBytes = 9;
+    public const int DeadlineBytes = 9;
     public const byte LeasedKind = 2;
     private const byte EscapeByte = 0x00;
     private const byte EscapedZero = 0xFF;
@@ -64,6 +69,8 @@ internal static class RowLayout
     public static ReadOnlySpan<byte> PurgeKey => [PurgeTag];
 
     public static ReadOnlySpan<byte> LeasePauseKey => [LeasePauseTag];
+
+    public static ReadOnlySpan<byte> OpenDeadlineKey => [OpenDeadlineTag];
 
     /// <summary>Writes the key of a lease, or what the keys of its attachments begin with.</summary>
     public static void WriteLeaseKey(ByteWriter writer, byte tag, long id)
@@ -107,7 +114,7 @@ internal static class RowLayout
     }
 
     /// <summary>The key of the dedup record that a deadline row points to.</summary>
-    public static byte[] DedupKeyOf(ReadOnlySpan<byte> deadlineKey) => [DedupTag, .. deadlineKey[9..]];
+    public static byte[] DedupKeyOf(ReadOnlySpan<byte> deadlineKey) => [DedupTag, .. deadlineKey[DeadlineBytes..]];
 
     public static void WriteRecordKey(ByteWriter writer, in WriteId id)
     {
@@ -121,9 +128,6 @@ internal static class RowLayout
         id.Write(writer);
     }
 
-    /// <summary>The key of the record that a deadline row points to.</summary>
-    public static byte[] RecordKeyOf(ReadOnlySpan<byte> deadlineKey) => [RecordTag, .. deadlineKey[9..]];
-
     /// <summary>Writes the key of the deadline row of a version. By its key too: a transaction's writes share a revision.</summary>
     public static void WriteTtlDeadlineKey(ByteWriter writer, ulong deadlineMillis, ulong revision, ReadOnlySpan<byte> key)
     {
@@ -132,7 +136,7 @@ internal static class RowLayout
         writer.Raw(key);
     }
 
-    public static ulong TtlRevisionOf(ReadOnlySpan<byte> deadlineKey) => BinaryPrimitives.ReadUInt64BigEndian(deadlineKey[9..]);
+    public static ulong TtlRevisionOf(ReadOnlySpan<byte> deadlineKey) => BinaryPrimitives.ReadUInt64BigEndian(deadlineKey[DeadlineBytes..]);
 
     /// <summary>The key whose version a ttl deadline row is of.</summary>
     public static ReadOnlySpan<byte> TtlKeyOf(ReadOnlySpan<byte> deadlineKey) => deadlineKey[17..];

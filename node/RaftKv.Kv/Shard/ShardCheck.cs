@@ -134,6 +134,7 @@ public sealed partial class ShardCheck
         RowLayout.DedupTag => OfDedup(key, value),
         RowLayout.DedupDeadlineTag => OfDedupDeadline(key),
         RowLayout.TtlDeadlineTag => OfTtlDeadline(key),
+        RowLayout.OpenDeadlineTag when key.Length == 1 => OfOpenDeadline(value),
         RowLayout.RecordTag => OfRecord(key, value),
         RowLayout.RecordDeadlineTag => OfRecordDeadline(key, value),
         RowLayout.LeasePauseTag when key.Length == 1 => value.Length == LeaseTable.PauseRowBytes ? null : "a lease pause that does not parse",
@@ -271,29 +272,33 @@ public sealed partial class ShardCheck
             return "an idempotency record that does not parse";
         }
 
-        return OfRange(BinaryPrimitives.ReadUInt64BigEndian(key.AsSpan(1)));
+        return null;
     }
 
-    /// <summary>
-    /// Each of them is there for one record, and no two can be for the same one if there are as many of both: see
-    /// <see cref="CheckTallies"/>.
-    /// </summary>
+    private string? OfOpenDeadline(byte[] value) =>
+        value is [RowLayout.RecordDeadlineTag, ..] && _store.Get(value) is not null ? null : "an open idempotency deadline that is not there";
+
+    /// <summary>That every record has a deadline is seen by their numbers: <see cref="CheckTallies"/>.</summary>
     private string? OfRecordDeadline(byte[] key, byte[] value)
     {
-        if (key.Length != 9 + WriteId.Bytes) return "an idempotency deadline whose key does not parse";
-        ExpiringRecord expiring;
+        if (key.Length != RowLayout.DeadlineBytes + WriteId.Bytes) return "an idempotency deadline whose key does not parse";
         try
         {
-            expiring = ExpiringRecord.Read(value);
+            return ExpiringRecord.AllOf(key, value).ConvertAll(OfExpiring).Find(complaint => complaint is not null);
         }
         catch (MalformedException)
         {
             return "an idempotency deadline that does not parse";
         }
+    }
 
+    private string? OfExpiring(ExpiringRecord expiring)
+    {
+        _key.Clear();
+        RowLayout.WriteRecordKey(_key, expiring.Id);
         ref IdempotencyTally tally = ref expiring.IsShort ? ref _short : ref _long;
         tally = tally with { Records = tally.Records + 1, Bytes = tally.Bytes + expiring.Bytes };
-        if (_store.Get(RowLayout.RecordKeyOf(key)) is not { } record) return "an idempotency deadline without its record";
+        if (_store.Get(_key.Written) is not { } record) return "an idempotency deadline without its record";
         ulong bytes = 1 + WriteId.Bytes + (ulong)record.Length;
         return bytes != expiring.Bytes ? $"an idempotency deadline of a record of {expiring.Bytes} bytes, which has {bytes}" : null;
     }
@@ -314,10 +319,9 @@ public sealed partial class ShardCheck
     /// <summary>A split has left this key's rows behind. Its versions may be purged while its other rows still point to them.</summary>
     private bool IsOfOtherHalf(ReadOnlySpan<byte> key) => HasSplit && !_meta.Range.Contains(KeyHash.Of(key));
 
-    private string? OfRange(ReadOnlySpan<byte> key) => OfRange(KeyHash.Of(key));
-
-    private string? OfRange(ulong hash) =>
-        HasSplit || _meta.Range.Contains(hash) ? null : $"its key's hash {hash:x16} is outside of the shard's range {_meta.Range}";
+    private string? OfRange(ReadOnlySpan<byte> key) =>
+        KeyHash.Of(key) is var hash && (HasSplit || _meta.Range.Contains(hash))
+            ? null : $"its key's hash {hash:x16} is outside of the shard's range {_meta.Range}";
 
     private static byte[] VersionKey(ReadOnlySpan<byte> key, ulong revision)
     {

@@ -8,33 +8,41 @@ namespace RaftKv.Kv;
 /// Names a write with an idempotency key: user key, idempotency key, and its position in a batch, else 0. They are hashed, so that a record
 /// takes the same room however long its user key is.
 /// </summary>
-/// <param name="KeyHash">By which shards own the user key. It stands first, so that the records of a range of hashes lie together.</param>
+/// <param name="KeyMillis">The time in the idempotency key; 0 if that has none. It stands first, so new records lie behind old ones, and
+/// the store has little to sort and to merge.</param>
 /// <param name="Name">XXH128 (XXH3) of all three. No cluster makes so many writes that two of them share it by chance.</param>
 /// <remarks>
 /// <code>
-/// key hash u64 BE | name u128 BE
+/// key ms u64 BE | name u128 BE
 /// name of: item u32 | user key (block) | idempotency key
 /// </code>
 /// </remarks>
-internal readonly record struct WriteId(ulong KeyHash, UInt128 Name)
+internal readonly record struct WriteId(ulong KeyMillis, UInt128 Name)
 {
     public const int Bytes = 24;
 
     /// <param name="idempotencyKey">Unquoted.</param>
     /// <param name="scratch">Overwritten.</param>
-    public static WriteId Of(ulong keyHash, ReadOnlySpan<byte> key, ReadOnlySpan<byte> idempotencyKey, uint item, ByteWriter scratch)
+    public static WriteId Of(ReadOnlySpan<byte> key, ReadOnlySpan<byte> idempotencyKey, uint item, ByteWriter scratch)
     {
         scratch.Clear();
         scratch.U32(item);
         scratch.Block(key);
         scratch.Raw(idempotencyKey);
-        return new WriteId(keyHash, XxHash128.HashToUInt128(scratch.Written));
+        return new WriteId(IdempotencyKey.TimestampMillis(idempotencyKey) ?? 0, XxHash128.HashToUInt128(scratch.Written));
     }
+
+    /// <summary>Throws <see cref="MalformedException"/>.</summary>
+    public static WriteId Read(ref ByteReader reader) => new(BigEndian(ref reader), new UInt128(BigEndian(ref reader), BigEndian(ref reader)));
+
+    public override int GetHashCode() => (int)Name;
 
     public void Write(ByteWriter writer)
     {
         Span<byte> room = writer.Take(Bytes);
-        BinaryPrimitives.WriteUInt64BigEndian(room, KeyHash);
+        BinaryPrimitives.WriteUInt64BigEndian(room, KeyMillis);
         BinaryPrimitives.WriteUInt128BigEndian(room[8..], Name);
     }
+
+    private static ulong BigEndian(ref ByteReader reader) => BinaryPrimitives.ReverseEndianness(reader.U64());
 }

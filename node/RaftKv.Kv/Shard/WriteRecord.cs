@@ -109,36 +109,6 @@ internal readonly record struct WriteRecord(ulong Fingerprint, LogIndex Index, T
     }
 }
 
-/// <summary>What has to be known of a record when it expires, so that the record itself need not be read.</summary>
-/// <param name="IsShort">The kind of window that it counts for.</param>
-/// <param name="Bytes">Of the record's key and value.</param>
-/// <param name="KeyMillis">The time in its idempotency key; 0 if that has none.</param>
-/// <remarks>
-/// <code>
-/// kind u8 (0 long window, 1 short) | bytes | key ms        numbers of no size: <see cref="VarInt"/>
-/// </code>
-/// </remarks>
-internal readonly record struct ExpiringRecord(bool IsShort, ulong Bytes, ulong KeyMillis)
-{
-    public void Write(ByteWriter writer)
-    {
-        writer.U8(IsShort ? (byte)1 : (byte)0);
-        VarInt.Write(writer, Bytes);
-        VarInt.Write(writer, KeyMillis);
-    }
-
-    /// <summary>Throws <see cref="MalformedException"/>.</summary>
-    public static ExpiringRecord Read(byte[] bytes)
-    {
-        ByteReader reader = new(bytes);
-        byte kind = reader.U8();
-        if (kind > 1) throw new MalformedException($"a window of kind {kind}");
-        ExpiringRecord record = new(kind == 1, VarInt.Read(ref reader), VarInt.Read(ref reader));
-        reader.ExpectEnd();
-        return record;
-    }
-}
-
 /// <summary>Numbers that are mostly small: seven bits a byte, the lowest first; the highest bit says that more follow.</summary>
 internal static class VarInt
 {
@@ -146,8 +116,8 @@ internal static class VarInt
 
     public static void Write(ByteWriter writer, ulong value)
     {
-        Span<byte> bytes = stackalloc byte[MaxBytes];
-        writer.Raw(bytes[..Write(bytes, value)]);
+        for (; value >= 0x80; value >>= 7) writer.U8((byte)(value | 0x80));
+        writer.U8((byte)value);
     }
 
     /// <summary>Returns how many bytes it took.</summary>
