@@ -1,3 +1,6 @@
+using System.Buffers;
+using System.Buffers.Binary;
+
 namespace RaftKv.Storage.Memory;
 
 /// <summary>At least one row, all of one kind, with growing keys. Immutable.</summary>
@@ -16,7 +19,7 @@ internal sealed class Run(Row[] rows, int count)
         int count = 1;
         while (count < rows.Length && IsBefore(rows[count - 1], rows[count])) count++;
         if (count == rows.Length) return new Run(rows, count);
-        Array.Sort(rows);
+        Sort(rows);
         count = 0;
         for (int i = 0; i < rows.Length; i++)
             if (i + 1 == rows.Length || IsBefore(rows[i], rows[i + 1])) rows[count++] = rows[i];
@@ -57,6 +60,30 @@ internal sealed class Run(Row[] rows, int count)
         }
 
         return start;
+    }
+
+    /// <summary>Sorts numbers: the eight bytes behind what all keys share. Only rows that are equal in those are compared whole.</summary>
+    private static void Sort(Span<Row> rows)
+    {
+        ReadOnlySpan<byte> shared = rows[0].Key;
+        foreach (Row row in rows) shared = shared[..shared.CommonPrefixLength(row.Key)];
+        ulong[] heads = ArrayPool<ulong>.Shared.Rent(rows.Length);
+        for (int i = 0; i < rows.Length; i++) heads[i] = HeadOf(rows[i].Key[shared.Length..]);
+        heads.AsSpan(0, rows.Length).Sort(rows);
+        for (int start = 0, end = 1; start < rows.Length; start = end++)
+        {
+            while (end < rows.Length && heads[end] == heads[start]) end++;
+            if (end - start > 1) rows[start..end].Sort();
+        }
+
+        ArrayPool<ulong>.Shared.Return(heads);
+    }
+
+    private static ulong HeadOf(ReadOnlySpan<byte> bytes)
+    {
+        if (BinaryPrimitives.TryReadUInt64BigEndian(bytes, out ulong head)) return head;
+        for (int i = 0; i < bytes.Length; i++) head |= (ulong)bytes[i] << (56 - (8 * i));
+        return head;
     }
 
     private static bool IsBefore(Row one, Row other) => one.Key.SequenceCompareTo(other.Key) < 0;
