@@ -27,6 +27,9 @@ internal sealed class SegmentFreeing(SegmentSet segments, LiveRecords live, Raft
     /// </summary>
     private const int StepShare = 256;
 
+    /// <summary>The most that is carried out of the segment before the current one.</summary>
+    private const long MaxYoungBytes = 256 * 1024;
+
     private readonly List<CarriedRecord> _carried = [];
     private byte[] _bytes = [];
     private ulong _announced;
@@ -57,7 +60,9 @@ internal sealed class SegmentFreeing(SegmentSet segments, LiveRecords live, Raft
         bool isOverBudget = IsOverBudget;
         // One large batch makes a segment larger than the options say. The zeros at its end do not.
         long size = Math.Max(options.SegmentBytes, oldest.Bytes - options.ZeroAheadBytes);
-        if (!isOverBudget && oldest.LiveBytes > size / LiveShare) return;
+        // A busy group keeps its last entries for slow followers, and gives them up by itself before another segment is full.
+        bool isYoung = segments.SecondOldest == segments.Current;
+        if (!isOverBudget && oldest.LiveBytes > Math.Min(size / LiveShare, isYoung ? MaxYoungBytes : long.MaxValue)) return;
         long step = Math.Max(options.SegmentBytes / StepShare, isOverBudget ? batch.Length : batch.Length / 2);
         if (oldest.LiveBytes > 0 && Carry(oldest, batch, step) < oldest.LiveBytes) return;
         _announced = segments.SecondOldest.Sequence;
