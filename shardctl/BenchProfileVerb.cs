@@ -16,13 +16,14 @@ internal static class BenchProfileVerb
     private static readonly Option<double> s_warmUp = BenchVerb.Seconds("--warm-up", "How long to run before that.", 15);
     private static readonly Option<string> s_dataDirectory = DirectoryOption("--data-dir", "The playground's directory.", ".data");
     private static readonly Option<string> s_out = DirectoryOption("--out", "Where to write the flame graph.", "out/profile");
+    private static readonly Option<bool> s_spread = new("--spread") { Description = "Load all shards, through the nodes of the first." };
 
     /// <param name="loadOptions">The options of bench that describe the load.</param>
     public static Command Create(Screen screen, params IEnumerable<Option> loadOptions)
     {
         Command command = new("profile", "Put load on a running playground, and show with perf where its nodes spend their CPU time.")
         {
-            s_dataDirectory, s_out, s_seconds, s_warmUp,
+            s_dataDirectory, s_out, s_seconds, s_warmUp, s_spread,
         };
         foreach (Option option in loadOptions) command.Options.Add(option);
         command.SetAction(async (result, _) =>
@@ -54,12 +55,14 @@ internal static class BenchProfileVerb
         ProfileTarget target = await ProfileTarget.FindAsync(playground, client, cancellation);
         if (Perf.Program.WhyMissing() is { } why) throw new CommandException(ExitCode.Usage, why);
         string directory = BenchVerb.OutputDirectory(result, s_out)!;
+        bool isSpread = result.GetValue(s_spread);
+        plan = isSpread ? plan with { Endpoints = target.Nodes } : target.Aim(plan);
         RaftKvMeter meter = new(client, target.Nodes);
         ProfileResult profile = await screen.WithSpinnerAsync(
-            "starting", say => new ProfileRun(target, meter, new StepProgress(screen, say), cancellation).RunAsync(target.Aim(plan)));
+            "starting", say => new ProfileRun(target, meter, new StepProgress(screen, say), cancellation).RunAsync(plan));
 
         string protocol = LoadOutput.NameOf(plan.Protocol);
-        string title = $"{protocol}, {plan.Clients} clients on {plan.Connections} connections to the leader, " +
+        string title = $"{protocol}, {plan.Clients} clients on {plan.Connections} connections to {(isSpread ? "all" : "the leader")}, " +
             $"values of {plan.ValueBytes} bytes{(plan.HasIdempotencyKeys ? ", idempotency keys" : "")}, {plan.ReadShare:0%} gets";
         screen.Line(title, "bold");
         ProfileText.Show(screen, profile, plan.ReadShare switch { 0 => "put", 1 => "get", _ => "request" });
