@@ -62,6 +62,9 @@ public sealed record HostOptions
     /// <summary>Entries of one group in memory that are not applied yet.</summary>
     public int MaxUnappliedBytes { get; init; } = 64 * 1024 * 1024;
 
+    /// <summary>With so many followers awake on this node, those that nobody reads from apply their entries in longer runs.</summary>
+    public int ManyFollowers { get; init; } = 8;
+
     /// <summary>Applied entries in a group's log beyond which it is compacted.</summary>
     public ulong SnapshotEntries { get; init; } = 100_000;
 

@@ -14,6 +14,7 @@ internal sealed class HostedReplica(RaftGroup group, IStateMachine machine, Comm
     private bool _isRemoved;
     private bool _isStopped;
     private readonly Dictionary<ReplicaId, NodeId> _heardFrom = [];
+    private (ReplicaId Replica, NodeId Node) _lastHeard;
 
     public GroupId Id => Group.Group;
 
@@ -30,6 +31,9 @@ internal sealed class HostedReplica(RaftGroup group, IStateMachine machine, Comm
 
     /// <summary>When a request last gave the group something to do.</summary>
     public long UsedAtMicros { get; set; }
+
+    /// <summary>When it last served a read that asks nothing of the group.</summary>
+    public long ReadAsIsAtMicros { get; set; }
 
     /// <summary>When the leader last asked the members to sleep.</summary>
     public long HibernateAskedAtMicros { get; set; }
@@ -111,7 +115,11 @@ internal sealed class HostedReplica(RaftGroup group, IStateMachine machine, Comm
     public Configuration? WatchedConfiguration { get; set; }
 
     /// <summary>A message of that replica came from there.</summary>
-    public void NoteAddress(ReplicaId replica, NodeId node) => _heardFrom[replica] = node;
+    public void NoteAddress(ReplicaId replica, NodeId node)
+    {
+        if (_lastHeard != (replica, node)) _heardFrom[replica] = node;
+        _lastHeard = (replica, node);
+    }
 
     /// <summary>Where a replica lives: as the configuration says, or from where it was last heard, which is all that a new replica and a removed one have.</summary>
     public NodeId? NodeOf(ReplicaId replica) =>

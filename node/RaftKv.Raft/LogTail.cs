@@ -91,7 +91,7 @@ internal sealed class LogTail
         SnapshotTerm = term;
         CacheStart = index.Next;
         // What is still being written is not part of this log.
-        foreach (PersistPromise promise in _persisting) promise.Last = LogIndex.Zero;
+        LowerPromises(LogIndex.Zero);
     }
 
     public bool Matches(LogIndex index, Term term) => TermAt(index) == term;
@@ -161,7 +161,7 @@ internal sealed class LogTail
 #if MUTANTS
         if (Mutants.On(Mutant.LatePersistedCompletionTakenForNew)) return;
 #endif
-        foreach (PersistPromise promise in _persisting) promise.Last = LogIndex.Min(promise.Last, last);
+        LowerPromises(last);
     }
 
     /// <summary>The entries not yet handed out to be persisted. Afterwards Submitted = Last.</summary>
@@ -169,7 +169,7 @@ internal sealed class LogTail
     {
         ReadOnlyMemory<Entry> entries = Cached(Submitted.Next, Last);
         Submitted = Last;
-        _persisting.Enqueue(new PersistPromise(readyNumber) { Last = Last });
+        _persisting.Enqueue(new PersistPromise(readyNumber, Last));
         return entries;
     }
 
@@ -233,6 +233,15 @@ internal sealed class LogTail
         Invariant.Holds(CacheStart.Value + (ulong)_count == Last.Value + 1, $"cache start {CacheStart} count {_count} last {Last}");
     }
 
+    private void LowerPromises(LogIndex last)
+    {
+        for (int left = _persisting.Count; left > 0; left--)
+        {
+            PersistPromise promise = _persisting.Dequeue();
+            _persisting.Enqueue(promise with { Last = LogIndex.Min(promise.Last, last) });
+        }
+    }
+
     private void DropOldestCached()
     {
         _bytesBefore = _bytesThrough[_head];
@@ -240,6 +249,7 @@ internal sealed class LogTail
         _head++;
         _count--;
         CacheStart = CacheStart.Next;
+        if (_count == 0) _head = 0; // The same few slots stay in the processor's cache.
     }
 
     private int RunOf(LogIndex index)
@@ -271,10 +281,5 @@ internal sealed class LogTail
     }
 
     /// <summary>What a Ready will have made durable once it is persisted, unless truncated before.</summary>
-    private sealed class PersistPromise(ulong readyNumber)
-    {
-        public ulong ReadyNumber { get; } = readyNumber;
-
-        public LogIndex Last { get; set; }
-    }
+    private readonly record struct PersistPromise(ulong ReadyNumber, LogIndex Last);
 }

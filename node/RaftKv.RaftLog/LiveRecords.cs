@@ -1,3 +1,4 @@
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
 
@@ -8,12 +9,12 @@ namespace RaftKv.RaftLog;
 /// durable.
 /// </summary>
 /// <remarks>Changed by PERSIST alone, which therefore reads without the lock; APPLY and others read under it. Hot path: no allocation per record.</remarks>
-internal sealed class LiveRecords(SortedDictionary<GroupId, GroupLog> groups, RecordPlace? identity)
+internal sealed class LiveRecords(GroupTable<GroupLog> groups, RecordPlace? identity)
 {
     private readonly Lock _lock = new();
 
     /// <summary>PERSIST only.</summary>
-    public IReadOnlyCollection<GroupLog> Groups => groups.Values;
+    public IEnumerable<GroupLog> Groups => groups.Values;
 
     /// <summary>Where the Initialised record lies. PERSIST only.</summary>
     public RecordPlace? Identity { get; private set; } = identity;

@@ -1,3 +1,4 @@
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
@@ -25,7 +26,7 @@ internal sealed class LogRecovery
     private readonly SortedSet<ulong> _present = [];
     private readonly List<Segment> _segments = [];
     private readonly SortedDictionary<GroupId, GroupReplay> _replays = [];
-    private readonly SortedDictionary<GroupId, GroupLog> _groups = [];
+    private readonly GroupTable<GroupLog> _groups = new();
     private readonly SegmentReader _reader = new();
     private ulong? _first;
     private DiskIdentity? _identity;

@@ -365,6 +365,7 @@ internal sealed partial class SimNode : IPeerLinks
             SnapshotChunkBytes = world.SnapshotChunkBytes,
             SnapshotBytesPerSecond = world.SnapshotBytesPerSecond,
             PacedLag = world.PacedLag,
+            ManyFollowers = world.ManyFollowers,
             HasLeases = world.HasLeases,
             Clock = () => Now,
         };
