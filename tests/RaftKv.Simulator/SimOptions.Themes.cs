@@ -11,6 +11,7 @@ internal sealed partial record SimOptions
         return theme switch
         {
             SimTheme.Figure8 => drawn.LikeFigure8(random),
+            SimTheme.LateSnapshots => drawn.LikeFigure8(random) with { SnapshotEntries = 2, CatchUpEntries = 0, FlushChance = 900_000 },
             SimTheme.StaleLeaders => drawn.WithStaleLeaders(random),
             SimTheme.SlowDisks => drawn.WithSlowDisks(random),
             SimTheme.SlowApply => drawn.WithSlowApply(random),

@@ -201,7 +201,7 @@ internal sealed partial record SimOptions
             VersionCacheBytes = Pick(new SplitMix(seed).Fork(3), 0, 400, 2_000, 1_000_000),
             HeldRowBytes = Pick(new SplitMix(seed).Fork(4), 0, 300, 2_000, 64 * 1024),
             ManyKeysClients = Pick(new SplitMix(seed).Fork(2), 0, 1, 3),
-            ManyFollowers = Pick(new SplitMix(seed).Fork(33_230), 0, 8, 8, 8), // This fork picks none of the noted seeds.
+            ManyFollowers = Pick(new SplitMix(seed).Fork(33_230), 0, 8, 8, 8), // This fork spares the seeds noted for other behaviour.
         };
         if (drawn.MaxPaddingBytes > 10_000) drawn = drawn with { SnapshotChunkBytes = 500_000 };
         int die = (int)random.Below(12);

@@ -30,19 +30,22 @@ internal enum SimTheme
     /// <summary>Only asked for: a world about nothing in particular that is sure to have clients of etcd's API.</summary>
     Etcd = 16,
 
+    /// <summary>As <see cref="Figure8"/>, with short logs: a snapshot may find its entries already there.</summary>
+    LateSnapshots = 17,
+
     /// <summary>A world about anything, with a controller. One seed in three has one, of this theme or of one behind it.</summary>
-    Controller = 17,
-    PlannedChanges = 18,
-    NewDisks = 19,
+    Controller = 18,
+    PlannedChanges = 19,
+    NewDisks = 20,
 
     /// <summary>Only asked for: nothing happens but that nodes are upgraded, not all of which share a group.</summary>
-    Upgrades = 20,
+    Upgrades = 21,
 
     /// <summary>Only asked for: followers need snapshots all the time, and leases keep a split's child from electing for a second.</summary>
-    SlowBirths = 21,
+    SlowBirths = 22,
 
     /// <summary>Only asked for: one shard at first, a controller, and watches, leases and locks. One drawn world in five has those too.</summary>
-    Coordination = 22,
+    Coordination = 23,
 }
 
 /// <summary>What the nemesis does to the world.</summary>

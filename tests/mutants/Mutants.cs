@@ -325,6 +325,9 @@ public enum Mutant
 
     /// <summary>A learner that is far behind gets entries more slowly than clients write them.</summary>
     LearnerPacedBelowWrites,
+
+    /// <summary>A follower that applies in runs waits for a full one, even if no more entries come.</summary>
+    GatheredEntriesWaitForMore,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

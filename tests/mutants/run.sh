@@ -50,9 +50,9 @@ log=$(mktemp)
 found=$(mktemp)
 results=$(mktemp -d)
 trap 'rm -rf "$log" "$found" "$results"' EXIT
-# The usual build runs the analyzers.
+# The usual build runs the analyzers. A compiler server would not have this script's priority.
 if ! DOTNET_TieredPGO=0 dotnet build tests/RaftKv.Simulator --configuration Release --verbosity quiet --property:Mutants=true --property:RestoreLockedMode=true \
-  --property:RunAnalyzers=false --property:GenerateDocumentationFile=false >"$log" 2>&1; then
+  --property:RunAnalyzers=false --property:GenerateDocumentationFile=false --disable-build-servers >"$log" 2>&1; then
   cat "$log"
   echo "0 passed, 1 failed"
   exit 1

@@ -12,7 +12,7 @@ namespace RaftKv.Kv;
 /// </content>
 public sealed partial class KvStateMachine
 {
-    /// <summary>Rows that one Expire entry removes at most, of each kind; what is left comes with the next.</summary>
+    /// <summary>One Expire entry stops after so many rows of each kind; what is left comes with the next.</summary>
     private const int MaxExpiredPerEntry = 1_000;
 
     private readonly DeadlineRows _ttlDeadlines = new(RowLayout.TtlDeadlineTag);

@@ -109,7 +109,7 @@ public sealed class EqualAnswersTests(EqualAnswersTests.Twins twins) : IClassFix
         IMessage message = parser.ParseFrom(answer.Body[5..]);
         Assert.Equal(Framed(message)[..5], answer.Body[..5]);
         ResponseHeader header = (ResponseHeader)message.Descriptor.Fields["header"].Accessor.GetValue(message);
-        (header.ClusterId, header.MemberId) = (0, 0);
+        (header.ClusterId, header.MemberId, header.RaftTerm) = (0, 0, 0);
         return message;
     }
 
