@@ -328,6 +328,9 @@ public enum Mutant
 
     /// <summary>A follower that applies in runs waits for a full one, even if no more entries come.</summary>
     GatheredEntriesWaitForMore,
+
+    /// <summary>A follower commits its entry at a read index, whichever leader has written that entry.</summary>
+    ReadIndexCommitsAnyEntry,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

@@ -135,6 +135,33 @@ public sealed class FollowerReadTests
         Assert.Equal(3UL, Assert.Single(leader.TakeSent(), IsAnswer).Index.Value);
     }
 
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_read_index_commits_its_entry_whichever_of_the_two_comes_first(bool isEntryFirst)
+    {
+        Replica follower = Following();
+        LogIndex last = follower.Group.LastIndex;
+        follower.Read(1);
+        Message answer = Say(Question(follower), last.Next.Value);
+        Message append = Some.Append(1, 2, 6, last.Value, follower.Group.TermAt(last)!.Value.Value, commit: last.Value, 6);
+        follower.Receive(isEntryFirst ? append : answer);
+        Assert.Equal(last, follower.Group.Commit);
+        follower.Receive(isEntryFirst ? answer : append);
+        Assert.Equal(last.Next, follower.Group.Commit);
+    }
+
+    [Fact]
+    public void A_read_index_commits_no_entry_of_an_earlier_leader_that_stands_in_its_place()
+    {
+        Replica follower = Following();
+        LogIndex last = follower.Group.LastIndex;
+        follower.Receive(Some.Append(1, 2, 6, last.Value, follower.Group.TermAt(last)!.Value.Value, commit: last.Value, 6));
+        follower.Receive(Some.Heartbeat(3, 2, 7));
+        follower.Receive(Some.Message(MessageKind.ReadIndexResponse, 3, 2, 7) with { Index = last.Next });
+        Assert.Equal(last, follower.Group.Commit);
+    }
+
     private static Replica Following()
     {
         Replica follower = Replica.Of(Some.Voters(3), 2);
