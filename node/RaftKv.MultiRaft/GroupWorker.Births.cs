@@ -26,6 +26,9 @@ public sealed partial class GroupWorker
     {
         if (parent.IsRemoved) return;
 
+        // The child cannot elect a leader before the other nodes have reached the split too.
+        TellCommit(now, parent);
+
         // A replica that was added later may replay the split, and is no member of the child.
         ReplicaId own = parent.Group.Replica;
         IStateMachine machine = parent.Machine;
@@ -75,17 +78,32 @@ public sealed partial class GroupWorker
         return Campaign(now, birth);
     }
 
-    /// <summary>The node that leads the parent campaigns at once, and at each tick while the others still make their children.</summary>
+    /// <summary>
+    /// The node that leads the parent campaigns at once. Nodes that have not made their child yet miss what it sends. So it repeats itself
+    /// until all of them follow, soon at first: the child's requests wait meanwhile.
+    /// </summary>
     private bool Campaign(long now, Birth birth)
     {
         RaftGroup child = birth.Child.Group;
-        bool isOver = !child.Leader.IsNone || now - birth.BornAtMicros >= _options.ElectionTimeoutMicros;
-        if (isOver || birth.Parent?.Group.Role != Role.Leader) return true;
-        if (now < birth.DueAtMicros) return false;
-        birth.DueAtMicros = now + (_options.TickMicros / 2);
-        child.CampaignAtBirth(now);
-        Touch(birth.Child);
+        long age = now - birth.BornAtMicros!.Value;
+        bool isLed = child.Role == Role.Leader ? child.Followers.All(follower => follower.Match > LogIndex.Zero) : !child.Leader.IsNone;
+        if (isLed || age >= _options.ElectionTimeoutMicros || birth.Parent is not { Group.Role: Role.Leader } parent) return true;
+        if (now >= birth.DueAtMicros)
+        {
+            birth.DueAtMicros = now + Math.Clamp(age / 2, _options.TickMicros / 10, _options.TickMicros / 2);
+            child.CampaignAtBirth(now);
+            TellCommit(now, birth.Child);
+            TellCommit(now, parent);
+        }
+
+        WakeAt(birth.DueAtMicros);
         return false;
+    }
+
+    private void TellCommit(long now, HostedReplica replica)
+    {
+        replica.Group.TellCommit(now);
+        Touch(replica);
     }
 
     /// <summary>A replica whose store is being made does not answer: its leader would send it the whole shard.</summary>

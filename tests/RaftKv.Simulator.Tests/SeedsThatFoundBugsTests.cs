@@ -17,6 +17,7 @@ public sealed class SeedsThatFoundBugsTests
     [InlineData(178, null, "a node of the first release forwarded a repetition without its short window, and it was applied again")]
     [InlineData(3293, null, "after a move, a node without a replica waited a tick at each step of its search for the leader")]
     [InlineData(6595, null, "after a split, a call that had waited for a leader waited another tick before it followed a hint")]
+    [InlineData(167, "PlannedChanges", "a node without a replica still took a removed node for the leader")]
     [InlineData(1695, null, "a node of the first release that was being removed got entries of newer rules before its removal was applied")]
     public void Stays_fixed(ulong seed, string? theme, string bug)
     {

@@ -70,6 +70,8 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
 
     public void OnLeaderKnown(long now, GroupId group) => _front.OnLeaderKnown(now, group);
 
+    public void OnWoken(long now) => _front.OnWoken(now);
+
     public void OnTick(long now)
     {
         _peers.OnTick(now);
@@ -151,8 +153,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         foreach (NodeRecord node in state.Members.Where(node => node.Id != _options.Own.Id)) _worker.Watch(node.Id);
         bool isLeaving = state.Nodes.GetValueOrDefault(_options.Own.Id) is { State: NodeState.Removing or NodeState.Removed };
         _front.IsClosed = isLeaving && !state.Shards.Values.Any(shard => shard.IsOn(_options.Own.Id));
-        _front.Leaving = [.. state.Open.Where(open => open.IsOnShard && open.From == _options.Own.Id).Select(move => move.Shard)];
-        _front.Map.Update(
+        _front.UpdateMap(
             state.Descriptions(),
             state.Open.Where(open => open.Kind == OperationKind.Split).ToDictionary(split => split.Shard, OperationDriver.EntryOf));
     }

@@ -49,7 +49,7 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
         if (run.Flushes < (tenths < 8 ? 1 : 2))
         {
             run.Flushes++;
-            worker.BeginFlush(split.Shard);
+            worker.PrepareSplit(now, split.Shard);
         }
 
         if (tenths < 10) return "its stores to be flushed";

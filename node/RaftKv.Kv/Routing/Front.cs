@@ -50,9 +50,16 @@ public sealed class Front : IFront
 {
     /// <summary>
     /// After a move or a split, a node without a replica asks the old leader, then any member, then the leader that this names. So a call
-    /// may go on to another node this often between two ticks: a pause at each step would use up a short deadline.
+    /// may go on to another node this often between two pauses: a pause at each step would use up a short deadline.
     /// </summary>
-    private const int RedirectsPerTick = 2;
+    private const int PromptRedirects = 2;
+
+    /// <summary>
+    /// A planned change leaves a shard without a leader for a few round trips, and nobody tells a node without a replica when that is over.
+    /// So a call pauses this briefly while it is younger than <see cref="YoungCallMicros"/>, and afterwards until the next tick.
+    /// </summary>
+    private const long ShortPauseMicros = 10_000;
+    private const long YoungCallMicros = 100_000;
     private const int FewCalls = 128;
 
     private readonly FrontOptions _options;
@@ -63,6 +70,7 @@ public sealed class Front : IFront
     private readonly ForwardedRequests _forwardedHere;
     private readonly LeaderSearch _leaders;
     private readonly List<KvCall> _active = [];
+    private readonly List<KvCall> _pausedBriefly = [];
 
     /// <summary>Calls whose last attempt was forwarded, by the number of that attempt.</summary>
     private readonly Dictionary<ulong, KvCall> _forwarded = [];
@@ -93,9 +101,6 @@ public sealed class Front : IFront
 
     /// <summary>New calls are refused: the peers will soon refuse this node, and the outcome of a call under way would be unknown.</summary>
     public bool IsClosed { get; set; }
-
-    /// <summary>Groups whose replica here is about to be removed. Its leader will stop answering it, so it serves no reads.</summary>
-    public HashSet<GroupId> Leaving { get; set; } = [];
 
     internal KeyClock KeyClock { get; }
 
@@ -176,6 +181,25 @@ public sealed class Front : IFront
         }
 
         ForgetCompleted();
+    }
+
+    /// <inheritdoc/>
+    public void OnWoken(long now)
+    {
+        foreach (KvCall call in _pausedBriefly)
+        {
+            call.Redirects = 0;
+            if (call.IsParked) Route(now, call);
+        }
+
+        _pausedBriefly.Clear();
+    }
+
+    /// <summary>Routes by the controller's map from now on: see <see cref="LiveMap.Update"/>. On the STEP thread only.</summary>
+    public void UpdateMap(IEnumerable<ShardDescription> shards, IReadOnlyDictionary<GroupId, ShardSplit> planned)
+    {
+        _map.Update(shards, planned);
+        _leaders.ForgetFormerMembers();
     }
 
     /// <summary>
@@ -270,6 +294,8 @@ public sealed class Front : IFront
         if (MayFollowerRead(now, call) && _worker.TryRead(now, call.Group, attempt))
         {
             call.WasReadHere = true;
+            // This follower may have fallen behind, or be removed without knowing it. The leader must have time left to answer then.
+            call.RetryAfterMicros = Math.Min(call.RetryAfterMicros, (call.DeadlineMicros - now) / 4);
             Load.Count(call.Group, call.Operation, call.Request);
             return;
         }
@@ -283,7 +309,7 @@ public sealed class Front : IFront
     /// for long. Leases are the leader's.
     /// </summary>
     private bool MayFollowerRead(long now, KvCall call) =>
-        !call.HasEffects && call.Consistency == KvConsistency.Linearizable && !call.WasReadHere && !Leaving.Contains(call.Group)
+        !call.HasEffects && call.Consistency == KvConsistency.Linearizable && !call.WasReadHere && _leaders.HasReplica(call.Group)
         && call.Operation is not (KvOperation.ReadLease or KvOperation.ListLeases)
         && RequestRunner.HasState(_worker.Find(call.Group)) && _worker.AgeMicros(now, call.Group) < _options.RetryMicros;
 
@@ -384,21 +410,34 @@ public sealed class Front : IFront
         call.ForwardNumber = 0;
         if (response.Error == ErrorCode.NoLeader)
         {
-            // Definitely not appended there. Another node is asked at the next tick: without that pause, two nodes that name each other
-            // would be asked in a tight loop. The two cases below cannot loop, and ask at once.
+            // Definitely not appended there. Another node is asked at the next tick: without a pause, two nodes that name each other
+            // would be asked in a tight loop. The two cases below cannot loop, and ask sooner.
             call.MayBeAppended = false;
             Park(call);
             if (call.IsStaleRead) return;
             _leaders.OnHint(call.Group, response.LeaderHint);
             // The replica here has heard of another leader while the call was on its way.
-            if (_worker.LeaderNodeOf(call.Group) is { } leader && leader != from) Route(now, call);
-            else if (_map.IsKeptUp && _worker.Find(call.Group) is null && call.Redirects++ < RedirectsPerTick) Route(now, call);
+            if (_leaders.KnownLeaderOf(call.Group) is { } leader && leader != from) Route(now, call);
+            else if (_map.IsKeptUp && !_leaders.HasReplica(call.Group)) SearchOn(now, call);
             return;
         }
 
         if (call.IsTransfer) _leaders.OnHint(call.Group, default); // Whoever led has just given that up.
         else if (!call.IsStaleRead && response.Error != ErrorCode.Overloaded) _leaders.OnHint(call.Group, from); // It leads, or it would have refused.
         Complete(now, call, response);
+    }
+
+    private void SearchOn(long now, KvCall call)
+    {
+        if (call.Redirects++ < PromptRedirects)
+        {
+            Route(now, call);
+        }
+        else if (now - call.PostedAt < YoungCallMicros)
+        {
+            _pausedBriefly.Add(call);
+            _worker.WakeAt(now + ShortPauseMicros);
+        }
     }
 
     /// <summary>
@@ -418,7 +457,7 @@ public sealed class Front : IFront
     }
 
     /// <summary>Whether the shard has a leader, as far as is known here, and it is not where the call was forwarded to.</summary>
-    private bool IsLedElsewhere(KvCall call) => _worker.LeaderNodeOf(call.Group) is { } leader && leader != call.ForwardedTo;
+    private bool IsLedElsewhere(KvCall call) => _leaders.KnownLeaderOf(call.Group) is { } leader && leader != call.ForwardedTo;
 
     private void GiveUp(KvCall call) => call.TryComplete(call.IsTransfer
         ? Fail(ErrorCode.TransferUnknown, "the node that led the shard leads it no more and has not answered", call.Group)

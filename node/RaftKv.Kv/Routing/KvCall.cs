@@ -96,7 +96,7 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>Waiting for a leader to be known.</summary>
     internal bool IsParked { get; set; }
 
-    /// <summary>How often a node that does not lead has sent the call elsewhere since the last tick.</summary>
+    /// <summary>How often a node that does not lead has sent the call elsewhere since its last pause.</summary>
     internal int Redirects { get; set; }
 
     /// <summary>

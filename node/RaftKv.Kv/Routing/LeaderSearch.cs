@@ -21,6 +21,12 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
     /// <summary>Who leads a group, as far as answers have shown.</summary>
     public NodeId? HintOf(GroupId group) => _hints.TryGetValue(group, out NodeId hint) ? hint : null;
 
+    /// <summary>Whether a replica here will go on hearing from the group's leader. One that is leaving counts as none.</summary>
+    public bool HasReplica(GroupId group) => worker.Find(group) is { IsLeaving: false };
+
+    /// <summary>Who leads a group, as far as the replica here knows.</summary>
+    public NodeId? KnownLeaderOf(GroupId group) => HasReplica(group) ? worker.LeaderNodeOf(group) : null;
+
     /// <summary>The node to forward a call to, and its boot id; null: none can be reached now.</summary>
     /// <param name="isLong">The call has waited for long: a replica here that still knows no leader may have been removed and not heard of
     /// it.</param>
@@ -52,6 +58,13 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
         if (HintOf(group) == node) _hints.Remove(group);
     }
 
+    /// <summary>A node that has given up its replicas may be removed next. A write that it is sent then would end unknown.</summary>
+    public void ForgetFormerMembers()
+    {
+        foreach ((GroupId group, NodeId hint) in _hints)
+            if (map.Current.ById(group.Value)?.ReplicaOn(hint.Value) is null) _hints.Remove(group);
+    }
+
     /// <summary>Another node has said who leads the group; default: it does not know.</summary>
     public void OnHint(GroupId group, NodeId leader)
     {
@@ -61,16 +74,18 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
 
     private NodeId? LeaderNodeOf(GroupId group, bool isLong)
     {
-        if (worker.LeaderNodeOf(group) is { } known) return known;
-        if (worker.Find(group) is { Configuration.Members.IsEmpty: false } && !isLong) return null;
-        return HintOf(group) is { } hint && links.BootIdOf(hint) != 0 ? hint : AnyOtherNode(group, isLong);
+        if (KnownLeaderOf(group) is { } known) return known;
+        if (worker.Find(group) is { IsLeaving: false, Configuration.Members.IsEmpty: false } && !isLong) return null;
+        NodeId? hint = HintOf(group) ?? worker.LeaderNodeOf(group);
+        return hint is { } likely && links.BootIdOf(likely) != 0 ? likely : AnyOtherNode(group, isLong);
     }
 
     /// <summary>At first one of the members that the map names. Later any node: the map may be old, and they may all have moved.</summary>
     private NodeId? AnyOtherNode(GroupId group, bool isLong)
     {
         ShardDescription? shard = isLong || !map.IsKeptUp ? null : map.Current.ById(group.Value);
-        NodeId[] others = [.. links.Nodes.Where(node => shard is null || shard.ReplicaOn(node.Value) is not null).Order()];
+        NodeId[] members = [.. links.Nodes.Where(node => shard?.ReplicaOn(node.Value) is not null).Order()];
+        NodeId[] others = members.Length > 0 ? members : [.. links.Nodes.Order()]; // A shard's only replica may just have left this node.
         for (int i = 0; i < others.Length; i++)
         {
             NodeId node = others[(int)(_nextProbe++ % (uint)others.Length)];

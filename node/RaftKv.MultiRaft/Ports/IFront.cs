@@ -26,4 +26,7 @@ public interface IFront
 
     /// <summary>Once a tick: deadlines and retries.</summary>
     void OnTick(long now);
+
+    /// <summary>The time has come that was given to <see cref="GroupWorker.WakeAt"/>.</summary>
+    void OnWoken(long now);
 }

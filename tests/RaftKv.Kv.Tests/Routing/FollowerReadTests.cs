@@ -44,6 +44,29 @@ public sealed class FollowerReadTests
     }
 
     [Fact]
+    public void A_read_with_a_short_deadline_goes_to_the_leader_before_it_has_passed()
+    {
+        FrontNode node = FrontNode.FollowerOfN2();
+        TestCall get = node.Get(deadlineMicros: 80_000);
+        Assert.Empty(node.TakeForwards());
+        node.Tick();
+        node.Answered(FrontNode.N2, Assert.Single(node.TakeForwards()).Number, new KvResponse { Node = "n2", Index = new LogIndex(11) });
+        Assert.Equal((null, "n2"), (get.Ended.Error, get.Ended.Node));
+    }
+
+    [Fact]
+    public void A_follower_whose_log_says_that_it_is_leaving_serves_no_reads()
+    {
+        FrontNode node = FrontNode.FollowerOfN2();
+        Configuration now = node.Group.Configuration;
+        Configuration joint = new(now.Incoming with { Voters = now.Incoming.Voters.RemoveAt(0) }, now.Incoming);
+        Entry[] entries = [new(new LogIndex(11), new Term(6), EntryKind.Configuration, 0, 0, 0, joint.ToBytes())];
+        node.Receive(node.From(2, MessageKind.Append, 6) with { Index = new LogIndex(10), LogTerm = new Term(5), Entries = entries });
+        node.Get();
+        Assert.Equal(FrontNode.N2, Assert.Single(node.TakeForwards()).To);
+    }
+
+    [Fact]
     public void A_read_on_its_way_to_a_leader_that_is_deposed_goes_to_the_next_one()
     {
         FrontNode node = FrontNode.FollowerOfN2();

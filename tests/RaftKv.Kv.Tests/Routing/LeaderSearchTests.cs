@@ -1,0 +1,54 @@
+using RaftKv.Contracts;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv.Tests.Routing;
+
+/// <summary>A node without a replica finds the leader of a shard that the controller has moved or split.</summary>
+public sealed class LeaderSearchTests
+{
+    private static readonly KvResponse NotLeader = KvResponse.Fail(ErrorCode.NoLeader, "not here", "n2");
+    private readonly FrontNode _node = FrontNode.WithoutShard2(FrontNode.N2, FrontNode.N3);
+
+    [Fact]
+    public void A_young_call_asks_three_nodes_every_10_ms_and_an_older_one_at_each_tick()
+    {
+        MoveShard2To("n2", "n3");
+        _node.Put(shard: 2);
+        int[] asked = new int[16];
+        for (int pause = 0; pause < asked.Length; pause++)
+        {
+            for (; _node.TakeForwards() is [var forward]; asked[pause]++) _node.Answered(forward.To, forward.Number, NotLeader);
+            _node.After(10_000);
+        }
+
+        Assert.Equal([3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 3, 0, 0, 0, 0, 3], asked);
+    }
+
+    [Fact]
+    public void A_leader_is_forgotten_when_the_map_names_its_node_no_more()
+    {
+        MoveShard2To("n2");
+        _node.Put(shard: 2);
+        _node.Answered(FrontNode.N2, Assert.Single(_node.TakeForwards()).Number, new KvResponse { Node = "n2" });
+        MoveShard2To("n2", "n3");
+        Assert.Equal(FrontNode.N2, _node.Front.LeaderHintOf(new GroupId(2)));
+        MoveShard2To("n3");
+        _node.Put(shard: 2);
+        Assert.Equal(FrontNode.N3, Assert.Single(_node.TakeForwards()).To);
+    }
+
+    [Fact]
+    public void Any_node_is_asked_while_the_map_names_only_this_one()
+    {
+        MoveShard2To("n1");
+        _node.Put(shard: 2);
+        Assert.Single(_node.TakeForwards());
+    }
+
+    private void MoveShard2To(params string[] names)
+    {
+        ShardDescription old = _node.Map.ById(2)!;
+        ShardDescription moved = new(2, old.Range, old.Epoch, ShardMap.Initial(names, 1, names.Length).Shards[0].Replicas);
+        _node.Front.UpdateMap(_node.Map.Shards.Select(shard => shard.Id == 2 ? moved : shard), new Dictionary<GroupId, ShardSplit>());
+    }
+}
