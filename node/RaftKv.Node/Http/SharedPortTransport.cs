@@ -71,7 +71,11 @@ internal sealed class SharedPortTransport(Func<EndPoint, IConnectionListener> bi
             Exception? failure = null;
             try
             {
-                while (await _listener.AcceptAsync() is { } connection) _ = _gate.TryEnter() ? DecideAsync(connection) : CloseAsync(connection);
+                while (await _listener.AcceptAsync() is { } connection)
+                {
+                    if (_gate.TryEnter()) _ = DecideAsync(connection);
+                    else await CloseAsync(connection); // Its loop may be busy, and no bound counts this socket meanwhile.
+                }
             }
             catch (Exception exception)
             {
