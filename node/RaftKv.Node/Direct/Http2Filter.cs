@@ -20,6 +20,7 @@ internal sealed class Http2Filter(IFilteredConnection connection, DirectApi api)
     private const int MaxHeld = 256;
     private const int RefillBytes = 32 * 1024;
     private const int ProtocolError = 1;
+    private const int FlowControlError = 3;
     private const int FrameSizeError = 6;
     private const int CompressionError = 9;
 
@@ -68,8 +69,7 @@ internal sealed class Http2Filter(IFilteredConnection connection, DirectApi api)
         }
         catch (WireException fault)
         {
-            int error = fault.Message switch { "bad-http2" => ProtocolError, "frame-size" => FrameSizeError, _ => CompressionError };
-            _output.Fail(_lastStream, error);
+            _output.Fail(_lastStream, ErrorOf(fault));
             return bytes.Length;
         }
 
@@ -94,6 +94,14 @@ internal sealed class Http2Filter(IFilteredConnection connection, DirectApi api)
         HeaderWriter.AddOnce(_blocks, name, value);
         Require(_blocks.Length - _blockStart <= MaxBlockBytes);
     }
+
+    private static int ErrorOf(WireException fault) => fault.Message switch
+    {
+        "bad-http2" => ProtocolError,
+        "flow-control" => FlowControlError,
+        "frame-size" => FrameSizeError,
+        _ => CompressionError,
+    };
 
     private static void Require(bool isAllowed)
     {
@@ -125,7 +133,7 @@ internal sealed class Http2Filter(IFilteredConnection connection, DirectApi api)
                 return TryTakeData(frame, bytes, payloadAt);
             case FrameType.WindowUpdate when frame is { Stream: 0, Length: 4 }:
                 int more = Http2Frame.NumberIn(payload, 4);
-                if (_output.Widen(more) is > 0 and var forServer) Http2Frame.AddWindowUpdate(_forServer, forServer);
+                _output.Widen(more);
                 return more > 0;
             case FrameType.WindowUpdate or FrameType.ResetStream when frame is { Stream: > 0, Length: 4 }:
                 return TryTakeOfStream(frame, Http2Frame.NumberIn(payload, 4), bytes);

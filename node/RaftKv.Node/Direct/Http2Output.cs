@@ -9,8 +9,8 @@ namespace RaftKv.Node.Direct;
 
 /// <summary>Merges Kestrel's frames and the direct answers of one HTTP/2 connection, within the client's windows (RFC 9113 §5.2).</summary>
 /// <remarks>
-/// Kestrel does not know what direct answers take of the connection's window. That debt is paid from the client's next updates before
-/// Kestrel hears of them. Meanwhile Kestrel may send more than the client allows, and its frames are held here.
+/// The client's updates of the connection's window end here, and Kestrel is lent a part of that window. Direct answers may use that part
+/// too. Then Kestrel sends more than the client allows, and its frames are held here.
 /// </remarks>
 internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
 {
@@ -22,10 +22,14 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
     /// <summary>Beyond this, bodies stay with their calls, whose values count in the node's bound.</summary>
     private const int MaxOutputBytes = 256 * 1024;
 
+    /// <summary>All that Kestrel may send in this window can be held. So no head of a later answer is stuck in its pipe.</summary>
+    private const int MaxLentBytes = 512 * 1024;
+
     private readonly ByteQueue _fromServer = new();
 
     /// <summary>Whole frames of Kestrel's. The first is DATA, and waits for the connection's window.</summary>
     private readonly ByteQueue _held = new();
+    private readonly HashSet<int> _heldStreams = [];
     private readonly ByteQueue _message = new();
     private readonly Dictionary<int, DirectCall> _calls = [];
     private readonly List<Unsent> _unsent = [];
@@ -37,7 +41,12 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
     private int _untoldTableBytes = HeaderTable.DefaultBytes;
     private long _window = FirstWindow;
     private long _initialWindow = FirstWindow;
-    private long _debt;
+
+    /// <summary>The window that Kestrel was given, less its DATA that has gone on to the client.</summary>
+    private long _lent = FirstWindow;
+
+    /// <summary>No header block may overtake what is held: another block, which may change the table, or a frame of stream 0.</summary>
+    private bool _holdsHeaders;
     private int _lastStream;
 
     /// <summary>Calls that are not completed, cancelled ones included.</summary>
@@ -52,7 +61,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
 
     public bool IsBusy => _calls.Count > 0 || _held.Length > 0;
 
-    public bool IsBlocked => _held.Length >= MaxOutputBytes;
+    public bool IsBlocked => _held.Length >= 2 * MaxLentBytes;
 
     /// <summary>Kestrel's last GOAWAY names no error.</summary>
     public bool EndsGracefully { get; private set; }
@@ -70,12 +79,11 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         _running++;
     }
 
-    /// <summary>The client widens the connection's window. Returns how much of that Kestrel is told.</summary>
-    public int Widen(int more)
+    /// <summary>The client widens the connection's window. Throws <see cref="WireException"/> if that gets too wide.</summary>
+    public void Widen(int more)
     {
-        int paid = (int)Math.Min(_debt, more);
-        (_window, _debt) = (_window + more, _debt - paid);
-        return more - paid;
+        if (_window + more > int.MaxValue) throw new WireException("flow-control");
+        _window += more;
     }
 
     public bool TryWiden(int stream, int more)
@@ -149,10 +157,8 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         _fromServer.Add(bytes);
         while (LengthOfFirst(_fromServer.Waiting) is > 0 and var length)
         {
-            // Flow control must not hold back a ping or a window: the client may wait for either before it reads on.
             Http2Frame frame = Http2Frame.Read(_fromServer.Waiting);
-            bool mustWait = _held.Length > 0 ? frame.Type is not (FrameType.Ping or FrameType.WindowUpdate) : !Fits(frame);
-            if (mustWait) _held.Add(_fromServer.Waiting[..length]);
+            if (_held.Length > 0 ? !MayOvertake(frame) : !Fits(frame)) Hold(frame, _fromServer.Waiting[..length]);
             else Pass(frame, _fromServer.Waiting[..length]);
             _fromServer.Take(length);
         }
@@ -165,6 +171,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
     {
         if (_unsent.Count > 0) _unsent.RemoveAll(TrySendRest);
         if (_held.Length > 0) PassHeld();
+        if (_lent <= MaxLentBytes / 2 && _lent < _window) Lend();
     }
 
     /// <summary>The length of the first frame, or of all frames of a header block, which nothing may part. 0 if not complete.</summary>
@@ -221,7 +228,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
     private int SendBody(DirectCall call, ReadOnlySpan<byte> body)
     {
         int room = (int)Math.Clamp(Math.Min(Math.Min(_window, _initialWindow + call.Credit), OutputRoom), 0, body.Length);
-        (_window, _debt, call.Credit) = (_window - room, _debt + room, call.Credit - room);
+        (_window, call.Credit) = (_window - room, call.Credit - room);
         for (int at = 0; at < room; at += Http2Frame.MaxLength)
         {
             int end = Math.Min(room, at + Http2Frame.MaxLength);
@@ -251,6 +258,27 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
 
     private bool Fits(in Http2Frame frame) => frame.Type != FrameType.Data || frame.Length <= _window;
 
+    /// <summary>Flow control must hold back only DATA: the client may wait for a ping, a window or a head before it reads on.</summary>
+    private bool MayOvertake(in Http2Frame frame) => frame.Type is FrameType.Ping or FrameType.WindowUpdate
+        || (frame.Type == FrameType.Headers && !_holdsHeaders && !_heldStreams.Contains(frame.Stream));
+
+    private void Hold(in Http2Frame first, ReadOnlySpan<byte> frames)
+    {
+        _held.Add(frames);
+        _heldStreams.Add(first.Stream);
+        _holdsHeaders |= first.Type == FrameType.Headers || first.Stream == 0;
+    }
+
+    private void Lend()
+    {
+        int more = (int)(Math.Min(_window, MaxLentBytes) - _lent);
+        _lent += more;
+        Span<byte> update = stackalloc byte[Http2Frame.HeadBytes + 4];
+        new Http2Frame(4, FrameType.WindowUpdate, 0, 0).Write(update);
+        BinaryPrimitives.WriteInt32BigEndian(update[Http2Frame.HeadBytes..], more);
+        connection.ToServer(update);
+    }
+
     private void PassHeld()
     {
         while (LengthOfFirst(_held.Waiting) is > 0 and var length)
@@ -267,6 +295,8 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         }
 
         _held.ReleaseIfEmpty();
+        _heldStreams.Clear();
+        _holdsHeaders = false;
     }
 
     private void Pass(in Http2Frame first, Span<byte> frames)
@@ -280,7 +310,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
     {
         if (part.IsEmpty) return;
         Http2Frame.Add(connection.Output, FrameType.Data, 0, data.Stream, part);
-        _window -= part.Length;
+        (_window, _lent) = (_window - part.Length, _lent - part.Length);
         _held.Take(part.Length);
         (data with { Length = data.Length - part.Length }).Write(_held.Waiting);
     }
@@ -290,7 +320,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         switch (frame.Type)
         {
             case FrameType.Data:
-                _window -= frame.Length;
+                (_window, _lent) = (_window - frame.Length, _lent - frame.Length);
                 break;
             case FrameType.Headers:
                 (_isSettled, _untoldTableBytes) = (_settings.Count == 0, HeaderTable.DefaultBytes);

@@ -48,7 +48,7 @@ internal class ConnectionFilter(IFilteredConnection connection)
 
     public virtual void OnServerOutput(ReadOnlySpan<byte> bytes) => connection.Output.Add(bytes);
 
-    /// <summary>The socket has taken as much of the output as it could. The filter may add more.</summary>
+    /// <summary>The socket has taken as much of the output as it could. The filter may add more, and may write to the server.</summary>
     public virtual void OnSent()
     {
     }

@@ -142,6 +142,7 @@ internal sealed class LoopConnection
         if (_isReading && _read.IsCompleted) EndRead();
         CloseUnlessWouldBlock(Send());
         if (!_isClosed) Filter.OnSent();
+        if (_hasUnflushed && !_isFlushing && !_isServerDeaf) BeginFlush();
         if (_unfiltered.Length > 0) OnReceived([]);
         _handedBytes = 0;
         if (Output.Length == 0 && IsOver) CloseOrLinger();

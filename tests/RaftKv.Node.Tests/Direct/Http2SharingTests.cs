@@ -82,6 +82,27 @@ public sealed class Http2SharingTests(DirectNode node)
         Assert.Equal("ok\n", client.Await(held).Text);
     }
 
+    /// <summary>Some clients widen the connection's window only when their caller reads a body, and it may await all heads first.</summary>
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Heads_of_answers_come_while_the_window_is_used_up(bool isDirect)
+    {
+        using RawHttp2 client = new(node.Port, streamWindow: 4 * Limits.Mebi) { Widens = false };
+        client.Widen(4 * Limits.Mebi);
+        List<Exchange> gets = [.. Enumerable.Range(0, 5).Select(_ => client.Ask(GetLarge, null, isDirect ? [] : [ByKestrel]))];
+        client.ReadUntil(() => client.Window == 0);
+        for (int i = 0; i < 4; i++)
+        {
+            gets.Add(client.Ask(GetLarge));
+            client.ReadUntil(() => gets[^1].Status == 200);
+        }
+
+        client.Widens = true;
+        client.Widen(RawHttp2.FirstWindow);
+        Assert.All(gets, get => Assert.True(client.Await(get).Body.SequenceEqual(Large)));
+    }
+
     [Fact]
     public void The_client_gets_its_window_back_for_direct_bodies()
     {
