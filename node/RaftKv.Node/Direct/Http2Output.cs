@@ -57,7 +57,8 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
     private bool _isGoingAway;
 
     /// <summary>Whether another direct call may begin.</summary>
-    public bool HasRoom => _isSettled && !_isGoingAway && _held.Length == 0 && _running < MaxCalls && _unsent.Count == 0 && OutputRoom > 0;
+    public bool HasRoom =>
+        _isSettled && !_isGoingAway && _held.Length == 0 && _running < MaxCalls && _unsent.Count == 0 && connection.IsOutputLow;
 
     public bool IsBusy => _calls.Count > 0 || _held.Length > 0;
 
@@ -167,11 +168,13 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
     }
 
     /// <summary>Sends what windows or the socket have room for by now.</summary>
+    /// <remarks>Direct bodies come last, and only when Kestrel's output is taken too. Else Kestrel waits for all of them.</remarks>
     public void Resume()
     {
-        if (_unsent.Count > 0) _unsent.RemoveAll(TrySendRest);
+        bool isLow = connection.IsOutputLow;
         if (_held.Length > 0) PassHeld();
         if (_lent <= MaxLentBytes / 2 && _lent < _window) Lend();
+        if (_unsent.Count > 0 && isLow) _unsent.RemoveAll(TrySendRest);
     }
 
     /// <summary>The length of the first frame, or of all frames of a header block, which nothing may part. 0 if not complete.</summary>

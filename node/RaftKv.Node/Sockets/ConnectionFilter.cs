@@ -11,6 +11,9 @@ internal interface IFilteredConnection
     /// <summary>All that the server has written is sent, and the server goes on.</summary>
     bool IsOutputIdle { get; }
 
+    /// <summary>Little waits for the socket. Only then is more of the server's output taken.</summary>
+    bool IsOutputLow { get; }
+
     /// <summary>Another filter takes over with the next bytes.</summary>
     ConnectionFilter Filter { set; }
 

@@ -82,6 +82,8 @@ internal sealed class LoopConnection
 
     public bool IsOutputIdle => Output.Length == 0 && _isReading && !_read.IsCompleted;
 
+    public bool IsOutputLow => Output.Length < MaxOutputBytes;
+
     PipeReader IDuplexPipe.Input => _toServer.Reader;
 
     PipeWriter IDuplexPipe.Output => _fromServer.Writer;
@@ -141,13 +143,14 @@ internal sealed class LoopConnection
         if (_isFlushing && _flush.IsCompleted) EndFlush();
         if (_isReading && _read.IsCompleted) EndRead();
         CloseUnlessWouldBlock(Send());
+        bool isOutputLow = IsOutputLow; // Before the filter adds more, or the server would wait until the filter has nothing left.
         if (!_isClosed) Filter.OnSent();
         if (_hasUnflushed && !_isFlushing && !_isServerDeaf) BeginFlush();
         if (_unfiltered.Length > 0) OnReceived([]);
         _handedBytes = 0;
         if (Output.Length == 0 && IsOver) CloseOrLinger();
         if (_isClosed) return;
-        if (!_hasServerEnded && !_isReading && Output.Length < MaxOutputBytes && !Filter.IsBlocked) BeginRead();
+        if (!_hasServerEnded && !_isReading && isOutputLow && !Filter.IsBlocked) BeginRead();
 
         bool hasRoom = !_hasClientEnded && !_isFlushing && _unfiltered.Length < SocketLoop.ReceiveBytes;
         PollEvents wanted = (hasRoom ? PollEvents.Readable : 0) | (Output.Length > 0 ? PollEvents.Writable : 0);

@@ -103,6 +103,20 @@ public sealed class Http2SharingTests(DirectNode node)
         Assert.All(gets, get => Assert.True(client.Await(get).Body.SequenceEqual(Large)));
     }
 
+    /// <summary>The renewals of a lease may share their connection with large reads.</summary>
+    [Theory]
+    [InlineData(1)]
+    [InlineData(1024 * Limits.Mebi)]
+    public void Answers_of_Kestrel_do_not_wait_for_all_direct_ones(int moreWindow)
+    {
+        using RawHttp2 client = new(node.Port, streamWindow: 4 * Limits.Mebi);
+        client.Widen(moreWindow);
+        Exchange[] gets = [.. Enumerable.Range(0, 128).Select(_ => client.Ask(GetLarge))];
+        client.ReadUntil(() => gets.All(get => get.Status == 200));
+        for (int i = 0; i < 2; i++) Assert.Equal(200, client.Await(client.Ask("GET /livez")).Status);
+        Assert.InRange(gets.Count(get => get.HasEnded), 0, gets.Length - 8);
+    }
+
     [Fact]
     public void The_client_gets_its_window_back_for_direct_bodies()
     {
