@@ -20,8 +20,8 @@ namespace RaftKv.RaftLog;
 /// </remarks>
 internal sealed class SegmentSet : IDisposable
 {
-    /// <summary>More are deleted.</summary>
-    public const int MaxSpares = 2;
+    /// <summary>More are kept only while there is room for them, and not over a restart.</summary>
+    public const int FewSpares = 2;
 
     /// <summary>
     /// The last spare is for a full disk: its blocks are allocated, so that the log can roll, and deletions can go on, until there is room
@@ -56,7 +56,7 @@ internal sealed class SegmentSet : IDisposable
         }
 
         _freeBytes = disk.FreeBytes;
-        for (; _spares.Count > MaxSpares; _spares.RemoveAt(_spares.Count - 1)) _disk.Delete(_spares[^1]);
+        for (; _spares.Count > FewSpares; _spares.RemoveAt(_spares.Count - 1)) _disk.Delete(_spares[^1]);
         if (_segments.Length == 0)
         {
             Add(sequence: 1, firstBatch: 1);
@@ -142,9 +142,16 @@ internal sealed class SegmentSet : IDisposable
         if (disk.List().Contains(SegmentNames.New)) disk.Delete(SegmentNames.New);
     }
 
+    /// <summary>
+    /// Many groups cut their logs together, and free half of the budget at once. New files in the place of those would be written twice:
+    /// first with zeros.
+    /// </summary>
+    private bool HasRoomForSpare() =>
+        Bytes + ((_spares.Count + 1) * _options.SegmentBytes) <= _options.BudgetBytes && _disk.FreeBytes / 2 >= _options.BudgetBytes;
+
     private void Retire(ulong sequence)
     {
-        if (_spares.Count >= MaxSpares)
+        if (_spares.Count >= FewSpares && !HasRoomForSpare())
         {
             _disk.Delete(SegmentNames.Of(sequence));
             return;

@@ -53,22 +53,20 @@ public sealed class RecyclingTests
         Assert.Empty(Spares(disk));
     }
 
-    [Fact]
-    public void No_more_than_two_spares_are_kept()
+    [Theory]
+    [InlineData(long.MaxValue, true)]
+    [InlineData((2 * SmallLog.BudgetBytes) - 1, false)]
+    public void More_than_two_spares_are_kept_only_within_the_budget_and_on_a_disk_with_room(long freeBytes, bool hasRoom)
     {
-        MemoryDisk disk = new();
+        MemoryDisk disk = new() { FreeBytes = freeBytes };
         using SmallLog log = SmallLog.Born(disk);
         PinAndRoll(log);
         PinAndRoll(log);
         PinAndRoll(log);
         log.Unpin();
-        while (log.Segments.Length > 1)
-        {
-            log.Truncate();
-            Assert.InRange(Spares(disk).Length, 0, SegmentSet.MaxSpares);
-        }
-
-        Assert.Equal(SegmentSet.MaxSpares, Spares(disk).Length);
+        while (log.Segments.Length > 1) log.Truncate();
+        Assert.Equal(hasRoom, Spares(disk).Length > SegmentSet.FewSpares);
+        Assert.InRange(Spares(disk).Length, SegmentSet.FewSpares, (SmallLog.BudgetBytes - log.Log.Usage.Bytes) / SmallLog.SegmentBytes);
     }
 
     /// <summary>
