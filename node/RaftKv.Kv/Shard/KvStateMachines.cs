@@ -11,6 +11,15 @@ namespace RaftKv.Kv;
 /// writes.</param>
 public sealed class KvStateMachines(IShardStores stores, Limits limits, long versionCacheBytes, int heldBytes) : IStateMachines
 {
+    private long _versionCacheBytes = versionCacheBytes;
+
+    /// <summary>For the machines that are opened from now on. From any thread.</summary>
+    public long VersionCacheBytes
+    {
+        get => Volatile.Read(ref _versionCacheBytes);
+        set => Volatile.Write(ref _versionCacheBytes, value);
+    }
+
     /// <inheritdoc/>
     public IStateMachine Open(GroupId group, ulong generation) => stores.Open(group, generation).GiveTo(store =>
     {
@@ -20,7 +29,7 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
                 RowLayout.OpenDeadlineTag, RowLayout.RecordTag, RowLayout.RecordDeadlineTag);
         if (Mutants.On(Mutant.ValuesNotInSnapshot) && generation > 1) KvStateMachine.Forget(store, RowLayout.VersionTag);
 #endif
-        return new KvStateMachine(group, store, limits, versionCacheBytes, heldBytes);
+        return new KvStateMachine(group, store, limits, VersionCacheBytes, heldBytes);
     });
 
     /// <inheritdoc/>
@@ -37,7 +46,7 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
                 KvStateMachine.Forget(store, RowLayout.OpenDeadlineTag, RowLayout.RecordTag, RowLayout.RecordDeadlineTag);
             if (Mutants.On(Mutant.TtlLostOnSplit)) KvStateMachine.Forget(store, RowLayout.TtlDeadlineTag);
 #endif
-            KvStateMachine child = new(group, store, limits, versionCacheBytes, heldBytes);
+            KvStateMachine child = new(group, store, limits, VersionCacheBytes, heldBytes);
             child.BecomeChild(entry);
             return child;
         });
