@@ -28,5 +28,5 @@ public interface IFront
     void OnTick(long now);
 
     /// <summary>The time has come that was given to <see cref="GroupWorker.WakeAt"/>.</summary>
-    void OnWoken(long now);
+    void OnWoken(long now) { }
 }

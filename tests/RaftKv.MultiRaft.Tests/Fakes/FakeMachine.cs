@@ -307,6 +307,4 @@ internal sealed class FakeFront(Trace trace) : IFront
     public byte[]? RefusalOf(FrameKind kind, ReadOnlyMemory<byte> body) => null;
 
     public void OnTick(long now) { }
-
-    public void OnWoken(long now) { }
 }
