@@ -21,14 +21,14 @@ public sealed partial class RaftKvClient : IDisposable
     private readonly TimeProvider _time;
     private readonly HttpClient _http;
     private readonly ServerClock _serverClock;
-    private readonly EndpointLink[] _links;
+    private readonly Routes _routes;
     private readonly CancellationTokenSource _disposed = new();
     private int _seed;
 
     /// <summary>Set in a view that <see cref="WithFence"/> has made.</summary>
     private Fence? _fence;
 
-    /// <summary>The endpoint that answered last.</summary>
+    /// <summary>The endpoint that answered last, as a position in <see cref="Routes.Any"/>. That may have become shorter since.</summary>
     private volatile int _preferred;
 
     public RaftKvClient(RaftKvClientOptions options, TimeProvider? time = null)
@@ -44,10 +44,9 @@ public sealed partial class RaftKvClient : IDisposable
         _time = time ?? TimeProvider.System;
         _seed = options.Seed;
         _serverClock = new ServerClock(_time);
-        // HttpClient pools connections by address, so an endpoint that is named twice has one link.
-        Dictionary<Uri, EndpointLink> links = options.Endpoints.Select(endpoint => endpoint.Url).Distinct().ToDictionary(url => url, _ => new EndpointLink());
-        _links = [.. options.Endpoints.Select(endpoint => links[endpoint.Url])];
+        _routes = new Routes(options.Endpoints, options.Seed);
         _http = HttpConnections.Create(options.Timeout);
+        if (options.FollowMap) _ = Task.Run(() => FollowMapAsync(_disposed.Token));
     }
 
     internal TimeProvider Time => _time;
@@ -58,7 +57,7 @@ public sealed partial class RaftKvClient : IDisposable
     public async Task<GetResult> GetAsync(ReadOnlyMemory<byte> key, GetOptions options = default, CancellationToken cancellation = default)
     {
         string target = TargetOf(key) + options.Query;
-        Run run = await RunAsync(RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, target), cancellation);
+        Run run = await RunAsync(RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, target), cancellation, key: key);
         HttpAttempt last = run.Last;
         if (run.Outcome != RequestOutcome.Applied) return new GetResult(run.Outcome, null, 0, 0, 0, last.Position, last.Error, "", null);
         bool exists = last.Status == HttpStatusCode.OK;
@@ -113,7 +112,7 @@ public sealed partial class RaftKvClient : IDisposable
     private async Task<WriteResult> WriteAsync(HttpMethod method, ReadOnlyMemory<byte> key, string query, ReadOnlyMemory<byte> value, WriteCondition condition, string? idempotencyKey, CancellationToken cancellation)
     {
         WriteKey? writeKey = idempotencyKey is null ? MakeKey() : WriteKey.Named(idempotencyKey);
-        Run run = await RunAsync(writeKey is null ? RequestKind.Write : RequestKind.KeyedWrite, Request, cancellation, writeKey);
+        Run run = await RunAsync(writeKey is null ? RequestKind.Write : RequestKind.KeyedWrite, Request, cancellation, writeKey, key: key);
         HttpAttempt last = run.Last;
         bool isReplay = last.Text("Idempotency-Replayed") == "true";
         if (run.Outcome == RequestOutcome.Applied) return new WriteResult(run.Outcome, last.Number("RaftKv-Revision"), last.Number("RaftKv-Prev-Revision"), 0, last.Position, null, isReplay);
@@ -134,17 +133,32 @@ public sealed partial class RaftKvClient : IDisposable
         return request;
     }
 
+    /// <summary>Positions go round and round.</summary>
+    private Route RouteAt(int position)
+    {
+        Route[] any = _routes.Any;
+        return any[position % any.Length];
+    }
+
     /// <summary>The key of a new write; null if the client's options want none.</summary>
     private WriteKey? MakeKey() => _options.IdempotencyKeys ? WriteKey.Make(_serverClock.Now, _options.Timeout) : null;
 
     /// <param name="writeKey">For a write that has one: all its attempts carry it.</param>
     /// <param name="options">Null: those of the client.</param>
     /// <param name="first">The endpoint to begin with; null: the one that answered last.</param>
+    /// <param name="key">Of a request on one key: if the map is known, it goes to the nodes of that key's shard.</param>
     private async Task<Run> RunAsync(
         RequestKind kind, Func<HttpRequestMessage> makeRequest, CancellationToken cancellation, WriteKey? writeKey = null,
-        RequestPlanOptions? options = null, int? first = null)
+        RequestPlanOptions? options = null, int? first = null, ReadOnlyMemory<byte> key = default)
     {
-        RequestPlan plan = new(kind, options ?? _plan, first ?? _preferred, Interlocked.Increment(ref _seed));
+        Route[] any = _routes.Any;
+        ArgumentOutOfRangeException.ThrowIfZero(any.Length, nameof(RaftKvClientOptions.Endpoints));
+        int begin = (first ?? _preferred) % any.Length;
+        Route[]? ofShard = key.IsEmpty ? null : _routes.For(key.Span, last: any[begin]);
+        Route[] routes = ofShard ?? any;
+        options ??= _plan;
+        if (options.Endpoints != routes.Length) options = options with { Endpoints = routes.Length };
+        RequestPlan plan = new(kind, options, ofShard is null ? begin : 0, Interlocked.Increment(ref _seed));
         PlanStep step = plan.Start(NowMicros);
         HttpAttempt? last = null;
         RequestError? said = null;
@@ -157,8 +171,9 @@ public sealed partial class RaftKvClient : IDisposable
             using HttpRequestMessage request = makeRequest();
             writeKey?.AddTo(request);
             sent = (step.Endpoint, NowMicros);
-            last = await TryAsync(request, step, cancellation);
-            if (last.Result == AttemptResult.Answered) _preferred = step.Endpoint;
+            last = await TryAsync(request, routes[step.Endpoint], step, cancellation);
+            routes[step.Endpoint].IsSuspect = last.Status == 0;
+            if (last.Result == AttemptResult.Answered && ofShard is null) _preferred = step.Endpoint;
             if (writeKey is { IsOwn: true } && AttemptClassifier.IsMistimed(last.Error?.Code)) last = last with { Result = AttemptResult.Mistimed, Error = WithClock(last.Error!) };
             if (last.Result == AttemptResult.Unavailable) said = last.Error;
             step = plan.OnAttempt(last.Result, NowMicros, last.RetryAfterMicros);
@@ -178,12 +193,12 @@ public sealed partial class RaftKvClient : IDisposable
         return string.Create(CultureInfo.InvariantCulture, $"the clock of this machine is {number:0} {unit} {(ahead > TimeSpan.Zero ? "ahead of" : "behind")} the server's");
     }
 
-    private async Task<HttpAttempt> TryAsync(HttpRequestMessage request, PlanStep step, CancellationToken cancellation)
+    private async Task<HttpAttempt> TryAsync(HttpRequestMessage request, Route route, PlanStep step, CancellationToken cancellation)
     {
-        ClientEndpoint endpoint = _options.Endpoints[step.Endpoint];
+        ClientEndpoint endpoint = route.Endpoint;
         request.RequestUri = new Uri(endpoint.Url, request.RequestUri!.OriginalString);
         request.Headers.Add("RaftKv-Timeout", step.ServerTimeoutMillis.ToString(CultureInfo.InvariantCulture));
-        EndpointLink link = _links[step.Endpoint];
+        EndpointLink link = route.Link;
         request.Options.Set(EndpointLink.Option, link);
         long sentAt = _time.GetTimestamp();
         using CancellationTokenSource abandon = new(Until(step.AbandonAtMicros), _time);

@@ -27,6 +27,12 @@ public sealed record RaftKvClientOptions
     /// </summary>
     public bool IdempotencyKeys { get; init; } = true;
 
+    /// <summary>
+    /// Read the cluster's map every 5 s. A get, put or delete then goes straight to its shard's leader, and the client goes on when the nodes
+    /// of <see cref="Endpoints"/> have been replaced. It must be able to reach the URLs that the nodes advertise.
+    /// </summary>
+    public bool FollowMap { get; init; }
+
     /// <summary>Seeds the random part of the waits between attempts, so that clients that failed together do not return together.</summary>
     public int Seed { get; init; } = Environment.ProcessId;
 }

@@ -37,6 +37,13 @@ internal sealed class ManualTime : TimeProvider
     /// <summary>Waits until a timer is set for exactly this time, and then moves there.</summary>
     public async Task FireAsync(int seconds)
     {
+        await WaitForAsync(seconds);
+        MoveTo(seconds);
+    }
+
+    /// <summary>Waits until a timer is set for exactly this time.</summary>
+    public async Task WaitForAsync(int seconds)
+    {
         while (true)
         {
             Task changed;
@@ -48,8 +55,6 @@ internal sealed class ManualTime : TimeProvider
 
             await changed.WaitAsync(Limit);
         }
-
-        MoveTo(seconds);
     }
 
     private sealed class ManualTimer(ManualTime time, Action callback) : ITimer

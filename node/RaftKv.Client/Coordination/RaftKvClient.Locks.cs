@@ -79,7 +79,7 @@ public sealed partial class RaftKvClient
             {
                 cancellation.ThrowIfCancellationRequested();
                 if (NowMicros - deadline < _plan.TimeoutMicros) continue;
-                RequestError error = new(RequestError.NoAnswer, 0, $"lease {lease.Id} was not renewed", _options.Endpoints[_preferred]);
+                RequestError error = new(RequestError.NoAnswer, 0, $"lease {lease.Id} was not renewed", RouteAt(_preferred).Endpoint);
                 throw new RaftKvException(RequestOutcome.Rejected, error);
             }
             finally
@@ -93,10 +93,10 @@ public sealed partial class RaftKvClient
     /// <summary>Asks one endpoint after the other with the same lease. Null if another holds the lock at the deadline.</summary>
     private async Task<Fence?> ContendAsync(Contender contender, string path, long deadline, CancellationToken cancellation)
     {
-        for (int endpoint = _preferred; ; endpoint = (endpoint + 1) % _links.Length)
+        for (int position = _preferred; ; position++)
         {
             long waitMicros = Math.Clamp(deadline - NowMicros, 0, MaxWaitMicros);
-            HttpAttempt answer = await AwaitTurnAsync(contender, path, endpoint, waitMicros, cancellation);
+            HttpAttempt answer = await AwaitTurnAsync(contender, path, RouteAt(position), waitMicros, cancellation);
             if (answer.Error is not { } error) return HolderOf(answer).Fence;
             if (error.Code == ErrorCode.LockHeld.Code && waitMicros < MaxWaitMicros) return null;
             if (error.Code == ErrorCode.LeaseNotFound.Code) contender.Lease.GiveUp();
@@ -112,16 +112,16 @@ public sealed partial class RaftKvClient
     /// could hold the lock for ever, renewed at another node, and the caller would never learn of it.
     /// </summary>
     private async Task<HttpAttempt> AwaitTurnAsync(
-        Contender contender, string path, int endpoint, long waitMicros, CancellationToken cancellation)
+        Contender contender, string path, Route route, long waitMicros, CancellationToken cancellation)
     {
         string target = string.Create(CultureInfo.InvariantCulture, $"{path}?lease={contender.Lease.Id}&wait={waitMicros / 1e6:0.###}");
-        PlanStep step = new RequestPlan(RequestKind.KeyedWrite, _plan, endpoint, seed: 0).Start(NowMicros);
+        PlanStep step = new RequestPlan(RequestKind.KeyedWrite, _plan, firstEndpoint: 0, seed: 0).Start(NowMicros);
         using HttpRequestMessage request = Writing(HttpMethod.Post, target, contender.Value);
         using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         Task<HttpAttempt>[] both =
         [
-            TryAsync(request, step with { AbandonAtMicros = step.AbandonAtMicros + waitMicros }, end.Token),
-            CheckQueueAsync(contender, path, endpoint, end.Token),
+            TryAsync(request, route, step with { AbandonAtMicros = step.AbandonAtMicros + waitMicros }, end.Token),
+            CheckQueueAsync(contender, path, route, end.Token),
         ];
         Task<HttpAttempt> first = await Task.WhenAny(both);
         await end.CancelAsync();
@@ -130,7 +130,7 @@ public sealed partial class RaftKvClient
     }
 
     /// <summary>Returns when the contender holds the lock, or has no place in the queue.</summary>
-    private async Task<HttpAttempt> CheckQueueAsync(Contender contender, string path, int endpoint, CancellationToken cancellation)
+    private async Task<HttpAttempt> CheckQueueAsync(Contender contender, string path, Route route, CancellationToken cancellation)
     {
         while (true)
         {
@@ -138,7 +138,7 @@ public sealed partial class RaftKvClient
             HttpAttempt look = (await ReadAsync(path, cancellation)).Last;
             if (look.Error is null && HolderOf(look).Lease == contender.Lease.Id) return look;
             if (await GetAsync(contender.Key, cancellation: cancellation) is { Error: null, Value: null })
-                return HttpAttempt.Failed(_options.Endpoints[endpoint], AttemptResult.Lost, "no answer in time");
+                return HttpAttempt.Failed(route.Endpoint, AttemptResult.Lost, "no answer in time");
         }
     }
 

@@ -24,7 +24,7 @@ public sealed partial class RaftKvClient
         {
             Run run = await RunAsync(RequestKind.Read, () => new EventRequest(target, seen), end.Token, first: next);
             bool isFirst = next is null;
-            next = (run.Endpoint + 1) % _links.Length;
+            next = run.Endpoint + 1;
             ClientEndpoint endpoint = run.Last.Endpoint;
             using HttpResponseMessage? answer = run.Last.Events;
             if (answer is null)

@@ -1,0 +1,31 @@
+namespace RaftKv.Client;
+
+/// <content>Reads the cluster's map in the background, if <see cref="RaftKvClientOptions.FollowMap"/> says so.</content>
+public sealed partial class RaftKvClient
+{
+    private static readonly TimeSpan s_mapInterval = TimeSpan.FromSeconds(5);
+
+    /// <summary>If the map cannot be read, the last one stays.</summary>
+    private async Task FollowMapAsync(CancellationToken disposed)
+    {
+        try
+        {
+            while (true)
+            {
+                if (await ReadAsync("v1/nodes", disposed) is { Outcome: RequestOutcome.Applied } nodes
+                    && Read(nodes.Last, ClientJson.Default.NodeList) is { } members
+                    && await ReadAsync("v1/shards", disposed) is { Outcome: RequestOutcome.Applied } shards
+                    && Read(shards.Last, ClientJson.Default.ShardList) is { } map)
+                {
+                    _routes.Update(members, map);
+                }
+
+                await Task.Delay(s_mapInterval, _time, disposed);
+            }
+        }
+        catch (Exception ended) when (ended is OperationCanceledException or ObjectDisposedException)
+        {
+            // The client is disposed.
+        }
+    }
+}

@@ -1,0 +1,87 @@
+using RaftKv.Contracts;
+
+namespace RaftKv.Client;
+
+/// <summary>The endpoints that requests are sent to: those of the options, and those that the cluster's map names.</summary>
+/// <remarks>Any thread reads it, and one at a time updates it. A wrong route costs time and nothing else: every node serves every key.</remarks>
+internal sealed class Routes
+{
+    /// <summary>The attempts of a request share its time, so it cannot go round a large cluster.</summary>
+    private const int MaxLearned = 3;
+
+    private readonly Route[] _given;
+    private readonly int _seed;
+
+    /// <summary>HttpClient pools connections by address, so an endpoint has one route however often it is named.</summary>
+    private readonly Dictionary<Uri, Route> _byUrl = [];
+    private volatile Route[] _any;
+    private volatile ShardRoutes[] _shards = [];
+
+    public Routes(IReadOnlyList<ClientEndpoint> given, int seed) => (_any, _seed) = (_given = [.. given.Select(RouteTo)], seed);
+
+    /// <summary>For a request on no single key. The given endpoints come first, so their positions never change.</summary>
+    public Route[] Any => _any;
+
+    /// <summary>The replicas of the key's shard, its leader first, and then <paramref name="last"/>. Null while no map is known.</summary>
+    public Route[]? For(ReadOnlySpan<byte> key, Route last)
+    {
+        ShardRoutes[] shards = _shards;
+        if (shards.Length == 0) return null;
+        int found = shards.AsSpan().BinarySearch(new ShardRoutes(KeyHash.Of(key), []));
+        Route[] replicas = shards[found >= 0 ? found : Math.Max(0, ~found - 1)].Replicas;
+        return [.. replicas.Append(last).Distinct().OrderBy(route => route.IsSuspect)];
+    }
+
+    /// <summary>Leaves out nodes without a URL, and whatever no node would have written.</summary>
+    public void Update(NodeList nodes, ShardList map)
+    {
+        if (nodes.Nodes.IsDefault || map.Shards.IsDefault) return;
+        Dictionary<string, Route> members = [];
+        foreach (NodeMember? node in nodes.Nodes)
+            if (node is { Name: { } name, ClientUrl: { } url } && ClientEndpoint.TryParse(url, out ClientEndpoint? endpoint))
+                members[name] = RouteTo(endpoint);
+
+        List<ShardRoutes> shards = [];
+        foreach (ShardEntry? shard in map.Shards)
+        {
+            if (shard is not { Start: not null, Replicas.IsDefault: false } || !HashRange.TryParseBound(shard.Start, out ulong start)) continue;
+            IEnumerable<string> names = shard.Replicas.Select(replica => replica?.Node).Prepend(shard.Leader).OfType<string>().Distinct();
+            shards.Add(new ShardRoutes(start, [.. names.Where(members.ContainsKey).Select(name => members[name])]));
+        }
+
+        // Each client prefers other nodes.
+        Route[] learned = [.. members.Values.Except(_given).OrderBy(route => HashCode.Combine(_seed, route.Endpoint)).Take(MaxLearned)];
+        foreach ((Uri url, Route route) in _byUrl)
+        {
+            route.IsSuspect = false;
+            if (!_given.Contains(route) && !members.ContainsValue(route)) _byUrl.Remove(url);
+        }
+
+        _any = [.. _given, .. learned];
+        _shards = [.. shards.Order()];
+    }
+
+    private Route RouteTo(ClientEndpoint endpoint) => _byUrl.GetValueOrDefault(endpoint.Url) ?? (_byUrl[endpoint.Url] = new Route(endpoint));
+
+    private sealed record ShardRoutes(ulong Start, Route[] Replicas) : IComparable<ShardRoutes>
+    {
+        public int CompareTo(ShardRoutes? other) => Start.CompareTo(other!.Start);
+    }
+}
+
+/// <summary>An endpoint, and what the client has seen of it. Thread-safe.</summary>
+internal sealed class Route(ClientEndpoint endpoint)
+{
+    private volatile bool _isSuspect;
+
+    public ClientEndpoint Endpoint { get; } = endpoint;
+
+    public EndpointLink Link { get; } = new();
+
+    /// <summary>Its last attempt got no answer. Requests on one key ask it last, until it answers or the map is read again.</summary>
+    public bool IsSuspect
+    {
+        get => _isSuspect;
+        set => _isSuspect = value;
+    }
+}
