@@ -1,5 +1,6 @@
 using System.CommandLine;
 using RaftKv.Client;
+using RaftKv.Contracts;
 using RaftKv.Contracts.Admin;
 
 namespace RaftKv.Shardctl.Cluster;
@@ -51,13 +52,9 @@ internal static class TransferVerb
     {
         if (id == 0) throw new CommandException(ExitCode.NotFound, "shard 0 is the controller, which chooses its leader by itself");
         ShardInfo shard = session.ValueOf(await session.Client.GetShardAsync(id));
-        string leader = shard.Leader ?? throw new CommandException(ExitCode.Unhealthy, $"shard {id} has no leader");
-        ReplicaInfo[] voters = [.. shard.Replicas.Where(replica => replica.Role == "voter")];
-        ReplicaInfo[] targets = [.. voters.Where(voter => node is null ? voter.Node != leader : voter.Node == node)];
-        string where = node is null ? "on another node" : $"on node {node}";
-        if (targets.Length == 0) throw new CommandException(ExitCode.NotFound, $"shard {id} has no voter {where}");
-        if (!targets.Any(one => one.IsHealthy)) throw new CommandException(ExitCode.Unhealthy, $"shard {id} has no healthy voter {where}");
-        session.Show(new TransferPlanOutput(id, leader, node), ClusterJson.Readable.TransferPlanOutput, DrawPlan);
+        if (shard.RefusalOfTransfer(node) is var (error, detail))
+            throw new CommandException(error == ErrorCode.NoSuchNode ? ExitCode.NotFound : ExitCode.Unhealthy, detail);
+        session.Show(new TransferPlanOutput(id, shard.Leader!, node), ClusterJson.Readable.TransferPlanOutput, DrawPlan);
     }
 
     private static void DrawPlan(Screen screen, TransferPlanOutput plan)

@@ -34,6 +34,16 @@ public sealed record ShardInfo(
     /// <summary>For people: why it is placed so, and what keeps it from moving. Null in a list of shards.</summary>
     [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
     public IReadOnlyList<string>? Why { get; init; }
+
+    /// <summary>Why a hand-over to this node, or to any other than the leader's, would be refused now; null if it would not.</summary>
+    public (ErrorCode Error, string Detail)? RefusalOfTransfer(string? to)
+    {
+        if (Leader is null) return (ErrorCode.NoLeader, $"shard {Id} has no leader");
+        ReplicaInfo[] targets = [.. Replicas.Where(one => one.Role == "voter" && (to is null ? one.Node != Leader : one.Node == to))];
+        string where = to is null ? "on another node" : $"on node {to}";
+        if (targets.Length == 0) return (ErrorCode.NoSuchNode, $"shard {Id} has no voter {where}");
+        return targets.Any(one => one.IsHealthy) ? null : (ErrorCode.TransferFailed, $"shard {Id} has no healthy voter {where}");
+    }
 }
 
 /// <param name="Role">voter or learner.</param>

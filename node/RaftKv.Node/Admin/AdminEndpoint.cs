@@ -77,7 +77,8 @@ internal sealed class AdminEndpoint(ControllerDoor controller, BodyReader bodies
     private async Task ShowAsync<T>(HttpContext http, Func<ClusterView, T> describe, JsonTypeInfo<T> type) =>
         await ApiResponse.WriteJsonAsync(http, describe(await LookAsync(http)), type);
 
-    private async Task<ClusterView> LookAsync(HttpContext http) =>
+    /// <summary>What the controller knows now. Throws <see cref="ApiException"/>.</summary>
+    public async Task<ClusterView> LookAsync(HttpContext http) =>
         Accepted(await controller.AskAsync(s_look, TimeoutMillisOf(http))).Census!.ToView();
 
     private int TimeoutMillisOf(HttpContext http) => KvParameters.ReadTimeoutMillis(http.Request.Headers, limits);

@@ -18,7 +18,7 @@ internal sealed record TxnRequestJson(CompareJson[]? Compare, OperationJson[]? T
 /// <summary>
 /// POST /v1/admin/shards/{id}/transfer-leader. Without <c>to</c>, the voter that can take over soonest gets the leadership.
 /// </summary>
-internal sealed record TransferRequestJson(string? To);
+internal sealed record TransferRequestJson(string? To, bool DryRun);
 
 /// <summary>
 /// One comparison. <c>op</c> is =, !=, &lt; or &gt;, and = if it is left out. Exactly one of the other members is there. It says what is

@@ -1,7 +1,10 @@
 using System.Globalization;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
+using RaftKv.Contracts.Admin;
+using RaftKv.Controller;
 using RaftKv.Kv;
+using RaftKv.Node.Admin;
 using RaftKv.Node.Cluster;
 using RaftKv.Raft;
 
@@ -11,7 +14,7 @@ namespace RaftKv.Node.Http;
 /// POST /v1/admin/shards/{id}/transfer-leader: hands a shard's leadership to the node that the body names, or to the one that can take over
 /// soonest. Every node takes this call.
 /// </summary>
-internal sealed class TransferEndpoint(Door door, BodyReader bodies, LiveMap map, ControllerDoor controller)
+internal sealed class TransferEndpoint(Door door, BodyReader bodies, LiveMap map, ControllerDoor controller, AdminEndpoint admin)
 {
     /// <summary>Throws <see cref="ApiException"/> for a request that is refused before the leader is asked.</summary>
     public async Task HandleAsync(HttpContext http, string id)
@@ -20,12 +23,28 @@ internal sealed class TransferEndpoint(Door door, BodyReader bodies, LiveMap map
         ApiResponse.SetShard(new KestrelHeaders(http), shard);
         long deadline = door.DeadlineOf(http);
         ReadOnlyMemory<byte> body = await bodies.ReadDocumentAsync(http.Request, deadline);
-        string? to = body.IsEmpty ? null : RequestJson.Parse(body.Span, RequestJson.Default.TransferRequestJson).To;
+        (string? to, bool isDryRun) = RequestJson.Parse(body.IsEmpty ? "{}"u8 : body.Span, RequestJson.Default.TransferRequestJson);
+        NodeId target = to is null ? default : NodeOf(to);
+        if (isDryRun)
+        {
+            await PlanAsync(http, new GroupId(shard.Id), to);
+            return;
+        }
 
-        KvResponse answer = await door.CallAsync(KvRequest.TransferTo(to is null ? default : NodeOf(to)).Encode(), KvOperation.Transfer, shard.Range.Start, deadline);
+        KvResponse answer = await door.CallAsync(KvRequest.TransferTo(target).Encode(), KvOperation.Transfer, shard.Range.Start, deadline);
         ApiResponse.SetPosition(new KestrelHeaders(http), answer, door.NodeName, map, shard.Range.Start);
         if (answer.Error is { } error) await ApiResponse.WriteProblemAsync(http, error, answer.Detail, answer.Exceeded?.Limit, answer.Exceeded?.Actual);
         else await ApiResponse.WriteJsonAsync(http, new TransferJson(shard.Id, NameOf(answer.LeaderHint), answer.Term.Value), ApiJson.Readable.TransferJson);
+    }
+
+    /// <summary>Judges by the controller's reports, and answers with the leadership as it is.</summary>
+    private async Task PlanAsync(HttpContext http, GroupId id, string? to)
+    {
+        ClusterView view = await admin.LookAsync(http);
+        ShardInfo shard = ClusterDocuments.Shard(id, view);
+        if (shard.RefusalOfTransfer(to) is var (error, detail)) throw new ApiException(error, detail);
+        TransferJson present = new(shard.Id, shard.Leader!, view.Shards[id].Report!.Term.Value);
+        await ApiResponse.WriteJsonAsync(http, present, ApiJson.Readable.TransferJson);
     }
 
     private ShardDescription ShardOf(string text)

@@ -37,6 +37,16 @@ public sealed partial class OperatorTests(FourNodes cluster) : IClassFixture<Fou
     }
 
     [Fact]
+    public async Task A_dry_run_of_a_hand_over_answers_with_the_leader_that_stays()
+    {
+        await cluster.WaitSteadyAsync();
+        ShardInfo shard = (await cluster.Client.GetShardAsync(1, TestContext.Current.CancellationToken)).Value!;
+        string to = shard.Replicas.First(replica => replica.Node != shard.Leader).Node;
+        RawResponse plan = await cluster.SendAsync("POST", "/v1/admin/shards/1/transfer-leader", $$"""{"to":"{{to}}","dryRun":true}""");
+        Assert.Equal((200, shard.Leader), (plan.Status, plan.Json.GetProperty("leader").GetString()));
+    }
+
+    [Fact]
     public async Task The_room_of_a_disk_is_known_before_it_is_full()
     {
         NodeInfo node = (await cluster.Client.GetNodeAsync("n1", TestContext.Current.CancellationToken)).Value!;
