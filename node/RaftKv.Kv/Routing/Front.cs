@@ -162,7 +162,7 @@ public sealed class Front : IFront
         {
             if (call.Group != group) continue;
             call.ForgetSilence(_options.RetryMicros); // The new leader is not the node that was slow.
-            if (call.IsParked) Route(now, call);
+            if (call.IsParked) Resume(now, call);
         }
     }
 
@@ -189,7 +189,7 @@ public sealed class Front : IFront
         foreach (KvCall call in _pausedBriefly)
         {
             call.Redirects = 0;
-            if (call.IsParked) Route(now, call);
+            if (call.IsParked) Resume(now, call);
         }
 
         _pausedBriefly.Clear();
@@ -262,6 +262,12 @@ public sealed class Front : IFront
         _activeBytes += call.Request.Length;
         _active.Add(call);
         Route(now, call);
+    }
+
+    /// <summary>Nobody would answer a forward that has no time left, and a write that was not appended would end unknown.</summary>
+    private void Resume(long now, KvCall call)
+    {
+        if (now < call.DeadlineMicros) Route(now, call);
     }
 
     /// <summary>Begins an attempt: at the replica here, or at the node that leads, or later.</summary>
@@ -417,7 +423,7 @@ public sealed class Front : IFront
             if (call.IsStaleRead) return;
             _leaders.OnHint(call.Group, response.LeaderHint);
             // The replica here has heard of another leader while the call was on its way.
-            if (_leaders.KnownLeaderOf(call.Group) is { } leader && leader != from) Route(now, call);
+            if (_leaders.KnownLeaderOf(call.Group) is { } leader && leader != from) Resume(now, call);
             else if (_map.IsKeptUp && !_leaders.HasReplica(call.Group)) SearchOn(now, call);
             return;
         }
@@ -431,7 +437,7 @@ public sealed class Front : IFront
     {
         if (call.Redirects++ < PromptRedirects)
         {
-            Route(now, call);
+            Resume(now, call);
         }
         else if (now - call.PostedAt < YoungCallMicros)
         {

@@ -25,6 +25,18 @@ public sealed class LeaderSearchTests
     }
 
     [Fact]
+    public void A_write_whose_deadline_passes_in_a_pause_is_known_not_to_be_applied()
+    {
+        MoveShard2To("n2", "n3");
+        TestCall put = _node.Put(shard: 2, deadlineMicros: 5_000);
+        while (_node.TakeForwards() is [var forward]) _node.Answered(forward.To, forward.Number, NotLeader);
+        _node.After(10_000);
+        Assert.Empty(_node.TakeForwards());
+        _node.Tick();
+        Assert.Same(ErrorCode.NoLeader, put.Ended.Error);
+    }
+
+    [Fact]
     public void A_leader_is_forgotten_when_the_map_names_its_node_no_more()
     {
         MoveShard2To("n2");
