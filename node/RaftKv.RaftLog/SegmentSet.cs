@@ -56,7 +56,7 @@ internal sealed class SegmentSet : IDisposable
         }
 
         _freeBytes = disk.FreeBytes;
-        for (; _spares.Count > FewSpares; _spares.RemoveAt(_spares.Count - 1)) _disk.Delete(_spares[^1]);
+        KeepFewSpares();
         if (_segments.Length == 0)
         {
             Add(sequence: 1, firstBatch: 1);
@@ -106,7 +106,11 @@ internal sealed class SegmentSet : IDisposable
     public bool HasRoomFor(long span) => _writeOffset == SegmentFormat.BlockBytes || _writeOffset + span <= _options.SegmentBytes;
 
     /// <summary>Begins a new segment, which is current from now on.</summary>
-    public void Roll(ulong firstBatch) => Add(Current.Sequence + 1, firstBatch);
+    public void Roll(ulong firstBatch)
+    {
+        if (_spares.Count > FewSpares && IsDiskTight) KeepFewSpares();
+        Add(Current.Sequence + 1, firstBatch);
+    }
 
     /// <summary>Writes a batch of whole blocks behind the last one and syncs it; returns where it lies. On return it is durable.</summary>
     public long Append(ReadOnlySpan<byte> batch)
@@ -146,8 +150,14 @@ internal sealed class SegmentSet : IDisposable
     /// Many groups cut their logs together, and free half of the budget at once. New files in the place of those would be written twice:
     /// first with zeros.
     /// </summary>
-    private bool HasRoomForSpare() =>
-        Bytes + ((_spares.Count + 1) * _options.SegmentBytes) <= _options.BudgetBytes && _disk.FreeBytes / 2 >= _options.BudgetBytes;
+    private bool HasRoomForSpare() => Bytes + ((_spares.Count + 1) * _options.SegmentBytes) <= _options.BudgetBytes && !IsDiskTight;
+
+    private bool IsDiskTight => _disk.FreeBytes / 2 < _options.BudgetBytes;
+
+    private void KeepFewSpares()
+    {
+        for (; _spares.Count > FewSpares; _spares.RemoveAt(_spares.Count - 1)) _disk.Delete(_spares[^1]);
+    }
 
     private void Retire(ulong sequence)
     {

@@ -67,6 +67,9 @@ public sealed class RecyclingTests
         while (log.Segments.Length > 1) log.Truncate();
         Assert.Equal(hasRoom, Spares(disk).Length > SegmentSet.FewSpares);
         Assert.InRange(Spares(disk).Length, SegmentSet.FewSpares, (SmallLog.BudgetBytes - log.Log.Usage.Bytes) / SmallLog.SegmentBytes);
+        disk.FreeBytes = SmallLog.BudgetBytes;
+        PinAndRoll(log);
+        Assert.InRange(Spares(disk).Length, 1, SegmentSet.FewSpares);
     }
 
     /// <summary>
