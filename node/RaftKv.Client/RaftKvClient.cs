@@ -46,7 +46,7 @@ public sealed partial class RaftKvClient : IDisposable
         _serverClock = new ServerClock(_time);
         _routes = new Routes(options.Endpoints, options.Seed);
         _http = HttpConnections.Create(options.Timeout);
-        if (options.FollowMap) _ = Task.Run(() => FollowMapAsync(_disposed.Token));
+        if (options.FollowMap) _ = Task.Run(((RaftKvClient)MemberwiseClone()).FollowMapAsync);
     }
 
     internal TimeProvider Time => _time;
@@ -172,7 +172,7 @@ public sealed partial class RaftKvClient : IDisposable
             writeKey?.AddTo(request);
             sent = (step.Endpoint, NowMicros);
             last = await TryAsync(request, routes[step.Endpoint], step, cancellation);
-            routes[step.Endpoint].IsSuspect = last.Status == 0;
+            routes[step.Endpoint].IsSuspect = last.Status is 0 or >= HttpStatusCode.InternalServerError;
             if (last.Result == AttemptResult.Answered && ofShard is null) _preferred = step.Endpoint;
             if (writeKey is { IsOwn: true } && AttemptClassifier.IsMistimed(last.Error?.Code)) last = last with { Result = AttemptResult.Mistimed, Error = WithClock(last.Error!) };
             if (last.Result == AttemptResult.Unavailable) said = last.Error;

@@ -28,8 +28,8 @@ public sealed record RaftKvClientOptions
     public bool IdempotencyKeys { get; init; } = true;
 
     /// <summary>
-    /// Read the cluster's map every 5 s. A get, put or delete then goes straight to its shard's leader, and the client goes on when the nodes
-    /// of <see cref="Endpoints"/> have been replaced. It must be able to reach the URLs that the nodes advertise.
+    /// Read the cluster's map every 5 s. A get, put or delete then goes to its shard's last known leader, and the client goes on when the
+    /// nodes of <see cref="Endpoints"/> have been replaced. The URLs that the nodes advertise must lead to them from here.
     /// </summary>
     public bool FollowMap { get; init; }
 

@@ -3,7 +3,7 @@ using RaftKv.Contracts;
 namespace RaftKv.Client;
 
 /// <summary>The endpoints that requests are sent to: those of the options, and those that the cluster's map names.</summary>
-/// <remarks>Any thread reads it, and one at a time updates it. A wrong route costs time and nothing else: every node serves every key.</remarks>
+/// <remarks>Any thread reads it, and one at a time updates it. Every node serves every key, so routes may be old.</remarks>
 internal sealed class Routes
 {
     /// <summary>The attempts of a request share its time, so it cannot go round a large cluster.</summary>
@@ -32,21 +32,24 @@ internal sealed class Routes
         return [.. replicas.Append(last).Distinct().OrderBy(route => route.IsSuspect)];
     }
 
-    /// <summary>Leaves out nodes without a URL, and whatever no node would have written.</summary>
-    public void Update(NodeList nodes, ShardList map)
+    /// <summary>Leaves out nodes without a usable URL, and whatever no node would have written.</summary>
+    /// <param name="source">The endpoint that has listed the nodes.</param>
+    public void Update(ClientEndpoint source, NodeList nodes, ShardList map)
     {
         if (nodes.Nodes.IsDefault || map.Shards.IsDefault) return;
         Dictionary<string, Route> members = [];
         foreach (NodeMember? node in nodes.Nodes)
-            if (node is { Name: { } name, ClientUrl: { } url } && ClientEndpoint.TryParse(url, out ClientEndpoint? endpoint))
-                members[name] = RouteTo(endpoint);
+            if (node is { Name: { } name } && EndpointOf(node.ClientUrl, source) is { } endpoint) members[name] = RouteTo(endpoint);
 
+        Dictionary<ulong, string?> leaders = [];
+        foreach (ShardRoutes known in _shards) leaders[known.Start] = known.Leader;
         List<ShardRoutes> shards = [];
         foreach (ShardEntry? shard in map.Shards)
         {
-            if (shard is not { Start: not null, Replicas.IsDefault: false } || !HashRange.TryParseBound(shard.Start, out ulong start)) continue;
-            IEnumerable<string> names = shard.Replicas.Select(replica => replica?.Node).Prepend(shard.Leader).OfType<string>().Distinct();
-            shards.Add(new ShardRoutes(start, [.. names.Where(members.ContainsKey).Select(name => members[name])]));
+            if (shard is not { Start: { } bound, Replicas.IsDefault: false } || !HashRange.TryParseBound(bound, out ulong start)) continue;
+            string? leader = shard.Leader ?? leaders.GetValueOrDefault(start);
+            IEnumerable<string> names = shard.Replicas.Select(replica => replica?.Node).OfType<string>().OrderBy(name => name != leader);
+            shards.Add(new ShardRoutes(start, [.. names.Where(members.ContainsKey).Select(name => members[name])], leader));
         }
 
         // Each client prefers other nodes.
@@ -61,9 +64,15 @@ internal sealed class Routes
         _shards = [.. shards.Order()];
     }
 
-    private Route RouteTo(ClientEndpoint endpoint) => _byUrl.GetValueOrDefault(endpoint.Url) ?? (_byUrl[endpoint.Url] = new Route(endpoint));
+    /// <summary>An address of a remote node's own machine would lead to whatever listens on this one.</summary>
+    private static ClientEndpoint? EndpointOf(string? url, ClientEndpoint source) =>
+        ClientEndpoint.TryParse(url ?? "", out ClientEndpoint? endpoint)
+        && endpoint.Host is not ("0.0.0.0" or "::") && (source.Url.IsLoopback || !endpoint.Url.IsLoopback) ? endpoint : null;
 
-    private sealed record ShardRoutes(ulong Start, Route[] Replicas) : IComparable<ShardRoutes>
+    private Route RouteTo(ClientEndpoint endpoint) =>
+        _byUrl.GetValueOrDefault(endpoint.Url) ?? (_byUrl[endpoint.Url] = new Route(endpoint));
+
+    private sealed record ShardRoutes(ulong Start, Route[] Replicas, string? Leader = null) : IComparable<ShardRoutes>
     {
         public int CompareTo(ShardRoutes? other) => Start.CompareTo(other!.Start);
     }
@@ -78,7 +87,7 @@ internal sealed class Route(ClientEndpoint endpoint)
 
     public EndpointLink Link { get; } = new();
 
-    /// <summary>Its last attempt got no answer. Requests on one key ask it last, until it answers or the map is read again.</summary>
+    /// <summary>It has not served its last attempt. Requests on one key ask it last, until it does or the map is read again.</summary>
     public bool IsSuspect
     {
         get => _isSuspect;

@@ -13,6 +13,7 @@ public sealed class FollowMapTests : IAsyncDisposable
     private readonly ManualTime _time = new();
     private readonly Dictionary<string, FakeNode> _nodes = [];
     private volatile string _gone = "";
+    private volatile FakeReply _goneReply = FakeReply.Hangup;
     private volatile string _lowLeader = "n2";
     private volatile string? _garbage;
 
@@ -38,11 +39,13 @@ public sealed class FollowMapTests : IAsyncDisposable
         Assert.Equal("n3", (await client.DeleteAsync(s_low)).Position.Node);
     }
 
-    [Fact]
-    public async Task A_leader_that_does_not_answer_is_asked_last()
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public async Task A_leader_that_does_not_answer_or_is_cut_off_is_asked_last(bool isCutOff)
     {
         using RaftKvClient client = await FollowingAsync();
-        _gone = "n2";
+        (_gone, _goneReply) = ("n2", isCutOff ? FakeReply.Problem(503, "no-leader", "not-applied") : FakeReply.Hangup);
         Assert.Equal("n3", (await client.PutAsync(s_low, "v")).Position.Node);
         int asked = _nodes["n2"].Requests.Length;
         Assert.Equal("n3", (await client.PutAsync(s_low, "v")).Position.Node);
@@ -73,6 +76,29 @@ public sealed class FollowMapTests : IAsyncDisposable
     }
 
     [Fact]
+    public async Task Each_reading_of_the_map_asks_another_node()
+    {
+        using RaftKvClient client = await FollowingAsync();
+        await _time.FireAsync(5);
+        await _time.FireAsync(10);
+        await _time.WaitForAsync(15);
+        Assert.All(_nodes.Values, node => Assert.Equal(["/v1/nodes", "/v1/shards"], node.Requests.Select(request => request.Target)));
+    }
+
+    [Fact]
+    public void A_remote_nodes_local_addresses_are_no_routes_and_a_leader_stays_until_another_is_named()
+    {
+        ClientEndpoint given = new("a.example", 1);
+        string[] urls = ["0.0.0.0:1", "[::]:1", "127.0.0.1:1", "localhost:1", "b.example:1", "c.example:1"];
+        NodeList nodes = new([.. urls.Select(url => new NodeMember(url, "", "", url, null, false))]);
+        ShardEntry shard = new(1, "0000000000000000", "", 1, 1, urls[^1], [.. urls.Select(url => new ReplicaEntry(url, "", "voter"))]);
+        Routes routes = new([given], seed: 0);
+        routes.Update(given, nodes, new ShardList([shard]));
+        routes.Update(given, nodes, new ShardList([shard with { Leader = null }]));
+        Assert.Equal(["c.example", "b.example", "a.example"], routes.For("k"u8, routes.Any[0])!.Select(route => route.Endpoint.Host));
+    }
+
+    [Fact]
     public async Task By_default_it_speaks_to_nobody_but_the_given_endpoint()
     {
         using RaftKvClient client = new(new RaftKvClientOptions { Endpoints = [_nodes["n1"].Endpoint] }, _time);
@@ -94,7 +120,7 @@ public sealed class FollowMapTests : IAsyncDisposable
 
     private FakeReply Answer(string name, FakeRequest request)
     {
-        if (name == _gone) return FakeReply.Hangup;
+        if (name == _gone) return _goneReply;
         IEnumerable<string> nodes = _nodes.Select(node => $$"""{"name":"{{node.Key}}","clientUrl":"{{node.Value.Endpoint.Url}}"}""");
         string body = request.Target switch
         {
