@@ -29,7 +29,9 @@ internal sealed record ProfileTarget(ImmutableArray<ClientEndpoint> Nodes, Immut
             new HashRange(Convert.ToUInt64(shard.Start, 16), Convert.ToUInt64(shard.End, 16)), leader.Term);
 
         PlaygroundNode NodeOf(ReplicaEntry replica) => nodes.FirstOrDefault(node => node.Name == replica.Node && node.IsLocked())
-            ?? throw new CommandException(ExitCode.Unhealthy, $"{replica.Node} holds shard {shard.Id}, but does not run in {directory}");
+            ?? throw new CommandException(ExitCode.Unhealthy, nodes.Any(node => node.Name == replica.Node)
+                ? $"{replica.Node} holds shard {shard.Id}, but does not run; start the playground again"
+                : $"{replica.Node} holds shard {shard.Id}, but has joined the playground later; profile one with a new --data-dir");
     }
 
     /// <summary>Sends the load to the leader, and keeps only the keys of this shard.</summary>
