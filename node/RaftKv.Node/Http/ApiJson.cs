@@ -72,8 +72,8 @@ internal sealed record NodesJson(NodeJson[] Nodes);
 /// <summary><c>clientUrl</c> and <c>bootId</c> are known of this node, and of those it has spoken with.</summary>
 internal sealed record NodeJson(string Name, string Id, string PeerAddress, string? ClientUrl, string? BootId, bool IsSelf);
 
-/// <summary>The new leader of a shard, and the term in which it leads.</summary>
-internal sealed record TransferJson(ulong Shard, string Leader, ulong Term);
+/// <summary>The new leader of a shard, and the term in which it leads; the present one if <c>dryRun</c> is there.</summary>
+internal sealed record TransferJson(ulong Shard, string Leader, ulong Term, bool? DryRun = null);
 
 /// <summary>An error as etcd's JSON gateway shows it.</summary>
 /// <param name="Code">Of gRPC.</param>

@@ -43,7 +43,7 @@ internal sealed class TransferEndpoint(Door door, BodyReader bodies, LiveMap map
         ClusterView view = await admin.LookAsync(http);
         ShardInfo shard = ClusterDocuments.Shard(id, view);
         if (shard.RefusalOfTransfer(to) is var (error, detail)) throw new ApiException(error, detail);
-        TransferJson present = new(shard.Id, shard.Leader!, view.Shards[id].Report!.Term.Value);
+        TransferJson present = new(shard.Id, shard.Leader!, view.Shards[id].Report!.Term.Value, DryRun: true);
         await ApiResponse.WriteJsonAsync(http, present, ApiJson.Readable.TransferJson);
     }
 

@@ -44,6 +44,7 @@ public sealed partial class OperatorTests(FourNodes cluster) : IClassFixture<Fou
         string to = shard.Replicas.First(replica => replica.Node != shard.Leader).Node;
         RawResponse plan = await cluster.SendAsync("POST", "/v1/admin/shards/1/transfer-leader", $$"""{"to":"{{to}}","dryRun":true}""");
         Assert.Equal((200, shard.Leader), (plan.Status, plan.Json.GetProperty("leader").GetString()));
+        Assert.True(plan.Json.GetProperty("dryRun").GetBoolean());
     }
 
     [Fact]
