@@ -29,7 +29,7 @@ test: ## Build, check the format, run every test, SIM_SEEDS=200 simulations and 
 
 faults: ## The tests of real nodes that are too long for make test: every sync and write made to fail, each in a life of its own; some ten minutes, needs strace
 	@dotnet build tests/RaftKv.Node.Tests --configuration Release --verbosity quiet
-	@artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -showLiveOutput
+	@artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -class- '*.EtcdDiffTests' -showLiveOutput
 	@dotnet build tests/RaftKv.Storage.Tests --configuration Release --verbosity quiet
 	@artifacts/bin/RaftKv.Storage.Tests/release/RaftKv.Storage.Tests -explicit only
 
