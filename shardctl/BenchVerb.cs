@@ -23,7 +23,10 @@ internal static class BenchVerb
     private static readonly Option<double> s_warmUp = Seconds("--warm-up", "How long to run before that.", 3);
     private static readonly Option<int> s_seed = Whole("--seed", "Equal seeds draw equal requests.", 1);
     private static readonly Option<bool> s_fill = new("--fill") { Description = "Write every key once before." };
-    private static readonly Option<bool> s_idempotencyKeys = new("--idempotency-keys") { Description = "Give every put an idempotency key. RaftKv only." };
+    private static readonly Option<bool> s_idempotencyKeys = new("--idempotency-keys")
+    {
+        Description = "Give every put an idempotency key, kept for 65 s as the C# client's are. RaftKv only.",
+    };
     private static readonly Option<string> s_serverPids = new("--server-pids") { Description = "Processes of this machine whose use to show, instead of what the servers say themselves.", HelpName = "PID,..." };
 
     public static Command Create(Screen screen)

@@ -14,6 +14,11 @@ internal readonly ref struct Operation
     /// <summary>The value of a put.</summary>
     public ReadOnlySpan<byte> Value { get; init; }
 
+    /// <summary>
+    /// The window that RaftKv's client asks for, in ms. Records of the default window, ten minutes, would fill a shard within two.
+    /// </summary>
+    public const string IdempotencyWindow = "65000";
+
     /// <summary>A UUIDv7 as text, or empty when the put has no idempotency key.</summary>
     public ReadOnlySpan<byte> IdempotencyKey { get; init; }
 }

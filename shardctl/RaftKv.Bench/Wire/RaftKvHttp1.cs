@@ -9,6 +9,8 @@ internal sealed class RaftKvHttp1(string host) : ClientWire
 {
     /// <summary>A node's headers take some 400 bytes.</summary>
     private const int MaxHeadBytes = 32 * 1024;
+    private static readonly byte[] s_afterIdempotencyKey =
+        Encoding.ASCII.GetBytes($"\r\nRaftKv-Idempotency-Window: {Operation.IdempotencyWindow}\r\n");
     private readonly byte[] _afterKey = Encoding.ASCII.GetBytes($" HTTP/1.1\r\nHost: {host}\r\n");
     private bool _isUnderWay;
 
@@ -28,7 +30,7 @@ internal sealed class RaftKvHttp1(string host) : ClientWire
             {
                 to.Add("Idempotency-Key: "u8);
                 to.Add(operation.IdempotencyKey);
-                to.Add(EndOfLine);
+                to.Add(s_afterIdempotencyKey);
             }
         }
 

@@ -9,6 +9,7 @@ internal sealed class RaftKvHttp2(string authority, int slots) : Http2Wire(slots
     private static readonly HeaderField s_get = HeaderField.Of(":method", "GET");
     private static readonly HeaderField s_put = HeaderField.Of(":method", "PUT");
     private static readonly HeaderField s_scheme = HeaderField.Of(":scheme", "http");
+    private static readonly HeaderField s_window = HeaderField.Of("raftkv-idempotency-window", Operation.IdempotencyWindow);
     private readonly HeaderField _authority = HeaderField.Of(":authority", authority);
 
     protected override void WriteRequest(in Operation operation, ByteQueue block, ByteQueue body)
@@ -21,7 +22,12 @@ internal sealed class RaftKvHttp2(string authority, int slots) : Http2Wire(slots
         Span<byte> length = stackalloc byte[11];
         Utf8Formatter.TryFormat(operation.Value.Length, length, out int digits);
         HeaderWriter.AddOnce(block, HeaderWriter.ContentLength, length[..digits]);
-        if (!operation.IdempotencyKey.IsEmpty) HeaderWriter.AddOnce(block, "idempotency-key"u8, operation.IdempotencyKey);
+        if (!operation.IdempotencyKey.IsEmpty)
+        {
+            HeaderWriter.AddOnce(block, "idempotency-key"u8, operation.IdempotencyKey);
+            Headers.AddRepeated(block, s_window);
+        }
+
         body.Add(operation.Value);
     }
 

@@ -15,7 +15,9 @@ public sealed class RaftKvHttp1Tests
 
     [Fact]
     public void A_put_with_an_idempotency_key_has_its_header() =>
-        Assert.Equal("PUT /v1/kv/k HTTP/1.1\r\nHost: h:1\r\nContent-Length: 0\r\nIdempotency-Key: id\r\n\r\n", Written(Bytes.Put("k", "", "id")));
+        Assert.Equal(
+            "PUT /v1/kv/k HTTP/1.1\r\nHost: h:1\r\nContent-Length: 0\r\nIdempotency-Key: id\r\nRaftKv-Idempotency-Window: 65000\r\n\r\n",
+            Written(Bytes.Put("k", "", "id")));
 
     [Theory]
     [InlineData(1)]
