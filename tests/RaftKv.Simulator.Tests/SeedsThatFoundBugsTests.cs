@@ -18,6 +18,7 @@ public sealed class SeedsThatFoundBugsTests
     [InlineData(3293, null, "after a move, a node without a replica waited a tick at each step of its search for the leader")]
     [InlineData(6595, null, "after a split, a call that had waited for a leader waited another tick before it followed a hint")]
     [InlineData(167, "PlannedChanges", "a node without a replica still took a removed node for the leader")]
+    [InlineData(2579, null, "a world without faults lost a frame that a real link would have refused: it was not up yet")]
     [InlineData(1695, null, "a node of the first release that was being removed got entries of newer rules before its removal was applied")]
     public void Stays_fixed(ulong seed, string? theme, string bug)
     {

@@ -38,6 +38,8 @@ internal sealed class SimNetwork(World world, SplitMix random)
         if (target.IsOutside) return SendStatus.Unreachable;
         SimOptions options = world.Options;
         bool isQuiet = world.IsQuiet;
+        // A real link takes no frames before its first handshake. Other worlds lose them without a word, as one more fault.
+        if (options.IsCalm && target.HasYetToAdmit(from)) return SendStatus.Unreachable;
         if (!target.IsRunning && random.Below(2) == 0) return SendStatus.Unreachable;
         if (!isQuiet && random.Chance(options.DropChance)) return (SendStatus)random.Below(3);
         Transmit(from, target, frame);

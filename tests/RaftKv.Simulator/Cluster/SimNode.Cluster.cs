@@ -43,6 +43,9 @@ internal sealed partial class SimNode
         Start();
     }
 
+    /// <summary>The other node has joined, and this one refuses it until it has the state that says so.</summary>
+    public bool HasYetToAdmit(SimNode other) => IsRunning && Known?.Number < other.Known?.Number && !Admits(other);
+
     private RecoveredLog BeBorn(ObservedLog log)
     {
         DiskIdentity identity = new(ClusterId, Id, _diskId, Name, _world.Map.ToFile());
