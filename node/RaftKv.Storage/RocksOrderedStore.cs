@@ -26,7 +26,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
 
     private readonly RocksEnvironment _environment;
     private readonly RocksDatabaseHandle _database;
-    private FullCompaction? _reclaim;
+    private readonly Reclaim _reclaim;
     private readonly MemtableBudget.Account? _memory;
     private readonly int _fullAtMebibytes;
 
@@ -52,6 +52,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
         DirectoryPath = path;
         _memory = options is null ? null : environment.Memtables.Open(AskForFlushUnlessClosed, options.WriteBufferBytes);
         _fullAtMebibytes = (options ?? RocksStoreOptions.Default).FullAtMebibytes;
+        _reclaim = new Reclaim(database, (options ?? RocksStoreOptions.Default).ReclaimAfterBytes);
         environment.Add(this);
     }
 
@@ -144,7 +145,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     }
 
     /// <inheritdoc/>
-    public void BeginReclaim() => (_reclaim ??= new FullCompaction(_database, FlushUnlessFailed)).Begin();
+    public void BeginReclaim() => _reclaim.Begin(FlushUnlessFailed);
 
     /// <inheritdoc/>
     public ICheckpoint CreateCheckpoint() => RocksCheckpoint.Create(_environment, _database, DirectoryPath);
@@ -201,7 +202,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     public void Dispose()
     {
         _environment.Remove(this);
-        _reclaim?.Dispose();
+        _reclaim.Dispose();
         lock (_flush)
         {
             FlushUnlessFailed();
@@ -327,8 +328,9 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
 
         using (TableFiles files = new(_database, DirectoryPath, RocksOpening.CreateTableOptions(_environment)))
         {
-            files.Write(full.Merged());
+            long bypassed = files.Write(full.Merged());
             files.Ingest();
+            if (bypassed > 0) _reclaim.OnBypassed(bypassed, (long)Property("rocksdb.live-sst-files-size\0"u8));
         }
 
         lock (_gate) _tables = [_tables[1]];

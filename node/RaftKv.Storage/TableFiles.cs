@@ -15,22 +15,28 @@ namespace RaftKv.Storage;
 /// </remarks>
 internal sealed unsafe class TableFiles(RocksDatabaseHandle database, string directory, Options* options) : IDisposable
 {
+    /// <summary>So many rows are worth a file, and so are fewer of <see cref="ManyBytes"/>.</summary>
     public const int ManyRows = 8_192;
+    public const int ManyBytes = 512 * 1024;
 
     private readonly List<string> _paths = [];
     private TableWriter* _writer;
 
+    /// <summary>Returns the bytes of the rows that got a file of their own.</summary>
     /// <param name="kinds">At least one, in order.</param>
-    public void Write(Run[] kinds)
+    public long Write(Run[] kinds)
     {
         foreach (Run kind in kinds[..^1]) Add(kind.Rows);
         ReadOnlySpan<Row> last = kinds[^1].Rows;
         int deletes = 0;
         while (deletes < last.Length && !last[deletes].IsPut) deletes++;
         Add(last[..deletes]);
-        if (_writer != null && last.Length - deletes >= ManyRows && IsAboveAllStored(last[deletes].Key)) Finish();
-        Add(last[deletes..]);
+        ReadOnlySpan<Row> rest = last[deletes..];
+        bool isApart = _writer != null && AreMany(rest) && IsAboveAllStored(rest[0].Key);
+        if (isApart) Finish();
+        long bytes = Add(rest);
         Finish();
+        return isApart ? bytes : 0;
     }
 
     public void Ingest()
@@ -49,6 +55,14 @@ internal sealed unsafe class TableFiles(RocksDatabaseHandle database, string dir
         rocksdb_options_destroy(options);
     }
 
+    private static bool AreMany(ReadOnlySpan<Row> rows)
+    {
+        if (rows.Length >= ManyRows) return true;
+        long bytes = 0;
+        foreach (Row row in rows) bytes += row.Bytes;
+        return bytes >= ManyBytes;
+    }
+
     private bool IsAboveAllStored(ReadOnlySpan<byte> key)
     {
         using RocksCursor stored = new(database, directory, end: []);
@@ -56,15 +70,18 @@ internal sealed unsafe class TableFiles(RocksDatabaseHandle database, string dir
         return !stored.IsValid;
     }
 
-    private void Add(ReadOnlySpan<Row> rows)
+    /// <summary>Returns their bytes.</summary>
+    private long Add(ReadOnlySpan<Row> rows)
     {
-        if (rows.IsEmpty) return;
+        if (rows.IsEmpty) return 0;
         if (_writer == null) Begin();
+        long bytes = 0;
         byte* error = null;
         for (int i = 0; i < rows.Length && error == null; i++)
         {
             if (i + Run.Ahead < rows.Length) rows[i + Run.Ahead].Prefetch(Math.Min(rows[i].Bytes, 512));
             Row row = rows[i];
+            bytes += row.Bytes;
             fixed (byte* key = row.Key, value = row.IsPut ? row.Value : default)
             {
                 if (row.IsPut) rocksdb_sstfilewriter_put(_writer, key, (nuint)row.Key.Length, value, (nuint)row.Value.Length, &error);
@@ -73,6 +90,7 @@ internal sealed unsafe class TableFiles(RocksDatabaseHandle database, string dir
         }
 
         Check(error);
+        return bytes;
     }
 
     private void Begin()

@@ -78,6 +78,27 @@ public sealed class LargeFlushTests : IDisposable
         Assert.Equal(9 * ManyRows, ShardLikeRows.Check(store));
     }
 
+    /// <summary>Too few flushes for a compaction of level 0.</summary>
+    [Fact]
+    public void Few_large_rows_get_a_file_of_their_own_which_goes_although_their_deletes_take_no_room()
+    {
+        using RocksOrderedStore store = _stores.Open(options: new() { CreateIfMissing = true, ReclaimAfterBytes = 3 * ManyBytes });
+        string? first = null;
+        for (byte flush = 0; flush < 3; flush++)
+        {
+            WriteBatch batch = new();
+            batch.Put([1], [flush]);
+            if (flush > 0) batch.Delete([ShardLikeRows.Growing, (byte)(flush - 1)]);
+            batch.Put([ShardLikeRows.Growing, flush], new byte[ManyBytes]);
+            store.Write(batch);
+            store.Flush();
+            first ??= Assert.Single(Directory.GetFiles(store.DirectoryPath, "*.sst"), file => new FileInfo(file).Length > ManyBytes);
+        }
+
+        Assert.True(SpinWait.SpinUntil(() => !File.Exists(first), TimeSpan.FromMinutes(1)), $"{store.Size}");
+        Assert.Equal(ManyBytes, store.Get([ShardLikeRows.Growing, 2])!.Length);
+    }
+
     [Theory]
     [InlineData(ShardLikeRows.Growing - 1, 2)]
     [InlineData(ShardLikeRows.Growing + 1, 1)]
