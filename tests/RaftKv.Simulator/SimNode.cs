@@ -369,7 +369,8 @@ internal sealed partial class SimNode : IPeerLinks
             HasLeases = world.HasLeases,
             Clock = () => Now,
         };
-        NodeMachines machines = new(_stores, new KvStateMachines(_stores, World.Limits, world.VersionCacheBytes, world.HeldRowBytes));
+        KvStateMachines shards = new(_stores, World.Limits, world.VersionCacheBytes, world.HeldRowBytes) { Placement = world.Placement };
+        NodeMachines machines = new(_stores, shards);
         Host = MultiRaftHost.Start(options, recovered, log, machines, this, Now);
         Connect(new Front(new FrontOptions(Name, BootId) { WallClock = new WallClock(_world), MaxKeyAheadMillis = World.Limits.MaxIdempotencyKeyAheadMillis }, _world.Map, Host.Worker, this), machines);
         Host.Worker.OnWork = () => Schedule(Pump.Step);

@@ -69,6 +69,9 @@ internal sealed partial record SimOptions
     /// <summary>Rows that gather before they are written to a store; 0 writes with each commit.</summary>
     public int HeldRowBytes { get; private init; }
 
+    /// <summary>Most simulated values are tiny, so some worlds have sizes to match.</summary>
+    public ValuePlacement Placement { get; private init; } = ValuePlacement.Default;
+
     public long NetworkBaseMicros { get; private init; }
 
     public long NetworkSpreadMicros { get; private init; }
@@ -200,6 +203,7 @@ internal sealed partial record SimOptions
             HibernateAfterMicros = Pick(random, 1, 50_000, 200_000, 1_000_000, 100_000_000),
             VersionCacheBytes = Pick(new SplitMix(seed).Fork(3), 0, 400, 2_000, 1_000_000),
             HeldRowBytes = Pick(new SplitMix(seed).Fork(4), 0, 300, 2_000, 64 * 1024),
+            Placement = new SplitMix(seed).Fork(41).Below(4) switch { 0 => new(0, 0), 1 => new(1_000, 0), _ => ValuePlacement.Default },
             ManyKeysClients = Pick(new SplitMix(seed).Fork(2), 0, 1, 3),
             ManyFollowers = Pick(new SplitMix(seed).Fork(33_230), 0, 8, 8, 8), // This fork spares the seeds noted for other behaviour.
         };

@@ -245,6 +245,21 @@ public enum Mutant
     /// <summary>The purge behind a split deletes the keys of both halves.</summary>
     PurgeTakesOwnKeys,
 
+    /// <summary>A child asks its parent's cache for a key that it has written since the split, and forgotten.</summary>
+    ParentsCacheOutlivesWrites,
+
+    /// <summary>The sweep deletes a change that holds a version, although nothing has superseded that.</summary>
+    SweepTakesLiveValue,
+
+    /// <summary>The sweep deletes the row of a run when its first version goes.</summary>
+    RunGoesWithItsFirstVersion,
+
+    /// <summary>A read of the past does not go back within a run.</summary>
+    PastOfRunIsItsLastVersion,
+
+    /// <summary>An idempotency record that shares its row with others is not looked for.</summary>
+    PackedRecordNotFound,
+
     /// <summary>A request that reaches the wrong half is not repeated at the right one.</summary>
     SplitShownToClients,
 

@@ -6,20 +6,20 @@ namespace RaftKv.Kv;
 /// <remarks>Most are never asked for, so they are indexed only when one is.</remarks>
 internal sealed class HeldVersions(WriteBatch batch)
 {
-    private readonly List<(Range Key, KeyVersion Version, Range Row)> _all = [];
+    private readonly List<(Range Key, KeyVersion Version, Range Value)> _all = [];
     private readonly Dictionary<byte[], int> _newest = new(ByteArrayComparer.Instance);
     private int _indexed;
 
-    /// <summary>The ranges are in the batch: of the user's key, and of the value of the version's row.</summary>
-    public void Add(Range key, in KeyVersion version, Range row) => _all.Add((key, version, row));
+    /// <summary>The ranges are in the batch: of the user's key and value.</summary>
+    public void Add(Range key, in KeyVersion version, Range value) => _all.Add((key, version, value));
 
-    public bool TryGet(ReadOnlySpan<byte> key, out KeyVersion version, out ReadOnlySpan<byte> row)
+    public bool TryGet(ReadOnlySpan<byte> key, out KeyVersion version, out ReadOnlySpan<byte> value)
     {
         var newest = _newest.GetAlternateLookup<ReadOnlySpan<byte>>();
         for (; _indexed < _all.Count; _indexed++) newest[batch.Bytes[_all[_indexed].Key]] = _indexed;
         bool isHeld = newest.TryGetValue(key, out int index);
         version = isHeld ? _all[index].Version : default;
-        row = isHeld ? batch.Bytes[_all[index].Row] : default;
+        value = isHeld ? batch.Bytes[_all[index].Value] : default;
         return isHeld;
     }
 

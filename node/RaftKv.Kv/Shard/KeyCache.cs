@@ -52,7 +52,7 @@ internal sealed class KeyCache(long maxBytes)
     /// <summary>The key's former data is gone, even if the new one is too large to be kept.</summary>
     public void Set(ReadOnlySpan<byte> key, ReadOnlySpan<byte> data)
     {
-        if (_count > 0 && (Bytes >= 2 * _maxBytes || 8L * _slots.Length > _maxBytes * 3 / 4)) Clear();
+        if (_count > 0 && (Bytes >= 3 * _maxBytes || 8L * _slots.Length > _maxBytes * 3 / 4)) Clear();
         if (_open.Chunk == 0) _chunkBytes = (int)Math.Clamp(_maxBytes / 16, 128, 64 * 1024);
         (uint hash, int length) = (HashOf(key), HeadBytes + key.Length + data.Length);
         int at = Find(key, hash);

@@ -8,6 +8,9 @@ namespace RaftKv.Kv;
 /// <content>What watches read: the change index, and the versions that it points to. On the APPLY thread, between batches.</content>
 public sealed partial class KvStateMachine
 {
+    /// <summary>Values of keys that are not asked for, which one chunk steps over at most.</summary>
+    private const int MaxPassedBytes = 4 * Limits.Mebi;
+
     /// <summary>Requests for a revision that has not come. A node has one for each shard, so its next one replaces its last.</summary>
     private readonly List<(NodeId Node, HashRange Hashes, Action Serve)> _awaiting = [];
 
@@ -33,17 +36,21 @@ public sealed partial class KvStateMachine
         if (asked.Revision < kept) return chunk;
 
         _key.Clear();
-        RowLayout.WriteChangeStart(_key, asked.Revision, asked.Item);
+        ChangeRow.WriteStart(_key, asked.Revision, asked.Item);
         cursor.Seek(_key.Written);
-        for (long steps = 0, bytes = 0; cursor.IsValid; steps++, cursor.Next())
+        for (long steps = 0, bytes = 0, passed = 0; cursor.IsValid; steps++, cursor.Next())
         {
-            (ulong revision, uint item) = (RowLayout.ChangeRevisionOf(cursor.Key)!.Value, RowLayout.ChangeItemOf(cursor.Key));
-            int factor = item == 0 ? 1 : 2;
-            bool isEnough = steps >= factor * MaxListSteps || bytes > factor * asked.MaxBytes || (item == 0 && asked.Item > 0);
-            if (isEnough) return chunk with { Next = revision, NextItem = item };
-            if (!asked.Keys.Contains(cursor.Value) || !Owns(cursor.Value)) continue;
-            ulong previous = asked.WantsPrevious ? (RowLayout.ReadChange(cursor.Key) ?? FindChange(cursor.Value, revision)).Superseded : 0;
-            chunk.Events.Add(EventOf(cursor.Value, revision, previous));
+            ChangeRow row = new(cursor.Key, cursor.Value);
+            int factor = row.Item == 0 ? 1 : 2;
+            bool isEnough = steps >= factor * MaxListSteps || bytes > factor * asked.MaxBytes || passed >= MaxPassedBytes;
+            if (isEnough || (row.Item == 0 && asked.Item > 0)) return chunk with { Next = row.Revision, NextItem = row.Item };
+            if (!asked.Keys.Contains(row.Key) || !Owns(row.Key))
+            {
+                if (row.HasVersion) passed += row.Version.Length;
+                continue;
+            }
+
+            chunk.Events.Add(EventOf(row, asked.WantsPrevious ? row.Change ?? FindChange(row.Key, row.Revision) : default));
             bytes += chunk.Events[^1].Bytes;
         }
 
@@ -55,24 +62,25 @@ public sealed partial class KvStateMachine
     {
         ulong swept = _meta.SweptRevision;
         if (swept == 0) return 1;
-        _key.Clear();
-        RowLayout.WriteChangeStart(_key, swept);
-        cursor.Seek(_key.Written);
-        return cursor.IsValid && RowLayout.ChangeRevisionOf(cursor.Key) == swept ? swept : swept + 1;
+        cursor.Seek(KeyOfChange(swept));
+        return cursor.IsValid && new ChangeRow(cursor.Key, cursor.Value).Revision == swept ? swept : swept + 1;
     }
 
-    private WatchEvent EventOf(ReadOnlySpan<byte> key, ulong revision, ulong previous)
+    /// <param name="previous">What it superseded, if that is wanted.</param>
+    private WatchEvent EventOf(ChangeRow change, in Change previous)
     {
-        byte[] row = RowAt(key, revision);
+        ReadOnlySpan<byte> key = change.Key;
+        ulong revision = change.Revision;
+        ReadOnlySpan<byte> row = change.HasVersion ? change.Version : RowAt(key, revision, isInRun: false);
         KeyVersion version = RowLayout.ReadVersion(revision, row);
         _value.Clear();
         if (version.IsDelete) _value.Raw(DeleteType);
         EtcdWire.WriteRow(_value, Event.KvFieldNumber, key, version, RowLayout.ValueOf(row));
         int previousAt = _value.Length;
-        if (previous != 0 && revision > _meta.SweptRevision)
+        if (previous.Superseded != 0 && revision > _meta.SweptRevision)
         {
-            row = RowAt(key, previous);
-            EtcdWire.WriteRow(_value, Event.PrevKvFieldNumber, key, RowLayout.ReadVersion(previous, row), RowLayout.ValueOf(row));
+            row = RowAt(key, previous.Superseded, isInRun: previous.SupersededRun != 0);
+            EtcdWire.WriteRow(_value, Event.PrevKvFieldNumber, key, RowLayout.ReadVersion(previous.Superseded, row), RowLayout.ValueOf(row));
         }
 
         return new WatchEvent(revision, version.IsDelete, key.ToArray(), _value.ToArray(), previousAt);

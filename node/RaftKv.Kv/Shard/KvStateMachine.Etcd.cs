@@ -63,7 +63,7 @@ public sealed partial class KvStateMachine
             WriteVersion(last.Key.Span, last.Replaced, last.Version with { Revision = TakeRevision(revisionFloor) }, last.Value.Span);
         }
 #endif
-        for (int i = 0; i < written; i++) WriteVersion(run.Writes[i].Key.Span, run.Writes[i].Replaced, run.Writes[i].Version, run.Writes[i].Value.Span, (uint)i);
+        WriteVersions(run.Writes, written);
         return new EtcdApplied(null, _meta.Revision, _meta.Epoch, wantsResult ? response : null);
     }
 
@@ -174,7 +174,7 @@ public sealed partial class KvStateMachine
             Compare.Types.CompareTarget.Version => ((long)row.Version.Version).CompareTo(compare.Version),
             Compare.Types.CompareTarget.Create => ((long)row.Version.Created).CompareTo(compare.CreateRevision),
             Compare.Types.CompareTarget.Mod => ((long)row.Version.Revision).CompareTo(compare.ModRevision),
-            Compare.Types.CompareTarget.Value => shard.CurrentValue(row.Key.Span, row.Version.Revision).SequenceCompareTo(compare.Value.Span),
+            Compare.Types.CompareTarget.Value => shard.CurrentValue(row.Key.Span, row.Version).SequenceCompareTo(compare.Value.Span),
             Compare.Types.CompareTarget.Lease => row.Version.Lease.CompareTo(compare.Lease),
             _ => throw shard.Unknown(compare.Target),
         };
@@ -276,7 +276,7 @@ public sealed partial class KvStateMachine
         private ReadOnlySpan<byte> ValueOf(in EtcdRow row)
         {
             if (Writes.Find(row.Key.Span) is { } own && own.Version.Revision == row.Version.Revision) return own.Value.Span;
-            return shard.CurrentValue(row.Key.Span, row.Version.Revision);
+            return shard.CurrentValue(row.Key.Span, row.Version);
         }
 
         private void Refuse(ErrorCode error, long limit, long actual)

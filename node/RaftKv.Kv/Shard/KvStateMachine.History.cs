@@ -1,3 +1,4 @@
+using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
 #if MUTANTS
 using RaftKv.Raft;
@@ -13,6 +14,9 @@ public sealed partial class KvStateMachine
 {
     /// <summary>Rows of the change index that one entry sweeps at most, but whole revisions.</summary>
     private const int MaxSweptPerEntry = 1_000;
+
+    /// <summary>The same for the values in them. A leader takes no more than this in one round, so the sweep keeps up.</summary>
+    private const int MaxSweptBytesPerEntry = 16 * Limits.Mebi;
 
     private readonly History _history;
 
@@ -46,8 +50,8 @@ public sealed partial class KvStateMachine
     }
 
     /// <summary>
-    /// Of the changes next: removes what each superseded, deletes themselves, and their rows of the change index. Nothing else is read, so
-    /// a step costs what its rows take.
+    /// Of the changes next: removes what each superseded, deletes themselves, and their rows of the change index, unless those hold
+    /// a version of this shard. Nothing else is read, so a step costs what its rows take.
     /// </summary>
     /// <remarks>
     /// As in etcd, a watch may begin at the revision of the compaction. So from feature level 1 on, the changes and deletes of that revision
@@ -57,35 +61,27 @@ public sealed partial class KvStateMachine
     {
         using IOrderedCursor cursor = _store.OpenCursor([RowLayout.ChangeTag + 1]);
         ulong swept = _meta.SweptRevision;
-        int rows = 0;
-        _key.Clear();
-        RowLayout.WriteChangeStart(_key, swept);
-        cursor.Seek(_key.Written);
-        for (; cursor.IsValid && RowLayout.ChangeRevisionOf(cursor.Key) is { } revision && revision <= _meta.CompactRevision; cursor.Next(), rows++)
+        (int rows, long bytes) = (0, 0);
+        for (cursor.Seek(KeyOfChange(swept)); cursor.IsValid; cursor.Next(), rows++)
         {
-            if (rows >= MaxSweptPerEntry && revision != swept) break;
-            swept = revision;
-            ReadOnlySpan<byte> key = cursor.Value;
-            Change change = RowLayout.ReadChange(cursor.Key) ?? FindChange(key, revision);
+            ChangeRow row = new(cursor.Key, cursor.Value);
+            if (row.Revision > _meta.CompactRevision || (IsEnough() && row.Revision != swept)) break;
+            if (row.Revision != swept) bytes += row.HasVersion ? row.Version.Length : 0;
+            swept = row.Revision;
+            Change change = row.Change ?? FindChange(row.Key, swept);
 #if MUTANTS
             if (Mutants.On(Mutant.CompactionRemovesLiveVersion)) change = change with { IsDelete = true };
+            if (Mutants.On(Mutant.SweepTakesLiveValue) && row.HasVersion) _batch.Delete(cursor.Key);
 #endif
-            if (change.Superseded != 0) DeleteVersion(key, change.Superseded);
-            if (revision == _meta.CompactRevision && _meta.FeatureLevel > 0) continue;
-            if (change.IsDelete) DeleteVersion(key, revision);
-            _batch.Delete(cursor.Key);
+            if (change.Superseded != 0) DeleteSuperseded(row.Key, change);
+            if (swept == _meta.CompactRevision && _meta.FeatureLevel > 0) continue;
+            if (change.IsDelete) _batch.Delete(WriteVersionKey(row.Key, swept));
+            if (!row.HasVersion || !Owns(row.Key)) _batch.Delete(cursor.Key);
         }
 
-        if (rows < MaxSweptPerEntry) swept = _meta.CompactRevision;
-        _meta = _meta with { SweptRevision = swept };
-    }
+        _meta = _meta with { SweptRevision = IsEnough() ? swept : _meta.CompactRevision };
 
-    private void DeleteVersion(ReadOnlySpan<byte> key, ulong revision)
-    {
-        _key.Clear();
-        RowLayout.WriteKeyPrefix(_key, key);
-        RowLayout.WriteRevisionDescending(_key, revision);
-        _batch.Delete(_key.Written);
+        bool IsEnough() => rows >= MaxSweptPerEntry || bytes >= MaxSweptBytesPerEntry;
     }
 
     /// <summary>The same from the versions, for what older builds wrote.</summary>

@@ -19,10 +19,11 @@ namespace RaftKv.Kv;
 /// </remarks>
 public sealed partial class KvStateMachine
 {
-    private readonly DeadlineRows _recordDeadlines = new(RowLayout.RecordDeadlineTag);
+    /// <summary>From this place in its deadline row on, a record may go into a pack: so many in one millisecond make a shard busy.</summary>
+    private const int PackedFrom = 2;
 
-    /// <summary>Records among the rows held, and where in the batch each stands.</summary>
-    private readonly Dictionary<WriteId, (int At, int Length)> _recorded = [];
+    private readonly DeadlineRows _recordDeadlines = new(RowLayout.RecordDeadlineTag);
+    private readonly WriteRecords _records;
     private readonly RecentWrites _recent;
     private readonly OpenDeadlineRow _openDeadline;
 
@@ -98,26 +99,16 @@ public sealed partial class KvStateMachine
         using IOrderedCursor cursor = _store.OpenCursor([RowLayout.RecordTag + 1]);
         for (ulong step = 1UL << (IdempotencyKey.TimestampBits - 1); step > 0; step >>= 1)
         {
-            cursor.Seek(RecordKey(new WriteId(latest + step, 0)));
+            _key.Clear();
+            RowLayout.WriteRecordKey(_key, new WriteId(latest + step, 0));
+            cursor.Seek(_key.Written);
             if (cursor.IsValid) latest += step;
         }
 
         return latest;
     }
 
-    /// <summary>In _key.</summary>
-    private ReadOnlySpan<byte> RecordKey(in WriteId id)
-    {
-        _key.Clear();
-        RowLayout.WriteRecordKey(_key, id);
-        return _key.Written;
-    }
-
-    private WriteRecord? FindRecord(in WriteId id)
-    {
-        if (_recorded.TryGetValue(id, out var held)) return WriteRecord.Read(_batch.Bytes.Slice(held.At, held.Length).ToArray());
-        return _store.Get(RecordKey(id)) is { } row ? WriteRecord.Read(row) : null;
-    }
+    private WriteRecord? FindRecord(in WriteId id) => _records.Find(id) is { } row ? WriteRecord.Read(row) : null;
 
     /// <summary>The bound that leaves no room for a further record; null while there is some.</summary>
     private LimitExceeded? FullBound(in WriteName name)
@@ -131,11 +122,9 @@ public sealed partial class KvStateMachine
     private void Record(in WriteId id, in WriteName name)
     {
         _recent.Add(id);
-        _recorded[id] = (_batch.Put(RecordKey(id), _row.Written), _row.Length);
-
-        ExpiringRecord expiring = new(name.IsShort, (ulong)(_key.Length + _row.Length), id);
+        ExpiringRecord expiring = new(name.IsShort, (ulong)(1 + WriteId.Bytes + _row.Length), id);
         ulong deadline = _meta.ShardTimeMillis + KeptMillis(name) + name.KeyAheadMillis;
-        _openDeadline.Add(deadline, expiring);
+        _records.Add(id, _row.Written, mayPack: _openDeadline.Add(deadline, expiring) >= PackedFrom);
         _recordDeadlines.Note(deadline);
         IdempotencyTally tally = name.IsShort ? _meta.ShortWindows : _meta.LongWindows;
         SetTally(name.IsShort, tally with { Records = tally.Records + 1, Bytes = tally.Bytes + expiring.Bytes });
@@ -157,14 +146,14 @@ public sealed partial class KvStateMachine
             _batch.Delete(row);
             _openDeadline.OnPassed(row);
             List<ExpiringRecord> records = ExpiringRecord.AllOf(row, value);
-            records.ForEach(ExpireRecord);
+            for (int place = 0; place < records.Count; place++) ExpireRecord(records[place], place);
             if ((count += records.Count) >= MaxExpiredPerEntry) return;
         }
     }
 
-    private void ExpireRecord(ExpiringRecord expired)
+    private void ExpireRecord(in ExpiringRecord expired, int place)
     {
-        _batch.Delete(RecordKey(expired.Id));
+        _records.Delete(expired.Id, mayBePacked: place >= PackedFrom);
         IdempotencyTally tally = expired.IsShort ? _meta.ShortWindows : _meta.LongWindows;
         SetTally(expired.IsShort, new IdempotencyTally(Math.Max(tally.FloorMillis, expired.Id.KeyMillis), tally.Records - 1, tally.Bytes - expired.Bytes));
     }

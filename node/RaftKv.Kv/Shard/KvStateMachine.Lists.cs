@@ -61,11 +61,12 @@ public sealed partial class KvStateMachine
                 break;
             }
 
-            if (VersionAt(cursor, revision) is { HasValue: true } version && (covered.IsFull || covered.Contains(KeyHash.Of(_listKey.Written))))
+            // First the hash: of a key of the other half of a split, some rows may be gone.
+            if ((covered.IsFull || covered.Contains(KeyHash.Of(_listKey.Written))) && VersionAt(cursor, revision) is { HasValue: true } version)
             {
                 if (!asked.CountOnly && etcdRows is not null)
                 {
-                    ReadOnlySpan<byte> value = asked.KeysOnly ? default : RowLayout.ValueOf(cursor.Value);
+                    ReadOnlySpan<byte> value = asked.KeysOnly ? default : ValueOf(version, cursor.Value);
                     EtcdWire.WriteRow(etcdRows, RangeResponse.KvsFieldNumber, _listKey.Written, version, value);
                 }
                 else if (!asked.CountOnly && !TryAddRow(asked, rows, cursor, version, ref bytes))
@@ -91,7 +92,7 @@ public sealed partial class KvStateMachine
 
     private bool TryAddRow(KvListRequest asked, List<KvRow> rows, IOrderedCursor cursor, in KeyVersion version, ref long bytes)
     {
-        ReadOnlySpan<byte> value = asked.KeysOnly ? default : RowLayout.ValueOf(cursor.Value);
+        ReadOnlySpan<byte> value = asked.KeysOnly ? default : ValueOf(version, cursor.Value);
         bytes += _listKey.Length + value.Length;
         bool isTooLarge = bytes > asked.MaxBytes;
         if (isTooLarge && rows.Count > 0) return false;
@@ -110,11 +111,11 @@ public sealed partial class KvStateMachine
         _listSeek.Raw(RowLayout.PrefixOf(cursor.Key));
         int prefixLength = _listSeek.Length;
         ulong newest = RowLayout.RevisionOf(cursor.Key, _listSeek.Written)!.Value;
-        if (newest <= revision) return RowLayout.ReadVersion(newest, cursor.Value);
+        if (newest <= revision) return AsOf(revision, RowLayout.ReadVersion(newest, cursor.Value));
         RowLayout.WriteRevisionDescending(_listSeek, revision);
         cursor.Seek(_listSeek.Written);
-
-        return cursor.IsValid && RowLayout.RevisionOf(cursor.Key, _listSeek.Written[..prefixLength]) is { } found ? RowLayout.ReadVersion(found, cursor.Value) : default;
+        if (!cursor.IsValid || RowLayout.RevisionOf(cursor.Key, _listSeek.Written[..prefixLength]) is not { } found) return default;
+        return AsOf(revision, RowLayout.ReadVersion(found, cursor.Value));
     }
 
     /// <summary>

@@ -1,6 +1,5 @@
 using System.Buffers.Binary;
 using RaftKv.Contracts;
-using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv;
@@ -61,19 +60,6 @@ public sealed partial class KvStateMachine
         for (int i = 0; i < items.Length; i++)
             if (items[i].IsFound && PastValue((replay.Succeeded ? txn.Then : txn.Else)[i].Key.Span, items[i].Revision) is { } value) items[i] = items[i] with { Value = value, IsValueGone = false };
         return replay with { Items = [.. items] };
-    }
-
-    /// <summary>
-    /// Null when it was superseded and swept away. Of rows held the newest of a key are easily found; an older one is looked for in all of
-    /// them.
-    /// </summary>
-    private byte[]? PastValue(ReadOnlySpan<byte> key, ulong revision)
-    {
-        WriteVersionKey(key, revision);
-        if (_store.Get(_key.Written) is { } row) return RowLayout.ValueOf(row).ToArray();
-        foreach (WriteBatch.Row held in _batch)
-            if (held.IsPut && held.Key.SequenceEqual(_key.Written)) return RowLayout.ValueOf(held.Value).ToArray();
-        return null;
     }
 
     /// <summary>A transaction without writes, over the applied state; on the APPLY thread, between batches.</summary>
@@ -137,14 +123,14 @@ public sealed partial class KvStateMachine
 #if MUTANTS
         if (Mutants.On(Mutant.HalfATransaction)) written = Math.Min(1, written);
 #endif
-        for (int i = 0; i < written; i++) WriteVersion(writes[i].Key.Span, writes[i].Replaced, writes[i].Version, writes[i].Value.Span, (uint)i);
+        WriteVersions(writes, written);
         return new KvTxnApplied(null, succeeded, _meta.Revision, [.. items], _meta.Epoch);
     }
 
     private bool Holds(KvCompare compare)
     {
         KeyVersion current = CurrentVersion(compare.Key.Span);
-        if (compare.Target == KvTarget.Value) return current.HasValue && IsMet(compare.Relation, CurrentValue(compare.Key.Span, current.Revision).SequenceCompareTo(compare.Value.Span));
+        if (compare.Target == KvTarget.Value) return current.HasValue && IsMet(compare.Relation, CurrentValue(compare.Key.Span, current).SequenceCompareTo(compare.Value.Span));
         ulong actual = !current.HasValue ? 0 : compare.Target switch
         {
             KvTarget.Revision => current.Revision,
@@ -172,7 +158,7 @@ public sealed partial class KvStateMachine
         TxnWrite? own = writes.Find(key.Span);
         KeyVersion found = own?.Version ?? CurrentVersion(key.Span);
         if (!found.HasValue) return default;
-        return new KvTxnItem(found.Revision, 0, found.Created, found.Version, true, TtlLeft(found), own?.Value ?? CurrentValue(key.Span, found.Revision).ToArray());
+        return new KvTxnItem(found.Revision, 0, found.Created, found.Version, true, TtlLeft(found), own?.Value ?? CurrentValue(key.Span, found).ToArray());
     }
 
     private KvTxnItem PlanDelete(in KvRequest delete, ulong revision, TxnWrites writes)

@@ -46,7 +46,7 @@ public sealed partial class KvStateMachine
         count.Next = WalkVersions(count.Next!, (key, row) =>
         {
             if (!count.TryBeginKey(key) || RowLayout.ReadVersion(0, row.Value).IsDelete) return;
-            count.Add(KeyHash.Of(key), key.Length + RowLayout.ValueOf(row.Value).Length);
+            count.Add(KeyHash.Of(key), key.Length + RowLayout.ValueBytesOf(row.Value));
         });
     }
 
@@ -58,8 +58,9 @@ public sealed partial class KvStateMachine
     }
 
     /// <summary>Turns a copy of the parent's store into the child's, durably.</summary>
-    internal void BecomeChild(in Entry split)
+    internal void BecomeChild(KvStateMachine parent, in Entry split)
     {
+        _parent = parent;
         if (Applied.Next != split.Index) throw new StoreFailedException($"{_group}: its parent is at {Applied}, the split at {split.Index}");
         Begin();
         Apply(split, wantsResult: false);
@@ -99,7 +100,11 @@ public sealed partial class KvStateMachine
 #if MUTANTS
             if (Mutants.On(Mutant.PurgeTakesOwnKeys)) _batch.Delete(row.Key);
 #endif
-            if (!Owns(key)) _batch.Delete(row.Key);
+            if (Owns(key)) return;
+            _batch.Delete(row.Key);
+            // The sweep takes the versions of a longer run as it passes them. It has passed the last one, or will.
+            if (RowLayout.ReadVersion(row.Key, row.Value) is { IsInRun: true, Revision: var last } run
+                && (last == run.RunStart || last <= _meta.SweptRevision)) _batch.Delete(KeyOfChange(last));
         }));
     }
 

@@ -20,6 +20,8 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
         set => Volatile.Write(ref _versionCacheBytes, value);
     }
 
+    public ValuePlacement Placement { get; init; } = ValuePlacement.Default;
+
     /// <inheritdoc/>
     public IStateMachine Open(GroupId group, ulong generation) => stores.Open(group, generation).GiveTo(store =>
     {
@@ -29,7 +31,7 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
                 RowLayout.OpenDeadlineTag, RowLayout.RecordTag, RowLayout.RecordDeadlineTag);
         if (Mutants.On(Mutant.ValuesNotInSnapshot) && generation > 1) KvStateMachine.Forget(store, RowLayout.VersionTag);
 #endif
-        return new KvStateMachine(group, store, limits, VersionCacheBytes, heldBytes);
+        return Over(group, store);
     });
 
     /// <inheritdoc/>
@@ -46,8 +48,8 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
                 KvStateMachine.Forget(store, RowLayout.OpenDeadlineTag, RowLayout.RecordTag, RowLayout.RecordDeadlineTag);
             if (Mutants.On(Mutant.TtlLostOnSplit)) KvStateMachine.Forget(store, RowLayout.TtlDeadlineTag);
 #endif
-            KvStateMachine child = new(group, store, limits, VersionCacheBytes, heldBytes);
-            child.BecomeChild(entry);
+            KvStateMachine child = Over(group, store);
+            child.BecomeChild((KvStateMachine)parent, entry);
             return child;
         });
     }
@@ -85,4 +87,7 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
         stores.Delete(group, generation);
         stores.SyncDirectories();
     }
+
+    private KvStateMachine Over(GroupId group, IOrderedStore store) =>
+        new(group, store, limits, VersionCacheBytes, heldBytes) { Placement = Placement };
 }

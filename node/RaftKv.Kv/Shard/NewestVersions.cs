@@ -14,7 +14,9 @@ internal sealed class NewestVersions(long maxBytes)
 {
     private const int MaxValueBytes = 2048;
 
-    /// <summary>Revision, created, version; then, unless all are 0: is a delete, deadline, lease.</summary>
+    /// <summary>
+    /// Mostly short: revision, created, and in a half each the version and the revisions that its run spans. Else all fields, one by one.
+    /// </summary>
     private readonly KeyCache _versions = new(maxBytes);
 
     /// <summary>Revision, value. A write need not touch it: the value counts only at its revision.</summary>
@@ -36,17 +38,23 @@ internal sealed class NewestVersions(long maxBytes)
         version = fields.Length switch
         {
             0 => default,
-            3 => new KeyVersion(fields[0], false, fields[1], fields[2], 0),
-            _ => new KeyVersion(fields[0], fields[3] != 0, fields[1], fields[2], fields[4], (long)fields[5]),
+            3 => new KeyVersion(fields[0], false, fields[1], (uint)fields[2], 0)
+            {
+                RunStart = fields[2] >> 32 is not 0 and var span ? fields[0] + 1 - span : 0,
+            },
+            _ => new KeyVersion(fields[0], fields[3] != 0, fields[1], fields[2], fields[4], (long)fields[5]) { RunStart = fields[6] },
         };
         return !fields.IsEmpty;
     }
 
     public void Set(ReadOnlySpan<byte> key, in KeyVersion version)
     {
-        ReadOnlySpan<ulong> fields =
-            [version.Revision, version.Created, version.Version, version.IsDelete ? 1UL : 0, version.DeadlineMillis, (ulong)version.Lease];
-        _versions.Set(key, MemoryMarshal.AsBytes(fields[3..] is [0, 0, 0] ? fields[..3] : fields));
+        var (revision, isDelete, created, number, deadline, lease) = version;
+        ulong span = version.IsInRun ? revision + 1 - version.RunStart : 0;
+        ReadOnlySpan<ulong> fields = !isDelete && deadline == 0 && lease == 0 && (number | span) <= uint.MaxValue
+            ? [revision, created, number | (span << 32)]
+            : [revision, created, number, isDelete ? 1UL : 0, deadline, (ulong)lease, version.RunStart];
+        _versions.Set(key, MemoryMarshal.AsBytes(fields));
     }
 
     /// <summary>Null if it is not here.</summary>

@@ -22,6 +22,7 @@ internal sealed class OpenDeadlineRow
     private readonly WriteBatch _batch;
     private readonly ByteWriter _key = new();
     private readonly ByteWriter _value = new();
+    private int _count;
     private bool _isSaved = true;
 
     public OpenDeadlineRow(IOrderedStore store, WriteBatch batch)
@@ -33,20 +34,24 @@ internal sealed class OpenDeadlineRow
         if (store.Get(RowLayout.OpenDeadlineKey) is not { } key) return;
         _key.Raw(key);
         _value.Raw(store.Get(key) ?? throw new StoreDamagedException("the store has lost its open idempotency deadline"));
+        _count = ExpiringRecord.AllOf(key, _value.ToArray()).Count;
     }
 
-    public void Add(ulong deadlineMillis, in ExpiringRecord record)
+    /// <summary>Returns how many records come before it in its row.</summary>
+    public int Add(ulong deadlineMillis, in ExpiringRecord record)
     {
         if (RowLayout.DeadlineOf(_key.Written, RowLayout.RecordDeadlineTag) != deadlineMillis || _value.Length >= FullBytes)
         {
             if (_key.Length > 0) _batch.Put(_key.Written, _value.Written);
             _key.Clear();
             _value.Clear();
+            _count = 0;
             RowLayout.WriteRecordDeadlineKey(_key, deadlineMillis, record.Id);
         }
 
         record.AppendTo(_value);
         _isSaved = false;
+        return _count++;
     }
 
     /// <summary>Before the batch goes to the store. Like the meta row, these rows belong to no entry.</summary>

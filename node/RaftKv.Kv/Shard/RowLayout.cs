@@ -13,12 +13,13 @@ namespace RaftKv.Kv;
 /// purge             04                                               after a split: the version row at which the purge goes on
 /// lease pause       05                                               see <see cref="LeaseTable"/>
 /// open deadline     06                                               the key of the <see cref="OpenDeadlineRow"/>
-/// write record      08 | <see cref="WriteId"/>                       see <see cref="WriteRecord"/>
+/// write record      08 | <see cref="WriteId"/>                       see <see cref="WriteRecord"/>, or several: <see cref="WriteRecords"/>
 /// record deadline   09 | deadline ms (u64 BE) | <see cref="WriteId"/>                    see <see cref="ExpiringRecord"/>
 /// version           10 | escaped key | ~revision (u64 BE)            kind u8 (0 put, 1 delete) | created u64 LE | version u64 LE | deadline ms u64 LE | value
 ///                   (kind 2 is a put with a lease, whose id stands in the place of the deadline)
-/// change index      20 | revision (u64 BE) | item (u32 BE) | superseded (u64 BE) | kind u8 (0 put, 1 delete)          key
-///                   (what it superseded: the key's revision before, 0 for none; meta formats 1 and 2 end behind the item)
+///                   (with 4 added to the kind it is a run's row, whose key has the run's first revision: see <see cref="ValuePlacement"/>.
+///                   It tells of the last version. In the value's place stand its length u32 LE | its revision u64 LE)
+/// change index      20 | revision (u64 BE) | …                       see <see cref="ChangeRow"/>
 /// dedup record      30 | escaped key | length u8 | idempotency key | item (u32 BE)      see <see cref="DedupRecord"/>; made at feature level 0 only
 /// dedup deadline    31 | deadline ms (u64 BE) | dedup record's key without its tag      empty
 /// ttl deadline      32 | deadline ms (u64 BE) | revision (u64 BE) | key                  empty
@@ -28,7 +29,7 @@ namespace RaftKv.Kv;
 /// escaped key: every 00 becomes 00 FF, and 00 01 ends it; so byte order is key order, and no key is a prefix of another
 /// ~revision:   descending, so that the newest version of a key is the first at or after its prefix
 /// </code>
-/// A point read and a read of the past are one seek each: to (key, ~revision), the newest at or below it.
+/// A point read and a read of the past find their version by one seek: to (key, ~revision), the newest at or below it.
 /// </remarks>
 internal static class RowLayout
 {
@@ -51,13 +52,14 @@ internal static class RowLayout
     public const byte AttachmentTag = 0x41;
     public const int LeaseKeyBytes = 9;
     public const int DeadlineBytes = 9;
-    public const byte LeasedKind = 2;
+    private const byte DeleteKind = 1;
+    private const byte LeasedKind = 2;
+    private const byte RunKind = 4;
     private const byte EscapeByte = 0x00;
     private const byte EscapedZero = 0xFF;
     private const byte EndOfKey = 0x01;
     private const int RevisionBytes = 8;
     private const int VersionHeaderBytes = 25;
-    private const int OldChangeKeyBytes = 13;
 
     public static ReadOnlySpan<byte> MetaKey => [MetaTag];
 
@@ -223,55 +225,55 @@ internal static class RowLayout
 
     public static void WriteVersionValue(ByteWriter writer, in KeyVersion version, ReadOnlySpan<byte> value)
     {
-        writer.U8(version.IsDelete ? (byte)1 : version.Lease != 0 ? LeasedKind : (byte)0);
-        writer.U64(version.Created);
-        writer.U64(version.Version);
-        writer.U64(version.Lease != 0 ? (ulong)version.Lease : version.DeadlineMillis);
+        WriteVersionHeader(writer, version, addedToKind: 0);
         writer.Raw(value);
     }
 
+    public static void WriteRunValue(ByteWriter writer, in KeyVersion last, int valueBytes)
+    {
+        WriteVersionHeader(writer, last, RunKind);
+        writer.U32((uint)valueBytes);
+        writer.U64(last.Revision);
+    }
+
+    private static void WriteVersionHeader(ByteWriter writer, in KeyVersion version, byte addedToKind)
+    {
+        writer.U8((byte)((version.IsDelete ? DeleteKind : version.Lease != 0 ? LeasedKind : 0) + addedToKind));
+        writer.U64(version.Created);
+        writer.U64(version.Version);
+        writer.U64(version.Lease != 0 ? (ulong)version.Lease : version.DeadlineMillis);
+    }
+
+    public static bool IsVersionValue(ReadOnlySpan<byte> value) => value switch
+    {
+        [<= LeasedKind, ..] => value.Length >= VersionHeaderBytes,
+        [RunKind or RunKind + LeasedKind, ..] => value.Length == VersionHeaderBytes + 4 + RevisionBytes,
+        _ => false,
+    };
+
+    public static KeyVersion ReadVersion(ReadOnlySpan<byte> rowKey, ReadOnlySpan<byte> value) =>
+        ReadVersion(~BinaryPrimitives.ReadUInt64BigEndian(rowKey[^RevisionBytes..]), value);
+
+    /// <summary>Of a run's row, the last version.</summary>
+    /// <param name="revision">In the row's key.</param>
     public static KeyVersion ReadVersion(ulong revision, ReadOnlySpan<byte> value)
     {
         ulong created = BinaryPrimitives.ReadUInt64LittleEndian(value[1..]);
         ulong version = BinaryPrimitives.ReadUInt64LittleEndian(value[9..]);
         ulong end = BinaryPrimitives.ReadUInt64LittleEndian(value[17..]);
-        return value[0] == LeasedKind ? new(revision, false, created, version, 0, (long)end) : new(revision, value[0] == 1, created, version, end);
+        bool isLeased = (value[0] & LeasedKind) != 0;
+        KeyVersion read = new(revision, value[0] == DeleteKind, created, version, isLeased ? 0 : end, isLeased ? (long)end : 0);
+        if (value[0] < RunKind) return read;
+        return read with { Revision = BinaryPrimitives.ReadUInt64LittleEndian(value[^RevisionBytes..]), RunStart = revision };
     }
 
+    /// <summary>Not of a run's row.</summary>
     public static ReadOnlySpan<byte> ValueOf(ReadOnlySpan<byte> versionValue) => versionValue[VersionHeaderBytes..];
 
-    /// <summary>The revision of a row of the change index; null when it is another row.</summary>
-    public static ulong? ChangeRevisionOf(ReadOnlySpan<byte> rowKey) => rowKey[0] == ChangeTag ? BinaryPrimitives.ReadUInt64BigEndian(rowKey[1..]) : null;
-
-    /// <summary>The changes of a revision count from 0.</summary>
-    public static uint ChangeItemOf(ReadOnlySpan<byte> rowKey) => BinaryPrimitives.ReadUInt32BigEndian(rowKey[9..]);
-
-    /// <summary>What a change of the key says of it; null when an older version wrote it, which said nothing.</summary>
-    public static Change? ReadChange(ReadOnlySpan<byte> rowKey) =>
-        rowKey.Length == OldChangeKeyBytes ? null : new Change(BinaryPrimitives.ReadUInt64BigEndian(rowKey[OldChangeKeyBytes..]), rowKey[^1] == 1);
-
-    /// <summary>
-    /// Writes what the change index can be searched by: all its rows of the revision and of later ones are at or behind it.
-    /// </summary>
-    public static void WriteChangeStart(ByteWriter writer, ulong revision, uint item = 0)
-    {
-        writer.U8(ChangeTag);
-        BinaryPrimitives.WriteUInt64BigEndian(writer.Take(8), revision);
-        BinaryPrimitives.WriteUInt32BigEndian(writer.Take(4), item);
-    }
-
-    /// <param name="item">Tells changes of one revision apart.</param>
-    public static void WriteChangeKey(ByteWriter writer, ulong revision, uint item, in Change change)
-    {
-        WriteChangeStart(writer, revision, item);
-        BinaryPrimitives.WriteUInt64BigEndian(writer.Take(8), change.Superseded);
-        writer.U8(change.IsDelete ? (byte)1 : (byte)0);
-    }
+    /// <summary>The length of the value, wherever it is.</summary>
+    public static int ValueBytesOf(ReadOnlySpan<byte> versionValue) =>
+        versionValue[0] >= RunKind ? BinaryPrimitives.ReadInt32LittleEndian(ValueOf(versionValue)) : ValueOf(versionValue).Length;
 }
-
-/// <summary>What a change did to its key, as far as it matters to what the history can give up.</summary>
-/// <param name="Superseded">The revision of the value before; 0 if there was none.</param>
-internal readonly record struct Change(ulong Superseded, bool IsDelete);
 
 /// <summary>One version of a key, without its value. A delete is a version too, so that revisions go on.</summary>
 /// <param name="DeadlineMillis">The shard time at which it expires; 0 is never.</param>
@@ -279,4 +281,9 @@ internal readonly record struct Change(ulong Superseded, bool IsDelete);
 internal readonly record struct KeyVersion(ulong Revision, bool IsDelete, ulong Created, ulong Version, ulong DeadlineMillis, long Lease = 0)
 {
     public bool HasValue => Revision != 0 && !IsDelete;
+
+    /// <summary>The first revision of the run that it is in; 0 if in none. See <see cref="ValuePlacement"/>.</summary>
+    public ulong RunStart { get; init; }
+
+    public bool IsInRun => RunStart != 0;
 }

@@ -24,6 +24,7 @@ public sealed partial class ShardCheck
     private readonly RecoveredGroup _group;
     private readonly Action<StoreProblem> _report;
     private readonly ByteWriter _key = new();
+    private readonly WriteRecords _records;
     private ShardMeta _meta;
     private byte[]? _purgeFrom;
     private ulong _oldRecords;
@@ -44,6 +45,7 @@ public sealed partial class ShardCheck
         _store = store;
         _group = group;
         _report = report;
+        _records = new WriteRecords(store, new WriteBatch());
     }
 
     public static ShardSummary Summarise(IOrderedStore store, GroupId group) =>
@@ -80,6 +82,7 @@ public sealed partial class ShardCheck
         }
 
         if (_changesFound != _versionsToFind) NameVersionsWithoutChange();
+        if (_inChanges > _inRuns) Report($"its changes hold {_inChanges} versions, but its runs lead to {_inRuns}");
         CheckTallies();
         return rows;
     }
@@ -130,7 +133,7 @@ public sealed partial class ShardCheck
         RowLayout.HistoryTag when key.Length == 1 => History.ComplaintAbout(value, _meta),
         RowLayout.PurgeTag when key.Length == 1 => OfPurge(value),
         RowLayout.VersionTag => OfVersion(key, value),
-        RowLayout.ChangeTag => OfChange(key, value),
+        RowLayout.ChangeTag => OfChange(new ChangeRow(key, value)),
         RowLayout.DedupTag => OfDedup(key, value),
         RowLayout.DedupDeadlineTag => OfDedupDeadline(key),
         RowLayout.TtlDeadlineTag => OfTtlDeadline(key),
@@ -151,13 +154,13 @@ public sealed partial class ShardCheck
     {
         _key.Clear();
         if (!RowLayout.TryReadEscaped(key.AsSpan(1), _key, out int length) || key.Length != 1 + length + 8) return "a version whose key does not parse";
-        if (value.Length < 25 || value[0] > RowLayout.LeasedKind) return "a version whose value does not parse";
+        if (!RowLayout.IsVersionValue(value)) return "a version whose value does not parse";
         byte[] user = _key.ToArray();
         bool isNewest = !RowLayout.PrefixOf(key).SequenceEqual(_lastPrefix);
         _lastPrefix = RowLayout.PrefixOf(key).ToArray();
         ulong revision = ~BinaryPrimitives.ReadUInt64BigEndian(key.AsSpan(1 + length));
         KeyVersion version = RowLayout.ReadVersion(revision, value);
-        if (revision == 0 || revision > _meta.Revision) return $"revision {revision}, the shard's newest is {_meta.Revision}";
+        if (revision == 0 || version.Revision > _meta.Revision) return $"revision {version.Revision}, the shard's newest is {_meta.Revision}";
         if (version.Created > revision) return $"created at {version.Created}, after its revision {revision}";
         if (IsOfOtherHalf(user))
         {
@@ -165,10 +168,11 @@ public sealed partial class ShardCheck
             return isToBePurged ? null : $"its key is outside of the shard's range {_meta.Range}, and the purge has passed it";
         }
 
-        if (revision > _meta.SweptRevision) _versionsToFind++;
-        else if (IsSwept(key, version)) return $"revision {revision}, which was superseded or a delete, and history is swept up to {_meta.SweptRevision}";
-        if (isNewest && version is { IsDelete: false, DeadlineMillis: > 0 } && !HasTtlDeadline(user, version)) return $"revision {revision} is to expire at {version.DeadlineMillis}, but has no ttl deadline";
-        if (isNewest && version.Lease != 0 && !IsAttached(user, version.Lease)) return $"revision {revision} is not attached to its lease";
+        if (version.IsInRun && OfRun(user, version, RowLayout.ValueBytesOf(value)) is { } complaint) return complaint;
+        if (!version.IsInRun && revision > _meta.SweptRevision) _versionsToFind++;
+        if (revision <= _meta.SweptRevision && IsSwept(key, version)) return $"revision {revision}, which was superseded or a delete, and history is swept up to {_meta.SweptRevision}";
+        if (isNewest && version is { IsDelete: false, DeadlineMillis: > 0 } && !HasTtlDeadline(user, version)) return $"revision {version.Revision} is to expire at {version.DeadlineMillis}, but has no ttl deadline";
+        if (isNewest && version.Lease != 0 && !IsAttached(user, version.Lease)) return $"revision {version.Revision} is not attached to its lease";
         return OfRange(user);
     }
 
@@ -191,7 +195,7 @@ public sealed partial class ShardCheck
             byte[] key = versions.Key.ToArray();
             ByteWriter user = new();
             if (!RowLayout.TryReadEscaped(key.AsSpan(1), user, out int length) || key.Length != 1 + length + 8) continue; // Named before.
-            if (IsOfOtherHalf(user.Written)) continue;
+            if (IsOfOtherHalf(user.Written) || !RowLayout.IsVersionValue(versions.Value) || RowLayout.ReadVersion(1, versions.Value).IsInRun) continue;
             ulong revision = ~BinaryPrimitives.ReadUInt64BigEndian(key.AsSpan(1 + length));
             if (revision > _meta.SweptRevision && revision <= _meta.Revision && !HasChange(changes, revision, user)) _report(new StoreProblem(key, $"revision {revision} without its change"));
         }
@@ -200,9 +204,9 @@ public sealed partial class ShardCheck
     private static bool HasChange(IOrderedCursor changes, ulong revision, ByteWriter user)
     {
         ByteWriter start = new();
-        RowLayout.WriteChangeStart(start, revision);
-        for (changes.Seek(start.Written); changes.IsValid && RowLayout.ChangeRevisionOf(changes.Key) == revision; changes.Next())
-            if (changes.Value.SequenceEqual(user.Written)) return true;
+        ChangeRow.WriteStart(start, revision);
+        for (changes.Seek(start.Written); changes.IsValid && changes.Key.StartsWith(start.Written); changes.Next())
+            if (new ChangeRow(changes.Key, changes.Value) is { Parses: true } change && change.Key.SequenceEqual(user.Written)) return true;
         return false;
     }
 
@@ -217,23 +221,6 @@ public sealed partial class ShardCheck
     }
 
     private bool MayStayForWatches(ulong revision) => _meta.FeatureLevel > 0 && revision == _meta.SweptRevision;
-
-    private string? OfChange(byte[] key, byte[] value)
-    {
-        if (key.Length is not (13 or 22) || (key.Length == 22 && key[21] > 1)) return "a change whose key does not parse";
-        ulong revision = BinaryPrimitives.ReadUInt64BigEndian(key.AsSpan(1));
-        if (revision <= _meta.SweptRevision && !MayStayForWatches(revision))
-            return $"a change of revision {revision}, and history is swept up to {_meta.SweptRevision}";
-        if (revision > _meta.Revision) return $"a change of revision {revision}, the shard's newest is {_meta.Revision}";
-        if (IsOfOtherHalf(value)) return null;
-        if (_store.Get(VersionKey(value, revision)) is not { Length: >= 25 } version) return $"a change of revision {revision} without its version";
-        if (MayStayForWatches(revision)) return OfRange(value);
-        _changesFound++;
-        if (RowLayout.ReadChange(key) is not { } change) return OfRange(value);
-        if (change.IsDelete != RowLayout.ReadVersion(revision, version).IsDelete) return $"a change of revision {revision} that says it is {(change.IsDelete ? "a" : "no")} delete, its version says otherwise";
-        if (change.Superseded != 0 && (change.Superseded >= revision || _store.Get(VersionKey(value, change.Superseded)) is null)) return $"a change of revision {revision} without revision {change.Superseded}, which it superseded";
-        return OfRange(value);
-    }
 
     private string? OfDedup(byte[] key, byte[] value)
     {
@@ -258,8 +245,18 @@ public sealed partial class ShardCheck
 
     private string? OfRecord(byte[] key, byte[] value)
     {
-        _newRecords++;
-        if (key.Length != 1 + WriteId.Bytes) return "an idempotency record whose key does not parse";
+        bool hasId = key.Length == 1 + WriteId.Bytes;
+        ByteReader id = new(key.AsMemory(1));
+        List<byte[]>? records = hasId && WriteRecords.IsPack(WriteId.Read(ref id)) ? WriteRecords.Unpack(value) : [value];
+        _newRecords += (ulong)(records?.Count ?? 0);
+        if (!hasId) return "an idempotency record whose key does not parse";
+        return records is null ? "a pack of idempotency records that does not parse" : records.Select(OfRecord).FirstOrDefault(IsComplaint);
+
+        static bool IsComplaint(string? complaint) => complaint is not null;
+    }
+
+    private string? OfRecord(byte[] value)
+    {
         try
         {
             WriteRecord record = WriteRecord.Read(value);
@@ -294,11 +291,9 @@ public sealed partial class ShardCheck
 
     private string? OfExpiring(ExpiringRecord expiring)
     {
-        _key.Clear();
-        RowLayout.WriteRecordKey(_key, expiring.Id);
         ref IdempotencyTally tally = ref expiring.IsShort ? ref _short : ref _long;
         tally = tally with { Records = tally.Records + 1, Bytes = tally.Bytes + expiring.Bytes };
-        if (_store.Get(_key.Written) is not { } record) return "an idempotency deadline without its record";
+        if (_records.Find(expiring.Id) is not { } record) return "an idempotency deadline without its record";
         ulong bytes = 1 + WriteId.Bytes + (ulong)record.Length;
         return bytes != expiring.Bytes ? $"an idempotency deadline of a record of {expiring.Bytes} bytes, which has {bytes}" : null;
     }
@@ -309,8 +304,8 @@ public sealed partial class ShardCheck
         ulong revision = RowLayout.TtlRevisionOf(key);
         ReadOnlySpan<byte> user = RowLayout.TtlKeyOf(key);
         if (IsOfOtherHalf(user)) return null;
-        if (_store.Get(VersionKey(user, revision)) is not { Length: >= 25 } value) return $"a ttl deadline without its version {revision}";
-        ulong said = RowLayout.ReadVersion(revision, value).DeadlineMillis;
+        if ((InChange(user, revision, out _, out _) ?? Alone(user, revision)) is not { DeadlineMillis: var said })
+            return $"a ttl deadline without its version {revision}";
         return said != deadline ? $"a ttl deadline at {deadline}, its version says {said}" : OfRange(user);
     }
 

@@ -82,8 +82,8 @@ internal sealed class IncomingSnapshot : IDisposable
         return true;
     }
 
-    /// <summary>Makes what has arrived durable, first, and then verifies it, a step a call. False when there is no more to verify.</summary>
-    public bool VerifyNext(long now)
+    /// <summary>Makes what has arrived durable, verifies it, opens it and warms it up, a step a call. False when it is ready.</summary>
+    public bool PrepareNext(IStateMachines machines, long now)
     {
         if (_verification is null)
         {
@@ -92,14 +92,14 @@ internal sealed class IncomingSnapshot : IDisposable
         }
 
         LastHeardMicros = now;
-        return _verification.MoveNext();
+        return (_machine is null && _verification.MoveNext()) || (_machine ??= machines.Open(Replica.Id, Generation)).WarmUp();
     }
 
-    /// <summary>Opens what has arrived; it belongs to this transfer until <see cref="HandOver"/>.</summary>
-    public IStateMachine Open(IStateMachines machines)
+    /// <summary>What is ready; it belongs to this transfer until <see cref="HandOver"/>.</summary>
+    public IStateMachine Stage()
     {
         IsStaged = true;
-        return _machine = machines.Open(Replica.Id, Generation);
+        return _machine!;
     }
 
     /// <summary>Whoever has it now closes it.</summary>

@@ -296,12 +296,12 @@ public sealed partial class SnapshotStreamer : IDisposable
         }
     }
 
-    /// <summary>All bytes are there: durable first, then verified in as many turns as that takes, then opened, then STEP is asked.</summary>
+    /// <summary>All bytes are there: they are made ready in as many turns as that takes, then STEP is asked.</summary>
     private void Complete(long now, IncomingSnapshot incoming)
     {
         try
         {
-            if (!incoming.VerifyNext(now)) Open(incoming);
+            if (!incoming.PrepareNext(_machines, now)) PostStaged(incoming);
             else if (now >= incoming.FetchAtMicros) incoming.Fetch(_links, now, FetchRetryMicros);
         }
         catch (Exception failure) when (IsFailureOfFiles(failure))
@@ -311,10 +311,10 @@ public sealed partial class SnapshotStreamer : IDisposable
         }
     }
 
-    private void Open(IncomingSnapshot incoming)
+    private void PostStaged(IncomingSnapshot incoming)
     {
         SnapshotOffer offer = incoming.Offer;
-        IStateMachine machine = incoming.Open(_machines);
+        IStateMachine machine = incoming.Stage();
         if (offer.Term < machine.AppliedTerm) throw new StoreFailedException($"{offer.Id}: offered in {offer.Term}, but its last entry is of {machine.AppliedTerm}");
         PostStaged(incoming.Replica, offer.Id, offer.Term, machine, incoming.Generation);
     }

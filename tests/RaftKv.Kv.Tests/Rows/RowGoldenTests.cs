@@ -17,6 +17,9 @@ public sealed class RowGoldenTests
 
     /// <summary>Version 4 is written from feature level 1 on: another meta row, and idempotency records without values.</summary>
     private const string Version4 = "rows-v4.txt";
+
+    /// <summary>The same with every single put in a run.</summary>
+    private const string Version4WithRuns = "rows-v4-runs.txt";
     private const ulong Stamp = 0x0000_0198_0000_0001;
     private static readonly KvRequest Keyed = new(KvOperation.Put, "t"u8.ToArray(), "later"u8.ToArray(), TtlMillis: 2_000, IdempotencyKey: "id-1"u8.ToArray());
     private static readonly KvRequest Batch = new(
@@ -40,12 +43,14 @@ public sealed class RowGoldenTests
         GoldenHex.AssertEqual(Version3, Shard.RowsOf(store).SelectMany((row, i) => new[] { ($"key {i}", row.Key), ($"value {i}", row.Value) }));
     }
 
-    [Fact]
-    public void The_rows_of_feature_level_1_are_what_version_4_wrote()
+    [Theory]
+    [InlineData(Version4, 100)]
+    [InlineData(Version4WithRuns, 0)]
+    public void The_rows_of_feature_level_1_are_what_version_4_wrote(string file, int bytesForRuns)
     {
         using SimStore store = new();
-        Run(store, level: 1);
-        GoldenHex.AssertEqual(Version4, Shard.RowsOf(store).SelectMany((row, i) => new[] { ($"key {i}", row.Key), ($"value {i}", row.Value) }));
+        Run(store, level: 1, bytesForRuns);
+        GoldenHex.AssertEqual(file, Shard.RowsOf(store).SelectMany((row, i) => new[] { ($"key {i}", row.Key), ($"value {i}", row.Value) }));
     }
 
     [Theory]
@@ -53,6 +58,7 @@ public sealed class RowGoldenTests
     [InlineData(Version2)]
     [InlineData(Version3)]
     [InlineData(Version4)]
+    [InlineData(Version4WithRuns)]
     public void What_earlier_versions_wrote_is_read_as_what_it_meant(string file)
     {
         using SimStore store = new();
@@ -108,10 +114,10 @@ public sealed class RowGoldenTests
         store.Write(batch);
     }
 
-    private static void Run(SimStore store, byte level = 0)
+    private static void Run(SimStore store, byte level = 0, int bytesForRuns = 0)
     {
         KvStateMachine.InitialiseStore(store, Shard.BirthMeta(HashRange.Full), Configuration.Empty);
-        using KvStateMachine machine = new(Shard.Id, store, Limits.Default);
+        using KvStateMachine machine = new(Shard.Id, store, Limits.Default) { Placement = new ValuePlacement(bytesForRuns, bytesForRuns) };
         (byte[] Payload, ulong Stamp)[] entries =
         [
             (new KvRequest(KvOperation.Put, "a"u8.ToArray(), "one"u8.ToArray()).Encode(), 0),

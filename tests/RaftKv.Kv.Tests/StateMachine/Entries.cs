@@ -6,6 +6,9 @@ namespace RaftKv.Kv.Tests.StateMachine;
 /// <summary>Entries for the state machine: by hand, and random ones by seed over few keys, so that they meet.</summary>
 internal static class Entries
 {
+    /// <summary>Of values that are as small as those here, some are in runs and some are not.</summary>
+    public static readonly ValuePlacement Placement = new(LargeBytes: 4, HotBytes: 1);
+
     /// <summary>Half of the hash space: some of the random keys are another shard's.</summary>
     public static readonly HashRange Half = new(0, 1UL << 63);
 

@@ -34,7 +34,7 @@ public sealed class ShardCheckTests : IDisposable
             Random random = new(seed);
             using SimStore store = new();
             KvStateMachine.InitialiseStore(store, Shard.BirthMeta(Entries.Half), Configuration.Empty);
-            using KvStateMachine machine = new(Shard.Id, store, Entries.Limits);
+            using KvStateMachine machine = new(Shard.Id, store, Entries.Limits) { Placement = Entries.Placement };
             foreach (Entry[] batch in Entries.Batches(random, seed % 2 == 0 ? Entries.Random(random, 150) : Entries.RandomUpgraded(random, 150)))
             {
                 machine.Begin();
@@ -67,7 +67,7 @@ public sealed class ShardCheckTests : IDisposable
     [InlineData("20000000000000000100", "61", "a change whose key does not parse")]
     [InlineData("20000000000000000900000000", "61", "a change of revision 9, the shard's newest is 3")]
     [InlineData("20000000000000000200000000", "7a", "a change of revision 2 without its version")]
-    [InlineData("20000000000000000100000000000000000000000002", "61", "a change whose key does not parse")]
+    [InlineData("20000000000000000100000000000000000000000004", "61", "a change whose key does not parse")]
     [InlineData("20000000000000000100000000000000000000000001", "61", "a change of revision 1 that says it is a delete, its version says otherwise")]
     [InlineData("20000000000000000100000000000000000000000100", "61", "a change of revision 1 without revision 1, which it superseded")]
     [InlineData("3061000102", "", "an idempotency record whose key does not parse")]

@@ -15,10 +15,10 @@ public sealed class SharedDeadlineTests : IDisposable
     {
         for (int i = 0; i < 1_500; i++) Put(_shard, _shard.Now, i);
         Assert.Empty(_shard.Check());
-        Assert.Equal((1_500, 37), (Rows(RowLayout.RecordTag), Rows(RowLayout.RecordDeadlineTag)));
+        Assert.Equal((1_500UL, 37), (_shard.Machine.Meta.DedupRecords, Rows(RowLayout.RecordDeadlineTag)));
 
         _shard.ExpireAfter(s_window - 1);
-        Assert.Equal(1_500, Rows(RowLayout.RecordTag));
+        Assert.Equal(1_500UL, _shard.Machine.Meta.DedupRecords);
         _shard.ExpireAfter(1);
         Assert.InRange(Rows(RowLayout.RecordTag), 460, 500);
         Assert.Empty(_shard.Check());

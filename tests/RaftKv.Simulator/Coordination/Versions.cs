@@ -24,8 +24,16 @@ internal sealed class Versions
     public void OnWritten(WriteBatch batch)
     {
         foreach (WriteBatch.Row row in batch)
-            if (row is { IsPut: true, Key: [0x10, ..] })
+        {
+            if (row is { IsPut: true, Key: [0x10, ..], Value: [< 4, ..] })
                 Add(ByteString.CopyFrom(row.Key[1..^10]), ~BinaryPrimitives.ReadInt64BigEndian(row.Key[^8..]), row.Value);
+            if (row is not { IsPut: true, Key: [0x20, ..] and { Length: 9 } }) continue;
+
+            // A version of a run, in its change.
+            ReadOnlySpan<byte> rest = row.Value[((row.Value[8] & 2) == 0 ? 9 : 17)..];
+            int keyEnd = 4 + BinaryPrimitives.ReadInt32LittleEndian(rest);
+            Add(ByteString.CopyFrom(rest[4..keyEnd]), BinaryPrimitives.ReadInt64BigEndian(row.Key[1..]), rest[keyEnd..]);
+        }
     }
 
     private void Add(ByteString key, long revision, ReadOnlySpan<byte> row)

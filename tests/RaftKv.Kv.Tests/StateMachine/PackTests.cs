@@ -1,0 +1,73 @@
+using RaftKv.Contracts;
+
+namespace RaftKv.Kv.Tests.StateMachine;
+
+/// <summary>Idempotency records of a busy shard, which share rows.</summary>
+public sealed class PackTests
+{
+    private const long KeyMillis = 1_700_000_000_000;
+    private const uint WindowMillis = 65_000;
+
+    [Theory]
+    [InlineData(1, 1, 80)]
+    [InlineData(40, 2, 5)]
+    public void Only_a_busy_shard_packs_records(int writesPerMillisecond, int keyTimes, int mostRows)
+    {
+        using DrivenShard shard = new();
+        for (int i = 0; i < 80; i++)
+        {
+            shard.Now = 1_000_000 + (ulong)(i / writesPerMillisecond);
+            shard.Apply<KvApplied>(Put(i, KeyMillis + (i % keyTimes)));
+        }
+
+        Assert.Empty(shard.Check());
+        Assert.InRange(RecordRows(shard), mostRows, mostRows + 1);
+    }
+
+    /// <summary>Packs that are held, stored, full, and emptied bit by bit.</summary>
+    [Fact]
+    public void Each_record_is_found_until_its_own_deadline_and_the_rows_do_not_depend_on_restarts()
+    {
+        Assert.Equal(Run(restartEvery: int.MaxValue), Run(restartEvery: 7));
+
+        static List<string> Run(int restartEvery)
+        {
+            using DrivenShard shard = new();
+            KvRequest[] puts = [.. Enumerable.Range(0, 600).Select(i => Put(i, KeyMillis + (i % 3)))];
+            for (int i = 0; i < puts.Length; i++)
+            {
+                shard.Now = 1_000_000 + (ulong)(i / 100);
+                Assert.False(shard.Apply<KvApplied>(puts[i]).IsReplay);
+                Assert.Equal((ulong)(i / 2) + 1, shard.Apply<KvApplied>(puts[i / 2]).Revision);
+                if (i % restartEvery == 1) shard.Restart();
+            }
+
+            List<string> states = [];
+            shard.Now = 1_000_000 + WindowMillis - 1;
+            for (int expired = 100; expired <= puts.Length; expired += 100)
+            {
+                shard.ExpireAfter(1);
+                Assert.Empty(shard.Check());
+                states.AddRange(Shard.TextOf(shard.Store));
+                for (int i = 0; i < puts.Length; i++)
+                {
+                    KvApplied again = shard.Apply<KvApplied>(puts[i]);
+                    Assert.Equal(i < expired ? (ErrorCode.IdempotencyWindowPassed, 0) : (null, (ulong)i + 1), (again.Error, again.Revision));
+                }
+            }
+
+            Assert.Equal(0, RecordRows(shard));
+            return states;
+        }
+    }
+
+    private static KvRequest Put(int number, long keyMillis) => new(
+        KvOperation.Put, Entries.Bytes($"k{number}"), new byte[1], IdempotencyKey: Entries.Bytes(Uuid(number, $"{keyMillis:x12}")))
+    {
+        IdempotencyWindowMillis = WindowMillis,
+    };
+
+    private static string Uuid(int number, string time) => $"{time[..8]}-{time[8..]}-7000-8000-{number:x12}";
+
+    private static int RecordRows(DrivenShard shard) => Shard.RowsOf(shard.Store).Count(row => row.Key[0] == RowLayout.RecordTag);
+}

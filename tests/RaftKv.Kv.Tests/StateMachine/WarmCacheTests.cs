@@ -1,0 +1,68 @@
+using RaftKv.Contracts;
+using RaftKv.Raft;
+using RaftKv.Simulator;
+
+namespace RaftKv.Kv.Tests.StateMachine;
+
+/// <summary>A new replica takes writes without asking its store, which here fails whoever reads it.</summary>
+public sealed class WarmCacheTests
+{
+    private static readonly GroupId s_child = new(2);
+
+    /// <summary>All in the upper half.</summary>
+    private static readonly byte[][] s_keys =
+        [.. Enumerable.Range(0, 20_000).Select(i => Entries.Bytes($"k{i:d5}")).Where(key => !Entries.Half.Contains(KeyHash.Of(key)))];
+
+    private readonly SimShardStores _stores = new();
+    private readonly KvStateMachines _machines;
+    private readonly KvStateMachine _first;
+
+    public WarmCacheTests()
+    {
+        _machines = new KvStateMachines(_stores, Limits.Default, Limits.Mebi, heldBytes: Limits.Mebi);
+        KvStateMachine.InitialiseStore(_stores.Create(Shard.Id, 1), Shard.BirthMeta(HashRange.Full), Configuration.Empty);
+        _first = (KvStateMachine)_machines.Open(Shard.Id, 1);
+        AssertPutsMake(version: 1, _first);
+        _first.Flush();
+    }
+
+    [Fact]
+    public void After_a_snapshot_it_has_loaded_its_keys_step_by_step()
+    {
+        KvStateMachine opened = (KvStateMachine)_machines.Open(Shard.Id, 1);
+        Assert.Equal([true, false], (bool[])[opened.WarmUp(), opened.WarmUp()]);
+        ((SimStore)_stores.Open(Shard.Id, 1)).IsRotten = true;
+        AssertPutsMake(version: 2, opened);
+    }
+
+    [Fact]
+    public void After_a_split_it_asks_its_parent()
+    {
+        KvStateMachine child = Split();
+        ((SimStore)_stores.Open(s_child, 1)).IsRotten = true;
+        AssertPutsMake(version: 2, child);
+    }
+
+    [Fact]
+    public void A_child_that_forgets_what_it_wrote_does_not_ask_its_parent()
+    {
+        _machines.VersionCacheBytes = 10_000;
+        KvStateMachine child = Split();
+        AssertPutsMake(version: 2, child);
+        AssertPutsMake(version: 3, child);
+    }
+
+    private static Entry Next(KvStateMachine machine, byte[] command) =>
+        new(machine.Applied.Next, new Term(6), EntryKind.Command, 1, 1, 0, command);
+
+    private static void AssertPutsMake(ulong version, KvStateMachine machine)
+    {
+        machine.Begin();
+        foreach (byte[] key in s_keys)
+            Assert.Equal(version, ((KvApplied)machine.Apply(Next(machine, new KvRequest(KvOperation.Put, key).Encode()), true)!).Version);
+        machine.Commit();
+    }
+
+    private KvStateMachine Split() =>
+        (KvStateMachine)_machines.MakeChild(_first, Next(_first, new ShardSplit(ShardEpoch.Initial, 1UL << 63, s_child).ToCommand()), 1);
+}
