@@ -9,20 +9,20 @@ namespace RaftKv.Storage;
 /// </summary>
 /// <remarks>Thread-safe, and disposed before the database. The work is done in RocksDB's own pool.</remarks>
 /// <param name="leastBytes">See <see cref="RocksStoreOptions.ReclaimAfterBytes"/>.</param>
-internal sealed unsafe class Reclaim(RocksDatabaseHandle database, long leastBytes) : IDisposable
+internal sealed unsafe class Reclaim(RocksDatabaseHandle database, Action flush, long leastBytes) : IDisposable
 {
     private readonly Lock _gate = new();
     private Task _last = Task.CompletedTask;
     private long _bypassed;
+    private long _freed;
     private bool _isDisposed;
 
-    /// <param name="flush">Runs first.</param>
-    public void Begin(Action? flush = null)
+    public void Begin()
     {
         lock (_gate)
         {
-            _bypassed = 0;
-            if (!_isDisposed) _last = _last.ContinueWith(_ => Run(flush), default, TaskContinuationOptions.LongRunning, TaskScheduler.Default);
+            (_bypassed, _freed) = (0, 0);
+            if (!_isDisposed) _last = _last.ContinueWith(_ => Run(), default, TaskContinuationOptions.LongRunning, TaskScheduler.Default);
         }
     }
 
@@ -36,6 +36,13 @@ internal sealed unsafe class Reclaim(RocksDatabaseHandle database, long leastByt
             if ((_bypassed += bytes) >= Math.Max(leastBytes, storeBytes / 3) && _last.IsCompleted) Begin();
     }
 
+    /// <summary>The same when such rows are only deleted, as on a full disk.</summary>
+    public void OnFreed(long bytes, long storeBytes)
+    {
+        lock (_gate)
+            if ((_freed += bytes) >= Math.Max(leastBytes / 8, storeBytes / 8)) Begin();
+    }
+
     /// <summary>Breaks off a compaction under way, and waits for that.</summary>
     public void Dispose()
     {
@@ -46,9 +53,9 @@ internal sealed unsafe class Reclaim(RocksDatabaseHandle database, long leastByt
     }
 
     /// <summary>A failure shows like that of any compaction: see <see cref="RocksOrderedStore.ThrowIfFailed"/>.</summary>
-    private void Run(Action? flush)
+    private void Run()
     {
-        flush?.Invoke();
+        flush();
         using (database.Use()) rocksdb_compact_range(database.Pointer, null, 0, null, 0);
     }
 }

@@ -50,11 +50,12 @@ internal static unsafe class RocksOpening
         PrepareDirectory(path, options.CreateIfMissing);
         if (RoomAt(path) is < RoomToOpen and var room) throw new StoreFailedException($"store {path}: open failed: its disk has {room} bytes left, and {RoomToOpen} are needed");
         FlushLeftovers.Restore(path);
-        Db* db = TryOpen(environment, path, options, options.Compression, out string? failure);
+        RocksCompression compression = options.Compression;
+        Db* db = TryOpen(environment, path, options, compression, out string? failure);
         if (db == null && IsUnsupportedCompression(failure))
-            db = TryOpen(environment, path, options, RocksCompression.None, out failure);
+            db = TryOpen(environment, path, options, compression = RocksCompression.None, out failure);
         if (db == null) throw RocksError.Failure(path, "open", Explain(failure));
-        return new RocksDatabaseHandle(db, environment.Cache, environment.Env);
+        return new RocksDatabaseHandle(db, environment.Cache, environment.Env) { Compression = compression };
     }
 
     /// <summary>Opens the database to look at it; not a byte of its directory changes. Throws <see cref="StoreFailedException"/>.</summary>
@@ -77,10 +78,10 @@ internal static unsafe class RocksOpening
     }
 
     /// <summary>For the files of a flush. The caller destroys them.</summary>
-    public static Options* CreateTableOptions(RocksEnvironment environment)
+    public static Options* CreateTableOptions(RocksEnvironment environment, RocksCompression compression)
     {
         Options* native = rocksdb_options_create();
-        Configure(native, environment, environment.Cache, RocksStoreOptions.Default, RocksCompression.None);
+        Configure(native, environment, environment.Cache, RocksStoreOptions.Default, compression);
         return native;
     }
 

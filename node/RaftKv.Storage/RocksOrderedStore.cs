@@ -52,7 +52,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
         DirectoryPath = path;
         _memory = options is null ? null : environment.Memtables.Open(AskForFlushUnlessClosed, options.WriteBufferBytes);
         _fullAtMebibytes = (options ?? RocksStoreOptions.Default).FullAtMebibytes;
-        _reclaim = new Reclaim(database, (options ?? RocksStoreOptions.Default).ReclaimAfterBytes);
+        _reclaim = new Reclaim(database, FlushUnlessFailed, (options ?? RocksStoreOptions.Default).ReclaimAfterBytes);
         environment.Add(this);
     }
 
@@ -145,7 +145,12 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     }
 
     /// <inheritdoc/>
-    public void BeginReclaim() => _reclaim.Begin(FlushUnlessFailed);
+    public void BeginReclaim() => _reclaim.Begin();
+
+    /// <inheritdoc/>
+    public void OnFreed(long bytes) => _reclaim.OnFreed(bytes, FileBytes);
+
+    private long FileBytes => (long)Property("rocksdb.live-sst-files-size\0"u8);
 
     /// <inheritdoc/>
     public ICheckpoint CreateCheckpoint() => RocksCheckpoint.Create(_environment, _database, DirectoryPath);
@@ -326,11 +331,11 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
             _tables = [full, new Memtable()];
         }
 
-        using (TableFiles files = new(_database, DirectoryPath, RocksOpening.CreateTableOptions(_environment)))
+        using (TableFiles files = new(_database, DirectoryPath, _environment))
         {
             long bypassed = files.Write(full.Merged());
             files.Ingest();
-            if (bypassed > 0) _reclaim.OnBypassed(bypassed, (long)Property("rocksdb.live-sst-files-size\0"u8));
+            if (bypassed > 0) _reclaim.OnBypassed(bypassed, FileBytes);
         }
 
         lock (_gate) _tables = [_tables[1]];

@@ -13,14 +13,18 @@ namespace RaftKv.Storage;
 /// of other rows do not rewrite it. All other rows share one file. RocksDB compacts by the number of files in level 0, so with several
 /// there from each flush it would rewrite the next level at every flush.
 /// </remarks>
-internal sealed unsafe class TableFiles(RocksDatabaseHandle database, string directory, Options* options) : IDisposable
+internal sealed unsafe class TableFiles(RocksDatabaseHandle database, string directory, RocksEnvironment environment) : IDisposable
 {
     /// <summary>So many rows are worth a file, and so are fewer of <see cref="ManyBytes"/>.</summary>
     public const int ManyRows = 8_192;
     public const int ManyBytes = 512 * 1024;
 
+    /// <summary>Larger rows in a file of their own are compressed: they may stay there for good. Small ones are mostly deleted soon.</summary>
+    private const int LargeRowBytes = 1024;
+
     private readonly List<string> _paths = [];
     private TableWriter* _writer;
+    private RocksCompression _compression = RocksCompression.None;
 
     /// <summary>Returns the bytes of the rows that got a file of their own.</summary>
     /// <param name="kinds">At least one, in order.</param>
@@ -32,9 +36,12 @@ internal sealed unsafe class TableFiles(RocksDatabaseHandle database, string dir
         while (deletes < last.Length && !last[deletes].IsPut) deletes++;
         Add(last[..deletes]);
         ReadOnlySpan<Row> rest = last[deletes..];
-        bool isApart = _writer != null && AreMany(rest) && IsAboveAllStored(rest[0].Key);
+        long bytes = 0;
+        foreach (Row row in rest) bytes += row.Bytes;
+        bool isApart = _writer != null && (rest.Length >= ManyRows || bytes >= ManyBytes) && IsAboveAllStored(rest[0].Key);
         if (isApart) Finish();
-        long bytes = Add(rest);
+        if (isApart && bytes / rest.Length >= LargeRowBytes) _compression = database.Compression;
+        Add(rest);
         Finish();
         return isApart ? bytes : 0;
     }
@@ -52,15 +59,6 @@ internal sealed unsafe class TableFiles(RocksDatabaseHandle database, string dir
     public void Dispose()
     {
         if (_writer != null) rocksdb_sstfilewriter_destroy(_writer);
-        rocksdb_options_destroy(options);
-    }
-
-    private static bool AreMany(ReadOnlySpan<Row> rows)
-    {
-        if (rows.Length >= ManyRows) return true;
-        long bytes = 0;
-        foreach (Row row in rows) bytes += row.Bytes;
-        return bytes >= ManyBytes;
     }
 
     private bool IsAboveAllStored(ReadOnlySpan<byte> key)
@@ -70,18 +68,15 @@ internal sealed unsafe class TableFiles(RocksDatabaseHandle database, string dir
         return !stored.IsValid;
     }
 
-    /// <summary>Returns their bytes.</summary>
-    private long Add(ReadOnlySpan<Row> rows)
+    private void Add(ReadOnlySpan<Row> rows)
     {
-        if (rows.IsEmpty) return 0;
+        if (rows.IsEmpty) return;
         if (_writer == null) Begin();
-        long bytes = 0;
         byte* error = null;
         for (int i = 0; i < rows.Length && error == null; i++)
         {
             if (i + Run.Ahead < rows.Length) rows[i + Run.Ahead].Prefetch(Math.Min(rows[i].Bytes, 512));
             Row row = rows[i];
-            bytes += row.Bytes;
             fixed (byte* key = row.Key, value = row.IsPut ? row.Value : default)
             {
                 if (row.IsPut) rocksdb_sstfilewriter_put(_writer, key, (nuint)row.Key.Length, value, (nuint)row.Value.Length, &error);
@@ -90,14 +85,15 @@ internal sealed unsafe class TableFiles(RocksDatabaseHandle database, string dir
         }
 
         Check(error);
-        return bytes;
     }
 
     private void Begin()
     {
-        EnvOptions* environment = rocksdb_envoptions_create();
-        _writer = rocksdb_sstfilewriter_create(environment, options);
-        rocksdb_envoptions_destroy(environment);
+        EnvOptions* files = rocksdb_envoptions_create();
+        Options* options = RocksOpening.CreateTableOptions(environment, _compression);
+        _writer = rocksdb_sstfilewriter_create(files, options); // It copies both.
+        rocksdb_options_destroy(options);
+        rocksdb_envoptions_destroy(files);
         _paths.Add(FlushLeftovers.PathOf(directory, _paths.Count));
         File.Delete(_paths[^1]); // If RocksDB failed to remove this name, it is a link to a live table.
         byte* error = null;

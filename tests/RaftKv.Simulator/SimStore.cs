@@ -144,6 +144,10 @@ internal sealed class SimStore(SplitMix? random = null, int flushChance = 0, Act
 
     public void ThrowIfFailed() { }
 
+    public long FreedBytes { get; private set; }
+
+    public void OnFreed(long bytes) => FreedBytes += bytes;
+
     public StoreSize Size
     {
         get

@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using RaftKv.MultiRaft.Ports;
 using static RaftKv.Storage.TableFiles;
 
@@ -89,7 +90,7 @@ public sealed class LargeFlushTests : IDisposable
             WriteBatch batch = new();
             batch.Put([1], [flush]);
             if (flush > 0) batch.Delete([ShardLikeRows.Growing, (byte)(flush - 1)]);
-            batch.Put([ShardLikeRows.Growing, flush], new byte[ManyBytes]);
+            batch.Put([ShardLikeRows.Growing, flush], RandomNumberGenerator.GetBytes(ManyBytes));
             store.Write(batch);
             store.Flush();
             first ??= Assert.Single(Directory.GetFiles(store.DirectoryPath, "*.sst"), file => new FileInfo(file).Length > ManyBytes);
@@ -97,6 +98,21 @@ public sealed class LargeFlushTests : IDisposable
 
         Assert.True(SpinWait.SpinUntil(() => !File.Exists(first), TimeSpan.FromMinutes(1)), $"{store.Size}");
         Assert.Equal(ManyBytes, store.Get([ShardLikeRows.Growing, 2])!.Length);
+    }
+
+    [Fact]
+    public void Large_rows_in_a_file_of_their_own_are_compressed_and_give_their_room_back_when_nothing_more_is_put()
+    {
+        using RocksOrderedStore store = _stores.Open(options: new() { CreateIfMissing = true, ReclaimAfterBytes = 2 * ManyBytes });
+        store.Put([1], [1]);
+        store.Put([ShardLikeRows.Growing], [.. RandomNumberGenerator.GetBytes(ManyBytes / 2), .. new byte[ManyBytes]]);
+        store.Flush();
+        Assert.InRange(store.Size.FileBytes, ManyBytes / 2, ManyBytes);
+        WriteBatch batch = new();
+        batch.Delete([ShardLikeRows.Growing]);
+        store.Write(batch);
+        store.OnFreed(ManyBytes);
+        Assert.True(SpinWait.SpinUntil(() => store.Size.FileBytes < ManyBytes / 8, TimeSpan.FromMinutes(1)), $"{store.Size}");
     }
 
     [Theory]

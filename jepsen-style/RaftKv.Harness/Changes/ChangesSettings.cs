@@ -2,7 +2,7 @@ namespace RaftKv.Harness.Changes;
 
 /// <param name="ShardMebibytes">The values in the large shard.</param>
 /// <param name="Rate">Puts a second on the large shard, of all clients; 0: as fast as they are answered.</param>
-/// <param name="Watch">How long the warm-up and the control run last, and how long the split is watched.</param>
+/// <param name="Watch">How long the warm-up lasts and the split is watched. The control run lasts at least as long.</param>
 /// <param name="Changes">How many changes of small shards are made at least.</param>
 /// <param name="Directory">Absolute, and of this command alone.</param>
 internal sealed record ChangesSettings(

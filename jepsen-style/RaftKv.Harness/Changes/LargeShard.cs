@@ -32,28 +32,31 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
         double idleRate = await RebuildAsync();
         await WaitForQuietAsync(); // A control run that is slowed by the rebuild, or by cold caches, would flatter every ratio.
         await WatchAsync("warming up", () => Task.FromResult(0.0), settings.Watch);
-        Watched control = await WatchAsync("the control run", () => Task.FromResult(0.0), settings.Watch);
         Watched move = await WatchAsync("moving it", MoveAsync, s_second);
+        // The longer a run, the worse its worst second. So each change is held against as long a time of the control run.
+        Watched control = await WatchAsync("the control run", () => Task.FromResult(0.0), Max(move.Length, settings.Watch));
         OperationInfo repair = await KillFollowerAsync();
         Watched rebuild = await WatchAsync("rebuilding it", () => RateOfAsync(repair), s_second);
         await WaitForQuietAsync(); // The new replica may still be applying what it has missed.
         Watched split = await WatchAsync("splitting it", SplitAsync, settings.Watch);
         return
         [
-            new("control: puts a second", control.Puts / settings.Watch.TotalSeconds),
-            new("control: puts in the worst second", control.WorstSecond),
+            new("control: puts a second", control.Puts / control.Length.TotalSeconds),
+            new("control: puts in the worst second", control.WorstSecond(control.Length)),
             new("control: p99, ms", control.P99Millis),
             new("control: longest stop of writes, ms", control.GapMillis.Max()),
             new("split: longest stop of the parent's writes, ms", split.GapMillis[0], AtMost: 200),
             new("split: longest stop of the child's writes, ms", split.GapMillis[1], AtMost: 200),
-            new("split: worst second to the control's", split.WorstSecond / control.WorstSecond, AtLeast: 0.7),
-            new("move: worst second to the control's", move.WorstSecond / control.WorstSecond, AtLeast: 0.7),
+            new("split: worst second to the control's", split.WorstSecondTo(control), AtLeast: 0.7),
+            new("move: worst second to the control's", move.WorstSecondTo(control), AtLeast: 0.7),
             new("move: MB/s", move.Rate),
             new("rebuild while idle: MB/s", idleRate, AtLeast: 100),
             new("rebuild under load: MB/s", rebuild.Rate),
             new("rebuild under load: p99 to the control's", rebuild.P99Millis / control.P99Millis, AtMost: 3),
             new("large shard: failed puts", control.Failures + move.Failures + rebuild.Failures + split.Failures, AtMost: 0),
         ];
+
+        static TimeSpan Max(TimeSpan one, TimeSpan other) => one > other ? one : other;
     }
 
     /// <summary>It is faster to fill one replica and copy it than to fill three.</summary>
@@ -91,6 +94,7 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
         LoadPlan plan = await PlanAsync(settings.Clients) with { Keys = keys, Lanes = halves, Seed = ++_seed, Pace = pace };
         await using Load load = Load.Start(plan, log);
         await _steering.WaitAsync("the first writes", () => Task.FromResult(log.HasSucceededSince([0, 1], 0)));
+        await load.WaitAsync(s_second, _ => { }, stop); // The start of a load is no part of what is watched.
         load.CountInto(tally);
         long from = Stopwatch.GetTimestamp();
         double rate = await change();
@@ -99,7 +103,7 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
         await load.StopAsync();
         long[][] times = [log.Of(0), log.Of(1)];
         return new Watched(
-            rate, WorstSecond.Of(times.SelectMany(half => half), from, to, Stopwatch.Frequency), tally.Puts.PercentileMicros(0.99) / 1e3,
+            rate, [.. times.SelectMany(half => half)], from, to, tally.Puts.PercentileMicros(0.99) / 1e3,
             [.. times.Select(half => 1e3 * WriteGap.Longest(half, from, to).Length / Stopwatch.Frequency)], tally.Failures,
             tally.Operations);
     }
@@ -153,5 +157,14 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
         cluster.Nodes.Last(node => node.Name != shard.Leader && Steering.VotesOn(shard, node));
 
     /// <param name="GapMillis">Of the lower and of the upper half.</param>
-    private sealed record Watched(double Rate, double WorstSecond, double P99Millis, double[] GapMillis, long Failures, long Puts);
+    private sealed record Watched(
+        double Rate, long[] Acknowledged, long From, long To, double P99Millis, double[] GapMillis, long Failures, long Puts)
+    {
+        public TimeSpan Length => Stopwatch.GetElapsedTime(From, To);
+
+        public double WorstSecond(TimeSpan within) => Changes.WorstSecond.Of(
+            Acknowledged, From, Math.Min(To, From + (long)(within.TotalSeconds * Stopwatch.Frequency)), Stopwatch.Frequency);
+
+        public double WorstSecondTo(Watched control) => WorstSecond(Length) / control.WorstSecond(Length);
+    }
 }

@@ -19,7 +19,7 @@ internal static class ChangesVerb
         Option<int?> changes = RunVerb.Number("--changes", "Of small shards; 0 leaves them out. [default: 1000]");
         Option<int?> clients = RunVerb.Number("--clients", "Each has one request under way. [default: 64]");
         Option<int?> rate = RunVerb.Number("--rate", "Puts a second on the large shard; 0: as fast as they are answered. [default: 0]");
-        Option<int?> seconds = RunVerb.Number("--seconds", "How long the control run and the split are watched. [default: 30]");
+        Option<int?> seconds = RunVerb.Number("--seconds", "How long the split is watched, and the control run at least. [default: 30]");
         Option<string> output = new("--out") { Description = "For the nodes.", HelpName = "DIR", DefaultValueFactory = _ => "out/changes" };
         Command command = new("changes", "Measure what clients notice of splits, moves and rebuilds. A round takes some eight minutes.")
         {

@@ -61,7 +61,7 @@ public sealed partial class KvStateMachine
     private ulong FirstKeptChange(IOrderedCursor cursor)
     {
         ulong swept = _meta.SweptRevision;
-        if (swept == 0) return 1;
+        if (swept == 0 || swept < _meta.CompactRevision) return swept + 1;
         cursor.Seek(KeyOfChange(swept));
         return cursor.IsValid && new ChangeRow(cursor.Key, cursor.Value).Revision == swept ? swept : swept + 1;
     }

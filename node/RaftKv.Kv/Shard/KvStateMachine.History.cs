@@ -19,10 +19,14 @@ public sealed partial class KvStateMachine
     private const int MaxSweptBytesPerEntry = 16 * Limits.Mebi;
 
     private readonly History _history;
+    private readonly SweepPace _sweepPace = new();
+
+    /// <summary>Bytes of runs' values that the sweep has deleted with no like one in their place, and not told the store of.</summary>
+    private long _freedBytes;
 
     /// <inheritdoc/>
     public ulong? NextCompactionMillis =>
-        _meta.SweptRevision < _meta.CompactRevision ? _meta.ShardTimeMillis : Earlier(_history.DueMillis(_meta), NextPurgeMillis);
+        _meta.SweptRevision < _meta.CompactRevision ? _sweepPace.DueMillis(_meta) : Earlier(_history.DueMillis(_meta), NextPurgeMillis);
 
     private void NoteHistory()
     {
@@ -51,7 +55,7 @@ public sealed partial class KvStateMachine
 
     /// <summary>
     /// Of the changes next: removes what each superseded, deletes themselves, and their rows of the change index, unless those hold
-    /// a version of this shard. Nothing else is read, so a step costs what its rows take.
+    /// a version of this shard. Little else is read, so a step costs what its rows take.
     /// </summary>
     /// <remarks>
     /// As in etcd, a watch may begin at the revision of the compaction. So from feature level 1 on, the changes and deletes of that revision
@@ -73,18 +77,32 @@ public sealed partial class KvStateMachine
             if (Mutants.On(Mutant.CompactionRemovesLiveVersion)) change = change with { IsDelete = true };
             if (Mutants.On(Mutant.SweepTakesLiveValue) && row.HasVersion) _batch.Delete(cursor.Key);
 #endif
+            if (change.SupersededRun != 0 && !row.HasVersion && _store.Get(WriteVersionKey(row.Key, change.SupersededRun)) is { } run)
+                _freedBytes += RowLayout.ValueBytesOf(run);
             if (change.Superseded != 0) DeleteSuperseded(row.Key, change);
             if (swept == _meta.CompactRevision && _meta.FeatureLevel > 0) continue;
             if (change.IsDelete) _batch.Delete(WriteVersionKey(row.Key, swept));
-            if (!row.HasVersion || !Owns(row.Key)) _batch.Delete(cursor.Key);
+            if (row.HasVersion && Owns(row.Key)) continue;
+            if (row.HasVersion) _freedBytes += row.Version.Length;
+            _batch.Delete(cursor.Key);
         }
 
         _meta = _meta with { SweptRevision = IsEnough() ? swept : _meta.CompactRevision };
+        _sweepPace.OnSwept(rows, bytes, _meta);
 
         bool IsEnough() => rows >= MaxSweptPerEntry || bytes >= MaxSweptBytesPerEntry;
     }
 
-    /// <summary>The same from the versions, for what older builds wrote.</summary>
+    /// <summary>After the rows of an entry that sweeps or purges are written.</summary>
+    private void Reclaim(bool hasPurged)
+    {
+        if (hasPurged) _store.BeginReclaim();
+        if (_freedBytes == 0 || _meta.SweptRevision < _meta.CompactRevision) return;
+        _store.OnFreed(_freedBytes);
+        _freedBytes = 0;
+    }
+
+    /// <summary>What a change did, from the versions: older builds did not write it down.</summary>
     private Change FindChange(ReadOnlySpan<byte> key, ulong revision)
     {
         using IOrderedCursor cursor = OpenVersions();

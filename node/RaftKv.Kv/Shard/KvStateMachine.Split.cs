@@ -7,7 +7,7 @@ namespace RaftKv.Kv;
 /// <content>
 /// Splits. The child begins as a copy of the whole store, and both apply the split's entry, each keeping its half. So log index, revision,
 /// shard time, history, deadlines and idempotency records go on in both. Rows of the other half are not served from then on. Entries
-/// purge their versions step by step; their other rows go when they expire or their history does.
+/// purge their version rows step by step; their other rows go when they expire or their history does.
 /// </content>
 public sealed partial class KvStateMachine
 {
@@ -19,6 +19,7 @@ public sealed partial class KvStateMachine
 
     /// <summary>The version row at which the purge goes on; null when there is none under way.</summary>
     private byte[]? _purgeFrom;
+    private ulong _purgedAtMillis;
 
     private ulong _committedBytes;
 
@@ -27,7 +28,7 @@ public sealed partial class KvStateMachine
     /// <summary><see cref="ShardMeta.WrittenBytes"/> as of the last batch, from any thread.</summary>
     public ulong CommittedBytes => Volatile.Read(ref _committedBytes);
 
-    private ulong? NextPurgeMillis => _purgeFrom is null ? null : _meta.ShardTimeMillis + PurgePauseMillis;
+    private ulong? NextPurgeMillis => _purgeFrom is null ? null : _purgedAtMillis + PurgePauseMillis;
 
     /// <inheritdoc/>
     public GroupId? ChildOf(in Entry next) => ShardSplit.In(next) is { } split && IsDue(split) ? split.Child : null;
@@ -102,15 +103,15 @@ public sealed partial class KvStateMachine
 #endif
             if (Owns(key)) return;
             _batch.Delete(row.Key);
-            // The sweep takes the versions of a longer run as it passes them. It has passed the last one, or will.
-            if (RowLayout.ReadVersion(row.Key, row.Value) is { IsInRun: true, Revision: var last } run
-                && (last == run.RunStart || last <= _meta.SweptRevision)) _batch.Delete(KeyOfChange(last));
+            // The sweep takes the versions of a longer run as it passes them, and the change that it stands at, where a watch may begin.
+            if (RowLayout.ReadVersion(row.Key, row.Value) is not { IsInRun: true, Revision: var last } run) return;
+            if (last < _meta.SweptRevision || (last > _meta.SweptRevision && last == run.RunStart)) _batch.Delete(KeyOfChange(last));
         }));
     }
 
     private void SetPurge(byte[]? from)
     {
-        _purgeFrom = from;
+        (_purgeFrom, _purgedAtMillis) = (from, _meta.ShardTimeMillis);
         if (from is null) _batch.Delete(RowLayout.PurgeKey);
         else _batch.Put(RowLayout.PurgeKey, from);
     }

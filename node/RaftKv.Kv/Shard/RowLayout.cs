@@ -29,7 +29,7 @@ namespace RaftKv.Kv;
 /// escaped key: every 00 becomes 00 FF, and 00 01 ends it; so byte order is key order, and no key is a prefix of another
 /// ~revision:   descending, so that the newest version of a key is the first at or after its prefix
 /// </code>
-/// A point read and a read of the past find their version by one seek: to (key, ~revision), the newest at or below it.
+/// A point read and a read of the past find their row by one seek: to (key, ~revision), the newest at or below it.
 /// </remarks>
 internal static class RowLayout
 {

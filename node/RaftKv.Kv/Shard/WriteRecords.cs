@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Runtime.InteropServices;
+using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 #if MUTANTS
@@ -31,6 +32,7 @@ internal sealed class WriteRecords(IOrderedStore store, WriteBatch batch)
 
     /// <summary>By millisecond, the packs that may differ from the store's.</summary>
     private readonly SortedList<ulong, List<byte>> _packs = [];
+    private ulong _hashOfPacked;
 
     public static bool IsPack(in WriteId id) => id.Name == UInt128.MaxValue;
 
@@ -66,6 +68,7 @@ internal sealed class WriteRecords(IOrderedStore store, WriteBatch batch)
             head[^1] = (byte)record.Length;
             pack.AddRange(head);
             pack.AddRange(record);
+            _hashOfPacked = (_hashOfPacked * 31) + XxHash64.Hash(record) + (ulong)id.Name;
             return;
         }
 
@@ -80,6 +83,13 @@ internal sealed class WriteRecords(IOrderedStore store, WriteBatch batch)
         ReadOnlySpan<byte> bytes = CollectionsMarshal.AsSpan(pack);
         if (IndexOf(bytes, id) is >= 0 and var at) pack!.RemoveRange(at, LengthOf(bytes[at..]));
         else batch.Delete(KeyOf(id));
+    }
+
+    /// <summary>For the chain hash: of the records that went into packs since the last call; 0 if none did.</summary>
+    public ulong TakeHashOfPacked()
+    {
+        (ulong hash, _hashOfPacked) = (_hashOfPacked, 0);
+        return hash;
     }
 
     /// <summary>Before the batch goes to the store.</summary>

@@ -36,6 +36,9 @@ internal sealed unsafe class RocksDatabaseHandle : SafeHandle
     /// <summary>Valid inside a <see cref="Use"/> scope only, like the options below.</summary>
     public Db* Pointer => (Db*)handle;
 
+    /// <summary>What its new table files may be compressed with.</summary>
+    public RocksCompression Compression { get; init; }
+
     public ReadOptions* ReadNewest { get; }
 
     public WriteOptions* WriteWithoutLog { get; }

@@ -49,7 +49,7 @@ internal sealed class DrivenShard : IDisposable
     public void Restart()
     {
         Machine.Flush();
-        Machine = new KvStateMachine(Shard.Id, Store, _limits);
+        Machine = new KvStateMachine(Shard.Id, Store, _limits, heldBytes: Limits.Mebi);
     }
 
     public List<string> Check()

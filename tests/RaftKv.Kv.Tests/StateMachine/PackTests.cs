@@ -39,7 +39,7 @@ public sealed class PackTests
                 shard.Now = 1_000_000 + (ulong)(i / 100);
                 Assert.False(shard.Apply<KvApplied>(puts[i]).IsReplay);
                 Assert.Equal((ulong)(i / 2) + 1, shard.Apply<KvApplied>(puts[i / 2]).Revision);
-                if (i % restartEvery == 1) shard.Restart();
+                if ((i + 1) % restartEvery == 0) shard.Restart();
             }
 
             List<string> states = [];
@@ -58,6 +58,21 @@ public sealed class PackTests
 
             Assert.Equal(0, RecordRows(shard));
             return states;
+        }
+    }
+
+    [Fact]
+    public void The_chain_hash_covers_packed_records()
+    {
+        Assert.NotEqual(HashAfterRefusal(expected: 8), HashAfterRefusal(expected: 9));
+
+        // A refused put leaves nothing but its record, and of that only the fingerprint differs.
+        static ulong HashAfterRefusal(ulong expected)
+        {
+            using DrivenShard shard = new();
+            for (int i = 0; i < 3; i++) shard.Apply<KvApplied>(Put(i, KeyMillis));
+            shard.Apply<KvApplied>(Put(3, KeyMillis) with { Condition = KvCondition.RevisionIs, Revision = expected });
+            return shard.Machine.Meta.ChainHash;
         }
     }
 

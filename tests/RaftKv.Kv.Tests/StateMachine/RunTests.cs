@@ -68,10 +68,13 @@ public sealed class RunTests : IDisposable
         if (swept > 0) CompactTo(swept);
         _shard.Apply(new ShardSplit(ShardEpoch.Initial, 1UL << 63, new Raft.GroupId(2)).ToCommand());
         _shard.ExpireAfter(100);
+        _shard.Apply(new ShardSplit(_shard.Machine.Meta.Epoch, 1UL << 62, new Raft.GroupId(3)).ToCommand());
+        _shard.ExpireAfter(100);
         Assert.Empty(_shard.Check());
+        Assert.Equal(Math.Max(1, swept), _shard.Machine.Changes(ChangesOf("k0", Math.Max(1, swept))).Oldest);
         KvListChunk own = _shard.Machine.List(new KvListRequest(HashRange.Full, default, default, 0, 100, Limits.Mebi))!;
         Assert.All(own.Rows, row => Assert.Equal(ValueOf(row.Revision, Large), row.Value.ToArray()));
-        LiveBytesCount count = new(Entries.Half);
+        LiveBytesCount count = new(_shard.Machine.Meta.Range);
         _shard.Machine.CountOn(count);
         Assert.Equal(own.Rows.Sum(row => row.Key.Length + Large), count.Bytes);
 
@@ -88,9 +91,37 @@ public sealed class RunTests : IDisposable
         Assert.Equal((5UL, 0), (chunk.Next, chunk.Events.Count));
         CompactTo(40);
         Assert.Equal(16UL, _shard.Machine.Meta.SweptRevision);
+        Assert.Empty(_shard.Machine.Changes(ChangesOf("k", from: 16)).Events); // It would lack the value before.
         Assert.Empty(_shard.Check());
         for (int i = 0; i < 2; i++) _shard.ExpireAfter(0);
         Assert.Equal(40UL, _shard.Machine.Meta.SweptRevision);
+    }
+
+    [Fact]
+    public void A_busy_shard_sweeps_half_more_than_it_writes_and_some_more()
+    {
+        for (int i = 0; i < 5_000; i++) Put("k", Large);
+        CompactTo(5_000);
+        Put("k", Large);
+        _shard.ExpireAfter(1);
+        Assert.Equal(_shard.Now, _shard.Machine.NextCompactionMillis);
+        Put("k", Large);
+        _shard.ExpireAfter(0);
+        Assert.InRange(_shard.Machine.NextCompactionMillis!.Value - _shard.Now, 500UL, 600UL);
+        for (int i = 0; i < 650; i++) Put("k", Large);
+        Assert.True(_shard.Machine.NextCompactionMillis > _shard.Now);
+        for (int i = 0; i < 50; i++) Put("k", Large);
+        Assert.Equal(_shard.Now, _shard.Machine.NextCompactionMillis);
+    }
+
+    [Fact]
+    public void The_store_hears_of_large_values_that_deletes_have_freed()
+    {
+        Put("overwritten", Large);
+        Put("overwritten", Large);
+        Put("deleted", 5_000);
+        CompactTo(_shard.Apply<KvApplied>(new KvRequest(KvOperation.Delete, Entries.Bytes("deleted"))).Revision);
+        Assert.Equal(5_000, _shard.Store.FreedBytes);
     }
 
     [Theory]

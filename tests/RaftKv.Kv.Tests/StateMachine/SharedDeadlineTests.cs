@@ -20,7 +20,7 @@ public sealed class SharedDeadlineTests : IDisposable
         _shard.ExpireAfter(s_window - 1);
         Assert.Equal(1_500UL, _shard.Machine.Meta.DedupRecords);
         _shard.ExpireAfter(1);
-        Assert.InRange(Rows(RowLayout.RecordTag), 460, 500);
+        Assert.InRange(_shard.Machine.Meta.DedupRecords, 460UL, 500UL);
         Assert.Empty(_shard.Check());
         _shard.ExpireAfter(0);
         Assert.Equal((0, 0, 0), (Rows(RowLayout.RecordTag), Rows(RowLayout.RecordDeadlineTag), Rows(RowLayout.OpenDeadlineTag)));

@@ -60,6 +60,16 @@ public sealed class SplitTests : IDisposable
     }
 
     [Fact]
+    public void Writes_do_not_put_the_purge_off()
+    {
+        KvStateMachine machine = Filled(1);
+        Apply(machine, Split);
+        _now += 100;
+        Write(machine, Put(Keys[0]));
+        Assert.True(machine.NextCompactionMillis <= _now);
+    }
+
+    [Fact]
     public void Versions_of_the_other_half_that_no_purge_will_reach_are_named()
     {
         Apply(Filled(1), Split);
