@@ -19,7 +19,7 @@ internal sealed unsafe class TableFiles(RocksDatabaseHandle database, string dir
     public const int ManyRows = 8_192;
     public const int ManyBytes = 512 * 1024;
 
-    /// <summary>Larger rows in a file of their own are compressed: they may stay there for good. Small ones are mostly deleted soon.</summary>
+    /// <summary>Such rows in a file of their own are compressed: they may stay for good. Smaller ones are mostly deleted soon.</summary>
     private const int LargeRowBytes = 1024;
 
     private readonly List<string> _paths = [];

@@ -80,7 +80,8 @@ public sealed partial class KvStateMachine
         if (previous.Superseded != 0 && revision > _meta.SweptRevision)
         {
             row = RowAt(key, previous.Superseded, isInRun: previous.SupersededRun != 0);
-            EtcdWire.WriteRow(_value, Event.PrevKvFieldNumber, key, RowLayout.ReadVersion(previous.Superseded, row), RowLayout.ValueOf(row));
+            KeyVersion superseded = RowLayout.ReadVersion(previous.Superseded, row);
+            EtcdWire.WriteRow(_value, Event.PrevKvFieldNumber, key, superseded, RowLayout.ValueOf(row));
         }
 
         return new WatchEvent(revision, version.IsDelete, key.ToArray(), _value.ToArray(), previousAt);

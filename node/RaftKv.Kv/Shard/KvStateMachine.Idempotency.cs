@@ -19,7 +19,7 @@ namespace RaftKv.Kv;
 /// </remarks>
 public sealed partial class KvStateMachine
 {
-    /// <summary>From this place in its deadline row on, a record may go into a pack: so many in one millisecond make a shard busy.</summary>
+    /// <summary>A record with so many before it in its deadline row may be packed: its shard is busy in that millisecond.</summary>
     private const int PackedFrom = 2;
 
     private readonly DeadlineRows _recordDeadlines = new(RowLayout.RecordDeadlineTag);

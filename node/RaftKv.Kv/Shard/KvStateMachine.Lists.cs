@@ -62,7 +62,8 @@ public sealed partial class KvStateMachine
             }
 
             // First the hash: of a key of the other half of a split, some rows may be gone.
-            if ((covered.IsFull || covered.Contains(KeyHash.Of(_listKey.Written))) && VersionAt(cursor, revision) is { HasValue: true } version)
+            bool isCovered = covered.IsFull || covered.Contains(KeyHash.Of(_listKey.Written));
+            if (isCovered && VersionAt(cursor, revision) is { HasValue: true } version)
             {
                 if (!asked.CountOnly && etcdRows is not null)
                 {

@@ -130,7 +130,8 @@ public sealed partial class KvStateMachine
     private bool Holds(KvCompare compare)
     {
         KeyVersion current = CurrentVersion(compare.Key.Span);
-        if (compare.Target == KvTarget.Value) return current.HasValue && IsMet(compare.Relation, CurrentValue(compare.Key.Span, current).SequenceCompareTo(compare.Value.Span));
+        if (compare.Target == KvTarget.Value)
+            return current.HasValue && IsMet(compare.Relation, CurrentValue(compare.Key.Span, current).SequenceCompareTo(compare.Value.Span));
         ulong actual = !current.HasValue ? 0 : compare.Target switch
         {
             KvTarget.Revision => current.Revision,
@@ -158,7 +159,8 @@ public sealed partial class KvStateMachine
         TxnWrite? own = writes.Find(key.Span);
         KeyVersion found = own?.Version ?? CurrentVersion(key.Span);
         if (!found.HasValue) return default;
-        return new KvTxnItem(found.Revision, 0, found.Created, found.Version, true, TtlLeft(found), own?.Value ?? CurrentValue(key.Span, found).ToArray());
+        ReadOnlyMemory<byte> value = own?.Value ?? CurrentValue(key.Span, found).ToArray();
+        return new KvTxnItem(found.Revision, 0, found.Created, found.Version, true, TtlLeft(found), value);
     }
 
     private KvTxnItem PlanDelete(in KvRequest delete, ulong revision, TxnWrites writes)

@@ -29,7 +29,8 @@ public sealed partial class ShardCheck
         if (!row.Parses) return $"a change whose {(row.HasVersion ? "value" : "key")} does not parse";
         string name = $"a change of revision {row.Revision}";
         bool isSwept = row.Revision <= _meta.SweptRevision;
-        if (isSwept && !row.HasVersion && !MayStayForWatches(row.Revision)) return $"{name}, and history is swept up to {_meta.SweptRevision}";
+        if (isSwept && !row.HasVersion && !MayStayForWatches(row.Revision))
+            return $"{name}, and history is swept up to {_meta.SweptRevision}";
         if (row.Revision > _meta.Revision) return $"{name}, the shard's newest is {_meta.Revision}";
         if (IsOfOtherHalf(row.Key)) return null;
         KeyVersion? version = row.HasVersion ? RowLayout.ReadVersion(row.Revision, row.Version) : Alone(row.Key, row.Revision);
@@ -37,10 +38,12 @@ public sealed partial class ShardCheck
         if (row.HasVersion) _inChanges++;
         else if (!isSwept) _changesFound++;
         if (isSwept || row.Change is not var (superseded, isDelete, run, _)) return OfRange(row.Key);
-        if (isDelete != version.Value.IsDelete) return $"{name} that says it is {(isDelete ? "a" : "no")} delete, its version says otherwise";
+        if (isDelete != version.Value.IsDelete)
+            return $"{name} that says it is {(isDelete ? "a" : "no")} delete, its version says otherwise";
         if (superseded == 0) return OfRange(row.Key);
         KeyVersion? before = run == 0 ? Alone(row.Key, superseded) : InChange(row.Key, superseded, out _, out _);
-        return superseded >= row.Revision || before is null ? $"{name} without revision {superseded}, which it superseded" : OfRange(row.Key);
+        if (superseded >= row.Revision || before is null) return $"{name} without revision {superseded}, which it superseded";
+        return OfRange(row.Key);
     }
 
     /// <summary>A version that has a row of its own.</summary>

@@ -160,7 +160,8 @@ public sealed partial class ShardCheck
         _lastPrefix = RowLayout.PrefixOf(key).ToArray();
         ulong revision = ~BinaryPrimitives.ReadUInt64BigEndian(key.AsSpan(1 + length));
         KeyVersion version = RowLayout.ReadVersion(revision, value);
-        if (revision == 0 || version.Revision > _meta.Revision) return $"revision {version.Revision}, the shard's newest is {_meta.Revision}";
+        if (revision == 0 || version.Revision > _meta.Revision)
+            return $"revision {version.Revision}, the shard's newest is {_meta.Revision}";
         if (version.Created > revision) return $"created at {version.Created}, after its revision {revision}";
         if (IsOfOtherHalf(user))
         {
@@ -170,9 +171,12 @@ public sealed partial class ShardCheck
 
         if (version.IsInRun && OfRun(user, version, RowLayout.ValueBytesOf(value)) is { } complaint) return complaint;
         if (!version.IsInRun && revision > _meta.SweptRevision) _versionsToFind++;
-        if (revision <= _meta.SweptRevision && IsSwept(key, version)) return $"revision {revision}, which was superseded or a delete, and history is swept up to {_meta.SweptRevision}";
-        if (isNewest && version is { IsDelete: false, DeadlineMillis: > 0 } && !HasTtlDeadline(user, version)) return $"revision {version.Revision} is to expire at {version.DeadlineMillis}, but has no ttl deadline";
-        if (isNewest && version.Lease != 0 && !IsAttached(user, version.Lease)) return $"revision {version.Revision} is not attached to its lease";
+        if (revision <= _meta.SweptRevision && IsSwept(key, version))
+            return $"revision {revision}, which was superseded or a delete, and history is swept up to {_meta.SweptRevision}";
+        if (isNewest && version is { IsDelete: false, DeadlineMillis: > 0 } && !HasTtlDeadline(user, version))
+            return $"revision {version.Revision} is to expire at {version.DeadlineMillis}, but has no ttl deadline";
+        if (isNewest && version.Lease != 0 && !IsAttached(user, version.Lease))
+            return $"revision {version.Revision} is not attached to its lease";
         return OfRange(user);
     }
 
@@ -195,7 +199,8 @@ public sealed partial class ShardCheck
             byte[] key = versions.Key.ToArray();
             ByteWriter user = new();
             if (!RowLayout.TryReadEscaped(key.AsSpan(1), user, out int length) || key.Length != 1 + length + 8) continue; // Named before.
-            if (IsOfOtherHalf(user.Written) || !RowLayout.IsVersionValue(versions.Value) || RowLayout.ReadVersion(1, versions.Value).IsInRun) continue;
+            if (IsOfOtherHalf(user.Written) || !RowLayout.IsVersionValue(versions.Value)) continue;
+            if (RowLayout.ReadVersion(versions.Key, versions.Value).IsInRun) continue; // OfRun has looked at its changes.
             ulong revision = ~BinaryPrimitives.ReadUInt64BigEndian(key.AsSpan(1 + length));
             if (revision > _meta.SweptRevision && revision <= _meta.Revision && !HasChange(changes, revision, user)) _report(new StoreProblem(key, $"revision {revision} without its change"));
         }

@@ -10,7 +10,7 @@ namespace RaftKv.Kv;
 /// <see cref="MaxRunLength"/>. This shapes the rows, so it is equal on all nodes of a cluster.
 /// </remarks>
 /// <param name="LargeBytes">From this size on, a value has most of a block to itself, and key order saves a range little.</param>
-/// <param name="HotBytes">From this size on, a value joins a run if the one before is younger than the history. It will not live long.</param>
+/// <param name="HotBytes">From this size on, a value that replaces a young one joins a run. It will hardly live longer.</param>
 public sealed record ValuePlacement(int LargeBytes, int HotBytes)
 {
     private const ulong MaxRunLength = 8;

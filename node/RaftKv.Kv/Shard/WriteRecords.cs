@@ -19,7 +19,8 @@ namespace RaftKv.Kv;
 /// </code>
 /// Packs are changed in memory, and written with the rows held. Like the meta row, they belong to no entry. Owned by APPLY. Hot path.
 /// </remarks>
-internal sealed class WriteRecords(IOrderedStore store, WriteBatch batch)
+/// <param name="latestMillis">The store has no pack of a later millisecond.</param>
+internal sealed class WriteRecords(IOrderedStore store, WriteBatch batch, ulong latestMillis = ulong.MaxValue)
 {
     /// <summary>Some 90 records of puts.</summary>
     private const int MaxPackBytes = 4096;
@@ -33,6 +34,7 @@ internal sealed class WriteRecords(IOrderedStore store, WriteBatch batch)
     /// <summary>By millisecond, the packs that may differ from the store's.</summary>
     private readonly SortedList<ulong, List<byte>> _packs = [];
     private ulong _hashOfPacked;
+    private ulong _latestMillis = latestMillis;
 
     public static bool IsPack(in WriteId id) => id.Name == UInt128.MaxValue;
 
@@ -100,6 +102,7 @@ internal sealed class WriteRecords(IOrderedStore store, WriteBatch batch)
             ReadOnlySpan<byte> key = KeyOfPack(_packs.GetKeyAtIndex(i)), pack = CollectionsMarshal.AsSpan(_packs.GetValueAtIndex(i));
             if (pack.IsEmpty) batch.Delete(key);
             else batch.Put(key, pack);
+            _latestMillis = Math.Max(_latestMillis, _packs.GetKeyAtIndex(i));
         }
 
         _packs.Clear();
@@ -117,7 +120,7 @@ internal sealed class WriteRecords(IOrderedStore store, WriteBatch batch)
 
     private List<byte> Open(ulong millis) => _packs.TryGetValue(millis, out List<byte>? pack) ? pack : _packs[millis] = [.. Stored(millis)];
 
-    private ReadOnlySpan<byte> Stored(ulong millis) => store.Get(KeyOfPack(millis));
+    private ReadOnlySpan<byte> Stored(ulong millis) => millis > _latestMillis ? null : store.Get(KeyOfPack(millis));
 
     private ReadOnlySpan<byte> KeyOfPack(ulong millis) => KeyOf(new WriteId(millis, UInt128.MaxValue));
 

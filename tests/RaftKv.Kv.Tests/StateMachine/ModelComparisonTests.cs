@@ -256,7 +256,8 @@ public sealed class ModelComparisonTests
 
     /// <summary>One that forgets versions soon, and holds as many rows back as the seed says.</summary>
     private static KvStateMachine Machine(SimStore store, int seed) =>
-        new(Shard.Id, store, Entries.Limits, versionCacheBytes: 600, heldBytes: (seed % 4) switch { 0 => 0, 1 => 300, 2 => 3_000, _ => 64 * 1024 })
+        new(Shard.Id, store, Entries.Limits, versionCacheBytes: 600,
+            heldBytes: (seed % 4) switch { 0 => 0, 1 => 300, 2 => 3_000, _ => 64 * 1024 })
         {
             Placement = Entries.Placement,
         };

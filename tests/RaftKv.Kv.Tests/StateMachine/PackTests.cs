@@ -52,7 +52,8 @@ public sealed class PackTests
                 for (int i = 0; i < puts.Length; i++)
                 {
                     KvApplied again = shard.Apply<KvApplied>(puts[i]);
-                    Assert.Equal(i < expired ? (ErrorCode.IdempotencyWindowPassed, 0) : (null, (ulong)i + 1), (again.Error, again.Revision));
+                    if (i < expired) Assert.Equal(ErrorCode.IdempotencyWindowPassed, again.Error);
+                    else Assert.Equal((true, (ulong)i + 1), (again.IsReplay, again.Revision));
                 }
             }
 
