@@ -15,6 +15,9 @@ internal sealed unsafe class Reclaim(RocksDatabaseHandle database, Action flush,
     private Task _last = Task.CompletedTask;
     private long _bypassed;
     private long _freed;
+
+    /// <summary>A compaction is asked for and has not begun. It will do for all who ask meanwhile.</summary>
+    private bool _isWaiting;
     private bool _isDisposed;
 
     public void Begin()
@@ -22,7 +25,9 @@ internal sealed unsafe class Reclaim(RocksDatabaseHandle database, Action flush,
         lock (_gate)
         {
             (_bypassed, _freed) = (0, 0);
-            if (!_isDisposed) _last = _last.ContinueWith(_ => Run(), default, TaskContinuationOptions.LongRunning, TaskScheduler.Default);
+            if (_isDisposed || _isWaiting) return;
+            _isWaiting = true;
+            _last = _last.ContinueWith(_ => Run(), default, TaskContinuationOptions.LongRunning, TaskScheduler.Default);
         }
     }
 
@@ -55,6 +60,7 @@ internal sealed unsafe class Reclaim(RocksDatabaseHandle database, Action flush,
     /// <summary>A failure shows like that of any compaction: see <see cref="RocksOrderedStore.ThrowIfFailed"/>.</summary>
     private void Run()
     {
+        lock (_gate) _isWaiting = false;
         flush();
         using (database.Use()) rocksdb_compact_range(database.Pointer, null, 0, null, 0);
     }

@@ -26,7 +26,7 @@ internal sealed unsafe class TableFiles(RocksDatabaseHandle database, string dir
     private TableWriter* _writer;
     private RocksCompression _compression = RocksCompression.None;
 
-    /// <summary>Returns the bytes of the rows that got a file of their own.</summary>
+    /// <summary>Returns the length of the file for the lowest level; 0 if there is none.</summary>
     /// <param name="kinds">At least one, in order.</param>
     public long Write(Run[] kinds)
     {
@@ -43,7 +43,7 @@ internal sealed unsafe class TableFiles(RocksDatabaseHandle database, string dir
         if (isApart && bytes / rest.Length >= LargeRowBytes) _compression = database.Compression;
         Add(rest);
         Finish();
-        return isApart ? bytes : 0;
+        return isApart ? new FileInfo(_paths[^1]).Length : 0;
     }
 
     public void Ingest()

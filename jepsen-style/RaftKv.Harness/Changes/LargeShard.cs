@@ -33,6 +33,7 @@ internal sealed class LargeShard(ChangesSettings settings, PlainCluster cluster,
         await WaitForQuietAsync(); // A control run that is slowed by the rebuild, or by cold caches, would flatter every ratio.
         await WatchAsync("warming up", () => Task.FromResult(0.0), settings.Watch);
         Watched move = await WatchAsync("moving it", MoveAsync, s_second);
+        await WaitForQuietAsync();
         // The longer a run, the worse its worst second. So each change is held against as long a time of the control run.
         Watched control = await WatchAsync("the control run", () => Task.FromResult(0.0), Max(move.Length, settings.Watch));
         OperationInfo repair = await KillFollowerAsync();

@@ -15,7 +15,7 @@ public sealed partial class KvStateMachine
     /// <summary>Rows of the change index that one entry sweeps at most, but whole revisions.</summary>
     private const int MaxSweptPerEntry = 1_000;
 
-    /// <summary>The same for the values in them. A leader takes no more than this in one round, so the sweep keeps up.</summary>
+    /// <summary>The same for the values in them. A leader takes no more than this in one round, so the sweep can keep up.</summary>
     private const int MaxSweptBytesPerEntry = 16 * Limits.Mebi;
 
     private readonly History _history;

@@ -114,6 +114,22 @@ public sealed class RunTests : IDisposable
         Assert.Equal(_shard.Now, _shard.Machine.NextCompactionMillis);
     }
 
+    [Theory]
+    [InlineData(1_500, false)]
+    [InlineData(1, true)]
+    public void A_sweep_whose_step_came_late_or_that_more_history_has_overtaken_goes_on_at_once(int writes, bool isOvertaken)
+    {
+        for (int i = 0; i < 5_000; i++) Put("k", Large);
+        CompactTo(4_999);
+        for (int step = 0; step < 2; step++)
+        {
+            for (int i = 0; i < (step == 0 ? writes : 1); i++) Put("k", Large);
+            if (isOvertaken && step == 0) CompactTo(5_000);
+            else _shard.ExpireAfter(0);
+            Assert.Equal(_shard.Now, _shard.Machine.NextCompactionMillis);
+        }
+    }
+
     [Fact]
     public void The_store_hears_of_large_values_that_deletes_have_freed()
     {
