@@ -19,7 +19,7 @@ public sealed partial class KvStateMachine
     private const int MaxSweptBytesPerEntry = 16 * Limits.Mebi;
 
     private readonly History _history;
-    private readonly SweepPace _sweepPace = new();
+    private readonly SweepPace _sweepPace;
 
     /// <summary>Bytes of runs' values that the sweep has deleted with no like one in their place, and not told the store of.</summary>
     private long _freedBytes;

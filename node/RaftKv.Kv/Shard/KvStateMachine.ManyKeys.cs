@@ -131,7 +131,8 @@ public sealed partial class KvStateMachine
     {
         KeyVersion current = CurrentVersion(compare.Key.Span);
         if (compare.Target == KvTarget.Value)
-            return current.HasValue && IsMet(compare.Relation, CurrentValue(compare.Key.Span, current).SequenceCompareTo(compare.Value.Span));
+            return current.HasValue
+                && IsMet(compare.Relation, CurrentValue(compare.Key.Span, current).SequenceCompareTo(compare.Value.Span));
         ulong actual = !current.HasValue ? 0 : compare.Target switch
         {
             KvTarget.Revision => current.Revision,

@@ -5,7 +5,7 @@ namespace RaftKv.Kv;
 /// half times what it writes, and some more; any other sweeps at once. Only the leader's pace counts, and it is not replicated.
 /// </summary>
 /// <remarks>Costs are estimates. If more history is given up before the sweep has ended, it is behind, and hurries until it has.</remarks>
-internal sealed class SweepPace
+internal sealed class SweepPace(ShardMeta opened)
 {
     /// <summary>What a row costs beside its bytes.</summary>
     private const long RowBytes = 160;
@@ -13,21 +13,28 @@ internal sealed class SweepPace
     /// <summary>"Some more": 4 MB a second.</summary>
     private const long BytesPerMilli = 4_000;
 
-    /// <summary>How the shard stood at the last step.</summary>
-    private ShardMeta _then;
+    /// <summary>After so long without a write the writes have stopped.</summary>
+    private const ulong QuietMillis = 25;
+
+    /// <summary>How the shard stood at the last step, or when its store was opened.</summary>
+    private ShardMeta _then = opened;
 
     /// <summary>What the steps had cost by then beyond what they may; below 0 if they came late.</summary>
     private long _debt;
-    private bool _isBehind;
+    private bool _isPaced;
 
-    /// <summary>The shard counts as busy if it has made more than a revision a millisecond since the step before.</summary>
+    /// <summary>
+    /// A shard is busy if it had made more than a revision a millisecond before this sweep, and until its writes stop. Their rate during
+    /// the sweep says nothing: steps that follow one another hold them up.
+    /// </summary>
     public void OnSwept(int rows, long valueBytes, in ShardMeta meta)
     {
+        var (revisions, millis) = (meta.Revision - _then.Revision, meta.ShardTimeMillis - _then.ShardTimeMillis);
         bool goesOn = _then.SweptRevision < _then.CompactRevision;
-        ulong millis = meta.ShardTimeMillis - _then.ShardTimeMillis;
-        _isBehind = goesOn && (_isBehind || meta.CompactRevision > _then.CompactRevision);
-        bool isPaced = goesOn && !_isBehind && meta.Revision - _then.Revision > millis;
-        _debt = isPaced ? DebtAt(meta) - ((long)millis * BytesPerMilli) + (rows * RowBytes) + valueBytes : 0;
+        bool isStillPaced = _isPaced && meta.CompactRevision == _then.CompactRevision && (revisions > 0 || millis < QuietMillis);
+        _isPaced = meta.SweptRevision < meta.CompactRevision && (goesOn ? isStillPaced : revisions > millis);
+        long debt = goesOn ? DebtAt(meta) - ((long)millis * BytesPerMilli) : 0;
+        _debt = _isPaced ? debt + (rows * RowBytes) + valueBytes : 0;
         _then = meta;
     }
 

@@ -100,34 +100,41 @@ public sealed class RunTests : IDisposable
     [Fact]
     public void A_busy_shard_sweeps_half_more_than_it_writes_and_some_more()
     {
-        for (int i = 0; i < 5_000; i++) Put("k", Large);
-        CompactTo(5_000);
-        Put("k", Large);
-        _shard.ExpireAfter(1);
-        Assert.Equal(_shard.Now, _shard.Machine.NextCompactionMillis);
-        Put("k", Large);
-        _shard.ExpireAfter(0);
-        Assert.InRange(_shard.Machine.NextCompactionMillis!.Value - _shard.Now, 500UL, 600UL);
+        BeginSweep(afterMillis: 0);
+        Assert.InRange(SweepPause(), 500UL, 600UL);
         for (int i = 0; i < 650; i++) Put("k", Large);
-        Assert.True(_shard.Machine.NextCompactionMillis > _shard.Now);
+        Assert.NotEqual(0UL, SweepPause());
         for (int i = 0; i < 50; i++) Put("k", Large);
-        Assert.Equal(_shard.Now, _shard.Machine.NextCompactionMillis);
+        Assert.Equal(0UL, SweepPause());
+    }
+
+    [Fact]
+    public void A_shard_that_was_not_busy_sweeps_at_once()
+    {
+        BeginSweep(afterMillis: 10_000);
+        Assert.Equal(0UL, SweepPause());
     }
 
     [Theory]
-    [InlineData(1_500, false)]
-    [InlineData(1, true)]
-    public void A_sweep_whose_step_came_late_or_that_more_history_has_overtaken_goes_on_at_once(int writes, bool isOvertaken)
+    [InlineData("writes that the sweep holds up", 1, 30, true)]
+    [InlineData("writes that have stopped", 0, 30, false)]
+    [InlineData("a step that came late", 1_500, 0, false)]
+    public void The_pace_after(string what, int writes, ulong millis, bool pauses)
     {
-        for (int i = 0; i < 5_000; i++) Put("k", Large);
-        CompactTo(4_999);
-        for (int step = 0; step < 2; step++)
-        {
-            for (int i = 0; i < (step == 0 ? writes : 1); i++) Put("k", Large);
-            if (isOvertaken && step == 0) CompactTo(5_000);
-            else _shard.ExpireAfter(0);
-            Assert.Equal(_shard.Now, _shard.Machine.NextCompactionMillis);
-        }
+        BeginSweep(afterMillis: 0);
+        for (int i = 0; i < writes; i++) Put("k", Large);
+        _shard.ExpireAfter(millis);
+        Assert.Equal((what, pauses), (what, SweepPause() > 0));
+    }
+
+    [Fact]
+    public void A_sweep_that_more_history_has_overtaken_hurries_to_its_end()
+    {
+        BeginSweep(afterMillis: 0);
+        CompactTo(5_000);
+        Put("k", Large);
+        _shard.ExpireAfter(0);
+        Assert.Equal(0UL, SweepPause());
     }
 
     [Fact]
@@ -173,6 +180,18 @@ public sealed class RunTests : IDisposable
 
         byte[]? ValueAt(string key, int at) => changes.Take(at + 1).LastOrDefault(change => change.Key == key).Value;
     }
+
+    /// <summary>The first step of five.</summary>
+    private void BeginSweep(ulong afterMillis)
+    {
+        Put("k", Large);
+        _shard.Restart();
+        for (int i = 1; i < 5_000; i++) Put("k", Large);
+        _shard.Now += afterMillis;
+        CompactTo(4_999);
+    }
+
+    private ulong SweepPause() => _shard.Machine.NextCompactionMillis!.Value - _shard.Now;
 
     private ulong Put(string key, int bytes) => _shard.Apply<KvApplied>(
         new KvRequest(KvOperation.Put, Entries.Bytes(key), ValueOf(_shard.Machine.Meta.Revision + 1, bytes))).Revision;
