@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
@@ -120,9 +121,7 @@ public sealed class SegmentedRaftLog : IRaftLog
         List<EntryPlace> places = _live.Hold(group, first, last, maxBytes);
         try
         {
-            Entry[] entries = new Entry[places.Count];
-            for (int i = 0; i < entries.Length; i++) entries[i] = ReadEntry(places[i].Record);
-            return entries;
+            return EntryReader.Read(CollectionsMarshal.AsSpan(places));
         }
         finally
         {
@@ -131,21 +130,6 @@ public sealed class SegmentedRaftLog : IRaftLog
     }
 
     public void Dispose() => _segments.Dispose();
-
-    private static Entry ReadEntry(in RecordPlace place)
-    {
-        byte[] bytes = new byte[place.Bytes];
-        int read = place.Segment.File.Read(place.Offset, bytes);
-        try
-        {
-            Record record = SegmentFormat.ReadRecord(bytes.AsMemory(0, read), place.Segment.Header.Seal);
-            return SegmentFormat.ReadEntry(record);
-        }
-        catch (MalformedException malformed)
-        {
-            throw new LogCorruptException(place.Segment.File.Name, place.Offset, malformed.Message);
-        }
-    }
 
     private AddedRecord Begin(RecordKind kind, byte featureLevel, GroupLog log, ReplicaId replica)
     {
