@@ -4,13 +4,13 @@ namespace RaftKv.MultiRaft;
 
 /// <summary>
 /// Spreads out the log reads for a learner that is far behind, as it is after a large snapshot. APPLY does these reads, so at full speed
-/// they hold up the answers to clients. In each tick the learner gets twice the entries that the group took in the last one, and some more.
-/// Voters, and learners of an idle group, are not slowed. Owned by STEP.
+/// they hold up the answers to clients. In each tick the learner gets one and a half times the entries that the group took in the last one,
+/// and some more. Voters, and learners of an idle group, are not slowed. Owned by STEP.
 /// </summary>
 internal sealed class CatchUpPace
 {
     /// <summary>"Some more" is this part of the lag that counts as far.</summary>
-    private const long TicksForFarLag = 20;
+    private const long TicksForFarLag = 40;
 
     private readonly List<LogReadRequest> _held = [];
     private LogIndex _lastAtTick;
@@ -32,7 +32,7 @@ internal sealed class CatchUpPace
     {
         long taken = (long)group.LastIndex.Value - (long)_lastAtTick.Value;
         _lastAtTick = group.LastIndex;
-        _credit = taken <= 0 ? long.MaxValue : (2 * taken) + ((long)farLag / TicksForFarLag);
+        _credit = taken <= 0 ? long.MaxValue : (taken * 3 / 2) + ((long)farLag / TicksForFarLag);
 #if MUTANTS
         if (Mutants.On(Mutant.LearnerPacedBelowWrites)) _credit = taken / 2;
 #endif

@@ -12,7 +12,7 @@ internal sealed class StagedDirectory(PosixDisk disk, RocksEnvironment environme
     /// <inheritdoc/>
     public void Write(CheckpointFile file, long offset, ReadOnlySpan<byte> bytes)
     {
-        if (offset == 0) _file = disk.Create(file.Name);
+        if (offset == 0) _file = disk.CreateUncached(file.Name);
         _file!.Write(offset, bytes);
         if (offset + bytes.Length < file.Length) return;
         _file.Sync();

@@ -16,6 +16,7 @@ internal static unsafe partial class Libc
     public const int Exclusive = 0x80;
     public const int CloseOnExec = 0x80000;
     public const int SeekEnd = 2;
+    public const int DontNeed = 4; // POSIX_FADV_DONTNEED
     public const int OwnerReadWriteOthersRead = 0x1A4; // 0644
 
     public const int Interrupted = 4; // EINTR
@@ -41,6 +42,10 @@ internal static unsafe partial class Libc
 
     [LibraryImport("libc", EntryPoint = "fsync", SetLastError = true)]
     public static partial int Sync(SafeFileHandle file);
+
+    /// <summary>Returns its error. A count of 0 means up to the end.</summary>
+    [LibraryImport("libc", EntryPoint = "posix_fadvise")]
+    public static partial int Advise(SafeFileHandle file, nint offset, nint count, int advice);
 
     [LibraryImport("libc", EntryPoint = "rename", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     public static partial int Rename(string from, string to);

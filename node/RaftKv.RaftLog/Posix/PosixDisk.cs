@@ -98,11 +98,13 @@ public sealed unsafe class PosixDisk : IDisk
     public IDiskFile Open(string name) => new PosixFile(this, PathOf(name), name, OpenHandle(PathOf(name), _isReadOnly ? Libc.ReadOnly : Libc.ReadWrite));
 
     /// <inheritdoc/>
-    public IDiskFile Create(string name)
-    {
-        ThrowIfFailed(PathOf(name));
-        return new PosixFile(this, PathOf(name), name, OpenHandle(PathOf(name), Libc.ReadWrite | Libc.Create | Libc.Exclusive));
-    }
+    public IDiskFile Create(string name) => Create(name, isUncached: false);
+
+    /// <summary>
+    /// The same for a large file. What is written sets out for the disk at once, so that its sync does not hold up those of other files.
+    /// It does not stay in the page cache, so whoever reads it next sees what the disk has.
+    /// </summary>
+    public IDiskFile CreateUncached(string name) => Create(name, isUncached: true);
 
     /// <inheritdoc/>
     public void Delete(string name)
@@ -147,6 +149,13 @@ public sealed unsafe class PosixDisk : IDisk
     {
         if (_isReadOnly) throw new DiskFailedException($"{path}: refused, it was opened only to be looked at");
         if (Volatile.Read(ref _failure) is { } failure) throw new DiskFailedException($"{path}: refused, for the disk has failed before: {failure.Message}", failure);
+    }
+
+    private PosixFile Create(string name, bool isUncached)
+    {
+        ThrowIfFailed(PathOf(name));
+        SafeFileHandle handle = OpenHandle(PathOf(name), Libc.ReadWrite | Libc.Create | Libc.Exclusive);
+        return new PosixFile(this, PathOf(name), name, handle) { IsUncached = isUncached };
     }
 
     private string PathOf(string name) => Path.Combine(DirectoryPath, name);

@@ -13,6 +13,9 @@ internal sealed unsafe class PosixFile(PosixDisk disk, string path, string name,
 {
     public string Name => name;
 
+    /// <summary>See <see cref="PosixDisk.CreateUncached"/>.</summary>
+    public bool IsUncached { get; init; }
+
     /// <inheritdoc/>
     /// <remarks>By lseek, which unlike fstat has no structure that differs between processors; nothing else uses the file's position.</remarks>
     public long Length
@@ -60,6 +63,7 @@ internal sealed unsafe class PosixFile(PosixDisk disk, string path, string name,
         }
 
         disk.Counters.OnWritten(bytes.Length);
+        if (IsUncached) LeaveCache();
     }
 
     public void Sync()
@@ -72,7 +76,14 @@ internal sealed unsafe class PosixFile(PosixDisk disk, string path, string name,
         }
 
         disk.Counters.OnSynced(began);
+        if (IsUncached) LeaveCache();
     }
 
     public void Dispose() => handle.Dispose();
+
+    /// <summary>
+    /// Linux starts to write the dirty pages and drops the clean ones. It waits for no write, so it takes no error away from the sync. If
+    /// the advice is refused, only time is lost.
+    /// </summary>
+    private void LeaveCache() => _ = Libc.Advise(handle, 0, 0, Libc.DontNeed);
 }

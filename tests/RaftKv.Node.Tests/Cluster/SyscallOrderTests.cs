@@ -94,7 +94,7 @@ public sealed class SyscallOrderTests
         for (int i = 0; i < 5 * Writes; i++) Assert.Equal(Outcome.Applied, await Client.PutAsync(leader.Url, $"key-{i}", "value"));
         await Wait.UntilAsync("the leader's log is cut", async () => (await Client.GetJsonAsync(leader.Url, "/v1/status")).GetProperty("groups")[0].GetProperty("snapshotIndex").GetUInt64() > 30);
         string trace = Path.Combine(cluster.DirectoryPath, "strace.txt");
-        node.Start(before: Strace.Before(trace, "trace=pwrite64,fdatasync,fsync,rmdir"));
+        node.Start(before: Strace.Before(trace, "trace=pwrite64,fdatasync,fsync,rmdir,fadvise64"));
         string shard = Path.Combine(node.Directory, "shards", "1");
         await Wait.UntilAsync("a snapshot is installed", () => Task.FromResult(Directory.Exists(Path.Combine(shard, "2")) && !Directory.Exists(Path.Combine(shard, "1"))), () => node.Output);
         node.Signal(Posix.Terminate);
@@ -106,6 +106,13 @@ public sealed class SyscallOrderTests
         Assert.True(written.Select(position => calls[position].Path).Distinct().Count() >= 3, "at least a table, a manifest and CURRENT");
         foreach (int position in written)
             Assert.True(LastOf("fdatasync", calls[position].Path) > position, $"written and not synced: {calls[position].Line}");
+        foreach (string path in written.Select(position => calls[position].Path).Distinct())
+        {
+            // Each piece sets out for the disk at once, and the verification finds nothing in the page cache.
+            string names = string.Join(' ', calls.Where(call => call.Path == path).Select(call => call.Name));
+            Assert.Matches("^(pwrite64 fadvise64 )+fdatasync fadvise64", names);
+        }
+
         int files = written.Select(position => LastOf("fdatasync", calls[position].Path)).Max();
         int directory = PositionsOf("fsync", call => call.Path == staged).First(position => position > files);
         int parents = ((string[])[shard, Path.Combine(node.Directory, "shards"), node.Directory]).Max(path => PositionsOf("fsync", call => call.Path == path).First(position => position > directory));
