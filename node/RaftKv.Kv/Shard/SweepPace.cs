@@ -13,15 +13,20 @@ internal sealed class SweepPace(ShardMeta opened)
     /// <summary>"Some more": 4 MB a second.</summary>
     private const long BytesPerMilli = 4_000;
 
-    /// <summary>After so long without a write the writes have stopped.</summary>
-    private const ulong QuietMillis = 25;
+    /// <summary>After so long without a write the writes have stopped. A split, an election or a slow step stops them for less.</summary>
+    private const ulong QuietMillis = 1_000;
 
     /// <summary>How the shard stood at the last step, or when its store was opened.</summary>
     private ShardMeta _then = opened;
 
     /// <summary>What the steps had cost by then beyond what they may; below 0 if they came late.</summary>
     private long _debt;
-    private bool _isPaced;
+
+    /// <summary>The time of the last step that had a write before it.</summary>
+    private ulong _wroteAtMillis = opened.ShardTimeMillis;
+
+    /// <summary>A store that is opened in the middle of a sweep counts as busy: a split's child is, and so is a moved replica.</summary>
+    private bool _isPaced = true;
 
     /// <summary>
     /// A shard is busy if it had made more than a revision a millisecond before this sweep, and until its writes stop. Their rate during
@@ -31,7 +36,8 @@ internal sealed class SweepPace(ShardMeta opened)
     {
         var (revisions, millis) = (meta.Revision - _then.Revision, meta.ShardTimeMillis - _then.ShardTimeMillis);
         bool goesOn = _then.SweptRevision < _then.CompactRevision;
-        bool isStillPaced = _isPaced && meta.CompactRevision == _then.CompactRevision && (revisions > 0 || millis < QuietMillis);
+        if (revisions > 0) _wroteAtMillis = meta.ShardTimeMillis;
+        bool isStillPaced = _isPaced && meta.CompactRevision == _then.CompactRevision && meta.ShardTimeMillis - _wroteAtMillis < QuietMillis;
         _isPaced = meta.SweptRevision < meta.CompactRevision && (goesOn ? isStillPaced : revisions > millis);
         long debt = goesOn ? DebtAt(meta) - ((long)millis * BytesPerMilli) : 0;
         _debt = _isPaced ? debt + (rows * RowBytes) + valueBytes : 0;

@@ -117,7 +117,8 @@ public sealed class RunTests : IDisposable
 
     [Theory]
     [InlineData("writes that the sweep holds up", 1, 30, true)]
-    [InlineData("writes that have stopped", 0, 30, false)]
+    [InlineData("writes that a split holds up", 0, 200, true)]
+    [InlineData("writes that have stopped", 0, 1_000, false)]
     [InlineData("a step that came late", 1_500, 0, false)]
     public void The_pace_after(string what, int writes, ulong millis, bool pauses)
     {
@@ -125,6 +126,15 @@ public sealed class RunTests : IDisposable
         for (int i = 0; i < writes; i++) Put("k", Large);
         _shard.ExpireAfter(millis);
         Assert.Equal((what, pauses), (what, SweepPause() > 0));
+    }
+
+    [Fact]
+    public void A_store_that_is_opened_during_a_sweep_keeps_its_pace()
+    {
+        BeginSweep(afterMillis: 0);
+        _shard.Restart();
+        _shard.ExpireAfter(0);
+        Assert.InRange(SweepPause(), 500UL, 600UL);
     }
 
     [Fact]
