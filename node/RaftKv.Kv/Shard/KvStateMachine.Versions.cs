@@ -18,8 +18,13 @@ public sealed partial class KvStateMachine
     /// <summary>The first <paramref name="count"/> writes of a transaction.</summary>
     private void WriteVersions(TxnWrites writes, int count)
     {
-        if (count == 1) WriteVersion(writes[0].Key.Span, writes[0].Replaced, writes[0].Version, writes[0].Value.Span);
-        for (int i = 0; count > 1 && i < count; i++)
+        if (count == 1)
+        {
+            WriteVersion(writes[0].Key.Span, writes[0].Replaced, writes[0].Version, writes[0].Value.Span);
+            return;
+        }
+
+        for (int i = 0; i < count; i++)
             WriteVersion(writes[i].Key.Span, writes[i].Replaced, writes[i].Version, writes[i].Value.Span, (uint)i);
     }
 

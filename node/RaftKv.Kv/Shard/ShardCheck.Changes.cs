@@ -48,8 +48,8 @@ public sealed partial class ShardCheck
 
     /// <summary>A version that has a row of its own.</summary>
     private KeyVersion? Alone(ReadOnlySpan<byte> key, ulong revision) =>
-        _store.Get(VersionKey(key, revision)) is { Length: >= 25 } row && RowLayout.ReadVersion(revision, row) is { IsInRun: false } version
-            ? version : null;
+        _store.Get(VersionKey(key, revision)) is { } row && RowLayout.IsVersionValue(row)
+        && RowLayout.ReadVersion(revision, row) is { IsInRun: false } version ? version : null;
 
     private KeyVersion? InChange(ReadOnlySpan<byte> key, ulong revision, out Change change, out int valueBytes)
     {

@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft.Tests;
 
 namespace RaftKv.Kv.Tests.StateMachine;
 
@@ -60,6 +61,17 @@ public sealed class PackTests
             Assert.Equal(0, RecordRows(shard));
             return states;
         }
+    }
+
+    /// <summary>Which records are packed is part of the format: the sweep of their deadline looks for them by their place.</summary>
+    [Fact]
+    public void The_rows_are_what_version_4_wrote()
+    {
+        using DrivenShard shard = new();
+        for (int i = 0; i < 6; i++) shard.Apply<KvApplied>(Put(i, KeyMillis + (i / 5)));
+        Assert.Empty(shard.Check());
+        GoldenHex.AssertEqual(
+            "rows-v4-packs.txt", Shard.RowsOf(shard.Store).SelectMany((row, i) => new[] { ($"key {i}", row.Key), ($"value {i}", row.Value) }));
     }
 
     [Fact]
