@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.Globalization;
 using RaftKv.Client;
+using RaftKv.Shardctl.Cluster;
 
 namespace RaftKv.Shardctl;
 
@@ -32,7 +33,7 @@ internal static class GlobalOptions
     {
         Description = "How long to try each request, in seconds. Export, import and a count try for 30 by default.",
         HelpName = "SECONDS",
-        CustomParser = DecimalNumber,
+        CustomParser = argument => Quantity.Millis.TryParse(argument.Tokens[0].Value) / 1000.0 ?? DecimalNumber(argument),
         DefaultValueFactory = _ => 5,
     };
 

@@ -325,6 +325,8 @@ public sealed class KeyVerbTests
     [InlineData("--timeout -1: must be from 0.01 to 60", "get", "k", "--timeout", "-1")]
     [InlineData("--limit -1: must be from 1", "list", "--limit", "-1")]
     [InlineData("--endpoints: no endpoint is named", "get", "k", "--endpoints", ",")]
+    [InlineData("--timeout 0.005: must be from 0.01 to 60", "get", "k", "--timeout", "5ms")]
+    [InlineData("--timeout 120: must be from 0.01 to 60", "get", "k", "--timeout", "2m")]
     [InlineData("--timeout x: must be a number of seconds", "get", "k", "--timeout", "x")]
     [InlineData("--if-revision 0: must be a revision", "del", "k", "--if-revision", "0")]
     [InlineData("--revision 0: must be a revision", "get", "k", "--revision", "0")]

@@ -18,7 +18,7 @@ public static partial class Explanations
         BoardShard[] led = Array.FindAll(data, shard => shard.Leader == node);
         List<string> lines =
         [
-            $"Node {NameAndZone(node)} {Standing(board, node)}.",
+            $"Node {NameAndZone(node)} {Standing(board, node, isEmpty: held.Length == 0)}.",
             $"It holds {Count(data.Length, "replica")} with {Size(data.Sum(shard => shard.Bytes))}, "
                 + $"and leads {Count(led.Length, "shard")} with {led.Sum(shard => shard.Load)} requests/s.",
         ];
@@ -72,10 +72,10 @@ public static partial class Explanations
         return new ReplicaFate(id, need.To?.Id ?? default, Awaited(shard, need));
     }
 
-    private static string Standing(Board board, BoardNode node) => node switch
+    private static string Standing(Board board, BoardNode node, bool isEmpty) => node switch
     {
-        { Status.IsUp: false, IsLeaving: true } => $"is being emptied, and has been silent for {Time(node.Status.SilentMillis)}",
-        { IsLeaving: true } => "is being emptied, so it gets no replicas or leaders",
+        { IsLeaving: true } => $"is {(isEmpty ? "drained" : "being emptied")}, "
+            + (node.Status.IsUp ? "so it gets no replicas or leaders" : $"and has been silent for {Time(node.Status.SilentMillis)}"),
         { Status.IsUp: false } => $"has been silent for {Time(node.Status.SilentMillis)}, so it gets no replicas or leaders. "
             + $"Its replicas are rebuilt elsewhere after down-after ({Time(board.Settings.DownAfterMillis)})",
         { Status.Report.RoomBytes: <= 0 } => "has no room on its disk, so it gets no replicas or leaders",
