@@ -70,8 +70,8 @@ internal sealed record DebugGroupOutput(ulong Shard, ImmutableArray<DebugNodeOut
 /// <param name="Problem">Why the node could not be asked, or did not answer.</param>
 internal sealed record DebugNodeOutput(string Node, JsonObject? Group, string? Problem);
 
-/// <summary>shard transfer-leader: who leads now, and in which term.</summary>
-internal sealed record TransferOutput(ulong Shard, string Leader, ulong Term);
+/// <summary>shard transfer-leader: who leads now, in which term, and the operation if one was recorded.</summary>
+internal sealed record TransferOutput(ulong Shard, string Leader, ulong Term, ulong? Operation);
 
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase)]
 [JsonSerializable(typeof(GetOutput))]

@@ -34,7 +34,7 @@ internal sealed record CountDocument(long Count);
 
 internal sealed record TransferRequest([property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? To);
 
-internal sealed record TransferDocument(string? Leader, ulong Term);
+internal sealed record TransferDocument(string? Leader, ulong Term, ulong? Operation);
 
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase)]
 [JsonSerializable(typeof(ProblemDocument))]

@@ -17,7 +17,7 @@ public sealed partial class RaftKvClient
         Run run = await RunAsync(to is null ? RequestKind.Write : RequestKind.KeyedWrite, Request, cancellation);
         if (run.Outcome != RequestOutcome.Applied) return new TransferResult(run.Outcome, null, 0, run.Last.Error);
         return Read(run.Last, ClientJson.Default.TransferDocument) is { Leader: { } leader } transferred
-            ? new TransferResult(run.Outcome, leader, transferred.Term, null)
+            ? new TransferResult(run.Outcome, leader, transferred.Term, null) { Operation = transferred.Operation }
             : new TransferResult(RequestOutcome.Unknown, null, 0, NotRaftKv(run.Last));
 
         HttpRequestMessage Request() => new(HttpMethod.Post, target) { Content = new WriteContent(document) { Headers = { ContentType = s_json } } };

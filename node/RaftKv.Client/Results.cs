@@ -109,7 +109,11 @@ public sealed record GetResult(RequestOutcome Outcome, byte[]? Value, ulong Revi
 public sealed record WriteResult(RequestOutcome Outcome, ulong Revision, ulong PrevRevision, ulong CurrentRevision, Position Position, RequestError? Error, bool IsReplay = false);
 
 /// <summary>How a transfer of leadership ended. If it is Applied, <c>Leader</c> leads in <c>Term</c>. Else <c>Error</c> says why.</summary>
-public sealed record TransferResult(RequestOutcome Outcome, string? Leader, ulong Term, RequestError? Error);
+public sealed record TransferResult(RequestOutcome Outcome, string? Leader, ulong Term, RequestError? Error)
+{
+    /// <summary>The id under which the controller has recorded it; null if it has not answered in time.</summary>
+    public ulong? Operation { get; init; }
+}
 
 /// <summary>How a call to the controller ended. If it is Applied, <c>Value</c> is the answer. Else <c>Error</c> says why.</summary>
 /// <remarks>A change is Applied when its operation is recorded. The operation may still run, and may yet be undone.</remarks>

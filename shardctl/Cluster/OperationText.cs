@@ -61,6 +61,7 @@ internal static class OperationText
         { Kind: "move" } => $"move shard {operation.Shard} from {operation.From} to {operation.To}",
         { Kind: "split", Child: null } => $"split shard {operation.Shard} at {StatusVerb.Short(operation.At!)}",
         { Kind: "split" } => $"split shard {operation.Shard} at {StatusVerb.Short(operation.At!)}, making shard {operation.Child}",
+        { Kind: "transfer" } => $"hand shard {operation.Shard} to {operation.To}",
         { Kind: "configure" } => $"set {operation.Note}",
         _ => $"{operation.Kind} {operation.Node}",
     };

@@ -6,7 +6,7 @@ using RaftKv.Contracts.Admin;
 namespace RaftKv.Shardctl.Cluster;
 
 /// <summary>
-/// <c>shardctl shard transfer-leader</c>. The shard's leader does this by itself, so it is no operation and needs no controller.
+/// <c>shardctl shard transfer-leader</c>. The shard's leader does this by itself, and the controller only records it.
 /// </summary>
 internal static class TransferVerb
 {
@@ -44,8 +44,16 @@ internal static class TransferVerb
                 : Outcomes.Failure(transfer.Outcome, error, $"shard {shard}", session.Endpoints);
         }
 
-        session.Show(new TransferOutput(shard, transfer.Leader!, transfer.Term), OutputJson.OfCluster.TransferOutput, (screen, done) =>
-            screen.Table(["shard", "leader", "term"], [[new Cell($"{done.Shard}", "bold"), done.Leader, $"{done.Term}"]]));
+        session.Show(new(shard, transfer.Leader!, transfer.Term, transfer.Operation), OutputJson.OfCluster.TransferOutput, Draw);
+    }
+
+    /// <summary>The operation goes to standard error, so that scripts get the table alone.</summary>
+    private static void Draw(Screen screen, TransferOutput done)
+    {
+        screen.Table(["shard", "leader", "term"], [[new Cell($"{done.Shard}", "bold"), done.Leader, $"{done.Term}"]]);
+        if (done.Operation is not { } id) return;
+        screen.Out.Flush();
+        screen.Error.WriteLine($"recorded as operation {id}");
     }
 
     private static async Task PlanAsync(Session session, ulong id, string? node)

@@ -15,6 +15,9 @@ public enum CommandKind : byte
     Split,
     Configure,
     Cancel,
+
+    /// <summary>Records a hand-over that has happened. It moves no leader.</summary>
+    NoteTransfer,
 }
 
 /// <summary>What an operator or a new node asks of the controller. Each kind reads only the members that name it.</summary>
@@ -24,10 +27,10 @@ public sealed record Command(CommandKind Kind)
     /// <summary>Drain, Undrain, Remove: the node's name. Move: from where.</summary>
     public string Node { get; init; } = "";
 
-    /// <summary>Move.</summary>
+    /// <summary>Move, NoteTransfer.</summary>
     public string To { get; init; } = "";
 
-    /// <summary>Move, Split.</summary>
+    /// <summary>Move, Split, NoteTransfer.</summary>
     public GroupId Shard { get; init; }
 
     /// <summary>Split: rounded down to a multiple of <see cref="ShardRecord.CutStep"/>. Null: the middle of the range.</summary>

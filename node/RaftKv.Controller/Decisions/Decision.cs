@@ -43,6 +43,8 @@ public sealed partial class Decision
             CommandKind.Split => OnShard(command, shard => Split(shard, command)),
             CommandKind.Configure => Configure(command.Settings),
             CommandKind.Cancel => Cancel(command.OperationId),
+            CommandKind.NoteTransfer =>
+                OnNode(command.To, to => Begin(Recorded(OperationKind.Transfer) with { Shard = command.Shard, To = to.Id })),
             _ => new CommandResult(ErrorCode.BadArgument, $"a {command.Kind} without its arguments"),
         };
     }

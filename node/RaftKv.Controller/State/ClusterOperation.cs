@@ -21,6 +21,9 @@ public enum OperationKind : byte
     /// <summary>Node <c>To</c> takes replicas again.</summary>
     Undrain,
     Configure,
+
+    /// <summary>The shard's leader has handed over to <c>To</c>, as an operator asked it to.</summary>
+    Transfer,
 }
 
 /// <summary>Why an operation was begun. The numbers are in log entries.</summary>

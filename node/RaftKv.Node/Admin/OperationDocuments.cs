@@ -44,12 +44,13 @@ internal static class OperationDocuments
     {
         (string? from, string? to) = (NameOf(state, operation.From), NameOf(state, operation.To));
         bool isSplit = operation.Kind == OperationKind.Split;
+        bool hasShard = operation.IsOnShard || operation.Kind == OperationKind.Transfer;
         return new OperationInfo(
             operation.Id, WordOf(operation.Kind), WordOf(operation.State), WordOf(operation.Reason),
-            Node: operation.IsOnShard ? null : from ?? to,
-            Shard: operation.IsOnShard ? operation.Shard.Value : null,
-            From: operation.IsOnShard ? from : null,
-            To: operation.IsOnShard ? to : null,
+            Node: hasShard ? null : from ?? to,
+            Shard: hasShard ? operation.Shard.Value : null,
+            From: hasShard ? from : null,
+            To: hasShard ? to : null,
             At: isSplit ? HashRange.FormatBound(operation.At) : null,
             Child: isSplit ? operation.Child.Value : null,
             Note: OrNull(operation.Note),

@@ -73,7 +73,8 @@ internal sealed record NodesJson(NodeJson[] Nodes);
 internal sealed record NodeJson(string Name, string Id, string PeerAddress, string? ClientUrl, string? BootId, bool IsSelf);
 
 /// <summary>The new leader of a shard, and the term in which it leads; the present one if <c>dryRun</c> is there.</summary>
-internal sealed record TransferJson(ulong Shard, string Leader, ulong Term, bool? DryRun = null);
+/// <param name="Operation">Left out if the controller has not recorded the hand-over in time.</param>
+internal sealed record TransferJson(ulong Shard, string Leader, ulong Term, ulong? Operation = null, bool? DryRun = null);
 
 /// <summary>An error as etcd's JSON gateway shows it.</summary>
 /// <param name="Code">Of gRPC.</param>

@@ -6,6 +6,7 @@ using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.Node.Admin;
 using RaftKv.Node.Cluster;
+using RaftKv.Node.Native;
 using RaftKv.Raft;
 
 namespace RaftKv.Node.Http;
@@ -16,6 +17,9 @@ namespace RaftKv.Node.Http;
 /// </summary>
 internal sealed class TransferEndpoint(Door door, BodyReader bodies, LiveMap map, ControllerDoor controller, AdminEndpoint admin)
 {
+    /// <summary>A hand-over must work without a controller, so its answer waits no longer for one.</summary>
+    private const int RecordMillis = 2_000;
+
     /// <summary>Throws <see cref="ApiException"/> for a request that is refused before the leader is asked.</summary>
     public async Task HandleAsync(HttpContext http, string id)
     {
@@ -33,8 +37,23 @@ internal sealed class TransferEndpoint(Door door, BodyReader bodies, LiveMap map
 
         KvResponse answer = await door.CallAsync(KvRequest.TransferTo(target).Encode(), KvOperation.Transfer, shard.Range.Start, deadline);
         ApiResponse.SetPosition(new KestrelHeaders(http), answer, door.NodeName, map, shard.Range.Start);
-        if (answer.Error is { } error) await ApiResponse.WriteProblemAsync(http, error, answer.Detail, answer.Exceeded?.Limit, answer.Exceeded?.Actual);
-        else await ApiResponse.WriteJsonAsync(http, new TransferJson(shard.Id, NameOf(answer.LeaderHint), answer.Term.Value), ApiJson.Readable.TransferJson);
+        if (answer.Error is { } error)
+        {
+            await ApiResponse.WriteProblemAsync(http, error, answer.Detail, answer.Exceeded?.Limit, answer.Exceeded?.Actual);
+            return;
+        }
+
+        string leader = controller.State.NameOf(answer.LeaderHint);
+        TransferJson done = new(shard.Id, leader, answer.Term.Value, await RecordAsync(new GroupId(shard.Id), leader, deadline));
+        await ApiResponse.WriteJsonAsync(http, done, ApiJson.Readable.TransferJson);
+    }
+
+    /// <summary>The operation's id; null if the controller does not answer in time. Half of the time left is for the answer.</summary>
+    private async Task<ulong?> RecordAsync(GroupId shard, string leader, long deadline)
+    {
+        int millis = (int)Math.Min(RecordMillis, (deadline - BootClock.NowMicros) / 2_000);
+        if (millis <= 0 || controller.State.Version < ClusterState.ControlledVersion) return null;
+        return (await controller.AskAsync(new Command(CommandKind.NoteTransfer) { Shard = shard, To = leader }, millis)).Operation?.Id;
     }
 
     /// <summary>Judges by the controller's reports, and answers with the leadership as it is.</summary>
@@ -60,6 +79,4 @@ internal sealed class TransferEndpoint(Door door, BodyReader bodies, LiveMap map
             ? new NodeId(NodeIdentity.IdOf(name))
             : throw new ApiException(ErrorCode.NoSuchNode, $"there is no node '{name}'; there are {string.Join(", ", names)}");
     }
-
-    private string NameOf(NodeId node) => controller.State.NameOf(node);
 }

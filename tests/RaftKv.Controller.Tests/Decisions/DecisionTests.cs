@@ -64,6 +64,18 @@ public sealed class DecisionTests
     }
 
     [Fact]
+    public void A_hand_over_is_recorded_once_and_leaves_the_shards_open_operation_alone()
+    {
+        ClusterOperation move = Ask("move 1 c d").Operation!;
+        Command note = new(CommandKind.NoteTransfer) { Shard = move.Shard, To = "b" };
+        ClusterOperation noted = _script.Ask(note, requestId: 7).Operation!;
+        Assert.Equal((OperationKind.Transfer, OperationState.Done), (noted.Kind, noted.State));
+        Assert.Equal((move.Shard, Script.Id("b")), (noted.Shard, noted.To));
+        Assert.Equal(noted, _script.Ask(note, requestId: 7).Operation);
+        Assert.Equal([move, noted], State.Operations.OrderBy(operation => operation.Id));
+    }
+
+    [Fact]
     public void A_repeated_command_finds_its_operation_even_after_the_end()
     {
         Ask("split 1", requestId: 7);

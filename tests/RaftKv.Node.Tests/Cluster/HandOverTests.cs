@@ -29,6 +29,23 @@ public sealed class HandOverTests
         Assert.NotEqual(last.Name, chosen.GetProperty("leader").GetString());
     }
 
+    [Fact]
+    public async Task A_transfer_is_recorded_as_an_operation_but_needs_no_controller()
+    {
+        // The controller is on n1, n2 and n3; shard 2 is on n2, n3 and n4.
+        await using TestCluster cluster = await TestCluster.StartAsync(4, shards: 4);
+        NodeUnderTest asked = cluster.Nodes[3];
+        await asked.ControlledAsync();
+        JsonElement recorded = (await TransferAsync(asked, 2, """{"to":"n4"}""")).Answer;
+        JsonElement operation = await Client.GetJsonAsync(asked.Url, $"/v1/admin/operations/{recorded.GetProperty("operation")}");
+        Assert.Equal("transfer done 2 n4", string.Join(' ', ((string[])["kind", "state", "shard", "to"]).Select(operation.GetProperty)));
+
+        foreach (NodeUnderTest node in cluster.Nodes[..2]) await node.KillAsync();
+        var (status, unrecorded) = await TransferAsync(asked, 2, """{"to":"n3"}""");
+        Assert.Equal((HttpStatusCode.OK, "n3"), (status, unrecorded.GetProperty("leader").GetString()));
+        Assert.False(unrecorded.TryGetProperty("operation", out _));
+    }
+
     [Theory]
     [InlineData("9", """{"to":"n1"}""", 404, "no-such-shard")]
     [InlineData("1", """{"to":"n9"}""", 404, "no-such-node")]

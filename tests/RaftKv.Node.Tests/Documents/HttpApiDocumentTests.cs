@@ -16,8 +16,11 @@ public sealed partial class HttpApiDocumentTests(HttpApiDocumentTests.Fixture fi
     private const string ErrorsAndLimits = "docs/reference/errors-and-limits.md";
 
     [Fact]
-    public Task Every_example_prints_what_the_document_says() =>
-        DocumentExamples.CheckAsync(Document, new Curl(fixture.Cluster).RunAsync, Mask);
+    public async Task Every_example_prints_what_the_document_says()
+    {
+        await fixture.Cluster.Nodes[0].ControlledAsync();
+        await DocumentExamples.CheckAsync(Document, new Curl(fixture.Cluster).RunAsync, Mask);
+    }
 
     [Theory]
     [InlineData("/v1/shards")]
