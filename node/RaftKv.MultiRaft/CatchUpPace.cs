@@ -5,21 +5,26 @@ namespace RaftKv.MultiRaft;
 /// <summary>
 /// Spreads out the log reads for a learner that is far behind, as it is after a large snapshot. APPLY does these reads, so at full speed
 /// they hold up the answers to clients. In each tick the learner gets one and a half times the entries that the group took in the last one,
-/// and some more. Voters, and learners of an idle group, are not slowed. Owned by STEP.
+/// and some more. Learners of an idle group are not slowed. Owned by STEP.
 /// </summary>
 internal sealed class CatchUpPace
 {
     /// <summary>"Some more" is this part of the lag that counts as far.</summary>
     private const long TicksForFarLag = 40;
 
+    /// <summary>A busy group counts as idle only after so many ticks: its writes may just be held up, by these very reads.</summary>
+    private const int TicksToIdle = 20;
+
     private readonly List<LogReadRequest> _held = [];
     private LogIndex _lastAtTick;
     private long _credit = long.MaxValue;
+    private int _busyTicksLeft;
 
-    /// <summary>What to read now. Null: <see cref="OnTick"/> returns the request.</summary>
-    public LogReadRequest? Admit(in LogReadRequest request, RaftGroup group, ulong farLag)
+    /// <summary>What to read now for a learner. Null: <see cref="OnTick"/> returns the request.</summary>
+    /// <param name="last">Of the leader's log.</param>
+    public LogReadRequest? Admit(in LogReadRequest request, LogIndex last, ulong farLag)
     {
-        if (group.Configuration.IsVoter(request.For) || request.First.Value + farLag >= group.LastIndex.Value) return request;
+        if (request.First.Value + farLag >= last.Value) return request;
         if (_credit > 0) return request with { Last = LogIndex.Min(request.Last, request.First + (ulong)(_credit - 1)) };
         _held.Add(request);
         return null;
@@ -28,11 +33,13 @@ internal sealed class CatchUpPace
     public void OnRead(int entries) => _credit -= entries;
 
     /// <summary>Returns the requests that were held. They must be admitted again.</summary>
-    public LogReadRequest[] OnTick(RaftGroup group, ulong farLag)
+    public LogReadRequest[] OnTick(LogIndex last, ulong farLag)
     {
-        long taken = (long)group.LastIndex.Value - (long)_lastAtTick.Value;
-        _lastAtTick = group.LastIndex;
-        _credit = taken <= 0 ? long.MaxValue : (taken * 3 / 2) + ((long)farLag / TicksForFarLag);
+        long taken = Math.Max(0, (long)last.Value - (long)_lastAtTick.Value);
+        long more = Math.Max(1, (long)farLag / TicksForFarLag);
+        _lastAtTick = last;
+        _busyTicksLeft = taken > more ? TicksToIdle : Math.Max(0, _busyTicksLeft - 1);
+        _credit = taken == 0 && _busyTicksLeft == 0 ? long.MaxValue : (taken * 3 / 2) + more;
 #if MUTANTS
         if (Mutants.On(Mutant.LearnerPacedBelowWrites)) _credit = taken / 2;
 #endif
