@@ -15,6 +15,12 @@ internal sealed class CatchUpPace
     /// <summary>A busy group counts as idle only after so many ticks: its writes may just be held up, by these very reads.</summary>
     private const int TicksToIdle = 20;
 
+    /// <summary>So many entries in a tick make a group busy.</summary>
+    private const long BusyEntries = 10;
+
+    /// <summary>Credit is kept for so many ticks: a read is paid for when it has ended, which may be in a later one.</summary>
+    private const long SavedTicks = 2;
+
     private readonly List<LogReadRequest> _held = [];
     private LogIndex _lastAtTick;
     private long _credit = long.MaxValue;
@@ -36,10 +42,10 @@ internal sealed class CatchUpPace
     public LogReadRequest[] OnTick(LogIndex last, ulong farLag)
     {
         long taken = Math.Max(0, (long)last.Value - (long)_lastAtTick.Value);
-        long more = Math.Max(1, (long)farLag / TicksForFarLag);
+        long earned = (taken * 3 / 2) + Math.Max(1, (long)farLag / TicksForFarLag);
         _lastAtTick = last;
-        _busyTicksLeft = taken > more ? TicksToIdle : Math.Max(0, _busyTicksLeft - 1);
-        _credit = taken == 0 && _busyTicksLeft == 0 ? long.MaxValue : (taken * 3 / 2) + more;
+        _busyTicksLeft = taken >= BusyEntries ? TicksToIdle : Math.Max(0, _busyTicksLeft - 1);
+        _credit = taken == 0 && _busyTicksLeft == 0 ? long.MaxValue : earned + Math.Clamp(_credit, 0, SavedTicks * earned);
 #if MUTANTS
         if (Mutants.On(Mutant.LearnerPacedBelowWrites)) _credit = taken / 2;
 #endif

@@ -23,6 +23,20 @@ public sealed class EntryReaderTests
         Assert.Equal(expectedReads, reads);
     }
 
+    [Fact]
+    public void Entries_that_were_carried_behind_younger_ones_come_in_their_order()
+    {
+        GroupId idle = new(2);
+        using SmallLog small = SmallLog.Born(_disk);
+        while (small.Segments.Length == 1) small.Append(1);
+        small.Log.AddEntries(idle, new ReplicaId(1), [SmallLog.EntryOf(14, "again"u8)]);
+        small.Log.Commit();
+        string[] inTwoSegments = small.Texts(idle);
+        small.TruncateUntilFreed(1);
+        Assert.Equal(4, inTwoSegments.Length);
+        Assert.Equal(inTwoSegments, small.Texts(idle));
+    }
+
     [Theory]
     [InlineData(false)]
     [InlineData(true)]

@@ -13,8 +13,8 @@ internal sealed class SweepPace(ShardMeta opened)
     /// <summary>"Some more": 4 MB a second.</summary>
     private const long BytesPerMilli = 4_000;
 
-    /// <summary>After so long without a write the writes have stopped. A split, an election or a slow step stops them for less.</summary>
-    private const ulong QuietMillis = 1_000;
+    /// <summary>During a sweep, writes are counted over so long. A split, an election or a slow step stops them for less.</summary>
+    private const ulong WindowMillis = 1_000;
 
     /// <summary>How the shard stood at the last step, or when its store was opened.</summary>
     private ShardMeta _then = opened;
@@ -22,22 +22,24 @@ internal sealed class SweepPace(ShardMeta opened)
     /// <summary>What the steps had cost by then beyond what they may; below 0 if they came late.</summary>
     private long _debt;
 
-    /// <summary>The time of the last step that had a write before it.</summary>
-    private ulong _wroteAtMillis = opened.ShardTimeMillis;
+    /// <summary>Where counting writes has begun.</summary>
+    private (ulong Revision, ulong Millis) _window = (opened.Revision, opened.ShardTimeMillis);
 
     /// <summary>A store that is opened in the middle of a sweep counts as busy: a split's child is, and so is a moved replica.</summary>
     private bool _isPaced = true;
 
     /// <summary>
-    /// A shard is busy if it had made more than a revision a millisecond before this sweep, and until its writes stop. Their rate during
-    /// the sweep says nothing: steps that follow one another hold them up.
+    /// A shard is busy if it had made more than a revision a millisecond before this sweep, and for as long as it goes on so. A sweep that
+    /// hurries does so to its end: steps that follow one another hold the writes up, so their rate says nothing.
     /// </summary>
     public void OnSwept(int rows, long valueBytes, in ShardMeta meta)
     {
         var (revisions, millis) = (meta.Revision - _then.Revision, meta.ShardTimeMillis - _then.ShardTimeMillis);
         bool goesOn = _then.SweptRevision < _then.CompactRevision;
-        if (revisions > 0) _wroteAtMillis = meta.ShardTimeMillis;
-        bool isStillPaced = _isPaced && meta.CompactRevision == _then.CompactRevision && meta.ShardTimeMillis - _wroteAtMillis < QuietMillis;
+        ulong counted = meta.ShardTimeMillis - _window.Millis;
+        bool hasCalmed = counted >= WindowMillis && meta.Revision - _window.Revision <= counted;
+        if (!goesOn || counted >= WindowMillis) _window = (meta.Revision, meta.ShardTimeMillis);
+        bool isStillPaced = _isPaced && meta.CompactRevision == _then.CompactRevision && !hasCalmed;
         _isPaced = meta.SweptRevision < meta.CompactRevision && (goesOn ? isStillPaced : revisions > millis);
         long debt = goesOn ? DebtAt(meta) - ((long)millis * BytesPerMilli) : 0;
         _debt = _isPaced ? debt + (rows * RowBytes) + valueBytes : 0;

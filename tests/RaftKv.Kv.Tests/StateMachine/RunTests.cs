@@ -119,6 +119,7 @@ public sealed class RunTests : IDisposable
     [InlineData("writes that the sweep holds up", 1, 30, true)]
     [InlineData("writes that a split holds up", 0, 200, true)]
     [InlineData("writes that have stopped", 0, 1_000, false)]
+    [InlineData("a trickle of writes", 10, 1_000, false)]
     [InlineData("a step that came late", 1_500, 0, false)]
     public void The_pace_after(string what, int writes, ulong millis, bool pauses)
     {
