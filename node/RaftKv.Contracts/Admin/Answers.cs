@@ -67,7 +67,7 @@ public sealed record ClusterConfig(int Replicas, long MaxShardBytes, long SplitL
 
 /// <summary>One change of the cluster.</summary>
 /// <param name="Id">Counts from 1. It is 0 for an operation that a dry run has only planned.</param>
-/// <param name="Kind">move, split, drain, remove, join, undrain or configure.</param>
+/// <param name="Kind">move, split, drain, remove, join, undrain, configure or transfer.</param>
 /// <param name="State">One of <see cref="OperationStates"/>.</param>
 /// <param name="Reason">operator, or why the controller began it.</param>
 /// <param name="Node">The node that is drained, removed, admitted or undrained.</param>

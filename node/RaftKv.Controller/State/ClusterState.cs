@@ -13,6 +13,9 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>Operations that have ended are forgotten when so many have ended after them.</summary>
     public const int MaxEndedOperations = 200;
 
+    /// <summary>Of those. A script that hands over every shard must not push out the moves, which the scheduler looks back on.</summary>
+    public const int MaxTransfers = 50;
+
     /// <summary>The index of the entry of shard 0 that made this state; 0 for the initial one.</summary>
     public ulong Number { get; init; }
 
@@ -99,8 +102,15 @@ public sealed record ClusterState(ClusterSettings Settings)
             Nodes = Nodes.SetItems(change.Nodes.Select(node => KeyValuePair.Create(node.Id, node))),
             Shards = Shards.SetItems(change.Shards.Select(shard => KeyValuePair.Create(shard.Id, shard))),
             Open = [.. open.OrderBy(operation => operation.Id)],
-            Ended = [.. Ended.Concat(change.Operations.Where(operation => !operation.IsOpen)).TakeLast(MaxEndedOperations)],
+            Ended = Remembered([.. Ended, .. change.Operations.Where(operation => !operation.IsOpen)]),
         };
+    }
+
+    private static ImmutableArray<ClusterOperation> Remembered(ClusterOperation[] ended)
+    {
+        IEnumerable<ClusterOperation> oldTransfers = ended.Where(one => one.Kind == OperationKind.Transfer).SkipLast(MaxTransfers);
+        HashSet<ulong> forgotten = [.. oldTransfers.Select(one => one.Id)];
+        return [.. ended.Where(one => !forgotten.Contains(one.Id)).TakeLast(MaxEndedOperations)];
     }
 
     /// <summary>The shards that own keys, as requests are routed by them.</summary>

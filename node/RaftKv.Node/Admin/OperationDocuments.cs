@@ -15,7 +15,8 @@ internal static class OperationDocuments
         if (view.State.Operations.FirstOrDefault(known => known.Id == id) is { } found) return WithProgress(view, found);
         throw new ApiException(ErrorCode.NoSuchOperation, id == 0 || id > view.State.LastOperationId
             ? $"there is no operation {id}"
-            : $"operation {id} has ended and is forgotten: only the last {ClusterState.MaxEndedOperations} are kept");
+            : $"operation {id} has ended and is forgotten: only the last {ClusterState.MaxEndedOperations} are kept, "
+                + $"and of transfers the last {ClusterState.MaxTransfers}");
     }
 
     /// <summary>The result of a dry run. An operation that it would begin has no ids yet: another one may take them first.</summary>

@@ -48,7 +48,9 @@ internal sealed partial class StateKeeper : IAsyncDisposable
             OperationKind.Remove => $"remove node {from}",
             OperationKind.Join => $"admit node {to}",
             OperationKind.Undrain => $"undrain node {to}",
-            _ => "change settings",
+            OperationKind.Configure => "change settings",
+            OperationKind.Transfer => $"hand shard {shard} to {to}",
+            var other => $"{other}",
         };
     }
 

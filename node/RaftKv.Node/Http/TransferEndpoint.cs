@@ -53,7 +53,9 @@ internal sealed class TransferEndpoint(Door door, BodyReader bodies, LiveMap map
     {
         int millis = (int)Math.Min(RecordMillis, (deadline - BootClock.NowMicros) / 2_000);
         if (millis <= 0 || controller.State.Version < ClusterState.ControlledVersion) return null;
-        return (await controller.AskAsync(new Command(CommandKind.NoteTransfer) { Shard = shard, To = leader }, millis)).Operation?.Id;
+        Task<CommandResult> asked = controller.AskAsync(new Command(CommandKind.NoteTransfer) { Shard = shard, To = leader }, millis);
+        // The command itself ends only at a tick, which may be behind the deadline.
+        return await Task.WhenAny(asked, Task.Delay(millis)) == asked ? (await asked).Operation?.Id : null;
     }
 
     /// <summary>Judges by the controller's reports, and answers with the leadership as it is.</summary>

@@ -58,6 +58,20 @@ public sealed class ControllerMachineTests : IDisposable
     }
 
     [Fact]
+    public void Many_transfers_push_out_only_each_other()
+    {
+        ClusterChange change = new(_machine.State.Number);
+        for (int i = 0; i < 400; i++)
+        {
+            OperationKind kind = i < 150 ? OperationKind.Configure : OperationKind.Transfer;
+            change.Begin(_machine.State, new(kind, default) { State = OperationState.Done }, 1);
+        }
+
+        Apply(change);
+        Assert.Equal([.. Enumerable.Range(27, 150), .. Enumerable.Range(377, 50)], _machine.State.Ended.Select(ended => (int)ended.Id));
+    }
+
+    [Fact]
     public void A_missing_or_short_row_is_a_damaged_store()
     {
         using SimStore other = new();
