@@ -29,7 +29,11 @@ internal static class Program
         if (result.CommandResult.Command.Options.Contains(Change.Wait)) result = root.Parse(Change.WithWaitValue(arguments), parser);
         if (UnknownOptionOf(result) is { } unknown)
         {
-            screen.Complain($"Unrecognized option '{unknown}'.{Spelling.Suggest(unknown, OptionsOf(result.CommandResult.Command))} A key or value that begins with '-' stands behind '--'. See {PathOf(result.CommandResult.Command)} --help.");
+            Command verb = result.CommandResult.Command;
+            bool mayTakeKey = verb.Arguments.Count > 0 && !verb.Options.Contains(Change.Wait);
+            string hint = Spelling.Suggest(unknown, OptionsOf(verb))
+                + (mayTakeKey ? " A key or value that begins with '-' stands behind '--'." : "");
+            screen.Complain($"Unrecognized option '{unknown}'.{hint} See {PathOf(verb)} --help.");
             return ExitCode.Usage;
         }
 
@@ -121,6 +125,8 @@ internal static class Program
     private static string ComplaintOf(ParseResult result)
     {
         Command command = result.CommandResult.Command;
+        if (result.UnmatchedTokens.Count == 0 && command is { Action: null, Subcommands.Count: > 0 } and not RootCommand)
+            return $"'{command.Name}' needs one of: {string.Join(", ", command.Subcommands.Select(verb => verb.Name))}.";
         if (result.UnmatchedTokens is not [var word, ..]) return result.Errors[0].Message;
         string complaint = command is { Action: null, Subcommands.Count: > 0 } ? $"Unrecognized command or argument '{word}'." : result.Errors[0].Message;
         return complaint + Spelling.Suggest(word, command.Subcommands.Select(verb => verb.Name));

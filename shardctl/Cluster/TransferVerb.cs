@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Diagnostics;
 using RaftKv.Client;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Admin;
@@ -12,6 +13,8 @@ internal static class TransferVerb
 {
     /// <summary>The longest deadline that a node takes.</summary>
     private static readonly TimeSpan LongestTry = TimeSpan.FromSeconds(60);
+
+    private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(100);
 
     public static Command Create(Screen screen)
     {
@@ -51,15 +54,22 @@ internal static class TransferVerb
     private static void Draw(Screen screen, TransferOutput done)
     {
         screen.Table(["shard", "leader", "term"], [[new Cell($"{done.Shard}", "bold"), done.Leader, $"{done.Term}"]]);
-        if (done.Operation is not { } id) return;
         screen.Out.Flush();
-        screen.Error.WriteLine($"recorded as operation {id}");
+        screen.Error.WriteLine(done.Operation is { } id ? $"recorded as operation {id}" : "no operation id: no controller has answered");
     }
 
     private static async Task PlanAsync(Session session, ulong id, string? node)
     {
         if (id == 0) throw new CommandException(ExitCode.NotFound, "shard 0 is the controller, which chooses its leader by itself");
+        long began = Stopwatch.GetTimestamp();
         ShardInfo shard = session.ValueOf(await session.Client.GetShardAsync(id));
+        // Just after a hand-over the old leader may have reported, and the new one not yet.
+        while (shard.Leader is null && Stopwatch.GetElapsedTime(began) < GlobalOptions.TimeoutOf(session.Line))
+        {
+            await Task.Delay(LookEvery);
+            shard = session.ValueOf(await session.Client.GetShardAsync(id));
+        }
+
         if (shard.RefusalOfTransfer(node) is var (error, detail))
             throw new CommandException(error == ErrorCode.NoSuchNode ? ExitCode.NotFound : ExitCode.Unhealthy, detail);
         session.Show(new TransferPlanOutput(id, shard.Leader!, node), ClusterJson.Readable.TransferPlanOutput, DrawPlan);

@@ -15,6 +15,8 @@ public sealed class SpellingTests
     [InlineData("'--time-out'. Did you mean '--timeout'?", "get", "k", "--time-out", "3")]
     [InlineData("Unrecognized command or argument 'frob'. See", "frob")]
     [InlineData("Unrecognized option '--frob'. A key or value", "get", "k", "--frob")]
+    [InlineData("Unrecognized option '--to'. See", "shard", "transfer-leader", "1", "--to", "n3")]
+    [InlineData("'top' needs one of: shards, keys. See", "top")]
     public async Task A_misspelt_word_ends_with_2(string text, params string[] arguments) => Shardctl.Complained(await Shardctl.RunAsync(arguments), ExitCode.Usage, text);
 
     [Fact]

@@ -20,6 +20,8 @@ internal sealed class TransferEndpoint(Door door, BodyReader bodies, LiveMap map
     /// <summary>A hand-over must work without a controller, so its answer waits no longer for one.</summary>
     private const int RecordMillis = 2_000;
 
+    private const int LookAgainMillis = 100;
+
     /// <summary>Throws <see cref="ApiException"/> for a request that is refused before the leader is asked.</summary>
     public async Task HandleAsync(HttpContext http, string id)
     {
@@ -31,7 +33,7 @@ internal sealed class TransferEndpoint(Door door, BodyReader bodies, LiveMap map
         NodeId target = to is null ? default : NodeOf(to);
         if (isDryRun)
         {
-            await PlanAsync(http, new GroupId(shard.Id), to);
+            await PlanAsync(http, new GroupId(shard.Id), to, deadline);
             return;
         }
 
@@ -59,9 +61,17 @@ internal sealed class TransferEndpoint(Door door, BodyReader bodies, LiveMap map
     }
 
     /// <summary>Judges by the controller's reports, and answers with the leadership as it is.</summary>
-    private async Task PlanAsync(HttpContext http, GroupId id, string? to)
+    private async Task PlanAsync(HttpContext http, GroupId id, string? to, long deadline)
     {
         ClusterView view = await admin.LookAsync(http);
+        // Just after a hand-over the old leader may have reported, and the new one not yet.
+        long until = (BootClock.NowMicros + deadline) / 2;
+        while (ClusterDocuments.Shard(id, view).Leader is null && BootClock.NowMicros < until)
+        {
+            await Task.Delay(LookAgainMillis, http.RequestAborted);
+            view = await admin.LookAsync(http);
+        }
+
         ShardInfo shard = ClusterDocuments.Shard(id, view);
         if (shard.RefusalOfTransfer(to) is var (error, detail)) throw new ApiException(error, detail);
         TransferJson present = new(shard.Id, shard.Leader!, view.Shards[id].Report!.Term.Value, DryRun: true);
@@ -71,6 +81,7 @@ internal sealed class TransferEndpoint(Door door, BodyReader bodies, LiveMap map
     private ShardDescription ShardOf(string text)
     {
         if (!ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong id)) throw new ApiException(ErrorCode.BadArgument, $"'{text}' is not the number of a shard");
+        if (id == 0) throw new ApiException(ErrorCode.NoSuchShard, "shard 0 is the controller, which chooses its leader by itself");
         return map.Current.ById(id) ?? throw new ApiException(ErrorCode.NoSuchShard, $"there is no shard {id}");
     }
 

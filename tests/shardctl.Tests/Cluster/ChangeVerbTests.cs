@@ -121,6 +121,16 @@ public sealed class ChangeVerbTests
         Assert.Contains(text, ended.Out + ended.Error, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task A_dry_run_of_a_hand_over_waits_for_the_new_leaders_report()
+    {
+        ShardInfo led = new(3, 0, "", "", 1, 1, "n1", 0, 0, 0, null, [new("n2", "2", "voter", true, 0)]);
+        Queue<ShardInfo> looks = new([led with { Leader = null }, led]);
+        await using FakeNode node = new(_ => new FakeReply(200, OutputJson.Write(looks.Dequeue(), ClusterJson.Readable.ShardInfo)));
+        Shardctl.Ended ended = await RunAsync("shard transfer-leader 3 n2 --dry-run", node);
+        Assert.StartsWith("would hand shard 3 from n1 to n2", ended.Out, StringComparison.Ordinal);
+    }
+
     private static FakeReply Reply(OperationInfo operation) => new(200, OutputJson.Write(operation, ClusterJson.Readable.OperationInfo));
 
     /// <param name="other">The node that it names when it is asked for the cluster's nodes.</param>
