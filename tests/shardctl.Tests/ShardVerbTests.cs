@@ -12,7 +12,8 @@ public sealed class ShardVerbTests
     {
         await using FakeNode node = new(Transferred);
         Shardctl.Ended ended = await Shardctl.RunAsync("shard", "transfer-leader", "3", "n2", "--endpoints", node.Endpoint.ToString());
-        Assert.Equal(new Shardctl.Ended(0, "shard  leader  term\n3      n2      7\n", "no operation id: no controller has answered\n"), ended);
+        Assert.Equal((0, "shard  leader  term\n3      n2      7\n"), (ended.ExitCode, ended.Out));
+        Assert.Equal("no operation id: no controller has answered\n", ended.Error);
         Assert.Equal("/v1/admin/shards/3/transfer-leader", Assert.Single(node.Requests).Target);
     }
 

@@ -70,8 +70,8 @@ public sealed class PackTests
         using DrivenShard shard = new();
         for (int i = 0; i < 6; i++) shard.Apply<KvApplied>(Put(i, KeyMillis + (i / 5)));
         Assert.Empty(shard.Check());
-        GoldenHex.AssertEqual(
-            "rows-v4-packs.txt", Shard.RowsOf(shard.Store).SelectMany((row, i) => new[] { ($"key {i}", row.Key), ($"value {i}", row.Value) }));
+        var rows = Shard.RowsOf(shard.Store).SelectMany((row, i) => new[] { ($"key {i}", row.Key), ($"value {i}", row.Value) });
+        GoldenHex.AssertEqual("rows-v4-packs.txt", rows);
     }
 
     [Fact]

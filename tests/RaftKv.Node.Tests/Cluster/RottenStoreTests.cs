@@ -55,24 +55,26 @@ public sealed class RottenStoreTests
         string store = Directory.GetDirectories(Path.Combine(broken.Directory, "shards", "1")).Single();
         string[] tables = [];
         int rounds = 0;
-        while (tables.Length != 3) // Four are compacted. The first is of the store's birth, small and in the block cache.
+        string value = new('v', isMetByCompaction ? 2_000 : 50_000); // Compactions pass values of 2 KiB by.
+        while (tables.Length != 3) // The first is of the store's birth, small and in the block cache.
         {
             broken.Signal(Posix.Continue);
-            foreach (string key in keys) Assert.Equal(Outcome.Applied, await Client.PutAsync(broken.Url, $"{key}-{rounds}", new string('v', 50_000)));
+            foreach (string key in keys) Assert.Equal(Outcome.Applied, await Client.PutAsync(broken.Url, $"{key}-{rounds}", value));
             rounds++;
             broken.Signal(Posix.Stop);
             tables = [.. Directory.GetFiles(store, "*.sst").Order(StringComparer.Ordinal)];
         }
 
         // Only a compaction reads an old table for what the newest has as well.
-        await Strace.AttachAsync(Path.Combine(cluster.DirectoryPath, "strace.txt"), broken, new FailingCall("pread64", "EIO", 1, isMetByCompaction ? tables[..2] : tables));
+        string trace = Path.Combine(cluster.DirectoryPath, "strace.txt");
+        await Strace.AttachAsync(trace, broken, new FailingCall("pread64", "EIO", 1, isMetByCompaction ? tables[..2] : tables));
         broken.Signal(Posix.Continue);
         await Wait.UntilAsync("replica 1 of shard 1 is stopped", async () =>
         {
             if (isMetByCompaction) foreach (string key in keys) await Client.PutAsync(broken.Url, key, "again");
             else foreach (string key in keys.SelectMany(key => Enumerable.Range(0, rounds).Select(round => $"{key}-{round}"))) await Client.Http.GetAsync(new Uri(broken.Url, $"/v1/kv/{key}?consistency=stale"));
             return (await StoppedAsync(broken)).Length == 1;
-        }, () => broken.Output);
+        }, () => $"{Strace.InjectedAt(trace).Length} reads have failed. {broken.Output}");
         JsonElement stopped = (await StoppedAsync(broken)).Single();
         Assert.Equal(1, stopped.GetProperty("shard").GetInt32());
         string asked = isMetByCompaction ? "(write|flush|background work)" : "(get|scan)";
