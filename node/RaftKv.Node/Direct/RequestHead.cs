@@ -133,13 +133,13 @@ internal sealed class RequestHead
         {
             case Field.Method: return TrySetMethod(value);
             case Field.Path: return TrySetTarget(value);
-            case Field.Scheme: return value.SequenceEqual("http"u8);
-            case Field.Authority or Field.Host: return IsHost(value);
+            case Field.Scheme: return value.SequenceEqual("http"u8) || value.SequenceEqual("https"u8);
+            case Field.Host: return IsHost(value);
             case Field.Connection: return !_isHttp2 && Ascii.EqualsIgnoreCase(value, "keep-alive"u8);
             case Field.Te: return value.SequenceEqual("trailers"u8);
             case Field.GrpcTimeout: return TrySetTimeout(value);
             case Field.Parameter: return !value.IsEmpty && Parameters.TryAdd(name, Encoding.ASCII.GetString(value));
-            case Field.Ignored: return true;
+            case Field.Authority or Field.Ignored: return true;
             case Field.Length when TryReadLength(value, out int length):
                 ContentLength = length;
                 return true;

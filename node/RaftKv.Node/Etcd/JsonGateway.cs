@@ -21,8 +21,9 @@ internal sealed class JsonGateway(EtcdMethods methods, BodyReader bodies)
         JsonAnswers answers = new(http.Response);
         try
         {
-            // Older clients look for the calls of leases below /v3/kv/.
-            if (!_methods.TryGetValue(path.Replace("/kv/lease/", "/lease/", StringComparison.Ordinal), out EtcdMethod? method))
+            // Older clients look for the calls of leases below /v3/kv/, and for all calls below /v3beta/.
+            path = path.Replace("/kv/lease/", "/lease/", StringComparison.Ordinal).Replace("/v3beta/", "/v3/", StringComparison.Ordinal);
+            if (!_methods.TryGetValue(path, out EtcdMethod? method))
                 throw new RpcException(new Status(StatusCode.NotFound, "Not Found"));
             await method.AnswerAsync(await bodies.ReadDocumentAsync(http.Request, call.Deadline), answers, call);
         }

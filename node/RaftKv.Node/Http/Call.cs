@@ -49,6 +49,8 @@ internal enum Call
 
     Live,
     Ready,
+    Health,
+    Version,
     Metrics,
     DebugGroups,
     DebugGroup,
@@ -70,10 +72,11 @@ internal static class CallExtensions
     /// <summary>
     /// Machines send these calls again and again. A node answers them until its process ends, and makes no spans of them.
     /// </summary>
-    public static bool IsProbe(this Call call) => call is Call.Live or Call.Ready or Call.Metrics;
+    public static bool IsProbe(this Call call) => call is Call.Live or Call.Ready or Call.Health or Call.Metrics;
 
     /// <summary>Whether the call's endpoint reads the query itself. All other calls have no query parameters.</summary>
     public static bool HasParameters(this Call call) =>
         call is Call.Put or Call.Get or Call.Delete or Call.List or Call.Shards or Call.TopKeys or Call.Operations
-            or Call.Watch or Call.Lease or Call.Acquire or Call.Holder or Call.Proclaim or Call.Release;
+            or Call.Watch or Call.Lease or Call.Acquire or Call.Holder or Call.Proclaim or Call.Release
+            or Call.Live or Call.Ready or Call.Health or Call.Version;
 }

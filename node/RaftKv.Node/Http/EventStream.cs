@@ -12,11 +12,23 @@ internal sealed class EventStream(HttpContext http) : IDisposable
 
     public JsonBody Body { get; } = new(http, ContentType);
 
+    /// <summary>
+    /// Answers a watch that cannot begin now with 200 and the event canceled. An EventSource reconnects after the end of a stream, but
+    /// never after another status (HTML Standard §9.2.3). The event repeats the client's last id, so that it resumes at the same place.
+    /// </summary>
+    public static void Postpone(HttpContext http, ApiException problem)
+    {
+        using EventStream stream = new(http);
+        if (http.Request.Method == HttpMethods.Head) return;
+        ulong? last = ulong.TryParse(http.Request.Headers["Last-Event-ID"], out ulong id) && id < long.MaxValue ? id : null;
+        stream.Cancel(last, problem.Error, problem.Message, last + 1);
+    }
+
     /// <summary>The caller writes the members of the data next.</summary>
-    public void Begin(string name, ulong id)
+    public void Begin(string name, ulong? id)
     {
         if (!http.Response.HasStarted) http.Response.Headers["X-Accel-Buffering"] = "no"; // Or nginx would hold the events back.
-        Encoding.ASCII.GetBytes($"event: {name}\nid: {id}\ndata: ", http.Response.BodyWriter);
+        Encoding.ASCII.GetBytes(id is null ? $"event: {name}\ndata: " : $"event: {name}\nid: {id}\ndata: ", http.Response.BodyWriter);
         Body.Json.WriteStartObject();
     }
 
@@ -28,7 +40,7 @@ internal sealed class EventStream(HttpContext http) : IDisposable
     }
 
     /// <summary>The last event. It leaves when the request ends.</summary>
-    public void Cancel(ulong id, ErrorCode error, string detail, ulong? resumeAt = null)
+    public void Cancel(ulong? id, ErrorCode error, string detail, ulong? resumeAt = null)
     {
         Begin("canceled", id);
         Body.Error(error, detail, exceeded: null);

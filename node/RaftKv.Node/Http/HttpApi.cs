@@ -22,7 +22,7 @@ namespace RaftKv.Node.Http;
 internal sealed partial class HttpApi(
     Door door, KvEndpoint kv, BatchEndpoint batch, TxnEndpoint txn, ListEndpoint list, TransferEndpoint transfer, AdminEndpoint admin,
     DebugEndpoint debug, NodeView view, RequestTelemetry telemetry, Func<byte[]> metrics, GrpcApi grpc, JsonGateway etcdJson,
-    WatchEndpoint watch, LeaseEndpoint leases, LockEndpoint locks,
+    WatchEndpoint watch, LeaseEndpoint leases, LockEndpoint locks, ProbeEndpoint probes,
     ILogger<HttpApi> logger)
 {
     /// <summary>
@@ -33,7 +33,6 @@ internal sealed partial class HttpApi(
 
     private static readonly TimeSpan LongestDrain = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan Quiet = TimeSpan.FromMilliseconds(100);
-    private static readonly byte[] s_live = "ok\n"u8.ToArray();
     private readonly ShardsEndpoint _shards = new(view, door.Limits);
     private volatile bool _isDraining;
     private volatile bool _isStopping;
@@ -80,6 +79,10 @@ internal sealed partial class HttpApi(
         catch (ApiException) when (http.Response.HasStarted)
         {
             http.Abort();
+        }
+        catch (ApiException problem) when (call == Call.Watch && problem.Error.Retryable && Negotiation.WantsEvents(http.Request))
+        {
+            EventStream.Postpone(http, problem);
         }
         catch (ApiException problem)
         {
@@ -146,8 +149,10 @@ internal sealed partial class HttpApi(
             Call.OpenApi => new(ApiResponse.WriteBytesAsync(http, OpenApiDocument.Json, ApiBody.JsonType)),
             Call.TransferLeader => new(transfer.HandleAsync(http, route!.ParameterOf(target.Path))),
             >= Call.AdminNodes and <= Call.Cancel => new(admin.HandleAsync(http, target, route!, call)),
-            Call.Live => new(ApiResponse.WriteBytesAsync(http, s_live, "text/plain")),
-            Call.Ready => new(AnswerReadyAsync(http)),
+            Call.Live => new(ProbeEndpoint.AnswerLiveAsync(http)),
+            Call.Ready => new(probes.AnswerReadyAsync(http, _isDraining)),
+            Call.Health => new(probes.AnswerHealthAsync(http, _isDraining)),
+            Call.Version => new(ProbeEndpoint.AnswerVersionAsync(http)),
             Call.Metrics => new(ApiResponse.WriteBytesAsync(http, metrics(), PrometheusText.ContentType)),
             Call.DebugGroups => new(debug.AnswerGroupsAsync(http)),
             Call.DebugGroup => new(debug.AnswerGroupAsync(http, route!.ParameterOf(target.Path))),
@@ -159,16 +164,6 @@ internal sealed partial class HttpApi(
         };
     }
 #pragma warning restore CS8524
-
-    /// <summary>200, or 503 with a line per reason.</summary>
-    private async Task AnswerReadyAsync(HttpContext http)
-    {
-        int timeoutMillis = TimeoutMillisOf(http);
-        IReadOnlyList<string> reasons = _isDraining ? ["this node is stopping"] : await view.WhyNotReadyAsync(timeoutMillis);
-        if (reasons.Count > 0) http.Response.StatusCode = StatusCodes.Status503ServiceUnavailable;
-        string text = reasons.Count == 0 ? "ready\n" : $"not ready\n{string.Concat(reasons.Select(reason => reason + "\n"))}";
-        await ApiResponse.WriteBytesAsync(http, System.Text.Encoding.UTF8.GetBytes(text), "text/plain");
-    }
 
     private async Task AnswerStatusAsync(HttpContext http) => await ApiResponse.WriteJsonAsync(http, await view.StatusAsync(TimeoutMillisOf(http)), ApiJson.Readable.StatusJson);
 

@@ -4,7 +4,7 @@ using Microsoft.Net.Http.Headers;
 
 namespace RaftKv.Node.Http;
 
-/// <summary>Which form of a list a client accepts (RFC 9110 §12.5.1).</summary>
+/// <summary>Which form of an answer a client accepts (RFC 9110 §12.5.1).</summary>
 internal static class Negotiation
 {
     public const string StreamType = "application/x-ndjson";
@@ -21,6 +21,10 @@ internal static class Negotiation
         MediaTypeHeaderValue? stream = accepted.FirstOrDefault(range => range.MediaType.Equals(StreamType, StringComparison.OrdinalIgnoreCase));
         return stream is not null && QualityOf(stream) > 0 && QualityOf(stream) >= QualityOfDocument(accepted);
     }
+
+    /// <summary>Whether the client names server-sent events, as an EventSource does.</summary>
+    public static bool WantsEvents(HttpRequest http) => new RequestHeaders(http.Headers).Accept
+        .Any(range => range.MediaType.Equals(EventStream.ContentType, StringComparison.OrdinalIgnoreCase) && QualityOf(range) > 0);
 
     /// <summary>The most specific range that covers the type decides.</summary>
     private static double QualityOfDocument(IList<MediaTypeHeaderValue> accepted)

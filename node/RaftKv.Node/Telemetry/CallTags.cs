@@ -27,9 +27,9 @@ internal static class CallTags
         Call.EtcdKv => "etcd-kv",
         Call.Grpc => "grpc",
         Call.EtcdJson => "etcd-json",
-        Call.Shards or Call.Nodes or Call.Status or Call.Limits or Call.OpenApi => "view",
+        Call.Shards or Call.Nodes or Call.Status or Call.Limits or Call.OpenApi or Call.Version => "view",
         Call.TransferLeader or (>= Call.AdminNodes and <= Call.Cancel) => "admin",
-        Call.Live or Call.Ready => "health",
+        Call.Live or Call.Ready or Call.Health => "health",
         Call.Metrics => "metrics",
         Call.DebugGroups or Call.DebugGroup or Call.LogLevel or Call.SetLogLevel => "debug",
     };

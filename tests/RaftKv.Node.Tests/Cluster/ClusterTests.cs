@@ -93,6 +93,17 @@ public sealed class ClusterTests
         RawResponse ready = await RawHttp.OnceAsync(node.ClientPort, "GET", "/readyz");
         Assert.Equal(503, ready.Status);
         Assert.Matches("^not ready\nshard 1: no leader is known in term [0-9]+\nshard 2: no leader is known in term [0-9]+\n$", ready.Text);
+        RawResponse health = await RawHttp.OnceAsync(node.ClientPort, "GET", "/health");
+        Assert.Equal((503, "false"), (health.Status, health.Json.GetProperty("health").GetString()));
+        Assert.Equal(200, (await RawHttp.OnceAsync(node.ClientPort, "GET", "/health?serializable=true")).Status);
+        Assert.Equal(200, (await RawHttp.OnceAsync(node.ClientPort, "GET", "/readyz?exclude=linearizable_read")).Status);
+
+        // An EventSource would give up for good after any other status.
+        (string, string)[] resuming = [("RaftKv-Timeout", "200"), ("Last-Event-ID", "7")];
+        Assert.Equal(503, (await RawHttp.OnceAsync(node.ClientPort, "GET", "/v1/watch?key=a", null, resuming)).Status);
+        RawResponse events = await RawHttp.OnceAsync(node.ClientPort, "GET", "/v1/watch?key=a", null, [.. resuming, ("Accept", "text/event-stream")]);
+        Assert.Equal((200, "text/event-stream"), (events.Status, events.Headers["Content-Type"]));
+        Assert.Matches("^event: canceled\nid: 7\ndata: .*\"no-leader\".*\"resumeAt\":8}\n\n$", events.Text);
         foreach (string method in (string[])["PUT", "GET", "DELETE"])
         {
             RawResponse answer = await RawHttp.OnceAsync(node.ClientPort, method, "/v1/kv/a", method == "PUT" ? [1] : null, ("RaftKv-Timeout", "200"));

@@ -35,6 +35,10 @@ internal sealed class RawHttp2 : IDisposable
 
     public ByteQueue Output { get; } = new();
 
+    public string Scheme { get; init; } = "http";
+
+    public string Authority { get; init; } = "test";
+
     /// <summary>Whether a window is widened when all of it is used.</summary>
     public bool Widens { get; set; } = true;
 
@@ -60,7 +64,7 @@ internal sealed class RawHttp2 : IDisposable
         Exchange exchange = new(2 * _exchanges.Count + 1) { Window = _streamWindow };
         _exchanges.Add(exchange.Stream, exchange);
         string[] words = line.Split(' ');
-        (string, string)[] fields = [(":method", words[0]), (":scheme", "http"), (":path", words[1]), (":authority", "test"), .. headers];
+        (string, string)[] fields = [(":method", words[0]), (":scheme", Scheme), (":path", words[1]), (":authority", Authority), .. headers];
         ByteQueue block = new();
         foreach (var (name, value) in fields) HeaderWriter.AddOnce(block, Encoding.ASCII.GetBytes(name), Encoding.ASCII.GetBytes(value));
         Http2Frame.AddHeaders(Output, exchange.Stream, block.Waiting, endsStream);

@@ -45,7 +45,7 @@ public sealed class DebugTests(SingleNode single)
     [InlineData("DELETE", "/debug/log-level", 405, "method-not-allowed")]
     [InlineData("GET", "/debug/heap", 404, "no-such-route")]
     [InlineData("POST", "/metrics", 405, "method-not-allowed")]
-    [InlineData("GET", "/readyz?verbose", 400, "unknown-parameter")]
+    [InlineData("GET", "/metrics?verbose", 400, "unknown-parameter")]
     public async Task What_is_not_there_is_named(string method, string target, int status, string code)
     {
         RawResponse answer = await single.SendAsync(method, target);
