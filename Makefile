@@ -53,12 +53,12 @@ golden: ## Rewrite the expected text of the scenario files; read the diff before
 mutants: ## Search SEEDS=1000 seeds for each deliberate fault of tests/mutants, and note which catch it
 	@SEEDS=$(SEEDS) tests/mutants/run.sh --search
 
-bench: ## Measure RaftKv beside PEER=etcd (dotnext, dotnext-durable, none): BENCH="puts gets grpc-puts grpc-gets prefix memory shards idle kills allocations watchers idle-watchers leases mixed values loaded h2load dotnext", ROUNDS=5, DURATION=10 (s), CLIENTS=64,256, ETCD=program, more in OPTIONS; charts go to out/bench
+bench: ## Measure RaftKv beside PEER=etcd (dotnext, dotnext-durable, none): BENCH="puts gets grpc-puts grpc-gets prefix memory shards idle kills allocations watchers idle-watchers leases queue ranges catch-up mixed values loaded h2load dotnext", ROUNDS=5, DURATION=10 (s), CLIENTS=64,256, SCALE=10, ETCD=program, more in OPTIONS; charts go to out/bench
 	@tests/deps.sh run
 	@build/build.sh programs
 	$(if $(filter dotnext%,$(PEER) $(or $(BENCH),dotnext)),@dotnet build shardctl/Bench/DotNextKv --configuration Release --verbosity quiet)
 	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && exec bin/shardctl bench compare $(BENCH) $(if $(PEER),--peer $(PEER)) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(DURATION),--seconds $(DURATION)) $(if $(ETCD),--etcd $(ETCD)) \
-		$(if $(CLIENTS),--clients $(CLIENTS)) --charts $(or $(OUT),out/bench) $(OPTIONS)
+		$(if $(CLIENTS),--clients $(CLIENTS)) $(if $(SCALE),--scale $(SCALE)) --charts $(or $(OUT),out/bench) $(OPTIONS)
 
 profile: ## Where the nodes of a running make up spend their time under load, by perf: CLIENTS=64, PROTOCOL=http1, DURATION=5 (s), more in OPTIONS; flame graph in out/profile
 	@test -x bin/shardctl || build/build.sh programs # A build would replace files of the running nodes.

@@ -30,6 +30,9 @@ internal static class BenchCompareVerb
         new(WatchersSuite.Name, "how soon many watchers of one key get its events, beside etcd's", HasPeer: true, WatchersSuite.RunAsync),
         new(IdleWatchersSuite.Name, "resident memory with many idle watchers, beside etcd's", HasPeer: true, IdleWatchersSuite.RunAsync),
         new(LeasesSuite.Name, "CPU for the renewals of many leases, beside etcd's", HasPeer: true, LeasesSuite.RunAsync),
+        new(QueueSuite.Name, "CPU for a queue's first key and a lock after many deletes, beside etcd's", HasPeer: true, QueueSuite.RunAsync),
+        new(RangesSuite.Name, "CPU for ranges over overwritten and over large values, beside etcd's", HasPeer: true, RangesSuite.RunAsync),
+        new(CatchUpSuite.Name, "CPU for many watchers that resume far back, beside etcd's", HasPeer: true, CatchUpSuite.RunAsync),
         new(MixedSuite.Name, "95 and 50 % gets among puts, beside the peer's", HasPeer: true, MixedSuite.RunAsync),
         new(ValuesSuite.Name, "puts of 4 and 64 KiB beside the peer's", HasPeer: true, ValuesSuite.RunAsync),
         new(LoadedSuite.Name, "puts to a store with many keys beside an empty one", HasPeer: false, LoadedSuite.RunAsync),
@@ -59,6 +62,13 @@ internal static class BenchCompareVerb
     private static readonly Option<int> s_leases = BenchVerb.Whole("--leases", "How many leases to renew.", 100_000);
     private static readonly Option<int> s_seed = BenchVerb.Whole("--seed", "Equal seeds draw equal requests.", 1);
     private static readonly Option<int> s_loadedKeys = BenchVerb.Whole("--loaded-keys", "How many keys the loaded store holds.", 1_000_000);
+    private static readonly Option<double> s_scale = new("--scale")
+    {
+        Description = "Multiplies the keys or revisions of queue, ranges and catch-up.",
+        HelpName = "FACTOR",
+        DefaultValueFactory = _ => 1,
+    };
+
     private static readonly Option<bool> s_noKeyed = new("--no-keyed") { Description = "Leave out the puts with idempotency keys." };
     private static readonly Option<double> s_firstWarmUp =
         BenchVerb.Seconds("--first-warm-up", "How long a cluster is under load before its first round of throughput.", 10);
@@ -85,7 +95,7 @@ internal static class BenchCompareVerb
         {
             s_benches, s_peer, s_etcd, s_directory, s_rounds, s_seconds, s_warmUp, s_firstWarmUp, s_clients, s_connections, s_noKeyed,
             s_charts, s_loadedKeys, s_kills, s_idleSeconds, s_allocationSeconds,
-            s_prefixKeys, s_memoryKeys, s_watchers, s_idleWatchers, s_leases, s_seed, GlobalOptions.Output,
+            s_prefixKeys, s_memoryKeys, s_watchers, s_idleWatchers, s_leases, s_scale, s_seed, GlobalOptions.Output,
         };
         command.SetAction(async (result, _) =>
         {
@@ -178,7 +188,11 @@ internal static class BenchCompareVerb
             Keys(s_prefixKeys), Keys(s_memoryKeys), Keys(s_watchers), Keys(s_idleWatchers), Keys(s_leases),
             result.GetValue(s_seed), directory, NodeProgramFile.Find(Environment.GetEnvironmentVariable(NodeProgramFile.Variable)),
             Peer: null, BenchVerb.WarmUpOf(result, s_firstWarmUp), Keys(s_loadedKeys),
-            LoadChoice.Parse(result.GetValue(s_clients), result.GetValue(s_connections)!, hasKeyed: !result.GetValue(s_noKeyed)));
+            LoadChoice.Parse(result.GetValue(s_clients), result.GetValue(s_connections)!, hasKeyed: !result.GetValue(s_noKeyed)),
+            result.GetValue(s_scale) is > 0 and <= CompareSettings.MaxScale and var scale
+                ? scale
+                : throw new CommandException(
+                    ExitCode.Usage, $"--scale {result.GetValue(s_scale)}: must be above 0 and at most {CompareSettings.MaxScale}"));
 
         int AtLeastOne(Option<int> option) => result.GetValue(option) is > 0 and var number ? number : throw new CommandException(ExitCode.Usage, $"{option.Name} {result.GetValue(option)}: must be at least 1");
         int Keys(Option<int> option) => result.GetValue(option) is > 0 and <= LoadPlan.MaxKeys and var keys

@@ -24,7 +24,14 @@ internal sealed record BenchOutput(
     ImmutableArray<KillsOutput>? Kills = null, ImmutableArray<AllocationOutput>? Allocations = null,
     ImmutableArray<PrefixOutput>? Prefix = null, ImmutableArray<MemoryOutput>? Memory = null,
     ImmutableArray<WatchersOutput>? Watchers = null,
-    ImmutableArray<IdleWatchersOutput>? IdleWatchers = null, ImmutableArray<LeasesOutput>? Leases = null);
+    ImmutableArray<IdleWatchersOutput>? IdleWatchers = null, ImmutableArray<LeasesOutput>? Leases = null,
+    ImmutableArray<CostOutput>? Costs = null);
+
+/// <summary>The processor time that a server spends on one call, in several rounds.</summary>
+/// <param name="EtcdMicros">Null when etcd took no part.</param>
+/// <param name="Ratio">To etcd's, taken within each round.</param>
+/// <param name="Goal">The highest ratio that is good.</param>
+internal sealed record CostOutput(string Load, SpreadOutput RaftKvMicros, SpreadOutput? EtcdMicros, SpreadOutput? Ratio, double Goal);
 
 /// <summary>A figure that has a goal.</summary>
 /// <param name="Goal">In words.</param>

@@ -15,15 +15,22 @@ namespace RaftKv.Shardctl.Bench;
 /// <param name="Peer">Null when RaftKv is measured alone.</param>
 /// <param name="FirstWarmUp">How long a server leads under load before it is first measured.</param>
 /// <param name="LoadedKeys">How many keys the loaded store holds.</param>
+/// <param name="Scale">Multiplies the sizes of the benches of processor time.</param>
 internal sealed record CompareSettings(
     int Rounds, TimeSpan Duration, TimeSpan WarmUp, int Kills, TimeSpan IdleTime, TimeSpan AllocationTime, int PrefixKeys, int MemoryKeys,
     int Watchers, int IdleWatchers, int Leases, int Seed, string Directory, string NodeProgram, Peer? Peer,
-    TimeSpan FirstWarmUp, int LoadedKeys, LoadChoice Choice)
+    TimeSpan FirstWarmUp, int LoadedKeys, LoadChoice Choice, double Scale)
 {
     public const string RaftKv = "raftkv";
 
+    /// <summary>Beyond this, the values of the bench of ranges would not fit RaftKv's default history.</summary>
+    public const int MaxScale = 10;
+
+    public int Scaled(int size) => (int)Math.Ceiling(size * Scale);
+
     /// <param name="name">The cluster's name in the tables; unique.</param>
-    public RaftKvCluster NewRaftKv(int shards, string name = RaftKv) => new(name, NodeProgram, Path.Combine(Directory, name.Replace(' ', '-')), shards);
+    public RaftKvCluster NewRaftKv(int shards, string name = RaftKv, int members = BenchCluster.Members) =>
+        new(name, NodeProgram, Path.Combine(Directory, name.Replace(' ', '-')), shards, members);
 
     public BenchCluster? NewPeer() => Peer?.NewCluster(Path.Combine(Directory, Peer.Name));
 
@@ -31,5 +38,6 @@ internal sealed record CompareSettings(
     public CompareSettings ForEtcdApi() => Peer?.Name == Peer.Etcd ? this : this with { Peer = null };
 
     /// <summary>Null unless the peer is etcd.</summary>
-    public BenchCluster? NewEtcd() => ForEtcdApi().NewPeer();
+    public BenchCluster? NewEtcd(int members = BenchCluster.Members) =>
+        ForEtcdApi().Peer is { } etcd ? new EtcdCluster(etcd.Name, etcd.Settings, Path.Combine(Directory, etcd.Name), members) : null;
 }

@@ -34,6 +34,7 @@ internal static class CompareText
         if (bench.Watchers is { } watchers) screen.Table([.. s_watchers, .. s_cores], [.. watchers.Select(Row)]);
         if (bench.IdleWatchers is { } idlers) screen.Table(["system", "resident MiB", "anonymous", "growth"], [.. idlers.Select(Row)]);
         if (bench.Leases is { } leases) screen.Table(["system", "renewals/s", .. s_cores, "failed"], [.. leases.Select(Row)]);
+        if (bench.Costs is { } costs) screen.Table(["load", "raftkv's CPU ms", "etcd's", "ratio"], [.. costs.Select(Row)]);
         screen.Line();
         foreach (FindingOutput finding in bench.Findings) Show(screen, finding);
     }
@@ -104,6 +105,8 @@ internal static class CompareText
         new(one.System, "bold"), Text(SpreadOutput.Of(one.Rounds, round => round.RenewalsPerSecond)),
         .. Cores([.. one.Rounds.Select(round => round.Cores)]), Failed(one.Failures),
     ];
+
+    private static Cell[] Row(CostOutput one) => [one.Load, Millis(one.RaftKvMicros), Millis(one.EtcdMicros), Text(one.Ratio)];
 
     private static Cell[] Cores(CoresOutput[] rounds) =>
     [

@@ -4,11 +4,12 @@ using RaftKv.Bench.Meters;
 namespace RaftKv.Shardctl.Bench.Servers;
 
 /// <summary>
-/// Three servers with loopback ports and a directory of their own. Disposing it ends the servers and deletes the directory.
+/// Servers with loopback ports and a directory of their own. Disposing it ends the servers and deletes the directory.
 /// </summary>
 internal abstract class BenchCluster(string name, string directory) : IAsyncDisposable
 {
-    protected const int Members = 3;
+    /// <summary>How many servers it has, unless a bench asks for another number.</summary>
+    public const int Members = 3;
     private static readonly TimeSpan StartPatience = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan LookInterval = TimeSpan.FromMilliseconds(100);
 

@@ -5,7 +5,7 @@ using RaftKv.Shardctl.Playground;
 
 namespace RaftKv.Shardctl.Bench.Servers;
 
-/// <summary>Three etcd members with their default settings, except for a quota that lets a long load go on.</summary>
+/// <summary>etcd members with their default settings, except for a quota that lets a long load go on.</summary>
 internal sealed class EtcdCluster : BenchCluster
 {
     private static readonly TimeSpan AskTimeout = TimeSpan.FromSeconds(2);
@@ -13,9 +13,9 @@ internal sealed class EtcdCluster : BenchCluster
 
     /// <param name="program">etcd.</param>
     /// <param name="directory">Is created here.</param>
-    public EtcdCluster(string name, string program, string directory) : base(name, directory)
+    public EtcdCluster(string name, string program, string directory, int members = Members) : base(name, directory)
     {
-        PlaygroundNode[] nodes = PlaygroundNode.All(new PlaygroundSettings(Members, 1, Members, BenchPorts.First(Members)), directory);
+        PlaygroundNode[] nodes = PlaygroundNode.All(new PlaygroundSettings(members, 1, members, BenchPorts.First(members)), directory);
         (string Name, string Address)[] cluster = [.. nodes.Select(node => (node.Name, node.Peer))];
         Servers = [.. nodes.Select(node => new BenchServer(node.Name, node.Client, node.LogFile, () => Start(program, node, cluster)))];
         Meter = new EtcdMeter(_http, () => [.. Servers.Select(server => new EtcdMember(server.Name, server.Endpoint, server.ProcessId))]);

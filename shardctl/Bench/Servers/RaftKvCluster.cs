@@ -5,7 +5,7 @@ using RaftKv.Shardctl.Playground;
 
 namespace RaftKv.Shardctl.Bench.Servers;
 
-/// <summary>Three RaftKv nodes with their default settings.</summary>
+/// <summary>RaftKv nodes with their default settings.</summary>
 internal sealed class RaftKvCluster : BenchCluster
 {
     private static readonly TimeSpan AskTimeout = TimeSpan.FromSeconds(2);
@@ -16,9 +16,9 @@ internal sealed class RaftKvCluster : BenchCluster
 
     /// <param name="program">raftkv-node.</param>
     /// <param name="directory">The nodes create it.</param>
-    public RaftKvCluster(string name, string program, string directory, int shards) : base(name, directory)
+    public RaftKvCluster(string name, string program, string directory, int shards, int members = Members) : base(name, directory)
     {
-        _settings = new PlaygroundSettings(Members, shards, Members, BenchPorts.First(Members));
+        _settings = new PlaygroundSettings(members, shards, members, BenchPorts.First(members));
         PlaygroundNode[] nodes = PlaygroundNode.All(_settings, directory);
         NodeProgram starter = new(program, _settings, nodes);
         Servers = [.. nodes.Select(node => new BenchServer(node.Name, node.Client, node.LogFile, () => starter.Start(node)))];

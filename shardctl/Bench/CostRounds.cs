@@ -1,0 +1,108 @@
+using System.Diagnostics;
+using RaftKv.Bench.Costs;
+using RaftKv.Bench.Native;
+using RaftKv.Shardctl.Bench.Servers;
+
+namespace RaftKv.Shardctl.Bench;
+
+/// <summary>
+/// Measures the processor time that one server of each system spends on a call. Both are filled and warmed up at the same time, which does
+/// not change what either counts, and are then measured in turns.
+/// </summary>
+internal sealed class CostRounds(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
+{
+    private const int Members = 1;
+
+    /// <summary>A server that takes less of a core has no work left from its filling.</summary>
+    private const double QuietShare = 0.02;
+    private static readonly TimeSpan QuietTime = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan QuietPatience = TimeSpan.FromSeconds(60);
+    private static readonly TimeSpan LongestRound = TimeSpan.FromSeconds(1);
+
+    /// <summary>RaftKv, then etcd if it takes part.</summary>
+    private readonly List<(BenchServer Server, EtcdStore Store)> _systems = [];
+    private readonly List<CostOutput> _costs = [];
+
+    /// <summary>Starts the servers, lets <paramref name="steps"/> prepare and measure, and ends the servers.</summary>
+    public async Task<BenchOutput> RunAsync(string name, string title, Func<Task> steps)
+    {
+        await using BenchCluster raftKv = settings.NewRaftKv(shards: 1, members: Members);
+        await using BenchCluster? etcd = settings.NewEtcd(Members);
+        try
+        {
+            progress.Step("starting");
+            foreach (BenchCluster cluster in etcd is null ? [raftKv] : (BenchCluster[])[raftKv, etcd])
+            {
+                await cluster.StartAsync(cancellation);
+                _systems.Add((cluster.Servers[0], new EtcdStore(cluster.Servers[0].Endpoint, cancellation)));
+            }
+
+            await steps();
+            return Report(name, title, _costs);
+        }
+        finally
+        {
+            foreach ((_, EtcdStore store) in _systems) store.Dispose();
+        }
+    }
+
+    /// <summary>Changes both stores, and waits until their servers have come to rest.</summary>
+    public async Task PrepareAsync(string what, Func<EtcdStore, Task> change)
+    {
+        progress.Step(what);
+        await Task.WhenAll(_systems.Select(async system =>
+        {
+            await change(system.Store);
+            await RestAsync(system.Server);
+        }));
+    }
+
+    /// <param name="goal">The highest ratio to etcd's processor time that is good.</param>
+    public async Task MeasureAsync(string load, double goal, Func<EtcdStore, Task> call)
+    {
+        progress.Step(load);
+        await Task.WhenAll(_systems.Select(system => RepeatAsync(() => call(system.Store), settings.WarmUp)));
+        List<double>[] micros = [.. _systems.Select(_ => new List<double>())];
+        for (int round = 1; round <= settings.Rounds; round++)
+        {
+            foreach ((int at, (BenchServer server, EtcdStore store)) in round % 2 == 1 ? _systems.Index() : _systems.Index().Reverse())
+            {
+                TimeSpan before = ProcessClock.Read(server.ProcessId);
+                int calls = await RepeatAsync(() => call(store), settings.Duration < LongestRound ? settings.Duration : LongestRound);
+                micros[at].Add((ProcessClock.Read(server.ProcessId) - before).TotalMicroseconds / calls);
+            }
+        }
+
+        _costs.Add(Summarise(load, goal, micros[0], micros.ElementAtOrDefault(1)));
+    }
+
+    internal static CostOutput Summarise(string load, double goal, IReadOnlyList<double> raftKv, IReadOnlyList<double>? etcd) => new(
+        load, SpreadOutput.Of(raftKv, micros => micros)!, SpreadOutput.Of(etcd ?? [], micros => micros),
+        SpreadOutput.OfRatios(raftKv, etcd ?? [], micros => micros), goal);
+
+    internal static BenchOutput Report(string name, string title, IReadOnlyList<CostOutput> costs) => new(
+        name, $"{title}; processor time of one server of each system, over gRPC",
+        [
+            .. costs.Where(cost => cost.Ratio is not null).Select(cost =>
+                new FindingOutput($"{cost.Load}: to etcd's", cost.Ratio!.Median, $"≤ {cost.Goal}", cost.Ratio.Median <= cost.Goal)),
+        ],
+        Costs: [.. costs]);
+
+    /// <summary>Calls at least once. Returns how often.</summary>
+    private static async Task<int> RepeatAsync(Func<Task> call, TimeSpan duration)
+    {
+        int calls = 0;
+        for (long start = Stopwatch.GetTimestamp(); calls == 0 || Stopwatch.GetElapsedTime(start) < duration; calls++) await call();
+        return calls;
+    }
+
+    private async Task RestAsync(BenchServer server)
+    {
+        for (long start = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(start) < QuietPatience;)
+        {
+            TimeSpan before = ProcessClock.Read(server.ProcessId);
+            await Task.Delay(QuietTime, cancellation);
+            if (ProcessClock.Read(server.ProcessId) - before < QuietTime * QuietShare) return;
+        }
+    }
+}

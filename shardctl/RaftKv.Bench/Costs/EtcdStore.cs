@@ -1,0 +1,142 @@
+using System.Threading.Channels;
+using Google.Protobuf;
+using RaftKv.Bench.Streams;
+using RaftKv.Client;
+using RaftKv.Contracts.Etcd;
+
+namespace RaftKv.Bench.Costs;
+
+/// <summary>
+/// Fills one server over etcd's API, and makes the calls whose cost depends on what it holds. Keys are a prefix and a number. Every answer
+/// is checked, and a wrong one is a <see cref="LoadException"/>.
+/// </summary>
+public sealed class EtcdStore(ClientEndpoint server, CancellationToken cancellation) : IDisposable
+{
+    private const string Kv = "/etcdserverpb.KV/";
+    private const string Lease = "/etcdserverpb.Lease/";
+
+    /// <summary>etcd allows 128 operations in a transaction.</summary>
+    private const int PutsOfTransaction = 125;
+    private const int KeysOfDelete = 10_000;
+    private const int PutsAtOnce = 100;
+    private static readonly TimeSpan CatchUpPatience = TimeSpan.FromMinutes(10);
+    private readonly GrpcConnection _connection = new(server);
+
+    /// <summary>Puts random values in random order, each in a revision of its own. Returns the revision after that.</summary>
+    public async Task<long> PutEachAsync(string prefix, int keys, int valueBytes)
+    {
+        int[] order = [.. Enumerable.Range(0, keys)];
+        Random.Shared.Shuffle(order);
+        await ManyAsync(keys, PutsAtOnce, at => CallAsync(Kv + "Put", Put(prefix, order[at], valueBytes), PutResponse.Parser));
+        return await RevisionAsync();
+    }
+
+    /// <summary>Puts empty values, many in a transaction.</summary>
+    public Task PutInBulkAsync(string prefix, int first, int keys)
+    {
+        int[][] chunks = [.. Enumerable.Range(first, keys).Chunk(PutsOfTransaction)];
+        return ManyAsync(chunks.Length, atOnce: 8, at => CallAsync(
+            Kv + "Txn", new TxnRequest { Success = { chunks[at].Select(key => new RequestOp { RequestPut = Put(prefix, key, 0) }) } },
+            TxnResponse.Parser));
+    }
+
+    /// <summary>Writes the keys with the numbers below <paramref name="keys"/>, and deletes them.</summary>
+    public async Task LeaveDeletedAsync(string prefix, int keys)
+    {
+        for (int first = 0; first < keys; first += KeysOfDelete)
+        {
+            int count = Math.Min(KeysOfDelete, keys - first);
+            await PutInBulkAsync(prefix, first, count);
+            DeleteRangeRequest delete = new() { Key = KeyOf(prefix, first), RangeEnd = KeyOf(prefix, first + count) };
+            Expect("deleted keys", count, (await CallAsync(Kv + "DeleteRange", delete, DeleteRangeResponse.Parser)).Deleted);
+        }
+    }
+
+    /// <summary>Gives up all history, and returns when the server has removed it.</summary>
+    public async Task CompactAsync()
+    {
+        // The deletes of the oldest readable revision stay, so that revision must be a later one.
+        long revision = await PutEachAsync("compacted/", keys: 1, valueBytes: 0);
+        await CallAsync(Kv + "Compact", new CompactionRequest { Revision = revision, Physical = true }, CompactionResponse.Parser);
+    }
+
+    /// <summary>Reads the first key with the prefix, which must have this number.</summary>
+    public async Task ReadFirstAsync(string prefix, int number)
+    {
+        RangeResponse answer = await CallAsync(Kv + "Range", Range(prefix, limit: 1), RangeResponse.Parser);
+        Expect("first keys", 1, answer.Kvs.Count(row => row.Key == KeyOf(prefix, number)));
+    }
+
+    /// <summary>Reads all keys with the prefix, as of a revision, or now if that is 0.</summary>
+    public async Task ReadAllAsync(string prefix, int keys, int valueBytes, long revision = 0)
+    {
+        RangeResponse answer = await CallAsync(Kv + "Range", Range(prefix, revision: revision), RangeResponse.Parser);
+        Expect("values", keys, answer.Kvs.Count(row => row.Value.Length == valueBytes && (revision == 0 || row.ModRevision <= revision)));
+    }
+
+    /// <summary>Grants a lease, takes the lock whose keys have the prefix, releases it, and revokes the lease.</summary>
+    public async Task CycleLockAsync(string prefix)
+    {
+        long lease = (await CallAsync(Lease + "LeaseGrant", new LeaseGrantRequest { TTL = 600 }, LeaseGrantResponse.Parser)).ID;
+        LockRequest take = new() { Name = ByteString.CopyFromUtf8(prefix.TrimEnd('/')), Lease = lease };
+        LockResponse held = await CallAsync("/v3lockpb.Lock/Lock", take, LockResponse.Parser);
+        await CallAsync("/v3lockpb.Lock/Unlock", new UnlockRequest { Key = held.Key }, UnlockResponse.Parser);
+        await CallAsync(Lease + "LeaseRevoke", new LeaseRevokeRequest { ID = lease }, LeaseRevokeResponse.Parser);
+    }
+
+    /// <summary>Opens streams with a watcher of each key, from a revision on. Returns when each watcher has its key's one event.</summary>
+    public async Task CatchUpAsync(string prefix, int watchers, int streams, long from)
+    {
+        using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        end.CancelAfter(CatchUpPatience);
+        int events = 0;
+        await Task.WhenAll(Enumerable.Range(0, watchers).GroupBy(key => key % streams).Select(keys =>
+        {
+            Channel<IMessage> requests = Channel.CreateUnbounded<IMessage>();
+            foreach (int key in keys)
+                requests.Writer.TryWrite(new WatchRequest { CreateRequest = new() { Key = KeyOf(prefix, key), StartRevision = from } });
+            return _connection.StreamAsync("/etcdserverpb.Watch/Watch", requests, Read, end.Token);
+        }));
+        cancellation.ThrowIfCancellationRequested();
+        Expect("events", watchers, events);
+
+        bool Read(ReadOnlySpan<byte> message, long arrival)
+        {
+            WatchResponse answer = WatchResponse.Parser.ParseFrom(message);
+            if (answer.Canceled || Interlocked.Add(ref events, answer.Events.Count) >= watchers) end.Cancel();
+            return true;
+        }
+    }
+
+    public void Dispose() => _connection.Dispose();
+
+    private async Task<long> RevisionAsync() => (await CallAsync(Kv + "Range", Range("none/"), RangeResponse.Parser)).Header.Revision;
+
+    private Task<T> CallAsync<T>(string path, IMessage request, MessageParser<T> parser) where T : IMessage<T> =>
+        _connection.CallAsync(path, request, parser, cancellation);
+
+    private Task ManyAsync(int count, int atOnce, Func<int, Task> call) => Parallel.ForAsync(
+        0, count, new ParallelOptions { MaxDegreeOfParallelism = atOnce, CancellationToken = cancellation }, (at, _) => new(call(at)));
+
+    private void Expect(string what, long wanted, long found)
+    {
+        if (found != wanted) throw new LoadException($"{server} answered with {found} {what} in place of {wanted}");
+    }
+
+    private static PutRequest Put(string prefix, int number, int valueBytes)
+    {
+        byte[] value = new byte[valueBytes];
+        Random.Shared.NextBytes(value);
+        return new PutRequest { Key = KeyOf(prefix, number), Value = UnsafeByteOperations.UnsafeWrap(value) };
+    }
+
+    private static RangeRequest Range(string prefix, long limit = 0, long revision = 0) => new()
+    {
+        Key = ByteString.CopyFromUtf8(prefix),
+        RangeEnd = ByteString.CopyFromUtf8(prefix[..^1] + (char)(prefix[^1] + 1)),
+        Limit = limit,
+        Revision = revision,
+    };
+
+    private static ByteString KeyOf(string prefix, int number) => ByteString.CopyFromUtf8($"{prefix}{number:x16}");
+}
