@@ -1,0 +1,63 @@
+using System.Buffers.Binary;
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Tests;
+using RaftKv.Raft;
+using RaftKv.Simulator;
+
+namespace RaftKv.Kv.Tests.StateMachine;
+
+/// <summary>
+/// Nodes of two releases apply the same entries during an upgrade, and a newer build applies what an older one has left in its log. The
+/// chain hash covers every row and every number that a shard says of itself.
+/// </summary>
+public sealed class GoldenChainTests
+{
+    private const int Seeds = 60;
+    private const int Count = 600;
+
+    [Fact]
+    public void Entries_of_feature_level_1_leave_exactly_the_state_that_release_1_1_made_of_them() =>
+        GoldenHex.AssertEqual("chain-level-1.txt", Chains(static _ => 1));
+
+    /// <summary>Also shows that the entries reach what the golden files are meant to pin.</summary>
+    private static List<(string, byte[])> Chains(Func<int, byte> levelAt)
+    {
+        List<(string, byte[])> chains = [];
+        HashSet<string> seen = [];
+        for (int seed = 1; seed <= Seeds; seed++)
+        {
+            using SimStore store = new();
+            KvStateMachine.InitialiseStore(store, Shard.BirthMeta(HashRange.Full), Configuration.Empty);
+            using KvStateMachine machine = new(Shard.Id, store, MixedEntries.Limits) { Placement = new ValuePlacement(LargeBytes: 18, HotBytes: 6) };
+            MixedEntries entries = new(seed);
+            for (int i = 0; i < Count; i++)
+            {
+                ShardMeta before = machine.Meta;
+                Entry entry = entries.Next(before, levelAt(i));
+                machine.Begin();
+                object? result = machine.Apply(entry, wantsResult: true);
+                machine.Commit();
+                KvOperation operation = KvRequest.Decode(entry.Payload).Operation;
+                if (machine.Meta.Revision > before.Revision) seen.Add($"{operation} writes");
+                if (machine.Meta.CompactRevision > before.CompactRevision) seen.Add($"{operation} compacts");
+                if (machine.Meta.SweptRevision > before.SweptRevision) seen.Add("sweep");
+                if (machine.Meta.Range != before.Range) seen.Add(machine.Meta.Range.Start == before.Range.Start ? "parent" : "child");
+                if (result is EtcdApplied { Error: { } error }) seen.Add($"{error}");
+            }
+
+            if (Shard.RowsOf(store).Any(row => row.Key is [RowLayout.ChangeTag, ..] && new ChangeRow(row.Key, row.Value).Change!.Value.ContinuesRun))
+                seen.Add("run");
+            byte[] hash = new byte[8];
+            BinaryPrimitives.WriteUInt64BigEndian(hash, machine.Meta.ChainHash);
+            chains.Add(($"seed {seed}", hash));
+        }
+
+        string[] wanted =
+        [
+            "EtcdTxn writes", "Revoke writes", "Expire writes", "Txn writes", "Batch writes", "Compact compacts", "Expire compacts", "sweep",
+            "parent", "child", "run", "batch-too-large", "lease-full", "lease-not-found", "revision-compacted", "spans-shards",
+        ];
+        Assert.Empty(wanted.Except(seen));
+        return chains;
+    }
+}
