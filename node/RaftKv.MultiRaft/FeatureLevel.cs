@@ -1,3 +1,5 @@
+using RaftKv.MultiRaft.Wire;
+
 namespace RaftKv.MultiRaft;
 
 /// <summary>
@@ -9,14 +11,16 @@ namespace RaftKv.MultiRaft;
 /// <item><term>0</term><description>the first release, whose nodes speak protocol 1</description></item>
 /// <item><term>1</term><description>protocol 2: a client chooses how long an idempotency key is remembered, records hold no values, and a
 /// key means the same with and without quotes; transactions and compactions of etcd's API; leases and fences</description></item>
+/// <item><term>2</term><description>protocol 4: an entry has a budget of bytes, and deleted keys count against no limit; the sweep waits
+/// for watches; the length of the history is a setting</description></item>
 /// </list>
 /// <list type="bullet">
 /// <item>An entry names the level that its leader wrote it at. A replica that applies it raises its shard's level to that, and applies
 /// everything from then on by the shard's level. The shard's level is part of its replicated state and of its snapshots, and never
 /// falls.</item>
-/// <item>A leader writes at the newest level if its shard has reached it, or if every member's node has said in its
-/// <see cref="Wire.Hello"/> that it speaks the protocol of that level. So nothing changes while one member's node runs an older build, and
-/// the first write after the last upgrade raises the level.</item>
+/// <item>A leader writes at the level that its shard has reached, or at the newest that every member's node has said to know in its
+/// <see cref="Hello"/>. Level 2 also waits until the controller has seen all nodes upgraded. So nothing changes while a node runs an
+/// older build, and the first write after the last upgrade raises the level.</item>
 /// <item>A leader may write at an older level although the shard has reached a newer one: it has not applied that entry yet, or a node of
 /// an older build has forwarded the request. Such entries are legal, and applied by the shard's level.</item>
 /// <item>From then on a node of an older build cannot take part in the shard: it does not open the newer state.</item>
@@ -25,8 +29,13 @@ namespace RaftKv.MultiRaft;
 public static class FeatureLevel
 {
     public const byte First = 0;
-    public const byte Newest = 1;
+    public const byte WithEtcd = 1;
+    public const byte WithBudget = 2;
+    public const byte Newest = WithBudget;
 
     /// <summary>The protocol that came with <see cref="Newest"/>.</summary>
-    public const ushort NewestProtocol = 2;
+    public const ushort NewestProtocol = Hello.BudgetProtocol;
+
+    /// <summary>The newest level that a node of this protocol knows.</summary>
+    public static byte Of(ushort protocol) => protocol >= Hello.BudgetProtocol ? WithBudget : protocol >= Hello.EtcdProtocol ? WithEtcd : First;
 }

@@ -11,13 +11,21 @@ public static class Admission
     {
         if (!state.Nodes.TryGetValue(other.Node, out NodeRecord? node)) return $"node {other.Name} is no member of this cluster";
         if (node.State == NodeState.Removed) return $"node {other.Name} was removed from this cluster";
-        if (state.Version >= ClusterState.ControlledVersion && other.ProtocolMax < Hello.ControllerProtocol)
-            return $"node {other.Name} speaks protocol {other.ProtocolMax}, and this cluster needs {Hello.ControllerProtocol}: upgrade it";
+        if (ProtocolOf(state.Version) is var needed && other.ProtocolMax < needed)
+            return $"node {other.Name} speaks protocol {other.ProtocolMax}, and this cluster needs {needed}: upgrade it";
 
         // The controller has admitted a joined disk knowingly. A founder's disk it has only met, and perhaps later than this node.
         if (node.Facts.DiskId != 0 && node.Facts.DiskId != other.DiskId) return PeerDisks.OtherDisk(other, node.Facts.DiskId);
         return node.JoinedAt == 0 ? met.Refusal(other) : null;
     }
+
+    /// <summary>What every node of a cluster of this version must speak.</summary>
+    public static ushort ProtocolOf(byte version) => version switch
+    {
+        >= ClusterState.BudgetVersion => Hello.BudgetProtocol,
+        ClusterState.ControlledVersion => Hello.ControllerProtocol,
+        _ => Hello.OldestProtocol,
+    };
 
     /// <summary>The disk that this node knows a peer by; 0 if none.</summary>
     public static ulong DiskOf(ClusterState state, PeerDisks met, NodeId peer)

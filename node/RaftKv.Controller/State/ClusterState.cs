@@ -10,6 +10,9 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>From this cluster version on, every node knows the controller, and shards may move and split.</summary>
     public const byte ControlledVersion = 2;
 
+    /// <summary>From this cluster version on, every node speaks protocol 4: what release 1.2 has brought may be used.</summary>
+    public const byte BudgetVersion = 3;
+
     /// <summary>Operations that have ended are forgotten when so many have ended after them.</summary>
     public const int MaxEndedOperations = 200;
 

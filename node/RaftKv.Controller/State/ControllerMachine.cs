@@ -42,7 +42,7 @@ public sealed class ControllerMachine : IStateMachine
 
     public LogIndex FlushedApplied => Parse(_store.GetPersisted(Key)).Applied;
 
-    public byte FeatureLevel => MultiRaft.FeatureLevel.Newest;
+    public byte FeatureLevel => MultiRaft.FeatureLevel.WithEtcd;
 
     public ulong TimeMillis => 0;
 

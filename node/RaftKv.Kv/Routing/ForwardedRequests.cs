@@ -32,7 +32,7 @@ internal sealed class ForwardedRequests(Front front, ulong bootId, GroupWorker w
 
         GroupId group = frame.Group;
         ForwardedAttempt attempt = new(front, from, frame.OriginBoot, frame.Number, frame.Request);
-        byte knownLevel = links.ProtocolOf(from) < FeatureLevel.NewestProtocol ? FeatureLevel.First : FeatureLevel.Newest;
+        byte knownLevel = FeatureLevel.Of(links.ProtocolOf(from));
         switch (runner.TryRun(now, group, request.Operation, request.Consistency, frame.Request, attempt, knownLevel))
         {
             case RunStatus.Begun:

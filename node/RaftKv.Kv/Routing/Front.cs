@@ -220,7 +220,7 @@ public sealed class Front : IFront
     /// <summary>From any thread.</summary>
     internal void Answer(NodeId origin, in AnswerFrame answer)
     {
-        AnswerFrame known = _links.ProtocolOf(origin) < FeatureLevel.NewestProtocol ? answer with { Response = answer.Response.ForFirstRelease() } : answer;
+        AnswerFrame known = _links.ProtocolOf(origin) < Hello.EtcdProtocol ? answer with { Response = answer.Response.ForFirstRelease() } : answer;
         _worker.SendToPeer(origin, known.ToFrame().Written);
     }
 
@@ -362,7 +362,7 @@ public sealed class Front : IFront
     private void Forward(long now, KvCall call, NodeId node, ulong addresseeBoot)
     {
         ReadOnlyMemory<byte> request = call.Request;
-        bool isOfFirstRelease = _links.ProtocolOf(node) < FeatureLevel.NewestProtocol;
+        bool isOfFirstRelease = _links.ProtocolOf(node) < Hello.EtcdProtocol;
         if (isOfFirstRelease && KvRequest.IsNewerThanFirstRelease(request))
         {
             call.TryComplete(Fail(ErrorCode.UpgradeUnfinished, "the node that leads the shard still runs the first release", call.Group));

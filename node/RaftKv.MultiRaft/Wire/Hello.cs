@@ -25,10 +25,16 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
 {
     public const ushort OldestProtocol = 1;
 
-    /// <summary>Brought shard 0, its frames, and splits. What earlier versions brought stands at <see cref="FeatureLevel"/>.</summary>
+    /// <summary>Brought <see cref="FeatureLevel.WithEtcd"/>. Release 1.0 speaks only the protocol before it.</summary>
+    public const ushort EtcdProtocol = 2;
+
+    /// <summary>Brought shard 0, its frames, and splits. The newest of release 1.1.</summary>
     public const ushort ControllerProtocol = 3;
 
-    public const ushort NewestProtocol = ControllerProtocol;
+    /// <summary>Brought <see cref="FeatureLevel.WithBudget"/>. The newest of release 1.2.</summary>
+    public const ushort BudgetProtocol = 4;
+
+    public const ushort NewestProtocol = BudgetProtocol;
     private const uint Magic = 0x50564B52; // "RKVP"
 
     /// <summary>The number of the newest state of the cluster that the node has.</summary>
