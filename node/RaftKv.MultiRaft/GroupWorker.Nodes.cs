@@ -1,3 +1,4 @@
+using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
 
 namespace RaftKv.MultiRaft;
@@ -17,9 +18,24 @@ public sealed partial class GroupWorker
     /// <inheritdoc cref="Snapshots.SnapshotStreamer.WithoutRoom"/>
     public IReadOnlyList<GroupId> WithoutRoom => _snapshots.WithoutRoom;
 
-    /// <summary>Tells the other nodes that this one is alive, notices who is not any more, and whether the own disk works.</summary>
+    /// <summary>Null unless APPLY stands still. On the STEP thread.</summary>
+    public ApplyStall? ApplyStall => _applier.Watch.Stall;
+
+    /// <summary>Whether another node has said that its disk is below its floor. On the STEP thread.</summary>
+    public bool IsDiskFull(NodeId node) => _nodes.IsFull(node);
+
+    /// <summary>Whether this node's disk is below its floor: see <see cref="FullDiskHandOver"/>. On the STEP thread.</summary>
+    public void SetDiskFull(long now, bool isFull)
+    {
+        if (isFull != _fullDisk.IsFull) _nextNodeHeartbeat = now;
+        _fullDisk.IsFull = isFull;
+    }
+
+    /// <summary>Tells the other nodes that this one is alive, notices who is not any more, and whether the own disk and APPLY work.</summary>
     private void WatchNodes(long now)
     {
+        if (_applier.Watch.Tick(now)) _options.Observer.OnApplyStalled(ApplyStall);
+        if (_fullDisk.IsFull) _fullDisk.Tick(now, _replicas.Values, Touch);
         if (_disk.Tick(now, _logWriter.WritingSince))
         {
             _nextNodeHeartbeat = now;
@@ -38,16 +54,20 @@ public sealed partial class GroupWorker
     private void SendNodeHeartbeats(long now)
     {
         _nextNodeHeartbeat = now + (_isQuiet ? _options.QuietHeartbeatMicros : _options.HeartbeatIntervalMicros);
+        NodeCondition condition = (_disk.IsStalled ? NodeCondition.DiskStalled : 0) | (_isLeaving ? NodeCondition.Leaving : 0)
+            | (_fullDisk.IsFull ? NodeCondition.DiskFull : 0);
         foreach (NodeId node in _nodes.Nodes)
         {
             if (_cluster?.HasRemoved(node) == true) continue;
-            _links.Send(node, _nodes.HeartbeatTo(node, _options.BootId, _disk.IsStalled, _isLeaving, _stoppedVersion, _cluster?.MapNumber ?? 0));
+            byte[] heartbeat = _nodes.HeartbeatTo(now, node, _options.BootId, condition, _stoppedVersion, _cluster?.MapNumber ?? 0);
+            if (_links.Send(node, heartbeat) != SendStatus.Queued) _options.Observer.OnHeartbeatNotSent(node);
         }
     }
 
     private void OnNodeHeartbeat(long now, NodeId from, byte[] body)
     {
         NodeNews news = _nodes.OnHeartbeat(now, from, body);
+        if (news.RoundTripMicros is { } micros) _options.Observer.OnRoundTrip(from, micros);
         if (news.IsGone) OnNodeGone(now, from);
         if (news.HasLostUs) OnNodeHasLostUs(now, from);
         if (news.HasStoppedReplica) OnNodeStoppedReplica(now, from);

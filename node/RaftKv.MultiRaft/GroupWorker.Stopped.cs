@@ -24,6 +24,9 @@ public sealed partial class GroupWorker
     /// <summary>Replicas that do nothing any more since their stores are damaged. On the STEP thread only.</summary>
     public IEnumerable<StoppedReplica> Stopped => _stopped.Values.Select(replica => new StoppedReplica(replica.Id, replica.Group.Replica, replica.Damage!));
 
+    /// <summary>How many replicas are <see cref="Stopped"/> now. Any thread may ask.</summary>
+    public int StoppedCount => _stopped.Count;
+
     /// <summary>All state machines that the host has opened, those of stopped replicas included. When the pumps have stopped.</summary>
     internal IEnumerable<IStateMachine> MachinesToClose => _replicas.Values.Concat(_stopped.Values).Select(replica => replica.Machine);
 

@@ -30,7 +30,8 @@ internal sealed class HandOver(long deadline, Action onDone)
         if (group.Role != Role.Leader) return !_given.Contains(group.Group) || !group.Leader.IsNone;
         if (group.TransferTarget.IsNone)
         {
-            ReplicaId target = group.BestTransferTarget(IsOpen);
+            ReplicaId target = group.BestTransferTarget(voter => IsOpen(voter) && !nodes.IsFull(replica.NodeOf(voter)!.Value));
+            if (target.IsNone) target = group.BestTransferTarget(IsOpen); // A leader with a full disk is better than none.
             // Whoever has not answered a new leader yet is none, but may be soon.
             if (target.IsNone) return !group.Configuration.Members.Any(member => member.Replica != group.Replica && group.Configuration.IsVoter(member.Replica) && IsOpen(member.Replica));
             if (!group.TryTransfer(now, target)) return true;

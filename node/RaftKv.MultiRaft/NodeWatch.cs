@@ -8,11 +8,26 @@ namespace RaftKv.MultiRaft;
 /// <param name="HasLostUs">It does not trust in the leaders here, or did not for a while.</param>
 /// <param name="HasStoppedReplica">A replica there does nothing any more, which may have led a group.</param>
 /// <param name="MapNumber">Of the newest state of the cluster that it has.</param>
-internal readonly record struct NodeNews(bool IsGone, bool HasLostUs, bool HasStoppedReplica, ulong MapNumber = 0);
+/// <param name="RoundTripMicros">How long this node's last heartbeat and this one were on their way together; null if unknown.</param>
+internal readonly record struct NodeNews(bool IsGone, bool HasLostUs, bool HasStoppedReplica, ulong MapNumber = 0, long? RoundTripMicros = null);
+
+/// <summary>What a node says of its condition in its heartbeats. The numbers are on the wire; a node ignores those it does not know.</summary>
+[Flags]
+internal enum NodeCondition : byte
+{
+    Well = 0,
+    DiskStalled = 1,
+
+    /// <summary>It is about to stop.</summary>
+    Leaving = 2,
+
+    /// <summary>Its disk is below its floor. Nodes of release 1.1 and before never say so.</summary>
+    DiskFull = 4,
+}
 
 /// <summary>
 /// Failure detection between nodes, in the place of the heartbeats of groups that sleep: each node says every 100 ms (250 while all its groups sleep) that it is alive, in which life
-/// (boot id), whether its disk stands still, and whether it is about to stop. Pure; owned by STEP.
+/// (boot id), and its <see cref="NodeCondition"/>. Pure; owned by STEP.
 /// </summary>
 /// <remarks>
 /// A node counts as gone when it was silent for the timeout at two ticks in a row (a process that was paused itself finds everybody silent at its
@@ -20,30 +35,44 @@ internal readonly record struct NodeNews(bool IsGone, bool HasLostUs, bool HasSt
 /// begun to stand still. Whoever was taken for gone learns it from the count in the
 /// heartbeats, if it could be reached or not: a leader that sleeps may have been replaced meanwhile, and even been removed.
 /// <code>
-/// frame NodeHeartbeat: boot id u64 | flags u8 (1 = disk stalled, 2 = about to stop) | how many of its replicas have stopped since it started u64
+/// frame NodeHeartbeat: boot id u64 | condition u8 | how many of its replicas have stopped since it started u64
 ///                    | how often it has taken the addressee for gone u32 | number of its newest map u64 (absent: 0)
+///                    | the sender's clock in µs u64 | echo u64 (both absent: 0)
 /// </code>
+/// The echo is the clock in the addressee's last heartbeat, plus the time since that arrived. So the addressee's clock at the echo's
+/// arrival is ahead of it by one round trip.
 /// </remarks>
 internal sealed class NodeWatch(long timeoutMicros, ulong seed)
 {
-    private const byte StalledFlag = 1;
-    private const byte LeavingFlag = 2;
     private readonly SortedDictionary<NodeId, Peer> _peers = [];
     private readonly SplitMix _random = new(seed);
 
     public IEnumerable<NodeId> Nodes => _peers.Keys;
 
-    public byte[] HeartbeatTo(NodeId node, ulong bootId, bool isStalled, bool isLeaving, ulong stoppedVersion = 0, ulong mapNumber = 0) => Heartbeat(bootId, isStalled, isLeaving, _peers[node].Losses, stoppedVersion, mapNumber);
-
-    public static byte[] Heartbeat(ulong bootId, bool isStalled, bool isLeaving, uint losses, ulong stoppedVersion = 0, ulong mapNumber = 0)
+    public byte[] HeartbeatTo(long now, NodeId node, ulong bootId, NodeCondition condition, ulong stoppedVersion = 0, ulong mapNumber = 0)
     {
-        ByteWriter writer = new(48);
+        Peer peer = _peers[node];
+        peer.FirstSentAt = Math.Min(peer.FirstSentAt, now);
+        long echo = peer.Clock == 0 ? 0 : peer.Clock + (now - peer.HeardAt);
+        return Heartbeat(bootId, condition, peer.Losses, stoppedVersion, mapNumber, now, echo);
+    }
+
+    public static byte[] Heartbeat(
+        ulong bootId, NodeCondition condition, uint losses, ulong stoppedVersion = 0, ulong mapNumber = 0, long clock = 0, long echo = 0)
+    {
+        ByteWriter writer = new(64);
         PeerFrame.Begin(writer, FrameKind.NodeHeartbeat);
         writer.U64(bootId);
-        writer.U8((byte)((isStalled ? StalledFlag : 0) | (isLeaving ? LeavingFlag : 0)));
+        writer.U8((byte)condition);
         writer.U64(stoppedVersion);
         writer.U32(losses);
-        if (mapNumber != 0) writer.U64(mapNumber);
+        if (mapNumber != 0 || clock != 0) writer.U64(mapNumber);
+        if (clock != 0)
+        {
+            writer.U64((ulong)clock);
+            writer.U64((ulong)echo);
+        }
+
         PeerFrame.Finish(writer);
         return writer.ToArray();
     }
@@ -56,6 +85,9 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
     /// <summary>Whether leaderships may be given to the node: it is alive, and will be for a while.</summary>
     public bool MayLead(long now, NodeId node) => IsAlive(now, node) && !_peers[node].IsLeaving;
 
+    /// <summary>Whether the node's disk was below its floor when it was last heard.</summary>
+    public bool IsFull(NodeId node) => _peers.TryGetValue(node, out Peer? peer) && peer.IsFull;
+
     public bool IsConnected(NodeId node) => _peers.TryGetValue(node, out Peer? peer) && peer.IsConnected;
 
     /// <summary>A heartbeat arrived.</summary>
@@ -63,11 +95,12 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
     {
         ByteReader reader = new(body);
         ulong bootId = reader.U64();
-        byte flags = reader.U8();
-        bool isStalled = (flags & StalledFlag) != 0;
+        NodeCondition condition = (NodeCondition)reader.U8();
+        bool isStalled = condition.HasFlag(NodeCondition.DiskStalled);
         ulong stoppedVersion = reader.U64();
         uint losses = reader.Remaining >= 4 ? reader.U32() : 0;
         ulong mapNumber = reader.Remaining >= 8 ? reader.U64() : 0;
+        (long clock, long echo) = reader.Remaining >= 16 ? ((long)reader.U64(), (long)reader.U64()) : default;
         if (!_peers.TryGetValue(node, out Peer? peer)) return default;
         bool isReborn = peer.BootId != 0 && peer.BootId != bootId;
         bool isGone = isReborn || (isStalled && !peer.IsStalled);
@@ -75,8 +108,11 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
         bool hasStoppedReplica = stoppedVersion != peer.StoppedVersion && !isReborn;
         if (isGone) peer.Losses++;
         peer.StoppedVersion = stoppedVersion;
-        (peer.HeardAt, peer.BootId, peer.IsStalled, peer.IsLeaving, peer.SilentTicks, peer.LossesOfUs, peer.GoneAt) = (now, bootId, isStalled, (flags & LeavingFlag) != 0, 0, losses, long.MaxValue);
-        return new NodeNews(isGone, hasLostUs, hasStoppedReplica, mapNumber);
+        (peer.HeardAt, peer.BootId, peer.IsStalled, peer.IsLeaving, peer.SilentTicks, peer.LossesOfUs, peer.GoneAt) = (now, bootId, isStalled, condition.HasFlag(NodeCondition.Leaving), 0, losses, long.MaxValue);
+        (peer.IsFull, peer.Clock) = (condition.HasFlag(NodeCondition.DiskFull), clock);
+        // An echo from before the first heartbeat of this life is of another clock.
+        long? roundTrip = echo != 0 && echo >= peer.FirstSentAt && echo <= now ? now - echo : null;
+        return new NodeNews(isGone, hasLostUs, hasStoppedReplica, mapNumber, roundTrip);
     }
 
     /// <summary>
@@ -128,6 +164,13 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
         public bool IsStalled { get; set; }
 
         public bool IsLeaving { get; set; }
+
+        public bool IsFull { get; set; }
+
+        /// <summary>Its clock in its last heartbeat; 0 if it did not say.</summary>
+        public long Clock { get; set; }
+
+        public long FirstSentAt { get; set; } = long.MaxValue;
 
         public int SilentTicks { get; set; }
 

@@ -12,14 +12,16 @@ internal sealed class Transfers(long patienceMicros)
     /// <summary>Begins one; the replica leads. What can be said at once is said at once.</summary>
     /// <param name="to">Default: whoever takes over soonest.</param>
     /// <param name="mayLead">Whether a node is fit to lead: to ask one that is down would hold up the group's writes for nothing.</param>
-    public void Begin(long now, HostedReplica replica, NodeId to, Predicate<NodeId> mayLead, ITransferOwner owner)
+    /// <param name="isFull">Whether a node would refuse the group's puts.</param>
+    public void Begin(long now, HostedReplica replica, NodeId to, Predicate<NodeId> mayLead, Predicate<NodeId> isFull, ITransferOwner owner)
     {
         RaftGroup group = replica.Group;
-        ReplicaId target = to == default ? group.BestTransferTarget(candidate => replica.NodeOf(candidate) is { } node && mayLead(node)) : VoterOn(group, to);
+        ReplicaId target = to == default ? Best(replica, mayLead, isFull) : VoterOn(group, to);
         Transfer transfer = new(replica, target, group.Term, now + patienceMicros, owner);
         if (target.IsNone) End(transfer, TransferOutcome.NoTarget);
         else if (target == group.Replica) End(transfer, TransferOutcome.Done);
         else if (to != default && !mayLead(to)) End(transfer, TransferOutcome.TargetDown);
+        else if (isFull(replica.NodeOf(target)!.Value)) End(transfer, TransferOutcome.TargetFull);
         else if (!group.TransferTarget.IsNone && group.TransferTarget != target) End(transfer, TransferOutcome.Stayed);
         else if (group.TransferTarget == target || group.TryTransfer(now, target)) _running.Add(transfer);
         else End(transfer, TransferOutcome.NoTarget);
@@ -34,6 +36,13 @@ internal sealed class Transfers(long patienceMicros)
             End(_running[i], outcome);
             _running.RemoveAt(i--);
         }
+    }
+
+    /// <summary>The voter that takes over soonest. One with a full disk only if there is no other.</summary>
+    private static ReplicaId Best(HostedReplica replica, Predicate<NodeId> mayLead, Predicate<NodeId> isFull)
+    {
+        ReplicaId best = replica.Group.BestTransferTarget(voter => replica.NodeOf(voter) is { } node && mayLead(node) && !isFull(node));
+        return best.IsNone ? replica.Group.BestTransferTarget(voter => replica.NodeOf(voter) is { } node && mayLead(node)) : best;
     }
 
     private static TransferOutcome? OutcomeOf(long now, Transfer transfer)

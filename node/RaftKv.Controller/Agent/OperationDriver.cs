@@ -102,10 +102,12 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
     /// <summary>A leader that removed itself could not tell its clients what became of their last writes.</summary>
     private string HandOver(long now, RaftGroup group, Run run)
     {
-        if (now >= run.RetryAt && group.Configuration.NodeOf(group.BestTransferTarget(group.KeepsUp)) is { } successor)
+        ReplicaId best = group.BestTransferTarget(voter => group.KeepsUp(voter) && !worker.IsDiskFull(group.Configuration.NodeOf(voter)!.Value));
+        if (best.IsNone) best = group.BestTransferTarget(group.KeepsUp);
+        if (now >= run.RetryAt && group.Configuration.NodeOf(best) is { } successor)
         {
             run.RetryAt = now + (2 * options.RoundMicros);
-            worker.TryTransfer(now, group.Group, successor, Nobody.Instance);
+            worker.TryTransfer(now, group.Group, successor, Nobody.Instance, mustLeave: true);
         }
 
         return "another voter to take over as leader";

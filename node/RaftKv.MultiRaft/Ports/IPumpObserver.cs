@@ -44,6 +44,21 @@ public interface IPumpObserver
     /// <summary>STEP: the own disk stands still, or no longer does.</summary>
     void OnDiskStalled(bool isStalled);
 
+    /// <summary>STEP: APPLY stands still, or no longer does: null.</summary>
+    void OnApplyStalled(ApplyStall? stall)
+    {
+    }
+
+    /// <summary>STEP: a heartbeat to this node and one from it were on their way for so long together.</summary>
+    void OnRoundTrip(NodeId node, long micros)
+    {
+    }
+
+    /// <summary>STEP: there is no connection to this node, or too much waits for it.</summary>
+    void OnHeartbeatNotSent(NodeId node)
+    {
+    }
+
     /// <summary>STEP, or while the host starts: the replica's store is damaged, and it does nothing any more.</summary>
     void OnReplicaStopped(RaftGroup group, string reason);
 

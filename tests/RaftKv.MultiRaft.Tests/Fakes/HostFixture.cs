@@ -91,9 +91,11 @@ internal sealed class HostFixture
     }
 
     /// <summary>A node says that it lives.</summary>
-    public void Hear(int node, ulong bootId = 7, bool isStalled = false, bool isLeaving = false, uint losses = 0)
+    public void Hear(int node, ulong bootId = 7, bool isStalled = false, bool isLeaving = false, uint losses = 0, bool isFull = false)
     {
-        Worker.OnFrame(Some.Node(node), FrameKind.NodeHeartbeat, NodeWatch.Heartbeat(bootId, isStalled, isLeaving, losses)[PeerFrame.HeaderBytes..]);
+        NodeCondition condition = (isStalled ? NodeCondition.DiskStalled : 0) | (isLeaving ? NodeCondition.Leaving : 0)
+            | (isFull ? NodeCondition.DiskFull : 0);
+        Worker.OnFrame(Some.Node(node), FrameKind.NodeHeartbeat, NodeWatch.Heartbeat(bootId, condition, losses)[PeerFrame.HeaderBytes..]);
         Settle();
     }
 

@@ -185,7 +185,7 @@ public sealed class HibernationTests
         Assert.False(follower.Group.IsAsleep);
         // Its leader hears that it is not trusted in, when it can be heard.
         follower.Pass(HostFixture.Options.HeartbeatIntervalMicros);
-        Assert.Equal(1, follower.Links.LastHeartbeat[Some.Node(2)][^4]);
+        Assert.Equal(1, follower.Links.LastHeartbeat[Some.Node(2)][17]);
     }
 
     // It may have been replaced, and even removed, and asleep would never hear of it (seed 3049).

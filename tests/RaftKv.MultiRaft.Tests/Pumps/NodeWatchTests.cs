@@ -176,7 +176,27 @@ public sealed class NodeWatchTests
         Assert.Single(TicksUntilGone(9));
     }
 
-    private static byte[] Body(ulong bootId, bool isStalled = false, bool isLeaving = false, uint losses = 0) => NodeWatch.Heartbeat(bootId, isStalled, isLeaving, losses)[PeerFrame.HeaderBytes..];
+    [Fact]
+    public void A_round_trip_is_the_time_on_the_way_whatever_the_other_clock_says()
+    {
+        NodeId own = Some.Node(1);
+        NodeWatch other = new(Timeout, seed: 2);
+        other.Add(own);
+        byte[] there = _watch.HeartbeatTo(_now, Peer, 1, NodeCondition.Well)[PeerFrame.HeaderBytes..];
+        Assert.Null(other.OnHeartbeat(77_000_000, own, there).RoundTripMicros);
+        byte[] back = other.HeartbeatTo(77_090_000, own, 7, NodeCondition.Well)[PeerFrame.HeaderBytes..];
+        Assert.Equal(3_000, _watch.OnHeartbeat(_now + 93_000, Peer, back).RoundTripMicros);
+
+        NodeWatch reborn = new(Timeout, seed: 3);
+        reborn.Add(Peer);
+        Assert.Null(reborn.OnHeartbeat(_now + 9_000_000, Peer, back).RoundTripMicros);
+    }
+
+    private static byte[] Body(ulong bootId, bool isStalled = false, bool isLeaving = false, uint losses = 0)
+    {
+        NodeCondition condition = (isStalled ? NodeCondition.DiskStalled : 0) | (isLeaving ? NodeCondition.Leaving : 0);
+        return NodeWatch.Heartbeat(bootId, condition, losses)[PeerFrame.HeaderBytes..];
+    }
 
     private (bool IsGone, bool HasLostUs) Hear(ulong bootId = 7, bool isStalled = false, bool isLeaving = false, uint losses = 0)
     {
@@ -184,7 +204,7 @@ public sealed class NodeWatchTests
         return (news.IsGone, news.HasLostUs);
     }
 
-    private uint LossesToldToPeer() => BitConverter.ToUInt32(_watch.HeartbeatTo(Peer, 1, isStalled: false, isLeaving: false).AsSpan(^4..));
+    private uint LossesToldToPeer() => BitConverter.ToUInt32(_watch.HeartbeatTo(_now, Peer, 1, NodeCondition.Well), PeerFrame.HeaderBytes + 17);
 
     /// <summary>The numbers of the ticks, from 1, at which the peer was gone.</summary>
     private int[] TicksUntilGone(int ticks) => [.. Enumerable.Range(1, ticks).Where(_ => _watch.Tick(_now += Tick).Contains(Peer))];

@@ -67,8 +67,10 @@ public sealed class StoppedReplicaTests
         host.Links.Take();
         host.Receive(Some.Message(MessageKind.Append, 2, 9, 7));
         Assert.Contains("r1>r2 AmIMember", Assert.Single(host.Links.Take().Single().Messages()), StringComparison.Ordinal);
+        Assert.Equal(1, host.Worker.StoppedCount);
         host.Receive(Some.Message(MessageKind.Removed, 2, 1, 7));
         Assert.Empty(host.Worker.Stopped);
+        Assert.Equal(0, host.Worker.StoppedCount);
         Assert.True(host.Machines.Opened[First].IsDisposed);
         host.Receive(Some.Message(MessageKind.Append, 2, 9, 7));
         Assert.Equal(new ReplicaId(9), host.Group.Replica);
@@ -124,7 +126,7 @@ public sealed class StoppedReplicaTests
 
     private static void Hear(HostFixture host, ulong stopped)
     {
-        host.Worker.OnFrame(Some.Node(2), FrameKind.NodeHeartbeat, NodeWatch.Heartbeat(bootId: 7, isStalled: false, isLeaving: false, losses: 0, stopped)[PeerFrame.HeaderBytes..]);
+        host.Worker.OnFrame(Some.Node(2), FrameKind.NodeHeartbeat, NodeWatch.Heartbeat(bootId: 7, NodeCondition.Well, losses: 0, stopped)[PeerFrame.HeaderBytes..]);
         host.Settle();
     }
 
