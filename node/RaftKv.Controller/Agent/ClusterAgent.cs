@@ -22,7 +22,10 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
     private readonly Reporter _reporter;
     private readonly CommandClient _commands;
     private volatile ClusterState _state;
+    private volatile Vitals _vitals;
+    private volatile Census? _census;
     private ControllerLeader? _leader;
+    private long _vitalsAt;
     private long _askStateAt;
     private bool _hasFounded;
 
@@ -35,11 +38,18 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         _driver = new OperationDriver(options, worker, _links);
         _reporter = new Reporter(options, worker, front, _driver, _peers, _links);
         _commands = new CommandClient(options, _links);
+        _vitals = Vitals.AtStart(state);
         Follow(state);
     }
 
     /// <summary>The newest state here. From any thread.</summary>
     public ClusterState State => _state;
+
+    /// <summary>At most half a round old. From any thread.</summary>
+    public Vitals Vitals => _vitals;
+
+    /// <summary>What the controller knows, while this node leads it; else null. From any thread.</summary>
+    public Census? Census => _census;
 
     public ulong MapNumber => _state.Number;
 
@@ -55,7 +65,12 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
     /// <summary>Besides what the front takes: a <see cref="ClusterState"/> that the shell has fetched.</summary>
     public void OnPosted(long now, object work)
     {
-        if (work is DiskSpace space) _reporter.RoomBytes = space.FreeBytes - space.FloorBytes;
+        if (work is DiskSpace space)
+        {
+            _reporter.RoomBytes = space.FreeBytes - space.FloorBytes;
+            _worker.SetDiskFull(now, !space.TakesPuts);
+        }
+
         if (work is ClusterState state) Adopt(state);
         else _front.OnPosted(now, work);
     }
@@ -85,6 +100,9 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         _reporter.OnTick(now, _state);
         _commands.OnTick(now, _state);
         _front.OnTick(now);
+        if (now < _vitalsAt) return;
+        _vitalsAt = now + (_options.RoundMicros / 2);
+        _vitals = Vitals.Of(now, _options.Own.Id, _state, _worker, _peers);
     }
 
     public void OnHeartbeat(long now, NodeId from, ulong mapNumber)
@@ -133,6 +151,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         if (group is not { Role: Role.Leader }) _leader = null;
         else if (_leader?.Term != group.Term) _leader = new ControllerLeader(_options, _worker, group, _links, AllKnowController);
         _leader?.OnTick(now, _state);
+        _census = _leader?.Census;
     }
 
     private void Adopt(ClusterState state)

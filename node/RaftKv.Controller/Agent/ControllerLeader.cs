@@ -21,11 +21,17 @@ internal sealed class ControllerLeader(
     /// <summary>A command that was refused stays refused when its repetition arrives.</summary>
     private readonly Queue<(ulong Id, CommandResult Result)> _answered = [];
 
+    /// <summary>By member: when a new disk under its name was last told to wait.</summary>
+    private readonly Dictionary<NodeId, long> _diskWaitedAt = [];
+
     private (LogIndex Index, Request? Request, CommandResult? Result)? _proposed;
     private long _planAt;
     private bool _hasNews;
 
     public Term Term { get; } = group.Term;
+
+    /// <summary>What it has last decided by. Null until it has heard the nodes, and while it hears no majority of shard 0.</summary>
+    public Census? Census { get; private set; }
 
     public void OnReport(long now, NodeReport report)
     {
@@ -42,6 +48,7 @@ internal sealed class ControllerLeader(
     public void OnTick(long now, ClusterState state)
     {
         _book.OnTick(now);
+        if (now >= _planAt && !HearsMajority(now)) Census = null;
         bool isUnderWay = group.Applied < _proposed?.Index;
 #if MUTANTS
         isUnderWay &= !Mutants.On(Mutant.DecisionOnOldStateApplied);
@@ -50,18 +57,21 @@ internal sealed class ControllerLeader(
         if (!isDue || isUnderWay || !group.IsSettledLeader || !HearsMajority(now) || !_book.IsComplete(now, state)) return;
 
         if (!_book.HearsAll(now, state)) _standstill.End();
-        if (_waiting.Count == 0 && _proposed is null && _standstill.Holds(now, state))
+        if (Census is not null && _waiting.Count == 0 && _proposed is null && _standstill.Holds(now, state))
         {
             _planAt = now + options.RoundMicros;
             return;
         }
 
         _hasNews = false;
-        Census census = _book.Count(now, state);
+        Census census = Census = _book.Count(now, state);
         if (_proposed is (var index, { } request, { } result) && state.Number == index.Value) Answer(request, result, census);
         _proposed = null;
-        Decide(now, census, census.ToView());
+        Decide(now, census, census.ToView() with { WaitingDisks = WaitingDisks(now) });
     }
+
+    private HashSet<NodeId> WaitingDisks(long now) =>
+        [.. _diskWaitedAt.Where(pair => now - pair.Value < options.Pace.SuspectMillis * 1000 && !_book.Hears(now, pair.Key)).Select(pair => pair.Key)];
 
     /// <summary>A leader that sleeps does not notice otherwise that it is cut off.</summary>
     private bool HearsMajority(long now) =>
@@ -89,6 +99,8 @@ internal sealed class ControllerLeader(
                 return;
             }
 
+            if (request.Command.Joiner is { } joiner && decision?.Result is { Error: null, Operation: null, Detail.Length: > 0 })
+                _diskWaitedAt[joiner.Id] = now;
             Answer(request, earlier ?? decision!.Result, census);
         }
 

@@ -28,6 +28,8 @@ internal sealed class ReportBook(AgentOptions options)
 
     public NodeReport? LastOf(NodeId node) => _reports.GetValueOrDefault(node);
 
+    public bool Hears(long now, NodeId node) => _reports.ContainsKey(node) && _silences.Hears(now, node);
+
     public bool HearsAll(long now, ClusterState state) =>
         state.Members.All(node => _silences.MillisOf(now, node.Id) < options.Pace.SuspectMillis);
 

@@ -24,5 +24,8 @@ internal sealed class Silences(Pace pace)
     /// <summary>A node that was never heard is silent since it was first asked about.</summary>
     public long MillisOf(long now, NodeId node) => _heardAt.TryAdd(node, now) ? 0 : (now - _heardAt[node]) / 1000;
 
+    /// <summary>Whether the node has not been silent for <see cref="Pace.SuspectMillis"/>.</summary>
+    public bool Hears(long now, NodeId node) => now - _heardAt.GetValueOrDefault(node, ListensSince) < pace.SuspectMillis * 1000;
+
     public void Forget(NodeId node) => _heardAt.Remove(node);
 }

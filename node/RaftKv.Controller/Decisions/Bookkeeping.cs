@@ -58,8 +58,9 @@ public static class Bookkeeping
         if (move.To == default) return isLong && shard.Report!.WaitsFor.Length > 0 ? $"waited in vain for {shard.Report.WaitsFor}" : null;
 
         NodeStatus target = view.Nodes[move.To];
-        if (target.Record.State != NodeState.Active) return $"node {target.Name} is being emptied";
-        if (target.Health == NodeHealth.Down || target.SilentMillis > view.Pace.SettleMillis) return $"node {target.Name} is not heard from";
+        if (target.Record.State != NodeState.Active) return $"node {target.Name} is {Phrases.Leaving(target)}";
+        if (target.Health == NodeHealth.Down || target.SilentMillis > view.Pace.SettleMillis)
+            return $"node {target.Name} is {Phrases.Health(target)}";
         if (target.DamagedMillis(shard.Record) is not null) return $"the new store on node {target.Name} is damaged";
         bool isFull = target.Report is { } report && (report.RoomBytes <= 0 || report.WithoutRoom.Contains(shard.Id));
         return isFull ? $"the disk of node {target.Name} has no room" : null;

@@ -52,6 +52,9 @@ public sealed partial class Decision
         return Begin(Recorded(OperationKind.Undrain) with { To = node.Id });
     }
 
+    private OperationReason ReasonToRemove(NodeStatus node) =>
+        _view.WaitingDisks.Contains(node.Id) ? OperationReason.NewDisk : OperationReason.Operator;
+
     private CommandResult Remove(NodeStatus node, OperationReason reason)
     {
         if (Emptying(node) is { Kind: OperationKind.Remove } open) return Accepted(open);

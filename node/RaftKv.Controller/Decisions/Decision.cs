@@ -38,7 +38,7 @@ public sealed partial class Decision
             CommandKind.Join when command.Joiner is { DiskId: not 0 } joiner => Join(joiner),
             CommandKind.Drain => OnNode(command.Node, Drain),
             CommandKind.Undrain => OnNode(command.Node, Undrain),
-            CommandKind.Remove => OnNode(command.Node, node => Remove(node, OperationReason.Operator)),
+            CommandKind.Remove => OnNode(command.Node, node => Remove(node, ReasonToRemove(node))),
             CommandKind.Move => OnNode(command.Node, from => OnNode(command.To, to => OnShard(command, shard => Move(shard, from, to)))),
             CommandKind.Split => OnShard(command, shard => Split(shard, command)),
             CommandKind.Configure => Configure(command.Settings),
@@ -66,7 +66,7 @@ public sealed partial class Decision
         ulong id = shard.Id.Value;
         if (!shard.VotesOn(from.Id)) return Refused($"shard {id} has no voter on node {from.Name}");
         if (shard.IsOn(to.Id)) return Refused($"shard {id} has a replica on node {to.Name} already");
-        if (!to.TakesReplicas) return Refused($"node {to.Name} is {(to.IsUp ? "being emptied" : "not heard from")}");
+        if (!to.TakesReplicas) return Refused($"node {to.Name} is {(to.IsUp ? Phrases.Leaving(to) : Phrases.Health(to))}");
         if (to.Report!.RoomBytes <= status.Bytes)
             return Refused($"shard {id} takes {status.Bytes} bytes, and node {to.Name} has room for {Math.Max(0, to.Report.RoomBytes)}");
         if (LostQuorum(shard) is { } lost) return Refused(lost);
@@ -77,8 +77,7 @@ public sealed partial class Decision
         return Begin(ClusterOperation.Move(shard, from.Id, to.Id, OperationReason.Operator));
     }
 
-    private int CountZones(IEnumerable<NodeId> nodes) =>
-        nodes.Select(node => State.Nodes[node].Facts).DistinctBy(facts => (facts.Zone, facts.Zone.Length == 0 ? facts.Name : "")).Count();
+    private int CountZones(IEnumerable<NodeId> nodes) => NodeFacts.CountZones(nodes.Select(node => State.Nodes[node].Facts));
 
     private CommandResult Split(ShardStatus status, Command command)
     {

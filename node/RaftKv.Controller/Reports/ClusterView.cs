@@ -62,6 +62,9 @@ public sealed record ClusterView(
     SortedList<NodeId, NodeStatus> Nodes,
     SortedList<GroupId, ShardStatus> Shards)
 {
+    /// <summary>Members that are not up, and under whose name a new disk asks to join. Only the controller's leader knows them.</summary>
+    public IReadOnlySet<NodeId> WaitingDisks { get; init; } = ImmutableHashSet<NodeId>.Empty;
+
     /// <summary>Whether a shard's member on that node can vote and store.</summary>
     public bool IsHealthy(ShardRecord shard, NodeId node) =>
         Nodes.TryGetValue(node, out NodeStatus? status) && status.IsUp && status.DamagedMillis(shard) is null;

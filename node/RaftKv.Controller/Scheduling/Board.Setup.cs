@@ -22,8 +22,14 @@ internal sealed partial class Board
 
         foreach (ClusterOperation ended in view.State.Ended)
             if (ended.Kind == OperationKind.Move) Remember(ended);
+        _awaitedDisks.UnionWith(view.State.Operations.Where(IsFreshReplacement).Select(removal => removal.From));
         SetShares();
     }
+
+    private bool IsFreshReplacement(ClusterOperation removal) =>
+        removal is { Kind: OperationKind.Remove, Reason: OperationReason.NewDisk, State: OperationState.Running or OperationState.Done }
+        && Math.Abs(View.WallMillis - removal.StartedMillis) < 2 * View.Pace.SettleMillis
+        && _nodes.GetValueOrDefault(removal.From) is not { TakesReplicas: true };
 
     private BoardNode[] ShuffledNodes()
     {

@@ -4,6 +4,7 @@ namespace RaftKv.Controller;
 internal sealed partial class Board
 {
     private readonly Dictionary<NodeId, BoardNode> _nodes = [];
+    private readonly HashSet<NodeId> _awaitedDisks = [];
 
     public ClusterView View { get; }
 
@@ -28,6 +29,12 @@ internal sealed partial class Board
     public long PinMillis => 120 * View.Pace.SettleMillis;
 
     public BoardNode Node(NodeId id) => _nodes[id];
+
+    /// <summary>
+    /// Whether the node's old disk has just been given up for a new one, which does not take replicas yet. Replicas that are rebuilt on
+    /// other nodes meanwhile would be copied again when it does. Such a wait lasts a minute at most, at the default pace.
+    /// </summary>
+    public bool AwaitsNewDisk(NodeId node) => _awaitedDisks.Contains(node);
 
     public BoardShard Shard(GroupId id) => Shards[View.Shards.IndexOfKey(id)];
 

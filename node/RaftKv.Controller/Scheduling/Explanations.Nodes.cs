@@ -74,15 +74,17 @@ public static partial class Explanations
 
     private static string Standing(Board board, BoardNode node, bool isEmpty) => node switch
     {
-        { IsLeaving: true } => $"is {(isEmpty ? "drained" : "being emptied")}, "
-            + (node.Status.IsUp ? "so it gets no replicas or leaders" : $"and has been silent for {Time(node.Status.SilentMillis)}"),
-        { Status.IsUp: false } => $"has been silent for {Time(node.Status.SilentMillis)}, so it gets no replicas or leaders. "
+        { IsLeaving: true } => $"is {(isEmpty && node.Status.Record.State == NodeState.Draining ? "drained" : Leaving(node.Status))}, "
+            + (node.Status.IsUp ? "so it gets no replicas or leaders" : $"and {Silence(node.Status)}"),
+        { Status.IsUp: false } => $"{Silence(node.Status)}, so it gets no replicas or leaders. "
             + $"Its replicas are rebuilt elsewhere after down-after ({Time(board.Settings.DownAfterMillis)})",
         { Status.Report.RoomBytes: <= 0 } => "has no room on its disk, so it gets no replicas or leaders",
         { Replicas: >= BoardNode.MaxReplicas } => $"has reached the limit of {BoardNode.MaxReplicas} replicas",
         { IsBackedOff: true } => $"gets no replicas for {Time(board.View.Pace.SettleMillis)}, because a move to it was undone",
         _ => "is up and takes replicas",
     };
+
+    private static string Silence(NodeStatus node) => $"is {Health(node)}: it has been silent for {Time(node.SilentMillis)}";
 
     private static string Balancing(Board board, BoardNode node)
     {

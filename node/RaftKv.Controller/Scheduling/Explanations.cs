@@ -36,7 +36,7 @@ public static partial class Explanations
             yield return voter.Status.IsUp
                 ? $"Its store on {voter.Name} has been damaged for {Time(voter.Status.DamagedMillis(shard.Record)!.Value)}. "
                     + $"A damaged replica is replaced after {limit}."
-                : $"Node {voter.Name} has been silent for {Time(voter.Status.SilentMillis)}. "
+                : $"Node {voter.Name} {Silence(voter.Status)}. "
                     + $"A replica is replaced when the controller and the shard's leader have both missed its node for {limit}.";
         }
     }

@@ -53,7 +53,7 @@ internal static class Leaders
     private static string? Unfitness(BoardShard shard, BoardNode voter)
     {
         if (!shard.IsHealthyOn(voter)) return "its replica is not healthy";
-        if (voter.IsLeaving) return "it is being emptied";
+        if (voter.IsLeaving) return $"it is {Phrases.Leaving(voter.Status)}";
         return voter.Status.Report!.RoomBytes <= 0 ? "its disk has no room" : null;
     }
 

@@ -10,6 +10,9 @@ internal enum Lack : byte
     Node,
     Room,
     HealthyVoters,
+
+    /// <summary>See <see cref="Board.AwaitsNewDisk"/>.</summary>
+    NewDisk,
 }
 
 /// <summary>A move that a shard needs. Without <paramref name="From"/> it adds a voter.</summary>

@@ -14,6 +14,12 @@ internal static class Phrases
         _ => $"{(double)bytes / Limits.Kibi:0.#} KiB",
     };
 
+    /// <summary>Follows "is". The word of <c>shardctl node list</c>.</summary>
+    public static string Health(NodeStatus node) => node.IsUp ? "up" : node.Health == NodeHealth.Down ? "down" : "suspect";
+
+    /// <summary>Follows "is". For a node that is not active.</summary>
+    public static string Leaving(NodeStatus node) => node.Record.State == NodeState.Draining ? "draining" : "being removed";
+
     /// <summary>Follows "to" or "will".</summary>
     public static string Action(ClusterState state, ClusterOperation operation)
     {
@@ -34,7 +40,8 @@ internal static class Phrases
         OperationReason.Operator => "an operator asked for it",
         OperationReason.Down => $"{from} is down",
         OperationReason.Damaged => $"its store on {from} is damaged",
-        OperationReason.Drain or OperationReason.NewDisk => $"{from} is being emptied",
+        OperationReason.Drain => $"{from} is draining",
+        OperationReason.NewDisk => $"{from} gets a new disk",
         OperationReason.TooFewReplicas => "it has too few replicas",
         OperationReason.TooManyReplicas => "it has too many replicas",
         OperationReason.Zone => $"{from} shares its zone with another voter",
@@ -62,6 +69,7 @@ internal static class Phrases
         Lack.Node when need.Reason == OperationReason.Zone => "another node in a zone with fewer of its voters",
         Lack.Node => "a node that takes replicas and has none of this shard",
         Lack.Room => $"a node with room for {Size(shard.Bytes)} and fewer than {BoardNode.MaxReplicas} replicas",
+        Lack.NewDisk => "the new disk of the node that it has left to join",
         Lack.HealthyVoters => "enough other voters to be healthy",
         _ => "",
     };

@@ -33,7 +33,11 @@ internal sealed class Placement(Board board, bool ignoresTurns = false)
     public Need Evict(BoardShard shard, BoardNode voter)
     {
         OperationReason reason = Loss(shard, voter) ?? OperationReason.Drain;
+        if (IsGone(voter) && board.AwaitsNewDisk(voter.Id)) return new Need(OperationReason.NewDisk, voter);
         if (IsSpare(shard, voter)) return new Need(reason, voter);
+
+        // The new disk's next request to join gives the old one up.
+        if (!voter.IsLeaving && board.View.WaitingDisks.Contains(voter.Id)) return new Need(reason, voter, Lack: Lack.Turn);
         Need need = _targets.Find(shard, voter, reason);
 
         // A node that is merely down may come back with its data. These two never will.
@@ -75,8 +79,12 @@ internal sealed class Placement(Board board, bool ignoresTurns = false)
         return need;
     }
 
-    private Need? Shortage(BoardShard shard) =>
-        shard.Voters.Length < Wanted(shard) ? _targets.Find(shard, null, OperationReason.TooFewReplicas) : null;
+    private Need? Shortage(BoardShard shard)
+    {
+        int missing = Wanted(shard) - shard.Voters.Length;
+        if (missing == 1 && board.AwaitsNewDisk(shard.Record.LastLeft)) return new Need(OperationReason.TooFewReplicas, null, Lack: Lack.NewDisk);
+        return missing > 0 ? _targets.Find(shard, null, OperationReason.TooFewReplicas) : null;
+    }
 
     private Need? Drain(BoardShard shard) =>
         FirstToGo(shard, static (_, voter) => voter.IsLeaving) is { } leaving ? Evict(shard, leaving) : null;

@@ -32,6 +32,9 @@ public sealed record NodeFacts(string Name, ulong DiskId = 0, string PeerAddress
 
     /// <summary>0 to 10. Of a shard's voters, only those with the highest priority are given its leadership.</summary>
     public byte ElectionPriority { get; init; } = 10;
+
+    public static int CountZones(IEnumerable<NodeFacts> nodes) =>
+        nodes.DistinctBy(facts => (facts.Zone, facts.Zone.Length == 0 ? facts.Name : "")).Count();
 }
 
 /// <summary>A node in the cluster's state.</summary>

@@ -18,8 +18,8 @@ public sealed class BookkeepingTests
 
     [Theory]
     [InlineData("room d 0", "the disk of node d has no room")]
-    [InlineData("ask remove d", "node d is being emptied")]
-    [InlineData("silence d; pass 31", "node d is not heard from")]
+    [InlineData("ask remove d", "node d is being removed")]
+    [InlineData("silence d; pass 31", "node d is suspect")]
     [InlineData("shard 1 learner d; damage 1 d 0", "the new store on node d is damaged")]
     public void A_move_that_cannot_succeed_is_taken_back(string setup, string note)
     {

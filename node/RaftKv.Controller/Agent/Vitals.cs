@@ -1,0 +1,27 @@
+using RaftKv.MultiRaft;
+
+namespace RaftKv.Controller;
+
+/// <summary>What one node can tell of its cluster's health without asking the controller.</summary>
+/// <param name="HeardControllers">The voters of shard 0 that it has heard within <see cref="Pace.SuspectMillis"/>, itself included.</param>
+/// <param name="HearsControllerMajority">Without such a majority nothing is repaired, moved or split.</param>
+/// <param name="KnowsLeaders">Each of its voters of a shard knows a leader. A node without such a voter must hear that majority.</param>
+public sealed record Vitals(ImmutableArray<NodeId> HeardControllers, bool HearsControllerMajority, bool KnowsLeaders)
+{
+    /// <summary>Before the first tick a node has missed no other node, and knows no leader.</summary>
+    internal static Vitals AtStart(ClusterState state) =>
+        new([.. state.Shards[GroupId.Controller].Voters.Select(voter => voter.Node)], HearsControllerMajority: true, KnowsLeaders: false);
+
+    /// <summary>On the STEP thread.</summary>
+    internal static Vitals Of(long now, NodeId own, ClusterState state, GroupWorker worker, Silences peers)
+    {
+        ShardRecord controller = state.Shards[GroupId.Controller];
+        bool isOwnStopped = worker.Stopped.Any(stopped => stopped.Group.IsController);
+        ImmutableArray<NodeId> heard =
+            [.. controller.Voters.Select(voter => voter.Node).Where(node => node == own ? !isOwnStopped : peers.Hears(now, node))];
+        bool hearsMajority = heard.Length >= controller.Members.Incoming.Majority;
+        IEnumerable<RaftGroup> voters = worker.Groups.Where(group => !group.Group.IsController
+            && state.Shards.GetValueOrDefault(group.Group)?.Members.IsVoter(group.Replica) == true);
+        return new Vitals(heard, hearsMajority, voters.Any() ? voters.All(group => !group.Leader.IsNone) : hearsMajority);
+    }
+}

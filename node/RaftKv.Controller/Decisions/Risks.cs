@@ -1,0 +1,56 @@
+using static RaftKv.Controller.Phrases;
+
+namespace RaftKv.Controller;
+
+/// <summary>Says what safety a command gives up. Such a command is carried out all the same. Pure.</summary>
+public static class Risks
+{
+    /// <summary>A store's memtable alone may take half of this, so smaller shards cost more than they hold.</summary>
+    private const long SmallShardBytes = 64L * Limits.Mebi;
+
+    private const long LowSplitLoad = 1_000;
+
+    /// <summary>Sentences without their first capital and full stop. They are the same just before and just after the command.</summary>
+    public static IReadOnlyList<string> Of(ClusterView view, Command command) => command.Kind switch
+    {
+        CommandKind.Configure => [.. command.Settings.Select(one => OfSetting(view.State, one.Setting, one.Value)).OfType<string>()],
+        CommandKind.Drain or CommandKind.Remove when view.State.NodeNamed(command.Node) is { } node =>
+            OfEmptying(view.State, node, command.Kind) is { } risk ? [risk] : [],
+        _ => [],
+    };
+
+    private static string? OfSetting(ClusterState state, Setting setting, long value)
+    {
+        string when = state.HasOneShard ? "after the first split by hand, " : "";
+        return (setting, value) switch
+        {
+            (Setting.Replicas, 1) when state.Members.Count() > 1 =>
+                "with replicas=1 all copies of a shard but one are deleted at once. If a disk is lost, its keys are lost",
+            (Setting.Replicas, 2) => "with replicas=2 a shard needs both voters. It stops when either fails, and is lost with either disk",
+            (Setting.MaxShardBytes, < SmallShardBytes) => $"{when}every shard above {Size(value)} is split, and shards never merge. "
+                + $"Each GiB of data makes {(Limits.Gibi + value - 1) / value} shards or more, and a node holds {BoardNode.MaxReplicas}",
+            (Setting.SplitLoad, < LowSplitLoad) => $"{when}every shard above {value} requests/s is split, and shards never merge",
+            _ => null,
+        };
+    }
+
+    private static string? OfEmptying(ClusterState state, NodeRecord node, CommandKind kind)
+    {
+        int replicas = state.Settings.Replicas;
+        NodeFacts[] staying = [.. state.Members.Where(one => one.Id != node.Id && one.State == NodeState.Active).Select(one => one.Facts)];
+        if (staying.Length < replicas)
+        {
+            // A drain waits for another node. A removal is accepted only of a node that is not up, and drops its voters.
+            if (kind == CommandKind.Drain) return null;
+            string cost = staying.Length <= 2 ? "One more failure stops them" : "They survive fewer failures";
+            return $"without {node.Name}, shards have {staying.Length} of their {replicas} voters until a node joins. {cost}";
+        }
+
+        int zones = NodeFacts.CountZones(staying);
+        if (zones >= replicas || zones == NodeFacts.CountZones([.. staying, node.Facts])) return null;
+        string last = node.Facts.Zone.Length > 0 ? $"is the last node of zone {node.Facts.Zone}" : "is a zone of its own";
+        bool survives = 2 * ((replicas + zones - 1) / zones) < replicas;
+        return $"{node.Name} {last}. Without it each shard's {replicas} voters are in {Count(zones, "zone")}"
+            + (survives ? "" : ", and the loss of one zone can stop the shard");
+    }
+}

@@ -1,0 +1,37 @@
+namespace RaftKv.Controller.Tests;
+
+public sealed class RiskTests
+{
+    private const string Zones = "nodes a,zone=x b,zone=y c,zone=z d,zone=x; shards abc abc abc";
+    private const string Three = "nodes a b c; shards abc abc";
+
+    [Theory]
+    [InlineData(Zones, "set Replicas 1", "all copies of a shard but one are deleted")]
+    [InlineData(Zones, "set Replicas 2", "needs both voters")]
+    [InlineData(Zones, "set MaxShardBytes 4096", "above 4 KiB is split, and shards never merge. Each GiB of data makes 262144 shards")]
+    [InlineData(Three, "set MaxShardBytes 4096", "after the first split by hand, every shard")]
+    [InlineData(Zones, "set SplitLoad 10", "above 10 requests/s")]
+    [InlineData(Zones, "drain c", "c is the last node of zone z. Without it each shard's 3 voters are in 2 zones, and the loss of one")]
+    [InlineData(Zones, "remove c", "c is the last node of zone z")]
+    [InlineData("nodes a,zone=x b,zone=x c d; shards abc abc", "drain c", "c is a zone of its own")]
+    [InlineData(Three + "; silence c", "remove c", "shards have 2 of their 3 voters until a node joins. One more failure stops them")]
+    public void A_change_that_gives_up_safety_says_so_before_and_after(string setup, string request, string risk)
+    {
+        Script script = new(setup);
+        Command command = Script.Parse(request.Split(' '));
+        string planned = Assert.Single(Risks.Of(script.Cluster.View(), command));
+        Assert.Contains(risk, planned, StringComparison.Ordinal);
+        Assert.Null(script.Ask(command).Error);
+        Assert.Equal([planned], Risks.Of(script.Cluster.View(), command));
+    }
+
+    [Theory]
+    [InlineData(Zones, "set Replicas 3")]
+    [InlineData(Zones, "set MaxShardBytes 67108864")]
+    [InlineData(Zones, "drain a")]
+    [InlineData(Three, "drain c")]
+    [InlineData("nodes a b c d; shards abc abc; silence c", "remove c")]
+    [InlineData("nodes a; shards a a", "set Replicas 1")]
+    public void Another_change_says_nothing(string setup, string request) =>
+        Assert.Empty(Risks.Of(new Script(setup).Cluster.View(), Script.Parse(request.Split(' '))));
+}
