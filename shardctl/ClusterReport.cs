@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using RaftKv.Client;
 using RaftKv.Contracts.Admin;
+using RaftKv.Shardctl.Cluster;
 
 namespace RaftKv.Shardctl;
 
@@ -14,8 +15,6 @@ internal static class ClusterReport
     public const string Down = "down";
     public const string Unknown = "unknown";
 
-    private const long LargeOnlyShardBytes = 8L << 30;
-
     /// <summary>The status is needed most when the controller has no leader, so it does not wait for one.</summary>
     private static readonly TimeSpan ControllerTimeout = TimeSpan.FromMilliseconds(500);
 
@@ -26,12 +25,19 @@ internal static class ClusterReport
         IReadOnlyList<EndpointAnswer> answers = await AskAsync(client, endpoints, cancellation);
         ClientEndpoint node = answers.First(answer => answer.Status is not null).Endpoint;
         StatusOutput status = Compose(answers) with { Operations = await TryAskOperationsAsync(client, node, cancellation) };
-        if (status.Operations is not { Count: > 0 }) return status;
+        if (status.Operations is null) return status;
 
         using RaftKvClient controller = KeyArgument.Connect([node], ControllerTimeout);
-        return (await controller.ListOperationsAsync(openOnly: true, cancellation)).Value is { } open
-            ? status with { Operations = open.Operations }
-            : status with { Warnings = status.Warnings.Add("the controller has not answered, so the progress of operations is unknown") };
+        Task<AdminResult<NodeInfos>> members = controller.ListNodesAsync(cancellation);
+        if (status.Operations.Count > 0)
+        {
+            status = (await controller.ListOperationsAsync(openOnly: true, cancellation)).Value is { } open
+                ? status with { Operations = open.Operations }
+                : status with { Warnings = status.Warnings.Add("the controller has not answered, so the progress of operations is unknown") };
+        }
+
+        IReadOnlyList<NodeInfo> seen = (await members).Value?.Nodes ?? [];
+        return status with { Nodes = [.. status.Nodes.Select(one => one with { Seen = seen.FirstOrDefault(info => info.Name == one.Name) })] };
     }
 
     public static IEnumerable<ClientEndpoint> EndpointsOf(IEnumerable<string?> urls) => urls.OfType<string>()
@@ -62,23 +68,17 @@ internal static class ClusterReport
         ImmutableArray<NodeMember> members = [.. MembersIn(answers).DistinctBy(member => member.Name)];
         // Nobody can say which node a silent endpoint is. But if there are as many endpoints as nodes, every node was asked.
         string silent = answers.Count >= members.Length ? Down : Unknown;
-        ImmutableArray<NodeOutput> nodes = [.. members.Select(member => NodeOf(member, statuses.GetValueOrDefault(member.Name), silent))];
+        ImmutableArray<NodeOutput> nodes = [.. members.Select(member => NodeOf(member, statuses.GetValueOrDefault(member.Name), silent, answers))];
         // A node that holds no replica of a shard learns of its changes later than those that do.
         IEnumerable<ShardEntry> newest = answers.SelectMany(answer => answer.Shards?.Shards ?? []).GroupBy(shard => shard.Id).OrderBy(shard => shard.Key).Select(shard => shard.MaxBy(entry => (entry.Version, entry.ConfVersion))!);
         ImmutableArray<ShardOutput> shards = [.. newest.Select(shard => ShardOf(shard, statuses))];
-        ImmutableArray<string> problems = ProblemsOf(answers, statuses, nodes, shards);
-        return new StatusOutput(statuses.Values.First().ClusterId, problems.IsEmpty, problems, nodes, shards, WarningsOf(shards));
+        Diagnosis diagnosis = new(answers, statuses, nodes, shards);
+        ImmutableArray<string> problems = diagnosis.Problems();
+        return new StatusOutput(statuses.Values.First().ClusterId, problems.IsEmpty, problems, nodes, shards, diagnosis.Warnings());
     }
 
     private static IEnumerable<NodeMember> MembersIn(IEnumerable<EndpointAnswer> answers) =>
         answers.SelectMany(answer => answer.Nodes?.Nodes ?? []);
-
-    private static ImmutableArray<string> WarningsOf(ImmutableArray<ShardOutput> shards)
-    {
-        if (shards is not [{ DataBytes: >= LargeOnlyShardBytes } only]) return [];
-        string advice = $"'shardctl shard split {only.Id}' says what a split would change";
-        return [$"the only shard holds {StatusVerb.Size(only.DataBytes)}, and never splits by itself; {advice}"];
-    }
 
     /// <summary>Null for a node of a release without the controller.</summary>
     private static async Task<IReadOnlyList<OperationInfo>?> TryAskOperationsAsync(
@@ -110,9 +110,14 @@ internal static class ClusterReport
         }
     }
 
-    private static NodeOutput NodeOf(NodeMember member, NodeStatus? status, string silent) => new(
+    private static NodeOutput NodeOf(NodeMember member, NodeStatus? status, string silent, IReadOnlyList<EndpointAnswer> answers) => new(
         member.Name, member.Id, status is null ? silent : Up, status?.ClientUrl ?? member.ClientUrl, member.PeerAddress,
-        status?.UptimeMillis, status?.Groups.Count(group => group.IsLeader), status?.Groups.Length, FileBytesOf(status), status?.RaftLog?.FileBytes);
+        status?.UptimeMillis, status?.Groups.Count(group => group.IsLeader), status?.Groups.Length, FileBytesOf(status), status?.RaftLog?.FileBytes,
+        status?.Release ?? ToldRelease(member.Name, answers));
+
+    /// <summary>A node of a release up to 1.1 does not say its own, and a silent one cannot. Its peers know it from the handshake.</summary>
+    private static string? ToldRelease(string node, IEnumerable<EndpointAnswer> answers) =>
+        MembersIn(answers).FirstOrDefault(member => member.Name == node && member.Release is not null)?.Release;
 
     /// <summary>Null if the node, or one of its replicas, does not say.</summary>
     private static long? FileBytesOf(NodeStatus? status) => status is null || status.Groups.Any(group => group.Store is null) ? null : status.Groups.Sum(group => group.Store!.FileBytes);
@@ -143,18 +148,5 @@ internal static class ClusterReport
     {
         if (group is null || leading is null) return null;
         return leading.Commit > group.Applied ? leading.Commit - group.Applied : 0;
-    }
-
-    private static ImmutableArray<string> ProblemsOf(
-        IReadOnlyList<EndpointAnswer> answers, Dictionary<string, NodeStatus> statuses, ImmutableArray<NodeOutput> nodes, ImmutableArray<ShardOutput> shards)
-    {
-        ImmutableArray<string>.Builder problems = ImmutableArray.CreateBuilder<string>();
-        if (statuses.Values.Select(status => status.ClusterId).Distinct().Count() > 1) problems.Add("the endpoints belong to different clusters");
-        string[] down = [.. nodes.Where(node => node.State == Down).Select(node => node.Name)];
-        if (down.Length > 0) problems.Add($"{string.Join(", ", down)} {(down.Length == 1 ? "does" : "do")} not answer");
-        foreach (EndpointAnswer failed in answers.Where(answer => answer.Failure is not null)) problems.Add(failed.Failure!);
-        ulong[] leaderless = [.. shards.Where(shard => shard.Leader is null || down.Contains(shard.Leader)).Select(shard => shard.Id)];
-        if (leaderless.Length > 0) problems.Add($"no leader of {(leaderless.Length == 1 ? "shard" : "shards")} {string.Join(", ", leaderless)}");
-        return problems.ToImmutable();
     }
 }

@@ -51,7 +51,13 @@ internal sealed record StatusOutput(
 /// <param name="State">up; down: asked without an answer; unknown: no endpoint known to ask.</param>
 /// <param name="FileBytes">What the stores of all its replicas take on its disk.</param>
 /// <param name="LogBytes">What its raft log takes there. All its shards share that log.</param>
-internal sealed record NodeOutput(string Name, string Id, string State, string? ClientUrl, string PeerAddress, long? UptimeMillis, int? Leads, int? Replicas, long? FileBytes, long? LogBytes);
+internal sealed record NodeOutput(
+    string Name, string Id, string State, string? ClientUrl, string PeerAddress, long? UptimeMillis, int? Leads, int? Replicas,
+    long? FileBytes, long? LogBytes, string? Release)
+{
+    /// <summary>The node as the controller sees it, for the table. Null if the controller has not answered.</summary>
+    internal NodeInfo? Seen { get; init; }
+}
 
 /// <summary>One shard. Term, commit, revision and sizes are the leader's. They are null if no node that answered could tell.</summary>
 /// <param name="DataBytes">About how large its data is, as stored; see <see cref="RaftKv.Client.StoreStatus"/>.</param>

@@ -12,7 +12,7 @@ internal static class StatusVerb
 
     public static Command Create(Screen screen)
     {
-        Command command = new("status", "Show nodes, shards, leaders, terms, sizes, lag and open operations. Asks every endpoint; exit code 5 if a node or a leader is missing.");
+        Command command = new("status", "Show nodes, releases, shards, leaders, terms, sizes, lag and open operations. Asks every endpoint; exit code 5 if something has failed or is missing.");
         command.Options.Add(Watch);
         command.SetAction((result, cancellation) => RunAsync(screen, result, cancellation));
         return command;
@@ -45,15 +45,23 @@ internal static class StatusVerb
         }
 
         DrawTables(screen, status);
+        DrawNotes(screen, status);
+    }
+
+    internal static void DrawNotes(Screen screen, StatusOutput status)
+    {
         string unasked = string.Join(", ", status.Nodes.Where(node => node.State == ClusterReport.Unknown).Select(node => node.Name));
         if (unasked.Length > 0)
             screen.Line($"\nNot asked: {unasked}. Name all nodes in --endpoints or {GlobalOptions.EndpointsVariable} to see them.");
         foreach (string warning in status.Warnings) screen.Line($"\nWarning: {warning}", "yellow");
     }
 
-    private static void DrawTables(Screen screen, StatusOutput status)
+    internal static void DrawTables(Screen screen, StatusOutput status)
     {
-        screen.Table(["node", "state", "clients", "peers", "leads", "replicas", "on disk", "up for"], [.. status.Nodes.Select(node => NodeRow(node, screen.IsTerminal))], "peers", "replicas", "on disk");
+        screen.Table(
+            ["node", "state", "clients", "peers", "leads", "replicas", "on disk", "up for", "release"],
+            [.. status.Nodes.Select(node => NodeRow(node, screen.IsTerminal))],
+            "peers", "replicas", "on disk", "up for");
         screen.Line();
         screen.Table(
             ["shard", "range", "epoch", "leader", "term", "commit", "revision", "data", "on disk", "replicas", "lag"],
@@ -66,9 +74,21 @@ internal static class StatusVerb
 
     private static Cell[] NodeRow(NodeOutput node, bool isTerminal) =>
     [
-        new(node.Name, "bold"), new(node.State, node.State switch { ClusterReport.Up => "green", ClusterReport.Down => "red", _ => "yellow" }),
+        new(node.Name, "bold"), StateOf(node),
         isTerminal ? AddressOf(node.ClientUrl) : Known(node.ClientUrl), node.PeerAddress, Number(node.Leads), Number(node.Replicas), Size(node.FileBytes + node.LogBytes), Duration(node.UptimeMillis),
+        Known(node.Release),
     ];
+
+    /// <summary>
+    /// The word of <c>node list</c>, where <c>down</c> means silent for down-after. A node that does not answer here is
+    /// <c>unreachable</c> as long as the controller says no worse.
+    /// </summary>
+    internal static Cell StateOf(NodeOutput node) => node switch
+    {
+        { State: ClusterReport.Down, Seen: null or { Health: "up" } } => new Cell("unreachable", "red"),
+        { Seen: { } seen } => ClusterTables.StateOf(seen),
+        _ => new Cell(node.State, node.State == ClusterReport.Up ? "green" : "yellow"),
+    };
 
     private static Cell[] ShardRow(ShardOutput shard) =>
     [

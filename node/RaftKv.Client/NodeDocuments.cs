@@ -7,7 +7,40 @@ namespace RaftKv.Client;
 /// <param name="RaftLog">Null when the node is of a version that does not say.</param>
 public sealed record NodeStatus(
     string Node, string NodeId, string ClusterId, string? ClientUrl, string? PeerAddress, long UptimeMillis, ImmutableArray<GroupStatus> Groups,
-    ProcessStatus? Process = null, RaftLogStatus? RaftLog = null);
+    ProcessStatus? Process = null, RaftLogStatus? RaftLog = null)
+{
+    /// <summary>Such as 1.2.0. Null from releases up to 1.1.</summary>
+    public string? Release { get; init; }
+
+    /// <summary>Replicas that do nothing any more, because their stores are damaged.</summary>
+    public IReadOnlyList<StoppedReplicaStatus>? Stopped { get; init; }
+
+    public DiskStatus? Disk { get; init; }
+
+    /// <summary>Null from releases up to 1.1.</summary>
+    public ClusterKnowledge? Cluster { get; init; }
+
+    /// <summary>Null unless the node has been at one entry or read for seconds. It applies and reads nothing else meanwhile.</summary>
+    public ApplyStallStatus? ApplyStall { get; init; }
+}
+
+/// <param name="Reason">Names the store, and the file if that is known.</param>
+public sealed record StoppedReplicaStatus(ulong Shard, string ReplicaId, string Reason);
+
+/// <summary>The disk of a node's data directory.</summary>
+/// <param name="TakesPuts">False below the floor.</param>
+/// <param name="IsStalled">A write of the raft log takes so long that the node leads nothing.</param>
+public sealed record DiskStatus(long FreeBytes, long FloorBytes, bool TakesPuts, bool IsStalled = false);
+
+/// <summary>What a node knows of its cluster without asking the controller.</summary>
+/// <param name="StateNumber">Of two nodes, the one with the higher number has the newer knowledge.</param>
+/// <param name="Replicas">How many voters each shard should have.</param>
+/// <param name="Controllers">The nodes with a voter of shard 0. There should be <paramref name="WantedControllers"/>.</param>
+/// <param name="HeardControllers">Those of them that the node hears.</param>
+public sealed record ClusterKnowledge(
+    ulong StateNumber, int Replicas, int WantedControllers, ImmutableArray<string> Controllers, ImmutableArray<string> HeardControllers);
+
+public sealed record ApplyStallStatus(ulong Shard, ulong Index, long Millis);
 
 /// <summary>A node's process since its start. Counts only grow.</summary>
 /// <param name="CpuMillis">User and system time of all its threads.</param>
@@ -49,7 +82,11 @@ public sealed record NodeList(ImmutableArray<NodeMember> Nodes);
 
 /// <param name="ClientUrl">Null when the node that answers does not know it.</param>
 /// <param name="BootId">Null when the node that answers has never spoken with it.</param>
-public sealed record NodeMember(string Name, string Id, string PeerAddress, string? ClientUrl, string? BootId, bool IsSelf);
+public sealed record NodeMember(string Name, string Id, string PeerAddress, string? ClientUrl, string? BootId, bool IsSelf)
+{
+    /// <summary>Null when the node that answers has never spoken with it, or is of a release up to 1.1.</summary>
+    public string? Release { get; init; }
+}
 
 /// <summary>The shard map with the leaders that the node that answers knows: <c>GET /v1/shards</c>.</summary>
 public sealed record ShardList(ImmutableArray<ShardEntry> Shards);

@@ -35,6 +35,7 @@ internal sealed class PeerLink(
     private ulong _bootId;
     private volatile ushort _protocol;
     private volatile string _clientUrl = "";
+    private volatile string _release = "";
     private long? _lastHint;
     private long _usedAt;
     private bool _wasUp;
@@ -54,6 +55,9 @@ internal sealed class PeerLink(
 
     /// <summary>The URL from the last handshake. Empty before the first, and if the peer names none.</summary>
     public string ClientUrl => _clientUrl;
+
+    /// <summary>The release from the last handshake. Empty before the first, and if the peer names none.</summary>
+    public string Release => _release;
 
     public long QueuedBytes => _queue.Bytes;
 
@@ -121,6 +125,7 @@ internal sealed class PeerLink(
             Volatile.Write(ref _bootId, hello.BootId);
             _protocol = Handshake.Protocol(own, hello);
             _clientUrl = hello.ClientUrl;
+            _release = hello.Release;
             stale = _dialledHello?.BootId != hello.BootId ? _dialled : null;
             down = _dialled is null || stale is not null;
         }
@@ -296,6 +301,7 @@ internal sealed class PeerLink(
             Volatile.Write(ref _bootId, hello.BootId);
             _protocol = Handshake.Protocol(own, hello);
             _clientUrl = hello.ClientUrl;
+            _release = hello.Release;
             if (_hint.CurrentCount > 0) _hint.Wait(0, CancellationToken.None); // the link is up, so there is nothing to hurry for
         }
 

@@ -112,6 +112,9 @@ public sealed class TcpPeerLinks : IPeerLinks, IAsyncDisposable
     /// <summary>Where clients reach the peer, as it said in the last handshake. Null if it has not said so.</summary>
     public string? ClientUrlOf(NodeId node) => _links.TryGetValue((node, PeerChannel.Messages), out PeerLink? link) && link.ClientUrl.Length > 0 ? link.ClientUrl : null;
 
+    /// <summary>The peer's release, as it said in the last handshake. Empty if it has not said so.</summary>
+    public string ReleaseOf(NodeId node) => _links.TryGetValue((node, PeerChannel.Messages), out PeerLink? link) ? link.Release : "";
+
     /// <summary>The size of one send queue, for tests.</summary>
     internal long QueuedBytesTo(NodeId node, PeerChannel channel = PeerChannel.Messages) => _links[(node, channel)].QueuedBytes;
 

@@ -43,14 +43,15 @@ internal static class Change
     {
         if (session.Line.GetValue(Wait) is not { } limit)
         {
-            Show(session, session.ValueOf(await ask()));
+            Show(session, Begun(session, await ask()));
             return;
         }
 
         // Learn the other nodes first, because the change may end the only node that the command line names.
         using OperationWait wait = new(session, session.ValueOf(await session.Client.ListNodesAsync()));
-        var (operation, failure) = await wait.RunAsync(session.ValueOf(await ask()), limit);
-        Show(session, operation);
+        OperationInfo begun = Begun(session, await ask());
+        var (operation, failure) = await wait.RunAsync(begun, limit);
+        Show(session, operation with { Warnings = begun.Warnings });
         if (failure is not null) throw new CommandException(ExitCode.OutcomeUnknown, failure);
         if (operation.State == goal) return;
         throw new CommandException(ExitCode.Error, operation.State == OperationStates.Done
@@ -62,6 +63,14 @@ internal static class Change
     {
         if (!session.Line.GetValue(DryRun)) await FollowAsync(session, () => send(session, isDryRun: false), goal);
         else session.Show(session.ValueOf(await send(session, isDryRun: true)), ClusterJson.Readable.OperationInfo, OperationText.DrawPlan);
+    }
+
+    /// <summary>Warns at once, while the change may still be cancelled.</summary>
+    private static OperationInfo Begun(Session session, AdminResult<OperationInfo> answer)
+    {
+        OperationInfo operation = session.ValueOf(answer);
+        foreach (string warning in operation.Warnings ?? []) session.Screen.Error.WriteLine($"Warning: {warning}");
+        return operation;
     }
 
     private static void Show(Session session, OperationInfo operation) =>

@@ -28,7 +28,7 @@ internal static class ClusterTables
     ];
 
     /// <summary>One word for awk: <c>up</c>, <c>draining</c>, <c>down,removing</c>.</summary>
-    private static Cell StateOf(NodeInfo node)
+    public static Cell StateOf(NodeInfo node)
     {
         string state = node is { State: "draining", Replicas: 0, IsController: false } ? "drained" : node.State;
         string text = state == "active" ? node.Health : node.Health == "up" ? state : $"{node.Health},{state}";

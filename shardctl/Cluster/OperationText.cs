@@ -25,6 +25,7 @@ internal static class OperationText
             _ => $"would cancel operation {plan.Id}: {What(plan)}",
         });
         DrawRemaining(screen, plan);
+        foreach (string warning in plan.Warnings ?? []) screen.Line($"Warning: {warning}", "yellow");
         screen.Line(DryRunNote, "grey");
     }
 

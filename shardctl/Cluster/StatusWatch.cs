@@ -9,7 +9,6 @@ namespace RaftKv.Shardctl.Cluster;
 /// </summary>
 internal sealed class StatusWatch(Screen screen, NodeClient client, IReadOnlyList<ClientEndpoint> endpoints, bool isJson)
 {
-    private const string ClearScreen = "\e[H\e[J";
     private static readonly TimeSpan LookEvery = TimeSpan.FromSeconds(1);
 
     private StatusOutput? _last;
@@ -45,10 +44,27 @@ internal sealed class StatusWatch(Screen screen, NodeClient client, IReadOnlyLis
         bool isDrawn = screen.IsTerminal && !isJson;
         if (!IsNews(Gist(_last)) && !isDrawn) return;
         string now = DateTime.UtcNow.ToString("s", CultureInfo.InvariantCulture) + "Z";
-        if (!isJson) screen.Line(isDrawn ? $"{ClearScreen}{now}  Ctrl-C ends this." : $"--- {now}");
+        if (isDrawn)
+        {
+            screen.Redraw(page => Draw(page, now, _last));
+            return;
+        }
+
+        if (!isJson) screen.Line($"--- {now}");
         StatusVerb.Show(screen, _last, isJson);
-        if (!isJson && !_last.Healthy) screen.Line($"\nUnhealthy: {string.Join("; ", _last.Problems)}", "red");
+        if (!isJson && !_last.Healthy) screen.Line($"\n{Unhealthy(_last)}", "red");
     }
+
+    /// <summary>What is wrong comes first, because the end is cut off where the terminal ends.</summary>
+    private static void Draw(Screen page, string now, StatusOutput status)
+    {
+        page.Line($"{now}  Ctrl-C ends this.");
+        if (!status.Healthy) page.Line(Unhealthy(status), "red");
+        StatusVerb.DrawNotes(page, status);
+        StatusVerb.DrawTables(page, status);
+    }
+
+    private static string Unhealthy(StatusOutput status) => $"Unhealthy: {string.Join("; ", status.Problems)}";
 
     /// <summary>When the endpoints have gone, the other nodes that they named are asked.</summary>
     private async Task<StatusOutput> LookAsync(CancellationToken stop)
@@ -74,7 +90,7 @@ internal sealed class StatusWatch(Screen screen, NodeClient client, IReadOnlyLis
 
     private static string Gist(StatusOutput status) => string.Join('\n', (string[])
     [
-        .. status.Nodes.Select(node => $"{node.Name} {node.State} {node.Replicas}"),
+        .. status.Nodes.Select(node => $"{node.Name} {node.State} {StatusVerb.StateOf(node).Text} {node.Replicas} {node.Release}"),
         .. status.Shards.Select(shard => $"{shard.Id} {shard.Version}.{shard.ConfVersion} {shard.Leader}"),
         .. (status.Operations ?? []).Select(operation => $"{operation.Id} {operation.State} {OperationText.Progress(operation)}"),
         .. status.Problems,

@@ -91,6 +91,30 @@ public sealed class Screen
         if (shown.Length < headers.Length) Line($"Left out for want of room: {string.Join(", ", headers.Except(shown))}", "grey");
     }
 
+    /// <summary>Clears the terminal, and shows as much of what <paramref name="draw"/> writes as fits, from the top. Terminals only.</summary>
+    public void Redraw(Action<Screen> draw)
+    {
+        Profile profile = _terminal!.Profile;
+        using MemoryStream drawn = new();
+        IAnsiConsole console = AnsiConsole.Create(new AnsiConsoleSettings
+        {
+            Out = new AnsiConsoleOutput(new StreamWriter(drawn, new UTF8Encoding(false)) { AutoFlush = true }),
+            Ansi = profile.Capabilities.Ansi ? AnsiSupport.Yes : AnsiSupport.No,
+            ColorSystem = (ColorSystemSupport)profile.Capabilities.ColorSystem,
+            Enrichment = new ProfileEnrichment { UseDefaultEnrichers = false },
+        });
+        (console.Profile.Width, console.Profile.Capabilities.Unicode) = (profile.Width, profile.Capabilities.Unicode);
+        draw(new Screen(_program, Stream.Null, drawn, drawn, console));
+
+        // The last row stays free for the cursor.
+        string[] lines = Encoding.UTF8.GetString(drawn.ToArray()).TrimEnd('\n').Split('\n');
+        int rows = 0;
+        int fitting = lines.TakeWhile(line => (rows += RowsOf(line, profile.Width)) < profile.Height).Count();
+        if (fitting < lines.Length) fitting = Math.Max(0, fitting - 1);
+        Out.Write($"\e[H\e[J{string.Concat(lines.Take(fitting).Select(line => line + "\n"))}");
+        if (fitting < lines.Length) Line($"{lines.Length - fitting} more lines do not fit.", "grey");
+    }
+
     /// <summary>Shows a spinner while <paramref name="work"/> runs, which may change its text. In a pipe nothing is shown.</summary>
     public Task<T> WithSpinnerAsync<T>(string text, Func<Action<string>, Task<T>> work) => _terminal is null
         ? work(_ => { })
@@ -111,6 +135,13 @@ public sealed class Screen
             _ => throw new ArgumentException($"no style '{word}'"),
         });
         return $"\e[{string.Join(';', codes)}m{text}\e[0m";
+    }
+
+    /// <summary>How many rows of a terminal a line takes. Its colours take no room.</summary>
+    private static int RowsOf(string line, int width)
+    {
+        int length = line.Split('\e').Select((part, i) => i == 0 ? part.Length : part.Length - part.IndexOf('m') - 1).Sum();
+        return Math.Max(1, (length + width - 1) / width);
     }
 
     /// <summary>The width of a table is that of its columns, three more for each column, and one.</summary>

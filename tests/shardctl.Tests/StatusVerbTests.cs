@@ -2,9 +2,11 @@ using System.Text;
 using System.Text.Json;
 using RaftKv.Client;
 using RaftKv.Contracts.Admin;
+using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Cluster;
 using RaftKv.Shardctl.Tests.Cluster;
 using RaftKv.Tests.Fakes;
+using Spectre.Console;
 
 namespace RaftKv.Shardctl.Tests;
 
@@ -30,10 +32,10 @@ public sealed class StatusVerbTests
         Shardctl.Ended ended = await Shardctl.RunAsync("status", "--endpoints", $"{n1.Endpoint},{n2.Endpoint},{n3.Endpoint}");
         Assert.Equal(
             """
-            node  state  clients     peers  leads  replicas  on disk  up for
-            n1    up     http://n1/  h:1    1      2         68M      1h 1m
-            n2    up     http://n2/  h:2    1      2         68M      1h 1m
-            n3    up     http://n3/  h:3    0      2         ?        1h 1m
+            node  state  clients     peers  leads  replicas  on disk  up for  release
+            n1    up     http://n1/  h:1    1      2         68M      1h 1m   ?
+            n2    up     http://n2/  h:2    1      2         68M      1h 1m   ?
+            n3    up     http://n3/  h:3    0      2         ?        1h 1m   ?
 
             shard  range      epoch  leader  term  commit  revision  data  on disk  replicas  lag
             1      0000-8000  1.1    n1      7     20      5         66K   2.0M     n1 n2 n3  n3:4
@@ -66,7 +68,7 @@ public sealed class StatusVerbTests
         await using FakeNode n1 = Node("n1"), n2 = Node("n2");
         Shardctl.Ended ended = await Shardctl.RunAsync("status", "--endpoints", $"{n1.Endpoint},{n2.Endpoint},{FakeNode.Nobody()}");
         Assert.Equal(ExitCode.Unhealthy, ended.ExitCode);
-        Assert.Contains("n3    down ", ended.Out, StringComparison.Ordinal);
+        Assert.Contains("n3    unreachable ", ended.Out, StringComparison.Ordinal);
         Assert.Contains("n3:?", ended.Out, StringComparison.Ordinal);
         Assert.Contains("n3 does not answer", ended.Error, StringComparison.Ordinal);
     }
@@ -125,7 +127,7 @@ public sealed class StatusVerbTests
         Shardctl.Ended ended = await Shardctl.RunAsync("status", "-o", "json", "--endpoints", n1.Endpoint.ToString());
         using JsonDocument document = JsonDocument.Parse(ended.Out);
         Assert.Equal(["clusterId", "healthy", "problems", "nodes", "shards", "warnings", "operations"], Names(document.RootElement));
-        Assert.Equal(["name", "id", "state", "clientUrl", "peerAddress", "uptimeMillis", "leads", "replicas", "fileBytes", "logBytes"], Names(document.RootElement.GetProperty("nodes")[1]));
+        Assert.Equal(["name", "id", "state", "clientUrl", "peerAddress", "uptimeMillis", "leads", "replicas", "fileBytes", "logBytes", "release"], Names(document.RootElement.GetProperty("nodes")[1]));
         JsonElement shard = document.RootElement.GetProperty("shards")[1];
         Assert.Equal(["id", "start", "end", "version", "confVersion", "leader", "term", "commit", "revision", "dataBytes", "fileBytes", "replicas"], Names(shard));
         Assert.Equal(["node", "replicaId", "role", "term", "applied", "last", "durable", "lag", "dataBytes", "fileBytes", "rows"], Names(shard.GetProperty("replicas")[0]));
@@ -173,6 +175,39 @@ public sealed class StatusVerbTests
             await watch.ShowOnceAsync(TestContext.Current.CancellationToken);
             return Encoding.UTF8.GetString(output.ToArray());
         }
+    }
+
+    [Theory]
+    [InlineData("active", "up", "unreachable")]
+    [InlineData("active", "suspect", "suspect")]
+    [InlineData("removing", "down", "down,removing")]
+    public async Task A_silent_node_has_the_state_that_node_list_shows_and_its_released_value_in_json(string state, string health, string shown)
+    {
+        NodeInfos seen = new([new("n3", "03", state, health, 0, null, null, null, null, null, true, 2, 0, 0, 0, 0, 0)]);
+        FakeReply list = new(200, OutputJson.Write(seen, ClusterJson.Readable.NodeInfos));
+        await using FakeNode n1 = Node("n1", admin: target => target.EndsWith("/nodes", StringComparison.Ordinal) ? list : Open()), n2 = Node("n2");
+        string[] status = ["status", "--endpoints", $"{n1.Endpoint},{n2.Endpoint},{FakeNode.Nobody()}"];
+        await Wait.UntilAsync("the controller answers in time", async () => (await Shardctl.RunAsync(status)).Out.Contains($"n3    {shown} ", StringComparison.Ordinal));
+        Assert.Contains("\"state\": \"down\"", (await Shardctl.RunAsync([.. status, "-o", "json"])).Out, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(10, false)]
+    [InlineData(24, true)]
+    public async Task A_watch_on_a_low_terminal_keeps_its_top_and_what_is_wrong(int height, bool fits)
+    {
+        await using FakeNode n1 = Node("n1"), n2 = Node("n2");
+        using MemoryStream output = new();
+        using NodeClient client = new(TimeSpan.FromSeconds(30));
+        IAnsiConsole terminal = AnsiConsole.Create(new AnsiConsoleSettings { Ansi = AnsiSupport.Yes, ColorSystem = ColorSystemSupport.Standard });
+        (terminal.Profile.Width, terminal.Profile.Height) = (80, height);
+        Screen screen = new("shardctl", Stream.Null, output, output, terminal);
+        await new StatusWatch(screen, client, [n1.Endpoint, n2.Endpoint, FakeNode.Nobody()], isJson: false).ShowOnceAsync(TestContext.Current.CancellationToken);
+        string[] lines = Encoding.UTF8.GetString(output.ToArray()).TrimEnd('\n').Split('\n');
+        Assert.InRange(lines.Length, 5, height - 1);
+        Assert.Contains("Unhealthy: n3 does not answer", lines[1], StringComparison.Ordinal);
+        Assert.Equal(fits, !lines[^1].Contains("more lines do not fit", StringComparison.Ordinal));
+        Assert.Equal(fits, lines.Any(line => line.Contains("8000-0000", StringComparison.Ordinal)));
     }
 
     [Theory]

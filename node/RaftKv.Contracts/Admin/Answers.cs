@@ -42,14 +42,21 @@ public sealed record ShardInfo(
         ReplicaInfo[] targets = [.. Replicas.Where(one => one.Role == "voter" && (to is null ? one.Node != Leader : one.Node == to))];
         string where = to is null ? "on another node" : $"on node {to}";
         if (targets.Length == 0) return (ErrorCode.NoSuchNode, $"shard {Id} has no voter {where}");
-        return targets.Any(one => one.IsHealthy) ? null : (ErrorCode.TransferFailed, $"shard {Id} has no healthy voter {where}");
+        if (!targets.Any(one => one.IsHealthy)) return (ErrorCode.TransferFailed, $"shard {Id} has no healthy voter {where}");
+        return targets.Any(one => one.IsHealthy && (!one.IsDiskFull || one.Node == Leader))
+            ? null
+            : (ErrorCode.TransferFailed, $"shard {Id} has no voter {where} whose disk is above its floor");
     }
 }
 
 /// <param name="Role">voter or learner.</param>
 /// <param name="IsHealthy">Its node is up, and its store is not damaged.</param>
 /// <param name="Lag">Committed entries that it lacks. Null without a leader.</param>
-public sealed record ReplicaInfo(string Node, string ReplicaId, string Role, bool IsHealthy, ulong? Lag);
+public sealed record ReplicaInfo(string Node, string ReplicaId, string Role, bool IsHealthy, ulong? Lag)
+{
+    /// <summary>Its node's disk is below its floor, so it is given no leadership.</summary>
+    public bool IsDiskFull { get; init; }
+}
 
 public sealed record ShardInfos(IReadOnlyList<ShardInfo> Shards);
 
@@ -83,6 +90,10 @@ public sealed record OperationInfo(
     string? Note, DateTimeOffset StartedAt, DateTimeOffset? EndedAt, string? Stage, string? WaitsFor,
     IReadOnlyList<RemainingReplica>? Remaining)
 {
+    /// <summary>For people: what safety the change gives up. Only in the answer to the change or its dry run; null if none.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public IReadOnlyList<string>? Warnings { get; init; }
+
     [JsonIgnore]
     public bool IsOpen => State is OperationStates.Running or OperationStates.Cancelling;
 }

@@ -18,6 +18,7 @@ namespace RaftKv.MultiRaft.Wire;
 /// | boot id u64 | addressee u64 (the node the dialler means to reach; 0 in the answer) | name (block)
 /// | client url (block; absent: empty) | channel u8 (absent: 0, messages) | met disk id u64 (absent: 0)
 /// | if protocol max is 3 or more: map number u64 | peer address (block)
+/// | if protocol max is 4 or more: release (block)
 /// </code>
 /// </remarks>
 public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong ClusterId, ulong MapDigest, NodeId Node, ulong DiskId, ulong BootId, NodeId Addressee, string Name, string ClientUrl = "",
@@ -43,6 +44,9 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
     /// <summary>HOST:PORT, where the node says that its peers reach it; empty if it does not say.</summary>
     public string PeerAddress { get; init; } = "";
 
+    /// <summary>The node's release, such as 1.2.0; empty if it does not say.</summary>
+    public string Release { get; init; } = "";
+
     public void Write(ByteWriter writer)
     {
         PeerFrame.Begin(writer, FrameKind.Hello);
@@ -65,6 +69,7 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
             writer.Text(PeerAddress);
         }
 
+        if (ProtocolMax >= BudgetProtocol) writer.Text(Release);
         PeerFrame.Finish(writer);
     }
 
@@ -79,6 +84,7 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
         ulong metDiskId = reader.Remaining > 0 ? reader.U64() : 0;
         if (hello.ProtocolMax >= ControllerProtocol && reader.Remaining > 0)
             hello = hello with { MapNumber = reader.U64(), PeerAddress = reader.Text() };
+        if (hello.ProtocolMax >= BudgetProtocol && reader.Remaining > 0) hello = hello with { Release = reader.Text() };
         // A newer node may add fields behind these, and they are ignored. The versions are compared next.
         return hello with { ClientUrl = clientUrl, Channel = (PeerChannel)channel, MetDiskId = metDiskId };
     }

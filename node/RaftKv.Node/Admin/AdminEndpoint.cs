@@ -46,6 +46,7 @@ internal sealed class AdminEndpoint(ControllerDoor controller, BodyReader bodies
         OperationInfo operation = isDryRun
             ? OperationDocuments.Planned(view, Accepted(new Decision(view, command).Result).Operation!)
             : OperationDocuments.Find(result.Operation!.Id, view); // The answer to a repetition is older than its census.
+        if (Risks.Of(view, command) is { Count: > 0 } risks) operation = operation with { Warnings = risks };
         await ApiResponse.WriteJsonAsync(http, operation, AdminJson.Readable.OperationInfo);
     }
 

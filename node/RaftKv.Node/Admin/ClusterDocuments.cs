@@ -74,7 +74,10 @@ internal static class ClusterDocuments
         ShardRecord shard = status.Record;
         IEnumerable<ReplicaInfo> replicas = shard.Members.Members.Select(member => new ReplicaInfo(
             view.State.NameOf(member.Node), ApiResponse.Text(member.Replica.Value), shard.VotesOn(member.Node) ? "voter" : "learner",
-            view.IsHealthy(shard, member.Node), LagOf(status, member.Node)));
+            view.IsHealthy(shard, member.Node), LagOf(status, member.Node))
+        {
+            IsDiskFull = view.Nodes.GetValueOrDefault(member.Node)?.Report?.RoomBytes < 0,
+        });
         return new ShardInfo(
             shard.Id.Value, shard.Keyspace, Bound(shard.Range.Start), Bound(shard.Range.End), shard.Epoch.Version, shard.Epoch.ConfVersion,
             status.Report is null ? null : view.State.NameOf(status.Leader), status.Report?.Bytes,

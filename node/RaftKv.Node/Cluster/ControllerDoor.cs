@@ -11,6 +11,12 @@ internal sealed class ControllerDoor(ClusterAgent agent, GroupWorker worker)
     /// <summary>The newest state that this node has seen.</summary>
     public ClusterState State => agent.State;
 
+    /// <inheritdoc cref="ClusterAgent.Vitals"/>
+    public Vitals Vitals => agent.Vitals;
+
+    /// <inheritdoc cref="ClusterAgent.Census"/>
+    public Census? Census => agent.Census;
+
     /// <summary>Hands over a state that was fetched from another node. An older one changes nothing.</summary>
     public void Offer(ClusterState state) => worker.PostCompletion(state);
 

@@ -41,14 +41,14 @@ internal sealed partial class StateKeeper : IAsyncDisposable
         return operation.Kind switch
         {
             OperationKind.Move when operation.From == default => $"add a replica of shard {shard} on {to}",
-            OperationKind.Move when operation.To == default => $"remove the replica of shard {shard} on {from}",
+            OperationKind.Move when operation.To == default => $"drop the replica of shard {shard} on {from}",
             OperationKind.Move => $"move shard {shard} from {from} to {to}",
             OperationKind.Split => $"split shard {operation.Child.Value} off shard {shard} at {operation.At:x16}",
-            OperationKind.Drain => $"drain node {from}",
-            OperationKind.Remove => $"remove node {from}",
-            OperationKind.Join => $"admit node {to}",
-            OperationKind.Undrain => $"undrain node {to}",
-            OperationKind.Configure => "change settings",
+            OperationKind.Drain => $"drain {from}",
+            OperationKind.Remove => $"remove {from}",
+            OperationKind.Join => $"join {to}",
+            OperationKind.Undrain => $"undrain {to}",
+            OperationKind.Configure => $"set {operation.Note}",
             OperationKind.Transfer => $"hand shard {shard} to {to}",
             var other => $"{other}",
         };

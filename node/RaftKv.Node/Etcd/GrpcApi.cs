@@ -34,15 +34,19 @@ internal sealed class GrpcApi(EtcdMethods methods, HealthCalls health)
     public static bool IsGrpc(HttpContext http) => http.Request.ContentType is { } type && type.StartsWith("application/grpc", StringComparison.Ordinal);
 
     /// <summary>How a call has ended, as the JSON gateway would say it. On the wire gRPC answers 200 to errors too.</summary>
-    public static int HttpStatusOf(HttpContext http)
+    public static int HttpStatusOf(HttpContext http) =>
+        http.Response.StatusCode == StatusCodes.Status200OK ? JsonGateway.HttpStatusOf(CodeOf(http)) : http.Response.StatusCode;
+
+    /// <summary>The status with which a call has ended.</summary>
+    public static StatusCode CodeOf(HttpContext http)
     {
         string? code = http.Response.Headers.GrpcStatus;
         code ??= http.Features.Get<IHttpResponseTrailersFeature>()?.Trailers.GrpcStatus;
-        if (code == "0" || http.Response.StatusCode != StatusCodes.Status200OK) return http.Response.StatusCode;
+        if (code == "0") return StatusCode.OK;
         StatusCode status = Enum.TryParse(code, out StatusCode told) ? told : StatusCode.Cancelled;
         // The server also aborts a call whose deadline has passed.
         bool isGone = status != StatusCode.DeadlineExceeded && http.RequestAborted.IsCancellationRequested;
-        return JsonGateway.HttpStatusOf(isGone ? StatusCode.Cancelled : status);
+        return isGone ? StatusCode.Cancelled : status;
     }
 
     public void AddTo(IServiceCollection services)

@@ -20,7 +20,18 @@ internal sealed record ProclaimJson(long Revision);
 /// <summary>GET /v1/status. <c>uptimeMillis</c> also counts while the machine is suspended.</summary>
 internal sealed record StatusJson(
     string Node, string NodeId, string DiskId, string BootId, string ClusterId, string ClientUrl, string PeerAddress, long UptimeMillis, SnapshotsJson Snapshots,
-    GroupJson[] Groups, StoppedReplicaJson[] Stopped, ProcessJson Process, RaftLogJson RaftLog, DiskJson Disk);
+    GroupJson[] Groups, StoppedReplicaJson[] Stopped, ProcessJson Process, RaftLogJson RaftLog, DiskJson Disk, string Release,
+    ClusterJson Cluster, ApplyStallJson? ApplyStall);
+
+/// <summary>What this node knows of its cluster without asking the controller.</summary>
+/// <param name="StateNumber">Of two nodes, the one with the higher number has the newer knowledge.</param>
+/// <param name="Replicas">How many voters each shard should have.</param>
+/// <param name="Controllers">The nodes with a voter of shard 0. There should be <paramref name="WantedControllers"/>.</param>
+/// <param name="HeardControllers">Those of them that this node hears.</param>
+internal sealed record ClusterJson(ulong StateNumber, int Replicas, int WantedControllers, string[] Controllers, string[] HeardControllers);
+
+/// <summary>Where APPLY stands still, and for how long.</summary>
+internal sealed record ApplyStallJson(ulong Shard, ulong Index, long Millis);
 
 /// <summary>A replica that this node has stopped because its store is damaged. The shard goes on without it.</summary>
 internal sealed record StoppedReplicaJson(ulong Shard, string ReplicaId, string Reason);
@@ -40,7 +51,7 @@ internal sealed record RaftLogJson(long Syncs, long WrittenBytes, long FileBytes
 /// <summary>
 /// The disk of the data directory, looked at once a second. Below the floor this node takes no puts for the shards it leads.
 /// </summary>
-internal sealed record DiskJson(long FreeBytes, long FloorBytes, bool TakesPuts);
+internal sealed record DiskJson(long FreeBytes, long FloorBytes, bool TakesPuts, bool IsStalled);
 
 /// <summary>
 /// Counts since the start: snapshots that followers have installed from here, that this node has installed, and that failed.
@@ -69,8 +80,8 @@ internal sealed record ReplicaJson(string Node, string ReplicaId, string Role);
 
 internal sealed record NodesJson(NodeJson[] Nodes);
 
-/// <summary><c>clientUrl</c> and <c>bootId</c> are known of this node, and of those it has spoken with.</summary>
-internal sealed record NodeJson(string Name, string Id, string PeerAddress, string? ClientUrl, string? BootId, bool IsSelf);
+/// <summary><c>clientUrl</c>, <c>bootId</c> and <c>release</c> are known of this node, and of those it has spoken with.</summary>
+internal sealed record NodeJson(string Name, string Id, string PeerAddress, string? ClientUrl, string? BootId, bool IsSelf, string? Release);
 
 /// <summary>The new leader of a shard, and the term in which it leads; the present one if <c>dryRun</c> is there.</summary>
 /// <param name="Operation">Left out if the controller has not recorded the hand-over in time.</param>

@@ -23,15 +23,17 @@ internal sealed class NodeView(
     public async Task<StatusJson> StatusAsync(int timeoutMillis)
     {
         // STEP answers only what it alone knows, so that this costs it little time.
-        ((GroupJson Group, KvStateMachine Machine)[] groups, StoppedReplicaJson[] stopped) = await AskStepAsync(timeoutMillis, _ => (
+        ((GroupJson Group, KvStateMachine Machine)[] groups, StoppedReplicaJson[] stopped, bool isDiskStalled, ApplyStallJson? stall) = await AskStepAsync(timeoutMillis, now => (
             host.Machines.OfType<KvStateMachine>().Select(machine => (GroupOf(host.Worker.Find(machine.Group)!, machine), machine)).ToArray(),
-            host.Worker.Stopped.Select(replica => new StoppedReplicaJson(replica.Group.Value, replica.Replica.ToString(), replica.Reason)).ToArray()));
+            host.Worker.Stopped.Select(replica => new StoppedReplicaJson(replica.Group.Value, ApiResponse.Text(replica.Replica.Value), replica.Reason)).ToArray(),
+            host.Worker.IsDiskStalled, StallAt(now)));
         DiskSpace disk = space.Latest;
         return new StatusJson(
             identity.Name, identity.Node.ToString(), Hex(identity.DiskId), Hex(bootId), Hex(identity.ClusterId), clientUrl, peerAddress, (BootClock.NowMicros - _startedAt) / 1000,
             new SnapshotsJson(host.Snapshots.Sent, host.Snapshots.Installed, host.Snapshots.Failed, host.Snapshots.WaitForRoom),
             [.. groups.Select(group => group.Group with { Store = StoreOf(group.Machine) })], stopped,
-            ProcessFacts.Read(), new RaftLogJson(logDisk.Syncs, logDisk.WrittenBytes, log.Usage.Bytes), new DiskJson(disk.FreeBytes, disk.FloorBytes, disk.TakesPuts));
+            ProcessFacts.Read(), new RaftLogJson(logDisk.Syncs, logDisk.WrittenBytes, log.Usage.Bytes), new DiskJson(disk.FreeBytes, disk.FloorBytes, disk.TakesPuts, isDiskStalled),
+            Release.Own, Cluster(), stall);
     }
 
     /// <summary>
@@ -45,8 +47,8 @@ internal sealed class NodeView(
     });
 
     /// <summary>
-    /// Why this node is not ready: a shard here knows no leader, or has applied nothing of its leader's term; the disk hangs; STEP does not
-    /// answer; it has no voter and hears nobody. An empty list means that it is ready.
+    /// Why this node is not ready: a shard here knows no leader, or has applied nothing of its leader's term; the disk or APPLY hangs; STEP
+    /// does not answer; it has no voter and hears nobody. An empty list means that it is ready.
     /// </summary>
     public async Task<IReadOnlyList<string>> WhyNotReadyAsync(int timeoutMillis)
     {
@@ -54,6 +56,7 @@ internal sealed class NodeView(
         {
             return await AskStepAsync(timeoutMillis, now => host.Worker.Groups.Select(WhyNotReady)
                 .Prepend(host.Worker.IsDiskStalled ? "the raft log's disk stands still" : null)
+                .Prepend(StallAt(now) is { } stall ? $"shard {stall.Shard}: APPLY has stood still at index {stall.Index} for {stall.Millis / 1000} s" : null)
                 .Append(IsCutOff(now) ? "this node has no voter of a shard, and hears no other member" : null)
                 .OfType<string>().ToArray());
         }
@@ -68,6 +71,9 @@ internal sealed class NodeView(
         AskStepAsync(timeoutMillis, _ => host.Machines.OfType<KvStateMachine>().FirstOrDefault(machine => machine.Group.Value == shard)?.CommittedHistory);
 
     public NodesJson Nodes() => new([.. controller.State.Members.OrderBy(node => node.Name, StringComparer.Ordinal).Select(NodeOf)]);
+
+    /// <summary>How many members are known to run another release than this node.</summary>
+    public int PeersOfOtherRelease => Nodes().Nodes.Count(node => node.Release is { } release && release != Release.Own);
 
     public string NodeName => identity.Name;
 
@@ -90,6 +96,18 @@ internal sealed class NodeView(
         {
             throw new ApiException(ErrorCode.Deadline, $"the node did not answer within {timeoutMillis} ms");
         }
+    }
+
+    private ApplyStallJson? StallAt(long now) =>
+        host.Worker.ApplyStall is { } stall ? new(stall.Group.Value, stall.Index.Value, (now - stall.SinceMicros) / 1000) : null;
+
+    private ClusterJson Cluster()
+    {
+        ClusterState state = controller.State;
+        NodeId[] voters = [.. state.Shards[GroupId.Controller].Voters.Select(voter => voter.Node)];
+        return new ClusterJson(
+            state.Number, state.Settings.Replicas, state.WantedVoters(GroupId.Controller), [.. voters.Select(NameOf)],
+            [.. voters.Intersect(controller.Vitals.HeardControllers).Select(NameOf)]);
     }
 
     private GroupJson GroupOf(RaftGroup group, KvStateMachine machine) => new(
@@ -133,10 +151,11 @@ internal sealed class NodeView(
 
     private NodeJson NodeOf(NodeRecord node)
     {
-        if (node.Id == identity.Node) return new NodeJson(node.Name, node.Id.ToString(), peerAddress, clientUrl, Hex(bootId), IsSelf: true);
+        if (node.Id == identity.Node) return new NodeJson(node.Name, node.Id.ToString(), peerAddress, clientUrl, Hex(bootId), IsSelf: true, Release.Own);
         ulong boot = links.BootIdOf(node.Id);
         string? url = links.ClientUrlOf(node.Id) ?? (node.Facts.ClientUrl.Length > 0 ? node.Facts.ClientUrl : null);
-        return new NodeJson(node.Name, node.Id.ToString(), addresses.AddressOf(node), url, boot == 0 ? null : Hex(boot), IsSelf: false);
+        string? release = Release.OfPeer(links.ReleaseOf(node.Id), links.ProtocolOf(node.Id));
+        return new NodeJson(node.Name, node.Id.ToString(), addresses.AddressOf(node), url, boot == 0 ? null : Hex(boot), IsSelf: false, release);
     }
 
     private string? LeaderOf(RaftGroup group) =>

@@ -19,15 +19,16 @@ internal sealed class Exporters : IDisposable
     private const string TransportMeter = "RaftKv.Transport";
     private const string RuntimeMeter = "System.Runtime";
     private const int FlushMillis = 1_000;
-    private readonly PrometheusText _prometheus = new();
+    private readonly PrometheusText _prometheus;
     private readonly MeterProvider _metrics;
     private readonly TracerProvider? _spans;
 
     /// <param name="otlp">The collector's base URL, to which <c>/v1/metrics</c> and <c>/v1/traces</c> are added; null for none.</param>
-    public Exporters(string node, string cluster, Uri? otlp)
+    public Exporters(string node, string cluster, Uri? otlp, GrpcMetrics grpc)
     {
+        _prometheus = new PrometheusText(grpc.WriteTo);
         // OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES come last: what the operator says replaces what the node says of itself.
-        ResourceBuilder resource = ResourceBuilder.CreateEmpty().AddTelemetrySdk().AddService("raftkv", serviceVersion: Version, serviceInstanceId: node)
+        ResourceBuilder resource = ResourceBuilder.CreateEmpty().AddTelemetrySdk().AddService("raftkv", serviceVersion: Release.Own, serviceInstanceId: node)
             .AddAttributes([new("raftkv.cluster", cluster)]).AddEnvironmentVariableDetector();
         MeterProviderBuilder metrics = Sdk.CreateMeterProviderBuilder().SetResourceBuilder(resource).AddMeter(NodeMetrics.MeterName, TransportMeter, RuntimeMeter)
             .AddReader(new BaseExportingMetricReader(_prometheus));
@@ -39,8 +40,6 @@ internal sealed class Exporters : IDisposable
 
         _metrics = metrics.Build();
     }
-
-    private static string Version => typeof(Exporters).Assembly.GetName().Version!.ToString(3);
 
     /// <summary>All metrics as they are now, in Prometheus' text format.</summary>
     public byte[] Scrape() => _prometheus.Scrape();

@@ -13,6 +13,8 @@ internal static class MetricTable
     private const string Pump = "raftkv.pump";
     private const string Role = "raftkv.role";
     private const string Asleep = "raftkv.asleep";
+    private const string Member = "To";
+    private const string AsEtcd = "As in etcd.";
 
     public static readonly MetricName Requests = Seconds(
         "raftkv.server.request.duration", "Requests, from their head until their answer is written",
@@ -43,9 +45,9 @@ internal static class MetricTable
     public static readonly MetricName StoreMemory = Gauge("raftkv.store.memory", "By", "Memory for rows that are in no file yet", "Grows without end: the disk does not keep up.");
     public static readonly MetricName DiskFree = Gauge("raftkv.disk.free", "By", "Free space for this process on the disk of the data directory", "Near the floor: delete data, or give the node a larger disk.");
     public static readonly MetricName DiskFloor = Gauge("raftkv.disk.floor", "By", "The free space below which this node refuses puts for the shards that it leads", "Set it with `--min-free-disk-bytes` and `--min-free-disk-percent`.");
-    public static readonly MetricName DiskFull = Gauge("raftkv.disk.full", "", "1 while this node refuses puts because its disk is full, else 0", "1: free some space at once. Deletes still work.");
+    public static readonly MetricName DiskFull = Gauge("raftkv.disk.full", "", "1 while the disk is below its floor, else 0", "1: free some space at once. The node hands its shards over, and refuses puts for those that nobody can take.");
     public static readonly MetricName DiskStalled = Gauge("raftkv.disk.stalled", "", "1 while a write of the raft log takes so long that this node leads nothing, else 0", "1: the disk hangs. Replace it, or find out what else uses it.");
-    public static readonly MetricName ReplicasStopped = Gauge("raftkv.replicas.stopped", "{replica}", "Replicas that this node has stopped because their stores are damaged", "Above 0: the disk returns wrong data. `stopped` in /v1/status names the shards and files.");
+    public static readonly MetricName ReplicasStopped = Gauge("raftkv.replicas.stopped", "{replica}", "Replicas that this node has stopped because their stores are damaged, until they are replaced", "Above 0: the disk returns wrong data. `stopped` in /v1/status names the shards and files.");
 
     public static readonly MetricName Groups = Gauge("raftkv.groups", "{group}", "Raft groups on this node, one for each shard that it has a replica of", "`candidate` for longer than an election: these shards have no leader. See /readyz.", Asleep, Role);
     public static readonly MetricName LeaderChanges = Counter("raftkv.group.leader_changes", "{change}", "How often a replica here learned of another leader", "Steady growth: elections follow each other. Look for slow disks, a slow network or a busy processor.");
@@ -53,12 +55,81 @@ internal static class MetricTable
 
     public static readonly MetricName QueueLength = Gauge("raftkv.pump.queue.length", "{item}", "What waits for each of the node's four threads: step (consensus), persist (raft log), apply (stores), snapshot", "Grows: this thread is the bottleneck.", Pump);
     public static readonly MetricName QueueSize = Gauge("raftkv.pump.queue.size", "By", "Bytes of what waits", "As above. When a queue is full, clients get 429 `overloaded`.", Pump);
+    public static readonly MetricName ApplyStalled = Gauge(
+        "raftkv.apply.stalled", "", "1 while APPLY has been at one entry or read for more than 5 s, else 0",
+        "1: this node applies and reads nothing. The log and /readyz name shard and index. If the disk is well, please report it.");
     public static readonly MetricName FramesDropped = Counter("raftkv.pump.frames.dropped", "{frame}", "Frames from peers that found no room, or that were not valid", "Steady growth: the node does not keep up with its peers.");
 
     public static readonly MetricName SnapshotsSent = Counter("raftkv.snapshots.sent", "{snapshot}", "Snapshots that followers have installed from here", "Steady growth: followers fall too far behind. Raise `--catch-up-entries`, or find out why they are slow.");
     public static readonly MetricName SnapshotsInstalled = Counter("raftkv.snapshots.installed", "{snapshot}", "Snapshots that this node has installed", "As above; here this node is the slow one.");
     public static readonly MetricName SnapshotsFailed = Counter("raftkv.snapshots.failed", "{snapshot}", "Snapshots that were not installed in the end, sent or received", "Steady growth: the log names the reason.");
     public static readonly MetricName SnapshotsWaiting = Gauge("raftkv.snapshots.waiting", "{snapshot}", "Snapshots offered to this node that wait for room on its disk", "Above 0 for long: free some space. Until then these replicas do not catch up.");
+
+    public static readonly MetricName ControllerMajority = Gauge(
+        "raftkv.controller.has_majority", "", "1 while this node hears a majority of the controller's voters, else 0",
+        "0 on all nodes: nothing is repaired, moved or split. Bring a node back. 0 on one node: it is cut off.");
+    public static readonly MetricName OtherReleases = Gauge(
+        "raftkv.peers.other_release", "{node}", "Members that run another release than this node",
+        "Above 0 after an upgrade: a node still runs the old build. `shardctl status` names it.");
+
+    public static readonly MetricName ClusterNodes = Gauge(
+        "raftkv.cluster.nodes", "{node}", "Members by health: up, suspect or down", "Any that is not up: see `shardctl node list`.", "raftkv.health");
+    public static readonly MetricName ClusterShards = Gauge(
+        "raftkv.cluster.shards", "{shard}", "Shards that own keys", "Fast growth: `max-shard-size` or `split-load` is too low. Shards never merge.");
+    public static readonly MetricName ClusterLeaderless = Gauge(
+        "raftkv.cluster.shards.leaderless", "{shard}", "Shards that no node reports to lead",
+        "Above 0 for longer than an election: their keys are not served. `shardctl why shard` says why.");
+    public static readonly MetricName ClusterMissingVoters = Gauge(
+        "raftkv.cluster.shards.missing_voters", "{shard}", "Shards with fewer voters than they should have; shard 0 counts too",
+        "Above 0 for long: no node can take the missing replicas. Add one.");
+    public static readonly MetricName ClusterDegraded = Gauge(
+        "raftkv.cluster.shards.degraded", "{shard}", "Shards that miss a voter, or have one that is stopped or on a node that is not up",
+        "Above 0: they survive fewer failures than they should. `shardctl status` says why.");
+    public static readonly MetricName ClusterReplicas = Gauge(
+        "raftkv.cluster.replicas", "{replica}", "The setting `replicas`", "Below 3 with three nodes or more: `shardctl config set replicas=3`.");
+    public static readonly MetricName ClusterOperations = Gauge(
+        "raftkv.cluster.operations.open", "{operation}", "Moves, splits, drains and removals that have not ended",
+        "Above 0 for hours: `shardctl op list` says what they wait for.");
+    public static readonly MetricName ClusterLag = Gauge(
+        "raftkv.cluster.lag", "{entry}", "The most committed entries that any replica lacks",
+        "Steady growth: a node is slow or away. `shardctl node list` names it.");
+
+    public static readonly MetricName EtcdHasLeader = Gauge(
+        "etcd.server.has_leader", "", "1 while every shard with a voter on this node knows a leader, else 0", "0: see /readyz.");
+    public static readonly MetricName EtcdIsLeader = Gauge("etcd.server.is_leader", "", "1 while this node leads a shard, else 0", AsEtcd);
+    public static readonly MetricName EtcdLeaderChanges = Counter(
+        "etcd.server.leader_changes_seen", "{change}", "How often a replica here learned of another leader; shard 0 does not count",
+        "With several shards one lost node counts once for each shard that it led, and so does the balance. Raise etcd's threshold.");
+    public static readonly MetricName EtcdProposalsFailed = Counter(
+        "etcd.server.proposals_failed", "{request}", "Writes over gRPC, and puts, deletes and transactions over HTTP, that found no leader, capacity or time",
+        "Steady growth: see `raftkv.server.request.duration` by status.");
+    public static readonly MetricName EtcdQuota = Gauge(
+        "etcd.server.quota_backend_bytes", "By", "The size that the stores will have when the disk reaches its floor", "It falls when others fill the disk.");
+    public static readonly MetricName EtcdSize = Gauge(
+        "etcd.mvcc.db.total_size_in_bytes", "By", "`raftkv.store.size` and `raftkv.store.memory` together", "Near the quota: see `raftkv.disk.free`.");
+    public static readonly MetricName EtcdSizeInUse = Gauge(
+        "etcd.mvcc.db.total_size_in_use_in_bytes", "By", "`raftkv.store.live` and `raftkv.store.memory` together", "See `raftkv.store.live`.");
+    public static readonly MetricName EtcdSync = Seconds("etcd.disk.wal_fsync_duration", "The same as `raftkv.log.sync.duration`", AsEtcd);
+    public static readonly MetricName EtcdCommit = Seconds(
+        "etcd.disk.backend_commit_duration", "The same as `raftkv.write.apply.duration`: only leaders measure it, and it holds no sync", AsEtcd);
+    public static readonly MetricName EtcdRoundTrip = Seconds(
+        "etcd.network.peer_round_trip_time", "Round trips of heartbeats, by the member's id; none with members of release 1.1",
+        "Slow: the network is, or one of the two nodes lacks processor time.", Member);
+    public static readonly MetricName EtcdSendFailures = Counter(
+        "etcd.network.peer_sent_failures", "{frame}", "Heartbeats that could not be sent, by the member's id", "Steady growth: the member is away.", Member);
+    public static readonly MetricName GrpcHandled = Counter(
+        "grpc.server.handled", "{request}", "Calls of etcd's API over gRPC that have ended; only in /metrics", AsEtcd,
+        "grpc_code", "grpc_method", "grpc_service", "grpc_type");
+    public static readonly MetricName GrpcHandling = Seconds(
+        "grpc.server.handling", "How long these calls took; only in /metrics", AsEtcd, "grpc_method", "grpc_service", "grpc_type");
+
+    public static readonly MetricName ProcessCpu = Counter("process.cpu", "s", "Processor time, user and system", "See `dotnet.process.cpu.time`.");
+    public static readonly MetricName ProcessResident = Gauge("process.resident_memory", "By", "Resident memory", "See `dotnet.process.memory.working_set`.");
+    public static readonly MetricName ProcessVirtual = Gauge(
+        "process.virtual_memory", "By", "Address space", "Hundreds of GiB are normal: .NET reserves them for its heap.");
+    public static readonly MetricName ProcessOpenFiles = Gauge("process.open_fds", "{file}", "Open files and sockets", "Near the limit: raise it, and restart.");
+    public static readonly MetricName ProcessMaxFiles = Gauge("process.max_fds", "{file}", "The limit of open files", "Set it with `ulimit -n`.");
+    public static readonly MetricName ProcessStart = Gauge("process.start_time", "s", "When the process started, in Unix time", "It changes: the node has restarted.");
 
     /// <summary>.NET's own, in the order of its documentation. .NET makes their instruments, not this node.</summary>
     private static readonly MetricName[] s_runtime =
@@ -91,9 +162,20 @@ internal static class MetricTable
         new("The raft log", [SyncTime, Syncs, LogWritten, LogSize, LogBudget]),
         new("Stores and disk", [StoreSize, StoreLive, StoreMemory, DiskFree, DiskFloor, DiskFull, DiskStalled, ReplicasStopped]),
         new("Shards and their leaders", [Groups, LeaderChanges, RoleChanges]),
-        new("Queues", [QueueLength, QueueSize, FramesDropped]),
+        new("The cluster, as each node sees it", [ControllerMajority, OtherReleases]),
+        new(
+            "The cluster, on the controller's leader only",
+            [ClusterNodes, ClusterShards, ClusterLeaderless, ClusterMissingVoters, ClusterDegraded, ClusterReplicas, ClusterOperations, ClusterLag]),
+        new("Queues", [QueueLength, QueueSize, ApplyStalled, FramesDropped]),
         new("Snapshots", [SnapshotsSent, SnapshotsInstalled, SnapshotsFailed, SnapshotsWaiting]),
         new("Links between nodes", TransportMetricTable.All),
+        new(
+            "Under etcd's names",
+            [
+                EtcdHasLeader, EtcdIsLeader, EtcdLeaderChanges, EtcdProposalsFailed, EtcdQuota, EtcdSize, EtcdSizeInUse, EtcdSync, EtcdCommit,
+                EtcdRoundTrip, EtcdSendFailures, GrpcHandled, GrpcHandling,
+            ]),
+        new("The process", [ProcessCpu, ProcessResident, ProcessVirtual, ProcessOpenFiles, ProcessMaxFiles, ProcessStart]),
         new("The .NET runtime", s_runtime),
     ];
 

@@ -1,9 +1,11 @@
 using System.Diagnostics.Metrics;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.Node.Cluster;
 using RaftKv.Node.Coordination;
 using RaftKv.Node.Http;
 using RaftKv.Node.Storage;
+using RaftKv.Raft;
 using RaftKv.RaftLog.Posix;
 using RaftKv.Storage;
 using RaftKv.Transport;
@@ -34,7 +36,13 @@ internal sealed class NodeMetrics : IDisposable
     private readonly Histogram<double> _syncs;
     private readonly Counter<long> _leaderChanges;
     private readonly Counter<long> _roleChanges;
+    private readonly Histogram<double> _etcdSyncs;
+    private readonly Histogram<double> _etcdCommits;
+    private readonly Histogram<double> _roundTrips;
+    private readonly Counter<long> _heartbeatsNotSent;
     private long _direct;
+    private long _shardLeaderChanges;
+    private long _failedHttpWrites;
 
     public NodeMetrics()
     {
@@ -47,14 +55,21 @@ internal sealed class NodeMetrics : IDisposable
         _syncs = Histogram(MetricTable.SyncTime);
         _leaderChanges = Counter(MetricTable.LeaderChanges);
         _roleChanges = Counter(MetricTable.RoleChanges);
+        _etcdSyncs = Histogram(MetricTable.EtcdSync);
+        _etcdCommits = Histogram(MetricTable.EtcdCommit);
+        _roundTrips = Histogram(MetricTable.EtcdRoundTrip);
+        _heartbeatsNotSent = Counter(MetricTable.EtcdSendFailures);
+        ProcessMetrics.AddTo(_meter);
     }
+
+    public GrpcMetrics Grpc { get; } = new();
 
     /// <summary>
     /// Adds the metrics that are read only when somebody asks for them. Called once, when everything they read from exists.
     /// </summary>
     public void Watch(MultiRaftHost host, IRaftLog log, DiskCounters logDisk, PumpTelemetry pumps, RocksEnvironment stores, DiskSpaceWatch space, ConnectionGate gate)
     {
-        logDisk.SyncTimed = elapsed => _syncs.Record(elapsed.TotalSeconds);
+        logDisk.SyncTimed = Synced;
         Counter(MetricTable.Syncs, () => logDisk.Syncs);
         Counter(MetricTable.LogWritten, () => logDisk.WrittenBytes);
         Gauge(MetricTable.LogSize, () => log.Usage.Bytes);
@@ -66,7 +81,8 @@ internal sealed class NodeMetrics : IDisposable
         Gauge(MetricTable.DiskFloor, () => space.Latest.FloorBytes);
         Gauge(MetricTable.DiskFull, () => space.Latest.TakesPuts ? 0 : 1);
         Gauge(MetricTable.DiskStalled, () => pumps.IsDiskStalled ? 1 : 0);
-        Gauge(MetricTable.ReplicasStopped, () => pumps.StoppedReplicas);
+        Gauge(MetricTable.ReplicasStopped, () => host.Worker.StoppedCount);
+        Gauge(MetricTable.ApplyStalled, () => pumps.IsApplyStalled ? 1 : 0);
         Counter(MetricTable.DirectRequests, () => Interlocked.Read(ref _direct));
         Gauge(MetricTable.Connections, () => gate.Open);
         Counter(MetricTable.ConnectionsRefused, () => gate.Refused);
@@ -84,6 +100,25 @@ internal sealed class NodeMetrics : IDisposable
         Counter(MetricTable.SnapshotsInstalled, () => host.Snapshots.Installed);
         Counter(MetricTable.SnapshotsFailed, () => host.Snapshots.Failed);
         Gauge(MetricTable.SnapshotsWaiting, () => host.Snapshots.WaitForRoom);
+
+        Gauge(MetricTable.EtcdIsLeader, () => pumps.Groups.AwakeLeaders + pumps.Groups.AsleepLeaders > 0 ? 1 : 0);
+        Counter(MetricTable.EtcdLeaderChanges, () => Interlocked.Read(ref _shardLeaderChanges));
+        Counter(MetricTable.EtcdProposalsFailed, () => Interlocked.Read(ref _failedHttpWrites) + Grpc.FailedWrites);
+        Gauge(MetricTable.EtcdSize, () => StoredOf(stores.TotalSize()));
+        Gauge(MetricTable.EtcdSizeInUse, () => InUseOf(stores.TotalSize()));
+        Gauge(MetricTable.EtcdQuota, () => StoredOf(stores.TotalSize()) + Math.Max(0, space.Latest.FreeBytes - space.Latest.FloorBytes));
+
+        static long StoredOf(StoreSize size) => size.FileBytes + size.MemoryBytes;
+
+        static long InUseOf(StoreSize size) => size.LiveBytes + size.MemoryBytes;
+    }
+
+    public void Watch(ControllerDoor controller, NodeView view)
+    {
+        Gauge(MetricTable.ControllerMajority, () => controller.Vitals.HearsControllerMajority ? 1 : 0);
+        Gauge(MetricTable.EtcdHasLeader, () => controller.Vitals.KnowsLeaders ? 1 : 0);
+        Gauge(MetricTable.OtherReleases, () => view.PeersOfOtherRelease);
+        new ClusterMetrics(controller).AddTo(_meter);
     }
 
     public void Watch(Watches watches)
@@ -93,7 +128,11 @@ internal sealed class NodeMetrics : IDisposable
     }
 
     /// <param name="status">499 when the client went away before the answer.</param>
-    public void Requested(Call call, int status, TimeSpan elapsed) => _requests.Record(elapsed.TotalSeconds, CallTags.Of(call, status));
+    public void Requested(Call call, int status, TimeSpan elapsed)
+    {
+        _requests.Record(elapsed.TotalSeconds, CallTags.Of(call, status));
+        if (status is 429 or 503 or 504 or 507 && call is Call.Put or Call.Delete or Call.Txn) Interlocked.Increment(ref _failedHttpWrites);
+    }
 
     public void ServedDirectly() => Interlocked.Increment(ref _direct);
 
@@ -101,18 +140,39 @@ internal sealed class NodeMetrics : IDisposable
 
     public void Committed(long micros) => _commit.Record(micros / 1e6);
 
-    public void Applied(long micros) => _apply.Record(micros / 1e6);
+    public void Applied(long micros)
+    {
+        _apply.Record(micros / 1e6);
+        _etcdCommits.Record(micros / 1e6);
+    }
 
     public void Replied(long micros) => _reply.Record(micros / 1e6);
 
     public void Written(long micros) => _write.Record(micros / 1e6);
 
-    public void LeaderChanged() => _leaderChanges.Add(1);
+    public void LeaderChanged(bool isOfController)
+    {
+        _leaderChanges.Add(1);
+        if (!isOfController) Interlocked.Increment(ref _shardLeaderChanges);
+    }
+
+    public void RoundTrip(NodeId node, long micros) => _roundTrips.Record(micros / 1e6, MemberTag(node));
+
+    public void HeartbeatNotSent(NodeId node) => _heartbeatsNotSent.Add(1, MemberTag(node));
 
     /// <param name="role">As the API writes it.</param>
     public void RoleChanged(string role) => _roleChanges.Add(1, Tag("raftkv.role", role));
 
     public void Dispose() => _meter.Dispose();
+
+    private void Synced(TimeSpan elapsed)
+    {
+        _syncs.Record(elapsed.TotalSeconds);
+        _etcdSyncs.Record(elapsed.TotalSeconds);
+    }
+
+    /// <summary>A member's id as etcdctl shows it.</summary>
+    private static KeyValuePair<string, object?> MemberTag(NodeId node) => Tag("To", $"{node.Value:x}");
 
     private static Measurement<long>[] GroupsOf(GroupCounts counts) =>
     [

@@ -10,9 +10,10 @@ namespace RaftKv.Node.Telemetry;
 /// Writes all metrics in Prometheus' text format, version 0.0.4 (https://prometheus.io/docs/instrumenting/exposition_formats), each time
 /// somebody asks for them. The names follow OpenTelemetry's specification of compatibility with Prometheus.
 /// </summary>
+/// <param name="writeMore">Appends the metrics that have no instrument.</param>
 /// <remarks>OpenTelemetry's own exporter for ASP.NET Core was never released as stable, and is not in every registry.</remarks>
 [ExportModes(ExportModes.Pull)]
-internal sealed class PrometheusText : BaseExporter<Metric>, IPullMetricExporter
+internal sealed class PrometheusText(Action<StringBuilder> writeMore) : BaseExporter<Metric>, IPullMetricExporter
 {
     public const string ContentType = "text/plain; version=0.0.4; charset=utf-8";
     private const int CollectTimeoutMillis = 5_000;
@@ -36,6 +37,7 @@ internal sealed class PrometheusText : BaseExporter<Metric>, IPullMetricExporter
             _text.Clear();
             // With a part of the metrics, a node that is in trouble could look well.
             if (!Collect!(CollectTimeoutMillis)) throw new InvalidOperationException("the metrics could not be collected");
+            writeMore(_text);
             return Encoding.UTF8.GetBytes(_text.ToString());
         }
     }
@@ -80,9 +82,17 @@ internal sealed class PrometheusText : BaseExporter<Metric>, IPullMetricExporter
         return ((string[])["_count", "_sum", "_bucket", "_total"]).Any(ending => family.EndsWith(ending, StringComparison.Ordinal)) ? family + "_current" : family;
     }
 
+    /// <summary>Writes what precedes the series of a metric that has no instrument. Returns the name of their family.</summary>
+    internal static string WriteHead(StringBuilder text, Transport.MetricName metric)
+    {
+        string family = NameOf(metric.Name, metric.Unit, metric.Type == Transport.MetricType.Counter);
+        WriteHead(text, family, metric.Description, metric.Type.ToString().ToLowerInvariant());
+        return family;
+    }
+
     private void WriteTarget(Resource resource)
     {
-        Head("target_info", "The node that these metrics are about", "gauge");
+        WriteHead(_text, "target_info", "The node that these metrics are about", "gauge");
         _text.Append("target_info");
         char before = '{';
         // Prometheus has fewer characters for names. Values whose names become the same stand together, in the order of their names.
@@ -94,7 +104,7 @@ internal sealed class PrometheusText : BaseExporter<Metric>, IPullMetricExporter
     private void Write(Metric metric, string family, bool isCounter)
     {
         bool isHistogram = metric.MetricType == MetricType.Histogram;
-        Head(family, metric.Description.Length > 0 ? metric.Description : metric.Name, isCounter ? "counter" : isHistogram ? "histogram" : "gauge");
+        WriteHead(_text, family, metric.Description.Length > 0 ? metric.Description : metric.Name, isCounter ? "counter" : isHistogram ? "histogram" : "gauge");
         foreach (ref readonly MetricPoint point in metric.GetMetricPoints())
         {
             if (isHistogram) WriteHistogram(family, point);
@@ -116,10 +126,10 @@ internal sealed class PrometheusText : BaseExporter<Metric>, IPullMetricExporter
         WriteLine(family, "_count", point.Tags, Text(count));
     }
 
-    private void Head(string family, string description, string type)
+    private static void WriteHead(StringBuilder text, string family, string description, string type)
     {
         string help = description.Replace("\\", "\\\\", StringComparison.Ordinal).Replace("\n", "\\n", StringComparison.Ordinal);
-        _text.Append(CultureInfo.InvariantCulture, $"# HELP {family} {help}\n# TYPE {family} {type}\n");
+        text.Append(CultureInfo.InvariantCulture, $"# HELP {family} {help}\n# TYPE {family} {type}\n");
     }
 
     private void WriteLine(string family, string ending, ReadOnlyTagCollection tags, string value, string? bound = null)
@@ -151,7 +161,7 @@ internal sealed class PrometheusText : BaseExporter<Metric>, IPullMetricExporter
 
     private static string Text(long number) => number.ToString(CultureInfo.InvariantCulture);
 
-    private static string Text(double number) =>
+    internal static string Text(double number) =>
         double.IsPositiveInfinity(number) ? "+Inf" : double.IsNegativeInfinity(number) ? "-Inf" : number.ToString("R", CultureInfo.InvariantCulture);
 
     private static string Sanitize(string name)

@@ -1,4 +1,5 @@
 using System.Threading.Channels;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Node.Http;
 using RaftKv.Node.Native;
@@ -21,7 +22,7 @@ internal sealed partial class PumpTelemetry : IPumpObserver, IAsyncDisposable
     private readonly Task _writing;
     private readonly int[] _groups = new int[5];
     private volatile bool _isDiskStalled;
-    private int _stoppedReplicas;
+    private volatile ApplyStall? _applyStall;
 
     public PumpTelemetry(NodeMetrics metrics, ILogger<PumpTelemetry> logger)
     {
@@ -32,8 +33,7 @@ internal sealed partial class PumpTelemetry : IPumpObserver, IAsyncDisposable
 
     public bool IsDiskStalled => _isDiskStalled;
 
-    /// <summary>How many replicas were stopped since the start of the process.</summary>
-    public int StoppedReplicas => Volatile.Read(ref _stoppedReplicas);
+    public bool IsApplyStalled => _applyStall is not null;
 
     /// <summary>The groups at the last tick. If a tick runs at the same moment, some numbers may already be the new ones.</summary>
     public GroupCounts Groups => new(Volatile.Read(ref _groups[0]), Volatile.Read(ref _groups[1]), Volatile.Read(ref _groups[2]), Volatile.Read(ref _groups[3]), Volatile.Read(ref _groups[4]));
@@ -61,7 +61,7 @@ internal sealed partial class PumpTelemetry : IPumpObserver, IAsyncDisposable
     /// <inheritdoc/>
     public void OnLeaderChanged(RaftGroup group)
     {
-        _metrics.LeaderChanged();
+        _metrics.LeaderChanged(group.Group.IsController);
         if (!_logger.IsEnabled(LogLevel.Debug)) return;
         var (shard, term, index, leader) = (group.Group.Value, group.Term.Value, group.LastIndex.Value, group.Leader.Value);
         Later(() => LeaderKnown(shard, term, index, leader));
@@ -92,9 +92,24 @@ internal sealed partial class PumpTelemetry : IPumpObserver, IAsyncDisposable
     }
 
     /// <inheritdoc/>
+    public void OnApplyStalled(ApplyStall? stall)
+    {
+        ApplyStall where = stall ?? _applyStall!;
+        _applyStall = stall;
+        var (shard, index, seconds) = (where.Group.Value, where.Index.Value, (BootClock.NowMicros - where.SinceMicros) / 1_000_000);
+        if (stall is null) Later(() => ApplyResumed(shard, index, seconds));
+        else Later(() => ApplyStalled(shard, index, seconds));
+    }
+
+    /// <inheritdoc/>
+    public void OnRoundTrip(NodeId node, long micros) => _metrics.RoundTrip(node, micros);
+
+    /// <inheritdoc/>
+    public void OnHeartbeatNotSent(NodeId node) => _metrics.HeartbeatNotSent(node);
+
+    /// <inheritdoc/>
     public void OnReplicaStopped(RaftGroup group, string reason)
     {
-        Interlocked.Increment(ref _stoppedReplicas);
         var (shard, replica, term, index) = (group.Group.Value, group.Replica.Value, group.Term.Value, group.LastIndex.Value);
         Later(() => ReplicaStopped(shard, replica, term, index, reason));
     }
@@ -153,4 +168,10 @@ internal sealed partial class PumpTelemetry : IPumpObserver, IAsyncDisposable
 
     [LoggerMessage(10, LogLevel.Error, "Shard {Shard}: its first store cannot be made, and is tried again: {Reason}")]
     private partial void FirstStoreFailed(ulong shard, string reason);
+
+    [LoggerMessage(11, LogLevel.Error, "Shard {Shard}: APPLY has stood still at index {Index} for {Seconds} s; this node applies and reads nothing meanwhile")]
+    private partial void ApplyStalled(ulong shard, ulong index, long seconds);
+
+    [LoggerMessage(12, LogLevel.Warning, "Shard {Shard}: APPLY has passed index {Index} after {Seconds} s")]
+    private partial void ApplyResumed(ulong shard, ulong index, long seconds);
 }

@@ -51,6 +51,7 @@ internal sealed partial class RequestTelemetry(NodeMetrics metrics, ILogger<Requ
         int status = isClientGone ? ClientGone : request.Call is Call.EtcdKv or Call.Grpc ? GrpcApi.HttpStatusOf(http) : http.Response.StatusCode;
         TimeSpan elapsed = Stopwatch.GetElapsedTime(request.BeganAt);
         metrics.Requested(request.Call, status, elapsed);
+        if (request.Call is Call.EtcdKv or Call.Grpc) metrics.Grpc.Handled(http.Request.Path.Value ?? "", GrpcApi.CodeOf(http), elapsed);
         if (logger.IsEnabled(LogLevel.Debug)) Log(request.Call, http, status, elapsed);
         if (request.Span is not null) EndSpan(request.Span, http, status);
     }

@@ -20,6 +20,16 @@ public sealed class HelloTests
     }
 
     [Fact]
+    public void The_release_stands_where_a_node_of_protocol_3_has_stopped_reading()
+    {
+        Hello hello = Own with { Release = "1.2.0" };
+        Assert.Equal(hello, Hello.Read(Body(hello)));
+        byte[] older = Body(hello with { ProtocolMax = 3 });
+        Assert.Equal(older[8..], Body(hello)[8..older.Length]);
+        Assert.Equal("", Hello.Read(older).Release);
+    }
+
+    [Fact]
     public void Every_truncation_is_malformed_and_what_a_newer_node_adds_is_ignored()
     {
         byte[] body = Body(Samples.Hello);

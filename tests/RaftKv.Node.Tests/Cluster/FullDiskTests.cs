@@ -13,16 +13,17 @@ public sealed class FullDiskTests
     private static readonly string s_value = Convert.ToHexString(new byte[64 * 1024]);
 
     [Fact(Explicit = true)] // Long: make faults runs it.
-    public async Task A_leader_below_the_floor_refuses_puts_and_goes_on_with_all_else_until_there_is_room_again()
+    public async Task A_leader_below_the_floor_that_nobody_can_relieve_refuses_puts_and_goes_on_with_all_else_until_there_is_room_again()
     {
         await using TestCluster cluster = TestCluster.Make(3, 1, s_options);
         NodeUnderTest full = cluster.Nodes[0];
         NodeUnderTest other = cluster.Nodes[1];
         using SmallDisk disk = new(full.Directory, mebibytes: 96);
         disk.Fill(mebibytes: 40);
-        foreach (NodeUnderTest node in cluster.Nodes) node.Start();
+        full.Start();
+        foreach (NodeUnderTest node in cluster.Others(full)) node.Start(arguments: [.. node.Arguments.Select(word => word == $"{Floor}" ? $"{1L << 60}" : word)]);
         await cluster.WaitReadyAsync();
-        await LeadAsync(full);
+        await Wait.UntilAsync("the only node with room leads", async () => await cluster.LeaderAsync() == full);
         Assert.True((await DiskAsync(full)).GetProperty("takesPuts").GetBoolean());
 
         int stored = await FillByPutsAsync(other);
@@ -42,13 +43,14 @@ public sealed class FullDiskTests
         Assert.Equal(HttpStatusCode.OK, (await SendAsync(other, HttpMethod.Delete, "/v1/kv/key-1")).Status);
         Assert.Equal(HttpStatusCode.OK, (await SendAsync(full, HttpMethod.Get, "/v1/kv?keysOnly=true")).Status);
 
-        // Leadership can be handed over, and where there is room puts go on; this node still follows.
-        await LeadAsync(other);
-        Assert.Equal(Outcome.Applied, await Client.PutAsync(full.Url, "elsewhere", "1"));
-        await LeadAsync(full);
-        AssertRefused(await SendAsync(full, HttpMethod.Put, "/v1/kv/refused", "value"));
+        // As soon as another node has room it gets the shard, and puts go on; this node still follows.
+        await other.KillAsync();
+        other.Start();
+        await Wait.UntilAsync("another node takes puts", async () => await Client.PutAsync(full.Url, "elsewhere", "1") == Outcome.Applied, () => full.Output);
+        Assert.Equal(other, await cluster.LeaderAsync());
 
         disk.Empty();
+        await Wait.UntilAsync("it may lead again", async () => (await full.PostAsync("/v1/admin/shards/1/transfer-leader", """{"to":"n1"}""")).Status == 200);
         await Wait.UntilAsync("puts are taken again", async () => await Client.PutAsync(other.Url, "after", "1") == Outcome.Applied, () => full.Output);
         Assert.Contains("puts are taken again", full.Output, StringComparison.Ordinal);
 

@@ -24,7 +24,7 @@ public sealed class JoinTests
         WriteLoad load = new([joined], clients: 1);
         await load.MoreAppliedAsync(10);
         await joined.OrderAsync("/v1/admin/nodes/n1/drain");
-        await joined.SaysAsync("is done: drain node n1");
+        await joined.SaysAsync("is done: drain n1");
         await load.StopAsync();
         Assert.Equal(0, load.NotAcknowledged);
         await joined.OrderAsync("/v3/cluster/member/remove", $$"""{"ID":"{{NodeIdentity.IdOf("n1")}}"}""");
@@ -62,7 +62,7 @@ public sealed class JoinTests
         await away.KillAsync();
         await founder.ControlledAsync();
         await founder.OrderAsync("/v1/admin/nodes/n2/remove");
-        await founder.SaysAsync("is done: remove node n2");
+        await founder.SaysAsync("is done: remove n2");
         away.Start();
         Assert.Equal(0, await away.WaitForExitAsync());
         Assert.Contains(Removal, away.Output, StringComparison.Ordinal);

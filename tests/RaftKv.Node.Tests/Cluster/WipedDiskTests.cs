@@ -27,7 +27,7 @@ public sealed class WipedDiskTests
         wiped.Start(arguments: [.. wiped.Arguments, "--join", $"127.0.0.1:{cluster.Nodes[0].PeerPort}"]);
         await wiped.SaysAsync("shardctl node remove n3");
         await cluster.Nodes[0].OrderAsync("/v1/admin/nodes/n3/remove");
-        await cluster.Nodes[0].SaysAsync("is done: admit node n3");
+        await cluster.Nodes[0].SaysAsync("is done: join n3");
         await wiped.SeesVotersAsync("n1", "n2", "n3");
         Assert.NotEqual("3", (await Client.GetJsonAsync(wiped.Url, "/debug/groups/1")).GetProperty("replicaId").GetString());
         await cluster.Nodes[0].TerminateAsync();

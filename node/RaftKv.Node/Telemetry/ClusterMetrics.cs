@@ -1,0 +1,42 @@
+using System.Diagnostics.Metrics;
+using RaftKv.Controller;
+using RaftKv.Node.Cluster;
+using RaftKv.Transport;
+
+namespace RaftKv.Node.Telemetry;
+
+/// <summary>
+/// The controller's view as gauges. Only the controller's leader has them, so no series comes twice and a scrape asks no other node.
+/// </summary>
+internal sealed class ClusterMetrics(ControllerDoor controller)
+{
+    /// <summary>One summary serves all gauges of a scrape.</summary>
+    private volatile Summarized? _last;
+
+    public void AddTo(Meter meter)
+    {
+        Gauges(meter, MetricTable.ClusterNodes, all => [Nodes(all.NodesUp, "up"), Nodes(all.NodesSuspect, "suspect"), Nodes(all.NodesDown, "down")]);
+        Gauges(meter, MetricTable.ClusterShards, all => [new(all.Shards)]);
+        Gauges(meter, MetricTable.ClusterLeaderless, all => [new(all.LeaderlessShards)]);
+        Gauges(meter, MetricTable.ClusterMissingVoters, all => [new(all.ShardsMissingVoters)]);
+        Gauges(meter, MetricTable.ClusterDegraded, all => [new(all.DegradedShards)]);
+        Gauges(meter, MetricTable.ClusterReplicas, all => [new(all.WantedReplicas)]);
+        Gauges(meter, MetricTable.ClusterOperations, all => [new(all.OpenOperations)]);
+        Gauges(meter, MetricTable.ClusterLag, all => [new(all.LagEntries)]);
+    }
+
+    private static Measurement<long> Nodes(int count, string health) => new(count, new KeyValuePair<string, object?>("raftkv.health", health));
+
+    private void Gauges(Meter meter, MetricName metric, Func<ClusterSummary, Measurement<long>[]> values) =>
+        meter.CreateObservableGauge<long>(metric.Name, () => Summary() is { } all ? values(all) : [], metric.Unit, metric.Description);
+
+    private ClusterSummary? Summary()
+    {
+        if (controller.Census is not { } census) return null;
+        Summarized? last = _last;
+        if (!ReferenceEquals(last?.Census, census)) _last = last = new(census, ClusterSummary.Of(census.ToView()));
+        return last!.Summary;
+    }
+
+    private sealed record Summarized(Census Census, ClusterSummary Summary);
+}

@@ -1,0 +1,81 @@
+using RaftKv.Client;
+
+namespace RaftKv.Shardctl.Tests.Cluster;
+
+/// <summary>What status finds in three nodes with one shard, which n1 leads.</summary>
+public sealed class DiagnosisTests
+{
+    private static readonly string[] Names = ["n1", "n2", "n3"];
+    private static readonly ClusterKnowledge Known = new(StateNumber: 5, Replicas: 3, WantedControllers: 3, [.. Names], [.. Names]);
+    private static readonly DiskStatus Full = new(5, 1 << 30, TakesPuts: false);
+
+    [Fact]
+    public void A_sound_cluster_has_no_finding() => Assert.Equal("", Findings(node => node));
+
+    [Fact]
+    public void A_learner_does_not_make_up_for_a_missing_voter() =>
+        Assert.Equal("problem: shard 1 has 2 of 3 voters", Findings(node => node, voters: 2));
+
+    [Fact]
+    public void The_node_with_the_newest_state_says_how_many_voters_there_should_be() => Assert.Equal(
+        "problem: shard 1 has 3 of 5 voters", Findings(On("n2", node => node with { Cluster = Known with { StateNumber = 6, Replicas = 5 } })));
+
+    [Fact]
+    public void A_stopped_replica_is_a_problem() => Assert.Equal(
+        "problem: n3 has stopped its replica of shard 1, because the store is damaged",
+        Findings(On("n3", node => node with { Groups = [], Stopped = [new(1, "3", "rot")] })));
+
+    [Theory]
+    [InlineData("n1", "problem: the disk of n1 is below its floor of 1.0G, so puts to shard 1 are refused")]
+    [InlineData("n2", "warning: the disk of n2 is below its floor of 1.0G; it gets no replicas or leaders, and stops when no byte is left")]
+    public void A_full_disk_is_a_problem_only_under_a_leader(string name, string finding) =>
+        Assert.Equal(finding, Findings(On(name, node => node with { Disk = Full })));
+
+    [Fact]
+    public void A_disk_or_an_APPLY_that_stands_still_is_a_problem() => Assert.Equal(
+        "problem: the disk of n2 stands still\nproblem: APPLY of n2 stands still at index 12 of shard 1",
+        Findings(On("n2", node => node with { Disk = new(9, 1, true, IsStalled: true), ApplyStall = new(1, 12, 6_000) })));
+
+    [Fact]
+    public void The_controller_has_a_majority_if_any_node_hears_one()
+    {
+        Assert.Equal("", Findings(On("n1", Alone)));
+        Assert.Equal("problem: the controller has no majority (1 of n1, n2, n3 can vote), so nothing is repaired, moved or split", Findings(Alone));
+
+        static NodeStatus Alone(NodeStatus node) => node with { Cluster = Known with { HeardControllers = [node.Node] } };
+    }
+
+    [Fact]
+    public void A_stopped_voter_of_the_controller_does_not_count() => Assert.StartsWith(
+        "problem: the controller has no majority (1 of", Findings(node => node.Node == "n1" ? node : node with { Stopped = [new(0, "2", "rot")] }));
+
+    [Fact]
+    public void A_cluster_that_has_grown_and_keeps_one_replica_is_warned() => Assert.Equal(
+        "warning: the cluster has 3 nodes and replicas=1, so a lost disk loses its keys; run 'shardctl config set replicas=3'",
+        Findings(node => node with { Cluster = Known with { Replicas = 1 } }, voters: 1));
+
+    [Fact]
+    public void The_release_of_a_node_that_cannot_say_it_comes_from_its_peers() => Assert.Equal(
+        "warning: the nodes run different releases: 1.2.0 on n1, n2; 1.1 on n3",
+        Findings(On("n3", node => node with { Release = null, Cluster = null })));
+
+    private static Func<NodeStatus, NodeStatus> On(string name, Func<NodeStatus, NodeStatus> change) => node => node.Node == name ? change(node) : node;
+
+    private static string Findings(Func<NodeStatus, NodeStatus> change, int voters = 3)
+    {
+        NodeList members = new([.. Names.Select(name => new NodeMember(name, "", "", null, null, false) { Release = "1.1" })]);
+        ShardList map = new([new(1, "", "", 1, 1, "n1", [.. Names.Select((name, i) => new ReplicaEntry(name, "", i < voters ? "voter" : "learner"))])]);
+        StatusOutput status = ClusterReport.Compose([.. Names.Select(name => new EndpointAnswer(new(name, 1), change(Sound(name)), members, map, null))]);
+        Assert.Equal(status.Problems.IsEmpty, status.Healthy);
+        return string.Join('\n', [.. status.Problems.Select(text => $"problem: {text}"), .. status.Warnings.Select(text => $"warning: {text}")]);
+    }
+
+    private static NodeStatus Sound(string name) =>
+        new(name, "", "c", null, null, 0, [new(1, "1", name == "n1" ? "leader" : "follower", 6, "n1", 0, 0, 0, 0, 0)])
+        {
+            Release = "1.2.0",
+            Cluster = Known,
+            Stopped = [],
+            Disk = new(9, 1, TakesPuts: true),
+        };
+}
