@@ -48,6 +48,7 @@ internal static class Outcomes
         412 => ExitCode.Precondition,
         // No leader, shutting down, or the time was up before anything was appended.
         503 or 504 => ExitCode.Unhealthy,
+        _ when error.Code == RequestError.NoAnswer => ExitCode.Unhealthy,
         _ => error.Code == ErrorCode.OutOfSpace.Code ? ExitCode.Unhealthy : ExitCode.Error,
     };
 }

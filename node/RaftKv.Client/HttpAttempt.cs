@@ -43,6 +43,20 @@ internal sealed record HttpAttempt(AttemptResult Result, ClientEndpoint Endpoint
     /// <summary>It failed, and the same request may pass elsewhere or later.</summary>
     public bool MayPassLater => Result is not (AttemptResult.Answered or AttemptResult.Refused or AttemptResult.Settled);
 
+    /// <summary>A node's own words say most, then a connection without an answer, then an endpoint that took no request.</summary>
+    private int Weight => Result is AttemptResult.NotSent or AttemptResult.NoConnection ? 0 : Status == 0 ? 1 : 2;
+
+    /// <summary>
+    /// This attempt or an earlier one, whichever tells better why the request fails. What an endpoint has said is out of date when it
+    /// refuses connections.
+    /// </summary>
+    /// <param name="mayBeApplied">A write was lost. That stays the reason of its outcome, also when the endpoint has gone since.</param>
+    public HttpAttempt OrMoreTelling(HttpAttempt? earlier, bool mayBeApplied)
+    {
+        if (earlier is null || Weight >= earlier.Weight) return this;
+        return Result == AttemptResult.NotSent && Endpoint == earlier.Endpoint && !mayBeApplied ? this : earlier;
+    }
+
     public ulong ETag => Headers?.ETag is { } tag && ulong.TryParse(tag.Tag.AsSpan().Trim('"'), NumberStyles.None, CultureInfo.InvariantCulture, out ulong revision) ? revision : 0;
 
     public long RetryAfterMicros => (long)(Headers?.RetryAfter?.Delta?.TotalMicroseconds ?? 0);

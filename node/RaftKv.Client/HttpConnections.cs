@@ -10,12 +10,17 @@ internal sealed class EndpointLink
     public static readonly HttpRequestOptionsKey<EndpointLink> Option = new("RaftKv-Link");
 
     private int _open;
+    private int _made;
 
     public bool IsOpen => Volatile.Read(ref _open) > 0;
+
+    /// <summary>How many connections were ever made.</summary>
+    public int Made => Volatile.Read(ref _made);
 
     public Stream Open(Socket socket)
     {
         Interlocked.Increment(ref _open);
+        Interlocked.Increment(ref _made);
         return new LinkStream(socket, this);
     }
 

@@ -91,10 +91,7 @@ public sealed partial class RaftKvClient
         RequestKind kind, Func<HttpRequestMessage> makeRequest, JsonTypeInfo<T> type, CancellationToken cancellation)
         where T : class
     {
-        // A node says only at its deadline that the controller has no leader. Leave that answer time to arrive, and prefer it to the
-        // silence of the endpoint that was tried last.
-        Run run = await RunAsync(kind, makeRequest, cancellation, options: _plan with { MaxServerMarginMicros = 1_000_000 });
-        if (run is { Outcome: RequestOutcome.Rejected, Last.Status: 0, Unavailable: { } reason }) return new(run.Outcome, null, reason);
+        Run run = await RunAsync(kind, makeRequest, cancellation);
         if (run.Outcome != RequestOutcome.Applied) return new(run.Outcome, null, run.Last.Error);
         if (Read(run.Last, type) is { } answer) return new(run.Outcome, answer, null);
         return new(kind == RequestKind.Read ? RequestOutcome.Rejected : RequestOutcome.Unknown, null, NotRaftKv(run.Last));

@@ -16,6 +16,9 @@ namespace RaftKv.Client;
 /// </remarks>
 public sealed partial class RaftKvClient : IDisposable
 {
+    /// <summary>The most that is taken off a node's deadline for its answer to arrive, and again for a connection to be made.</summary>
+    private const int MaxMarginMillis = 1_000;
+
     private readonly RaftKvClientOptions _options;
     private readonly RequestPlanOptions _plan;
     private readonly TimeProvider _time;
@@ -38,6 +41,7 @@ public sealed partial class RaftKvClient : IDisposable
         {
             Endpoints = options.Endpoints.Count,
             TimeoutMicros = (long)options.Timeout.TotalMicroseconds,
+            AnswerMarginMicros = Math.Min((long)options.Timeout.TotalMicroseconds / 10, MaxMarginMillis * 1000),
             FailWhenNoneListens = options.FailWhenNoneListens,
             ConnectTimeoutMicros = options.ConnectTimeout == Timeout.InfiniteTimeSpan ? long.MaxValue : (long)options.ConnectTimeout.TotalMicroseconds,
         };
@@ -161,7 +165,7 @@ public sealed partial class RaftKvClient : IDisposable
         RequestPlan plan = new(kind, options, ofShard is null ? begin : 0, Interlocked.Increment(ref _seed));
         PlanStep step = plan.Start(NowMicros);
         HttpAttempt? last = null;
-        RequestError? said = null;
+        HttpAttempt? telling = null;
         (int Endpoint, long AtMicros) sent = default;
         while (step.Outcome is null)
         {
@@ -175,11 +179,12 @@ public sealed partial class RaftKvClient : IDisposable
             routes[step.Endpoint].IsSuspect = last.Status is 0 or >= HttpStatusCode.InternalServerError;
             if (last.Result == AttemptResult.Answered && ofShard is null) _preferred = step.Endpoint;
             if (writeKey is { IsOwn: true } && AttemptClassifier.IsMistimed(last.Error?.Code)) last = last with { Result = AttemptResult.Mistimed, Error = WithClock(last.Error!) };
-            if (last.Result == AttemptResult.Unavailable) said = last.Error;
             step = plan.OnAttempt(last.Result, NowMicros, last.RetryAfterMicros);
+            if (!step.NeedsNewKey) telling = last.OrMoreTelling(telling, plan.MayBeApplied);
         }
 
-        return new Run(step.Outcome.Value, last!, plan.MayBeApplied, said, sent.Endpoint, sent.AtMicros); // A plan begins with an attempt.
+        if (last!.Error is not null) last = last with { Error = (telling ?? last).Error }; // A plan begins with an attempt.
+        return new Run(step.Outcome.Value, last, plan.MayBeApplied, sent.Endpoint, sent.AtMicros);
     }
 
     /// <summary>The server speaks of the time in a key, which the caller has never seen. What the caller can mend is the clock.</summary>
@@ -197,8 +202,11 @@ public sealed partial class RaftKvClient : IDisposable
     {
         ClientEndpoint endpoint = route.Endpoint;
         request.RequestUri = new Uri(endpoint.Url, request.RequestUri!.OriginalString);
-        request.Headers.Add("RaftKv-Timeout", step.ServerTimeoutMillis.ToString(CultureInfo.InvariantCulture));
         EndpointLink link = route.Link;
+        (int madeBefore, bool wasOpen) = (link.Made, link.IsOpen);
+        // The node counts from the request's arrival. The first connection of a process may take half a second, to compile its code.
+        int serverMillis = step.ServerTimeoutMillis - (wasOpen ? 0 : Math.Min(step.ServerTimeoutMillis / 4, MaxMarginMillis));
+        request.Headers.Add("RaftKv-Timeout", serverMillis.ToString(CultureInfo.InvariantCulture));
         request.Options.Set(EndpointLink.Option, link);
         long sentAt = _time.GetTimestamp();
         using CancellationTokenSource abandon = new(Until(step.AbandonAtMicros), _time);
@@ -216,7 +224,8 @@ public sealed partial class RaftKvClient : IDisposable
         catch (Exception exception) when (HttpConnections.IsFailure(exception))
         {
             cancellation.ThrowIfCancellationRequested();
-            if (WasSent(request, exception, link)) return HttpAttempt.Failed(endpoint, AttemptResult.Lost, HttpConnections.Explain(exception));
+            bool hadConnection = wasOpen || link.Made != madeBefore; // By now the cancellation has closed it.
+            if (WasSent(request, exception, hadConnection)) return HttpAttempt.Failed(endpoint, AttemptResult.Lost, HttpConnections.Explain(exception));
             return exception is OperationCanceledException
                 ? HttpAttempt.Failed(endpoint, AttemptResult.NoConnection, "no connection in time")
                 : HttpAttempt.Failed(endpoint, AttemptResult.NotSent, HttpConnections.Explain(exception));
@@ -233,14 +242,13 @@ public sealed partial class RaftKvClient : IDisposable
     /// <summary>
     /// Whether a server may have the whole request. For a write its body tells. A read has none, and there it matters for the message only.
     /// </summary>
-    private static bool WasSent(HttpRequestMessage request, Exception exception, EndpointLink link) => request.Content is WriteContent content
+    private static bool WasSent(HttpRequestMessage request, Exception exception, bool hadConnection) => request.Content is WriteContent content
         ? content.HasStarted
-        : exception is OperationCanceledException ? link.IsOpen : exception is not (HttpRequestException { HttpRequestError: HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError } or SocketException);
+        : exception is OperationCanceledException ? hadConnection : exception is not (HttpRequestException { HttpRequestError: HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError } or SocketException);
 
     /// <summary>A request with all its attempts.</summary>
+    /// <param name="Last">The last attempt. If it failed, its error is that of the attempt which tells best why.</param>
     /// <param name="MayBeApplied">An attempt was lost. It may have applied what the last attempt says is not applied.</param>
-    /// <param name="Unavailable">The last reason that a node gave for not serving the request now.</param>
     /// <param name="Endpoint">Where the last attempt went. It did not leave before <paramref name="SentAtMicros"/>.</param>
-    private readonly record struct Run(
-        RequestOutcome Outcome, HttpAttempt Last, bool MayBeApplied, RequestError? Unavailable, int Endpoint, long SentAtMicros);
+    private readonly record struct Run(RequestOutcome Outcome, HttpAttempt Last, bool MayBeApplied, int Endpoint, long SentAtMicros);
 }

@@ -38,8 +38,11 @@ public sealed record RequestPlanOptions
     /// </summary>
     public long ConnectTimeoutMicros { get; init; } = 1_000_000;
 
-    /// <summary>The server's deadline ends a tenth before the attempt's, but at most so long before.</summary>
-    internal long MaxServerMarginMicros { get; init; } = 50_000;
+    /// <summary>
+    /// The server's deadline ends so long before the attempt's, but at most a third of the attempt before. A node says only at its deadline
+    /// that it has no leader, and that answer must still arrive.
+    /// </summary>
+    internal long AnswerMarginMicros { get; init; }
 }
 
 /// <summary>What to do next: send an attempt, or be done.</summary>
@@ -83,6 +86,9 @@ public sealed class RequestPlan
 {
     /// <summary>The least time worth another attempt, unless a quarter of the timeout is less.</summary>
     private const long MinRetryMicros = 100_000;
+
+    /// <summary>The least time for an answer to arrive, unless a tenth of the attempt is less.</summary>
+    private const long MinMarginMicros = 50_000;
     private readonly RequestKind _kind;
     private readonly RequestPlanOptions _options;
     private readonly Random _random;
@@ -101,6 +107,12 @@ public sealed class RequestPlan
 
     /// <summary>An attempt of a keyed write may have been applied.</summary>
     private bool _wasLost;
+
+    /// <summary>
+    /// The answer margin once a node has refused a write, else 0. The next attempts will probably be refused too, and one whose refusal
+    /// comes too late would make the outcome Unknown. So they are not shortened below what the margin needs.
+    /// </summary>
+    private long _keptMarginMicros;
 
     /// <param name="firstEndpoint">Whom to ask first, 0…Endpoints − 1.</param>
     /// <param name="seed">Of the waits' jitter: requests that failed together must not return together.</param>
@@ -153,6 +165,7 @@ public sealed class RequestPlan
                 throw new ArgumentOutOfRangeException(nameof(result), result, "no result of an attempt");
         }
 
+        if (result == AttemptResult.Unavailable && _kind != RequestKind.Read) _keptMarginMicros = _options.AnswerMarginMicros;
         _anyListens |= result != AttemptResult.NotSent;
         bool roundIsOver = _askedInRound == _options.Endpoints;
         if (roundIsOver && !_anyListens && _options.FailWhenNoneListens) return Fail();
@@ -194,15 +207,17 @@ public sealed class RequestPlan
     private PlanStep Retry(long sendAt)
     {
         long remaining = _deadline - sendAt;
-        return remaining < Math.Max(1, Math.Min(MinRetryMicros, _options.TimeoutMicros / 4)) ? Fail() : Send(sendAt, remaining);
+        long least = Math.Max(1, Math.Min(MinRetryMicros, _options.TimeoutMicros / 4)) + _keptMarginMicros;
+        return remaining < least ? Fail() : Send(sendAt, remaining);
     }
 
     private PlanStep Send(long sendAt, long remaining)
     {
         // What cannot be tried again once it is out has all the time there is. The rest leaves its share to the endpoints not yet asked.
         long share = _kind == RequestKind.Write ? remaining : Math.Max(1, remaining / (_options.Endpoints - _askedInRound));
+        share = Math.Max(share, Math.Min(remaining, 3 * _keptMarginMicros));
         _askedInRound++;
-        long margin = Math.Min(_options.MaxServerMarginMicros, share / 10);
+        long margin = Math.Max(Math.Min(MinMarginMicros, share / 10), Math.Min(_options.AnswerMarginMicros, share / 3));
         long connectShare = _options.Endpoints == 1 ? share : Math.Min(share, _options.ConnectTimeoutMicros);
         return new PlanStep(null, _endpoint, sendAt, sendAt + share, (int)Math.Max(1, (share - margin) / 1000)) { ConnectByMicros = sendAt + connectShare };
     }

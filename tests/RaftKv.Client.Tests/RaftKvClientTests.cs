@@ -117,7 +117,8 @@ public sealed class RaftKvClientTests
         await using FakeNode node = new(new FakeReply(200));
         using RaftKvClient client = ClientOf(node.Endpoint);
         await client.PutAsync(Key, default);
-        Assert.Equal("4950", node.Requests.Single().Headers["RaftKv-Timeout"]);
+        await client.PutAsync(Key, default);
+        Assert.Equal(["3500", "4500"], node.Requests.Select(request => request.Headers["RaftKv-Timeout"])); // The first had to connect.
     }
 
     [Fact]

@@ -18,9 +18,7 @@ public sealed partial class RaftKvClient
     private static HttpRequestMessage Writing(HttpMethod method, string target, ReadOnlyMemory<byte> body = default) =>
         new(method, target) { Content = new WriteContent(body) };
 
-    /// <summary>A node's reason says more than the silence of the endpoint that was tried last.</summary>
-    private static RaftKvException FailureOf(Run run) =>
-        new(run.Outcome, run is { Last.Status: 0, Unavailable: { } why } ? why : run.Last.Error!) { MayPassLater = run.Last.MayPassLater };
+    private static RaftKvException FailureOf(Run run) => new(run.Outcome, run.Last.Error!) { MayPassLater = run.Last.MayPassLater };
 
     private static T DocumentOf<T>(Run run, JsonTypeInfo<T> type)
         where T : class

@@ -69,7 +69,8 @@ public sealed partial class RaftKvClient
 
     internal async Task<(LeaseInfo Lease, long SentAtMicros)> RenewWithinAsync(LeaseId id, long micros, CancellationToken cancellation)
     {
-        RequestPlanOptions plan = _plan with { TimeoutMicros = Math.Min(micros, _plan.TimeoutMicros) };
+        // A renewal is repeated whatever its outcome, so its little time goes to the node and not to a margin.
+        RequestPlanOptions plan = micros < _plan.TimeoutMicros ? _plan with { TimeoutMicros = micros, AnswerMarginMicros = 0 } : _plan;
         Run run = await RunAsync(RequestKind.KeyedWrite, () => Writing(HttpMethod.Post, $"v1/leases/{id}/renew"), cancellation, null, plan);
         return (LeaseOf(run), run.SentAtMicros);
     }

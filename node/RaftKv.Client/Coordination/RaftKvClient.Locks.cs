@@ -93,6 +93,7 @@ public sealed partial class RaftKvClient
     /// <summary>Asks one endpoint after the other with the same lease. Null if another holds the lock at the deadline.</summary>
     private async Task<Fence?> ContendAsync(Contender contender, string path, long deadline, CancellationToken cancellation)
     {
+        HttpAttempt? telling = null;
         for (int position = _preferred; ; position++)
         {
             long waitMicros = Math.Clamp(deadline - NowMicros, 0, MaxWaitMicros);
@@ -101,7 +102,8 @@ public sealed partial class RaftKvClient
             if (error.Code == ErrorCode.LockHeld.Code && waitMicros < MaxWaitMicros) return null;
             if (error.Code == ErrorCode.LeaseNotFound.Code) contender.Lease.GiveUp();
             bool mayPass = answer.MayPassLater || error.Code == ErrorCode.PlaceLost.Code || error.Code == ErrorCode.LockHeld.Code;
-            if (!mayPass || NowMicros - deadline >= _plan.TimeoutMicros) throw new RaftKvException(RequestOutcome.Rejected, error);
+            telling = answer.OrMoreTelling(telling, mayBeApplied: false);
+            if (!mayPass || NowMicros - deadline >= _plan.TimeoutMicros) throw new RaftKvException(RequestOutcome.Rejected, telling.Error!);
             await Task.Delay(TimeSpan.FromMicroseconds(answer.RetryAfterMicros), _time, cancellation);
             await PauseAsync(cancellation);
         }
