@@ -1,6 +1,8 @@
 using System.ComponentModel.DataAnnotations;
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using System.Text.Json.Serialization.Metadata;
+using System.Text.Unicode;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Admin;
 
@@ -52,7 +54,7 @@ internal sealed partial class RequestJson : JsonSerializerContext
     private static ReadOnlySpan<byte> ByteOrderMark => [0xEF, 0xBB, 0xBF];
 
     /// <summary>Throws <see cref="ApiException"/>, which names the place of the mistake.</summary>
-    public static T Parse<T>(ReadOnlySpan<byte> document, System.Text.Json.Serialization.Metadata.JsonTypeInfo<T> type)
+    public static T Parse<T>(ReadOnlySpan<byte> document, JsonTypeInfo<T> type)
         where T : class
     {
         if (document.StartsWith(ByteOrderMark)) document = document[ByteOrderMark.Length..];
@@ -62,9 +64,44 @@ internal sealed partial class RequestJson : JsonSerializerContext
         }
         catch (JsonException exception)
         {
-            string what = document.IsEmpty ? "the body is empty" : UnknownMemberIn(exception) is { } member ? $"the body has an unknown member '{member}'" : exception.InnerException is JsonException ? "the body is no JSON" : "the body is not what this call takes";
-            throw new ApiException(ErrorCode.BadArgument, $"{what}, {PlaceOf(exception)}");
+            throw new ApiException(ErrorCode.BadArgument, ComplaintOf(document, type, exception));
         }
+    }
+
+    private static string ComplaintOf(ReadOnlySpan<byte> document, JsonTypeInfo type, JsonException exception)
+    {
+        string place = PlaceOf(exception);
+        if (document.IsEmpty) return $"the body is empty, {place}";
+        if (document is [0x1F, 0x8B, ..]) return "the body is compressed with gzip; send it uncompressed";
+        if (document is [0xFF, 0xFE, ..] or [0xFE, 0xFF, ..] or [_, 0, ..] or [0, ..]) return "the body is UTF-16 or UTF-32; send it as UTF-8";
+        if (!Utf8.IsValid(document)) return $"the body is not UTF-8, {place}; send it as UTF-8";
+        if (UnknownMemberIn(exception) is { } member) return $"the body has an unknown member '{member}', {place}";
+        if (exception.InnerException is JsonException) return $"the body is no JSON, {place}";
+        if (exception.Message.StartsWith("Duplicate property", StringComparison.Ordinal)) return $"the body has a member twice, {place}";
+        return $"the body is not what this call takes, {place}{(KindAt(type, exception.Path) is { } kind ? $": it must be {kind}" : "")}";
+    }
+
+    /// <summary>What belongs at a path such as <c>$.operations[0].ttl</c>; null if that is not known.</summary>
+    private static string? KindAt(JsonTypeInfo type, string? path)
+    {
+        foreach (string step in (path ?? "$").Split('.', '[').Skip(1))
+        {
+            JsonPropertyInfo? member = type.Properties.FirstOrDefault(property => property.Name == step && property.CustomConverter is null);
+            if ((step.EndsWith(']') ? type.ElementType : member?.PropertyType) is not { } next) return null;
+            type = type.Options.GetTypeInfo(next);
+        }
+
+        Type plain = Nullable.GetUnderlyingType(type.Type) ?? type.Type;
+        return plain.IsEnum ? null : (Type.GetTypeCode(plain), type.Kind) switch
+        {
+            (TypeCode.String, _) => "a string of text, in quotation marks",
+            (TypeCode.Boolean, _) => "true or false, without quotation marks",
+            (TypeCode.UInt64, _) => "a number, whole and not negative, without quotation marks",
+            (TypeCode.Int32 or TypeCode.Int64, _) => "a number, whole and without quotation marks",
+            (_, JsonTypeInfoKind.Enumerable) => "an array",
+            (_, JsonTypeInfoKind.Object) => "an object",
+            _ => null,
+        };
     }
 
     /// <summary>Only the parser's message has the name: "The JSON property 'ops' could not be mapped to …".</summary>
