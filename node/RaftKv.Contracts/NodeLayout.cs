@@ -9,6 +9,7 @@ namespace RaftKv.Contracts;
 /// DIR/peer-disks  which disk each peer was met with: see PeerDisks
 /// DIR/cluster     the newest state of the cluster that the node has seen: see StateFile
 /// DIR/joined      empty; says that this disk came by --join, and founds nothing
+/// DIR/founding    the id of a disk that waits for the other founders, in hex; deleted once the raft log has it
 /// DIR/denied      why this disk may not start again: a peer knows its name by another disk
 /// DIR/listened-at HOST:PORT: the node's entry in the list of members, when that last was the address it listened on
 /// DIR/log/        the raft log's segments
@@ -28,6 +29,8 @@ public sealed class NodeLayout(string directory)
     public string Cluster => System.IO.Path.Combine(directory, "cluster");
 
     public string Joined => System.IO.Path.Combine(directory, "joined");
+
+    public string Founding => System.IO.Path.Combine(directory, "founding");
 
     public string Denied => System.IO.Path.Combine(directory, "denied");
 

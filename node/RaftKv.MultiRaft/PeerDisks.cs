@@ -38,6 +38,15 @@ public sealed class PeerDisks
         return disks;
     }
 
+    /// <summary>Makes the file anew, durably, for a disk that has no identity yet and knows its peers' disks in advance.</summary>
+    public static void Replace(IDisk disk, IEnumerable<(NodeId Node, ulong DiskId)> peers)
+    {
+        if (disk.List().Contains(FileName)) disk.Delete(FileName);
+        PeerDisks disks = Open(disk);
+        using IDiskFile file = disks._file;
+        foreach (var (node, diskId) in peers) disks.Append(node, diskId);
+    }
+
     /// <summary>Why the peer may not take part, in one clear line; null when it may, and then its disk is remembered durably.</summary>
     public string? Refusal(Hello other)
     {

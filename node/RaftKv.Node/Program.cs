@@ -14,7 +14,7 @@ namespace RaftKv.Node;
 
 /// <summary>
 /// raftkv-node. Its exit codes are in docs/reference/exit-codes.md: 0 after SIGTERM, SIGINT or its removal, 1 when the data directory
-/// forbids to start or to go on, 2 when an option or the environment is wrong and nothing was created, 86 when a disk or an
+/// forbids to start or to continue, 2 when an option or the environment is wrong and nothing was created, 86 when a disk or an
 /// invariant failed.
 /// </summary>
 internal static class Program
@@ -36,7 +36,7 @@ internal static class Program
         }
         catch (OperationCanceledException)
         {
-            return Stopped; // A signal came while it waited to join.
+            return Stopped; // A signal came while the start waited.
         }
         catch (Exception exception) when (exception is OptionException or RocksDbUnavailableException)
         {
@@ -72,10 +72,11 @@ internal static class Program
         if (isNew && options.InitialCluster is null && options.Join is null)
             throw new OptionException($"--data-dir {options.DataDirectory} holds no node yet: the first start needs --initial-cluster or --join");
         DescriptorPlan files = DescriptorPlan.Make(options);
-        using BoundPorts ports = BoundPorts.Bind(options);
         LogSwitch levels = new(options.LogLevel);
         using ILoggerFactory loggers = ConsoleLog.Create(levels, options.LogFormat);
-        Joiner? joiner = options.Join is { } members ? new(options, members, loggers.CreateLogger<Joiner>(), stop.Token) : null;
+        StartWait wait = new(options, loggers.CreateLogger<StartWait>(), stop.Token);
+        using BoundPorts ports = await BoundPorts.BindAsync(options, wait);
+        Joiner? joiner = options.Join is { } members ? new(options, members, wait) : null;
         if (isNew && joiner is not null)
             await joiner.CheckAsync(OwnFacts.PeerAddressOf(options, ports.Peer, options.InitialCluster ?? [], listenedAt: null));
 

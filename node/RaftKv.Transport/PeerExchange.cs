@@ -40,6 +40,17 @@ public static class PeerExchange
         }
     }
 
+    /// <summary>
+    /// Answers on a port that has no links yet. A Hello gets no answer, nor does a question for which <paramref name="answer"/> has none.
+    /// Throws <see cref="IOException"/> and <see cref="MalformedException"/>.
+    /// </summary>
+    public static async Task AnswerAsync(Stream connection, Func<byte[], byte[]?> answer, CancellationToken cancel)
+    {
+        var (kind, body) = await Handshake.ReceiveFirstAsync(PipeReader.Create(connection), cancel);
+        if (kind == FrameKind.Exchange && answer(ContentOf(body)) is { } content)
+            await SendAsync(PipeWriter.Create(connection), content, cancel);
+    }
+
     internal static async Task AnswerAsync(PeerConnection connection, byte[] body, IMembership membership, TransportOptions options)
     {
         using CancellationTokenSource deadline = new(options.ExchangeTimeout);
@@ -66,7 +77,7 @@ public static class PeerExchange
             if (PeerFrame.TryRead(ref buffer, out FrameKind kind, out byte[] body))
                 return kind == FrameKind.Exchange ? ContentOf(body) : throw new MalformedException($"an answer of kind {(byte)kind}");
             input.AdvanceTo(buffer.Start, buffer.End);
-            if (read.IsCompleted) throw new EndOfStreamException("closed without an answer: it is stopping, or runs an older release");
+            if (read.IsCompleted) throw new EndOfStreamException("closed without an answer: it is starting or stopping, or runs an older release");
         }
     }
 

@@ -10,18 +10,14 @@ namespace RaftKv.Node.Cluster;
 /// --join: asks the given members in turn, for as long as it takes, and logs what it waits for. Throws <see cref="OptionException"/> or
 /// <see cref="StartRefusedException"/> if waiting will not help, and <see cref="OperationCanceledException"/> at a signal to stop.
 /// </summary>
-internal sealed partial class Joiner(
-    NodeOptions options, IReadOnlyList<ClusterMember> members, ILogger<Joiner> logger, CancellationToken stop)
+internal sealed class Joiner(NodeOptions options, IReadOnlyList<ClusterMember> members, StartWait wait)
 {
-    private const long RepeatLogMicros = 30_000_000;
-
     /// <summary>
     /// A node that was just killed counts as running for a few rounds. A joiner must not wait much longer: if its name is a mistake, it
     /// would replace the other node at that one's next restart.
     /// </summary>
     private const int ConflictRounds = 15;
 
-    private readonly Dictionary<string, long> _loggedAt = [];
     private Description? _cluster;
     private int _turn;
 
@@ -75,7 +71,7 @@ internal sealed partial class Joiner(
         {
             try
             {
-                return await question.AskAsync(Member, NodeProcess.TransportOptionsOf(options), stop);
+                return await question.AskAsync(Member, NodeProcess.TransportOptionsOf(options), wait.Stop);
             }
             catch (MalformedException other)
             {
@@ -88,18 +84,9 @@ internal sealed partial class Joiner(
         }
     }
 
-    private async Task WaitAsync(string reason)
+    private Task WaitAsync(string reason)
     {
-        if (!_loggedAt.TryGetValue(reason, out long last) || BootClock.NowMicros - last >= RepeatLogMicros)
-        {
-            _loggedAt[reason] = BootClock.NowMicros;
-            Waits(reason);
-        }
-
         _turn++;
-        await Task.Delay(TimeSpan.FromMilliseconds(options.Pace.RoundMillis / 2), stop);
+        return wait.PauseAsync("to join", reason);
     }
-
-    [LoggerMessage(1, LogLevel.Information, "Waiting to join: {Reason}")]
-    private partial void Waits(string reason);
 }

@@ -93,8 +93,15 @@ internal sealed class PeerMembership(BootedNode node, DataDirectory directory, P
     public async Task<byte[]> AnswerAsync(byte[] question)
     {
         await Task.Yield(); // The thread that has read the question also reads the frames of peers.
+        if (FounderState.Question.SequenceEqual(question)) return StateForFounders().Encode();
         return (await _exchange!.AnswerAsync(Question.Decode(question))).Encode();
     }
+
+    private FounderState StateForFounders() => new(
+        node.Identity.ClusterId, node.Map.Digest(), IsEmpty: false,
+        _state.Nodes.Values.Where(member => member.JoinedAt == 0)
+            .Select(founder => (founder.Name, Disk: founder.Id == node.Own.Id ? node.Own.DiskId : DiskOf(founder.Id)))
+            .Where(founder => founder.Disk != 0).ToDictionary());
 
     /// <summary>If a first meeting cannot be written, the process stops: after a failed sync nobody knows what is on the disk.</summary>
     private string? RefusalOf(Hello other)

@@ -6,7 +6,7 @@ namespace RaftKv.Node.Http;
 
 /// <summary>
 /// The two listening sockets. They are bound before anything is created, so a port that is in use leaves no trace. Connections wait in the
-/// backlog until the server runs.
+/// backlog until the server runs, unless the start has to <see cref="Wait"/>.
 /// </summary>
 internal sealed class BoundPorts : IDisposable
 {
@@ -14,27 +14,35 @@ internal sealed class BoundPorts : IDisposable
     private readonly Socket _client;
     private readonly Socket _peer;
 
-    private BoundPorts(Socket client, Socket peer)
+    private BoundPorts(Socket client, Socket peer, StartWait wait)
     {
         _client = client;
         _peer = peer;
+        Wait = wait;
     }
+
+    /// <summary>Answers on the client port while the start waits.</summary>
+    public StartWait Wait { get; }
 
     /// <summary>The address with its real port, also if port 0 was asked for.</summary>
     public IPEndPoint Client => (IPEndPoint)_client.LocalEndPoint!;
 
     public IPEndPoint Peer => (IPEndPoint)_peer.LocalEndPoint!;
 
-    /// <summary>Throws <see cref="OptionException"/> if a port is in use, or if an address is not one of this machine.</summary>
-    public static BoundPorts Bind(NodeOptions options)
+    /// <summary>
+    /// Waits for an address that this machine does not have: that of a tunnel may come after the node's start. Throws
+    /// <see cref="OptionException"/> if a port is in use.
+    /// </summary>
+    public static async Task<BoundPorts> BindAsync(NodeOptions options, StartWait wait)
     {
-        Socket client = Listen(OptionTable.ListenClient, options.ListenClient);
+        Socket client = wait.ClientPort = await ListenAsync(OptionTable.ListenClient, options.ListenClient, wait);
         try
         {
-            return new BoundPorts(client, Listen(OptionTable.ListenPeer, options.ListenPeer));
+            return new BoundPorts(client, await ListenAsync(OptionTable.ListenPeer, options.ListenPeer, wait), wait);
         }
         catch
         {
+            await wait.EndAsync();
             client.Dispose();
             throw;
         }
@@ -49,7 +57,16 @@ internal sealed class BoundPorts : IDisposable
         _peer.Dispose();
     }
 
-    private static Socket Listen(OptionName name, IPEndPoint address)
+    private static async Task<Socket> ListenAsync(OptionName name, IPEndPoint address, StartWait wait)
+    {
+        while (true)
+        {
+            if (TryListen(name, address) is { } socket) return socket;
+            await wait.PauseAsync("for an address", $"{name.Flag} {address}: no interface of this machine has {address.Address}");
+        }
+    }
+
+    private static Socket? TryListen(OptionName name, IPEndPoint address)
     {
         Socket socket = new(address.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
         try
@@ -61,6 +78,7 @@ internal sealed class BoundPorts : IDisposable
         catch (SocketException exception)
         {
             socket.Dispose();
+            if (exception.SocketErrorCode == SocketError.AddressNotAvailable) return null;
             throw new OptionException($"{name.Flag} {address}: {exception.Message}");
         }
     }

@@ -34,6 +34,9 @@ internal sealed record NodeOptions
     /// <summary>In the given order. At a founder's first start these are the founders; otherwise they only hint at addresses.</summary>
     public IReadOnlyList<ClusterMember>? InitialCluster { get; init; }
 
+    /// <summary>Whether an empty disk founds the cluster only when all founders answer and are empty.</summary>
+    public bool WaitForFounders { get; init; }
+
     /// <summary>Peer addresses of members, without names.</summary>
     public IReadOnlyList<ClusterMember>? Join { get; init; }
 

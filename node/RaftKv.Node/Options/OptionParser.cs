@@ -54,10 +54,11 @@ internal static class OptionParser
             AdvertiseClient = CheckUrl(read),
             AdvertisePeer = CheckAdvertisePeer(read, name),
             InitialCluster = CheckCluster(read),
+            WaitForFounders = read.IsTrue(OptionTable.WaitForFounders),
             Join = CheckJoin(read),
             Zone = CheckZone(read),
             InitialShards = (int)(read.Number(OptionTable.InitialShards) ?? defaults.InitialShards),
-            LeaseReads = CheckLeaseReads(read),
+            LeaseReads = read.IsTrue(OptionTable.LeaseReads),
             ClusterToken = read.Text(OptionTable.ClusterToken) ?? defaults.ClusterToken,
             TickMillis = (int)(read.Number(OptionTable.TickMillis) ?? defaults.TickMillis),
             HeartbeatMillis = (int)(read.Number(OptionTable.HeartbeatMillis) ?? defaults.HeartbeatMillis),
@@ -110,13 +111,6 @@ internal static class OptionParser
         if (TrySplit(url, out _, out int port) && port > 0) return $"http://{url.Trim().TrimEnd('/')}";
         throw read.Wrong(OptionTable.AdvertiseClient, $"'{url}' is no http URL");
     }
-
-    private static bool CheckLeaseReads(Reader read) => read.Text(OptionTable.LeaseReads) switch
-    {
-        null or "false" => false,
-        "true" => true,
-        var text => throw read.Wrong(OptionTable.LeaseReads, $"'{text}' is neither true nor false"),
-    };
 
     private static LogFormat CheckLogFormat(Reader read) => read.Text(OptionTable.LogFormat) switch
     {
@@ -185,7 +179,7 @@ internal static class OptionParser
 
     /// <summary>
     /// Splits HOST:PORT; an IPv6 address stands in brackets. Port 0…65535. People copy addresses from browsers and from etcd's options, so
-    /// <c>http://</c> before it and a slash behind it are left out.
+    /// <c>http://</c> before it and a slash after it are left out.
     /// </summary>
     private static bool TrySplit(string text, out string host, out int port)
     {
@@ -200,6 +194,15 @@ internal static class OptionParser
         return host.Length > 0 && int.TryParse(text.AsSpan(colon + 1), NumberStyles.None, CultureInfo.InvariantCulture, out port) && port <= IPEndPoint.MaxPort;
     }
 
+    /// <summary>2MiB is ("2", 1048576).</summary>
+    private static (string Digits, long Factor) SplitUnit(string size) => size.ToUpperInvariant() switch
+    {
+        [.. var digits, 'K', 'I', 'B'] => (digits.TrimEnd(), Limits.Kibi),
+        [.. var digits, 'M', 'I', 'B'] => (digits.TrimEnd(), Limits.Mebi),
+        [.. var digits, 'G', 'I', 'B'] => (digits.TrimEnd(), Limits.Gibi),
+        _ => (size, 1),
+    };
+
     /// <summary>Reads typed values. A message about a wrong value names its source.</summary>
     private sealed class Reader(Dictionary<string, GivenOption> given)
     {
@@ -207,14 +210,23 @@ internal static class OptionParser
 
         public OptionException Wrong(OptionName name, string why) => new($"{given[name.Name].Source}: {why}");
 
+        public bool IsTrue(OptionName name) => Text(name) switch
+        {
+            null or "false" => false,
+            "true" => true,
+            var text => throw Wrong(name, $"'{text}' is neither true nor false"),
+        };
+
         /// <summary>Within the bounds of the table.</summary>
         public long? Number(OptionName name) => Number(name, name.Bounds.Min, name.Bounds.Max);
 
         public long? Number(OptionName name, long min, long max)
         {
             if (Text(name) is not { } text) return null;
-            if (long.TryParse(text.Trim(), NumberStyles.None, CultureInfo.InvariantCulture, out long number) && number >= min && number <= max) return number;
-            throw Wrong(name, $"'{text}' is not a number from {min} to {max}");
+            var (digits, factor) = name.IsSize ? SplitUnit(text.Trim()) : (text.Trim(), 1);
+            bool isNumber = long.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out long number);
+            if (isNumber && number <= max / factor && number * factor >= min) return number * factor;
+            throw Wrong(name, $"'{text}' is not a number from {min} to {max}{(name.IsSize ? " bytes; it may have the unit KiB, MiB or GiB" : "")}");
         }
 
         public IPEndPoint? EndPoint(OptionName name)

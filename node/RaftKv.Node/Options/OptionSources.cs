@@ -65,14 +65,31 @@ internal static class OptionSources
                 OptionName name = OptionTable.All.FirstOrDefault(name => string.Equals(name.Name, member.Name, StringComparison.OrdinalIgnoreCase)) ?? throw new OptionException($"--config {path}: there is no option '{member.Name}'");
                 if (!read.Add(name.Name)) throw new OptionException($"--config {path}: '{member.Name}' is given twice");
                 if (member.Value.ValueKind == JsonValueKind.Null) continue;
-                bool isText = member.Value.ValueKind == JsonValueKind.String;
-                if (!isText && member.Value.ValueKind is not (JsonValueKind.Number or JsonValueKind.True or JsonValueKind.False)) throw new OptionException($"--config {path}: '{member.Name}' is neither text nor a number nor true or false");
-                given.TryAdd(name.Name, new GivenOption(isText ? member.Value.GetString()! : member.Value.GetRawText(), $"{name.Name} in {path}"));
+                string value = TextOf(name, member.Value)
+                    ?? throw new OptionException($"--config {path}: '{member.Name}' is neither text nor a number nor true or false");
+                given.TryAdd(name.Name, new GivenOption(value, $"{name.Name} in {path}"));
             }
         }
-        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException or JsonException)
+        catch (JsonException wrong)
+        {
+            // The framework puts the place after the reason, and counts from 0.
+            string place = $"line {wrong.LineNumber + 1}, byte {wrong.BytePositionInLine + 1}";
+            throw new OptionException($"--config {path}: no JSON in {place}: {wrong.Message.Split(" LineNumber:")[0].TrimEnd('.')}");
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
         {
             throw new OptionException($"--config {path}: {exception.Message.ReplaceLineEndings(" ")}");
         }
     }
+
+    /// <summary>The value as a flag has it; null if no flag could. A list may be an array of strings.</summary>
+    private static string? TextOf(OptionName name, JsonElement value) => value.ValueKind switch
+    {
+        JsonValueKind.String => value.GetString(),
+        JsonValueKind.Number or JsonValueKind.True or JsonValueKind.False => value.GetRawText(),
+        JsonValueKind.Array when name.ValueName.EndsWith(",…", StringComparison.Ordinal)
+            && value.EnumerateArray().All(item => item.ValueKind == JsonValueKind.String) =>
+            string.Join(',', value.EnumerateArray().Select(item => item.GetString())),
+        _ => null,
+    };
 }

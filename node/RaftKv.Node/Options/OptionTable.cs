@@ -26,6 +26,9 @@ internal sealed record OptionName(string Name, string ValueName, string? Default
     public static OptionName Number(string name, string unit, long byDefault, long min, long max, string purpose) =>
         new(name, unit, Text(byDefault), max == long.MaxValue ? $"{Text(min)} or more" : $"{Text(min)} to {Text(max)}", purpose) { Bounds = (min, max) };
 
+    /// <summary>Its number may have a unit, as in 2MiB.</summary>
+    public bool IsSize => ValueName == "BYTES";
+
     private static string Text(long number) => number.ToString(CultureInfo.InvariantCulture);
 }
 
@@ -49,6 +52,10 @@ internal static class OptionTable
         "initial-cluster", "NAME=HOST:PORT,…", "the founders of the last start", null,
         "The founders of a new cluster with their peer addresses, this node included. Later, "
         + "and beside --join, it only hints at addresses.");
+    public static readonly OptionName WaitForFounders = new(
+        "wait-for-founders", "true|false", "false", null,
+        "Whether a node with an empty directory founds the cluster only when all founders answer and are empty too. "
+        + "Then founders that have lost their disks cannot serve an empty store. Set it on all founders.");
     public static readonly OptionName Join = new(
         "join", "HOST:PORT,…", "none", null,
         "Peer addresses of members of a running cluster. A node with an empty directory joins through any of them. A member ignores it.");
@@ -65,17 +72,17 @@ internal static class OptionTable
     public static readonly OptionName HeartbeatMillis = OptionName.Number("heartbeat-ms", "MS", 100, 1, 60_000, "How often a leader sends heartbeats. At most half of --election-timeout-ms.");
     public static readonly OptionName ElectionTimeoutMillis = OptionName.Number("election-timeout-ms", "MS", 500, 10, 600_000, "A follower that hears nothing of its leader for one to two times this long begins an election.");
     public static readonly OptionName ElectionPriority = OptionName.Number("election-priority", "N", 10, 0, 10, "For each step below 10 this node waits one more election timeout before it begins an election. So nodes with a higher priority lead where they can.");
-    public static readonly OptionName DiskStallTimeoutMillis = OptionName.Number("disk-stall-timeout", "MS", 600, 10, 20_000, "If a write of the raft log takes longer, the node gives its leaderships to others.");
+    public static readonly OptionName DiskStallTimeoutMillis = OptionName.Number("disk-stall-timeout", "MS", 600, 10, 20_000, "If a write of the raft log takes more milliseconds than this, the node gives its leaderships to others.");
     public static readonly OptionName TimeScalePercent = OptionName.Number("time-scale-percent", "N", 100, 10, 10_000, "Multiplies the times above, and those that follow from them. Must be alike on all nodes. Raise it on slow networks.");
     public static readonly OptionName MaxInflightBytes = OptionName.Number("max-inflight-bytes", "BYTES", 8 * Mebi, 64 * Kibi, 64 * Mebi, "How many bytes of one shard's log may be on their way to one follower.");
     public static readonly OptionName SegmentBytes = OptionName.Number("segment-bytes", "BYTES", 64 * Mebi, 64 * Kibi, Gibi, "The size of a file of the raft log.");
     public static readonly OptionName SnapshotEntries = OptionName.Number("snapshot-entries", "N", 100_000, 1, 1_000_000_000, "A shard's log is cut when it has more applied entries than this.");
     public static readonly OptionName SnapshotBytes = OptionName.Number("snapshot-bytes", "BYTES", 64 * Mebi, 64 * Kibi, 1024 * Gibi, "A shard's log is cut when it has more bytes than this.");
     public static readonly OptionName CatchUpEntries = OptionName.Number("catch-up-entries", "N", 10_000, 0, 1_000_000_000, "How many entries a cut leaves, so that followers a little behind need no snapshot. It never leaves more than half of them.");
-    public static readonly OptionName MaxValueBytes = OptionName.Number("max-value-bytes", "BYTES", Limits.Default.MaxValueBytes, 1, Limits.MaxValueBytesCeiling, "The largest value that a client may store.");
+    public static readonly OptionName MaxValueBytes = OptionName.Number("max-value-bytes", "BYTES", Limits.Default.MaxValueBytes, 1, Limits.MaxValueBytesCeiling, "The largest value that a client may store. Like every size, it may have a unit: 2MiB.");
     public static readonly OptionName MaxConnections = OptionName.Number("max-connections", "N", Limits.Default.MaxConnections, 1, 1_000_000, "How many connections clients may have open at once. The node takes fewer when the process may open few files (ulimit -n).");
     public static readonly OptionName MinFreeDiskBytes = OptionName.Number(
-        "min-free-disk-bytes", "BYTES", Limits.Default.MinFreeDiskBytes, 0, long.MaxValue, "With less disk free than this, the node refuses puts for the shards it leads. Deletes go on.");
+        "min-free-disk-bytes", "BYTES", Limits.Default.MinFreeDiskBytes, 0, long.MaxValue, "With less disk free than this, the node refuses puts for the shards it leads. Deletes still work.");
     public static readonly OptionName MinFreeDiskPercent = OptionName.Number("min-free-disk-percent", "N", Limits.Default.MinFreeDiskPercent, 0, 99, "The same limit in percent of the disk. The larger of the two counts.");
     public static readonly OptionName LogLevel = new("log-level", "LEVEL", "information", "trace, debug, information, warning, error or critical", "The least severe events that are logged. PUT /debug/log-level changes it while the node runs.");
     public static readonly OptionName LogFormat = new("log-format", "FORMAT", "text", "text or json", "How the log is written to standard output: one line per event.");
@@ -83,7 +90,7 @@ internal static class OptionTable
 
     public static readonly IReadOnlyList<OptionName> All =
     [
-        Name, DataDirectory, ListenClient, ListenPeer, AdvertiseClient, AdvertisePeer, InitialCluster, Join, Zone,
+        Name, DataDirectory, ListenClient, ListenPeer, AdvertiseClient, AdvertisePeer, InitialCluster, WaitForFounders, Join, Zone,
         InitialShards, Replicas, LeaseReads, ClusterToken,
         TickMillis, HeartbeatMillis, ElectionTimeoutMillis, ElectionPriority, DiskStallTimeoutMillis, TimeScalePercent, MaxInflightBytes, SegmentBytes, SnapshotEntries, SnapshotBytes, CatchUpEntries,
         MaxValueBytes, MaxConnections, MinFreeDiskBytes, MinFreeDiskPercent, LogLevel, LogFormat, OtlpEndpoint,

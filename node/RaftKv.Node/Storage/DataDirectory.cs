@@ -78,6 +78,25 @@ internal sealed class DataDirectory : IDisposable
         else if (left.Length > 0) PosixDisk.SyncDirectory(Path);
     }
 
+    /// <summary>The id that this empty disk has told the other founders; null if it has told none.</summary>
+    public ulong? ReadFoundingDisk() => File.Exists(_layout.Founding)
+        && ulong.TryParse(File.ReadAllText(_layout.Founding), NumberStyles.HexNumber, CultureInfo.InvariantCulture, out ulong id) && id != 0
+        ? id
+        : null;
+
+    /// <summary>Durably.</summary>
+    public void WriteFoundingDisk(ulong id) => Replace(_layout.Founding, Encoding.UTF8.GetBytes($"{id:x16}\n"));
+
+    /// <summary>
+    /// Call this when the raft log has the identity, and before the node votes. Otherwise a directory that loses its log could found again.
+    /// </summary>
+    public void ForgetFoundingDisk()
+    {
+        if (!File.Exists(_layout.Founding)) return;
+        File.Delete(_layout.Founding);
+        PosixDisk.SyncDirectory(Path);
+    }
+
     /// <summary>Null if none was saved. Throws <see cref="StartRefusedException"/>.</summary>
     public ClusterState? ReadState(ulong diskId)
     {

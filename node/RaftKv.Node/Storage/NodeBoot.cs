@@ -4,6 +4,7 @@ using System.Text;
 using RaftKv.Contracts;
 using RaftKv.Controller;
 using RaftKv.Kv;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Node.Cluster;
 using RaftKv.Node.Http;
@@ -31,7 +32,7 @@ internal static class NodeBoot
 {
     /// <summary>
     /// Throws <see cref="StartRefusedException"/>, LogCorruptException, DiskFailedException, StoreFailedException,
-    /// InvariantViolatedException, and what <see cref="Joiner"/> throws.
+    /// InvariantViolatedException, and what <see cref="Joiner"/> and <see cref="FounderMeeting"/> throw.
     /// </summary>
     public static async Task<BootedNode> RunAsync(
         NodeOptions options, BoundPorts ports, DataDirectory directory, RocksShardStores stores, Joiner? joiner)
@@ -49,16 +50,21 @@ internal static class NodeBoot
             if (recovered.Identity is null)
             {
                 recovered = joiner is null
-                    ? Found(options, directory, log, stores)
+                    ? await FoundAsync(options, ports, directory, log, stores)
                     : BeginJoined(options, await joiner.DescribeAsync(), directory, log, stores);
             }
 
+            directory.ForgetFoundingDisk();
             return await ResumeAsync(options, ports, directory, log, disk.Counters, recovered, joiner);
         }
         catch
         {
             log.Dispose();
             throw;
+        }
+        finally
+        {
+            await ports.Wait.EndAsync();
         }
     }
 
@@ -93,7 +99,8 @@ internal static class NodeBoot
             + $"--election-timeout-ms and --time-scale-percent make it {election / 1000} ms";
     }
 
-    private static RecoveredLog Found(NodeOptions options, DataDirectory directory, SegmentedRaftLog log, RocksShardStores stores)
+    private static async Task<RecoveredLog> FoundAsync(
+        NodeOptions options, BoundPorts ports, DataDirectory directory, SegmentedRaftLog log, RocksShardStores stores)
     {
         IReadOnlyList<ClusterMember> members = options.InitialCluster ?? [];
         string[] names = [.. members.Select(member => member.Name)];
@@ -104,11 +111,24 @@ internal static class NodeBoot
             throw new OptionException($"--replicas: '{options.Replicas}' is not a number from 1 to {names.Length}");
         ShardMap initial = ShardMap.Initial(names, options.InitialShards, options.Replicas ?? Math.Min(3, names.Length), options.LeaseReads, options.LeaseReads ? options.ScaledMicros(options.ElectionTimeoutMillis) : null);
         ShardMap map = new(initial.Shards, initial.LeaseReads, initial.LeaseElectionMicros) { FirstRevision = 1 };
-        DiskIdentity identity = new(ClusterIdOf(options.ClusterToken, names), new NodeId(NodeIdentity.IdOf(options.Name)), RandomId(), options.Name, map.ToFile());
+        ulong diskId = directory.ReadFoundingDisk() ?? RandomId();
+        DiskIdentity identity = new(ClusterIdOf(options.ClusterToken, names), IdOf(options.Name), diskId, options.Name, map.ToFile());
+        if (options.WaitForFounders)
+        {
+            directory.WriteFoundingDisk(diskId);
+            FounderState own = new(identity.ClusterId, map.Digest(), IsEmpty: true, new Dictionary<string, ulong> { [options.Name] = diskId });
+            IReadOnlyDictionary<string, ulong> disks = await FounderMeeting.AwaitAsync(options, ports, own);
+            PeerDisks.Replace(
+                PosixDisk.OpenDirectory(directory.Path),
+                disks.Where(disk => disk.Key != options.Name).Select(disk => (IdOf(disk.Key), disk.Value)));
+        }
+
         directory.BeginDisk(isJoined: false);
         directory.WritePeers(members);
         return NodeBirth.Run(identity, map, log, stores);
     }
+
+    private static NodeId IdOf(string name) => new(NodeIdentity.IdOf(name));
 
     /// <summary>It makes no store, also if the initial map names this node: those replicas have voted on another disk.</summary>
     private static RecoveredLog BeginJoined(
@@ -117,8 +137,7 @@ internal static class NodeBoot
         foreach (var (group, generation) in stores.List()) stores.Delete(group, generation);
         stores.SyncDirectories();
         directory.BeginDisk(isJoined: true);
-        DiskIdentity identity = new(
-            cluster.ClusterId, new NodeId(NodeIdentity.IdOf(options.Name)), RandomId(), options.Name, cluster.Map.ToFile());
+        DiskIdentity identity = new(cluster.ClusterId, IdOf(options.Name), RandomId(), options.Name, cluster.Map.ToFile());
         log.AddInitialised(identity);
         log.Commit();
         return new RecoveredLog(identity, []);

@@ -141,6 +141,15 @@ public sealed class OptionTests : IDisposable
     }
 
     [Fact]
+    public void A_size_may_have_a_unit_and_a_list_in_the_file_may_be_an_array()
+    {
+        File.WriteAllText(_file, """{ "join": ["a:1", "b:2"] }""");
+        NodeOptions options = Parse([.. s_least, "--config", _file, "--max-value-bytes", "2MiB"])!;
+        Assert.Equal(2 * 1024 * 1024, options.Limits.MaxValueBytes);
+        Assert.Equal(["a:1", "b:2"], options.Join!.Select(member => member.Address));
+    }
+
+    [Fact]
     public void An_empty_variable_is_none() => Assert.Equal(50, Parse(s_least, new() { ["RAFTKV_TICK_MS"] = "" })!.TickMillis);
 
     [Fact]
@@ -159,6 +168,7 @@ public sealed class OptionTests : IDisposable
     [InlineData("""[1]""", "not a JSON object")]
     [InlineData("""{ "name": ["n1"] }""", "'name' is neither text nor a number")]
     [InlineData("""{ "initial-shards": """, "--config")]
+    [InlineData("{\n\"name\": \"n1\"\n\"zone\": \"a\"}", "no JSON in line 3, byte 1: ")]
     [InlineData("""{ "initial-shards": "many" }""", "initial-shards in ")]
     public void A_bad_file_is_named(string json, string named)
     {

@@ -1,0 +1,49 @@
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Node.Http;
+using RaftKv.Node.Options;
+using RaftKv.Node.Storage;
+using RaftKv.Transport;
+
+namespace RaftKv.Node.Cluster;
+
+/// <summary>--wait-for-founders: asks the other founders and answers them, until <see cref="Founding"/> has decided.</summary>
+internal static class FounderMeeting
+{
+    /// <summary>
+    /// Returns the founders' disks. Throws <see cref="StartRefusedException"/>, and <see cref="OperationCanceledException"/> at a signal.
+    /// </summary>
+    public static async Task<IReadOnlyDictionary<string, ulong>> AwaitAsync(NodeOptions options, BoundPorts ports, FounderState own)
+    {
+        TransportOptions transport = NodeProcess.TransportOptionsOf(options);
+        ClusterMember[] others = [.. options.InitialCluster!.Where(member => member.Name != options.Name)];
+        Founding founding = new(options.Name, own);
+        await using InterimServer server = new(
+            ports.SocketOf(ports.Peer), transport.HelloTimeout, (stream, cancel) => PeerExchange.AnswerAsync(stream, Answer, cancel));
+        while (true)
+        {
+            switch (founding.OnRound(await Task.WhenAll(others.Select(AskAsync))))
+            {
+                case FoundingStep.Found found: return found.Disks;
+                case FoundingStep.Refuse refuse: throw new StartRefusedException($"{options.DataDirectory} is empty, but {refuse.Reason}");
+                case FoundingStep.Wait wait:
+                    await ports.Wait.PauseAsync("for all founders", wait.Reason);
+                    break;
+            }
+        }
+
+        byte[]? Answer(byte[] question) => FounderState.Question.SequenceEqual(question) ? own.Encode() : null;
+
+        async Task<FounderReply> AskAsync(ClusterMember member)
+        {
+            try
+            {
+                byte[] answer = await PeerExchange.AskAsync(member.Host, member.Port, [.. FounderState.Question], transport, ports.Wait.Stop);
+                return new FounderReply(member, FounderState.Decode(answer));
+            }
+            catch (Exception failure) when (failure is IOException or MalformedException)
+            {
+                return new FounderReply(member, null, failure.Message);
+            }
+        }
+    }
+}

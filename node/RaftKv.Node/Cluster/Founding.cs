@@ -1,0 +1,124 @@
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Node.Options;
+
+namespace RaftKv.Node.Cluster;
+
+/// <summary>What a node tells a founder that has not founded yet.</summary>
+/// <param name="IsEmpty">It has not founded either.</param>
+/// <param name="Disks">By the names of founders: its own disk if it is empty, else all that it knows.</param>
+/// <remarks>
+/// Release 1.1 takes the question for "describe", and answers with a <see cref="Description"/>. That begins with a cluster id, never 0.
+/// <code>
+/// question: 1 (describe) u8 | 1 u8
+/// answer:   0 u64 | cluster id u64 | first map's digest u64 | is empty u8 | count u32 | count × (name (text) | disk id u64)
+/// </code>
+/// </remarks>
+internal sealed record FounderState(ulong ClusterId, ulong MapDigest, bool IsEmpty, IReadOnlyDictionary<string, ulong> Disks)
+{
+    public static ReadOnlySpan<byte> Question => [1, 1];
+
+    /// <summary>Throws <see cref="MalformedException"/>.</summary>
+    public static FounderState Decode(byte[] bytes)
+    {
+        ByteReader reader = new(bytes);
+        Dictionary<string, ulong> disks = [];
+        if (reader.U64() != 0)
+        {
+            Description older = Description.Decode(bytes);
+            return new FounderState(older.ClusterId, older.Map.Digest(), IsEmpty: false, disks);
+        }
+
+        FounderState state = new(reader.U64(), reader.U64(), reader.U8() != 0, disks);
+        for (uint count = reader.U32(); count > 0; count--) disks[reader.Text()] = reader.U64();
+        return state;
+    }
+
+    public byte[] Encode()
+    {
+        ByteWriter writer = new();
+        writer.U64(0);
+        writer.U64(ClusterId);
+        writer.U64(MapDigest);
+        writer.U8(IsEmpty ? (byte)1 : (byte)0);
+        writer.U32((uint)Disks.Count);
+        foreach (var (name, disk) in Disks)
+        {
+            writer.Text(name);
+            writer.U64(disk);
+        }
+
+        return writer.ToArray();
+    }
+}
+
+/// <summary>What became of the question to one founder.</summary>
+/// <param name="State">Null if it has not answered. Then <paramref name="Failure"/> says why.</param>
+internal sealed record FounderReply(ClusterMember Member, FounderState? State, string Failure = "");
+
+/// <summary>What an empty founder does after a round of questions.</summary>
+internal abstract record FoundingStep
+{
+    /// <param name="Disks">The founders' disks. No other disk may ever vote in their names.</param>
+    public sealed record Found(IReadOnlyDictionary<string, ulong> Disks) : FoundingStep;
+
+    public sealed record AskAgain : FoundingStep;
+
+    public sealed record Wait(string Reason) : FoundingStep;
+
+    public sealed record Refuse(string Reason) : FoundingStep;
+}
+
+/// <summary>
+/// Decides whether an empty disk may found its cluster: only if it was one of the disks that all founders had, empty, at one moment. Pure.
+/// </summary>
+/// <remarks>
+/// A disk that has founded is never empty again, and a new disk has a new id. So two rounds with the same empty disks prove such a moment.
+/// A founder that has this proof keeps the disks, and vouches for them to the founders that were slower or have crashed meanwhile.
+/// </remarks>
+/// <param name="own">What this node answers. Its disk id must be durable before anybody hears it.</param>
+internal sealed class Founding(string name, FounderState own)
+{
+    private Dictionary<string, ulong>? _emptyBefore;
+
+    /// <param name="replies">One for each other founder, all asked after the round before had ended.</param>
+    public FoundingStep OnRound(IReadOnlyList<FounderReply> replies)
+    {
+        Dictionary<string, ulong>? before = _emptyBefore;
+        _emptyBefore = null;
+        FounderReply[] running = [.. replies.Where(reply => reply.State is { IsEmpty: false } state && state.ClusterId == own.ClusterId)];
+        if (running.FirstOrDefault(reply => OwnDiskBy(reply) is { } disk && disk != own.Disks[name]) is { } denier)
+        {
+            return new FoundingStep.Refuse(
+                $"the cluster exists, and {denier.Member.Name} knows {name} with another disk: the data directory was lost or swapped, "
+                + "or its volume is not mounted. If the disk is lost, start this node with --join");
+        }
+
+        if (running.FirstOrDefault(reply => OwnDiskBy(reply) is not null && reply.State!.MapDigest == own.MapDigest) is { } witness)
+            return new FoundingStep.Found(witness.State!.Disks);
+        if (replies.Select(ObstacleOf).OfType<string>().ToArray() is [_, ..] obstacles)
+            return new FoundingStep.Wait(string.Join("; ", obstacles));
+
+        Dictionary<string, ulong> empty = new(own.Disks);
+        foreach (FounderReply reply in replies) empty[reply.Member.Name] = reply.State!.Disks[reply.Member.Name];
+        _emptyBefore = empty;
+        return before is not null && !empty.Except(before).Any() ? new FoundingStep.Found(empty) : new FoundingStep.AskAgain();
+    }
+
+    private ulong? OwnDiskBy(FounderReply reply) => reply.State!.Disks.TryGetValue(name, out ulong disk) ? disk : null;
+
+    /// <summary>Null if the founder is empty, and would found the same cluster.</summary>
+    private string? ObstacleOf(FounderReply reply)
+    {
+        string who = $"{reply.Member.Name} at {reply.Member.Address}";
+        if (reply.State is not { } state) return $"cannot ask {who}: {reply.Failure}";
+        if (state.ClusterId != own.ClusterId) return $"{who} has another --cluster-token, or other names in --initial-cluster";
+        if (!state.IsEmpty && OwnDiskBy(reply) is null)
+        {
+            return $"{who} runs the cluster already, and does not know this disk: start this node with --join, "
+                + "or, if it has never run, with --wait-for-founders false";
+        }
+
+        if (state.MapDigest != own.MapDigest) return $"{who} has another release, --initial-shards, --replicas or --lease-reads";
+        return state.Disks.ContainsKey(reply.Member.Name) ? null : $"{reply.Member.Address} is not the address of {reply.Member.Name}";
+    }
+}

@@ -1,0 +1,118 @@
+using RaftKv.Node.Cluster;
+using RaftKv.Node.Options;
+
+namespace RaftKv.Node.Tests.Starting;
+
+/// <summary>The decision of --wait-for-founders. Node n1 has disk 11 unless a test says otherwise.</summary>
+public sealed class FoundingTests
+{
+    private const ulong Cluster = 7;
+    private const ulong Map = 8;
+    private static readonly Dictionary<string, ulong> s_disks = new() { ["n1"] = 11, ["n2"] = 12, ["n3"] = 13 };
+    private readonly Founding _founding = new("n1", Empty("n1", 11));
+
+    [Fact]
+    public void It_founds_when_two_rounds_in_a_row_show_the_same_empty_disks()
+    {
+        Assert.IsType<FoundingStep.AskAgain>(Round(Empty("n2", 12), Empty("n3", 13)));
+        Assert.IsType<FoundingStep.Wait>(Round(Empty("n2", 12), null));
+        Assert.IsType<FoundingStep.AskAgain>(Round(Empty("n2", 12), Empty("n3", 13)));
+        Assert.IsType<FoundingStep.AskAgain>(Round(Empty("n2", 99), Empty("n3", 13)));
+        Assert.IsType<FoundingStep.AskAgain>(Round(Empty("n2", 12), Empty("n3", 13)));
+        Assert.Equal(s_disks, Assert.IsType<FoundingStep.Found>(Round(Empty("n2", 12), Empty("n3", 13))).Disks);
+    }
+
+    [Fact]
+    public void One_founder_that_knows_this_disk_is_enough_after_a_crash() =>
+        Assert.Equal(s_disks, Assert.IsType<FoundingStep.Found>(Round(Running(s_disks), null)).Disks);
+
+    [Fact]
+    public void One_founder_that_knows_another_disk_refuses_the_start() =>
+        Assert.IsType<FoundingStep.Refuse>(Round(Running(s_disks), Running(new() { ["n1"] = 99 })));
+
+    [Fact]
+    public void It_says_what_it_waits_for()
+    {
+        Assert.StartsWith("cannot ask n3 at h:3: silent", ReasonFor(null), StringComparison.Ordinal);
+        Assert.Contains("--cluster-token", ReasonFor(Running(s_disks) with { ClusterId = 1 }), StringComparison.Ordinal);
+        Assert.Contains("--initial-shards", ReasonFor(Empty("n3", 13) with { MapDigest = 1 }), StringComparison.Ordinal);
+        Assert.Contains("--initial-shards", ReasonFor(Running(s_disks) with { MapDigest = 1 }), StringComparison.Ordinal);
+        Assert.Contains("runs the cluster already", ReasonFor(Running([])), StringComparison.Ordinal);
+        Assert.Equal("h:3 is not the address of n3", ReasonFor(Empty("n2", 12)));
+
+        string ReasonFor(FounderState? third) => Assert.IsType<FoundingStep.Wait>(Round(Empty("n2", 12), third)).Reason;
+    }
+
+    /// <summary>
+    /// Questions are answered one at a time, in any order among the nodes, with crashes and lost disks between them. Some disk of the first
+    /// cluster always survives: if none does, nothing tells a first start from a later one.
+    /// </summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public void No_name_founds_with_two_disks_and_crashes_alone_stop_nobody(bool losesDisks)
+    {
+        for (int seed = 0; seed < 2_000; seed++)
+        {
+            Random random = new(seed);
+            ulong lastDisk = 0;
+            ModelNode[] nodes = [.. s_disks.Keys.Select(name => new ModelNode(name, ++lastDisk))];
+            ModelNode? survivor = null;
+            HashSet<string> founded = [];
+            for (int step = 0; step < 400; step++)
+            {
+                bool hasFaults = step < 100;
+                int chosen = random.Next(nodes.Length);
+                ModelNode node = nodes[chosen];
+                if (hasFaults && random.Next(8) == 0) node.Crash();
+                else if (hasFaults && losesDisks && node != survivor && random.Next(12) == 0) nodes[chosen] = new(node.Name, ++lastDisk);
+                else if (node.TryFound(nodes, isHeard: !hasFaults || random.Next(8) > 0))
+                {
+                    Assert.True(founded.Add(node.Name), $"seed {seed}: {node.Name} has founded twice");
+                    survivor ??= node;
+                }
+            }
+
+            if (!losesDisks) Assert.Equal(3, founded.Count);
+        }
+    }
+
+    private static FounderState Empty(string name, ulong disk) => new(Cluster, Map, IsEmpty: true, new Dictionary<string, ulong> { [name] = disk });
+
+    private static FounderState Running(Dictionary<string, ulong> disks) => new(Cluster, Map, IsEmpty: false, disks);
+
+    private static FounderReply Reply(string name, FounderState? state) =>
+        new(new ClusterMember(name, "h", name[1] - '0'), state is null ? null : FounderState.Decode(state.Encode()), "silent");
+
+    private FoundingStep Round(FounderState? second, FounderState? third) => _founding.OnRound([Reply("n2", second), Reply("n3", third)]);
+
+    private sealed class ModelNode(string name, ulong disk)
+    {
+        private readonly List<FounderReply> _replies = [];
+        private Founding _founding = new(name, Empty(name, disk));
+        private FounderState _state = Empty(name, disk);
+
+        public string Name => name;
+
+        public void Crash()
+        {
+            _replies.Clear();
+            _founding = new Founding(name, _state);
+        }
+
+        /// <summary>Asks the next founder, or decides when all were asked.</summary>
+        public bool TryFound(ModelNode[] nodes, bool isHeard)
+        {
+            if (!_state.IsEmpty) return false;
+            if (nodes.Where(other => other != this).ElementAtOrDefault(_replies.Count) is { } next)
+            {
+                _replies.Add(Reply(next.Name, isHeard ? next._state : null));
+                return false;
+            }
+
+            if (_founding.OnRound(_replies) is FoundingStep.Found found) _state = Running(new(found.Disks));
+            _replies.Clear();
+            return !_state.IsEmpty;
+        }
+    }
+}
