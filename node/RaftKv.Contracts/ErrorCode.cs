@@ -111,12 +111,11 @@ public sealed class ErrorCode
     public static readonly ErrorCode UpgradeUnfinished = NotApplied("upgrade-unfinished", 503, GrpcStatus.Unavailable, "A node still runs a release that does not know this call.", retryable: true);
     public static readonly ErrorCode TransferFailed = NotApplied("transfer-failed", 503, GrpcStatus.Unavailable, "The target could not take over; leadership stayed where it was.", retryable: true);
 
-    // 504.
-    public static readonly ErrorCode Deadline = NotApplied("deadline", 504, GrpcStatus.DeadlineExceeded, "The deadline passed before anything was appended.", retryable: true);
-    // Not UNAVAILABLE: some gRPC clients repeat that by themselves, and etcd's API has no idempotency key to make it safe.
-    public static readonly ErrorCode OutcomeUnknown = Unknown("outcome-unknown", 504, GrpcStatus.DeadlineExceeded, retryable: true, "Appended, then neither its commit nor its loss was seen; repeat only with the same idempotency key.");
+    // 504. Not DEADLINE_EXCEEDED: upon that, etcd's Go client sends any call again while its own deadline has not passed.
+    public static readonly ErrorCode Deadline = NotApplied("deadline", 504, GrpcStatus.Unavailable, "The deadline passed before anything was appended.", retryable: true);
+    public static readonly ErrorCode OutcomeUnknown = Unknown("outcome-unknown", 504, GrpcStatus.Unavailable, retryable: true, "Appended, then neither its commit nor its loss was seen; repeat only with the same idempotency key.");
 
-    public static readonly ErrorCode TransferUnknown = Unknown("transfer-unknown", 504, GrpcStatus.DeadlineExceeded, retryable: true, "Leadership was not seen to move to the target in time; it may yet.");
+    public static readonly ErrorCode TransferUnknown = Unknown("transfer-unknown", 504, GrpcStatus.Unavailable, retryable: true, "Leadership was not seen to move to the target in time; it may yet.");
 
     // 507.
     public static readonly ErrorCode OutOfSpace = NotApplied("out-of-space", 507, GrpcStatus.ResourceExhausted, "Free disk is below the floor; deletes go on.", retryable: true);

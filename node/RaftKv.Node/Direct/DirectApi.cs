@@ -77,6 +77,7 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
         headers.Set("Content-Length", 0);
         headers.Set("grpc-status", (ulong)status.StatusCode);
         headers.Set("grpc-message", GrpcApi.MessageOf(status));
+        if (response.Error?.Outcome == ErrorOutcome.Unknown) headers.Set(EtcdError.NoRetry.Key, EtcdError.NoRetry.Value);
         return null;
     }
 

@@ -87,7 +87,7 @@ internal sealed class ArrivingMessages(long maxBytes)
             _counted += more;
             if (all.Add(more)) return read;
             body.AdvanceTo(read.Buffer.End);
-            throw new RpcException(EtcdError.Of(ErrorCode.Overloaded, ""));
+            throw new RpcException(stopping.CanBeCanceled ? EtcdError.StreamOverloaded : EtcdError.Of(ErrorCode.Overloaded, ""));
         }
     }
 }

@@ -32,7 +32,7 @@ internal sealed class ClusterCalls(EtcdDoor door, NodeView view, ControllerDoor 
         int timeoutMillis = (int)((call.Deadline - BootClock.NowMicros) / 1000);
         CommandResult result = await controller.AskAsync(new(CommandKind.Remove) { Node = node.Name }, timeoutMillis).WaitAsync(call.Gone);
         if (result.Error is { } error)
-            throw new RpcException(error == ErrorCode.NoSuchNode ? EtcdError.MemberNotFound : EtcdError.Of(error, result.Detail));
+            throw error == ErrorCode.NoSuchNode ? new RpcException(EtcdError.MemberNotFound) : EtcdError.From(error, result.Detail);
         MemberListResponse list = await ListAsync(new MemberListRequest(), call);
         return new MemberRemoveResponse { Header = list.Header, Members = { list.Members.Where(member => member.ID != request.ID) } };
     }

@@ -79,7 +79,8 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, long? 
     {
         ApiException problem => EtcdError.From(problem),
         OperationCanceledException when Stopping.IsCancellationRequested => new RpcException(EtcdError.Stopped),
-        OperationCanceledException or IOException => new RpcException(Status.DefaultCancelled),
+        OperationCanceledException or IOException when Gone.IsCancellationRequested => new RpcException(Status.DefaultCancelled),
+        OperationCanceledException or IOException => EtcdError.From(ErrorCode.OutcomeUnknown, exception.Message),
         _ => null,
     };
 

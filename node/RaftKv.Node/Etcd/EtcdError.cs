@@ -9,11 +9,19 @@ namespace RaftKv.Node.Etcd;
 /// The errors of etcd's API. Its clients tell errors apart by their exact text, so each text here is etcd's wherever etcd has such an
 /// error.
 /// </summary>
+/// <remarks>
+/// Clients also decide by the code whether they send a call again: docs/reference/etcd.md has the table. No error may be DEADLINE_EXCEEDED or
+/// CANCELLED while its client still waits, because the Go client repeats even writes upon these.
+/// </remarks>
 internal static class EtcdError
 {
+    /// <summary>This trailer stops the retry policy of gRPC's libraries (gRFC A6). With dotnet-etcd's, they would repeat any write.</summary>
+    public static readonly Metadata.Entry NoRetry = new("grpc-retry-pushback-ms", "-1");
+
     private const string Prefix = "etcdserver: ";
 
     public static readonly Status Stopped = new(StatusCode.Unavailable, Prefix + "server stopped");
+    public static readonly Status TimedOut = new(StatusCode.Unavailable, Prefix + "request timed out");
     public static readonly Status TooLarge = new(StatusCode.InvalidArgument, Prefix + "request is too large");
     public static readonly Status MemberNotFound = new(StatusCode.NotFound, Prefix + "member not found");
     public static readonly Status BadTransferee = new(StatusCode.FailedPrecondition, Prefix + "bad leader transferee");
@@ -25,6 +33,9 @@ internal static class EtcdError
     public static readonly Status NotLeaderOfElection = new(StatusCode.Unknown, "election: not leader");
     public static readonly Status NoLeaderOfElection = new(StatusCode.Unknown, "election: no leader");
     public static readonly Status LeaderKeyMissing = new(StatusCode.Unknown, "\"leader\" field must be provided");
+
+    /// <summary>For a stream. Clients open it again upon UNAVAILABLE; RESOURCE_EXHAUSTED would end all its watchers for good.</summary>
+    public static readonly Status StreamOverloaded = new(StatusCode.Unavailable, Prefix + "too many requests");
     public static readonly Status OldLeader = Of(ErrorCode.UpgradeUnfinished, "the node that leads the shard still runs the first release");
 
     public static Status Of(EtcdRefusal refusal) => refusal switch
@@ -53,14 +64,15 @@ internal static class EtcdError
         if (error == ErrorCode.OutOfSpace) return new(StatusCode.ResourceExhausted, Prefix + "mvcc: database space exceeded");
         if (error == ErrorCode.NoLeader) return new(StatusCode.Unavailable, Prefix + "no leader");
         if (error == ErrorCode.ShuttingDown) return Stopped;
-        // Nobody knows whether the write took effect. UNAVAILABLE, which etcd answers with, is repeated by some clients on their own.
-        if (error == ErrorCode.OutcomeUnknown) return new(StatusCode.DeadlineExceeded, Prefix + "request timed out");
-        if (error == ErrorCode.Deadline) return new(StatusCode.Unavailable, Prefix + "request timed out");
+        if (error == ErrorCode.OutcomeUnknown || error == ErrorCode.TransferUnknown || error == ErrorCode.Deadline) return TimedOut;
         return new((StatusCode)(int)error.GrpcStatus, $"{error.Code}: {detail}");
     }
 
     /// <summary>Throws the error of an answer, if it has one.</summary>
-    public static KvResponse Checked(KvResponse answer) => answer.Error is { } error ? throw new RpcException(Of(error, answer.Detail)) : answer;
+    public static KvResponse Checked(KvResponse answer) => answer.Error is { } error ? throw From(error, answer.Detail) : answer;
 
-    public static RpcException From(ApiException problem) => new(Of(problem.Error, problem.Message));
+    public static RpcException From(ApiException problem) => From(problem.Error, problem.Message);
+
+    public static RpcException From(ErrorCode error, string detail) =>
+        error.Outcome == ErrorOutcome.Unknown ? new(Of(error, detail), [NoRetry]) : new(Of(error, detail));
 }

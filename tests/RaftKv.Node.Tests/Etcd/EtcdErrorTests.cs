@@ -14,9 +14,18 @@ public sealed class EtcdErrorTests
     [InlineData("no-leader", StatusCode.Unavailable, "etcdserver: no leader")]
     [InlineData("shutting-down", StatusCode.Unavailable, "etcdserver: server stopped")]
     [InlineData("deadline", StatusCode.Unavailable, "etcdserver: request timed out")]
-    [InlineData("outcome-unknown", StatusCode.DeadlineExceeded, "etcdserver: request timed out")]
+    [InlineData("outcome-unknown", StatusCode.Unavailable, "etcdserver: request timed out")]
+    [InlineData("transfer-unknown", StatusCode.Unavailable, "etcdserver: request timed out")]
     public void An_error_has_the_text_of_etcd(string error, StatusCode code, string text) =>
         Assert.Equal(new Status(code, text), EtcdError.Of(ErrorCode.Find(error)!, "our own words"));
+
+    [Fact]
+    public void No_error_has_a_code_upon_which_the_Go_client_repeats_a_write() =>
+        Assert.DoesNotContain(ErrorCode.All, error => EtcdError.Of(error, "").StatusCode is StatusCode.DeadlineExceeded or StatusCode.Cancelled);
+
+    [Fact]
+    public void Only_an_unknown_outcome_stops_the_retry_policy() => Assert.All(ErrorCode.All, error => Assert.Equal(
+        error.Outcome == ErrorOutcome.Unknown ? "-1" : null, EtcdError.From(error, "").Trailers.GetValue("grpc-retry-pushback-ms")));
 
     [Theory]
     [InlineData(EtcdRefusal.InvalidSortOption, "etcdserver: invalid sort option")]

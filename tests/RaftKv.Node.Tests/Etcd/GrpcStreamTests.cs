@@ -73,6 +73,11 @@ public sealed class GrpcStreamTests
         await calls[0].Request.BodyReader.ReadAsync();
         RpcException refusal = await Assert.ThrowsAsync<RpcException>(async () => await calls[1].Request.BodyReader.ReadAsync());
         Assert.Equal(StatusCode.ResourceExhausted, refusal.StatusCode);
+        using CancellationTokenSource stopping = new();
+        HttpContext stream = await BeginAsync(40);
+        using (arriving.Count(stream, stopping.Token))
+            refusal = await Assert.ThrowsAsync<RpcException>(async () => await stream.Request.BodyReader.ReadAsync());
+        Assert.Equal(StatusCode.Unavailable, refusal.StatusCode); // Clients resume a watch only after this code.
         await calls[2].Request.BodyReader.ReadAsync();
 
         counts[0].Dispose();
