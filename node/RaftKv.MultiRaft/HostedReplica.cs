@@ -138,6 +138,19 @@ internal sealed class HostedReplica(RaftGroup group, IStateMachine machine, Comm
         _pending.Enqueue(proposal);
     }
 
+    /// <summary>
+    /// Tells those who wait for an entry of an older term than the applied one. Terms never fall along a log, so no such entry can follow.
+    /// Without this they would wait until other writes reach their index.
+    /// </summary>
+    public void SupersedeOlderTerms()
+    {
+        if (_older.Count == 0 && (!_pending.TryPeek(out PendingProposal first) || first.Term == Group.Term)) return;
+        if (Group.TermAt(Group.Applied) is not { } applied) return;
+        foreach (PendingProposal proposal in _older.Where(proposal => proposal.Term < applied)) proposal.Owner.OnSuperseded();
+        _older.RemoveAll(proposal => proposal.Term < applied);
+        while (_pending.TryPeek(out first) && first.Term < applied) _pending.Dequeue().Owner.OnSuperseded();
+    }
+
     /// <summary>Takes out everybody who waits for an index up to <paramref name="last"/>, in ascending order of index.</summary>
     public List<PendingProposal>? TakePendingUpTo(LogIndex last)
     {

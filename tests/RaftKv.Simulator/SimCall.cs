@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using System.Collections.Immutable;
 using RaftKv.Checking;
 using RaftKv.Contracts;
 using RaftKv.Kv;
@@ -26,11 +27,13 @@ internal sealed class SimCall : KvCall
     private readonly World _world;
     private readonly Action<CallEnd, KvResponse> _onDone;
     private readonly long _begunAt;
+    private readonly ulong _bootId;
+    private readonly ImmutableDictionary<GroupId, LogIndex> _acknowledgedBefore;
     private GroupId _group;
     private LogIndex _floor;
     private bool _isAnswered;
 
-    private SimCall(World world, byte[] request, KvOperation operation, ulong hash, long deadline, Action<CallEnd, KvResponse> onDone)
+    private SimCall(World world, SimNode node, byte[] request, KvOperation operation, ulong hash, long deadline, Action<CallEnd, KvResponse> onDone)
         : base(request, operation, hash, deadline)
     {
         _world = world;
@@ -38,14 +41,18 @@ internal sealed class SimCall : KvCall
         _group = new GroupId(world.Map.ByHash(hash).Id);
         _floor = world.FloorOf(_group);
         _begunAt = world.Now;
+        _bootId = node.BootId;
+        _acknowledgedBefore = Acknowledged;
     }
+
+    private ImmutableDictionary<GroupId, LogIndex> Acknowledged => _world.Acknowledged.GetValueOrDefault(_bootId, []);
 
     /// <summary>
     /// Sends an encoded request to a node; <paramref name="onDone"/> hears once how the call ended and what the client may be told then.
     /// </summary>
     public static void Send(World world, SimNode node, byte[] request, ulong hash, long timeoutMicros, Action<CallEnd, KvResponse> onDone)
     {
-        SimCall call = new(world, request, KvRequest.Decode(request).Operation, hash, node.Now + timeoutMicros, onDone);
+        SimCall call = new(world, node, request, KvRequest.Decode(request).Operation, hash, node.Now + timeoutMicros, onDone);
         if (!node.TryCall(call)) call.Answer(CallEnd.NotSent, KvResponse.Fail(ErrorCode.NoLeader, "nobody there"));
     }
 
@@ -104,6 +111,7 @@ internal sealed class SimCall : KvCall
         if (response.IsReplay || response.Items.Any(item => item.IsReplay)) _world.CountReplay();
         else if (IsStaleRead) CheckAge(response);
         else if (response.Index != LogIndex.Zero) CheckFloor(response);
+        CheckOwnWrites(response);
         CheckRoom(response);
         CheckWindow(response);
         Answer(CallEnd.Answered, response);
@@ -130,6 +138,16 @@ internal sealed class SimCall : KvCall
         SimNode server = _world.Nodes.First(node => node.Name == response.Node);
         LogIndex floor = _world.FloorOf(_group, server.TimeWhenItsClockRead(server.ClockAt(_begunAt) - age));
         Invariant.Holds(response.Index >= floor, $"{_group}: a stale read at {server.Name} says that it is at most {age} µs old and is of {response.Index}, but {floor} had been shown before");
+    }
+
+    /// <summary>A stale read misses no write that its node had acknowledged before.</summary>
+    private void CheckOwnWrites(KvResponse response)
+    {
+        if (IsWrite && response.Index > Acknowledged.GetValueOrDefault(response.Group))
+            _world.Acknowledged[_bootId] = Acknowledged.SetItem(response.Group, response.Index);
+        if (!IsStaleRead || Operation == KvOperation.Changes || response.Index == LogIndex.Zero) return;
+        LogIndex written = _acknowledgedBefore.GetValueOrDefault(response.Group);
+        Invariant.Holds(response.Index >= written, $"{response.Group}: a stale read is of {response.Index}, but its node had acknowledged {written}");
     }
 
     /// <summary>A leader whose disk was below the floor all the time cannot have taken a put.</summary>

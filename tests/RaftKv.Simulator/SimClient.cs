@@ -14,7 +14,6 @@ namespace RaftKv.Simulator;
 /// <param name="planned">Issues its requests by the client library's plan; null for a client that repeats as it likes.</param>
 internal sealed class SimClient(World world, SplitMix random, PlannedRequests? planned = null)
 {
-    private const long DeadlineMicros = 2_000_000;
     private const int MaxAttempts = 5;
     private readonly Dictionary<int, ulong> _lastSeen = [];
     private int _process = world.TakeProcessId();
@@ -24,6 +23,8 @@ internal sealed class SimClient(World world, SplitMix random, PlannedRequests? p
 
     /// <summary>How far its wall clock is ahead. Its idempotency keys carry that time.</summary>
     private long _clockErrorMillis;
+
+    public long DeadlineMicros { get; init; } = 2_000_000;
 
     public void Start()
     {
@@ -40,6 +41,12 @@ internal sealed class SimClient(World world, SplitMix random, PlannedRequests? p
             if (outcome.Kind == OutcomeKind.Ok) onDone();
             else world.After(20_000, () => Insist(node, key, request.Kind == RequestKind.Put ? RegisterRequest.Put(world.TakeValue()) : request, until, onDone));
         });
+    }
+
+    public void CallOnce(SimNode node, Action onDone)
+    {
+        int key = (int)random.Below(world.Options.Keys);
+        Call(key, Draw(key), node, _ => onDone());
     }
 
     private void Next()

@@ -9,6 +9,13 @@ namespace RaftKv.Simulator;
 /// </summary>
 internal sealed class SimNetwork(World world, SplitMix random)
 {
+    /// <summary>A node that has dialled a peer in vain waits so long at most before it dials again.</summary>
+    public const long LongestDialMicros = 1_000_000;
+
+    private readonly SplitMix _dialling = random.Fork(1);
+
+    /// <summary>When each link is made. The two directions between two nodes are dialled apart, so one works before the other.</summary>
+    private readonly long[,] _upAt = new long[world.Options.Nodes, world.Options.Nodes];
     private readonly List<(SimNode From, SimNode To, byte[] Frame)> _old = [];
     private readonly int[] _disksLost = new int[world.Options.Nodes];
     private bool[,] _cut = new bool[0, 0];
@@ -35,7 +42,7 @@ internal sealed class SimNetwork(World world, SplitMix random)
     public SendStatus Send(SimNode from, NodeId to, byte[] frame)
     {
         SimNode target = world.NodeOf(to);
-        if (target.IsOutside) return SendStatus.Unreachable;
+        if (target.IsOutside || world.Now < _upAt[from.Index, target.Index]) return SendStatus.Unreachable;
         SimOptions options = world.Options;
         bool isQuiet = world.IsQuiet;
         // A real link takes no frames before its first handshake. Other worlds lose them without a word, as one more fault.
@@ -62,6 +69,7 @@ internal sealed class SimNetwork(World world, SplitMix random)
     {
         foreach (SimNode to in world.Nodes)
             if (to != from) TellConnection(from, to, isUp);
+        if (isUp && world.Patient is { } patient) Dial(from, patient);
     }
 
     /// <summary>The nodes that run dial one that has just started.</summary>
@@ -76,6 +84,18 @@ internal sealed class SimNetwork(World world, SplitMix random)
     {
         TellConnection(from, to, isUp: false);
         world.After(backAfter, () => { if (from.IsRunning) TellConnection(from, to, isUp: true); });
+    }
+
+    /// <summary>Only in the worlds with patient calls do links take their time.</summary>
+    private void Dial(SimNode started, PatientCalls patient)
+    {
+        patient.OnStarted(started);
+        if (world.Options.IsCalm) return;
+        foreach (SimNode peer in world.Nodes)
+        {
+            _upAt[started.Index, peer.Index] = world.Now + _dialling.Below(LongestDialMicros / 20);
+            _upAt[peer.Index, started.Index] = world.Now + _dialling.Below(LongestDialMicros);
+        }
     }
 
     private void TellConnection(SimNode from, SimNode to, bool isUp)

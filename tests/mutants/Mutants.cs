@@ -344,6 +344,15 @@ public enum Mutant
     /// <summary>A follower that applies in runs waits for a full one, even if no more entries come.</summary>
     GatheredEntriesWaitForMore,
 
+    /// <summary>A forwarded write whose request or answer is lost waits for its deadline.</summary>
+    LostAnswerAwaited,
+
+    /// <summary>A node says that a forwarded write has not reached it, although only the answer was lost.</summary>
+    LostAnswerTakenForLostRequest,
+
+    /// <summary>A stale read is served from before a write that the same node has acknowledged.</summary>
+    StaleReadMissesOwnWrite,
+
     /// <summary>A follower commits its entry at a read index, whichever leader has written that entry.</summary>
     ReadIndexCommitsAnyEntry,
 }

@@ -22,8 +22,16 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
     /// <summary>The shard's time at its leader, for a read of leases. Set before the read is begun.</summary>
     public ulong TimeMillis { get; set; }
 
+    /// <summary>A stale read waits until this index is applied. Set before the read is begun.</summary>
+    public LogIndex LeastIndex { get; set; }
+
+    /// <summary>Set when a write is appended.</summary>
+    public Proposal Proposal { get; set; }
+
     /// <summary>The node whose client asks; default for this one.</summary>
-    protected virtual NodeId Origin => default;
+    public virtual NodeId Origin => default;
+
+    protected int RequestBytes => request.Length;
 
     /// <summary>The request was not begun here, and will not be: nothing was appended.</summary>
     public abstract void Refuse(KvResponse refusal);
@@ -248,7 +256,7 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
 }
 
 /// <summary>A try for a client of this node.</summary>
-internal sealed class LocalAttempt(Front front, KvCall call) : Attempt(front, call.Request)
+internal sealed class LocalAttempt(Front front, KvCall call, AcknowledgedWrite acknowledged) : Attempt(front, call.Request)
 {
     private readonly int _number = call.Attempts;
 
@@ -266,6 +274,7 @@ internal sealed class LocalAttempt(Front front, KvCall call) : Attempt(front, ca
 
     protected override void Complete(KvResponse response)
     {
+        if (call.IsWrite) acknowledged.OnAppliedHere(response.Index);
         // A refusal may speak of this attempt only, and STEP may just be beginning another one.
         bool mayBeOfOneAttempt = call.IsWrite && call.IsRepeatable && (response.Error is not null || !response.Items.IsEmpty);
         if (mayBeOfOneAttempt || response.IsMisrouted) Front.PostCompletion(call, response, _number);
@@ -276,6 +285,20 @@ internal sealed class LocalAttempt(Front front, KvCall call) : Attempt(front, ca
 /// <summary>A try for a client of another node: the answer goes back over the link.</summary>
 internal sealed class ForwardedAttempt(Front front, NodeId origin, ulong originBoot, ulong number, ReadOnlyMemory<byte> request) : Attempt(front, request)
 {
+    /// <summary>What the attempt and its answer take in memory, besides request and values.</summary>
+    private const int OwnBytes = 512;
+
+    private KvResponse? _unsent;
+    private volatile bool _isAnswered;
+
+    public (ulong OriginBoot, ulong Number) Name => (originBoot, number);
+
+    /// <summary>It has its answer, which may not have left yet.</summary>
+    public bool IsAnswered => _isAnswered;
+
+    /// <summary>The memory that an answer holds which could not be sent; else 0.</summary>
+    public long UnsentBytes => _isAnswered && _unsent is { } unsent ? OwnBytes + RequestBytes + unsent.ValueBytes : 0;
+
     /// <inheritdoc/>
     public override void Refuse(KvResponse refusal) => Complete(refusal);
 
@@ -288,10 +311,21 @@ internal sealed class ForwardedAttempt(Front front, NodeId origin, ulong originB
     /// <inheritdoc/>
     public override bool IsWanted => true;
 
-    protected override NodeId Origin => origin;
+    public override NodeId Origin => origin;
 
     /// <summary>Answers that nothing was appended here, definitely; the origin asks elsewhere.</summary>
     public void RefuseAsNoLeader(string why, NodeId leader) => Complete(KvResponse.Fail(ErrorCode.NoLeader, why, Front.NodeName) with { LeaderHint = leader });
 
-    protected override void Complete(KvResponse response) => Front.Answer(origin, new AnswerFrame(originBoot, number, response));
+    /// <summary>For an answer that could not be sent. On the STEP thread.</summary>
+    public bool TrySendAgain()
+    {
+        Complete(_unsent!);
+        return _unsent is null;
+    }
+
+    protected override void Complete(KvResponse response)
+    {
+        _unsent = Front.TryAnswer(origin, new AnswerFrame(originBoot, number, response)) ? null : response;
+        _isAnswered = true;
+    }
 }

@@ -65,6 +65,36 @@ internal readonly record struct ForwardFrame(
     }
 }
 
+/// <summary>Asks what has become of the <see cref="ForwardFrame"/> with these members. A request that is still under way gets no reply.</summary>
+/// <remarks>
+/// <code>
+/// format u8 (1) | origin boot u64 | addressee boot u64 | number u64
+/// </code>
+/// </remarks>
+internal readonly record struct InquiryFrame(ulong OriginBoot, ulong AddresseeBoot, ulong Number)
+{
+    /// <summary>The whole frame, ready to send.</summary>
+    public ByteWriter ToFrame()
+    {
+        ByteWriter frame = new(48);
+        PeerFrame.Begin(frame, FrameKind.Inquiry);
+        frame.U8(ForwardFrame.Format);
+        frame.U64(OriginBoot);
+        frame.U64(AddresseeBoot);
+        frame.U64(Number);
+        PeerFrame.Finish(frame);
+        return frame;
+    }
+
+    /// <summary>Reads what follows the format. Throws <see cref="MalformedException"/>.</summary>
+    public static InquiryFrame Read(ref ByteReader reader)
+    {
+        InquiryFrame frame = new(reader.U64(), reader.U64(), reader.U64());
+        reader.ExpectEnd();
+        return frame.Number != 0 ? frame : throw new MalformedException("an inquiry about forwarded request 0");
+    }
+}
+
 /// <summary>The answer to a forwarded request; <paramref name="OriginBoot"/> and <paramref name="Number"/> are the request's.</summary>
 /// <remarks>
 /// <code>

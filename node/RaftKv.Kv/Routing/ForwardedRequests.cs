@@ -13,7 +13,19 @@ namespace RaftKv.Kv;
 /// <remarks>Owned by <see cref="Front"/>; on the STEP thread.</remarks>
 internal sealed class ForwardedRequests(Front front, ulong bootId, GroupWorker worker, IPeerLinks links, RequestRunner runner)
 {
+    /// <summary>No answer is kept for longer, whatever deadline its request names.</summary>
+    private const long LongestWaitMicros = 600_000_000;
+
+    /// <summary>For the reply to an inquiry, which names no deadline.</summary>
+    private const long ReplyWaitMicros = 10_000_000;
+
+    private readonly OpenForwards _open = new();
     private readonly Dictionary<NodeId, (ulong BootId, NumberWindow Window)> _origins = [];
+
+    /// <summary>Ticks must come.</summary>
+    public bool HasOpen => !_open.IsEmpty;
+
+    public void OnTick(long now) => _open.Sweep(now);
 
     /// <summary>Throws <see cref="MalformedException"/> for what no front of this protocol sends.</summary>
     public void OnForward(long now, NodeId from, in ForwardFrame frame)
@@ -22,8 +34,7 @@ internal sealed class ForwardedRequests(Front front, ulong bootId, GroupWorker w
         if (request.Operation == KvOperation.Expire) throw new MalformedException("an expire from another node: only leaders propose it");
         if (request.Operation == KvOperation.Split) throw new MalformedException("a split from another node: only leaders propose it");
         if (request.KeyAheadMillis != 0) throw new MalformedException("another node says how far an idempotency key is ahead: only leaders do");
-        // For an earlier life of this process, or from an earlier life of that one: whoever asked has long given up.
-        if (frame.AddresseeBoot != bootId || frame.OriginBoot != links.BootIdOf(from) || frame.RemainingMicros == 0) return;
+        if (!IsCurrent(from, frame.OriginBoot, frame.AddresseeBoot) || frame.RemainingMicros == 0) return;
         bool isNew = WindowOf(from, frame.OriginBoot).TryTake(frame.Number);
 #if MUTANTS
         if (Mutants.On(Mutant.ForwardedTwiceAppendedTwice)) isNew = true;
@@ -32,6 +43,11 @@ internal sealed class ForwardedRequests(Front front, ulong bootId, GroupWorker w
 
         GroupId group = frame.Group;
         ForwardedAttempt attempt = new(front, from, frame.OriginBoot, frame.Number, frame.Request);
+        bool isKept = !KvCall.MayRepeat(request.Operation, frame.Request);
+#if MUTANTS
+        isKept &= !Mutants.On(Mutant.LostAnswerAwaited);
+#endif
+        if (isKept) _open.Add(now, attempt, now + (long)Math.Min(frame.RemainingMicros, LongestWaitMicros));
         byte knownLevel = FeatureLevel.Of(links.ProtocolOf(from));
         switch (runner.TryRun(now, group, request.Operation, request.Consistency, frame.Request, attempt, knownLevel))
         {
@@ -52,10 +68,36 @@ internal sealed class ForwardedRequests(Front front, ulong bootId, GroupWorker w
         }
     }
 
+    /// <summary>
+    /// The origin has waited for long. If its request has not arrived, the number is taken now: the request will never run, and the origin
+    /// may send it anew. If the answer was lost on its way, or none will come, the outcome is unknown.
+    /// </summary>
+    public void OnInquiry(long now, NodeId from, in InquiryFrame inquiry)
+    {
+        if (!IsCurrent(from, inquiry.OriginBoot, inquiry.AddresseeBoot)) return;
+        if (_open.Find(inquiry.OriginBoot, inquiry.Number) is { } open && WillAnswer(now, open)) return;
+        ForwardedAttempt reply = new(front, from, inquiry.OriginBoot, inquiry.Number, request: default);
+        _open.Add(now, reply, now + ReplyWaitMicros);
+        bool hasArrived = !WindowOf(from, inquiry.OriginBoot).TryTake(inquiry.Number);
+#if MUTANTS
+        hasArrived &= !Mutants.On(Mutant.LostAnswerTakenForLostRequest);
+#endif
+        string lost = $"node {front.NodeName} has taken the request, and its answer is lost; it may have taken effect";
+        if (hasArrived) reply.Refuse(KvResponse.Fail(ErrorCode.OutcomeUnknown, lost, front.NodeName));
+        else reply.RefuseAsNoLeader($"the request has not reached node {front.NodeName}", leader: default);
+    }
+
     /// <summary>The answer to a forwarded request for which the inbox had no room; null if nobody waits for one. From any thread.</summary>
     public byte[]? RefusalOf(ReadOnlyMemory<byte> body) => ForwardFrame.TryReadSender(body) is { } sender
         ? new AnswerFrame(sender.OriginBoot, sender.Number, KvResponse.Fail(ErrorCode.Overloaded, "too much waits for the shard's leader", front.NodeName)).ToFrame().ToArray()
         : null;
+
+    /// <summary>False for an earlier life of this process, or from an earlier life of that one: whoever asked has long given up.</summary>
+    private bool IsCurrent(NodeId from, ulong originBoot, ulong addresseeBoot) => addresseeBoot == bootId && originBoot == links.BootIdOf(from);
+
+    /// <summary>A former leader that hears no new one may be cut off from its shard for long.</summary>
+    private bool WillAnswer(long now, ForwardedAttempt open) =>
+        open.IsAnswered ? open.UnsentBytes > 0 : !open.Proposal.IsLost(worker) && !front.IsLongLeaderless(now, open.Proposal.Group);
 
     private NumberWindow WindowOf(NodeId origin, ulong originBoot)
     {

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using RaftKv.Contracts;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
@@ -21,7 +22,7 @@ public sealed record FrontOptions(string NodeName, ulong BootId)
     /// <summary>
     /// After so long without an answer, in µs, a read or a write with an idempotency key is tried again. A silent node may only be slow,
     /// and each attempt adds to its load: when the same node is asked once more, it is given twice as long, and so on. Any other forwarded
-    /// write is called unknown if another node leads by then.
+    /// write is called unknown if another node leads by then; else the node is asked what has become of it.
     /// </summary>
     public long RetryMicros { get; init; } = 500_000;
 
@@ -43,7 +44,7 @@ public sealed record FrontOptions(string NodeName, ulong BootId)
 /// <remarks>
 /// A read, and a write with an idempotency key, is tried again whenever an attempt comes to nothing. Any other write is tried again
 /// only after a definite "not applied". Once an attempt may have appended it, the call ends with the answer to that attempt, or at its
-/// deadline, or when the node it was forwarded to is silent and leads no more: that node has most likely died, and its answer with it.
+/// deadline, or as soon as it is clear that no answer will come. No call waits for its deadline while its shard serves this node.
 /// <para>Runs on the STEP thread, except that attempts complete on the APPLY thread.</para>
 /// </remarks>
 public sealed class Front : IFront
@@ -62,6 +63,12 @@ public sealed class Front : IFront
     private const long YoungCallMicros = 100_000;
     private const int FewCalls = 128;
 
+    /// <summary>A slow leader must not be buried in questions about the calls that wait for it.</summary>
+    private const int MaxInquiriesPerTick = 256;
+
+    /// <summary>In units of <see cref="FrontOptions.LeaderlessMicros"/>: longer than two elections, of which the first has failed.</summary>
+    private const int LongLeaderless = 5;
+
     private readonly FrontOptions _options;
     private readonly LiveMap _map;
     private readonly GroupWorker _worker;
@@ -69,6 +76,8 @@ public sealed class Front : IFront
     private readonly RequestRunner _runner;
     private readonly ForwardedRequests _forwardedHere;
     private readonly LeaderSearch _leaders;
+    private readonly LeaderlessShards _leaderless;
+    private readonly Dictionary<GroupId, AcknowledgedWrite> _acknowledged = [];
     private readonly List<KvCall> _active = [];
     private readonly List<KvCall> _pausedBriefly = [];
 
@@ -77,6 +86,7 @@ public sealed class Front : IFront
     private long _activeBytes;
     private int _forgetAtCount = FewCalls;
     private ulong _nextNumber;
+    private int _inquiries;
 
     public Front(FrontOptions options, ShardMap map, GroupWorker worker, IPeerLinks links)
     {
@@ -89,6 +99,7 @@ public sealed class Front : IFront
         _runner = new RequestRunner(options.NodeName, worker, KeyClock);
         _forwardedHere = new ForwardedRequests(this, options.BootId, worker, links, _runner);
         _leaders = new LeaderSearch(worker, links, _map);
+        _leaderless = new LeaderlessShards(worker, graceMicros: options.LeaderlessMicros / 5);
     }
 
     public string NodeName => _options.NodeName;
@@ -102,13 +113,19 @@ public sealed class Front : IFront
     /// <summary>New calls are refused: the peers will soon refuse this node, and the outcome of a call under way would be unknown.</summary>
     public bool IsClosed { get; set; }
 
+    /// <summary>An operator has raised etcd's alarm NOSPACE: this node refuses its clients' puts. On the STEP thread only.</summary>
+    public bool HasSpaceAlarm { get; set; }
+
+    /// <inheritdoc cref="LeaderlessShards.AreAll"/>
+    public bool HasNoLeader => _leaderless.AreAll;
+
     internal KeyClock KeyClock { get; }
 
     /// <summary>APPLY's: where the rows of an <see cref="EtcdPiece"/> gather, of whichever shard.</summary>
     internal ByteWriter EtcdRows { get; } = new();
 
     /// <inheritdoc/>
-    public bool HasCalls => _active.Count > 0;
+    public bool HasCalls => _active.Count > 0 || _forwardedHere.HasOpen;
 
     /// <inheritdoc/>
     public void OnPosted(long now, object work)
@@ -147,6 +164,7 @@ public sealed class Front : IFront
         switch (kind)
         {
             case FrameKind.Forward: _forwardedHere.OnForward(now, from, ForwardFrame.Read(ref reader)); break;
+            case FrameKind.Inquiry: _forwardedHere.OnInquiry(now, from, InquiryFrame.Read(ref reader)); break;
             case FrameKind.Answer: OnAnswer(now, from, AnswerFrame.Read(ref reader)); break;
             default: throw new MalformedException($"frame kind {(byte)kind}");
         }
@@ -158,6 +176,7 @@ public sealed class Front : IFront
     /// <inheritdoc/>
     public void OnLeaderKnown(long now, GroupId group)
     {
+        _leaderless.OnLeaderKnown(group);
         foreach (KvCall call in _active)
         {
             if (call.Group != group) continue;
@@ -170,12 +189,15 @@ public sealed class Front : IFront
     public void OnTick(long now)
     {
         _leaders.OnTick();
+        _leaderless.OnTick(now);
+        _forwardedHere.OnTick(now);
+        _inquiries = 0;
         foreach (KvCall call in _active)
         {
             if (call.IsCompleted) continue;
             call.Redirects = 0;
             if (call.Misrouted is { } refusal) Complete(now, call, refusal);
-            else if (now >= call.DeadlineMicros) Expire(call);
+            else if (now >= call.DeadlineMicros || HasWaitedForLeader(now, call)) Expire(call);
             else if (call.IsParked) Route(now, call);
             else if (now - call.AttemptedAt >= call.RetryAfterMicros && !call.AwaitsChange) OnSilence(now, call);
         }
@@ -217,11 +239,13 @@ public sealed class Front : IFront
     /// <summary>Tries again at the next tick, when more may be known.</summary>
     internal static void Park(KvCall call) => call.IsParked = true;
 
-    /// <summary>From any thread.</summary>
-    internal void Answer(NodeId origin, in AnswerFrame answer)
+    internal bool IsLongLeaderless(long now, GroupId group) => _leaderless.MicrosOf(now, group) >= LongLeaderless * _options.LeaderlessMicros;
+
+    /// <summary>From any thread. False: the link is down or full, and the answer will never arrive.</summary>
+    internal bool TryAnswer(NodeId origin, in AnswerFrame answer)
     {
         AnswerFrame known = _links.ProtocolOf(origin) < Hello.EtcdProtocol ? answer with { Response = answer.Response.ForFirstRelease() } : answer;
-        _worker.SendToPeer(origin, known.ToFrame().Written);
+        return _links.Send(origin, known.ToFrame().Written) == SendStatus.Queued;
     }
 
     /// <summary>Also between ticks: each collection of garbage would otherwise copy thousands of answered calls.</summary>
@@ -243,6 +267,12 @@ public sealed class Front : IFront
         if (IsClosed)
         {
             call.TryComplete(Fail(ErrorCode.ShuttingDown, $"node {NodeName} is being removed"));
+            return;
+        }
+
+        if (HasSpaceAlarm && call.IsWrite && KvRequest.HasPut(call.Request))
+        {
+            call.TryComplete(Fail(ErrorCode.OutOfSpace, "the alarm NOSPACE is raised; deletes go on, and `etcdctl alarm disarm` ends it"));
             return;
         }
 
@@ -279,20 +309,53 @@ public sealed class Front : IFront
         call.Misrouted = null;
         call.IsParked = false;
         call.MayBeAppended = false;
+        call.Proposal = default;
         call.AttemptedAt = now;
         call.RetryAfterMicros = call.PatienceWith(default, _options.RetryMicros);
         ForgetForward(call);
 
-        LocalAttempt attempt = new(this, call);
-        switch (_runner.TryRun(now, call.Group, call.Operation, call.Consistency, call.Request, attempt))
+        AcknowledgedWrite acknowledged = AcknowledgedOf(call.Group);
+        LocalAttempt attempt = new(this, call, acknowledged);
+        bool mayRunHere = !call.SeesOwnWrites || TryCatchUp(call, attempt, acknowledged);
+        switch (mayRunHere ? _runner.TryRun(now, call.Group, call.Operation, call.Consistency, call.Request, attempt) : RunStatus.NotHere)
         {
             case RunStatus.Begun:
-                Load.Count(call.Group, call.Operation, call.Request); call.MayBeAppended = call.HasEffects; break;
+                Load.Count(call.Group, call.Operation, call.Request);
+                (call.MayBeAppended, call.Proposal) = (call.HasEffects, attempt.Proposal);
+                break;
             case RunStatus.Refused: break;
             case RunStatus.HandingOver: Park(call); break;
             case RunStatus.NotHere: AskElsewhere(now, call, attempt); break;
             case var status: throw new InvariantViolatedException($"{call.Group}: a request ended with {status}");
         }
+    }
+
+    private AcknowledgedWrite AcknowledgedOf(GroupId group) => CollectionsMarshal.GetValueRefOrAddDefault(_acknowledged, group, out _) ??= new();
+
+    /// <summary>
+    /// Makes a stale read wait for the newest write that this node has acknowledged. That needs no other node if the entry is in the log
+    /// here. False: the replica here lacks it, or has not applied it in time.
+    /// </summary>
+    private bool TryCatchUp(KvCall call, LocalAttempt attempt, AcknowledgedWrite acknowledged)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.StaleReadMissesOwnWrite)) return true;
+#endif
+        var (index, term) = acknowledged.Position;
+        call.LeastIndex = attempt.LeastIndex = index;
+        if (_worker.Find(call.Group) is not { } here || here.Applied >= index) return true;
+        if (call.WasReadHere || _worker.IsDiskStalled) return false;
+        return call.WasReadHere = _worker.TryLearnCommit(call.Group, index, term);
+    }
+
+    /// <summary>See <see cref="KvCall.EndsWithoutLeader"/>. A node without a replica goes by whether anybody has named a leader.</summary>
+    private bool HasWaitedForLeader(long now, KvCall call)
+    {
+        long waited = now - call.PostedAt;
+        if (!call.EndsWithoutLeader || waited < _options.LeaderlessMicros || (call.IsStaleRead && call.Attempts == 1)) return false;
+        if (_leaderless.MicrosOf(now, call.Group) is not null) return IsLongLeaderless(now, call.Group);
+        bool isUnderWay = call.ForwardNumber != 0 && _worker.IsAlive(now, call.ForwardedTo);
+        return waited >= LongLeaderless * _options.LeaderlessMicros && !_leaders.IsLed(call.Group) && !isUnderWay;
     }
 
     private void AskElsewhere(long now, KvCall call, LocalAttempt attempt)
@@ -330,7 +393,21 @@ public sealed class Front : IFront
         mayRepeat |= Mutants.On(Mutant.UnkeyedWriteRepeated);
 #endif
         if (mayRepeat) Repeat(now, call);
-        else if (call.ForwardNumber != 0 && IsLedElsewhere(call)) GiveUp(call);
+        else if (call.Proposal.IsLost(_worker)) call.TryComplete(Fail(ErrorCode.OutcomeUnknown, "the replica that appended the write has lost track of it", call.Group));
+        else if (call.ForwardNumber != 0 && IsAddresseeGone(now, call)) GiveUp(call);
+        else if (call.ForwardNumber != 0) Inquire(now, call);
+    }
+
+    /// <summary>The request or its answer may have been lost with a connection. Sending the request again could apply it twice.</summary>
+    private void Inquire(long now, KvCall call)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.LostAnswerAwaited)) return;
+#endif
+        if (now - call.InquiredAt < _options.RetryMicros || _links.ProtocolOf(call.ForwardedTo) < Hello.BudgetProtocol) return;
+        if (++_inquiries > MaxInquiriesPerTick) return;
+        call.InquiredAt = now;
+        _links.Send(call.ForwardedTo, new InquiryFrame(_options.BootId, call.ForwardedToBoot, call.ForwardNumber).ToFrame().Written);
     }
 
     /// <summary>Once for each forward. A call that waits on must not undo what other calls have learned of the leader since.</summary>
@@ -345,7 +422,9 @@ public sealed class Front : IFront
     private void Repeat(long now, KvCall call)
     {
         // The leader here has it in its log, or APPLY here a stale read in its queue: asking again would add nothing but load.
-        if (call.ForwardNumber == 0 && _worker.Find(call.Group) is { } here && (here.Role == Role.Leader || call.IsStaleRead)) return;
+        bool isUnderWayHere = call.ForwardNumber == 0 && _worker.Find(call.Group) is { } here
+            && (call.IsStaleRead ? here.Applied >= call.LeastIndex : here.Role == Role.Leader && !call.Proposal.IsLost(_worker));
+        if (isUnderWayHere) return;
         call.WasUnknown |= call.MayBeAppended;
         call.OnSilence(call.ForwardNumber == 0 ? default : call.ForwardedTo, _options.RetryMicros);
         Route(now, call);
@@ -383,7 +462,7 @@ public sealed class Front : IFront
 
         ulong number = ++_nextNumber;
         call.ForwardNumber = number;
-        call.ForwardedTo = node;
+        (call.ForwardedTo, call.ForwardedToBoot) = (node, addresseeBoot);
         call.RetryAfterMicros = call.PatienceWith(node, _options.RetryMicros);
         call.IsHintForgotten = false;
         call.MayBeAppended = call.HasEffects;
@@ -428,9 +507,31 @@ public sealed class Front : IFront
             return;
         }
 
+        if (response.Index != LogIndex.Zero && response.Index < call.LeastIndex)
+        {
+            OnTooOld(now, from, call);
+            return;
+        }
+
+        bool isLost = response.Error == ErrorCode.OutcomeUnknown;
+        if (call.IsWrite) AcknowledgedOf(call.Group).OnAnswered(response);
         if (call.IsTransfer) _leaders.OnHint(call.Group, default); // Whoever led has just given that up.
-        else if (!call.IsStaleRead && response.Error != ErrorCode.Overloaded) _leaders.OnHint(call.Group, from); // It leads, or it would have refused.
-        Complete(now, call, response);
+        else if (!call.IsStaleRead && !isLost && response.Error != ErrorCode.Overloaded) _leaders.OnHint(call.Group, from); // It leads, or it would have refused.
+        Complete(now, call, isLost && call.IsTransfer ? response with { Error = ErrorCode.TransferUnknown } : response);
+    }
+
+    /// <summary>The replica that has answered a stale read lacks a write that this node has acknowledged.</summary>
+    private void OnTooOld(long now, NodeId from, KvCall call)
+    {
+        Park(call);
+        if (call.WasAnsweredTooOld)
+        {
+            _leaders.Forget(call.Group, from);
+            return;
+        }
+
+        call.WasAnsweredTooOld = true;
+        Resume(now, call);
     }
 
     private void SearchOn(long now, KvCall call)
@@ -462,12 +563,20 @@ public sealed class Front : IFront
         else call.TryComplete(response);
     }
 
-    /// <summary>Whether the shard has a leader, as far as is known here, and it is not where the call was forwarded to.</summary>
-    private bool IsLedElsewhere(KvCall call) => _leaders.KnownLeaderOf(call.Group) is { } leader && leader != call.ForwardedTo;
+    /// <summary>
+    /// The process that the call was forwarded to has most likely died, and its answer with it: it has restarted, or another node leads. If
+    /// no replica here knows the leader, the node's heartbeats decide.
+    /// </summary>
+    private bool IsAddresseeGone(long now, KvCall call)
+    {
+        if (_links.BootIdOf(call.ForwardedTo) != call.ForwardedToBoot) return true;
+        if (_leaders.KnownLeaderOf(call.Group) is { } leader) return leader != call.ForwardedTo;
+        return now - call.AttemptedAt >= 2 * _options.LeaderlessMicros && !_worker.IsAlive(now, call.ForwardedTo);
+    }
 
     private void GiveUp(KvCall call) => call.TryComplete(call.IsTransfer
         ? Fail(ErrorCode.TransferUnknown, "the node that led the shard leads it no more and has not answered", call.Group)
-        : Fail(ErrorCode.OutcomeUnknown, "the node it was forwarded to no longer leads the shard and has not answered; it may have appended the write", call.Group));
+        : Fail(ErrorCode.OutcomeUnknown, "the node it was forwarded to is gone or no longer leads the shard, and has not answered; it may have appended the write", call.Group));
 
     private void Expire(KvCall call)
     {

@@ -28,9 +28,13 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>
     /// It may be tried again even when an earlier attempt may have been applied: a read, a renewal, or a write with an idempotency key.
     /// </summary>
-    public bool IsRepeatable { get; } = KvRequest.IsWriteOperation(operation)
-        ? KvRequest.HasIdempotencyKey(request) || operation == KvOperation.Renew
-        : operation != KvOperation.Transfer;
+    public bool IsRepeatable { get; } = MayRepeat(operation, request);
+
+    /// <summary>
+    /// It ends before its deadline when its shard has had no leader here for some seconds. This is for clients that try another node only
+    /// after an error.
+    /// </summary>
+    public bool EndsWithoutLeader { get; init; }
 
     /// <summary>A write or a transfer: an attempt without an answer may have taken effect.</summary>
     internal bool HasEffects => IsWrite || IsTransfer;
@@ -39,6 +43,9 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
 
     /// <summary>Any replica may serve it, as it is.</summary>
     public bool IsStaleRead => Consistency == KvConsistency.Stale;
+
+    /// <summary>See <see cref="AcknowledgedWrite"/>. Watches go by revisions of their own.</summary>
+    internal bool SeesOwnWrites => IsStaleRead && Operation != KvOperation.Changes;
 
     /// <summary>A replica keeps it until something changes, so silence says nothing about that replica.</summary>
     internal bool AwaitsChange => IsStaleRead && Operation == KvOperation.Changes;
@@ -76,6 +83,21 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
 
     internal NodeId ForwardedTo { get; set; }
 
+    /// <summary>The boot id of that node at the time.</summary>
+    internal ulong ForwardedToBoot { get; set; }
+
+    /// <summary>When that node was last asked what has become of the call.</summary>
+    internal long InquiredAt { get; set; }
+
+    /// <summary>Of the attempt under way, if the replica here has appended it.</summary>
+    internal Proposal Proposal { get; set; }
+
+    /// <summary>Of a stale read: the index that its answer must have reached. See <see cref="AcknowledgedWrite"/>.</summary>
+    internal LogIndex LeastIndex { get; set; }
+
+    /// <summary>Another replica has answered from before that index. The node that has answered the write is asked next.</summary>
+    internal bool WasAnsweredTooOld { get; set; }
+
     /// <summary>It was given to the follower here; should that come to nothing, the leader is asked next.</summary>
     internal bool WasReadHere { get; set; }
 
@@ -99,10 +121,16 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>How often a node that does not lead has sent the call elsewhere since its last pause.</summary>
     internal int Redirects { get; set; }
 
+    /// <inheritdoc cref="IsRepeatable"/>
+    internal static bool MayRepeat(KvOperation operation, ReadOnlyMemory<byte> request) => KvRequest.IsWriteOperation(operation)
+        ? KvRequest.HasIdempotencyKey(request.Span) || operation == KvOperation.Renew
+        : operation != KvOperation.Transfer;
+
     /// <summary>
-    /// The node has not answered in time: the next time it is given twice as long. Another node is not made to pay for it.
+    /// The node has not answered in time: the next time it is given twice as long, up to eight times the first wait. Another node is not
+    /// made to pay for it.
     /// </summary>
-    internal void OnSilence(NodeId node, long retryMicros) => _slow = (node, 2 * PatienceWith(node, retryMicros));
+    internal void OnSilence(NodeId node, long retryMicros) => _slow = (node, Math.Min(2 * PatienceWith(node, retryMicros), 8 * retryMicros));
 
     internal void ForgetSilence(long retryMicros) => (_slow, RetryAfterMicros) = (default, retryMicros);
 

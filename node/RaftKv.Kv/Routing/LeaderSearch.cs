@@ -33,7 +33,8 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
     public (NodeId Node, ulong BootId)? NodeToAsk(KvCall call, bool isLong)
     {
         // These follow a linearizable read, and the node that has answered that one is known to be well.
-        NodeId? last = call is { Attempts: 1, Operation: KvOperation.Changes or KvOperation.EtcdList } ? HintOf(call.Group) : null;
+        bool followsRead = call is { Attempts: 1, Operation: KvOperation.Changes or KvOperation.EtcdList };
+        NodeId? last = followsRead || call.WasAnsweredTooOld ? HintOf(call.Group) : null;
         NodeId? node = call.IsStaleRead ? last ?? AnyOtherNode(call.Group, isLong) : LeaderNodeOf(call.Group, isLong);
         if (node is not { } asked || _unreachable.Contains(asked)) return null;
         ulong boot = links.BootIdOf(asked);

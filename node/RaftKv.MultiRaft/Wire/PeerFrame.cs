@@ -38,6 +38,9 @@ public enum FrameKind : byte
 
     /// <summary>A question or its answer, on a connection of their own without a Hello: see PeerExchange. Since protocol 3.</summary>
     Exchange = 11,
+
+    /// <summary>What has become of a forwarded request? Since protocol 4.</summary>
+    Inquiry = 12,
 }
 
 /// <summary>What a connection between two nodes is for. The numbers are on the wire.</summary>

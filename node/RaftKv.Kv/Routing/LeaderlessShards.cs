@@ -1,0 +1,41 @@
+using RaftKv.MultiRaft;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>Since when the replicas of this node have known no leader, to within a tick.</summary>
+/// <remarks>Owned by <see cref="Front"/>; on the STEP thread.</remarks>
+internal sealed class LeaderlessShards(GroupWorker worker, long graceMicros)
+{
+    private Dictionary<GroupId, long> _since = [];
+    private Dictionary<GroupId, long> _before = [];
+    private volatile bool _areAll;
+
+    /// <summary>The node has replicas, and none has known a leader for the time of grace, which a hand-over needs. From any thread.</summary>
+    public bool AreAll => _areAll;
+
+    /// <summary>For how long the shard has had no leader, in µs. Null if no replica here can tell.</summary>
+    public long? MicrosOf(long now, GroupId group) => CanTell(worker.Find(group)) ? now - _since.GetValueOrDefault(group, now) : null;
+
+    public void OnLeaderKnown(GroupId group)
+    {
+        if (_since.Remove(group)) _areAll = false;
+    }
+
+    public void OnTick(long now)
+    {
+        (_before, _since) = (_since, _before);
+        _since.Clear();
+        bool areAll = true;
+        foreach (RaftGroup replica in worker.Groups)
+        {
+            if (!CanTell(replica)) continue;
+            if (replica.Leader.IsNone) _since[replica.Group] = _before.GetValueOrDefault(replica.Group, now);
+            areAll &= replica.Leader.IsNone && now - _since[replica.Group] >= graceMicros;
+        }
+
+        _areAll = areAll && _since.Count > 0;
+    }
+
+    private static bool CanTell(RaftGroup? replica) => replica is { IsLeaving: false, Group.IsController: false } && RequestRunner.HasState(replica);
+}

@@ -1,0 +1,137 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv.Tests.Routing;
+
+/// <summary>A write that cannot be repeated does not wait for its deadline, wherever its request or its answer gets lost.</summary>
+public sealed class LostAnswerTests
+{
+    private const long Minute = 60_000_000;
+
+    [Theory]
+    [InlineData(SendStatus.Unreachable)]
+    [InlineData(SendStatus.Full)]
+    public void An_answer_waits_until_there_is_a_way_back(SendStatus why)
+    {
+        FrontNode leader = FrontNode.Alone();
+        leader.Links.Down[FrontNode.N2] = why;
+        leader.Forwarded(1, Put(leader));
+        leader.Tick();
+        Inquire(leader, 1);
+        leader.Links.Down.Clear();
+        leader.Tick();
+        leader.Tick();
+        Assert.Null(Assert.Single(leader.TakeAnswers()).Response.Error);
+        Assert.False(leader.Front.HasCalls);
+    }
+
+    [Fact]
+    public void Answers_that_wait_are_bounded_in_bytes_and_in_time()
+    {
+        FrontNode leader = FrontNode.Alone();
+        leader.Links.Down[FrontNode.N2] = SendStatus.Unreachable;
+        KvRequest refused = Put(leader) with { Value = new byte[Limits.Mebi - 1_000], Condition = KvCondition.RevisionIs, Revision = 99 };
+        for (ulong number = 1; number <= 70; number++) leader.Forwarded(number, refused);
+        leader.Tick();
+        leader.Links.Down.Clear();
+        leader.Tick();
+        Assert.Equal(64, leader.TakeAnswers().Length);
+
+        leader.Links.Down[FrontNode.N2] = SendStatus.Unreachable;
+        leader.Forwarded(71, Put(leader));
+        leader.After(1_000_000);
+        Assert.False(leader.Front.HasCalls);
+    }
+
+    [Fact]
+    public void A_request_that_is_asked_about_before_it_arrives_never_runs()
+    {
+        FrontNode leader = FrontNode.Alone();
+        Inquire(leader, 1);
+        Assert.Same(ErrorCode.NoLeader, Assert.Single(leader.TakeAnswers()).Response.Error);
+        leader.Forwarded(1, Put(leader));
+        Assert.False(leader.Get().Ended.Existed);
+    }
+
+    [Fact]
+    public void An_inquiry_gets_no_reply_while_the_write_is_under_way_and_unknown_when_the_answer_has_left()
+    {
+        FrontNode leader = FrontNode.LeaderOfThree();
+        leader.Forwarded(1, Put(leader));
+        Inquire(leader, 1);
+        Assert.Empty(leader.TakeAnswers());
+        leader.Receive(leader.From(2, MessageKind.AppendResponse, 6) with { Index = new LogIndex(12) });
+        Assert.Null(Assert.Single(leader.TakeAnswers()).Response.Error);
+        Inquire(leader, 1);
+        Assert.Same(ErrorCode.OutcomeUnknown, Assert.Single(leader.TakeAnswers()).Response.Error);
+    }
+
+    [Theory]
+    [InlineData(Hello.BudgetProtocol, 3)]
+    [InlineData(Hello.ControllerProtocol, 0)]
+    public void The_origin_inquires_twice_a_second_if_the_leader_knows_the_frame(ushort protocol, int inquiries)
+    {
+        FrontNode node = FrontNode.FollowerOfN2();
+        node.Links.OlderProtocols[FrontNode.N2] = protocol;
+        node.Put(deadlineMicros: Minute);
+        for (int i = 0; i < 30; i++) node.Tick();
+        Assert.Equal(Enumerable.Repeat(Body(FrontNode.BootId, FrontNode.BootOf(FrontNode.N2), 1), inquiries), Inquiries(node));
+    }
+
+    [Fact]
+    public void A_slow_leader_gets_only_so_many_inquiries_at_once()
+    {
+        FrontNode node = FrontNode.FollowerOfN2();
+        for (int i = 0; i < 300; i++) node.Put(deadlineMicros: Minute);
+        node.After(500_000);
+        Assert.Equal(256, Inquiries(node).Length);
+        node.Tick();
+        Assert.Equal(44, Inquiries(node).Length);
+    }
+
+    [Fact]
+    public void A_write_is_unknown_when_its_leader_has_restarted_although_that_node_leads_again()
+    {
+        FrontNode node = FrontNode.FollowerOfN2();
+        TestCall put = node.Put(deadlineMicros: Minute);
+        node.Links.BootIds[FrontNode.N2]++;
+        node.After(500_000);
+        Assert.Same(ErrorCode.OutcomeUnknown, put.Ended.Error);
+    }
+
+    [Fact]
+    public void A_node_without_a_replica_waits_only_while_the_leaders_node_is_alive()
+    {
+        FrontNode node = FrontNode.WithoutShard2(FrontNode.N2);
+        TestCall put = node.Put(shard: 2, deadlineMicros: Minute);
+        node.HearFromN2();
+        node.After(10_000_000);
+        Assert.Null(put.Response);
+        FrontNode unheard = FrontNode.WithoutShard2(FrontNode.N2);
+        put = unheard.Put(shard: 2, deadlineMicros: Minute);
+        unheard.After(2_000_000);
+        Assert.Same(ErrorCode.OutcomeUnknown, put.Ended.Error);
+    }
+
+    [Fact]
+    public void Writes_beyond_the_end_of_the_new_leaders_log_go_to_that_leader()
+    {
+        FrontNode node = FrontNode.LeaderOfThree();
+        for (int i = 0; i < 3; i++) node.Put(deadlineMicros: Minute);
+        node.IsReplacedByN2(term: 7, index: 12, previousTerm: 6);
+        Assert.Equal(3, node.TakeForwards().Length);
+    }
+
+    private static KvRequest Put(FrontNode node) => new(KvOperation.Put, node.KeyIn(1), "v"u8.ToArray());
+
+    private static byte[][] Inquiries(FrontNode node) =>
+        [.. node.Links.Take().Where(frame => frame.Kind == FrameKind.Inquiry).Select(frame => frame.Body)];
+
+    private static byte[] Body(ulong originBoot, ulong addresseeBoot, ulong number) =>
+        [1, .. BitConverter.GetBytes(originBoot), .. BitConverter.GetBytes(addresseeBoot), .. BitConverter.GetBytes(number)];
+
+    private static void Inquire(FrontNode leader, ulong number) =>
+        leader.Deliver(FrontNode.N2, FrameKind.Inquiry, Body(FrontNode.BootOf(FrontNode.N2), FrontNode.BootId, number));
+}

@@ -1,0 +1,57 @@
+using RaftKv.Raft;
+
+namespace RaftKv.Kv.Tests.Routing;
+
+/// <summary>A stale read sees the writes that the same node has acknowledged.</summary>
+public sealed class OwnWriteTests
+{
+    private static readonly KvResponse Written = new() { Node = "n2", Group = new GroupId(1), Term = new Term(6), Index = new LogIndex(11) };
+
+    [Fact]
+    public void A_follower_that_holds_the_entry_needs_nobody_to_serve_it()
+    {
+        FrontNode node = FollowerAfterWrite(heldTerm: 6);
+        Assert.Equal(10UL, node.Group.Applied.Value); // The write has not waited for this replica.
+        KvResponse read = Stale(node).Ended;
+        Assert.Equal(("n1", 11UL, true), (read.Node, read.Index.Value, read.Existed));
+        Assert.Empty(node.TakeForwards());
+    }
+
+    [Fact]
+    public void Another_entry_at_the_index_is_not_taken_for_the_write()
+    {
+        FrontNode node = FollowerAfterWrite(heldTerm: 5);
+        Assert.Null(Stale(node).Response);
+        Assert.Single(node.TakeForwards());
+        Assert.Equal(10UL, node.Group.Commit.Value);
+    }
+
+    [Fact]
+    public void After_an_answer_from_before_the_write_the_node_that_answered_the_write_is_asked()
+    {
+        FrontNode node = FollowerAfterWrite(heldTerm: null);
+        TestCall read = Stale(node);
+        SentForward first = Assert.Single(node.TakeForwards());
+        node.Answered(first.To, first.Number, Written with { Index = new LogIndex(10) });
+        SentForward second = Assert.Single(node.TakeForwards());
+        node.Answered(second.To, second.Number, Written);
+        Assert.Equal((FrontNode.N2, 11UL), (second.To, read.Ended.Index.Value));
+    }
+
+    private static TestCall Stale(FrontNode node) => node.Call(new KvRequest(KvOperation.Get, node.KeyIn(1), Consistency: KvConsistency.Stale));
+
+    private static FrontNode FollowerAfterWrite(ulong? heldTerm)
+    {
+        FrontNode node = FrontNode.FollowerOfN2();
+        TestCall put = node.Put();
+        if (heldTerm is { } term)
+        {
+            Entry[] entries = [new(new LogIndex(11), new Term(term), EntryKind.Command, 0, 0, 0, put.Request)];
+            node.Receive(node.From(2, MessageKind.Append, 6) with { Index = new LogIndex(10), LogTerm = new Term(5), Entries = entries });
+        }
+
+        node.Answered(FrontNode.N2, Assert.Single(node.TakeForwards()).Number, Written);
+        Assert.Null(put.Ended.Error);
+        return node;
+    }
+}
