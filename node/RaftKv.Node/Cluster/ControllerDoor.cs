@@ -1,7 +1,9 @@
 using RaftKv.Contracts;
 using RaftKv.Controller;
 using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Ports;
 using RaftKv.Node.Http;
+using RaftKv.Raft;
 
 namespace RaftKv.Node.Cluster;
 
@@ -28,5 +30,50 @@ internal sealed class ControllerDoor(ClusterAgent agent, GroupWorker worker)
         if (!worker.TryPost((Action<long>)(now => agent.Ask(now, command, deadline, answer.SetResult)), bytes: 256))
             answer.SetResult(new CommandResult(ErrorCode.Overloaded, "this node has too much waiting"));
         return answer.Task;
+    }
+
+    /// <summary>
+    /// Makes <see cref="State"/> show all that was decided before, or throws <see cref="ApiException"/>. A replica of shard 0 here does it by a
+    /// linearizable read. That is quicker than a command, for which a new leader first waits for every node's report.
+    /// </summary>
+    public async Task RefreshAsync(int timeoutMillis)
+    {
+        StateRead read = new(this);
+        bool isPosted = worker.TryPost((Action<long>)(now => read.Begin(now, worker)), bytes: 64);
+        if (isPosted && await read.IsServedAsync(timeoutMillis / 5)) return;
+        CommandResult look = await AskAsync(new Command(CommandKind.Look), timeoutMillis);
+        if (look.Error is { } error) throw new ApiException(error, look.Detail);
+    }
+
+    private Task<bool> OnStepAsync(Predicate<long> question)
+    {
+        TaskCompletionSource<bool> answer = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        worker.PostCompletion((Action<long>)(now => answer.SetResult(question(now))));
+        return answer.Task;
+    }
+
+    private sealed class StateRead(ControllerDoor door) : IReadOwner
+    {
+        private readonly TaskCompletionSource<ClusterState?> _state = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        public bool IsWanted => !_state.Task.IsCompleted;
+
+        public void Begin(long now, GroupWorker worker)
+        {
+            if (!worker.TryRead(now, GroupId.Controller, this)) OnDropped();
+        }
+
+        public void Serve(IStateMachine machine, GroupId group, Term term, bool isByLease) => _state.TrySetResult((machine as ControllerMachine)?.State);
+
+        public void OnDropped() => _state.TrySetResult(null);
+
+        public async Task<bool> IsServedAsync(int timeoutMillis)
+        {
+            using CancellationTokenSource limit = new(timeoutMillis);
+            await using CancellationTokenRegistration end = limit.Token.Register(OnDropped);
+            if (await _state.Task is not { } state) return false;
+            door.Offer(state);
+            return await door.OnStepAsync(static _ => true); // STEP has adopted it by then.
+        }
     }
 }

@@ -16,7 +16,7 @@ namespace RaftKv.Node.Direct;
 /// code of the endpoints. It refuses nothing: a request with a fault is left to Kestrel, whose endpoint then words the error.
 /// </summary>
 /// <remarks>Any loop's thread. Hot path.</remarks>
-/// <param name="isOpen">False while every request must pass <see cref="HttpApi"/>.</param>
+/// <param name="isOpen">False while every request must pass <see cref="HttpApi"/>, for example to be refused for want of a leader.</param>
 internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, NodeMetrics metrics, Func<bool> isOpen)
 {
     /// <summary>Before each message of gRPC: whether it is compressed (u8), and its length (u32 BE).</summary>
@@ -164,6 +164,7 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
             Key = key,
             Message = message,
             IsClientDeadline = asked.IsClientDeadline,
+            EndsWithoutLeader = asked.Call == Call.EtcdKv,
         });
 
     private void Measure(DirectCall call, KvResponse response, int status)

@@ -11,8 +11,11 @@ namespace RaftKv.Node.Etcd;
 /// <summary>etcd's Cluster service: the members are the nodes.</summary>
 internal sealed class ClusterCalls(EtcdDoor door, NodeView view, ControllerDoor controller)
 {
-    public Task<MemberListResponse> ListAsync(MemberListRequest request, EtcdCall call)
+    public async Task<MemberListResponse> ListAsync(MemberListRequest request, EtcdCall call)
     {
+        // Until the controller has begun, the members are the founders.
+        if (request.Linearizable && controller.State.Version >= ClusterState.ControlledVersion)
+            await controller.RefreshAsync(door.Limits.DefaultDeadlineMillis).WaitAsync(call.Gone);
         MemberListResponse list = new() { Header = door.Header() };
         foreach (NodeJson node in view.Nodes().Nodes)
         {
@@ -21,7 +24,7 @@ internal sealed class ClusterCalls(EtcdDoor door, NodeView view, ControllerDoor 
             list.Members.Add(member);
         }
 
-        return Task.FromResult(list);
+        return list;
     }
 
     /// <summary>Begins the removal. The node stays a member until its replicas have moved away.</summary>

@@ -21,12 +21,18 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, long? 
     public long Deadline => DeadlineOf(ClientDeadline, Limits);
 
     /// <summary>
+    /// The same for the small requests of leases and locks. They get 7 s at most, as in etcd, so that the client can try another node.
+    /// </summary>
+    public long ShortDeadline => Math.Min(Deadline, Door.DeadlineIn(Limits.DefaultDeadlineMillis + 2_000));
+
+    /// <summary>
     /// Fires when the client has gone or cancelled. The call then ends at once, but a write that it began goes on. HTTP/2 counts a
     /// cancelled call until it ends, and closes connections that have too many of them.
     /// </summary>
     public CancellationToken Gone => Http.RequestAborted;
 
-    public bool NeedsLeader => Http.Request.Headers["hasleader"] == "true";
+    /// <summary>The second is how metadata reaches etcd's JSON gateway.</summary>
+    public bool NeedsLeader => Http.Request.Headers["hasleader"] == "true" || Http.Request.Headers["Grpc-Metadata-Hasleader"] == "true";
 
     /// <summary>Of the metadata raftkv-tag. Throws <see cref="ApiException"/>.</summary>
     public ulong? TagHash => LeaseText.ReadTag(Http.Request.Headers);

@@ -4,13 +4,14 @@ using Grpc.AspNetCore.Server.Model;
 using Grpc.Core;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
+using RaftKv.Kv;
 
 namespace RaftKv.Node.Etcd;
 
 /// <summary>All calls of etcd's API that this node answers: the one table for gRPC and for the JSON gateway.</summary>
 internal sealed class EtcdMethods(
     EtcdDoor door, KvCalls kv, ClusterCalls cluster, MaintenanceCalls maintenance, AuthCalls auth,
-    EtcdStream<IAsyncEnumerable<WatchRequest>> watch, LeaseCalls leases, LockCalls locks) : IServiceMethodProvider<EtcdMethods>
+    EtcdStream<IAsyncEnumerable<WatchRequest>> watch, LeaseCalls leases, LockCalls locks, Front front) : IServiceMethodProvider<EtcdMethods>
 {
     private const string Package = "etcdserverpb.";
     private const string Lease = Package + "Lease";
@@ -45,7 +46,7 @@ internal sealed class EtcdMethods(
         .. Service(
             "Cluster",
             service => [
-                new EtcdMethod<MemberListRequest, MemberListResponse>(service, "MemberList", "/v3/cluster/member/list", cluster.ListAsync),
+                Unary<MemberListRequest, MemberListResponse>(service, "MemberList", "/v3/cluster/member/list", cluster.ListAsync),
                 new EtcdMethod<MemberAddRequest, MemberAddResponse>(service, "MemberAdd", "/v3/cluster/member/add", ClusterCalls.AddAsync),
                 new EtcdMethod<MemberRemoveRequest, MemberRemoveResponse>(service, "MemberRemove", "/v3/cluster/member/remove", cluster.RemoveAsync),
                 new EtcdMethod<MemberUpdateRequest, MemberUpdateResponse>(service, "MemberUpdate", "/v3/cluster/member/update", ClusterCalls.UpdateAsync),
@@ -94,7 +95,10 @@ internal sealed class EtcdMethods(
         foreach (EtcdMethod method in All) method.AddTo(context);
     }
 
-    public EtcdCall CallOf(ServerCallContext context) => EtcdCall.Of(context.GetHttpContext(), context.Deadline, door.Limits);
+    public EtcdCall CallOf(ServerCallContext context) => Admit(EtcdCall.Of(context.GetHttpContext(), context.Deadline, door.Limits));
+
+    /// <summary>Refuses any call that demands a leader while this node has none, as etcd does.</summary>
+    public EtcdCall Admit(EtcdCall call) => front.HasNoLeader && call.NeedsLeader ? throw EtcdError.From(ErrorCode.NoLeader, "") : call;
 
     /// <summary>The methods of the JSON gateway by their paths.</summary>
     public FrozenDictionary<string, EtcdMethod> ByJsonPath() => All.Where(method => method.JsonPath is not null).ToFrozenDictionary(method => method.JsonPath!, StringComparer.Ordinal);

@@ -25,6 +25,7 @@ internal sealed class JsonGateway(EtcdMethods methods, BodyReader bodies)
             path = path.Replace("/kv/lease/", "/lease/", StringComparison.Ordinal).Replace("/v3beta/", "/v3/", StringComparison.Ordinal);
             if (!_methods.TryGetValue(path, out EtcdMethod? method))
                 throw new RpcException(new Status(StatusCode.NotFound, "Not Found"));
+            methods.Admit(call);
             await method.AnswerAsync(await bodies.ReadDocumentAsync(http.Request, call.Deadline), answers, call);
         }
         catch (Exception exception) when (StatusOf(exception, call) is { } status)
