@@ -242,6 +242,7 @@ internal sealed partial record SimOptions
         RecentBytes = Pick(random, 0, 3_000, 1_000_000),
         QueueBytes = Pick(random, 100, 1_000, 1_000_000),
         ChunkBytes = Pick(random, 150, 2_000, 250_000),
+        NearRevisions = (uint)Pick(random, 0, 128),
     };
 
     private static int Pick(SplitMix random, params ReadOnlySpan<int> choices) => choices[(int)random.Below(choices.Length)];

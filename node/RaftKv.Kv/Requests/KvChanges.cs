@@ -13,6 +13,7 @@ namespace RaftKv.Kv;
 /// flags u8 (1 one key, 2 previous values, 4 waits) | hash start u64 | hash end u64 | start (block) | end (block) | revision u64
 /// | max bytes u32 | item u32
 /// </code>
+/// That is the value of the request. Its key holds <see cref="Only"/>.
 /// </remarks>
 public sealed record ChangesRequest(HashRange Hashes, EtcdRange Keys, ulong Revision, uint MaxBytes)
 {
@@ -20,6 +21,9 @@ public sealed record ChangesRequest(HashRange Hashes, EtcdRange Keys, ulong Revi
     public uint Item { get; init; }
 
     public bool WantsPrevious { get; init; }
+
+    /// <summary>Not null: events of other keys may be left out. A replica of release 1.1 ignores this, and sends them.</summary>
+    public KeyRanges? Only { get; init; }
 
     /// <summary>A replica that has not reached the revision keeps the request until it has. It may also forget it.</summary>
     public bool Waits { get; init; }
@@ -39,13 +43,14 @@ public sealed record ChangesRequest(HashRange Hashes, EtcdRange Keys, ulong Revi
         writer.U64(Revision);
         writer.U32(MaxBytes);
         writer.U32(Item);
-        return new(KvOperation.Changes, default, writer.WrittenMemory, Consistency: Waits ? KvConsistency.Stale : KvConsistency.Linearizable);
+        KvConsistency consistency = Waits ? KvConsistency.Stale : KvConsistency.Linearizable;
+        return new(KvOperation.Changes, Only?.Encode() ?? default, writer.WrittenMemory, Consistency: consistency);
     }
 
     /// <summary>Throws <see cref="MalformedException"/>.</summary>
-    public static ChangesRequest Decode(ReadOnlyMemory<byte> bytes)
+    public static ChangesRequest Decode(ReadOnlyMemory<byte> value, ReadOnlyMemory<byte> key = default)
     {
-        ByteReader reader = new(bytes);
+        ByteReader reader = new(value);
         byte flags = reader.U8();
         if (flags > 7) throw new MalformedException($"flags {flags:x2} of a request for changes");
         HashRange hashes = KvListRequest.ReadRange(ref reader);
@@ -55,6 +60,7 @@ public sealed record ChangesRequest(HashRange Hashes, EtcdRange Keys, ulong Revi
             Item = reader.U32(),
             WantsPrevious = (flags & 2) != 0,
             Waits = (flags & 4) != 0,
+            Only = KeyRanges.Decode(key),
         };
         reader.ExpectEnd();
         return request;

@@ -44,7 +44,7 @@ public sealed partial class KvStateMachine
             int factor = row.Item == 0 ? 1 : 2;
             bool isEnough = steps >= factor * MaxListSteps || bytes > factor * asked.MaxBytes || passed >= MaxPassedBytes;
             if (isEnough || (row.Item == 0 && asked.Item > 0)) return chunk with { Next = row.Revision, NextItem = row.Item };
-            if (!asked.Keys.Contains(row.Key) || !Owns(row.Key))
+            if (!asked.Keys.Contains(row.Key) || asked.Only?.Contains(row.Key) == false || !Owns(row.Key))
             {
                 if (row.HasVersion) passed += row.Version.Length;
                 continue;

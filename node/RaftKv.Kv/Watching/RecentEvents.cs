@@ -4,7 +4,12 @@ namespace RaftKv.Kv;
 /// <remarks>Invariant: it holds [<see cref="Start"/>, <see cref="End"/>), and those are whole revisions.</remarks>
 internal sealed class RecentEvents
 {
+    private const int BlockEvents = 256;
+
     private readonly List<WatchEvent?> _slots = [];
+
+    /// <summary>Of the whole blocks that a watcher has come by, under their first numbers.</summary>
+    private readonly Dictionary<long, EventsByKey> _blocks = [];
 
     /// <summary>The number of the first slot. Slots below <see cref="Start"/> are empty.</summary>
     private long _first;
@@ -39,6 +44,15 @@ internal sealed class RecentEvents
         return low;
     }
 
+    /// <summary>If a whole block without any of the keys begins at the number, its last number. Otherwise the same number.</summary>
+    public long SkipOthers(long number, in EtcdRange keys)
+    {
+        if (number % BlockEvents != 0 || number + BlockEvents > End) return number;
+        if (!_blocks.TryGetValue(number, out EventsByKey? block))
+            _blocks[number] = block = new EventsByKey(_slots.GetRange((int)(number - _first), BlockEvents)!);
+        return block.HasAny(keys) ? number : number + BlockEvents - 1;
+    }
+
     public void TrimTo(long maxBytes)
     {
         for (ulong last = 0; Start < End && (Bytes > maxBytes || this[Start].Revision == last); Start++)
@@ -47,6 +61,7 @@ internal sealed class RecentEvents
             CompleteFrom = Math.Max(CompleteFrom, last + 1);
             Bytes -= this[Start].Bytes;
             _slots[(int)(Start - _first)] = null;
+            if (Start % BlockEvents == 0) _blocks.Remove(Start);
         }
 
         if (Start - _first <= _slots.Count / 2) return;

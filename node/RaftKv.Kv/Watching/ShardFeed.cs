@@ -10,12 +10,8 @@ namespace RaftKv.Kv;
 /// <remarks>Invariant: every watcher that is not behind was offered all its events below <see cref="Next"/>.</remarks>
 internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
 {
-    private const int MaxHistoryReads = 4;
-
     private readonly WatcherIndex _watchers = new();
-    private readonly Queue<Func<bool>> _waitingReads = [];
     private readonly HashSet<Watcher> _awaitingProgress = [];
-    private int _historyReads;
 
     /// <summary>It reads the keys that begin with this, as all watched ones do. Null before the first watcher.</summary>
     private byte[]? _prefix;
@@ -29,6 +25,8 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
     public ulong Next { get; private set; } = next;
 
     public RecentEvents Recent { get; } = new();
+
+    public HistoryReader History => field ??= new HistoryReader(hub, this);
 
     /// <summary>The last linearizable read found no leader.</summary>
     public bool IsCutOff { get; private set; }
@@ -53,6 +51,7 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
     {
         _watchers.Remove(watcher);
         _awaitingProgress.Remove(watcher);
+        History.Remove(watcher);
         if (!_watchers.IsEmpty) return;
         _reads++;
         Recent.TrimTo(0);
@@ -61,26 +60,6 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
 
     /// <summary>Wakes the watcher when the feed goes on, even without an event for it.</summary>
     public void AwaitProgress(Watcher watcher) => _awaitingProgress.Add(watcher);
-
-    /// <summary>Watchers that read from the store take turns, because writes wait meanwhile.</summary>
-    /// <param name="tryBegin">If it returns true, <see cref="EndHistoryRead"/> must follow.</param>
-    public void QueueHistoryRead(Func<bool> tryBegin)
-    {
-        _waitingReads.Enqueue(tryBegin);
-        BeginHistoryReads();
-    }
-
-    public void EndHistoryRead()
-    {
-        _historyReads--;
-        BeginHistoryReads();
-    }
-
-    private void BeginHistoryReads()
-    {
-        while (_historyReads < MaxHistoryReads && _waitingReads.TryDequeue(out Func<bool>? tryBegin))
-            if (tryBegin()) _historyReads++;
-    }
 
     private void Read(bool waits)
     {
@@ -118,7 +97,7 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
         Next = chunk.Next;
     }
 
-    /// <summary>The revisions between are gone, or too large for all keys together. Each watcher asks for its own, and finds out.</summary>
+    /// <summary>The revisions between are gone, or too large for all keys together. The watchers find out from the store.</summary>
     private void SkipTo(ulong revision)
     {
         foreach (Watcher watcher in _watchers.ToArray()) watcher.FallBehind();

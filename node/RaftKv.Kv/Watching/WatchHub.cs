@@ -19,6 +19,9 @@ public sealed record WatchOptions
 
     public int MaxRevisionBytes { get; init; } = Limits.Default.MaxWatchRevisionBytes;
 
+    /// <summary>A watcher that is at most so far behind the recent events does not wait for others to share its reading with.</summary>
+    public uint NearRevisions { get; init; } = 128;
+
     /// <summary>After so long without a change, a majority must confirm that there was none.</summary>
     public long QuietMicros { get; init; } = 1_000_000;
 
@@ -31,21 +34,19 @@ public sealed record WatchOptions
 /// reads changes by revision through the front, like any client. So whatever happens to the shard, it goes on at the next revision.
 /// </summary>
 /// <remarks>Pure, and not thread-safe: one lock guards the hub, its streams, and the answers of <see cref="ShardRead"/>.</remarks>
-public sealed class WatchHub(WatchOptions options, LiveMap map, ShardRead read)
+/// <param name="later">Calls back once, after a pause, and under that lock.</param>
+public sealed class WatchHub(WatchOptions options, LiveMap map, ShardRead read, Action<Action> later)
 {
     private readonly Dictionary<HashRange, ShardFeed> _feeds = [];
-    private List<Action> _retries = [];
+    private long _numbers;
 
     public int Watchers { get; internal set; }
 
-    /// <summary>How often a watcher had to read from the store.</summary>
+    /// <summary>How often the store was read for watchers that were behind.</summary>
     public long HistoryReads { get; internal set; }
 
     /// <summary>What the events in memory take.</summary>
     public long RecentBytes => _feeds.Values.Sum(feed => feed.Recent.Bytes);
-
-    /// <summary>A read has failed, and <see cref="Retry"/> should be called after a pause.</summary>
-    public bool HasRetries => _retries.Count > 0;
 
     internal WatchOptions Options => options;
 
@@ -53,13 +54,10 @@ public sealed class WatchHub(WatchOptions options, LiveMap map, ShardRead read)
 
     internal long RecentShare => options.RecentBytes / Math.Max(1, _feeds.Count);
 
-    public void Retry()
-    {
-        (List<Action> due, _retries) = (_retries, []);
-        foreach (Action retry in due) retry();
-    }
+    internal void Later(Action then) => later(then);
 
-    internal void Later(Action retry) => _retries.Add(retry);
+    /// <summary>For a new watcher.</summary>
+    internal long TakeNumber() => _numbers++;
 
     /// <param name="next">Where a new feed begins. The revision before it must be one of a shard that owned all these hashes.</param>
     internal ShardFeed FeedOf(HashRange shard, ulong next) =>

@@ -3,17 +3,15 @@ using RaftKv.Contracts;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// The watchers of one connection to a client. Its owner takes notes when the client has room for them, and only then is anything read for
-/// it. So a client that does not read costs one chunk, and a queue of numbers for each watcher.
+/// The watchers of one connection to a client. Its owner takes notes when the client has room for them, and only then is more read for it.
+/// So a client that does not read costs a few chunks, and a queue of numbers for each watcher.
 /// </summary>
 /// <param name="onReady">Says that <see cref="Take"/> should be called. It must not call into the hub.</param>
 public sealed class WatchStream(WatchHub hub, Action onReady)
 {
     private readonly Dictionary<long, Watcher> _watchers = [];
     private readonly Queue<Watcher> _ready = [];
-    private readonly Queue<Watcher> _behind = [];
     private List<WatchNote> _notes = [];
-    private bool _isReading;
     private bool _isSignalled;
 
     /// <summary>It owes one note of progress for all watchers, when they have reached this revision.</summary>
@@ -24,13 +22,15 @@ public sealed class WatchStream(WatchHub hub, Action onReady)
 
     internal WatchOptions Options => hub.Options;
 
+    internal HistoryBudget Budget { get; } = new();
+
     public bool Has(long id) => _watchers.ContainsKey(id);
 
     /// <param name="start">The first revision wanted. It may lie ahead.</param>
     /// <param name="head">The answer to <see cref="ChangesRequest.Head"/> of the watched keys.</param>
     public void Add(long id, WatchQuery query, ulong start, ChangesChunk head)
     {
-        Watcher watcher = new(id, query, this, hub.FeedOf(head.Shard, head.Newest + 1), start);
+        Watcher watcher = new(id, query, this, hub.FeedOf(head.Shard, head.Newest + 1), start) { Number = hub.TakeNumber() };
         _watchers.Add(id, watcher);
         hub.Watchers++;
         watcher.Feed.Add(watcher);
@@ -78,12 +78,19 @@ public sealed class WatchStream(WatchHub hub, Action onReady)
         long budget = Options.ChunkBytes;
         for (int turns = _ready.Count; turns > 0 && budget > 0; turns--) Serve(_ready.Dequeue(), ref budget);
         if (_progressAt is { } revision) TryTellAll(revision);
-        if (!_isReading && _behind.TryDequeue(out Watcher? behind)) ReadStore(behind);
         _isSignalled = false;
-        if (_ready.Count > 0 || (!_isReading && _behind.Count > 0)) Signal();
+        if (_ready.Count > 0) Signal();
         (List<WatchNote> notes, _notes) = (_notes, []);
         return notes;
     }
+
+    /// <summary>
+    /// The last notes of a stream whose node stops, after those that were taken: how far each watcher has come since its last event. Its
+    /// client resumes from there, and not from that event, whose history may be gone.
+    /// </summary>
+    /// <remarks>No note names the revision of an event again. etcd's Go client up to 3.5 resumes at that of a note, not after it.</remarks>
+    public List<WatchNote> LastProgress() =>
+        [.. _watchers.Values.Where(watcher => watcher.Next > watcher.AfterLastEvent).Select(watcher => new WatchNote(watcher.Id, watcher.Next - 1, []))];
 
     internal void Wake(Watcher watcher)
     {
@@ -105,9 +112,9 @@ public sealed class WatchStream(WatchHub hub, Action onReady)
         if (watcher.IsEnded) return;
         if (watcher.Take(ref budget) is { } events) _notes.Add(events);
         if (watcher.ProgressAt is { } owed) TryTell(watcher, owed);
-        if (watcher.NeedsStore) _behind.Enqueue(watcher);
-        else if (watcher.HasMore) _ready.Enqueue(watcher);
-        else watcher.IsBusy = false;
+        watcher.IsBusy = watcher.HasMore && !watcher.NeedsStore;
+        if (watcher.IsBusy) _ready.Enqueue(watcher);
+        else if (watcher.NeedsStore) watcher.Feed.History.Add(watcher);
     }
 
     /// <summary>A watcher that begins in the future is told nothing before that: its client would resume too early.</summary>
@@ -161,51 +168,11 @@ public sealed class WatchStream(WatchHub hub, Action onReady)
         Wake(watcher);
     }
 
-    private void ReadStore(Watcher watcher)
-    {
-        _isReading = true;
-        ShardFeed feed = watcher.Feed;
-        feed.QueueHistoryRead(() =>
-        {
-            if (watcher.IsEnded)
-            {
-                EndRead(watcher);
-                return false;
-            }
-
-            hub.HistoryReads++;
-            ChangesRequest request = new(watcher.Query.Keys.Hashes, watcher.Query.Keys, watcher.Next, (uint)Options.ChunkBytes);
-            hub.ReadRevisions(request with { WantsPrevious = watcher.Query.WantsPrevious }, (error, chunk) =>
-            {
-                if (chunk is not null && !watcher.IsEnded) OnRead(watcher, error, chunk);
-                if (chunk is null) hub.Later(() => EndRead(watcher));
-                else EndRead(watcher);
-                feed.EndHistoryRead();
-            });
-            return true;
-        });
-    }
-
-    private void OnRead(Watcher watcher, ErrorCode? error, ChangesChunk chunk)
-    {
-        if (error == ErrorCode.RevisionCompacted)
-            Cancel(watcher, WatchEnd.Compacted(watcher.Next, chunk.Oldest));
-        else if (error is not null)
-            Cancel(watcher, new(error, $"the events of revision {chunk.Next} have more than {Options.MaxRevisionBytes} bytes", watcher.Next));
-        else if (watcher.Take(chunk) is { } events)
-            _notes.Add(events);
-    }
-
-    private void EndRead(Watcher watcher)
-    {
-        _isReading = watcher.IsBusy = false;
-        Wake(watcher);
-    }
-
     private void End(Watcher watcher)
     {
         watcher.IsEnded = true;
         watcher.Feed.Remove(watcher);
+        watcher.Release();
         _watchers.Remove(watcher.Id);
         hub.Watchers--;
     }

@@ -2,7 +2,7 @@ namespace RaftKv.Kv;
 
 /// <summary>
 /// One watch, and how far it has come. While it keeps up, its feed fills its queue. When that overflows, the watcher is behind: it has no
-/// queue, and reads by itself as fast as its stream takes, until it has reached the feed.
+/// queue, and gets its events from the store or from the recent ones, as fast as its stream takes, until it has reached the feed.
 /// </summary>
 internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, ShardFeed feed, ulong start)
 {
@@ -16,7 +16,15 @@ internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, Sha
     private long _queuedBytes;
     private ulong _next = start;
 
+    /// <summary>Has events of its own that its stream has not taken yet.</summary>
+    private HistoryChunk? _held;
+
     public long Id => id;
+
+    /// <summary>Unique in the hub.</summary>
+    public required long Number { get; init; }
+
+    public HistoryBudget Budget => stream.Budget;
 
     public WatchQuery Query => query;
 
@@ -28,7 +36,7 @@ internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, Sha
 
     public bool IsEnded { get; set; }
 
-    /// <summary>It waits in a queue of its stream, or reads from the store.</summary>
+    /// <summary>It waits in the queue of its stream.</summary>
     public bool IsBusy { get; set; }
 
     /// <summary>It owes a note of progress, as soon as it has reached this revision.</summary>
@@ -37,10 +45,18 @@ internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, Sha
     /// <summary>All its events below this revision were handed to its stream, and no others.</summary>
     public ulong Next => HasMore ? _next : Math.Max(_next, Feed.Next);
 
+    /// <summary>Where the next read of the store for it begins.</summary>
+    public ulong ReadUpTo => _held?.Next ?? Next;
+
+    /// <summary>The revision after that of the last event that was handed to its stream; before the first one, its start.</summary>
+    public ulong AfterLastEvent { get; private set; } = start;
+
+    public bool HasReadHistory { get; private set; }
+
     public bool HasMore => IsBehind || _queue is { Count: > 0 };
 
     /// <summary>Its next events are not in memory.</summary>
-    public bool NeedsStore => IsBehind && _next < Feed.Recent.CompleteFrom;
+    public bool NeedsStore => IsBehind && _held is null && _next < Feed.Recent.CompleteFrom;
 
     public void Wake() => stream.Wake(this);
 
@@ -83,14 +99,37 @@ internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, Sha
     {
         if (_queue is { Count: > 0 } && _queue.Peek() < Feed.Recent.Start) FallBehind();
         if (!HasMore || NeedsStore) return null;
+        if (_held is { } chunk) return NoteOf(TakeHeld(chunk, ref budget));
         return NoteOf(IsBehind ? TakeRecent(ref budget) : TakeQueued(_queue!, ref budget));
     }
 
-    /// <summary>The same from the store.</summary>
-    public WatchNote? Take(ChangesChunk chunk)
+    /// <summary>Goes on after a chunk that begins at or before <see cref="Next"/>, and has no more events for it.</summary>
+    public void Pass(HistoryChunk chunk) => (_next, HasReadHistory) = (chunk.Next, true);
+
+    /// <summary>Keeps a chunk that begins at or before <see cref="Next"/>, until its stream takes the events.</summary>
+    public void Hold(HistoryChunk chunk)
     {
-        _next = chunk.Next;
-        return NoteOf(chunk.Events.FindAll(query.Matches));
+        _held = chunk;
+        Budget.OnHeld(chunk);
+        Wake();
+    }
+
+    /// <summary>Lets go of the chunk that it holds, if any.</summary>
+    public void Release()
+    {
+        if (_held is null) return;
+        _held = null;
+        Budget.OnReleased();
+    }
+
+    private List<WatchEvent> TakeHeld(HistoryChunk chunk, ref long budget)
+    {
+        List<WatchEvent> events = chunk.Events.Find(query.Keys);
+        budget -= events.RemoveAll(change => change.Revision < _next || !query.Matches(change));
+        budget -= events.Sum(static change => (long)change.Bytes);
+        Pass(chunk);
+        Release();
+        return events;
     }
 
     private List<WatchEvent> TakeQueued(Queue<long> queue, ref long budget)
@@ -110,11 +149,12 @@ internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, Sha
     private List<WatchEvent> TakeRecent(ref long budget)
     {
         List<WatchEvent> events = [];
-        long first = Feed.Recent.Find(_next);
-        for (long number = first; number < Feed.Recent.End; number++)
+        for (long number = Feed.Recent.Find(_next), steps = 0; number < Feed.Recent.End; number++, steps++)
         {
+            if (!Reach(Feed.Recent[number], budget > 0 && steps < MaxSteps)) return events;
+            number = Feed.Recent.SkipOthers(number, query.Keys);
             WatchEvent change = Feed.Recent[number];
-            if (!Reach(change, budget > 0 && number - first < MaxSteps)) return events;
+            _next = change.Revision;
             bool matches = query.Matches(change);
             if (matches) events.Add(change);
             budget -= matches ? change.Bytes : 1;
@@ -135,6 +175,10 @@ internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, Sha
         return isTaken;
     }
 
-    private WatchNote? NoteOf(List<WatchEvent> events) =>
-        events.Count == 0 ? null : new WatchNote(id, events[^1].Revision, events) { WantsPrevious = query.WantsPrevious };
+    private WatchNote? NoteOf(List<WatchEvent> events)
+    {
+        if (events.Count == 0) return null;
+        AfterLastEvent = events[^1].Revision + 1;
+        return new WatchNote(id, events[^1].Revision, events) { WantsPrevious = query.WantsPrevious };
+    }
 }

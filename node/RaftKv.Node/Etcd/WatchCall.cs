@@ -16,6 +16,9 @@ internal sealed class WatchCall(EtcdDoor door, Watches watches, EtcdAnswers answ
 
     private static readonly TimeSpan s_progressInterval = TimeSpan.FromSeconds(5);
 
+    /// <summary>How long a client may still take to read what is being sent, when the call is to end.</summary>
+    private static readonly TimeSpan s_writeGrace = TimeSpan.FromSeconds(1);
+
     [ThreadStatic]
     private static ByteWriter? t_events;
 
@@ -24,34 +27,62 @@ internal sealed class WatchCall(EtcdDoor door, Watches watches, EtcdAnswers answ
 
     /// <summary>Held from a change of the subscription until its answer is sent. So no event overtakes "created" or "canceled".</summary>
     private readonly SemaphoreSlim _turn = new(1);
+
+    /// <summary>Ends a write that waits for the client.</summary>
+    private readonly CancellationTokenSource _writing = CancellationTokenSource.CreateLinkedTokenSource(call.Gone);
+    private CancellationTokenRegistration _grace;
+
+    /// <summary>Some notes were taken, and are not written whole.</summary>
+    private bool _owesNotes;
     private long _nextId;
     private ulong _term;
 
     public static EtcdStream<IAsyncEnumerable<WatchRequest>> Of(EtcdDoor door, Watches watches) => async (requests, answers, call) =>
     {
         using WatchCall watch = new(door, watches, answers, call);
-        await Duplex.RunAsync(call, end => watch.ReceiveAsync(requests, end), watch.SendAsync);
+        try
+        {
+            await Duplex.RunAsync(call, end => watch.ReceiveAsync(requests, end), watch.SendAsync);
+        }
+        catch (Exception ended) when ((ended as RpcException ?? call.ErrorOf(ended))?.Status.Detail == EtcdError.Stopped.Detail)
+        {
+            watch.TellLastProgress();
+            throw;
+        }
     };
 
     public void Dispose()
     {
         _subscription.Dispose();
         _turn.Dispose();
+        _grace.Dispose();
+        _writing.Dispose();
     }
 
     private async Task ReceiveAsync(IAsyncEnumerable<WatchRequest> requests, CancellationToken end)
     {
-        await foreach (WatchRequest request in requests.WithCancellation(end))
+        await foreach (Queue<WatchRequest> arrived in requests.InBatchesAsync(end))
         {
-            if (request.CreateRequest is { } create) await CreateAsync(create, end);
-            else if (request.CancelRequest is { } cancel) await InTurnAsync(() => Cancel(cancel.WatchId), end);
-            else if (request.ProgressRequest is not null) await AskProgressAsync(end);
+            while (arrived.TryDequeue(out WatchRequest? request))
+            {
+                if (request.CreateRequest is { } create) await CreateAsync(create, arrived, end);
+                else if (request.CancelRequest is { } cancel) await InTurnAsync(() => Cancel(cancel.WatchId), end);
+                else if (request.ProgressRequest is not null) await AskProgressAsync(end);
+            }
         }
     }
 
     private async Task SendAsync(CancellationToken end)
     {
+        _grace = end.Register(() => _writing.CancelAfter(s_writeGrace));
         while (await _subscription.WaitAsync(end)) await InTurnAsync(null, end);
+    }
+
+    /// <summary>Also to watchers that have not asked for progress: etcd's clients resume from it all the same.</summary>
+    private void TellLastProgress()
+    {
+        if (_owesNotes) return;
+        foreach (WatchNote note in _subscription.With(static stream => stream.LastProgress())) answers.Write(ResponseOf(note, isFragment: false));
     }
 
     /// <param name="answer">Null: the notes are sent.</param>
@@ -62,9 +93,11 @@ internal sealed class WatchCall(EtcdDoor door, Watches watches, EtcdAnswers answ
         {
             await answers.StartAsync();
             answer?.Invoke();
+            _owesNotes = true;
             foreach (WatchNote note in answer is null ? _subscription.Take() : [])
-                if (!TrySendSmall(note)) await SendLargeAsync(note, end);
-            await answers.FlushAsync(end);
+                if (!TrySendSmall(note)) await SendLargeAsync(note, _writing.Token);
+            _owesNotes = false;
+            await answers.FlushAsync(_writing.Token);
         }
         finally
         {
@@ -72,9 +105,33 @@ internal sealed class WatchCall(EtcdDoor door, Watches watches, EtcdAnswers answ
         }
     }
 
-    private async Task CreateAsync(WatchCreateRequest create, CancellationToken end)
+    /// <summary>The watches that follow in the same shard are created with it: their requests had arrived before the shard was asked.</summary>
+    private async Task CreateAsync(WatchCreateRequest create, Queue<WatchRequest> arrived, CancellationToken end)
     {
-        WatchQuery query = new(EtcdRange.Of(create.Key.IsEmpty ? ByteString.CopyFrom(0) : create.Key, create.RangeEnd))
+        try
+        {
+            ChangesChunk head = await HeadAsync(KeysOf(create), end);
+            await InTurnAsync(() => CreateAll(head), end);
+        }
+        catch (ApiException problem)
+        {
+            await InTurnAsync(() => Refuse($"{problem.Error.Code}: {problem.Message}", 0), end);
+        }
+
+        void CreateAll(ChangesChunk head)
+        {
+            Create(create, head);
+            while (arrived.TryPeek(out WatchRequest? next) && next.CreateRequest is { } more && watches.IsHeadOf(KeysOf(more), head))
+                Create(arrived.Dequeue().CreateRequest, head);
+        }
+    }
+
+    private static EtcdRange KeysOf(WatchCreateRequest create) =>
+        EtcdRange.Of(create.Key.IsEmpty ? ByteString.CopyFrom(0) : create.Key, create.RangeEnd);
+
+    private void Create(WatchCreateRequest create, ChangesChunk head)
+    {
+        WatchQuery query = new(KeysOf(create))
         {
             SkipsPuts = create.Filters.Contains(WatchCreateRequest.Types.FilterType.Noput),
             SkipsDeletes = create.Filters.Contains(WatchCreateRequest.Types.FilterType.Nodelete),
@@ -82,19 +139,6 @@ internal sealed class WatchCall(EtcdDoor door, Watches watches, EtcdAnswers answ
             WantsProgress = create.ProgressNotify,
             NeedsLeader = call.NeedsLeader,
         };
-        try
-        {
-            ChangesChunk head = await HeadAsync(query.Keys, end);
-            await InTurnAsync(() => Create(create, query, head), end);
-        }
-        catch (ApiException problem)
-        {
-            await InTurnAsync(() => Refuse($"{problem.Error.Code}: {problem.Message}", 0), end);
-        }
-    }
-
-    private void Create(WatchCreateRequest create, WatchQuery query, ChangesChunk head)
-    {
         if (RefusalOf(create, query) is { } refusal)
         {
             Refuse(refusal, head.Newest);

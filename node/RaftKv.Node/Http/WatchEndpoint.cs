@@ -49,6 +49,7 @@ internal sealed class WatchEndpoint(Door door, Watches watches, CancellationToke
         }
         catch (OperationCanceledException) when (!gone.IsCancellationRequested)
         {
+            if (subscription.With(static watch => watch.LastProgress()) is [{ } progress]) sent = progress.Revision;
             stream.Cancel(sent, ErrorCode.ShuttingDown, $"node {door.NodeName} is stopping: go on at another", sent + 1);
         }
     }

@@ -1,3 +1,4 @@
+using System.Text;
 using RaftKv.Contracts;
 using RaftKv.Kv.Tests.StateMachine;
 
@@ -11,11 +12,15 @@ public sealed class WatchHubTests : IDisposable
 
     private readonly DrivenShard _shard = new();
     private readonly List<(ChangesRequest Request, Action<KvResponse> OnAnswer)> _reads = [];
-    private readonly WatchHub _hub;
+    private readonly Queue<Action> _paused = [];
+    private WatchHub _hub;
     private int _answered;
+    private int _eventsRead;
 
-    public WatchHubTests() => _hub = new WatchHub(
-        s_options, new LiveMap(ShardMap.Initial(["n1"], 1, 1, false)), (request, _, _, then) => _reads.Add((ChangesRequest.Decode(request.Value), then)));
+    /// <summary>The shard answers as one of release 1.1 does.</summary>
+    private bool _ignoresRanges;
+
+    public WatchHubTests() => _hub = NewHub(s_options);
 
     private ChangesChunk Head => _shard.Machine.Changes(ChangesRequest.Head(s_all.Keys));
 
@@ -100,9 +105,128 @@ public sealed class WatchHubTests : IDisposable
         Assert.Empty(Drain(patient));
         Assert.Equal(ErrorCode.NoLeader, Assert.Single(Drain(hurried)).End?.Error);
         _shard.Put("a");
-        _hub.Retry();
         Assert.Single(Assert.Single(Drain(patient)).Events);
     }
+
+    [Theory]
+    [InlineData(1, 0)]
+    [InlineData(200, 0)]
+    [InlineData(200, 40)]
+    public void Watchers_that_resume_one_after_the_other_share_one_pass_and_read_no_other_keys(int streams, int revisionsApart)
+    {
+        _hub = NewHub(new WatchOptions());
+        string[] keys = WriteQuietKeysAfter(10_000, keys: 200);
+        WatchStream[] all = [.. Enumerable.Range(0, streams).Select(_ => new WatchStream(_hub, () => { }))];
+        foreach ((int id, string key) in keys.Index())
+        {
+            all[id % streams].Add(id, One(key), (ulong)(1 + (id * revisionsApart)), Head);
+            Assert.Empty(all[id % streams].Take());
+            TryAnswer();
+        }
+
+        Assert.Equal(keys, DrainAll(all).OrderBy(note => note.Id).Select(note => KeyOf(Assert.Single(note.Events))));
+        Assert.InRange(_hub.HistoryReads, 6, revisionsApart == 0 ? 6 : 12); // A read steps over 2,000 changes.
+        Assert.Equal(200, _eventsRead);
+    }
+
+    [Fact]
+    public void A_replica_that_sends_all_keys_between_the_watched_ones_changes_nothing_for_the_watchers()
+    {
+        (_hub, _ignoresRanges) = (NewHub(new WatchOptions()), true);
+        string[] keys = WriteQuietKeysAfter(300, keys: 4);
+        Assert.Equal(keys.Order(), DrainAll([.. keys.Select(key => Watch(One(key)))]).SelectMany(note => note.Events).Select(KeyOf).Order());
+        Assert.Equal(304, _eventsRead);
+    }
+
+    [Fact]
+    public void A_stream_that_stalls_in_the_history_holds_one_chunk_and_holds_nobody_up()
+    {
+        for (int put = 0; put < 500; put++) _shard.Put("a");
+        WatchStream stalled = Watch(s_all);
+        for (int id = 1; id < 50; id++) stalled.Add(id, s_all, (ulong)id, Head);
+        Assert.Empty(stalled.Take());
+        WatchStream[] eager = [.. Enumerable.Range(0, 20).Select(_ => Watch(s_all))];
+        Assert.Equal(20 * 500, DrainAll(eager).Sum(note => note.Events.Count));
+        Assert.InRange(_hub.HistoryReads, 100, 130); // A chunk has four or five of these events.
+
+        Assert.Empty(DrainAll(eager));
+        Assert.InRange(stalled.Take().Sum(note => note.Events.Count), 1, 10);
+        Assert.Equal(50, Drain(stalled).Where(note => note.Revision == 500).DistinctBy(note => note.Id).Count());
+    }
+
+    [Fact]
+    public void A_long_pass_does_not_hold_up_a_watcher_that_is_little_behind()
+    {
+        _hub = NewHub(new WatchOptions());
+        string[] keys = WriteQuietKeysAfter(20_000, keys: 2);
+        WatchStream far = Watch(One(keys[0]));
+        Assert.Empty(far.Take());
+        _paused.Dequeue()();
+        WatchStream near = Watch(One(keys[1]), start: 20_000);
+        while (near.Take().Count == 0) Assert.True(TryAnswer());
+        Assert.InRange(_hub.HistoryReads, 2, 4);
+        Assert.Empty(_paused);
+    }
+
+    [Fact]
+    public void Watchers_that_resume_within_the_recent_events_find_their_own_among_the_others()
+    {
+        _hub = NewHub(new WatchOptions());
+        WatchStream live = Watch(s_all);
+        ulong[] rare = [1, 256, 257, 1_100, 1_999];
+        for (ulong revision = 1; revision <= 2_000; revision++) _shard.Put(rare.Contains(revision) ? "rare" : "other");
+        Drain(live);
+        long reads = _hub.HistoryReads;
+        foreach (ulong start in (ulong[])[1, 2, 257, 258, 2_000])
+            Assert.Equal(rare.Where(at => at >= start), Drain(Watch(One("rare"), start)).SelectMany(note => note.Events).Select(change => change.Revision));
+        Assert.Equal(reads, _hub.HistoryReads);
+    }
+
+    [Fact]
+    public void The_last_progress_goes_up_to_the_first_event_not_taken_and_never_names_the_revision_of_one()
+    {
+        WatchStream stream = Watch(One("quiet"));
+        foreach ((int id, string key) in ((string[])["last", "queued"]).Index()) stream.Add(id + 1, One(key), 1, Head);
+        stream.Add(3, One("future"), 100, Head);
+        _shard.Put("quiet");
+        _shard.Put("other");
+        _shard.Put("last");
+        Drain(stream);
+        Assert.Equal([(0L, 3UL), (2, 3)], stream.LastProgress().Select(note => (note.Id, note.Revision)));
+        _shard.Put("queued");
+        Assert.True(TryAnswer());
+        Assert.Equal([(0L, 4UL), (1, 4), (2, 3)], stream.LastProgress().Select(note => (note.Id, note.Revision)));
+    }
+
+    [Theory]
+    [InlineData(1_000, "a ab b c d da f zz")]
+    [InlineData(30, "a ab b c d da e f zz")]
+    public void Ranges_have_all_watched_keys_and_others_only_to_save_bytes(int maxBytes, string kept)
+    {
+        EtcdRange[] watched = [Range("a", "b"), One("ab").Keys, Range("ac", "c"), One("c").Keys, Range("d", "e"), Range("f", "")];
+        KeyRanges ranges = KeyRanges.Decode(KeyRanges.Covering(watched, maxBytes).Encode())!;
+        Assert.Equal(kept.Split(' '), "0 a ab b c d da e f zz".Split(' ').Where(key => ranges.Contains(Entries.Bytes(key))));
+        Assert.True(ranges.Hull is { Start.Span: [(byte)'a'], End.Length: 0 });
+
+        static EtcdRange Range(string start, string end) => new(Entries.Bytes(start), Entries.Bytes(end));
+    }
+
+    private static WatchQuery One(string key) => new(new EtcdRange(Entries.Bytes(key), null));
+
+    private static string KeyOf(WatchEvent change) => Encoding.ASCII.GetString(change.Key.Span);
+
+    /// <summary>The busy key lies between the quiet ones.</summary>
+    private string[] WriteQuietKeysAfter(int revisions, int keys)
+    {
+        for (int put = 0; put < revisions; put++) _shard.Put("m");
+        string[] quiet = [.. Enumerable.Range(0, keys).Select(key => $"{(key % 2 == 0 ? 'a' : 'z')}{key}")];
+        foreach (string key in quiet) _shard.Put(key);
+        return quiet;
+    }
+
+    private WatchHub NewHub(WatchOptions options) => new(
+        options, new LiveMap(ShardMap.Initial(["n1"], 1, 1, false)),
+        (request, _, _, then) => _reads.Add((ChangesRequest.Decode(request.Value, _ignoresRanges ? default : request.Key), then)), _paused.Enqueue);
 
     private WatchStream Watch(WatchQuery query, ulong start = 1)
     {
@@ -111,20 +235,31 @@ public sealed class WatchHubTests : IDisposable
         return stream;
     }
 
-    /// <summary>Answers reads and takes notes, until there are none of either.</summary>
-    private List<WatchNote> Drain(WatchStream stream)
+    private List<WatchNote> Drain(WatchStream stream) => DrainAll([stream]);
+
+    /// <summary>Takes notes, answers reads and ends pauses, until there are none of these.</summary>
+    private List<WatchNote> DrainAll(WatchStream[] streams)
     {
         for (List<WatchNote> notes = []; ;)
         {
-            List<WatchNote> taken = stream.Take();
+            List<WatchNote> taken = [.. streams.SelectMany(stream => stream.Take())];
             notes.AddRange(taken);
-            int due = _reads.FindIndex(read => !read.Request.Waits || read.Request.Revision <= _shard.Machine.Meta.Revision);
-            if (due < 0 && taken.Count == 0) return notes;
-            if (due < 0) continue;
-            var (request, onAnswer) = _reads[due];
-            _reads.RemoveAt(due);
-            _answered++;
-            onAnswer(new KvResponse { Value = _shard.Machine.Changes(request).Encode() });
+            if (TryAnswer() || taken.Count > 0) continue;
+            if (!_paused.TryDequeue(out Action? then)) return notes;
+            then();
         }
+    }
+
+    /// <summary>Answers the first read that does not wait for a later revision.</summary>
+    private bool TryAnswer()
+    {
+        int due = _reads.FindIndex(read => !read.Request.Waits || read.Request.Revision <= _shard.Machine.Meta.Revision);
+        if (due < 0) return false;
+        var (request, onAnswer) = _reads[due];
+        _reads.RemoveAt(due);
+        ChangesChunk chunk = _shard.Machine.Changes(request);
+        (_answered, _eventsRead) = (_answered + 1, _eventsRead + chunk.Events.Count);
+        onAnswer(new KvResponse { Value = chunk.Encode() });
+        return true;
     }
 }

@@ -14,7 +14,8 @@ internal sealed partial class SimNode
 
     private void StartHub(Front front)
     {
-        if (_world.Options.Watches is { } options) Hub = new WatchHub(options, front.Map, ReadForHub);
+        if (_world.Options.Watches is { } options)
+            Hub = new WatchHub(options, front.Map, ReadForHub, then => InLifeOf(Hub!, 100_000, then));
     }
 
     private void ReadForHub(KvRequest request, ulong hash, long timeoutMicros, Action<KvResponse> onAnswer)
@@ -22,17 +23,13 @@ internal sealed partial class SimNode
         WatchHub hub = Hub!;
         if (!Host!.Worker.TryPost(new HubCall(request, hash, Now + timeoutMicros, Answer), 0)) Answer(KvResponse.Fail(ErrorCode.Overloaded, ""));
 
-        void Answer(KvResponse answer) => InThisLife(1 + _random.Below(20_000), () =>
-        {
-            onAnswer(answer);
-            if (hub.HasRetries) InThisLife(100_000, hub.Retry);
-        });
-
-        void InThisLife(long delay, Action action) => _world.After(delay, () =>
-        {
-            if (Hub == hub) action();
-        });
+        void Answer(KvResponse answer) => InLifeOf(hub, 1 + _random.Below(20_000), () => onAnswer(answer));
     }
+
+    private void InLifeOf(WatchHub hub, long delay, Action action) => _world.After(delay, () =>
+    {
+        if (Hub == hub) action();
+    });
 
     private sealed class HubCall(KvRequest request, ulong hash, long deadline, Action<KvResponse> onAnswer)
         : KvCall(request.Encode(), request.Operation, hash, deadline)

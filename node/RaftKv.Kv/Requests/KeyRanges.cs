@@ -1,0 +1,75 @@
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>The keys of several ranges. Invariant: there is at least one range, their starts ascend, and they do not overlap.</summary>
+/// <remarks><code>range…    range: is one key u8 | start (block) | unless it is one key: end (block)</code></remarks>
+public sealed class KeyRanges
+{
+    private readonly List<EtcdRange> _ranges;
+
+    private KeyRanges(List<EtcdRange> ranges) => _ranges = ranges;
+
+    /// <summary>One range that has all the keys.</summary>
+    public EtcdRange Hull => _ranges.Aggregate(Join);
+
+    /// <summary>Has all keys of the ranges. Where they would take more than so many bytes, it also has keys between neighbours.</summary>
+    /// <param name="ranges">At least one, in the order of their starts.</param>
+    public static KeyRanges Covering(IEnumerable<EtcdRange> ranges, int maxBytes)
+    {
+        List<EtcdRange> apart = [];
+        foreach (EtcdRange range in ranges)
+        {
+            if (apart.Count == 0 || !apart[^1].Contains(range.Start.Span)) apart.Add(range);
+            else if (!range.IsOneKey) apart[^1] = Join(apart[^1], range);
+        }
+
+        while (apart.Count > 1 && apart.Sum(static range => 9L + range.Start.Length + (range.End?.Length ?? 0)) > maxBytes)
+            apart = [.. apart.Chunk(2).Select(static pair => Join(pair[0], pair[^1]))];
+        return new KeyRanges(apart);
+    }
+
+    /// <summary>Null if there are no bytes. Throws <see cref="MalformedException"/>.</summary>
+    public static KeyRanges? Decode(ReadOnlyMemory<byte> bytes)
+    {
+        List<EtcdRange> ranges = [];
+        for (ByteReader reader = new(bytes); reader.Remaining > 0;)
+            ranges.Add(reader.U8() != 0 ? new EtcdRange(reader.Block(), null) : new EtcdRange(reader.Block(), reader.Block()));
+        return ranges.Count == 0 ? null : new KeyRanges(ranges);
+    }
+
+    public ReadOnlyMemory<byte> Encode()
+    {
+        ByteWriter writer = new();
+        foreach (EtcdRange range in _ranges)
+        {
+            writer.U8(range.IsOneKey ? (byte)1 : (byte)0);
+            writer.Block(range.Start.Span);
+            if (range.End is { } end) writer.Block(end.Span);
+        }
+
+        return writer.WrittenMemory;
+    }
+
+    public bool Contains(ReadOnlySpan<byte> key)
+    {
+        int last = 0;
+        for (int end = _ranges.Count; end - last > 1;)
+        {
+            int middle = (last + end) / 2;
+            (last, end) = _ranges[middle].Start.Span.SequenceCompareTo(key) <= 0 ? (middle, end) : (last, middle);
+        }
+
+        return _ranges[last].Contains(key);
+    }
+
+    /// <summary>From the start of the first range to the later of both ends.</summary>
+    private static EtcdRange Join(EtcdRange first, EtcdRange second)
+    {
+        (ReadOnlyMemory<byte> one, ReadOnlyMemory<byte> other) = (EndOf(first), EndOf(second));
+        bool isFirstLater = one.IsEmpty || (!other.IsEmpty && one.Span.SequenceCompareTo(other.Span) > 0);
+        return new EtcdRange(first.Start, isFirstLater ? one : other);
+
+        static ReadOnlyMemory<byte> EndOf(EtcdRange range) => range.End ?? (byte[])[.. range.Start.Span, 0];
+    }
+}

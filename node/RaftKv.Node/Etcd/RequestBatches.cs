@@ -1,0 +1,41 @@
+using System.Runtime.CompilerServices;
+using Google.Protobuf;
+using RaftKv.Contracts;
+
+namespace RaftKv.Node.Etcd;
+
+internal static class RequestBatches
+{
+    private const int MaxRequests = 256;
+    private const int MaxBytes = 64 * Limits.Kibi;
+
+    /// <summary>The requests of a stream, each time with those that have arrived after it. It never waits to fill a batch.</summary>
+    public static async IAsyncEnumerable<Queue<T>> InBatchesAsync<T>(
+        this IAsyncEnumerable<T> requests, [EnumeratorCancellation] CancellationToken end) where T : IMessage
+    {
+        using CancellationTokenSource reading = CancellationTokenSource.CreateLinkedTokenSource(end);
+        await using IAsyncEnumerator<T> arriving = requests.GetAsyncEnumerator(reading.Token);
+        Task<bool> next = arriving.MoveNextAsync().AsTask();
+        try
+        {
+            while (await next)
+            {
+                (Queue<T> batch, int bytes) = ([], 0);
+                do
+                {
+                    batch.Enqueue(arriving.Current);
+                    bytes += arriving.Current.CalculateSize();
+                    next = arriving.MoveNextAsync().AsTask();
+                }
+                while (batch.Count < MaxRequests && bytes < MaxBytes && next.IsCompletedSuccessfully && await next);
+                yield return batch;
+            }
+        }
+        finally
+        {
+            // An enumerator cannot be disposed of while it reads.
+            await reading.CancelAsync();
+            await ((Task)next).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+}
