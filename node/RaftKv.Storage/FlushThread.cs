@@ -1,4 +1,5 @@
 using System.Collections.Concurrent;
+using System.Diagnostics;
 
 namespace RaftKv.Storage;
 
@@ -9,7 +10,7 @@ namespace RaftKv.Storage;
 /// The callers apply entries for every shard, and must not wait. So they only put the store into this queue.
 /// <para>
 /// The same thread looks after stores with too many files that are not compacted (<see cref="RocksOrderedStore.IsFull"/>). Only a flush
-/// makes such a file.
+/// makes such a file. And once a second it lets each store look whether its deleted rows are worth a compaction.
 /// </para>
 /// Owned by the <see cref="RocksEnvironment"/>; <see cref="Add"/> may be called from any thread.
 /// </remarks>
@@ -18,12 +19,16 @@ internal sealed class FlushThread : IDisposable
     /// <summary>How often a store that is full is looked at again. RocksDB does not tell when a compaction is done.</summary>
     private static readonly TimeSpan s_lookAgain = TimeSpan.FromMilliseconds(50);
 
+    private static readonly TimeSpan s_garbageInterval = TimeSpan.FromSeconds(1);
+
+    private readonly Func<IEnumerable<RocksOrderedStore>> _open;
     private readonly BlockingCollection<RocksOrderedStore> _queue = [];
     private readonly List<RocksOrderedStore> _full = [];
     private readonly Thread _thread;
 
-    public FlushThread()
+    public FlushThread(Func<IEnumerable<RocksOrderedStore>> open)
     {
+        _open = open;
         _thread = new Thread(Run) { IsBackground = true, Name = "flush" };
         _thread.Start();
     }
@@ -54,10 +59,13 @@ internal sealed class FlushThread : IDisposable
 
     private void Run()
     {
-        while (!_queue.IsCompleted)
+        for (long looked = Stopwatch.GetTimestamp(); !_queue.IsCompleted;)
         {
-            if (_queue.TryTake(out RocksOrderedStore? store, _full.Count > 0 ? s_lookAgain : Timeout.InfiniteTimeSpan)) Flush(store);
+            if (_queue.TryTake(out RocksOrderedStore? store, _full.Count > 0 ? s_lookAgain : s_garbageInterval)) Flush(store);
             _full.RemoveAll(full => !full.LookWhetherFull());
+            if (Stopwatch.GetElapsedTime(looked) < s_garbageInterval - s_lookAgain) continue;
+            foreach (RocksOrderedStore open in _open()) open.LookForGarbage();
+            looked = Stopwatch.GetTimestamp();
         }
     }
 

@@ -4,30 +4,38 @@ using static RaftKv.Storage.Native.RocksNative;
 namespace RaftKv.Storage;
 
 /// <summary>
-/// Compacts a whole store in the background. RocksDB by itself compacts only as its upper levels fill. Until then deleted rows take
-/// room, travel in snapshots, and are stepped over by every scan.
+/// Compacts a store in the background, one <see cref="Compaction"/> at a time. RocksDB by itself compacts only as its upper levels fill.
+/// Until then deleted rows take room, travel in snapshots, and are stepped over by every scan.
 /// </summary>
-/// <remarks>Thread-safe, and disposed before the database. The work is done in RocksDB's own pool.</remarks>
+/// <remarks>Thread-safe, and disposed before the database. The work is done in RocksDB's own pool, in turns with its own.</remarks>
+/// <param name="failures">How many compactions have failed so far.</param>
 /// <param name="leastBytes">See <see cref="RocksStoreOptions.ReclaimAfterBytes"/>.</param>
-internal sealed unsafe class Reclaim(RocksDatabaseHandle database, Action flush, long leastBytes) : IDisposable
+internal sealed unsafe class Reclaim(RocksDatabaseHandle database, Garbage garbage, Action flush, Func<ulong> failures, long leastBytes)
+    : IDisposable
 {
-    private readonly Lock _gate = new();
-    private Task _last = Task.CompletedTask;
-    private long _bypassed;
-    private long _freed;
+    /// <summary>BottommostLevelCompaction::kForceOptimized: every file once.</summary>
+    private const byte RewriteLowestLevel = 3;
 
-    /// <summary>A compaction is asked for and has not begun. It will do for all who ask meanwhile.</summary>
-    private bool _isWaiting;
+    private readonly Lock _gate = new();
+    private Task<bool> _last = Task.FromResult(true);
+    private long _bypassed;
+
+    /// <summary>It is asked for and has not begun. It grows to do for all who ask meanwhile.</summary>
+    private Compaction? _waiting;
     private bool _isDisposed;
 
-    public void Begin()
+    public bool IsIdle => Volatile.Read(ref _last).IsCompleted;
+
+    /// <summary>The task ends when everything that was written before this call is compacted. False: RocksDB could not do it.</summary>
+    public Task<bool> Begin(Compaction wanted)
     {
         lock (_gate)
         {
-            (_bypassed, _freed) = (0, 0);
-            if (_isDisposed || _isWaiting) return;
-            _isWaiting = true;
-            _last = _last.ContinueWith(_ => Run(), default, TaskContinuationOptions.LongRunning, TaskScheduler.Default);
+            if (wanted.Keys is null) _bypassed = 0;
+            if (_isDisposed) return _last;
+            if (_waiting is null) _last = _last.ContinueWith(_ => Run(), default, TaskContinuationOptions.LongRunning, TaskScheduler.Default);
+            _waiting = _waiting is null ? wanted : new Compaction(Keys: null, wanted.RewritesAll || _waiting is { Keys: null, RewritesAll: true });
+            return _last;
         }
     }
 
@@ -38,30 +46,41 @@ internal sealed unsafe class Reclaim(RocksDatabaseHandle database, Action flush,
     public void OnBypassed(long bytes, long storeBytes)
     {
         lock (_gate)
-            if ((_bypassed += bytes) >= Math.Max(leastBytes, storeBytes / 3) && _last.IsCompleted) Begin();
-    }
-
-    /// <summary>The same when such rows are only deleted, as on a full disk.</summary>
-    public void OnFreed(long bytes, long storeBytes)
-    {
-        lock (_gate)
-            if ((_freed += bytes) >= Math.Max(leastBytes / 8, storeBytes / 8)) Begin();
+            if ((_bypassed += bytes) >= Math.Max(leastBytes, storeBytes / 3) && IsIdle) _ = Begin(new Compaction(Keys: null, RewritesAll: false));
     }
 
     /// <summary>Breaks off a compaction under way, and waits for that.</summary>
     public void Dispose()
     {
         lock (_gate) _isDisposed = true;
-        if (_last.IsCompleted) return;
+        if (IsIdle) return;
         using (database.Use()) rocksdb_disable_manual_compaction(database.Pointer);
         _last.Wait();
     }
 
     /// <summary>A failure shows like that of any compaction: see <see cref="RocksOrderedStore.ThrowIfFailed"/>.</summary>
-    private void Run()
+    private bool Run()
     {
-        lock (_gate) _isWaiting = false;
+        Compaction wanted;
+        lock (_gate) (wanted, _waiting) = (_waiting!, null);
         flush();
-        using (database.Use()) rocksdb_compact_range(database.Pointer, null, 0, null, 0);
+        (ulong failed, long shrunkBytes) = (failures(), garbage.ShrunkBytes);
+        Compact(wanted);
+        if (failures() != failed) return false;
+        if (wanted.Keys is null) garbage.OnCompacted(shrunkBytes);
+        return true;
+    }
+
+    private void Compact(Compaction wanted)
+    {
+        using RocksDatabaseHandle.UseScope use = database.Use();
+        CompactOptions* options = rocksdb_compactoptions_create();
+        // RocksDB 7.8 would hold its own compactions back meanwhile, and a busy store would fill up and refuse writes.
+        rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0);
+        if (wanted.RewritesAll) rocksdb_compactoptions_set_bottommost_level_compaction(options, RewriteLowestLevel);
+        (byte[] first, byte[] last) = wanted.Keys ?? new KeySpan([], []);
+        fixed (byte* start = first, end = last) // Null if empty, which means no bound.
+            rocksdb_compact_range_opt(database.Pointer, options, start, (nuint)first.Length, end, (nuint)last.Length);
+        rocksdb_compactoptions_destroy(options);
     }
 }

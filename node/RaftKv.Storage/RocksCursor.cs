@@ -7,21 +7,29 @@ namespace RaftKv.Storage;
 
 /// <summary>A cursor over a <see cref="RocksOrderedStore"/>. Owned by one thread, which also disposes it.</summary>
 /// <remarks>
-/// Hot path: no allocation after opening. It stays usable when its store is disposed, and keeps the database open (and
+/// Hot path: no allocation after opening, unless it steps over deletes.
+/// It stays usable when its store is disposed, and keeps the database open (and
 /// its directory locked) until it is disposed itself. RocksDB aborts the process when asked for the key of an iterator
 /// that stands on no row, so every access is checked here first.
 /// </remarks>
 internal sealed unsafe class RocksCursor : IOrderedCursor
 {
+    /// <summary>rocksdb_internal_delete_skipped_count.</summary>
+    private const int DeletesSkippedMetric = 11;
+
+    [ThreadStatic]
+    private static PerfContext* t_counters;
+
     private readonly RocksIteratorHandle _iterator;
+    private readonly SkippedDeletes? _skipped;
     private readonly string _path;
     private bool _isOnRow;
     private string? _failure;
 
-    public RocksCursor(RocksDatabaseHandle database, string path, ReadOnlySpan<byte> end, bool readsAllOnce = false)
+    public RocksCursor(RocksDatabaseHandle database, string path, ReadOnlySpan<byte> end, bool readsAllOnce = false, SkippedDeletes? skipped = null)
     {
         _iterator = new RocksIteratorHandle(database, end, readsAllOnce);
-        _path = path;
+        (_path, _skipped) = (path, skipped);
     }
 
     public bool IsValid
@@ -59,29 +67,43 @@ internal sealed unsafe class RocksCursor : IOrderedCursor
     public void Seek(ReadOnlySpan<byte> key)
     {
         ThrowIfDisposed();
+        _skipped?.OnSeek(key);
+        ulong before = DeletesSkipped();
         fixed (byte* start = key)
             rocksdb_iter_seek(_iterator.Pointer, start, (nuint)key.Length);
-        OnMoved();
+        OnMoved(before);
     }
 
     public void Next()
     {
         RequireRow();
+        ulong before = DeletesSkipped();
         rocksdb_iter_next(_iterator.Pointer);
-        OnMoved();
+        OnMoved(before);
     }
 
     public void Dispose()
     {
         _isOnRow = false;
         _iterator.Dispose();
+        _skipped?.OnClosed();
     }
 
     /// <summary>An iterator that stops says neither end nor error by itself; <see cref="IsValid"/> tells the caller which.</summary>
-    private void OnMoved()
+    private void OnMoved(ulong skippedBefore)
     {
         _isOnRow = rocksdb_iter_valid(_iterator.Pointer) != 0;
         _failure = _isOnRow ? null : TakeError();
+        if (DeletesSkipped() - skippedBefore is >= SkippedDeletes.LeastOfMove and var count)
+            _skipped?.OnSkipped((long)count, _isOnRow ? Key : default);
+    }
+
+    /// <summary>By all iterators on this thread.</summary>
+    private static ulong DeletesSkipped()
+    {
+        PerfContext* counters = t_counters;
+        if (counters == null) counters = t_counters = rocksdb_perfcontext_create();
+        return rocksdb_perfcontext_metric(counters, DeletesSkippedMetric);
     }
 
     private string? TakeError()

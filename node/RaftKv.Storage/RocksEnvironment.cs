@@ -36,7 +36,7 @@ public sealed class RocksEnvironment : IDisposable
         Cache = new RocksCacheHandle((nuint)blockCacheBytes);
         Env = new RocksEnvHandle(compactionThreads, flushThreads);
         Memtables = new MemtableBudget(memtableBytes, RocksStoreOptions.Default.WriteBufferBytes);
-        Flushes = new FlushThread();
+        Flushes = new FlushThread(() => _open.Select(static open => open.Key));
     }
 
     /// <summary>The file of the RocksDB library in use.</summary>
@@ -67,6 +67,18 @@ public sealed class RocksEnvironment : IDisposable
         }
 
         return total;
+    }
+
+    /// <summary>
+    /// Rewrites the open stores without their deleted rows, one after the other, while they go on serving. Cancelling lets the store whose
+    /// turn it is finish. Returns the directory of the first store that could not be rewritten, or null.
+    /// </summary>
+    public async Task<string?> DefragmentAsync(CancellationToken cancellation)
+    {
+        string? failed = null;
+        foreach (RocksOrderedStore store in _open.Keys)
+            if (!await store.DefragmentAsync().WaitAsync(cancellation)) failed ??= store.DirectoryPath;
+        return failed;
     }
 
     internal void Add(RocksOrderedStore store) => _open.TryAdd(store, true);

@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Runtime.InteropServices;
 using System.Text;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
@@ -26,6 +25,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
 
     private readonly RocksEnvironment _environment;
     private readonly RocksDatabaseHandle _database;
+    private readonly Garbage _garbage;
     private readonly Reclaim _reclaim;
     private readonly MemtableBudget.Account? _memory;
     private readonly int _fullAtMebibytes;
@@ -51,8 +51,10 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
         _database = database;
         DirectoryPath = path;
         _memory = options is null ? null : environment.Memtables.Open(AskForFlushUnlessClosed, options.WriteBufferBytes);
-        _fullAtMebibytes = (options ?? RocksStoreOptions.Default).FullAtMebibytes;
-        _reclaim = new Reclaim(database, FlushUnlessFailed, (options ?? RocksStoreOptions.Default).ReclaimAfterBytes);
+        options ??= RocksStoreOptions.Default;
+        _fullAtMebibytes = options.FullAtMebibytes;
+        _garbage = new Garbage(new StoredRows(database, () => FileBytes), options.LeastGarbageBytes);
+        _reclaim = new Reclaim(database, _garbage, FlushUnlessFailed, () => BackgroundFailures, options.ReclaimAfterBytes);
         environment.Add(this);
     }
 
@@ -116,12 +118,14 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     /// <remarks>A cursor that is still open when the store is disposed keeps the database open until it is closed.</remarks>
     public IOrderedCursor OpenCursor(ReadOnlySpan<byte> end = default)
     {
+        byte[] bound = end.ToArray();
+        SkippedDeletes skipped = new(_garbage, bound);
         // Both under the lock: the files must not have rows that are newer than those of the memtables.
         lock (_gate)
         {
             Memtable[] tables = OpenTables();
-            RocksCursor files = new(_database, DirectoryPath, end);
-            return tables is [{ Runs: [] }] ? files : new MergedCursor(files, tables, end);
+            RocksCursor files = new(_database, DirectoryPath, end, skipped: skipped);
+            return tables is [{ Runs: [] }] ? files : new MergedCursor(files, tables, bound, skipped);
         }
     }
 
@@ -145,10 +149,28 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     }
 
     /// <inheritdoc/>
-    public void BeginReclaim() => _reclaim.Begin();
+    public void BeginReclaim() => _ = _reclaim.Begin(new Compaction(Keys: null, RewritesAll: false));
 
-    /// <inheritdoc/>
-    public void OnFreed(long bytes) => _reclaim.OnFreed(bytes, FileBytes);
+    /// <summary>Rewrites the store without what is deleted, beside reads and writes. False: it could not, as on a full disk.</summary>
+    /// <remarks>A store that is closed meanwhile, or only read, has nothing to do.</remarks>
+    internal Task<bool> DefragmentAsync() => _memory is null
+        ? Task.FromResult(true)
+        : _reclaim.Begin(new Compaction(Keys: null, RewritesAll: true))
+            .ContinueWith(done => done.Result && _failure is null, TaskScheduler.Default);
+
+    /// <summary>On the <see cref="FlushThread"/>, about once a second. Begins a compaction if the deleted rows are worth one.</summary>
+    internal void LookForGarbage()
+    {
+        if (_memory is null || !_reclaim.IsIdle || !_flush.TryEnter()) return;
+        try
+        {
+            if (_failure is null && _tables is [var table] && _garbage.Look(table) is { } wanted) _ = _reclaim.Begin(wanted);
+        }
+        finally
+        {
+            _flush.Exit();
+        }
+    }
 
     private long FileBytes => (long)Property("rocksdb.live-sst-files-size\0"u8);
 
@@ -331,6 +353,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
             _tables = [full, new Memtable()];
         }
 
+        _garbage.OnFlush(full);
         using (TableFiles files = new(_database, DirectoryPath, _environment))
         {
             long bypassed = files.Write(full.Merged());
@@ -345,13 +368,9 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     /// <summary>The size is rounded.</summary>
     private (int Files, long Mebibytes) LevelZero()
     {
-        using RocksDatabaseHandle.UseScope use = _database.Use();
-        byte* text;
-        fixed (byte* name = "rocksdb.levelstats\0"u8) text = rocksdb_property_value(_database.Pointer, name);
-        Invariant.Holds(text != null, $"RocksDB does not know how many files {DirectoryPath} has in level 0");
-        string table = Marshal.PtrToStringUTF8((nint)text)!;
-        rocksdb_free(text);
-        string[] cells = table.Split('\n', 4)[2].Split(' ', StringSplitOptions.RemoveEmptyEntries); // Below the head: level, files, MiB.
+        string? table = _database.Text("rocksdb.levelstats\0"u8);
+        Invariant.Holds(table is not null, $"RocksDB does not know how many files {DirectoryPath} has in level 0");
+        string[] cells = table!.Split('\n', 4)[2].Split(' ', StringSplitOptions.RemoveEmptyEntries); // Below the head: level, files, MiB.
         return (int.Parse(cells[1], CultureInfo.InvariantCulture), long.Parse(cells[2], CultureInfo.InvariantCulture));
     }
 

@@ -22,6 +22,9 @@ public sealed record RocksStoreOptions
     /// <summary>At least so much goes straight to the lowest level before the deletes of such rows are brought down.</summary>
     internal long ReclaimAfterBytes { get; init; } = 256 * 1024 * 1024;
 
+    /// <summary>Fewer bytes of deleted rows are not worth a compaction.</summary>
+    internal long LeastGarbageBytes { get; init; } = 1024 * 1024;
+
     /// <summary>Table files kept open, besides a handful of others. RocksDB takes no fewer than 20.</summary>
     public int MaxOpenFiles { get; init; } = 128;
 

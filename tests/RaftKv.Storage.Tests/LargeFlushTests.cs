@@ -103,7 +103,7 @@ public sealed class LargeFlushTests : IDisposable
     [Fact]
     public void Large_rows_in_a_file_of_their_own_are_compressed_and_give_their_room_back_when_nothing_more_is_put()
     {
-        using RocksOrderedStore store = _stores.Open(options: new() { CreateIfMissing = true, ReclaimAfterBytes = 2 * ManyBytes });
+        using RocksOrderedStore store = _stores.Open(options: new() { CreateIfMissing = true, LeastGarbageBytes = ManyBytes });
         store.Put([1], [1]);
         store.Put([ShardLikeRows.Growing], [.. RandomNumberGenerator.GetBytes(ManyBytes / 2), .. new byte[ManyBytes]]);
         store.Flush();
@@ -111,7 +111,6 @@ public sealed class LargeFlushTests : IDisposable
         WriteBatch batch = new();
         batch.Delete([ShardLikeRows.Growing]);
         store.Write(batch);
-        store.OnFreed(ManyBytes);
         Assert.True(SpinWait.SpinUntil(() => store.Size.FileBytes < ManyBytes / 8, TimeSpan.FromMinutes(1)), $"{store.Size}");
     }
 

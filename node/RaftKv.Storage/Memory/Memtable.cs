@@ -23,6 +23,11 @@ internal sealed unsafe class Memtable() : SafeHandle(0, ownsHandle: true)
 
     public long Bytes { get; private set; }
 
+    /// <summary>Of the keys and values that were put.</summary>
+    public long PutBytes { get; private set; }
+
+    public DeleteSample Deletes { get; } = new();
+
     public override bool IsInvalid => false;
 
     /// <summary>What a batch takes here: itself, and for each row a pointer in a run and one in a merge.</summary>
@@ -39,6 +44,8 @@ internal sealed unsafe class Memtable() : SafeHandle(0, ownsHandle: true)
         {
             Row row = new(copy + at);
             UnsortedOf(Row.KindOf(row.Key)).Add(row);
+            if (row.IsPut) PutBytes += row.Bytes;
+            else Deletes.Add(row.Key);
             at += row.Bytes;
         }
 

@@ -10,6 +10,7 @@ internal sealed class MergedCursor : IOrderedCursor
     private readonly Memtable[] _tables;
     private readonly Run[] _runs;
     private readonly byte[] _end;
+    private readonly SkippedDeletes _skipped;
 
     /// <summary>The next row of each run that has one. The last is the lowest key's newest row.</summary>
     private readonly List<(int Run, int Index)> _heads = [];
@@ -19,9 +20,10 @@ internal sealed class MergedCursor : IOrderedCursor
     private bool _isDisposed;
 
     /// <param name="tables">Oldest first. The caller keeps them from being disposed of during this call.</param>
-    public MergedCursor(IOrderedCursor files, Memtable[] tables, ReadOnlySpan<byte> end)
+    /// <param name="skipped">That of <paramref name="files"/>.</param>
+    public MergedCursor(IOrderedCursor files, Memtable[] tables, byte[] end, SkippedDeletes skipped)
     {
-        (_files, _tables, _end, _runs) = (files, tables, end.ToArray(), []);
+        (_files, _tables, _end, _skipped, _runs) = (files, tables, end, skipped, []);
         foreach (Memtable table in tables)
         {
             bool isAdded = false;
@@ -62,11 +64,12 @@ internal sealed class MergedCursor : IOrderedCursor
     /// <summary>Goes to the lowest key that has a value. A row in memory hides older ones of its key, which are passed here.</summary>
     private void Settle()
     {
+        int deletes = 0;
         for (_current = null; _current is null && _heads.Count > 0;)
         {
             Row row = RowAt(_heads[^1]);
             int order = _files.IsValid ? _files.Key.SequenceCompareTo(row.Key) : 1;
-            if (order < 0) return;
+            if (order < 0) break;
             if (order == 0) _files.Next();
             while (_heads.Count > 0 && RowAt(_heads[^1]).Key.SequenceEqual(row.Key))
             {
@@ -76,7 +79,10 @@ internal sealed class MergedCursor : IOrderedCursor
             }
 
             if (row.IsPut) _current = row;
+            else deletes++;
         }
+
+        if (deletes >= SkippedDeletes.LeastOfMove) _skipped.OnSkipped(deletes, IsValid ? Key : default);
     }
 
     private void AddHead(int run, int index)

@@ -43,6 +43,18 @@ internal sealed unsafe class RocksDatabaseHandle : SafeHandle
 
     public WriteOptions* WriteWithoutLog { get; }
 
+    /// <summary>A property as text; null if RocksDB does not know it, or cannot read it.</summary>
+    /// <param name="name">Ends with a zero byte.</param>
+    public string? Text(ReadOnlySpan<byte> name)
+    {
+        using UseScope use = Use();
+        byte* text;
+        fixed (byte* start = name) text = rocksdb_property_value(Pointer, start);
+        string? copy = Marshal.PtrToStringUTF8((nint)text);
+        rocksdb_free(text);
+        return copy;
+    }
+
     /// <summary>Keeps the database open until the scope is disposed; throws <see cref="ObjectDisposedException"/> when it is disposed.</summary>
     public UseScope Use() => new(this);
 

@@ -31,6 +31,8 @@ internal static unsafe partial class RocksNative
     internal struct Iterator;
     internal struct PinnedValue;
     internal struct Checkpoint;
+    internal struct CompactOptions;
+    internal struct PerfContext;
 
     // What a node shares among its stores.
     [LibraryImport(Library)] internal static partial Cache* rocksdb_cache_create_lru(nuint capacity);
@@ -98,13 +100,27 @@ internal static unsafe partial class RocksNative
     [LibraryImport(Library)] internal static partial void rocksdb_close(Db* db);
     [LibraryImport(Library)] internal static partial void rocksdb_write(Db* db, WriteOptions* options, Batch* batch, byte** error);
     [LibraryImport(Library)] internal static partial PinnedValue* rocksdb_get_pinned(Db* db, ReadOptions* options, byte* key, nuint length, byte** error);
-    [LibraryImport(Library)] internal static partial void rocksdb_compact_range(Db* db, byte* start, nuint startLength, byte* end, nuint endLength);
-    [LibraryImport(Library)] internal static partial void rocksdb_disable_manual_compaction(Db* db);
     /// <summary>Returns 0 when the property exists and is a number.</summary>
     [LibraryImport(Library)] internal static partial int rocksdb_property_int(Db* db, byte* name, ulong* value);
     /// <summary>The property as text, to be freed; null when it does not exist.</summary>
     [LibraryImport(Library)] internal static partial byte* rocksdb_property_value(Db* db, byte* name);
     [LibraryImport(Library)] internal static partial void rocksdb_free(void* memory);
+
+    // A compaction that is asked for.
+    [LibraryImport(Library)] internal static partial CompactOptions* rocksdb_compactoptions_create();
+    [LibraryImport(Library)] internal static partial void rocksdb_compactoptions_destroy(CompactOptions* options);
+    [LibraryImport(Library)]
+    internal static partial void rocksdb_compactoptions_set_exclusive_manual_compaction(CompactOptions* options, byte value);
+    [LibraryImport(Library)]
+    internal static partial void rocksdb_compactoptions_set_bottommost_level_compaction(CompactOptions* options, byte value);
+    [LibraryImport(Library)]
+    internal static partial void rocksdb_compact_range_opt(
+        Db* db, CompactOptions* options, byte* start, nuint startLength, byte* end, nuint endLength);
+    [LibraryImport(Library)] internal static partial void rocksdb_disable_manual_compaction(Db* db);
+
+    // The counters of the calling thread, which RocksDB keeps by default.
+    [LibraryImport(Library)] internal static partial PerfContext* rocksdb_perfcontext_create();
+    [LibraryImport(Library), SuppressGCTransition] internal static partial ulong rocksdb_perfcontext_metric(PerfContext* context, int metric);
 
     // A checkpoint: hard links of the files of the last flush.
     [LibraryImport(Library)] internal static partial Checkpoint* rocksdb_checkpoint_object_create(Db* db, byte** error);

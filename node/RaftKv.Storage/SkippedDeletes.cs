@@ -1,0 +1,54 @@
+using System.Runtime.CompilerServices;
+
+namespace RaftKv.Storage;
+
+/// <summary>Counts the deletes that one cursor steps over, and notes between which keys they lie. Owned by that cursor.</summary>
+/// <remarks>Hot path: it allocates only for a move that has stepped over several.</remarks>
+/// <param name="end">The cursor's bound; empty if it has none.</param>
+internal sealed class SkippedDeletes(Garbage garbage, byte[] end)
+{
+    /// <summary>Fewer in one move are not worth noting.</summary>
+    public const int LeastOfMove = 8;
+    private const int LeastOfCursor = 1_000;
+    private const int SoughtBytes = 128;
+
+    /// <summary>The beginning of the key that was sought last. The cursor has moved only upwards since.</summary>
+    private Sought _sought;
+    private int _soughtLength;
+    private KeySpan? _span;
+    private long _count;
+
+    public void OnSeek(ReadOnlySpan<byte> key)
+    {
+        _soughtLength = Math.Min(key.Length, SoughtBytes);
+        key[.._soughtLength].CopyTo(_sought);
+    }
+
+    /// <param name="reached">The key at which the move has ended; empty at the end of the rows.</param>
+    public void OnSkipped(long count, ReadOnlySpan<byte> reached)
+    {
+        KeySpan span = new(_sought[.._soughtLength].ToArray(), reached.IsEmpty ? end : reached.ToArray());
+        (_span, _count) = (_span?.With(span) ?? span, _count + count);
+    }
+
+    public void OnClosed()
+    {
+        if (_count >= LeastOfCursor) garbage.OnSkipped(_count, _span!);
+        _count = 0;
+    }
+
+    [InlineArray(SoughtBytes)]
+    private struct Sought
+    {
+        private byte _first;
+    }
+}
+
+/// <summary>The keys from <paramref name="First"/> to <paramref name="Last"/>. Empty: no bound on that side.</summary>
+internal sealed record KeySpan(byte[] First, byte[] Last)
+{
+    /// <summary>The smallest span that has both.</summary>
+    public KeySpan With(KeySpan other) => new(
+        First.AsSpan().SequenceCompareTo(other.First) <= 0 ? First : other.First,
+        Last.Length == 0 || (other.Last.Length > 0 && Last.AsSpan().SequenceCompareTo(other.Last) >= 0) ? Last : other.Last);
+}
