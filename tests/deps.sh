@@ -2,10 +2,10 @@
 # Makes sure that what RaftKv needs from the system is there.
 #
 #   tests/deps.sh run     to build and run: the .NET SDK, no package of the system
-#   tests/deps.sh test    also the tools that tests use, from Debian's packages
+#   tests/deps.sh test    also the tools that tests use: Debian's packages, and clients of etcd from npm
 #
-# As root it installs missing tools by apt. Otherwise it prints the command that does and exits with 2. When nothing is
-# missing it says nothing and touches neither apt nor the network.
+# It installs what it can: Debian's packages as root, npm's for any user, into artifacts/. If something is still missing then, it prints
+# the command that installs it and exits with 2. When nothing is missing it says nothing and touches neither apt nor the network.
 set -euo pipefail
 
 have_command() { command -v "$1" >/dev/null 2>&1 || [ -x "/usr/sbin/$1" ] || [ -x "/sbin/$1" ]; }
@@ -20,6 +20,7 @@ missing_packages() {
   have_command node || echo nodejs
   have_command npm || echo npm
   have_command curl || echo curl
+  have_command pgrep || echo procps
   have_command ip || echo iproute2
   have_command iptables || echo iptables
   have_faketime || echo libfaketime
@@ -28,7 +29,7 @@ missing_packages() {
 }
 
 main() {
-  local what=${1:-} packages
+  local what=${1:-} packages status=0
   case "$what" in
     run | test) ;;
     *) echo "usage: tests/deps.sh run|test" >&2; exit 2 ;;
@@ -41,14 +42,19 @@ main() {
 
   [ "$what" = test ] || exit 0
   mapfile -t packages < <(missing_packages)
-  if [ "${#packages[@]}" -gt 0 ]; then
-    if [ "$(id -u)" -ne 0 ]; then
-      echo "missing: ${packages[*]}; install with: sudo apt-get update && sudo apt-get install -y ${packages[*]}" >&2
-      exit 2
-    fi
+  if [ "${#packages[@]}" -gt 0 ] && [ "$(id -u)" -eq 0 ] && have_command apt-get; then
     install "${packages[@]}"
+    mapfile -t packages < <(missing_packages)
   fi
-  install_node_clients
+  if [ "${#packages[@]}" -gt 0 ]; then
+    echo "missing: ${packages[*]}; install with: sudo apt-get update && sudo apt-get install -y ${packages[*]}" >&2
+    status=2
+  fi
+  if have_command npm && ! install_node_clients; then
+    echo "missing: the clients of etcd for Node.js, because npm ci failed; try again with: tests/deps.sh test" >&2
+    status=2
+  fi
+  exit "$status"
 }
 
 # Clients of etcd for Node.js, for the scripts in tests/etcd-clients.
@@ -57,9 +63,8 @@ install_node_clients() {
   wanted=$(dirname "${BASH_SOURCE[0]}")/etcd-clients
   installed=$wanted/../../artifacts/etcd-clients
   cmp --quiet "$wanted/package-lock.json" "$installed/package-lock.json" && [ -e "$installed/complete" ] && return
-  mkdir -p "$installed"
-  cp "$wanted"/package*.json "$installed"
-  (cd "$installed" && npm ci --silent --no-audit --no-fund && touch complete)
+  mkdir -p "$installed" && rm -f "$installed/complete" && cp "$wanted"/package*.json "$installed" &&
+    (cd "$installed" && npm ci --loglevel=error --no-audit --no-fund --no-update-notifier >/dev/null && touch complete)
 }
 
 # apt-get, repeated while another apt holds a lock, as happens on a machine that has just started. Its own option to wait
@@ -82,7 +87,9 @@ install() {
   export DEBIAN_FRONTEND=noninteractive
   echo "installing $*"
   apt update || true # Old lists may do.
-  apt install -y --no-install-recommends "$@"
+  # One package that this system does not know must not keep the others out.
+  local package
+  apt install -y --no-install-recommends "$@" || for package in "$@"; do apt install -y --no-install-recommends "$package" || true; done
   # The package starts a server of its own on port 2379, RaftKv's default; the tests start theirs when they need one.
   case " $* " in
     *" etcd-server "*) if [ -d /run/systemd/system ]; then systemctl disable --now etcd.service || true; fi ;;

@@ -4,8 +4,8 @@
 #   tests/run.sh              dependencies, build, format, every test program, simulator, mutants
 #   tests/run.sh SUITE...     builds and runs these test programs only, e.g. RaftKv.Raft.Tests
 #
-# Variables: SIM_SEEDS (200) seeds for the simulator; SUITE_TIMEOUT (600) seconds for each program; CI=true makes a test
-# that could not run a failure; INSTALL_TOOLS=true installs the tools that tests use, beside the build.
+# Variables: SIM_SEEDS (200) seeds for the simulator; STALL_SECONDS (600) for which a program may make no progress; CI=true makes a test
+# that could not run a failure; INSTALL_TOOLS=false installs nothing.
 #
 # Prints a line per stage. The closing lines name each test that failed, "failed: <test>: <message>" (its beginning), and each
 # that could not run, "not run: <reason> (<test>)"; the last line is always "N passed, N failed". Exits 0 only when nothing failed.
@@ -13,6 +13,9 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 readonly results=artifacts/test-results
+readonly stall_seconds=${STALL_SECONDS:-600}
+readonly cores_are_taken=$results/cores-are-taken
+readonly progress_pattern=' \[(STARTING|FINISHED)\]( Time: .*)?$'
 readonly totals_pattern='^[0-9]+ passed, [0-9]+ failed$'
 export DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1
 
@@ -28,7 +31,7 @@ close() {
   local status=$?
   trap - EXIT
   # Its shell first, or that would begin with the next program.
-  [ -z "$computing" ] || kill "$computing" $(pgrep -P "$computing") 2>/dev/null || true
+  [ -z "$computing" ] || kill "$computing" $(pgrep -P "$computing" 2>/dev/null) 2>/dev/null || true
   if [ "$finished" = false ]; then
     echo "stopped before the end (exit code $status)"
     failed=$((failed + 1))
@@ -84,19 +87,14 @@ settle_check() {
   return 1
 }
 
-# limited PROGRAM...: within SUITE_TIMEOUT seconds, without input. At its end a whole process group is killed, so that no node
-# started by a test is left; at a terminal the program shares ours, or Ctrl-C would not reach it.
-timeout_options=(--kill-after=30)
-[ ! -t 1 ] || timeout_options+=(--foreground)
-limited() {
-  timeout "${timeout_options[@]}" "${SUITE_TIMEOUT:-600}" "$@" </dev/null
-}
-
-# record NAME COMMAND...: runs a program, and keeps its output, exit code and seconds.
+# record NAME COMMAND...: runs a program for as long as it prints, and keeps its output, exit code and seconds. One that stalls is ended
+# with its process group, so that no node started by a test is left. At a terminal it shares our group, or Ctrl-C would not reach it.
+foreground=false
+[ ! -t 1 ] || foreground=true
 record() {
   local name=$1 start=$SECONDS status=0
   shift
-  limited "$@" >"$results/$name.log" 2>&1 || status=$?
+  FOREGROUND=$foreground tests/watchdog.sh "$stall_seconds" "$results/$name.log" "$@" || status=$?
   echo "$status $((SECONDS - start))" >"$results/$name.status"
 }
 
@@ -117,12 +115,13 @@ add_computed() {
   settle "$name" "$start" "$status" "$log" "$here_passed" "$here_failed" "$here_not_run"
 }
 
-# run_suite NAME [WRAPPER...]: runs the xunit.v3 program of tests/NAME. add_suite says what became of it.
+# run_suite NAME [WRAPPER...]: runs the xunit.v3 program of tests/NAME. It prints a line when a test begins and when it ends, which is
+# its progress. add_suite says what became of it.
 run_suite() {
   local name=$1 xml="$results/$1.xml"
   shift
   rm -f "$xml"
-  record "$name" "$@" "artifacts/bin/$name/release/$name" -noColor -noLogo -xml "$xml"
+  record "$name" "$@" "artifacts/bin/$name/release/$name" -noColor -noLogo -noAutoReporters -reporter verbose -xml "$xml"
 }
 
 suite() {
@@ -144,6 +143,7 @@ add_suite() {
     done < <(skipped_tests "$xml")
     while IFS= read -r line; do failures+=("$line"); done < <(failed_tests "$xml")
   fi
+  [ "$status" -eq 0 ] || while IFS= read -r line; do failures+=("$line"); done < <(unfinished_tests "$log")
   settle "$name" "$start" "$status" "$log" "$(attribute passed "$summary")" "$here_failed" "$here_not_run"
 }
 
@@ -160,9 +160,15 @@ skipped_tests() { tests_of "$1" Skip reason 'not run: \2 (\1)'; }
 # failed_tests XML: "failed: <test>: <message>" for each failed one. A property's message is long; its seed and its first lines stand in front.
 failed_tests() { tests_of "$1" Fail message 'failed: \1: \2' | cut -c 1-3000; }
 
+# unfinished_tests LOG: "failed: <test>: ..." for each test that was running when its program ended.
+unfinished_tests() {
+  awk 'sub(/ \[STARTING\]$/, "") { running[$0]++ } sub(/ \[FINISHED\] Time: .*$/, "") { running[$0]-- }
+    END { for (test in running) if (running[test] > 0) { sub(/^ +/, "", test); print "failed: " test ": it began and did not end" } }' "$1"
+}
+
 # tests_of XML RESULT ELEMENT FORM: a line for each test with this result; in the form, \1 is its name and \2 what the element says.
 tests_of() {
-  tr '\n' ' ' <"$1" | sed 's/<test /\n<test /g' |
+  { tr '\n' ' ' <"$1"; echo; } | sed 's/<test /\n<test /g' |
     sed -n "/^<test [^>]* result=\"$2\"/ { s/<!\[CDATA\[//; s/\]\]>//; s/^<test [^>]* name=\"\([^\"]*\)\"[^>]*>.*<$3>\(.*\)<\/$3>.*/$4/; "'s/\\\{0,1\}&quot;/"/g; s/\\"/"/g; s/&lt;/</g; s/&gt;/>/g; s/&amp;/\&/g; p }'
 }
 
@@ -172,7 +178,7 @@ settle() {
   local name=$1 start=$2 status=$3 log=$4 here_passed=$5 here_failed=$6 here_not_run=$7 why=""
   if [ "$here_failed" -eq 0 ]; then
     if [ "$status" -eq 124 ] || [ "$status" -eq 137 ]; then
-      why="killed, or longer than ${SUITE_TIMEOUT:-600} s"
+      why="killed, or no progress for $stall_seconds s"
     elif [ "$status" -ne 0 ]; then
       why="exit code $status"
     elif [ $((here_passed + here_not_run)) -eq 0 ]; then
@@ -183,7 +189,10 @@ settle() {
   passed=$((passed + here_passed))
   failed=$((failed + here_failed))
   report "$name" $((SECONDS - start)) "$here_passed" "$here_failed" "$here_not_run"
-  [ "$here_failed" -eq 0 ] || { tail -n 200 "$log"; echo "$name FAILED${why:+ ($why)}, see $log"; }
+  [ "$here_failed" -eq 0 ] || {
+    sed -E "/$progress_pattern/d" "$log" | tail -n 200
+    echo "$name FAILED${why:+ ($why)}, see $log"
+  }
 }
 
 # The SDK's programs live too briefly to win back what profiling themselves costs.
@@ -195,7 +204,7 @@ build() { sdk build "$1" --configuration Release --verbosity quiet --property:Re
 format() { sdk format whitespace . --folder --exclude artifacts --verify-no-changes; }
 
 # If something cannot be installed, the tests that need it say so.
-install_tools() { [ "${INSTALL_TOOLS:-}" != true ] || tests/deps.sh test || echo "not everything could be installed; going on without it"; }
+install_tools() { [ "${INSTALL_TOOLS:-}" = false ] || tests/deps.sh test || echo "going on; the tests that cannot run are named at the end"; }
 
 compile_node() { sdk publish node/RaftKv.Node --configuration Release --verbosity quiet --property:ReleaseFor=tests; }
 
@@ -237,9 +246,11 @@ run_all() {
   for name in $(all_suites); do if ! has_processes "$name" && ! only_computes "$name"; then suite "$name"; fi; done
   if finish compile-node; then export RAFTKV_NODE=$PWD/artifacts/release/tests/publish/RaftKv.Node; fi
   # Those suites wait most of the time, for elections and deadlines.
+  touch "$cores_are_taken"
   compute_all &
   computing=$!
   for name in $(all_suites); do if has_processes "$name"; then process_suite "$name"; fi; done
+  rm "$cores_are_taken"
   wait "$computing"
   computing=
   for name in $(all_suites); do if only_computes "$name"; then add_suite "$name"; fi; done
@@ -249,7 +260,8 @@ run_all() {
 
 compute_all() {
   trap - EXIT # The closing lines are not its to write.
-  timeout_options=(--kill-after=30) # Ctrl-C does not reach the background. When close ends timeout, that ends its process group.
+  foreground=false # Ctrl-C does not reach the background. When close ends the watchdog, that ends its process group.
+  export PAUSE_FILE=$cores_are_taken # At the lowest priority a sound program may get no processor for minutes.
   local name
   for name in $(all_suites); do if only_computes "$name"; then run_suite "$name" nice -n 19; fi; done
   record simulator nice -n 19 artifacts/bin/RaftKv.Simulator/release/RaftKv.Simulator run --fresh --seeds "${SIM_SEEDS:-200}"

@@ -1,5 +1,4 @@
 using RaftKv.Harness.Cluster;
-using RaftKv.Harness.Faults;
 
 namespace RaftKv.Harness.Tests;
 
@@ -72,7 +71,7 @@ public sealed class DiskImageTests : IDisposable
 
     private Task<DiskImage> MakeAsync()
     {
-        Assert.SkipWhen(FaultCatalog.MissingFor(FaultNeeds.Root | FaultNeeds.Image) is not null, "needs root");
+        JepsenStyle.RequireDiskImages();
         return DiskImage.CreateAsync(Image, Path.Combine(_directory.FullName, "disk"), Bytes, _made);
     }
 }

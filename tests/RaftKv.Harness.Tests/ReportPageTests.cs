@@ -91,8 +91,7 @@ public sealed class ReportPageTests : IDisposable
     /// <summary>The document after its scripts have run, and everything they wrote to the console.</summary>
     private async Task<(string Page, string[] Complaints)> OpenAsync(string file)
     {
-        string? browser = (Environment.GetEnvironmentVariable("PATH") ?? "").Split(':').SelectMany(directory => (string[])[Path.Combine(directory, "chromium"), Path.Combine(directory, "chromium-browser")]).FirstOrDefault(File.Exists);
-        if (browser is null) Assert.Skip("chromium is not installed");
+        string browser = Prerequisites.Find("chromium-browser") ?? Prerequisites.Program("chromium", "chromium");
         ProcessStartInfo start = new(browser)
         {
             ArgumentList = { "--headless", "--no-sandbox", "--disable-gpu", $"--user-data-dir={Path.Combine(_directory.FullName, "profile")}", "--enable-logging=stderr", "--dump-dom", new Uri(Path.Combine(_directory.FullName, file)).AbsoluteUri },

@@ -1,5 +1,4 @@
 using RaftKv.Harness.Cluster;
-using RaftKv.Harness.Faults;
 
 namespace RaftKv.Harness.Tests;
 
@@ -91,7 +90,7 @@ public sealed class RunNetworkTests
     [Fact]
     public async Task Clean_removes_the_network_of_a_harness_that_died_and_nothing_else()
     {
-        Assert.SkipWhen(FaultCatalog.MissingFor(FaultNeeds.Root | FaultNeeds.Namespaces) is not null, $"{FaultCatalog.MissingFor(FaultNeeds.Root | FaultNeeds.Namespaces)}");
+        JepsenStyle.RequireNamespaces();
         string bridge = $"js{Environment.ProcessId}";
         MadeThings living = MadeThings.Begin($"test-{Guid.NewGuid():N}");
         string file = Path.Combine(MadeThings.Folder, $"test-{Guid.NewGuid():N}.made");

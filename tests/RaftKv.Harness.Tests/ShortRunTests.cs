@@ -1,5 +1,4 @@
 using System.Text.Json;
-using RaftKv.Harness.Faults;
 using RaftKv.Harness.Reports;
 
 namespace RaftKv.Harness.Tests;
@@ -21,14 +20,14 @@ public sealed class ShortRunTests : IDisposable
     [Fact]
     public async Task Nothing_acknowledged_is_lost_when_the_power_of_all_nodes_fails()
     {
-        Assert.SkipUnless(Environment.UserName == "root", "needs root");
+        JepsenStyle.RequireDiskImages();
         await RunAsync("set", "power-cut-all");
     }
 
     [Fact]
     public async Task Nodes_in_namespaces_survive_connections_that_are_half_open_and_leave_no_network_behind()
     {
-        Assert.SkipWhen(FaultCatalog.MissingFor(FaultNeeds.Root | FaultNeeds.Namespaces) is not null, $"{FaultCatalog.MissingFor(FaultNeeds.Root | FaultNeeds.Namespaces)}");
+        JepsenStyle.RequireNamespaces();
         await RunAsync("register", "packet-partition");
         Assert.DoesNotContain(Directory.EnumerateFileSystemEntries("/sys/class/net").Concat(Directory.EnumerateFileSystemEntries("/run/netns")), path => Path.GetFileName(path).StartsWith($"js{Environment.ProcessId}", StringComparison.Ordinal));
     }

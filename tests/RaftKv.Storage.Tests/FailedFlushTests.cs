@@ -126,8 +126,7 @@ public sealed partial class FailedFlushTests : IDisposable
 
     private async Task<string> Flush(int revisions, params string[] options)
     {
-        bool hasStrace = Environment.GetEnvironmentVariable("PATH")!.Split(':').Any(folder => File.Exists(Path.Combine(folder, "strace")));
-        Assert.SkipUnless(hasStrace, "strace is not installed");
+        Prerequisites.Program("strace", "strace");
         if (Directory.Exists(StorePath)) Directory.Delete(StorePath, recursive: true);
         Directory.CreateDirectory(StorePath);
         foreach (FileInfo file in new DirectoryInfo(_stores.PathOf("before")).GetFiles()) file.CopyTo(Path.Combine(StorePath, file.Name));

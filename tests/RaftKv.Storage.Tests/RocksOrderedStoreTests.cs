@@ -72,7 +72,7 @@ public sealed class RocksOrderedStoreTests : IDisposable
     [Fact]
     public async Task A_full_disk_is_told_when_a_store_is_opened_on_it()
     {
-        Assert.SkipUnless(Environment.UserName == "root", "needs root");
+        Prerequisites.Root();
         string disk = Directory.CreateDirectory(_stores.PathOf("disk")).FullName;
         using (Process mount = Process.Start("mount", ["-t", "tmpfs", "-o", "size=64k", "none", disk])) await mount.WaitForExitAsync(TestContext.Current.CancellationToken);
         try

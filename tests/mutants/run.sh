@@ -2,7 +2,7 @@
 # Proves that the checks can see: every deliberate fault of Mutants.cs must be caught by the simulator.
 #
 #   tests/mutants/run.sh            for each, the seed known to kill (seeds.txt), in a world of the theme named there; one that does not any
-#                                   more is looked for again, for PATIENCE (15) seconds, and said to be stale: quick, part of make test
+#                                   more is looked for again, among SEEDS (200), and said to be stale: quick, part of make test
 #   tests/mutants/run.sh --search [NAME...]
 #                                   SEEDS=1000 seeds for each, or for those named: says in how many each is caught, and writes the first
 #                                   one to seeds.txt (make mutants); needed when a change of the product shifts what seeds do
@@ -69,16 +69,17 @@ by_seed() {
   fi
 
   log=$(mktemp)
-  timeout "${PATIENCE:-15}" "$simulator" run --mutant "$name" --seeds 100000 --until-failure "${world[@]}" >"$log" || true
+  echo "$name: looking for another seed" >&2
+  "$simulator" run --mutant "$name" --seeds "${SEEDS:-200}" --until-failure "${world[@]}" >"$log" || true
   first=$(first_of "$log") || true
   rm -f "$log"
-  echo "$([ -n "$first" ] && echo true || echo false) seed ${seed:-(none noted)} is stale$about; $([ -n "$first" ] && echo "caught by $first" || echo "not caught in ${PATIENCE:-15} s")"
+  echo "$([ -n "$first" ] && echo true || echo false) seed ${seed:-(none noted)} is stale$about; $([ -n "$first" ] && echo "caught by $first" || echo "not caught in ${SEEDS:-200} seeds")"
 }
 
 # One process runs all noted seeds, so the code is compiled once. A mutant that it does not catch gets a process of its own, one for each core.
 run_all() {
   local name verdict
-  DOTNET_TieredPGO=0 "$simulator" mutants "$seeds" >"$results/together" || true
+  DOTNET_TieredPGO=0 "$simulator" mutants "$seeds" | tee "$results/together" || true # Its lines show tests/run.sh progress.
   for name in $(names); do
     [ "$(jobs -r | wc -l)" -lt "$(nproc)" ] || wait -n
     by_seed "$name" >"$results/$name" &

@@ -14,6 +14,7 @@ public sealed partial class ReadmeTourTests : IDisposable
     [Fact]
     public async Task The_tour_can_be_typed_as_it_stands()
     {
+        Prerequisites.Program("curl", "curl");
         int port = Shardctl.PlaygroundPort();
         Directory.CreateDirectory(Path.Combine(_directory, "bin"));
         string programs = Path.Combine(AppContext.BaseDirectory, "../..");
@@ -34,7 +35,7 @@ public sealed partial class ReadmeTourTests : IDisposable
         Assert.True(shell.ExitCode == 0, $"exit code {shell.ExitCode} after\n{printed}");
         Assert.DoesNotContain("\"code\":", printed, StringComparison.Ordinal); // An error of the API.
         Assert.EndsWith("ready\nstill here", printed, StringComparison.Ordinal);
-        using Process interrupt = Start("kill", "-INT", $"{playground.Id}");
+        Posix.Signal(playground.Id, Posix.Interrupt);
         await playground.WaitForExitAsync(limit.Token);
         Assert.Equal(0, playground.ExitCode);
     }

@@ -12,7 +12,7 @@ public sealed class ClockTests
     public async Task The_clock_of_consensus_runs_faster_under_libfaketime()
     {
         string? library = Directory.Exists("/usr/lib") ? Directory.EnumerateDirectories("/usr/lib").Select(directory => Path.Combine(directory, "faketime", "libfaketimeMT.so.1")).FirstOrDefault(File.Exists) : null;
-        if (library is null) Assert.Skip("libfaketime is not installed");
+        Prerequisites.Package(library is not null, "libfaketime", "libfaketime");
         await using TestCluster cluster = TestCluster.Make(1);
         NodeUnderTest node = cluster.Nodes[0];
         node.Start(before: ["env", "LD_PRELOAD=" + library, $"FAKETIME=+0 x{Rate}"]);

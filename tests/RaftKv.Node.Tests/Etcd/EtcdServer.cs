@@ -31,8 +31,7 @@ internal sealed class EtcdServer : IAsyncDisposable
     /// <summary>Skips the test where no etcd is installed.</summary>
     public static async Task<EtcdServer> StartAsync()
     {
-        string? program = Environment.GetEnvironmentVariable("PATH")!.Split(':').Append("/usr/sbin").Select(directory => Path.Combine(directory, "etcd")).FirstOrDefault(File.Exists);
-        if (program is null) Assert.Skip("etcd is not installed");
+        string program = Prerequisites.Program("etcd", "etcd-server");
         EtcdServer server = new(program);
         using EtcdClient client = new(server.Url);
         await Wait.UntilAsync("etcd serves", async () => (await client.CallAsync(new RangeRequest { Key = Google.Protobuf.ByteString.CopyFromUtf8("a") })).StartsWith('{'));

@@ -18,6 +18,7 @@ public sealed class ExistingClientTests
     [InlineData("node", "grpc-js.js")]
     public async Task Prints_the_same_with_RaftKv_as_with_etcd(string program, string script)
     {
+        await RequireClientAsync(script);
         await using EtcdServer etcd = await EtcdServer.StartAsync();
         await using TestCluster cluster = await TestCluster.StartAsync(1);
         string[] printed = await Task.WhenAll(RunAsync(program, script, etcd.Url), RunAsync(program, script, cluster.Nodes[0].Url));
@@ -31,6 +32,30 @@ public sealed class ExistingClientTests
         await using EtcdServer etcd = await EtcdServer.StartAsync();
         await using TestCluster cluster = await TestCluster.StartAsync(1);
         Assert.Equal(await DotnetEtcdScript.RunAsync(etcd.Url), await DotnetEtcdScript.RunAsync(cluster.Nodes[0].Url));
+    }
+
+    private static async Task RequireClientAsync(string script)
+    {
+        switch (Path.GetExtension(script))
+        {
+            case ".sh":
+                Prerequisites.Program("etcdctl", "etcd-client");
+                break;
+            case ".py":
+                using (Process python = Process.Start("sh", ["-c", "/usr/bin/python3 -c 'import etcd3' 2>/dev/null"]))
+                {
+                    await python.WaitForExitAsync();
+                    Prerequisites.Package(python.ExitCode == 0, "Python's module etcd3", "python3-etcd3");
+                }
+
+                break;
+            default:
+                Prerequisites.Program("node", "nodejs npm");
+                if (File.Exists(DocumentExamples.PathOf("artifacts/etcd-clients/complete"))) break;
+                Prerequisites.Program("npm", "npm");
+                Assert.Skip("the clients of etcd for Node.js are missing; run: tests/deps.sh test");
+                break;
+        }
     }
 
     private static async Task<string> RunAsync(string program, string script, Uri url)

@@ -5,6 +5,7 @@ namespace RaftKv.Node.Tests.Support;
 /// <summary>Signals for processes that this test program has started.</summary>
 internal static partial class Posix
 {
+    public const int Interrupt = 2;
     public const int Kill = 9;
     public const int Terminate = 15;
     public const int Continue = 18;

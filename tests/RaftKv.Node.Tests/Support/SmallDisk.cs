@@ -13,6 +13,7 @@ internal sealed class SmallDisk : IDisposable
     /// <summary>Makes the directory. Skips the test without the right to mount.</summary>
     public SmallDisk(string directory, int mebibytes)
     {
+        Prerequisites.Root();
         _directory = directory;
         _ballast = Path.Combine(directory, "ballast");
         Directory.CreateDirectory(directory);

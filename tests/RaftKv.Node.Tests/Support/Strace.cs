@@ -36,8 +36,7 @@ internal static partial class Strace
     /// <summary>The command that runs a node under strace with these expressions; skips the test when there is no strace.</summary>
     public static string[] Before(string traceFile, params string[] expressions)
     {
-        string? program = Environment.GetEnvironmentVariable("PATH")!.Split(':').Select(directory => Path.Combine(directory, "strace")).FirstOrDefault(File.Exists);
-        if (program is null) Assert.Skip("strace is not installed");
+        string program = Prerequisites.Program("strace", "strace");
         return [program, "-f", "--seccomp-bpf", "-qq", "-y", "-o", traceFile, .. expressions.SelectMany(expression => (string[])["-e", expression])];
     }
 
@@ -51,6 +50,8 @@ internal static partial class Strace
     /// <summary>Makes the calls of a running node fail so, from now on until the node ends; not all files need be there yet.</summary>
     public static async Task AttachAsync(string traceFile, NodeUnderTest node, FailingCall failing)
     {
+        const string Scope = "/proc/sys/kernel/yama/ptrace_scope"; // Above 0, as on Ubuntu, strace may attach only to its own children.
+        if (File.Exists(Scope) && (await File.ReadAllTextAsync(Scope)).Trim() != "0") Prerequisites.Root();
         string[] command = [.. Before(traceFile, node, failing).Where(argument => argument is not ("--seccomp-bpf" or "-qq")), "-p", $"{node.ProcessId}"];
         Process strace = Process.Start(new ProcessStartInfo(command[0], command[1..]) { RedirectStandardError = true })!;
         string? line;

@@ -67,8 +67,7 @@ public sealed class BenchVerbTests : IAsyncDisposable
     [Fact]
     public async Task An_etcd_under_load_is_measured_over_gRPC()
     {
-        string? program = Environment.GetEnvironmentVariable("PATH")!.Split(':').Append("/usr/sbin").Select(directory => Path.Combine(directory, "etcd")).FirstOrDefault(File.Exists);
-        if (program is null) Assert.Skip("etcd is not installed");
+        string program = Prerequisites.Program("etcd", "etcd-server");
         string url = $"http://{Endpoint}";
         string peer = $"http://127.0.0.1:{_port + 1}";
         _server = LoggedProcess.Start(

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
+using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Shardctl.Tests.Bench;
 
@@ -20,7 +21,7 @@ public sealed class ComparisonTests : IDisposable
             await LineAsync(comparison, "one shard: counting");
             int[] servers = [.. Directory.GetFiles(_directory, "node.pid", SearchOption.AllDirectories).Select(file => int.Parse(File.ReadAllText(file), CultureInfo.InvariantCulture))];
             Assert.Equal(3, servers.Length);
-            using Process interrupt = Process.Start("kill", ["-INT", $"{comparison.Id}"]);
+            Posix.Signal(comparison.Id, Posix.Interrupt);
             await LineAsync(comparison, "stopped; what was started has been ended");
             Assert.Equal(ExitCode.Error, await EndAsync(comparison));
             Assert.All(servers, id => Assert.False(Directory.Exists($"/proc/{id}"), $"process {id} is left"));

@@ -46,7 +46,7 @@ public sealed class CopyProcessTests
     private static async Task<(int ExitCode, string Error)> StopAsync(Process process, FakeNode node, int requests)
     {
         await Wait.UntilAsync("it is at work", () => Task.FromResult(node.Requests.Length >= requests));
-        using Process kill = Process.Start("kill", ["-TERM", $"{process.Id}"]);
+        Posix.Signal(process.Id, Posix.Terminate);
         return await EndAsync(process);
     }
 
