@@ -1,6 +1,9 @@
+using System.Runtime.InteropServices;
+using System.Security.Cryptography;
 using System.Text;
 using Microsoft.Extensions.Caching.Distributed;
 using RaftKv.Client;
+using RaftKv.Contracts;
 
 namespace RaftKv.Caching;
 
@@ -62,7 +65,14 @@ public sealed class RaftKvCache(RaftKvClient client, string prefix = "cache/", T
         if (written.Error is { } error) throw new RaftKvException(written.Outcome, error);
     }
 
-    private byte[] KeyOf(string key) => s_strict.GetBytes(prefix + (key ?? throw new ArgumentNullException(nameof(key))));
+    /// <summary>A key that is too long, or no Unicode text, is hashed. No text has the byte 0xFF, so no other key is the same.</summary>
+    private byte[] KeyOf(string key)
+    {
+        ArgumentNullException.ThrowIfNull(key);
+        byte[] plain = Encoding.UTF8.GetBytes(prefix + key);
+        if (plain.Length <= Limits.Default.MaxKeyBytes && Encoding.UTF8.GetString(plain) == prefix + key) return plain;
+        return [.. s_strict.GetBytes(prefix), 0xFF, .. SHA256.HashData(MemoryMarshal.AsBytes(key.AsSpan()))];
+    }
 
     /// <summary>Reads an entry and slides it. The write demands the revision that was read, so it undoes no Set and no Remove.</summary>
     private async Task<(byte[]? Value, WriteResult? Slide)> UseAsync(byte[] key, CancellationToken token)

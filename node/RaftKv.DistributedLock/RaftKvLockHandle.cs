@@ -13,6 +13,9 @@ public sealed class RaftKvLockHandle : IDistributedSynchronizationHandle
 
     internal RaftKvLockHandle(HeldLock held) => _held = held;
 
+    /// <summary>A handle that nobody can dispose of any more releases its lock, as those of DistributedLock's own providers do.</summary>
+    ~RaftKvLockHandle() => _ = Task.Run(() => _held.DisposeAsync().AsTask());
+
     /// <summary>For <see cref="RaftKvClient.WithFence"/>.</summary>
     public Fence Fence => _held.Fence;
 
@@ -29,9 +32,17 @@ public sealed class RaftKvLockHandle : IDistributedSynchronizationHandle
         }
     }
 
-    public ValueTask DisposeAsync() => new(ReleaseAsync());
+    public ValueTask DisposeAsync()
+    {
+        GC.SuppressFinalize(this);
+        return new(ReleaseAsync());
+    }
 
-    public void Dispose() => ReleaseAsync().GetAwaiter().GetResult();
+    public void Dispose()
+    {
+        GC.SuppressFinalize(this);
+        ReleaseAsync().GetAwaiter().GetResult();
+    }
 
     private Task ReleaseAsync()
     {

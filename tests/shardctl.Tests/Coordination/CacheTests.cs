@@ -43,6 +43,17 @@ public sealed class CacheTests
         Assert.InRange(stored.Ttl!.Value.TotalMinutes, 32, 35);
     }
 
+    [Fact]
+    public void Any_key_has_an_entry_of_its_own()
+    {
+        string[] keys = [new('k', 4_090), new('k', 4_091), new('k', 5_000), new('ü', 3_000), "\uD800", "\uD801", "\uFFFD"];
+        Assert.All(keys, key => Assert.Null(_cache.Get(key)));
+        foreach (var (index, key) in keys.Index()) _cache.SetString(key, $"{index}");
+        Assert.Equal(keys.Select((_, index) => $"{index}"), keys.Select(_cache.GetString));
+        _cache.Remove(keys[2]);
+        Assert.Null(_cache.Get(keys[2]));
+    }
+
     /// <summary>The cache looks at the clock between its read and its write.</summary>
     [Theory]
     [InlineData("newer")]
