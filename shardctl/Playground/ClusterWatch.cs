@@ -53,8 +53,10 @@ internal sealed class ClusterWatch
         List<WatchEvent> events = [];
         foreach (NodeSight sight in sights)
         {
-            if (_states.TryGetValue(sight.Name, out NodeState before) && before != sight.State) events.Add(new NodeChanged(sight.Name, sight.State));
-            _states[sight.Name] = sight.State;
+            bool isKnown = _states.TryGetValue(sight.Name, out NodeState before);
+            if (isKnown && before != sight.State) events.Add(new NodeChanged(sight.Name, sight.State));
+            // The first answer of a node that has just started may be slow. Nobody was told of that, so the node does not come "back".
+            _states[sight.Name] = !isKnown && sight.State == NodeState.Silent ? NodeState.Up : sight.State;
         }
 
         ObserveLeaders(LeadersIn(sights), events);

@@ -13,6 +13,13 @@ public sealed class ClusterWatchTests
     public void The_first_look_is_no_news() => Assert.Empty(Look(Up("n1", 1, 2), Up("n2"), Up("n3")));
 
     [Fact]
+    public void A_node_whose_first_answer_was_slow_is_not_back()
+    {
+        Look(new NodeSight("n1", NodeState.Silent, null));
+        Assert.Empty(Look(Up("n1", 1)));
+    }
+
+    [Fact]
     public void What_stays_is_no_news()
     {
         Look(Up("n1", 1, 2), Up("n2"));
