@@ -1,20 +1,71 @@
 using System.CommandLine;
+using System.Text;
 using RaftKv.Client;
 using RaftKv.Shardctl.Coordination;
+using RaftKv.Shardctl.JsonLines;
 
 namespace RaftKv.Shardctl;
 
-/// <summary><c>shardctl del KEY</c>: deletes a key, if its condition holds. Exit code 4 if there was nothing to delete.</summary>
+/// <summary><c>shardctl del KEY|--prefix P</c>: deletes a key or all keys of a prefix. Exit code 4 if there was nothing to delete.</summary>
 internal static class DeleteVerb
 {
     public static Command Create(Screen screen)
     {
         Option<ulong> ifRevision = KeyArgument.IfRevision("Delete it");
-        Command command = new("del", "Delete a key. One that is not there ends with exit code 4.") { ifRevision };
+        Option<string?> prefix = new("--prefix")
+        {
+            Description = "In place of the key: all keys that begin with this text. They go in steps, not at one revision.",
+            HelpName = "TEXT",
+        };
+        Command command = new("del", "Delete a key, or all keys of a prefix. Ends with exit code 4 if there is none.") { prefix, ifRevision };
         command.Options.Add(CoordinationOptions.Fence);
         KeyInput key = new(command);
-        command.SetAction((result, cancellation) => RunAsync(screen, result, key.Read(result).Key, result.GetValue(ifRevision), cancellation));
+        command.SetAction((result, cancellation) =>
+        {
+            if (result.GetValue(prefix) is not { } start)
+                return RunAsync(screen, result, key.Read(result).Key, result.GetValue(ifRevision), cancellation);
+            if (key.IsGiven(result)) throw new CommandException(ExitCode.Usage, "del takes either a key or --prefix");
+            // A script with an unset variable must not empty the cluster.
+            if (start.Length == 0) throw new CommandException(ExitCode.Usage, "--prefix is empty, which would delete every key");
+            GlobalOptions.Refuse(result, "del --prefix", ifRevision);
+            return DeleteAllAsync(screen, result, Encoding.UTF8.GetBytes(start));
+        });
         return command;
+    }
+
+    private static async Task<int> DeleteAllAsync(Screen screen, ParseResult result, byte[] prefix)
+    {
+        bool isJson = GlobalOptions.IsJson(result);
+        IReadOnlyList<ClientEndpoint> endpoints = GlobalOptions.EndpointsOf(result);
+        using RaftKvClient client = KeyArgument.ConnectForLongWork(result, endpoints);
+        using StopSignals signals = new();
+        var (progress, failure) = await screen.WithSpinnerAsync<(KeyProgress, CommandException?)>("del", async say =>
+        {
+            KeyProgress counted = new(screen, say, TimeProvider.System);
+            try
+            {
+                await new PrefixDeletion(client.FencedBy(result), endpoints, counted).RunAsync(prefix, signals.Stop);
+                return (counted, null);
+            }
+            catch (Exception end) when (end is CommandException or OperationCanceledException)
+            {
+                return (counted, end as CommandException ?? new CommandException(ExitCode.Error, "stopped"));
+            }
+        });
+
+        DeletePrefixOutput output = new(progress.Keys, failure is null, Math.Round(progress.Elapsed.TotalSeconds, 3));
+        if (isJson) screen.Line(OutputJson.Write(output, OutputJson.OfKey.DeletePrefixOutput));
+        if (failure is not null && progress.Keys == 0) throw failure;
+        if (failure is not null)
+        {
+            throw new CommandException(
+                failure.ExitCode == ExitCode.Usage ? ExitCode.Error : failure.ExitCode, // Usage would say that nothing was changed.
+                $"{failure.Message}; at least {progress.KeysAre} deleted, repeat the command for the rest");
+        }
+
+        if (progress.Keys == 0 && !isJson) throw new CommandException(ExitCode.NotFound, $"no key begins with {KeyInput.Shown(prefix)}");
+        if (!isJson) screen.Line($"deleted {progress.Keys} {(progress.Keys == 1 ? "key" : "keys")}");
+        return progress.Keys > 0 ? ExitCode.Ok : ExitCode.NotFound;
     }
 
     private static async Task<int> RunAsync(Screen screen, ParseResult result, byte[] key, ulong ifRevision, CancellationToken cancellation)

@@ -3,7 +3,7 @@ using RaftKv.Client;
 
 namespace RaftKv.Shardctl;
 
-/// <summary><c>shardctl get KEY</c>: writes the value as it is.</summary>
+/// <summary><c>shardctl get KEY</c>: writes the value as it is, unless it would steer a terminal.</summary>
 internal static class GetVerb
 {
     public static Command Create(Screen screen)
@@ -46,6 +46,13 @@ internal static class GetVerb
     /// <summary>On a terminal the prompt should begin on a line of its own. In a pipe no byte is added.</summary>
     private static void WriteValue(Screen screen, byte[] value)
     {
+        if (screen.IsTerminal && !(OutputJson.Split(value) is ({ } text, _) && TerminalText.IsPlainLines(text)))
+        {
+            screen.Line(KeyInput.InBase64(value));
+            screen.Complain("the value is not plain text, so it is shown as base64; a pipe or a file gets its bytes");
+            return;
+        }
+
         screen.Bytes.Write(value);
         screen.Bytes.Flush();
         if (screen.IsTerminal && (value.Length == 0 || value[^1] != '\n')) screen.Line();

@@ -31,7 +31,7 @@ internal static class GlobalOptions
 
     public static readonly Option<double> Seconds = new("--timeout")
     {
-        Description = "How long to try each request, in seconds. Export, import and a count try for 30 by default.",
+        Description = "How long to try each request, in seconds. Export, import, del --prefix and a count try for 30 by default.",
         HelpName = "SECONDS",
         CustomParser = argument => Quantity.Millis.TryParse(argument.Tokens[0].Value) / 1000.0 ?? DecimalNumber(argument),
         DefaultValueFactory = _ => 5,

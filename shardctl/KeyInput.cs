@@ -13,7 +13,7 @@ internal sealed class KeyInput
 
     private readonly Argument<string?> _text = new("key")
     {
-        Description = "The key. One that begins with '-' stands behind '--'; for one that is no text there is --key64.",
+        Description = "The key. One that begins with '-' stands after '--'; for one that is no text there is --key64.",
         Arity = ArgumentArity.ZeroOrOne,
     };
 
@@ -55,9 +55,14 @@ internal sealed class KeyInput
     }
 
     /// <summary>
-    /// For people: the text; or base64, if the bytes are not text or would break the line. <c>--key64</c> takes either form of base64.
+    /// For people: the text; or base64, if the bytes are not plain text or look like this base64. <c>--key64</c> takes either form of base64.
     /// </summary>
-    public static string Shown(byte[] bytes) => OutputJson.Split(bytes) is ({ } text, _) && !text.Any(char.IsControl) ? text : Base64Prefix + Convert.ToBase64String(bytes);
+    public static string Shown(byte[] bytes) =>
+        OutputJson.Split(bytes) is ({ } text, _) && TerminalText.IsPlain(text) && !text.StartsWith(Base64Prefix, StringComparison.Ordinal)
+            ? text
+            : InBase64(bytes);
+
+    public static string InBase64(byte[] bytes) => Base64Prefix + Convert.ToBase64String(bytes);
 
     private static byte[] BytesOf(string key) => key.Length > 0 ? Encoding.UTF8.GetBytes(key) : throw Empty();
 

@@ -9,9 +9,9 @@ namespace RaftKv.Shardctl;
 internal sealed class KeyRange
 {
     private readonly Option<string> _prefix = Text("--prefix", "Only keys that begin so.");
-    private readonly Option<string> _start = Text("--start", "Only this key and those behind it.");
+    private readonly Option<string> _start = Text("--start", "Only this key and those after it.");
     private readonly Option<string> _end = Text("--end", "Only keys before this one.");
-    private readonly Option<string?> _cursor = new("--cursor") { Description = "Go on behind the key where an earlier answer ended, with its cursor. Give the other options again.", HelpName = "CURSOR" };
+    private readonly Option<string?> _cursor = new("--cursor") { Description = "Resume after the key where an earlier answer ended, with its cursor. Give the other options again.", HelpName = "CURSOR" };
 
     public void AddTo(Command command)
     {

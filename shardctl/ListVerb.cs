@@ -83,7 +83,7 @@ internal static class ListVerb
 
     private static string Brief(byte[] value)
     {
-        if (OutputJson.Split(value) is not ({ } text, _) || text.Any(char.IsControl)) return $"({value.Length} bytes)";
+        if (OutputJson.Split(value) is not ({ } text, _) || !TerminalText.IsPlain(text)) return $"({value.Length} bytes)";
         return text.Length <= ShownValueChars ? text : text[..ShownValueChars] + "…";
     }
 

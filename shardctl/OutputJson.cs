@@ -24,9 +24,13 @@ internal sealed record GetOutput(
 internal sealed record ListOutput(ImmutableArray<ListItemOutput> Items, int Count, bool More, string? Cursor);
 
 /// <summary>import and export. <c>bytes</c> are those of keys and values.</summary>
-/// <param name="NextLine">Where an import that was stopped goes on.</param>
-/// <param name="Cursor">Where an export that was stopped goes on.</param>
-internal sealed record CopyOutput(long Keys, long Bytes, double Seconds, long? NextLine, string? Cursor);
+/// <param name="NextLine">Where an import that was stopped resumes.</param>
+/// <param name="Cursor">Where an export that was stopped resumes.</param>
+/// <param name="PartialFile">Where such an export has kept its keys.</param>
+internal sealed record CopyOutput(long Keys, long Bytes, double Seconds, long? NextLine, string? Cursor, string? PartialFile = null);
+
+/// <summary>del --prefix: how many keys it has deleted, and whether it has come to the last one.</summary>
+internal sealed record DeletePrefixOutput(long Keys, bool Complete, double Seconds);
 
 /// <summary>One key of a list; without a value if only keys were asked for. <c>ttl</c> is in seconds, if it has one.</summary>
 internal sealed record ListItemOutput(
@@ -86,6 +90,7 @@ internal sealed record TransferOutput(ulong Shard, string Leader, ulong Term, ul
 [JsonSerializable(typeof(CopyOutput))]
 [JsonSerializable(typeof(PutOutput))]
 [JsonSerializable(typeof(DeleteOutput))]
+[JsonSerializable(typeof(DeletePrefixOutput))]
 [JsonSerializable(typeof(ChangeOutput))]
 [JsonSerializable(typeof(LeaseListOutput))]
 [JsonSerializable(typeof(RevokeOutput))]

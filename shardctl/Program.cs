@@ -32,7 +32,7 @@ internal static class Program
             Command verb = result.CommandResult.Command;
             bool mayTakeKey = verb.Arguments.Count > 0 && !verb.Options.Contains(Change.Wait);
             string hint = Spelling.Suggest(unknown, OptionsOf(verb))
-                + (mayTakeKey ? " A key or value that begins with '-' stands behind '--'." : "");
+                + (mayTakeKey ? " A key or value that begins with '-' stands after '--'." : "");
             screen.Complain($"Unrecognized option '{unknown}'.{hint} See {PathOf(verb)} --help.");
             return ExitCode.Usage;
         }

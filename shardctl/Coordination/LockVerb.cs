@@ -1,5 +1,7 @@
 using System.CommandLine;
 using System.CommandLine.Parsing;
+using System.Net;
+using System.Text;
 using RaftKv.Client;
 using RaftKv.Shardctl.Cluster;
 
@@ -14,7 +16,7 @@ internal static class LockVerb
     public static Command Create(Screen screen)
     {
         Argument<string> name = new("name") { Description = "The lock. On a cluster of several shards its name needs a {tag}." };
-        Argument<string[]> words = new("command") { Description = "Behind '--': the program and its arguments." };
+        Argument<string[]> words = new("command") { Description = "After '--': the program and its arguments." };
         Option<long> ttl = new("--ttl")
         {
             Description = "How long the lock outlives this process if that is killed or cut off.",
@@ -40,7 +42,7 @@ internal static class LockVerb
             // Without '--', options of the command would be taken for ours.
             string[] program = line.GetValue(words) ?? [];
             if (program.Length == 0 || line.Tokens.SkipWhile(token => token.Type != TokenType.DoubleDash).Count() <= program.Length)
-                throw Usage("the command stands behind '--': shardctl lock NAME -- COMMAND");
+                throw Usage("the command stands after '--': shardctl lock NAME -- COMMAND");
             using Session session = new(screen, line);
             return await RunAsync(session, line.GetValue(name)!, program, TimeSpan.FromSeconds(line.GetValue(ttl)), line.GetValue(wait));
         });
@@ -53,7 +55,7 @@ internal static class LockVerb
         try
         {
             if (session.Screen.IsTerminal && waitSeconds != 0 && await HolderAsync(session.Client, name, child.Interrupted) is { } holder)
-                session.Screen.Error.WriteLine($"waiting for the lock {name}{holder}");
+                session.Screen.Error.WriteLine($"waiting for the lock {TerminalText.Escape(name)}{holder}");
             await using HeldLock held = await AcquireAsync(session.Client, name, ttl, waitSeconds, child.Interrupted);
             CancellationToken lost = held.Lost;
             Task<int> run = child.RunAsync(program, new Dictionary<string, string>
@@ -101,7 +103,8 @@ internal static class LockVerb
         try
         {
             if (await client.GetHolderAsync(name, stop) is not { } holder) return null;
-            string key = Uri.UnescapeDataString($"{holder.Fence}".Split(':', 2)[1]);
+            byte[] escaped = Encoding.ASCII.GetBytes($"{holder.Fence}".Split(':', 2)[1].Replace("+", "%2B", StringComparison.Ordinal));
+            string key = KeyInput.Shown(WebUtility.UrlDecodeToBytes(escaped, 0, escaped.Length));
             return $" (key {key}{(holder.Lease is null ? ", which has no lease" : "")})";
         }
         catch (Exception failure) when (failure is RaftKvException or ArgumentException)

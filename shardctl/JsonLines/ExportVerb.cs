@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.CommandLine;
+using System.Text;
 using RaftKv.Client;
 
 namespace RaftKv.Shardctl.JsonLines;
@@ -14,20 +15,29 @@ internal static class ExportVerb
 
     public static Command Create(Screen screen)
     {
-        Argument<string> file = new Argument<string>("file") { Description = "Where to write; '-' is standard output. A file that is there is replaced, once the first keys have come.", DefaultValueFactory = _ => StandardStream }.AsPath();
+        Argument<string> file = new Argument<string>("file")
+        {
+            Description = "Where to write; '-' is standard output. The keys go to FILE.partial, which replaces FILE when it is complete.",
+            DefaultValueFactory = _ => StandardStream,
+        }.AsPath();
+        Option<bool> endMark = new("--end-mark")
+        {
+            Description = "End a complete export with the line {\"complete\":true}, for import --require-end-mark.",
+        };
         KeyRange range = new();
-        Command command = new("export", "Write keys with their values as JSON lines, one key a line, for import to read.") { file };
+        Command command = new("export", "Write keys with their values as JSON lines, one key a line, for import to read.") { file, endMark };
         range.AddTo(command);
-        command.SetAction((result, _) => RunAsync(screen, result, result.GetValue(file)!, range));
+        command.SetAction((result, _) => RunAsync(screen, result, result.GetValue(file)!, range, result.GetValue(endMark)));
         return command;
     }
 
-    private static async Task<int> RunAsync(Screen screen, ParseResult result, string file, KeyRange range)
+    private static async Task<int> RunAsync(Screen screen, ParseResult result, string name, KeyRange range, bool hasEndMark)
     {
         ListQuery query = range.Read(result);
         bool isJson = GlobalOptions.IsJson(result);
-        bool isStandardOutput = file == StandardStream;
+        bool isStandardOutput = name == StandardStream;
         IReadOnlyList<ClientEndpoint> endpoints = GlobalOptions.EndpointsOf(result);
+        ExportFile? file = isStandardOutput || ExportFile.IsStream(name) ? null : await ExportFile.PlanAsync(name, query.Cursor);
         using RaftKvClient client = KeyArgument.ConnectForLongWork(result, endpoints);
         using StopSignals signals = new();
         // Where the keys themselves are on the screen, nothing may be drawn among them.
@@ -38,13 +48,13 @@ internal static class ExportVerb
         if (export.IsAbandoned) return ExitCode.Error;
         TextWriter summary = isStandardOutput ? screen.Error : screen.Out;
         if (isJson) summary.WriteLine(OutputJson.Write(export.Describe(), OutputJson.OfKey.CopyOutput));
-        if (export.Failure is { } failure) throw Stopped(failure, export, range.Typed(result), isStandardOutput ? "" : $" >>{ShellWord.Quote(file)}");
+        if (export.Failure is { } failure) throw export.Cursor is null ? failure : Stopped(failure);
         if (!isJson) summary.WriteLine(export.Progress);
         return ExitCode.Ok;
 
         async Task<Export> Work(Action<string> say)
         {
-            Export export = new(new KeyProgress(screen, say, TimeProvider.System), () => isStandardOutput ? screen.Bytes : Open(file), () => isStandardOutput && screen.IsAbandoned);
+            Export export = new(new KeyProgress(screen, say, TimeProvider.System), screen, name, file, hasEndMark);
             try
             {
                 await signals.WaitForAsync(export.RunAsync(client, query, endpoints, signals.Stop));
@@ -56,40 +66,29 @@ internal static class ExportVerb
 
             return export;
         }
-    }
 
-    private static CommandException Stopped(CommandException failure, Export export, string bounds, string target) => export.Cursor is null
-        ? failure
-        : new CommandException(failure.ExitCode, $"{failure.Message}; {(export.Progress.Keys == 1 ? "1 key is" : $"{export.Progress.Keys} keys are")} written, the others come with: export{bounds} --cursor {export.Cursor}{target}");
-
-    private static FileStream Open(string file)
-    {
-        try
+        CommandException Stopped(CommandException failure)
         {
-            return new FileStream(file, FileMode.Create, FileAccess.Write, FileShare.Read, bufferSize: 0);
-        }
-        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
-        {
-            throw new CommandException(ExitCode.Usage, $"{file}: {exception.Message}");
+            string place = file is null ? "" : $" to {file.PartialPath}, and {name} is unchanged";
+            string options = $"{(isStandardOutput ? "" : " " + ShellWord.Quote(name))}{range.Typed(result)}{(hasEndMark ? " --end-mark" : "")}";
+            return new CommandException(
+                failure.ExitCode, $"{failure.Message}; {export.Progress.KeysAre} written{place}; resume with: export{options} --cursor {export.Cursor}");
         }
     }
 
     /// <summary>One export: what it has written, and why it ended early if it did.</summary>
-    /// <param name="open">
-    /// Called when there is something to write, so that a cluster that does not answer leaves an older file as it is.
-    /// </param>
-    /// <param name="isAbandoned">Whether nobody reads what is written.</param>
-    private sealed class Export(KeyProgress progress, Func<Stream> open, Func<bool> isAbandoned)
+    /// <param name="file">Null if <paramref name="name"/> is standard output or another stream.</param>
+    private sealed class Export(KeyProgress progress, Screen screen, string name, ExportFile? file, bool hasEndMark)
     {
         private readonly ArrayBufferWriter<byte> _waiting = new(ChunkBytes * 2);
-        private Stream? _output;
+        private FileStream? _opened;
         private string? _waitingCursor;
         private int _waitingKeys;
         private long _waitingBytes;
 
         public KeyProgress Progress => progress;
 
-        /// <summary>Behind the last key that was written; null if none was.</summary>
+        /// <summary>After the last key that was written; null if none was.</summary>
         public string? Cursor { get; private set; }
 
         public CommandException? Failure { get; private set; }
@@ -99,9 +98,32 @@ internal static class ExportVerb
         /// <summary>It was stopped while its output took nothing.</summary>
         public void Abandon() => IsAbandoned = true;
 
-        public CopyOutput Describe() => new(progress.Keys, progress.Bytes, Math.Round(progress.Elapsed.TotalSeconds, 3), null, Failure is null ? null : Cursor);
+        public CopyOutput Describe()
+        {
+            CopyOutput output = new(progress.Keys, progress.Bytes, Math.Round(progress.Elapsed.TotalSeconds, 3), null, null);
+            return Failure is null || Cursor is null ? output : output with { Cursor = Cursor, PartialFile = file?.PartialPath };
+        }
 
         public async Task RunAsync(RaftKvClient client, ListQuery query, IReadOnlyList<ClientEndpoint> endpoints, CancellationToken stop)
+        {
+            try
+            {
+                Failure = await CopyAsync(client, query, endpoints, stop);
+                if (IsAbandoned) return;
+                if (Failure is null && hasEndMark) _waiting.Write(EndMark.Line);
+                // An export that has got no key opens nothing, so it leaves the part of an earlier one alone too.
+                if (Failure is null || _waitingKeys > 0) await FlushAsync();
+                if (Failure is null) file?.Complete(_opened!);
+            }
+            finally
+            {
+                if (_opened is not null) await _opened.DisposeAsync();
+            }
+        }
+
+        /// <summary>Returns why it has ended early, or null.</summary>
+        private async Task<CommandException?> CopyAsync(
+            RaftKvClient client, ListQuery query, IReadOnlyList<ClientEndpoint> endpoints, CancellationToken stop)
         {
             try
             {
@@ -113,31 +135,44 @@ internal static class ExportVerb
                     (_waitingKeys, _waitingBytes, _waitingCursor) = (_waitingKeys + 1, _waitingBytes + line.Bytes, item.Cursor);
                     if (_waiting.WrittenCount < ChunkBytes) continue;
                     await FlushAsync();
-                    if (IsAbandoned) return;
+                    if (IsAbandoned) break;
                 }
+
+                return null;
             }
             catch (ListFailedException failure)
             {
-                Failure = Outcomes.Failure(RequestOutcome.Rejected, failure.Error, "export", endpoints);
+                return Outcomes.Failure(RequestOutcome.Rejected, failure.Error, "export", endpoints);
             }
             catch (OperationCanceledException) when (stop.IsCancellationRequested)
             {
-                Failure = new CommandException(ExitCode.Error, "stopped");
+                return new CommandException(ExitCode.Error, "stopped");
             }
-
-            if (Failure is null || _waitingKeys > 0) await FlushAsync();
-            if (_output is FileStream file) await file.DisposeAsync();
         }
 
         private async Task FlushAsync()
         {
-            _output ??= open();
-            await _output.WriteAsync(_waiting.WrittenMemory);
-            await _output.FlushAsync();
-            IsAbandoned = _waitingKeys > 0 && isAbandoned();
+            Stream output = name == StandardStream ? screen.Bytes : _opened ??= Open();
+            await output.WriteAsync(file is null && screen.IsTerminal
+                ? Encoding.UTF8.GetBytes(TerminalText.EscapeLines(Encoding.UTF8.GetString(_waiting.WrittenSpan)))
+                : _waiting.WrittenMemory);
+            await output.FlushAsync();
+            IsAbandoned = _waitingKeys > 0 && name == StandardStream && screen.IsAbandoned;
             _waiting.ResetWrittenCount();
             progress.Add(_waitingKeys, _waitingBytes);
             (_waitingKeys, _waitingBytes, Cursor) = (0, 0, _waitingCursor ?? Cursor);
+        }
+
+        private FileStream Open()
+        {
+            try
+            {
+                return file?.Open() ?? new FileStream(name, FileMode.Create, FileAccess.Write, FileShare.Read, bufferSize: 0);
+            }
+            catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+            {
+                throw new CommandException(ExitCode.Usage, $"{name}: {exception.Message}");
+            }
         }
     }
 }

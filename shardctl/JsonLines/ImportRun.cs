@@ -18,7 +18,10 @@ internal sealed class ImportRun(RaftKvClient client, IReadOnlyList<ClientEndpoin
 
     public KeyProgress Progress => progress;
 
-    /// <summary>The first line that is not known to be stored. Import can go on there: to store a value once more does no harm.</summary>
+    /// <summary>The last line that was not blank is an <see cref="EndMark"/>.</summary>
+    public bool HasEndMark { get; private set; }
+
+    /// <summary>The first line that is not known to be stored. Import can resume there: to store a value once more does no harm.</summary>
     public long NextLine { get; private set; } = 1;
 
     /// <summary>
@@ -44,15 +47,16 @@ internal sealed class ImportRun(RaftKvClient client, IReadOnlyList<ClientEndpoin
         NextLine = lines.Line + 1;
     }
 
-    /// <summary>The next line that is not blank; null at the end.</summary>
+    /// <summary>The next line with a key; null at the end.</summary>
     private async Task<NumberedLine?> ReadAsync(long from, CancellationToken stop)
     {
         try
         {
             while (await lines.ReadAsync(stop) is { } line)
             {
-                if (lines.Line < from || line.Span.Trim(" \t\r"u8).IsEmpty) continue;
-                return new NumberedLine(lines.Line, KeyLine.Parse(line));
+                if (line.Span.Trim(" \t\r"u8).IsEmpty) continue;
+                HasEndMark = EndMark.Is(line.Span);
+                if (lines.Line >= from && !HasEndMark) return new NumberedLine(lines.Line, KeyLine.Parse(line, lines.IsCutOff));
             }
 
             return null;
@@ -61,7 +65,7 @@ internal sealed class ImportRun(RaftKvClient client, IReadOnlyList<ClientEndpoin
         {
             await SendAsync(stop);
             NextLine = lines.Line;
-            throw new CommandException(ExitCode.Error, $"line {lines.Line} {(lines.IsCutOff ? "is the last one and is not complete, the file may be cut off: it " : "")}{wrong.Message}");
+            throw new CommandException(ExitCode.Error, $"line {lines.Line} {wrong.Message}");
         }
     }
 

@@ -12,8 +12,12 @@ internal static class ImportVerb
     {
         Argument<string> file = new Argument<string>("file") { Description = "The file to read; '-' is standard input." }.AsPath();
         Option<long> from = new("--from") { Description = "Begin with this line, where an import was stopped.", HelpName = "LINE", CustomParser = LineNumber, DefaultValueFactory = _ => 1 };
-        Command command = new("import", "Store keys from JSON lines such as {\"key\":\"a\",\"value\":\"b\"}, one key a line, as export writes them. Values that are there are replaced.") { file, from };
-        command.SetAction((result, _) => RunAsync(screen, result, result.GetValue(file)!, result.GetValue(from)));
+        Option<bool> requireEndMark = new("--require-end-mark")
+        {
+            Description = "Fail unless the input ends as a complete export --end-mark does. Use it in a pipe.",
+        };
+        Command command = new("import", "Store keys from JSON lines such as {\"key\":\"a\",\"value\":\"b\"}, one key a line, as export writes them. Values that are there are replaced.") { file, from, requireEndMark };
+        command.SetAction((result, _) => RunAsync(screen, result, result.GetValue(file)!, result.GetValue(from), result.GetValue(requireEndMark)));
         return command;
     }
 
@@ -24,7 +28,7 @@ internal static class ImportVerb
         return line;
     }
 
-    private static async Task<int> RunAsync(Screen screen, ParseResult result, string file, long from)
+    private static async Task<int> RunAsync(Screen screen, ParseResult result, string file, long from, bool requiresEndMark)
     {
         bool isJson = GlobalOptions.IsJson(result);
         IReadOnlyList<ClientEndpoint> endpoints = GlobalOptions.EndpointsOf(result);
@@ -52,7 +56,13 @@ internal static class ImportVerb
 
         KeyProgress progress = import.Progress;
         if (isJson) screen.Line(OutputJson.Write(new CopyOutput(progress.Keys, progress.Bytes, Math.Round(progress.Elapsed.TotalSeconds, 3), failure is null ? null : import.NextLine, null), OutputJson.OfKey.CopyOutput));
-        if (failure is not null) throw import.NextLine == 1 || failure.ExitCode == ExitCode.Usage ? failure : new CommandException(failure.ExitCode, $"{failure.Message}; the lines before are stored, go on with --from {import.NextLine}");
+        if (failure is not null) throw import.NextLine == 1 || failure.ExitCode == ExitCode.Usage ? failure : new CommandException(failure.ExitCode, $"{failure.Message}; the lines before are stored, resume with --from {import.NextLine}");
+        if (requiresEndMark && !import.HasEndMark)
+        {
+            throw new CommandException(
+                ExitCode.Error, $"the input has no end mark: the export has failed, or ran without --end-mark; {progress.KeysAre} stored");
+        }
+
         if (!isJson) screen.Line(progress.ToString());
         return ExitCode.Ok;
     }

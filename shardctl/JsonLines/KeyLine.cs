@@ -15,11 +15,10 @@ namespace RaftKv.Shardctl.JsonLines;
 /// </summary>
 internal readonly record struct KeyLine(byte[] Key, byte[] Value, long? TtlSeconds)
 {
+    private const string NotUtf8 = "is not UTF-8; save the file as UTF-8";
+
     /// <summary>Text outside ASCII stays as it is, for people who read the file.</summary>
     private static readonly JsonWriterOptions s_writing = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping, SkipValidation = true };
-
-    /// <summary>A member given twice could mean either.</summary>
-    private static readonly JsonDocumentOptions s_reading = new() { AllowDuplicateProperties = false };
 
     public int Bytes => Key.Length + Value.Length;
 
@@ -42,18 +41,21 @@ internal readonly record struct KeyLine(byte[] Key, byte[] Value, long? TtlSecon
     }
 
     /// <summary>Throws <see cref="FormatException"/> with a message for people.</summary>
-    public static KeyLine Parse(ReadOnlyMemory<byte> line)
+    /// <param name="isCutOff">It is the last line, and has no end of line.</param>
+    public static KeyLine Parse(ReadOnlyMemory<byte> line, bool isCutOff = false)
     {
         if (line.Span.TrimStart(" \t"u8).StartsWith("["u8)) throw new FormatException("begins a JSON array; import reads an object on each line, as in {\"key\":\"a\",\"value\":\"b\"}");
-        if (!Utf8.IsValid(line.Span)) throw new FormatException("is not UTF-8; save the file as UTF-8");
-        using JsonDocument document = ParseJson(line);
+        using JsonDocument document = ParseJson(line, isCutOff);
+        if (!Utf8.IsValid(line.Span)) throw new FormatException(NotUtf8);
         JsonElement root = document.RootElement;
         if (root.ValueKind != JsonValueKind.Object) throw new FormatException($"is {Name(root)}; each line is an object with a key and a value");
         byte[]? key = null;
         byte[]? value = null;
         long? ttl = null;
+        HashSet<string> names = [];
         foreach (JsonProperty member in root.EnumerateObject())
         {
+            if (!names.Add(member.Name)) throw new FormatException($"has the member '{member.Name}' twice");
             switch (member.Name)
             {
                 case "key" or "keyBase64": key = BytesOf(member, key); break;
@@ -68,16 +70,39 @@ internal readonly record struct KeyLine(byte[] Key, byte[] Value, long? TtlSecon
         return new KeyLine(key, value ?? throw new FormatException("has no value"), ttl);
     }
 
-    private static JsonDocument ParseJson(ReadOnlyMemory<byte> line)
+    private static JsonDocument ParseJson(ReadOnlyMemory<byte> line, bool isCutOff)
     {
         try
         {
-            return JsonDocument.Parse(line, s_reading);
+            return JsonDocument.Parse(line);
         }
         catch (JsonException exception)
         {
-            // The framework puts the place behind the reason, and counts from 0.
+            if (IsUnfinished(line.Span))
+            {
+                throw new FormatException(isCutOff
+                    ? "is the last one and is not complete, the file may be cut off"
+                    : "ends before its JSON does; import reads one object a line, as 'jq -c .' writes them");
+            }
+
+            if (!Utf8.IsValid(line.Span)) throw new FormatException(NotUtf8);
+            // The framework puts the place after the reason, and counts from 0.
             throw new FormatException($"is no JSON at byte {exception.BytePositionInLine + 1}: {exception.Message.Split(" LineNumber:")[0].TrimEnd('.')}");
+        }
+    }
+
+    /// <summary>Whether more bytes could make JSON of it.</summary>
+    private static bool IsUnfinished(ReadOnlySpan<byte> line)
+    {
+        Utf8JsonReader reader = new(line, isFinalBlock: false, default);
+        try
+        {
+            while (reader.Read()) continue;
+            return true;
+        }
+        catch (JsonException)
+        {
+            return false;
         }
     }
 

@@ -3,7 +3,7 @@ using System.Globalization;
 namespace RaftKv.Shardctl.JsonLines;
 
 /// <summary>
-/// Counts the keys that were copied, and says how far the work is: beside a spinner on a terminal, elsewhere in a line on standard error
+/// Counts the keys that were copied or deleted, and says how far the work is: beside a spinner on a terminal, elsewhere in a line on standard error
 /// every five seconds.
 /// </summary>
 /// <param name="spinner">Takes the place of what it said before.</param>
@@ -35,6 +35,9 @@ internal sealed class KeyProgress(Screen screen, Action<string> spinner, TimePro
             screen.Error.WriteLine(Text(share));
         }
     }
+
+    /// <summary>As in <c>1 key is</c> and <c>2 keys are</c>.</summary>
+    public string KeysAre => Keys == 1 ? "1 key is" : $"{Keys} keys are";
 
     /// <summary>As in <c>50000 keys, 12M in 1.9 s</c>.</summary>
     public override string ToString() => string.Create(CultureInfo.InvariantCulture, $"{Keys} {(Keys == 1 ? "key" : "keys")}, {StatusVerb.Size(Bytes)} in {Elapsed.TotalSeconds:0.0} s");

@@ -28,11 +28,12 @@ internal sealed class LineReader : IDisposable
     public bool IsCutOff { get; private set; }
 
     /// <summary>
-    /// The next line without its end; null at the end of the input. Throws <see cref="FormatException"/> for one that is too long.
+    /// The next line without its end; null at the end of the input. Throws <see cref="FormatException"/> for one that is too long, and
+    /// for a compressed file.
     /// </summary>
     public async ValueTask<ReadOnlyMemory<byte>?> ReadAsync(CancellationToken cancellation)
     {
-        _lines ??= PipeReader.Create(await AsUtf8Async(_input, cancellation), new StreamPipeReaderOptions(bufferSize: 64 * 1024));
+        _lines ??= PipeReader.Create(await AsUtf8Async(cancellation), new StreamPipeReaderOptions(bufferSize: 64 * 1024));
         while (true)
         {
             ReadResult read = await _lines.ReadAsync(cancellation);
@@ -57,7 +58,7 @@ internal sealed class LineReader : IDisposable
             _lines.AdvanceTo(end is { } newline ? buffer.GetPosition(1, newline) : buffer.End);
             _begun = 0;
             Line++;
-            return line;
+            return line.AsMemory(line is [0xEF, 0xBB, 0xBF, ..] ? 3 : 0); // Each of several files that were joined has its own mark.
         }
     }
 
@@ -65,12 +66,18 @@ internal sealed class LineReader : IDisposable
 
     /// <summary>
     /// The input as UTF-8 without a byte order mark. A file without a mark gives its encoding away as well, for the first character is a
-    /// brace: the zeros of UTF-16 stand before or behind it.
+    /// brace: the zeros of UTF-16 stand before or after it.
     /// </summary>
-    private static async Task<Stream> AsUtf8Async(Stream input, CancellationToken cancellation)
+    private async Task<Stream> AsUtf8Async(CancellationToken cancellation)
     {
         byte[] first = new byte[4];
-        int length = await input.ReadAtLeastAsync(first, first.Length, throwOnEndOfStream: false, cancellation);
+        int length = await _input.ReadAtLeastAsync(first, first.Length, throwOnEndOfStream: false, cancellation);
+        if (UnpackerOf(first) is { } unpacker)
+        {
+            Line = 1;
+            throw new FormatException($"is no text, the file is compressed; use: {unpacker} FILE | shardctl import -");
+        }
+
         (Encoding? encoding, int mark) = first.AsSpan(0, length) switch
         {
             [0xEF, 0xBB, 0xBF, ..] => ((Encoding?)null, 3),
@@ -82,9 +89,20 @@ internal sealed class LineReader : IDisposable
             [0, not 0, 0, not 0] => (Encoding.BigEndianUnicode, 0),
             _ => (null, 0),
         };
-        Stream whole = new PrefixedStream(first.AsMemory(mark, length - mark), input);
+        Stream whole = new PrefixedStream(first.AsMemory(mark, length - mark), _input);
         return encoding is null ? whole : Encoding.CreateTranscodingStream(whole, encoding, new UTF8Encoding(false));
     }
+
+    /// <summary>The command for a file that begins with the magic number of a compressed format; else null.</summary>
+    private static string? UnpackerOf(ReadOnlySpan<byte> first) => first switch
+    {
+        [0x1F, 0x8B, ..] => "zcat",
+        [0x28, 0xB5, 0x2F, 0xFD] => "zstdcat",
+        [0xFD, (byte)'7', (byte)'z', (byte)'X'] => "xzcat",
+        [(byte)'B', (byte)'Z', (byte)'h', _] => "bzcat",
+        [(byte)'P', (byte)'K', 3, 4] => "unzip -p",
+        _ => null,
+    };
 
     /// <summary>Some bytes that were read already, and then the rest.</summary>
     private sealed class PrefixedStream(ReadOnlyMemory<byte> prefix, Stream rest) : Stream

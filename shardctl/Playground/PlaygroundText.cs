@@ -21,7 +21,7 @@ internal sealed class PlaygroundText(Screen screen, PlaygroundSettings settings,
         Command($"curl {up[0].Client.Url}v1/shards");
         if (settings.Replicas >= 3) Command($"kill -9 \"$(cat {Shown(up[0])}/node.pid)\"");
         screen.Line();
-        screen.Line("Let shardctl know all nodes, so that it goes on when one is down:");
+        screen.Line("Let shardctl know all nodes, so that it still works when one is down:");
         Command($"export SHARDCTL_ENDPOINTS={string.Join(',', nodes.Select(node => node.Node.Client))}");
         screen.Line();
         screen.Line("Ctrl-C stops the nodes. What happens to them is shown here.");
@@ -49,7 +49,7 @@ internal sealed class PlaygroundText(Screen screen, PlaygroundSettings settings,
 
     public void Stopping(IEnumerable<PlaygroundNode> nodes) => Event($"stopping {Names(nodes)}", null);
 
-    public void Stopped(bool areAll) => Event(areAll ? "stopped; the same command goes on from here" : "stopped; once all are, the same command goes on from here", null);
+    public void Stopped(bool areAll) => Event(areAll ? "stopped; the same command resumes from here" : "stopped; once all are, the same command resumes from here", null);
 
     public void Killed(PlaygroundNode node) => Event($"{node.Name} did not stop in time and was killed; what it acknowledged is on disk", "yellow");
 

@@ -11,7 +11,7 @@ public readonly record struct Cell(string Text, string? Colour = null)
 
 /// <summary>
 /// Where a command reads and writes. On a terminal it draws tables, with colours. In a pipe it writes plain lines in aligned columns, for
-/// grep and awk.
+/// grep and awk. Lines, tables and complaints pass through <see cref="TerminalText"/>.
 /// </summary>
 public sealed class Screen
 {
@@ -61,10 +61,10 @@ public sealed class Screen
     };
 
     /// <summary>Writes a line and never wraps it, so that a command in it can be copied.</summary>
-    public void Line(string text = "") => Out.WriteLine(text);
+    public void Line(string text = "") => Out.WriteLine(TerminalText.EscapeLines(text));
 
     /// <summary>The same in a colour or style, by Spectre's names, where there are colours.</summary>
-    public void Line(string text, string style) => Out.WriteLine(Paint(text, style));
+    public void Line(string text, string style) => Line(Paint(text, style));
 
     /// <summary>The text in its style, or as it is where there are no colours.</summary>
     public string Paint(string text, string style) => _terminal is null ? text : Paint(text, style, _terminal.Profile.Capabilities.ColorSystem != ColorSystem.NoColors);
@@ -72,7 +72,7 @@ public sealed class Screen
     /// <summary>The one line that says why a command failed.</summary>
     public void Complain(string message)
     {
-        Error.WriteLine($"{Paint($"{_program}:", "bold red", _errorHasColour)} {message.ReplaceLineEndings(" ")}");
+        Error.WriteLine($"{Paint($"{_program}:", "bold red", _errorHasColour)} {TerminalText.Escape(message.ReplaceLineEndings(" "))}");
     }
 
     /// <param name="spare">
@@ -80,6 +80,7 @@ public sealed class Screen
     /// </param>
     public void Table(string[] headers, IReadOnlyList<Cell[]> rows, params IReadOnlyList<string> spare)
     {
+        rows = [.. rows.Select(row => Array.ConvertAll(row, cell => cell with { Text = TerminalText.Escape(cell.Text) }))];
         if (_terminal is null)
         {
             WriteColumns(headers, rows);
@@ -88,7 +89,7 @@ public sealed class Screen
 
         string[] shown = ColumnsThatFit(headers, WidthsOf(headers, rows), spare, _terminal.Profile.Width);
         DrawTable(_terminal, shown, [.. rows.Select(row => row.Where((_, column) => shown.Contains(headers[column])).ToArray())]);
-        if (shown.Length < headers.Length) Line($"Left out for want of room: {string.Join(", ", headers.Except(shown))}", "grey");
+        if (shown.Length < headers.Length) Line($"Left out for lack of space: {string.Join(", ", headers.Except(shown))}", "grey");
     }
 
     /// <summary>Clears the terminal, and shows as much of what <paramref name="draw"/> writes as fits, from the top. Terminals only.</summary>

@@ -299,7 +299,7 @@ public sealed class KeyVerbTests
     [InlineData("Required argument 'value' missing", "put", "k")]
     [InlineData("the key is empty", "get", "")]
     [InlineData("Unrecognized command or argument 'frob'", "frob")]
-    [InlineData("Unrecognized option '--frob'. A key or value that begins with '-' stands behind '--'.", "get", "k", "--frob")]
+    [InlineData("Unrecognized option '--frob'. A key or value that begins with '-' stands after '--'.", "get", "k", "--frob")]
     [InlineData("Unrecognized option '--if-absnt'", "put", "greeting", "--if-absnt")]
     [InlineData("Unrecognized option '--foo'", "put", "--foo", "bar")]
     [InlineData("Unrecognized option '--revison'", "get", "--revison")]

@@ -59,7 +59,7 @@ public sealed class StatusVerbTests
         // Two tables with three borders and a head each, three nodes and two shards: no row has gone over two lines.
         Assert.Equal(2 * 4 + 3 + 2, drawn.Length);
         Assert.All(lines, line => Assert.True(line.Trim().Length <= width, line));
-        Assert.Equal(isNarrow, lines.Any(line => line.StartsWith("Left out for want of room: ", StringComparison.Ordinal) && line.Contains("epoch, ", StringComparison.Ordinal)));
+        Assert.Equal(isNarrow, lines.Any(line => line.StartsWith("Left out for lack of space: ", StringComparison.Ordinal) && line.Contains("epoch, ", StringComparison.Ordinal)));
     }
 
     [Fact]

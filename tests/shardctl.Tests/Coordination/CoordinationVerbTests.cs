@@ -36,7 +36,7 @@ public sealed class CoordinationVerbTests(ShardedNode node)
     [InlineData("lease show xyz", "hex digits")]
     [InlineData("put a b --lease 1 --ttl 5", "exclude each other")]
     [InlineData("del a --fence 7", "TOKEN:KEY")]
-    [InlineData("lock {a} true", "behind '--'")]
+    [InlineData("lock {a} true", "after '--'")]
     [InlineData("lock a -- true", "needs a {tag}")]
     [InlineData("lock .. -- true", "must not be")]
     public async Task A_wrong_line_says_what_to_change(string line, string text) =>

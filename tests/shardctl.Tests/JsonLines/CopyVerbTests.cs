@@ -1,6 +1,9 @@
 using System.Collections.Concurrent;
+using System.Diagnostics;
 using System.Text;
 using System.Text.Json;
+using RaftKv.Client;
+using RaftKv.Node.Tests.Support;
 using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Shardctl.Tests.JsonLines;
@@ -69,8 +72,8 @@ public sealed class CopyVerbTests : IDisposable
     }
 
     [Theory]
-    [InlineData("{\"key\":\"x\"}\n", "line 3 has no value; the lines before are stored, go on with --from 3")]
-    [InlineData("{\"key\":\"x\",\"val", "line 3 is the last one and is not complete, the file may be cut off: it is no JSON at byte ")]
+    [InlineData("{\"key\":\"x\"}\n", "line 3 has no value; the lines before are stored, resume with --from 3")]
+    [InlineData("{\"key\":\"x\",\"val", "line 3 is the last one and is not complete, the file may be cut off; the lines before")]
     public async Task A_wrong_line_is_named_and_the_import_goes_on_there(string wrong, string why)
     {
         Store store = new();
@@ -92,7 +95,7 @@ public sealed class CopyVerbTests : IDisposable
         Shardctl.Ended ended = await ImportAsync(node, [.. Enumerable.Range(1, 10).Select(i => Line($"k{i}", "v")), "-o json"]);
         Assert.Equal(ExitCode.Error, ended.ExitCode);
         Assert.Contains("line 7: too long (key-too-long, ", ended.Error, StringComparison.Ordinal);
-        Assert.Contains("go on with --from 7", ended.Error, StringComparison.Ordinal);
+        Assert.Contains("resume with --from 7", ended.Error, StringComparison.Ordinal);
         using JsonDocument document = JsonDocument.Parse(ended.Out);
         Assert.Equal(7, document.RootElement.GetProperty("nextLine").GetInt64());
         Assert.Equal(6, store.Shown.Length);
@@ -116,13 +119,56 @@ public sealed class CopyVerbTests : IDisposable
     }
 
     [Fact]
-    public async Task An_export_that_is_stopped_says_where_it_goes_on()
+    public async Task A_failed_export_leaves_the_last_backup_and_its_cursor_completes_the_part()
     {
-        await using FakeNode node = new(request => request.Target.Contains("cursor", StringComparison.Ordinal)
-            ? FakeReply.Problem(503, "no-leader", "not-applied", headers: ("Retry-After", "60"))
-            : new FakeReply(200, """{"items":[{"key":"a","value":"one"}],"more":true,"cursor":"YQ"}"""));
-        Shardctl.Ended ended = await Shardctl.RunAsync("export", File, "--endpoints", node.Endpoint.ToString());
-        Shardctl.Complained(ended, ExitCode.Unhealthy, $"1 key is written, the others come with: export --cursor YQ >>{File}");
+        const UnixFileMode Private = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+        System.IO.File.WriteAllText(File, "older");
+        System.IO.File.SetUnixFileMode(File, Private);
+        await using FakeNode failing = FailingAfterOneKey();
+        Shardctl.Complained(
+            await Shardctl.RunAsync("export", File, "--endpoints", $"{failing.Endpoint}"), ExitCode.Unhealthy,
+            $"1 key is written to {File}.partial, and {File} is unchanged; resume with: export {File} --cursor YQ");
+        Assert.Equal("older", System.IO.File.ReadAllText(File));
+
+        await using FakeNode node = new(new FakeReply(200, """{"items":[{"key":"b","value":"two"}],"more":false}"""));
+        Shardctl.Complained(await ResumeAsync("Yg"), ExitCode.Usage, $"--cursor Yg: {File}.partial resumes with --cursor YQ");
+        Assert.Equal(0, (await ResumeAsync("YQ")).ExitCode);
+        Shardctl.Complained(await ResumeAsync("YQ"), ExitCode.Usage, $"the later keys alone would replace {File}");
+        Assert.Equal([Line("a", "one"), Line("b", "two")], System.IO.File.ReadAllLines(File));
+        Assert.Equal((File, Private), (Directory.GetFiles(_directory).Single(), System.IO.File.GetUnixFileMode(File)));
+
+        Task<Shardctl.Ended> ResumeAsync(string cursor) =>
+            Shardctl.RunAsync("export", File, "--cursor", cursor, "--endpoints", $"{node.Endpoint}");
+    }
+
+    [Fact]
+    public async Task An_export_replaces_neither_a_link_nor_a_pipe()
+    {
+        await using FakeNode node = new(new FakeReply(200, """{"items":[{"key":"a","value":"one"}],"more":false}"""));
+        (string link, string pipe) = (Path.Combine(_directory, "latest"), Path.Combine(_directory, "pipe"));
+        System.IO.File.CreateSymbolicLink(link, "keys.jsonl");
+        Assert.Equal(0, (await Shardctl.RunAsync("export", link, "--endpoints", $"{node.Endpoint}")).ExitCode);
+        Assert.Equal([Line("a", "one")], System.IO.File.ReadAllLines(File));
+
+        using (Process mkfifo = Process.Start("mkfifo", [pipe])) await mkfifo.WaitForExitAsync(TestContext.Current.CancellationToken);
+        Task<string[]> read = Task.Run(() => System.IO.File.ReadAllLines(pipe));
+        Assert.Equal(0, (await Shardctl.RunAsync("export", pipe, "--endpoints", $"{node.Endpoint}")).ExitCode);
+        Assert.Equal([Line("a", "one")], await read.WaitAsync(Wait.Limit, TestContext.Current.CancellationToken));
+    }
+
+    [Fact]
+    public async Task With_the_end_mark_an_import_fails_when_its_export_has()
+    {
+        await using FakeNode whole = new(new FakeReply(200, """{"items":[{"key":"a","value":"one"}],"more":false}"""));
+        await using FakeNode failing = FailingAfterOneKey();
+        await using FakeNode to = new(new Store().Answer);
+        Assert.Equal(0, (await PipeAsync(whole.Endpoint)).ExitCode);
+        Shardctl.Complained(await PipeAsync(failing.Endpoint), ExitCode.Error, "no end mark: the export has failed");
+        Shardctl.Complained(await PipeAsync(FakeNode.Nobody()), ExitCode.Error, "0 keys are stored");
+
+        async Task<Shardctl.Ended> PipeAsync(ClientEndpoint from) => await Shardctl.RunAsync(
+            (await Shardctl.RunAsync("export", "--end-mark", "--endpoints", $"{from}")).Out,
+            ["import", "-", "--require-end-mark", "--endpoints", $"{to.Endpoint}"]);
     }
 
     /// <summary>Without them the others would be all keys of the cluster.</summary>
@@ -133,7 +179,7 @@ public sealed class CopyVerbTests : IDisposable
             ? FakeReply.Problem(503, "no-leader", "not-applied", headers: ("Retry-After", "60"))
             : new FakeReply(200, """{"items":[{"key":"a b","value":"one"}],"more":true,"cursor":"YSBi"}"""));
         Shardctl.Ended ended = await Shardctl.RunAsync("export", File, "--prefix", "a b", "--end", "b", "--endpoints", node.Endpoint.ToString());
-        Shardctl.Complained(ended, ExitCode.Unhealthy, $"the others come with: export --prefix 'a b' --end b --cursor YSBi >>{File}");
+        Shardctl.Complained(ended, ExitCode.Unhealthy, $"resume with: export {File} --prefix 'a b' --end b --cursor YSBi");
     }
 
     [Theory]
@@ -146,6 +192,10 @@ public sealed class CopyVerbTests : IDisposable
     [InlineData("--cursor ?: must be the cursor of an earlier answer", "export", "--cursor", "?")]
     public async Task A_wrong_command_line_ends_with_2(string text, params string[] arguments) =>
         Shardctl.Complained(await Shardctl.RunAsync([.. arguments, "--endpoints", FakeNode.Nobody().ToString()]), ExitCode.Usage, text);
+
+    private static FakeNode FailingAfterOneKey() => new(request => request.Target.Contains("cursor", StringComparison.Ordinal)
+        ? FakeReply.Problem(503, "no-leader", "not-applied", headers: ("Retry-After", "60"))
+        : new FakeReply(200, """{"items":[{"key":"a","value":"one"}],"more":true,"cursor":"YQ"}"""));
 
     private static string Line(string key, string value) => $$"""{"key":"{{key}}","value":"{{value}}"}""";
 

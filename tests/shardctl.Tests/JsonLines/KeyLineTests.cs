@@ -34,7 +34,7 @@ public sealed class KeyLineTests
     [InlineData("""{"key":"a","value":null}""", "has null as 'value'; it must be a string, in quotation marks")]
     [InlineData("""{"key":"a","vaule":"b"}""", "has the member 'vaule'; known are key, value, ttl, keyBase64 and valueBase64")]
     [InlineData("""{"key":"a","value":"b","valueBase64":"AA=="}""", "has 'valueBase64' and the same once more in another form")]
-    [InlineData("""{"key":"a","value":"b","value":"c"}""", "is no JSON at byte ")]
+    [InlineData("""{"key":"a","value":"b","value":"c"}""", "has the member 'value' twice")]
     [InlineData("""{"key":"a","valueBase64":"?"}""", "has no base64 in 'valueBase64'")]
     [InlineData("""{"key":"a","value":"\ud800"}""", "has half a surrogate pair in 'value'")]
     [InlineData("""{"key":"a","value":"b","ttl":0}""", "has the ttl 0; it must be a whole number of seconds, from 1")]
@@ -42,7 +42,8 @@ public sealed class KeyLineTests
     [InlineData("[", "begins a JSON array; import reads an object on each line")]
     [InlineData("5", "is a number; each line is an object with a key and a value")]
     [InlineData("a,b", "is no JSON at byte 1")]
-    [InlineData("""{"key":"a","val""", "is no JSON at byte ")]
+    [InlineData("""{"key":"a","val""", "ends before its JSON does")]
+    [InlineData("{", "ends before its JSON does; import reads one object a line, as 'jq -c .' writes them")]
     public void What_is_wrong_with_a_line_is_said(string line, string why) =>
         Assert.StartsWith(why, Assert.Throws<FormatException>(() => KeyLine.Parse(Encoding.UTF8.GetBytes(line))).Message, StringComparison.Ordinal);
 
@@ -65,6 +66,21 @@ public sealed class KeyLineTests
         using LineReader reader = new(file);
         Assert.Equal(["{\"key\":\"ü\"}\r", "", "{}"], await LinesOf(reader));
         Assert.Equal((3, true), (reader.Line, reader.IsCutOff));
+    }
+
+    [Fact]
+    public async Task Joined_files_may_each_have_a_byte_order_mark()
+    {
+        using LineReader reader = new(new MemoryStream("\uFEFFa\n\uFEFFb\n"u8.ToArray()));
+        Assert.Equal(["a", "b"], await LinesOf(reader), StringComparer.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_compressed_file_is_called_so()
+    {
+        using LineReader reader = new(new MemoryStream([0x1F, 0x8B, 8, 0, 0]));
+        FormatException refusal = await Assert.ThrowsAsync<FormatException>(() => LinesOf(reader));
+        Assert.EndsWith("compressed; use: zcat FILE | shardctl import -", refusal.Message, StringComparison.Ordinal);
     }
 
     [Theory]

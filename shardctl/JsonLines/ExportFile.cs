@@ -1,0 +1,77 @@
+using System.Buffers.Text;
+using RaftKv.Shardctl.Native;
+
+namespace RaftKv.Shardctl.JsonLines;
+
+/// <summary>
+/// The file of an export. The keys go to FILE.partial, which replaces FILE only when it is complete and on the disk. So a failed export
+/// leaves the last backup alone.
+/// </summary>
+internal sealed class ExportFile
+{
+    private const string PartialSuffix = ".partial";
+
+    private readonly string _path;
+    private readonly bool _isResumed;
+
+    private ExportFile(string path, bool isResumed) => (_path, _isResumed) = (path, isResumed);
+
+    public string PartialPath => _path + PartialSuffix;
+
+    /// <summary>Whether a name stands for a device, a pipe or an open descriptor. These are written in place.</summary>
+    public static bool IsStream(string name) => FileKind.IsSpecial(name) || Path.GetFullPath(name).Split('/') is ["", "proc", ..]
+        or ["", "dev", "stdout" or "stderr" or "fd", ..];
+
+    /// <summary>Changes nothing yet. Throws <see cref="CommandException"/> if the keys after the cursor would destroy earlier ones.</summary>
+    /// <param name="cursor">Null for an export from the first key.</param>
+    public static async Task<ExportFile> PlanAsync(string name, string? cursor)
+    {
+        FileInfo named = new(name);
+        string path = named.LinkTarget is null ? name : named.ResolveLinkTarget(returnFinalTarget: true)!.FullName;
+        ExportFile file = new(path, isResumed: cursor is not null && File.Exists(path + PartialSuffix));
+        if (file._isResumed && await LastCursorAsync(file.PartialPath) is var last && last != cursor)
+        {
+            string how = last is null ? "does not end with a whole key; export again without --cursor" : $"resumes with --cursor {last}";
+            throw new CommandException(ExitCode.Usage, $"--cursor {cursor}: {file.PartialPath} {how}");
+        }
+
+        if (cursor is null || file._isResumed || new FileInfo(path) is not { Exists: true, Length: > 0 }) return file;
+        throw new CommandException(
+            ExitCode.Usage,
+            $"--cursor {cursor}: there is no {file.PartialPath} to resume, and the later keys alone would replace {name}; "
+            + $"name another file, or append with >>{ShellWord.Quote(name)}");
+    }
+
+    /// <summary>The part is locked against a second export, and no more readable than the file that it will replace.</summary>
+    public FileStream Open()
+    {
+        FileStream part = new(PartialPath, _isResumed ? FileMode.Append : FileMode.Create, FileAccess.Write, FileShare.None, bufferSize: 0);
+        if (File.Exists(_path) && File.GetUnixFileMode(_path) is var mode && mode != File.GetUnixFileMode(part.SafeFileHandle))
+            File.SetUnixFileMode(part.SafeFileHandle, mode);
+        return part;
+    }
+
+    /// <param name="part">What <see cref="Open"/> has returned, still open.</param>
+    public void Complete(FileStream part)
+    {
+        part.Flush(flushToDisk: true);
+        File.Move(PartialPath, _path, overwrite: true);
+    }
+
+    /// <summary>Null if the last line is not a whole key.</summary>
+    private static async Task<string?> LastCursorAsync(string path)
+    {
+        await using FileStream input = InputFile.Open(path);
+        using LineReader lines = new(input);
+        try
+        {
+            ReadOnlyMemory<byte> last = default;
+            while (await lines.ReadAsync(CancellationToken.None) is { } line) last = lines.IsCutOff ? default : line;
+            return Base64Url.EncodeToString(KeyLine.Parse(last).Key);
+        }
+        catch (FormatException)
+        {
+            return null;
+        }
+    }
+}

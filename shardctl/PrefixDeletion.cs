@@ -1,0 +1,59 @@
+using RaftKv.Client;
+using RaftKv.Shardctl.JsonLines;
+
+namespace RaftKv.Shardctl;
+
+/// <summary>Deletes the keys of a prefix in byte order, a batch at a time. No step is large, so any number of keys can go.</summary>
+internal sealed class PrefixDeletion(RaftKvClient client, IReadOnlyList<ClientEndpoint> endpoints, KeyProgress progress)
+{
+    private const int MaxBatchKeys = 1_000;
+
+    /// <summary>In JSON a byte may take six, and a batch has up to 16 MiB of JSON.</summary>
+    private const int MaxBatchBytes = 2 * 1024 * 1024;
+
+    private readonly List<Operation> _batch = [];
+    private int _bytesOfBatch;
+
+    /// <summary>Throws <see cref="CommandException"/>. The progress has counted what is known to be deleted by then.</summary>
+    public async Task RunAsync(byte[] prefix, CancellationToken stop)
+    {
+        try
+        {
+            await foreach (ListItem item in client.ListAsync(new ListQuery(prefix, KeysOnly: true), stop))
+            {
+                _batch.Add(Operation.Delete(item.Key));
+                _bytesOfBatch += item.Key.Length;
+                if (_batch.Count == MaxBatchKeys || _bytesOfBatch >= MaxBatchBytes) await SendAsync(stop);
+            }
+        }
+        catch (ListFailedException failure)
+        {
+            throw Outcomes.Failure(RequestOutcome.Rejected, failure.Error, "del", endpoints);
+        }
+
+        if (_batch.Count > 0) await SendAsync(stop);
+    }
+
+    private async Task SendAsync(CancellationToken stop)
+    {
+        BatchResult result = await client.BatchAsync(_batch, stop);
+        if (result.Error is { } error) throw Failure(result.Outcome, error);
+        (Operation Delete, OperationResult Result)[] items = [.. _batch.Zip(result.Items)];
+        Operation[] done = [.. items.Where(item => item.Result is { Error: null, Existed: true }).Select(item => item.Delete)];
+        progress.Add(done.Length, done.Sum(delete => delete.Key.Length));
+        foreach (var (delete, failed) in items.Where(item => item.Result.Error is not null))
+        {
+            // By itself, so that the client tries it until its time is up.
+            WriteResult again = await client.DeleteAsync(delete.Key, cancellation: stop);
+            if (again.Error is { } refusal) throw Failure(again.Outcome, refusal);
+            if (again.PrevRevision > 0 || failed.Outcome == RequestOutcome.Unknown) progress.Add(1, delete.Key.Length);
+        }
+
+        _batch.Clear();
+        _bytesOfBatch = 0;
+    }
+
+    private CommandException Failure(RequestOutcome outcome, RequestError error) => outcome == RequestOutcome.Unknown
+        ? new CommandException(ExitCode.OutcomeUnknown, $"del: the outcome of the last step is unknown ({error})")
+        : Outcomes.Failure(outcome, error, "del", endpoints);
+}

@@ -1,0 +1,40 @@
+using System.Text;
+using RaftKv.Client;
+using RaftKv.Shardctl.Tests.Coordination;
+using RaftKv.Tests.Fakes;
+
+namespace RaftKv.Shardctl.Tests;
+
+[Collection(nameof(ShardedNode))]
+public sealed class DeletePrefixTests(ShardedNode node)
+{
+    [Fact]
+    public async Task It_deletes_more_keys_than_a_batch_has_on_all_shards_and_no_others()
+    {
+        foreach (string[] keys in Enumerable.Range(0, 2_100).Select(i => $"gone/{i}").Concat(["gone", "gone0"]).Chunk(1_000))
+            await node.Client.BatchAsync([.. keys.Select(key => Operation.Put(Encoding.UTF8.GetBytes(key), default))]);
+        Assert.Equal("deleted 2100 keys\n", (await node.RunAsync("del --prefix gone/")).Out);
+        Assert.Equal("gone\ngone0\n", (await node.RunAsync("list --prefix gone --keys-only")).Out);
+        Shardctl.Complained(await node.RunAsync("del --prefix gone/"), ExitCode.NotFound, "no key begins with gone/");
+    }
+
+    [Fact]
+    public async Task A_failure_says_how_many_are_gone()
+    {
+        await using FakeNode fake = new(request => request.Method switch
+        {
+            "GET" => new FakeReply(200, """{"items":[{"key":"a1"},{"key":"a2"}],"more":false}"""),
+            "POST" => new FakeReply(200, """{"results":[{"status":200,"deleted":true},{"status":503,"error":{"outcome":"not-applied"}}]}"""),
+            _ => FakeReply.Problem(503, "no-leader", "not-applied", headers: ("Retry-After", "60")),
+        });
+        Shardctl.Ended ended = await Shardctl.RunAsync("del", "--prefix", "a", "--endpoints", $"{fake.Endpoint}");
+        Shardctl.Complained(ended, ExitCode.Unhealthy, "at least 1 key is deleted, repeat the command for the rest");
+    }
+
+    [Theory]
+    [InlineData("del --prefix ", "--prefix is empty")]
+    [InlineData("del a --prefix a", "either a key or --prefix")]
+    [InlineData("del --prefix a --if-revision 2", "does not know --if-revision")]
+    public async Task A_wrong_command_line_deletes_nothing(string line, string why) =>
+        Shardctl.Complained(await node.RunAsync(line), ExitCode.Usage, why);
+}
