@@ -44,7 +44,7 @@ public sealed record ChangesRequest(HashRange Hashes, EtcdRange Keys, ulong Revi
         writer.U32(MaxBytes);
         writer.U32(Item);
         KvConsistency consistency = Waits ? KvConsistency.Stale : KvConsistency.Linearizable;
-        return new(KvOperation.Changes, Only?.Encode() ?? default, writer.WrittenMemory, Consistency: consistency);
+        return new(KvOperation.Changes, default, writer.WrittenMemory, Consistency: consistency);
     }
 
     /// <summary>Throws <see cref="MalformedException"/>.</summary>
