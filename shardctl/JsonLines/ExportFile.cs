@@ -20,7 +20,7 @@ internal sealed class ExportFile
 
     /// <summary>Whether a name stands for a device, a pipe or an open descriptor. These are written in place.</summary>
     public static bool IsStream(string name) => FileKind.IsSpecial(name) || Path.GetFullPath(name).Split('/') is ["", "proc", ..]
-        or ["", "dev", "stdout" or "stderr" or "fd", ..];
+        or ["", "dev", "stderr" or "fd", ..];
 
     /// <summary>Changes nothing yet. Throws <see cref="CommandException"/> if the keys after the cursor would destroy earlier ones.</summary>
     /// <param name="cursor">Null for an export from the first key.</param>

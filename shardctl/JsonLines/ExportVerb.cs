@@ -33,6 +33,8 @@ internal static class ExportVerb
 
     private static async Task<int> RunAsync(Screen screen, ParseResult result, string name, KeyRange range, bool hasEndMark)
     {
+        if (Directory.Exists(name)) throw new CommandException(ExitCode.Usage, $"{name} is a directory");
+        if (name == "/dev/stdout") name = StandardStream; // Otherwise the summary would stand among the keys.
         ListQuery query = range.Read(result);
         bool isJson = GlobalOptions.IsJson(result);
         bool isStandardOutput = name == StandardStream;

@@ -13,13 +13,16 @@ public sealed class WaitingStartTests
         string reason = $"for all founders: cannot ask n1 at 127.0.0.1:{n1.PeerPort}";
         foreach (NodeUnderTest node in others) node.Start();
         foreach (NodeUnderTest node in others) await AnswersProbesAsync(node, reason);
-        string promise = Path.Combine(others[0].Directory, "founding");
-        await others[0].KillAsync();
-        others[0].Start();
+
+        // n1 answers, but reaches nobody. So it crashes after the others have founded, and before it has.
+        string astray = $"n1=127.0.0.1:{n1.PeerPort},n2=127.0.0.1:{FreePorts.Next()},n3=127.0.0.1:{FreePorts.Next()}";
+        n1.Start(arguments: [.. n1.Restarting(), "--initial-cluster", astray]);
+        foreach (NodeUnderTest node in others) await node.WaitReadyAsync();
+        await n1.KillAsync();
+        Assert.True(File.Exists(Path.Combine(n1.Directory, "founding")));
         n1.Start();
-        await cluster.WaitReadyAsync();
-        Assert.Equal(Outcome.Applied, await Client.PutAsync(others[0].Url, "a", "1"));
-        Assert.False(File.Exists(promise));
+        await n1.WaitReadyAsync();
+        Assert.False(File.Exists(Path.Combine(n1.Directory, "founding")));
 
         foreach (NodeUnderTest node in cluster.Nodes) await node.KillAsync();
         foreach (NodeUnderTest node in others)

@@ -185,6 +185,7 @@ public sealed class CopyVerbTests : IDisposable
     [Theory]
     [InlineData("no-such-file: there is no such file", "import", "no-such-file")]
     [InlineData("/ is a directory", "import", "/")]
+    [InlineData("/ is a directory", "export", "/")]
     [InlineData("file: the name is empty", "import", "")]
     [InlineData("file: the name is empty", "export", "")]
     [InlineData("--from 0: must be the number of a line", "import", "-", "--from", "0")]
