@@ -8,11 +8,13 @@ namespace RaftKv.Shardctl.Tests;
 /// </summary>
 public sealed class DataDirectoryGoldenTests
 {
+    private const int RunVersions = 20;
+
     /// <summary>
     /// Names of fixtures, one for each format that was released. None is ever changed. RocksDB 7.8.3 wrote the stores of data-v1, as the first
-    /// release did; today's library opens them.
+    /// release did; today's library opens them. Nodes of release 1.1 (d19a109) wrote data-v1.1.
     /// </summary>
-    public static TheoryData<string> Fixtures => ["data-v1"];
+    public static TheoryData<string> Fixtures => ["data-v1", "data-v1.1"];
 
     [Theory]
     [MemberData(nameof(Fixtures))]
@@ -74,20 +76,46 @@ public sealed class DataDirectoryGoldenTests
         Assert.Equal("true", (await PutKeyedAsync(cluster.Nodes[0])).Headers.GetValueOrDefault("Idempotency-Replayed"));
     }
 
+    [Fact]
+    public async Task Leases_locks_history_and_the_compaction_of_release_1_1_hold_as_they_did()
+    {
+        await using TestCluster cluster = TestCluster.Make(3);
+        DataDirectoryFixture.Extract("data-v1.1", cluster.DirectoryPath);
+        foreach (NodeUnderTest one in cluster.Nodes) one.Start();
+        await cluster.WaitReadyAsync();
+        NodeUnderTest node = cluster.Nodes[0];
+
+        long compacted = RevisionOf(await SendAsync(node, "GET", "/v1/kv/{etcd}/compacted-here"));
+        Assert.Equal("revision-compacted", (await SendAsync(node, "GET", $"/v1/kv/{{etcd}}/run?revision={compacted - 1}")).Code);
+        for (int i = 0; i <= RunVersions / 2; i++)
+            Assert.Equal(RunValue((RunVersions / 2) + i), (await SendAsync(node, "GET", $"/v1/kv/{{etcd}}/run?revision={compacted + i}")).Text);
+
+        string lease = (await SendAsync(node, "GET", "/v1/kv/{etcd}/leased")).Text;
+        Assert.Equal(lease, (await SendAsync(node, "GET", "/v1/locks/{etcd}lock")).Json.GetProperty("lease").GetString());
+        Assert.Equal(200, (await SendAsync(node, "POST", $"/v1/leases/{lease}/renew")).Status);
+        Assert.Equal(200, (await SendAsync(node, "DELETE", $"/v1/leases/{lease}")).Status);
+        Assert.Equal("key-not-found", (await SendAsync(node, "GET", "/v1/kv/{etcd}/leased")).Code);
+        Assert.Equal("not-held", (await SendAsync(node, "GET", "/v1/locks/{etcd}lock")).Code);
+    }
+
     /// <summary>
-    /// Makes the fixture of a format that has none yet: run it with <c>-explicit only</c>, name it, and add it to the list.
+    /// Makes the fixture of a release that has none yet: run it with <c>-explicit only</c> and
+    /// <c>RAFTKV_NODE=$(build/released-node.sh COMMIT)</c>, name the files, and add them to the list.
     /// </summary>
     [Fact(Explicit = true)]
     public async Task Make_a_fixture()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 2, "--segment-bytes", "65536", "--snapshot-entries", "40", "--catch-up-entries", "0");
+        await using TestCluster cluster =
+            await TestCluster.StartAsync(3, shards: 1, "--segment-bytes", "65536", "--snapshot-entries", "40", "--catch-up-entries", "0");
         NodeUnderTest node = cluster.Nodes[0];
+        await WriteWhatEtcdHasAsync(node);
+        await node.SplitAsync(1, child: 2);
         await WriteSomethingOfEverythingAsync(node);
         await StopAsync(cluster.Nodes[2]);
         for (int i = 0; i < 100; i++) await SendAsync(node, "PUT", $"/v1/kv/many/{i % 10}", $"value {i}"); // n3 is down and misses these entries, which the others then cut from their logs.
         cluster.Nodes[2].Start();
         await cluster.WaitReadyAsync();
-        await Wait.UntilAsync("n3 has got snapshots", async () => (await SendAsync(cluster.Nodes[2], "GET", "/v1/status")).Json.GetProperty("snapshots").GetProperty("installed").GetInt32() == 2);
+        await Wait.UntilAsync("n3 has got snapshots", async () => (await SendAsync(cluster.Nodes[2], "GET", "/v1/status")).Json.GetProperty("snapshots").GetProperty("installed").GetInt32() >= 2);
         for (int i = 0; i < 10; i++) await SendAsync(node, "PUT", $"/v1/kv/last/{i}", $"value {i}");
         await cluster.WaitLevelAsync();
         string keys = await DataDirectoryFixture.KeysAsync(node);
@@ -114,6 +142,48 @@ public sealed class DataDirectoryGoldenTests
         Assert.Equal(200, (await SendAsync(node, "POST", "/v1/txn", $$"""{"compare":[{"key":"{both}/a","value":"1"}],"then":{{operations}}}""", ("Idempotency-Key", "opaque-too"))).Status);
         Assert.Equal(200, (await SendAsync(node, "PUT", "/v1/kv/large", new string('x', 2_000))).Status);
     }
+
+    /// <summary>Transactions on ranges, leases that live and that were revoked, a lock, and runs with a compaction in the middle of one.</summary>
+    private static async Task WriteWhatEtcdHasAsync(NodeUnderTest node)
+    {
+        for (int i = 1; i <= RunVersions; i++)
+        {
+            await DoAsync("PUT", "/v1/kv/{etcd}/run", RunValue(i));
+            if (i != RunVersions / 2) continue;
+            await DoAsync("POST", "/v3/kv/txn", $$"""{"success":[{{Put("{etcd}/range/1")}},{{Put("{etcd}/range/2")}},{{Put("untagged")}}]}""");
+            string range = $$"""{"key":"{{Base64("{etcd}/range/")}}","range_end":"{{Base64("{etcd}/range0")}}"}""";
+            string compare = $$"""{"key":"{{Base64("untagged")}}","target":"VERSION","version":1}""";
+            string nested = $$$"""{"request_txn":{"success":[{{{Put("{etcd}/compacted-here")}}}]}}""";
+            await DoAsync("POST", "/v3/kv/txn", $$"""{"compare":[{{compare}}],"success":[{"request_delete_range":{{range}}},{{nested}}]}""");
+        }
+
+        long revision = RevisionOf(await DoAsync("GET", "/v1/kv/{etcd}/compacted-here"));
+        await DoAsync("POST", "/v3/kv/compaction", $$"""{"revision":{{revision}},"physical":true}""");
+        foreach (string key in (string[])["revoked", "leased"])
+        {
+            string lease = (await DoAsync("POST", "/v1/leases", """{"ttl":3000000000,"tag":"etcd"}""")).Json.GetProperty("id").GetString()!;
+            await DoAsync("PUT", $"/v1/kv/{{etcd}}/{key}?lease={lease}", lease);
+            await DoAsync("POST", $"/v1/locks/{{etcd}}lock?lease={lease}");
+            await DoAsync("POST", $"/v1/leases/{lease}/renew");
+            if (key == "revoked") await DoAsync("DELETE", $"/v1/leases/{lease}");
+        }
+
+        static string Base64(string text) => Convert.ToBase64String(Encoding.UTF8.GetBytes(text));
+
+        static string Put(string key) => $$$"""{"request_put":{"key":"{{{Base64(key)}}}","value":"eA=="}}""";
+
+        async Task<RawResponse> DoAsync(string method, string target, string? body = null)
+        {
+            RawResponse answer = await SendAsync(node, method, target, body);
+            Assert.True(answer.Status == 200, $"{method} {target}: {answer.Text}");
+            return answer;
+        }
+    }
+
+    /// <summary>Large enough for a run.</summary>
+    private static string RunValue(int version) => $"{version}".PadLeft(2_100, '.');
+
+    private static long RevisionOf(RawResponse read) => long.Parse(read.Headers["ETag"].Trim('"'));
 
     private static Task<RawResponse> PutKeyedAsync(NodeUnderTest node) =>
         SendAsync(node, "PUT", "/v1/kv/" + DataDirectoryFixture.KeyedKey, "once", ("Idempotency-Key", DataDirectoryFixture.IdempotencyKey));
