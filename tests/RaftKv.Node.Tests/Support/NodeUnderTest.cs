@@ -40,9 +40,10 @@ internal sealed class NodeUnderTest(string name, string directory, string initia
 
     /// <param name="before">A program that runs it, with its arguments: strace.</param>
     /// <param name="arguments">Null: the usual ones.</param>
-    public void Start(string[]? before = null, string[]? arguments = null)
+    /// <param name="program">Null: <see cref="Program"/>.</param>
+    public void Start(string[]? before = null, string[]? arguments = null, string? program = null)
     {
-        string[] command = [.. before ?? [], Program, .. arguments ?? Arguments];
+        string[] command = [.. before ?? [], program ?? Program, .. arguments ?? Arguments];
         ProcessStartInfo start = new(command[0], command[1..]) { RedirectStandardOutput = true, RedirectStandardError = true, RedirectStandardInput = true };
         _process = new Process { StartInfo = start };
         _process.OutputDataReceived += Note;
