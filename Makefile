@@ -11,10 +11,10 @@ export DOTNET_NOLOGO = 1
 export DOTNET_CLI_TELEMETRY_OPTOUT = 1
 
 .DEFAULT_GOAL := help
-.PHONY: help build up test faults sim sim-scheduler etcd-diff golden mutants bench profile jepsen jepsen-all soak failover changes kill-table microbench dist dist-test fmt clean
+.PHONY: help build up test faults upgrade-test real-programs sim sim-scheduler etcd-diff golden mutants bench profile jepsen jepsen-all soak failover changes kill-table microbench dist dist-test fmt clean
 
 help: ## List the targets
-	@awk -F ':.*## ' '/^[a-z][a-z-]*:.*## / { printf "%-13s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z][a-z-]*:.*## / { printf "%-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 up: ## Build what it takes and start three nodes in the foreground, with one shard or SHARDS=8 at the first start
 	@tests/deps.sh run
@@ -29,9 +29,17 @@ test: ## Build, check the format, run every test, SIM_SEEDS=200 simulations and 
 
 faults: ## The tests of real nodes that are too long for make test: every sync and write made to fail, each in a life of its own; some ten minutes, needs strace
 	@dotnet build tests/RaftKv.Node.Tests --configuration Release --verbosity quiet
-	@artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -class- '*.EtcdDiffTests' -showLiveOutput
+	@artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -class- '*.EtcdDiffTests' -class- '*.UpgradeTests' -class- '*.RealPrograms.*' -showLiveOutput
 	@dotnet build tests/RaftKv.Storage.Tests --configuration Release --verbosity quiet
 	@artifacts/bin/RaftKv.Storage.Tests/release/RaftKv.Storage.Tests -explicit only
+
+upgrade-test: ## Upgrade real nodes of the last release one by one under load, and go back; builds that release from git, once
+	@dotnet build tests/RaftKv.Node.Tests --configuration Release --verbosity quiet
+	@artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -class '*.UpgradeTests' -showLiveOutput
+
+real-programs: ## Run Kubernetes, Patroni, Vault, CoreDNS and Traefik from PATH on real nodes, through a kill of the leader; ONLY=Vault for one, STORE=etcd on etcd
+	@dotnet build tests/RaftKv.Node.Tests --configuration Release --verbosity quiet
+	@artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -class 'RaftKv.Node.Tests.RealPrograms.$(ONLY)*' -failSkips -showLiveOutput
 
 sim: ## Simulate SEEDS=1000 clusters, from START on if given; the same command goes on where it was stopped (FRESH=1: anew); SEED=n replays one with its trace
 	@dotnet build tests/RaftKv.Simulator --configuration Release --verbosity quiet

@@ -1,0 +1,52 @@
+using System.Diagnostics;
+
+namespace RaftKv.Node.Tests.RealPrograms;
+
+/// <summary>A program that a scenario has started. Its output goes to a file.</summary>
+internal sealed class Daemon : IAsyncDisposable
+{
+    private readonly Process _process;
+    private readonly string _log;
+
+    /// <param name="user">Null: the user of this process.</param>
+    public Daemon(string name, string directory, string[] command, string? user = null)
+    {
+        Name = name;
+        _log = Path.Combine(directory, name + ".log");
+        ProcessStartInfo start = new("/bin/sh", ["-c", "exec \"$@\" >>\"$0\" 2>&1 </dev/null", _log, .. command])
+        {
+            WorkingDirectory = directory,
+            UserName = user ?? "",
+        };
+
+        // A variable such as ETCD_ADDR or PATRONI_ETCD3_HOSTS would send the program to somebody's real store.
+        foreach (string variable in start.Environment.Keys.Where(key => !IsPassedOn(key)).ToArray()) start.Environment.Remove(variable);
+        start.Environment["HOME"] = directory;
+        _process = Process.Start(start)!;
+    }
+
+    public string Name { get; }
+
+    public bool WasKilled { get; private set; }
+
+    public bool HasEndedByItself => !WasKilled && _process.HasExited;
+
+    /// <summary>The last lines of its output.</summary>
+    public string Tail => $"--- {Name}\n{string.Join('\n', File.Exists(_log) ? File.ReadLines(_log).TakeLast(20) : [])}";
+
+    /// <summary>kill -9, and the process is gone on return.</summary>
+    public async Task KillAsync()
+    {
+        WasKilled = true;
+        _process.Kill(entireProcessTree: true);
+        await _process.WaitForExitAsync();
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await KillAsync();
+        _process.Dispose();
+    }
+
+    private static bool IsPassedOn(string variable) => variable == "PATH" || variable.StartsWith("DOTNET_", StringComparison.Ordinal);
+}

@@ -1,0 +1,145 @@
+using System.Net;
+using System.Net.Http.Headers;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+using System.Text.Json.Nodes;
+using RaftKv.Node.Tests.Support;
+
+namespace RaftKv.Node.Tests.RealPrograms;
+
+/// <summary>There is no kubelet, so pods stay pending.</summary>
+public sealed class KubernetesTests : RealProgramTest
+{
+    private const string ConfigMaps = "/api/v1/namespaces/default/configmaps";
+    private const string Deployments = "/apis/apps/v1/namespaces/default/deployments";
+    private const string Pods = "/api/v1/namespaces/default/pods";
+    private const int LastCount = 60;
+
+    private const string Deployment = """
+        {"metadata":{"name":"web"},"spec":{"replicas":3,"selector":{"matchLabels":{"app":"web"}},
+         "template":{"metadata":{"labels":{"app":"web"}},"spec":{"containers":[{"name":"web","image":"web"}]}}}}
+        """;
+
+    private readonly int _port = FreePorts.Next();
+    private readonly string _token = Guid.NewGuid().ToString("N");
+
+    [Fact(Explicit = true)]
+    public async Task The_API_server_and_its_controllers_lose_nothing_when_the_leader_of_the_store_dies()
+    {
+        string apiServer = Scenario.CondaProgram("kube-apiserver", "kubernetes-server");
+        string controllerManager = Scenario.CondaProgram("kube-controller-manager", "kubernetes-server");
+        Store store = await Store.StartAsync(Scenario);
+        using HttpClient api = StartApiServer(apiServer, store);
+        await Scenario.UntilAsync("the API server is ready", () => api.IsOkAsync("GET /readyz"));
+        StartControllerManager(controllerManager);
+        await Scenario.UntilAsync("the default namespace is there", () => api.IsOkAsync("GET /api/v1/namespaces/default"));
+        await api.JsonAsync($"POST {Deployments}", Deployment);
+        await HasPodsAsync(api, 3);
+
+        JsonNode counter = await api.JsonAsync($"POST {ConfigMaps}", """{"metadata":{"name":"counter"},"data":{"n":"0"}}""");
+        string oldPage = Uri.EscapeDataString((string)(await api.JsonAsync($"GET {Pods}?limit=1"))["metadata"]!["continue"]!);
+        Task<List<int>> watched = WatchAsync(api, (string)counter["metadata"]!["resourceVersion"]!);
+        await CountToAsync(api, LastCount / 3);
+        await Task.WhenAll(CountToAsync(api, LastCount), CountToAsync(api, LastCount), store.KillLeaderAsync());
+        await Scenario.UntilAsync("the watch has come to the last count", () => Task.FromResult(watched.IsCompleted));
+        Assert.Equal(Enumerable.Range(1, LastCount), await watched);
+        Assert.Equal(HttpStatusCode.Conflict, (await api.AskAsync($"PUT {ConfigMaps}/counter", counter.ToJsonString())).Status);
+
+        await api.JsonAsync($"PATCH {Deployments}/web", """{"spec":{"replicas":7}}""", "application/merge-patch+json");
+        await HasPodsAsync(api, 7);
+        await Scenario.UntilAsync(
+            "an old page is compacted", async () => (await api.AskAsync($"GET {Pods}?limit=1&continue={oldPage}")).Status == HttpStatusCode.Gone);
+        await api.JsonAsync($"DELETE {Deployments}/web");
+        await HasPodsAsync(api, 0); // The garbage collector's work.
+    }
+
+    /// <summary>Counts the pods in pages of two.</summary>
+    private Task HasPodsAsync(HttpClient api, int expected) => Scenario.UntilAsync($"there are {expected} pods", async () =>
+    {
+        int count = 0;
+        string next = "";
+        do
+        {
+            JsonNode page = await api.JsonAsync($"GET {Pods}?limit=2&continue={Uri.EscapeDataString(next)}");
+            count += page["items"]!.AsArray().Count;
+            next = (string?)page["metadata"]!["continue"] ?? "";
+        }
+        while (next.Length > 0);
+        return count == expected;
+    });
+
+    /// <summary>Each update names the version that it has read, so two counters never write one number twice.</summary>
+    private Task CountToAsync(HttpClient api, int last) => Scenario.UntilAsync($"the counter is at {last}", async () =>
+    {
+        while (true)
+        {
+            JsonNode counter = await api.JsonAsync($"GET {ConfigMaps}/counter");
+            if (CountOf(counter) >= last) return true;
+            counter["data"]!["n"] = $"{CountOf(counter) + 1}";
+            await api.JsonAsync($"PUT {ConfigMaps}/counter", counter.ToJsonString());
+        }
+    });
+
+    /// <summary>The counts after this version. Like Kubernetes' own clients, it resumes a watch that the server has closed.</summary>
+    private static async Task<List<int>> WatchAsync(HttpClient api, string version)
+    {
+        List<int> counts = [];
+        while (true)
+        {
+            using StreamReader events = new(
+                await api.GetStreamAsync($"{ConfigMaps}?watch=true&fieldSelector=metadata.name%3Dcounter&resourceVersion={version}"));
+            while (await events.ReadLineAsync() is { } line)
+            {
+                JsonNode change = JsonNode.Parse(line)!;
+                Assert.True((string?)change["type"] == "MODIFIED", line);
+                version = (string)change["object"]!["metadata"]!["resourceVersion"]!;
+                counts.Add(CountOf(change["object"]!));
+                if (counts[^1] == LastCount) return counts;
+            }
+        }
+    }
+
+    private static int CountOf(JsonNode counter) => int.Parse((string)counter["data"]!["n"]!);
+
+    private HttpClient StartApiServer(string program, Store store)
+    {
+        using RSA key = RSA.Create(2048);
+        CertificateRequest request = new("CN=kubernetes", key, HashAlgorithmName.SHA256, RSASignaturePadding.Pkcs1);
+        SubjectAlternativeNameBuilder names = new();
+        names.AddIpAddress(IPAddress.Loopback);
+        request.CertificateExtensions.Add(names.Build());
+        using X509Certificate2 certificate = request.CreateSelfSigned(DateTimeOffset.UtcNow.AddDays(-1), DateTimeOffset.UtcNow.AddDays(1));
+        string keyFile = Scenario.Write("server.key", key.ExportRSAPrivateKeyPem());
+        Scenario.Start("kube-apiserver",
+        [
+            program, $"--etcd-servers={string.Join(',', store.Urls)}", "--etcd-compaction-interval=10s",
+            "--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", $"--secure-port={_port}",
+            $"--tls-cert-file={Scenario.Write("server.crt", certificate.ExportCertificatePem())}", $"--tls-private-key-file={keyFile}",
+            $"--token-auth-file={Scenario.Write("tokens.csv", $"{_token},admin,1,system:masters")}", "--authorization-mode=RBAC",
+            $"--service-account-key-file={keyFile}", $"--service-account-signing-key-file={keyFile}",
+            "--service-account-issuer=https://kubernetes.test", "--service-cluster-ip-range=192.0.2.0/24",
+        ]);
+
+        string expected = certificate.GetCertHashString();
+        SocketsHttpHandler handler = new() { UseProxy = false };
+        handler.SslOptions.RemoteCertificateValidationCallback = (_, shown, _, _) => shown?.GetCertHashString() == expected;
+        HttpClient api = new(handler) { BaseAddress = new Uri($"https://127.0.0.1:{_port}") };
+        api.DefaultRequestHeaders.Authorization = new AuthenticationHeaderValue("Bearer", _token);
+        return api;
+    }
+
+    /// <summary>It ends, and so fails the test, if it cannot renew its leadership for ten seconds.</summary>
+    private void StartControllerManager(string program)
+    {
+        string configuration = Scenario.Write("kubeconfig", $$"""
+            apiVersion: v1
+            kind: Config
+            current-context: test
+            contexts: [{ name: test, context: { cluster: test, user: admin } }]
+            clusters: [{ name: test, cluster: { server: "https://127.0.0.1:{{_port}}", certificate-authority: server.crt } }]
+            users: [{ name: admin, user: { token: "{{_token}}" } }]
+            """);
+        Scenario.Start(
+            "kube-controller-manager", [program, $"--kubeconfig={configuration}", "--secure-port=0", "--flex-volume-plugin-dir=plugins"]);
+    }
+}
