@@ -83,6 +83,7 @@ public sealed class ErrorCode
     public static readonly ErrorCode LockHeld = NotApplied("lock-held", 409, GrpcStatus.FailedPrecondition, "Another lease holds the lock.");
     public static readonly ErrorCode PlaceLost = NotApplied("place-lost", 409, GrpcStatus.FailedPrecondition, "The contender's key was deleted while it waited.");
     public static readonly ErrorCode Fenced = NotApplied("fenced", 409, GrpcStatus.FailedPrecondition, "The lock is not held with this token.");
+    public static readonly ErrorCode MarkedCorrupt = NotApplied("marked-corrupt", 409, GrpcStatus.FailedPrecondition, "An operator has raised the alarm CORRUPT; reads go on.");
     public static readonly ErrorCode IdempotencyWindowPassed = Unknown("idempotency-window-passed", 409, GrpcStatus.FailedPrecondition, retryable: false, "The key's record has expired: this attempt was not applied, an earlier one may have been.");
     public static readonly ErrorCode RevisionCompacted = Read("revision-compacted", 410, GrpcStatus.OutOfRange, "The revision is older than the history kept.");
     public static readonly ErrorCode PreconditionFailed = NotApplied("precondition-failed", 412, GrpcStatus.Ok, "The condition does not hold.");
@@ -130,7 +131,7 @@ public sealed class ErrorCode
         BadConsistency, BadCursor, BadDeadline, BadIdempotencyKey, IdempotencyKeyAhead,
         Unauthenticated, PermissionDenied,
         KeyNotFound, NoSuchRoute, NoSuchShard, NoSuchNode, NoSuchOperation, LeaseNotFound, NotHeld, MethodNotAllowed,
-        SpansShards, ChangeRefused, ShardBusy, LeaseExists, LeaseElsewhere, LeaseFull, LockHeld, PlaceLost, Fenced,
+        SpansShards, ChangeRefused, ShardBusy, LeaseExists, LeaseElsewhere, LeaseFull, LockHeld, PlaceLost, Fenced, MarkedCorrupt,
         IdempotencyWindowPassed, RevisionCompacted, PreconditionFailed,
         ValueTooLarge, BatchTooLarge,
         UnsupportedEncoding,

@@ -67,6 +67,7 @@ public sealed class ErrorCodeTests
     [InlineData("lock-held", 409, 9, "not-applied", false)]
     [InlineData("place-lost", 409, 9, "not-applied", false)]
     [InlineData("fenced", 409, 9, "not-applied", false)]
+    [InlineData("marked-corrupt", 409, 9, "not-applied", false)]
     [InlineData("idempotency-window-passed", 409, 9, "unknown", false)]
     [InlineData("revision-compacted", 410, 11, null, false)]
     [InlineData("precondition-failed", 412, 0, "not-applied", false)]

@@ -18,10 +18,14 @@ public enum CommandKind : byte
 
     /// <summary>Records a hand-over that has happened. It moves no leader.</summary>
     NoteTransfer,
+
+    /// <summary>Since <see cref="ClusterState.BudgetVersion"/>, like the next. Their result has an operation if they have changed anything.</summary>
+    RaiseAlarm,
+    DisarmAlarm,
 }
 
 /// <summary>What an operator or a new node asks of the controller. Each kind reads only the members that name it.</summary>
-/// <remarks>On the wire: the kind, u8, and all members in their order.</remarks>
+/// <remarks>On the wire: the kind, u8, and all members in their order; the alarm only in the kinds that have one.</remarks>
 public sealed record Command(CommandKind Kind)
 {
     /// <summary>Drain, Undrain, Remove: the node's name. Move: from where.</summary>
@@ -51,6 +55,11 @@ public sealed record Command(CommandKind Kind)
     /// <summary>Join.</summary>
     public NodeFacts? Joiner { get; init; }
 
+    /// <summary>RaiseAlarm, DisarmAlarm.</summary>
+    public Alarm? Alarm { get; init; }
+
+    private bool HasAlarm => Kind is CommandKind.RaiseAlarm or CommandKind.DisarmAlarm;
+
     internal void Write(ByteWriter writer)
     {
         writer.U8((byte)Kind);
@@ -68,9 +77,16 @@ public sealed record Command(CommandKind Kind)
             to.I64(pair.Value);
         });
         writer.Optional(Joiner, StateCodec.Write);
+        if (HasAlarm) Alarm.Write(writer, Alarm!);
     }
 
-    internal static Command Read(ref ByteReader reader) => new(reader.OneOf<CommandKind>())
+    internal static Command Read(ref ByteReader reader)
+    {
+        Command command = ReadCommon(ref reader);
+        return command.HasAlarm ? command with { Alarm = Alarm.Read(ref reader) } : command;
+    }
+
+    private static Command ReadCommon(ref ByteReader reader) => new(reader.OneOf<CommandKind>())
     {
         Node = reader.Text(),
         To = reader.Text(),

@@ -42,6 +42,8 @@ public sealed partial class Decision
             CommandKind.Move => OnNode(command.Node, from => OnNode(command.To, to => OnShard(command, shard => Move(shard, from, to)))),
             CommandKind.Split => OnShard(command, shard => Split(shard, command)),
             CommandKind.Configure => Configure(command.Settings),
+            CommandKind.RaiseAlarm or CommandKind.DisarmAlarm when command.Alarm is { } alarm =>
+                SetAlarm(alarm, isRaised: command.Kind == CommandKind.RaiseAlarm),
             CommandKind.Cancel => Cancel(command.OperationId),
             CommandKind.NoteTransfer =>
                 OnNode(command.To, to => Begin(Recorded(OperationKind.Transfer) with { Shard = command.Shard, To = to.Id })),
@@ -131,6 +133,18 @@ public sealed partial class Decision
         Setting.Balance => value == 0 ? "off" : "on",
         _ => $"{value}",
     };
+
+    /// <summary>It is recorded like a change of settings. So operators see it, and a late repetition of the command does nothing.</summary>
+    private CommandResult SetAlarm(Alarm alarm, bool isRaised)
+    {
+        if (State.Version < ClusterState.BudgetVersion)
+            return new CommandResult(ErrorCode.UpgradeUnfinished, "not every node is known to run a release with alarms");
+        if (State.Alarms.Contains(alarm) == isRaised) return Accepted(null);
+        if (isRaised && State.Alarms.Count >= Alarm.MaxRaised) return Refused($"{State.Alarms.Count} alarms are raised, the limit is {Alarm.MaxRaised}");
+        Change.Alarms = isRaised ? [.. State.Alarms, alarm] : [.. State.Alarms.Where(other => other != alarm)];
+        string note = $"alarm {alarm.Name} of member {alarm.Member:x} {(isRaised ? "raised" : "disarmed")}";
+        return Begin(Recorded(OperationKind.Configure) with { Note = note });
+    }
 
     private CommandResult Cancel(ulong id)
     {

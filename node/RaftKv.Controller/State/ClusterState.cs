@@ -40,6 +40,9 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>In the order in which they ended.</summary>
     public ImmutableArray<ClusterOperation> Ended { get; init; } = [];
 
+    /// <summary>In the order in which they were raised.</summary>
+    public IReadOnlyList<Alarm> Alarms { get; init; } = [];
+
     public IEnumerable<ClusterOperation> Operations => Ended.Concat(Open);
 
     public IEnumerable<NodeRecord> Members => Nodes.Values.Where(node => node.State != NodeState.Removed);
@@ -102,6 +105,7 @@ public sealed record ClusterState(ClusterSettings Settings)
             Version = Math.Max(Version, change.Version),
             LastOperationId = changed.Append(LastOperationId).Max(),
             LastShardId = ids.Select(id => id.Value).Append(LastShardId).Max(),
+            Alarms = change.Alarms ?? Alarms,
             Nodes = Nodes.SetItems(change.Nodes.Select(node => KeyValuePair.Create(node.Id, node))),
             Shards = Shards.SetItems(change.Shards.Select(shard => KeyValuePair.Create(shard.Id, shard))),
             Open = [.. open.OrderBy(operation => operation.Id)],

@@ -6,6 +6,7 @@ namespace RaftKv.Controller;
 /// <remarks>
 /// <code>
 /// change:    format u8 (1) | basis u64 | version u8 | settings (optional) | nodes (list) | shards (list) | operations (list)
+///            format 2, only if it has alarms: the same | alarms (list)
 /// state:     the change that makes it of nothing, with its number as the basis | last operation id u64 | last shard id u64
 /// settings:  replicas u32 | max shard bytes u64 | split load u64 | down after ms u64 | balance u8
 /// node:      facts | state u8 | joined at u64 | has moved u8
@@ -19,12 +20,16 @@ public static class StateCodec
 {
     private const byte Format = 1;
 
+    /// <summary>Since <see cref="ClusterState.BudgetVersion"/>.</summary>
+    private const byte FormatWithAlarms = 2;
+
     public static void Write(ByteWriter writer, ClusterState state)
     {
         Write(writer, new ClusterChange(state.Number)
         {
             Version = state.Version,
             Settings = state.Settings,
+            Alarms = state.Alarms.Count > 0 ? state.Alarms : null,
             Nodes = [.. state.Nodes.Values],
             Shards = [.. state.Shards.Values],
             Operations = [.. state.Operations],
@@ -42,19 +47,21 @@ public static class StateCodec
 
     public static void Write(ByteWriter writer, ClusterChange change)
     {
-        writer.U8(Format);
+        writer.U8(change.Alarms is null ? Format : FormatWithAlarms);
         writer.U64(change.Basis);
         writer.U8(change.Version);
         writer.Optional(change.Settings, Write);
         writer.List(change.Nodes, Write);
         writer.List(change.Shards, Write);
         writer.List(change.Operations, Write);
+        if (change.Alarms is { } alarms) writer.List(alarms, Alarm.Write);
     }
 
     public static ClusterChange ReadChange(ref ByteReader reader)
     {
         byte format = reader.U8();
-        if (format != Format) throw new MalformedException($"cluster state of format {format}, this build knows {Format}");
+        if (format is not (Format or FormatWithAlarms))
+            throw new MalformedException($"cluster state of format {format}, this build knows {Format} and {FormatWithAlarms}");
         return new ClusterChange(reader.U64())
         {
             Version = reader.U8(),
@@ -62,6 +69,7 @@ public static class StateCodec
             Nodes = reader.List(ReadNode),
             Shards = reader.List(ReadShard),
             Operations = reader.List(ReadOperation),
+            Alarms = format == FormatWithAlarms ? reader.List(Alarm.Read) : null,
         };
     }
 

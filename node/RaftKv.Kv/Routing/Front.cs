@@ -113,8 +113,8 @@ public sealed class Front : IFront
     /// <summary>New calls are refused: the peers will soon refuse this node, and the outcome of a call under way would be unknown.</summary>
     public bool IsClosed { get; set; }
 
-    /// <summary>An operator has raised etcd's alarm NOSPACE: this node refuses its clients' puts. On the STEP thread only.</summary>
-    public bool HasSpaceAlarm { get; set; }
+    /// <summary>On the STEP thread only.</summary>
+    public RaisedAlarms Alarms { get; set; }
 
     /// <inheritdoc cref="LeaderlessShards.AreAll"/>
     public bool HasNoLeader => _leaderless.AreAll;
@@ -270,9 +270,9 @@ public sealed class Front : IFront
             return;
         }
 
-        if (HasSpaceAlarm && call.IsWrite && KvRequest.HasPut(call.Request))
+        if (Alarms.RefusalOf(call, NodeName) is { } alarmed)
         {
-            call.TryComplete(Fail(ErrorCode.OutOfSpace, "the alarm NOSPACE is raised; deletes go on, and `etcdctl alarm disarm` ends it"));
+            call.TryComplete(alarmed);
             return;
         }
 

@@ -62,6 +62,7 @@ internal static class EtcdError
         if (error == ErrorCode.RevisionCompacted) return new(StatusCode.OutOfRange, Prefix + "mvcc: required revision has been compacted");
         if (error == ErrorCode.Overloaded) return new(StatusCode.ResourceExhausted, Prefix + "too many requests");
         if (error == ErrorCode.OutOfSpace) return new(StatusCode.ResourceExhausted, Prefix + "mvcc: database space exceeded");
+        if (error == ErrorCode.MarkedCorrupt) return new(StatusCode.DataLoss, Prefix + "corrupt cluster");
         if (error == ErrorCode.NoLeader) return new(StatusCode.Unavailable, Prefix + "no leader");
         if (error == ErrorCode.ShuttingDown) return Stopped;
         if (error == ErrorCode.OutcomeUnknown || error == ErrorCode.TransferUnknown || error == ErrorCode.Deadline) return TimedOut;
