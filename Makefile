@@ -41,7 +41,7 @@ real-programs: ## Run Kubernetes, Patroni, Vault, CoreDNS and Traefik from PATH 
 	@dotnet build tests/RaftKv.Node.Tests --configuration Release --verbosity quiet
 	@artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -class 'RaftKv.Node.Tests.RealPrograms.$(ONLY)*' -failSkips -showLiveOutput
 
-sim: ## Simulate SEEDS=1000 clusters, from START on if given; the same command goes on where it was stopped (FRESH=1: anew); SEED=n replays one with its trace
+sim: ## Simulate SEEDS=1000 clusters, from START on if given; the same command resumes where it was stopped (FRESH=1: anew); SEED=n replays one with its trace
 	@dotnet build tests/RaftKv.Simulator --configuration Release --verbosity quiet
 	@$(simulator) $(if $(SEED),replay --seed $(SEED),run --seeds $(SEEDS) $(if $(START),--start $(START)) $(if $(FRESH),--fresh)) $(if $(THEME),--theme $(THEME))
 
@@ -78,17 +78,17 @@ jepsen: ## Break real nodes on purpose and check every answer: every workload on
 	@$(MAKE) --no-print-directory build
 	@exec bin/jepsen-style tour $(if $(SEED),--seed $(SEED))
 
-jepsen-all: ## Every workload under every fault, some seven hours; goes on where it was stopped
+jepsen-all: ## Every workload under every fault, some seven hours; resumes where it was stopped
 	@tests/deps.sh run
 	@$(MAKE) --no-print-directory build
 	@exec bin/jepsen-style matrix $(if $(SEED),--seed $(SEED))
 
-soak: ## Two hours of mixed faults: MINUTES=120, SEED=1, OUT=out/soak; goes on where it was stopped
+soak: ## Two hours of mixed faults: MINUTES=120, SEED=1, OUT=out/soak; resumes where it was stopped
 	@tests/deps.sh run
 	@$(MAKE) --no-print-directory build
 	@exec bin/jepsen-style soak $(if $(MINUTES),--minutes $(MINUTES)) $(if $(SEED),--seed $(SEED)) $(if $(OUT),--out $(OUT))
 
-failover: ## How long writes stop when a leader does, beside etcd: REPS=20, FAULTS=kill,pause,isolate,stop,hang; goes on where it was stopped (FRESH=1: anew)
+failover: ## How long writes stop when a leader does, beside etcd: REPS=20, FAULTS=kill,pause,isolate,stop,hang; resumes where it was stopped (FRESH=1: anew)
 	@tests/deps.sh test
 	@$(MAKE) --no-print-directory build
 	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && exec bin/jepsen-style failover $(if $(REPS),--reps $(REPS)) $(if $(FAULTS),--faults $(FAULTS)) $(if $(SEED),--seed $(SEED)) $(if $(FRESH),--fresh)
