@@ -19,21 +19,24 @@ public sealed class HeaderReader
     /// <code>
     /// 1  number (7)                            a field of the table
     /// 01 number of the name (6), value         to be added to the table; number 0: the name follows as a string
-    /// 001 size (5)                             the table's new size
+    /// 001 size (5)                             the table's new size, only before the first field (§4.2)
     /// 0000 or 0001 number of the name (4), value    not to be added
     /// </code>
     /// </summary>
     public void Read(ReadOnlySpan<byte> block, IHeaderSink sink)
     {
-        while (!block.IsEmpty)
+        for (bool hasField = false; !block.IsEmpty;)
         {
             byte first = block[0];
+            bool isSize = (first & 0xE0) == 0x20;
+            if (isSize && hasField) throw new WireException("bad-header");
+            hasField |= !isSize;
             if ((first & 0x80) != 0)
             {
                 HeaderField field = _table[TakeNumber(ref block, 7)];
                 sink.OnField(field.Name, field.Value);
             }
-            else if ((first & 0xE0) == 0x20)
+            else if (isSize)
             {
                 _table.Resize(TakeNumber(ref block, 5));
             }

@@ -1,6 +1,7 @@
 using RaftKv.Contracts;
 using RaftKv.Kv;
 using RaftKv.Node.Http;
+using RaftKv.Node.Sockets;
 using RaftKv.Node.Storage;
 
 namespace RaftKv.Node.Coordination;
@@ -37,8 +38,8 @@ internal sealed class Leases(Door door, LiveMap map)
         door.AskAsync(new LeaseRequest([lease]).As(KvOperation.Revoke) with { Fence = fence }, lease.Home, deadline);
 
     /// <summary>The caller disposes of it when the keys are sent.</summary>
-    public PendingCall BeginRead(LeaseName lease, bool wantsKeys, long deadline) =>
-        door.Begin(new LeaseRequest([lease], WantsKeys: wantsKeys).As(KvOperation.ReadLease).Encode(), KvOperation.ReadLease, lease.Home, deadline);
+    public PendingCall BeginRead(LeaseName lease, bool wantsKeys, long deadline, BudgetShare share) =>
+        door.Begin(new LeaseRequest([lease], WantsKeys: wantsKeys).As(KvOperation.ReadLease).Encode(), KvOperation.ReadLease, lease.Home, deadline, share);
 
     /// <summary>The leases of all shards, some thousands at a time. It is no snapshot.</summary>
     /// <param name="deadline">Of each step.</param>

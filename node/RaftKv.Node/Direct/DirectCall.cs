@@ -14,11 +14,15 @@ internal readonly record struct DirectRequest(Call Call, KvRequest Request, long
 }
 
 /// <summary>A call that its connection's loop answers.</summary>
-internal sealed class DirectCall(
-    DirectFilter owner, byte[] request, KvOperation operation, ulong hash, long deadlineMicros, AnswerRoom room)
-    : DoorCall(request, operation, hash, deadlineMicros, room), ILoopWork
+internal sealed class DirectCall(DirectFilter owner, byte[] request, KvOperation operation, ulong hash, long deadlineMicros)
+    : DoorCall(request, operation, hash, deadlineMicros, owner.AnswerShare), ILoopWork
 {
     private KvResponse? _response;
+
+    public DirectCall(DirectFilter owner, byte[] request, KvOperation operation, ulong hash, long deadlineMicros, ClientBudget _)
+        : this(owner, request, operation, hash, deadlineMicros)
+    {
+    }
 
     public required Call Call { get; init; }
 

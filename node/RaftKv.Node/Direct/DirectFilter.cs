@@ -15,8 +15,10 @@ internal abstract class DirectFilter(IFilteredConnection connection) : Connectio
     /// </summary>
     protected bool IsServersTurn => Environment.TickCount64 >= _serverTurnAt;
 
-    /// <summary>The filter for a new connection.</summary>
-    public static ConnectionFilter Of(IFilteredConnection connection, DirectApi api) => new Undecided(connection, api);
+    public BudgetShare AnswerShare => Connection.Shares.Answers;
+
+    /// <summary>The filter for a new connection. Without <paramref name="api"/> it passes all bytes on as they are.</summary>
+    public static ConnectionFilter Of(IFilteredConnection connection, DirectApi? api) => new Undecided(connection, api);
 
     /// <summary>From any thread.</summary>
     public void Post(DirectCall call) => Connection.Post(call);
@@ -26,12 +28,13 @@ internal abstract class DirectFilter(IFilteredConnection connection) : Connectio
 
     protected void OnRequestToServer() => _serverTurnAt = Environment.TickCount64 + ServerTurnMillis;
 
-    private sealed class Undecided(IFilteredConnection connection, DirectApi api) : ConnectionFilter(connection)
+    private sealed class Undecided(IFilteredConnection connection, DirectApi? api) : ConnectionFilter(connection)
     {
         public override int OnInput(ReadOnlySpan<byte> bytes)
         {
             if (Http2Preface.Begins(bytes) is not { } isHttp2) return 0;
-            DirectFilter filter = isHttp2 ? new Http2Filter(Connection, api) : new Http1Filter(Connection, api);
+            ConnectionFilter filter = api is null ? new ConnectionFilter(Connection) { AllowsHalfClose = !isHttp2 }
+                : isHttp2 ? new Http2Filter(Connection, api) : new Http1Filter(Connection, api) { AllowsHalfClose = true };
             Connection.Filter = filter;
             return isHttp2 ? base.OnInput(bytes[..Http2Preface.Length]) : filter.OnInput(bytes);
         }

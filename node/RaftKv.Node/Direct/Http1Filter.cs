@@ -20,7 +20,6 @@ internal sealed class Http1Filter(IFilteredConnection connection, DirectApi api)
     /// <summary>Requests that Kestrel has not answered yet. Its threads count them down.</summary>
     private int _atServer;
     private DirectCall? _call;
-    private IDisposable? _wait;
     private bool _isAnswered;
     private bool _isClosed;
 
@@ -77,9 +76,7 @@ internal sealed class Http1Filter(IFilteredConnection connection, DirectApi api)
 
     public override void OnSent()
     {
-        if (!_isAnswered) return;
-        if (Connection.Output.Length == 0) EndCall();
-        else _wait ??= Connection.AwaitClient();
+        if (_isAnswered && Connection.Output.Length == 0) EndCall();
     }
 
     public override void OnClosed()
@@ -98,7 +95,6 @@ internal sealed class Http1Filter(IFilteredConnection connection, DirectApi api)
     private void EndCall()
     {
         _call!.Dispose();
-        _wait?.Dispose();
-        (_call, _wait, _isAnswered) = (null, null, false);
+        (_call, _isAnswered) = (null, false);
     }
 }

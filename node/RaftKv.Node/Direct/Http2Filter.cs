@@ -45,6 +45,8 @@ internal sealed class Http2Filter(IFilteredConnection connection, DirectApi api)
 
     public override bool IsBlocked => _output.IsBlocked;
 
+    public override int HeldBytes => _output.HeldBytes;
+
     /// <summary>
     /// A closed socket answers a late window update with a reset, which may destroy the last answers. And .NET's client drops the
     /// trailers of a stream on which it still sends, if the connection ends right behind them.
@@ -108,6 +110,10 @@ internal sealed class Http2Filter(IFilteredConnection connection, DirectApi api)
         if (!isAllowed) throw new WireException("bad-http2");
     }
 
+    /// <summary>The stream that HEADERS with a priority depend on. It must be another one (RFC 7540 §5.3.1).</summary>
+    private static int DependencyIn(in Http2Frame headers, ReadOnlySpan<byte> payload) =>
+        Http2Frame.NumberIn(payload.Slice(headers.Has(Http2Frame.Padded) ? 1 : 0, 4), 4);
+
     private static void Empty(ByteQueue queue)
     {
         queue.Clear();
@@ -124,7 +130,9 @@ internal sealed class Http2Filter(IFilteredConnection connection, DirectApi api)
             case FrameType.Headers:
                 Require(frame.Stream % 2 == 1 && (frame.Stream > _lastStream || !_output.Has(frame.Stream)));
                 _openHeaders = frame;
-                OnFragment(frame, frame.ContentOf(payload), bytes);
+                ReadOnlySpan<byte> fragment = frame.ContentOf(payload);
+                Require(!frame.Has(Http2Frame.WithPriority) || DependencyIn(frame, payload) != frame.Stream);
+                OnFragment(frame, fragment, bytes);
                 return true;
             case FrameType.Continuation:
                 OnFragment(frame, payload, bytes);
@@ -211,6 +219,7 @@ internal sealed class Http2Filter(IFilteredConnection connection, DirectApi api)
     private bool TryTakeOfStream(in Http2Frame frame, int number, ReadOnlySpan<byte> bytes)
     {
         bool isReset = frame.Type == FrameType.ResetStream;
+        Require(isReset || number > 0);
         if (IndexOfHeld(frame.Stream) is >= 0 and var index)
         {
             if (isReset || _held[index].Credit > 0) GiveUpHeld(bytes, frame.Stream);
@@ -224,8 +233,9 @@ internal sealed class Http2Filter(IFilteredConnection connection, DirectApi api)
     private bool TryBegin(int stream, in DirectRequest request, ReadOnlySpan<byte> body, int credit)
     {
         if (api.TryBegin(this, request, body) is not { } call) return false;
-        (call.Stream, call.Credit) = (stream, credit);
+        call.Stream = stream;
         _output.Add(call);
+        if (credit > 0) _output.TryWiden(stream, credit);
         _unrefilled += body.Length;
         if (_unrefilled < RefillBytes) return true;
         Http2Frame.AddWindowUpdate(Connection.Output, _unrefilled);

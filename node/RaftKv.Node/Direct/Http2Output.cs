@@ -17,6 +17,11 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
     private const int FirstWindow = 65_535;
     private const int TableSizeSetting = 1;
     private const int InitialWindowSetting = 4;
+    private const int MaxFrameSetting = 5;
+    private const int FlowControlError = 3;
+
+    /// <summary>Kestrel aborts a stream with this too. etcd's Go client resumes a watch after it.</summary>
+    private const int InternalError = 2;
     private const int MaxCalls = 4096;
 
     /// <summary>Beyond this, bodies stay with their calls, whose values count in the node's bound.</summary>
@@ -34,8 +39,8 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
     private readonly Dictionary<int, DirectCall> _calls = [];
     private readonly List<Unsent> _unsent = [];
 
-    /// <summary>For each SETTINGS that Kestrel has not acknowledged yet, the initial window and the least table that it names.</summary>
-    private readonly Queue<(long? Window, int TableBytes)> _settings = [];
+    /// <summary>For each SETTINGS that Kestrel has not acknowledged yet, what it says of the initial window, the table and frames.</summary>
+    private readonly Queue<(long? Window, int TableBytes, bool LimitsFrames)> _settings = [];
 
     /// <summary>If it is below the default, the next header block must begin with it (RFC 7541 §4.2).</summary>
     private int _untoldTableBytes = HeaderTable.DefaultBytes;
@@ -64,6 +69,8 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
 
     public bool IsBlocked => _held.Length >= 2 * MaxLentBytes;
 
+    public int HeldBytes => _held.Length;
+
     /// <summary>Kestrel's last GOAWAY names no error.</summary>
     public bool EndsGracefully { get; private set; }
 
@@ -91,20 +98,22 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
     {
         if (!_calls.TryGetValue(stream, out DirectCall? call)) return false;
         call.Credit += more;
+        if (_initialWindow + call.Credit > int.MaxValue) Reset(stream, FlowControlError);
         return true;
     }
 
     public void OnSettings(ReadOnlySpan<byte> payload)
     {
-        (long? window, long tableBytes) = (null, HeaderTable.DefaultBytes);
+        (long? window, long tableBytes, bool limitsFrames) = (null, HeaderTable.DefaultBytes, false);
         for (; payload.Length >= 6; payload = payload[6..])
         {
             (int setting, long value) = (BinaryPrimitives.ReadUInt16BigEndian(payload), BinaryPrimitives.ReadUInt32BigEndian(payload[2..]));
             if (setting == InitialWindowSetting) window = value;
             if (setting == TableSizeSetting) tableBytes = Math.Min(tableBytes, value);
+            limitsFrames |= setting == MaxFrameSetting;
         }
 
-        _settings.Enqueue((window, (int)tableBytes));
+        _settings.Enqueue((window, (int)tableBytes, limitsFrames));
         _isSettled = false;
     }
 
@@ -149,7 +158,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         SendHeaders(call.Stream, headers.Bytes, endsStream: body.IsEmpty);
         body = body[SendBody(call, body)..];
         if (body.IsEmpty) End(call);
-        else _unsent.Add(new Unsent(call, connection.AwaitClient()) { Body = Keep(body, response.Value) });
+        else _unsent.Add(new Unsent(call, AwaitClient(call.Stream, call.CountedBytes > 0 ? 0 : body.Length)) { Body = Keep(body, response.Value) });
         _message.ReleaseIfEmpty();
     }
 
@@ -246,11 +255,20 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
 
     private bool TrySendRest(Unsent unsent)
     {
-        unsent.Body = unsent.Body[SendBody(unsent.Call, unsent.Body.Span)..];
+        int sent = SendBody(unsent.Call, unsent.Body.Span);
+        if (sent > 0) unsent.Wait.OnProgress();
+        unsent.Body = unsent.Body[sent..];
         if (!unsent.Body.IsEmpty) return false;
         unsent.Wait.Dispose();
         End(unsent.Call);
         return true;
+    }
+
+    private ClientWait AwaitClient(int stream, int bytes) => connection.AwaitClient(bytes, () => Reset(stream, InternalError));
+
+    private void Reset(int stream, byte error)
+    {
+        if (TryCancel(stream)) Http2Frame.Add(connection.Output, FrameType.ResetStream, 0, stream, [0, 0, 0, error]);
     }
 
     private void End(DirectCall call)
@@ -263,7 +281,12 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
 
     /// <summary>Flow control must hold back only DATA: the client may wait for a ping, a window or a head before it reads on.</summary>
     private bool MayOvertake(in Http2Frame frame) => frame.Type is FrameType.Ping or FrameType.WindowUpdate
-        || (frame.Type == FrameType.Headers && !_holdsHeaders && !_heldStreams.Contains(frame.Stream));
+        || (frame.Type == FrameType.Headers && !_holdsHeaders && !_heldStreams.Contains(frame.Stream))
+        || (frame.Type == FrameType.Settings && frame.Has(Http2Frame.Acknowledgement) && !_heldStreams.Contains(0) && AllowsHeldFrames());
+
+    /// <summary>Whether frames that were made under the old settings keep to the next ones too.</summary>
+    private bool AllowsHeldFrames() =>
+        _settings.Peek() is { TableBytes: HeaderTable.DefaultBytes, LimitsFrames: false } next && !(next.Window < _initialWindow);
 
     private void Hold(in Http2Frame first, ReadOnlySpan<byte> frames)
     {
@@ -329,7 +352,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
                 (_isSettled, _untoldTableBytes) = (_settings.Count == 0, HeaderTable.DefaultBytes);
                 break;
             case FrameType.Settings when frame.Has(Http2Frame.Acknowledgement):
-                var (window, tableBytes) = _settings.Dequeue();
+                var (window, tableBytes, _) = _settings.Dequeue();
                 (_initialWindow, _untoldTableBytes) = (window ?? _initialWindow, Math.Min(_untoldTableBytes, tableBytes));
                 break;
             case FrameType.GoAway:
@@ -340,11 +363,11 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         }
     }
 
-    private sealed class Unsent(DirectCall call, IDisposable wait)
+    private sealed class Unsent(DirectCall call, ClientWait wait)
     {
         public DirectCall Call => call;
 
-        public IDisposable Wait => wait;
+        public ClientWait Wait => wait;
 
         public ReadOnlyMemory<byte> Body { get; set; }
     }

@@ -2,6 +2,8 @@ using System.Buffers;
 using System.Buffers.Binary;
 using Google.Protobuf;
 using Microsoft.AspNetCore.Http;
+using RaftKv.Contracts.Etcd;
+using RaftKv.Node.Http;
 
 namespace RaftKv.Node.Etcd;
 
@@ -19,10 +21,17 @@ internal abstract class EtcdAnswers(HttpResponse response)
     /// <summary>Starts, and writes one message that may be large.</summary>
     public abstract Task WriteWholeAsync(IMessage message, IReadOnlyList<ReadOnlyMemory<byte>> moreFields, CancellationToken gone);
 
+    /// <summary>Starts, and writes the answer to a range while its rows are read. After an error the client never sees a whole answer.</summary>
+    /// <param name="rest">The answer without its rows.</param>
+    /// <param name="rowBytes">Of all pieces together; more than 0.</param>
+    /// <param name="rows">Encoded answers that have only rows. Each is valid until the next is asked for.</param>
+    public abstract Task WriteRowsAsync(
+        RangeResponse rest, long rowBytes, IAsyncEnumerable<ReadOnlyMemory<byte>> rows, CancellationToken gone);
+
     /// <summary>Waits while the client has no room.</summary>
     public async ValueTask FlushAsync(CancellationToken gone)
     {
-        if ((await response.BodyWriter.FlushAsync(gone)).IsCompleted) throw new OperationCanceledException();
+        if ((await response.HttpContext.FlushAsync(gone)).IsCompleted) throw new OperationCanceledException();
     }
 }
 
@@ -30,7 +39,7 @@ internal abstract class EtcdAnswers(HttpResponse response)
 internal sealed class GrpcAnswers(HttpResponse response) : EtcdAnswers(response)
 {
     private const int PrefixBytes = 5;
-    private const int FlushBytes = 256 * 1024;
+    private const int FlushBytes = ClientFlow.PieceBytes;
 
     /// <summary>A buffer of the server. Asked for more at once, it would allocate.</summary>
     private const int BufferBytes = 4096;
@@ -46,13 +55,29 @@ internal sealed class GrpcAnswers(HttpResponse response) : EtcdAnswers(response)
     {
         await StartAsync();
         Begin(message, moreFields.Count == 0 ? 0 : moreFields.Sum(static piece => piece.Length));
-        for (int i = 0; i < moreFields.Count; i++)
+        for (int i = 0; i < moreFields.Count; i++) await WritePieceAsync(moreFields[i], gone);
+    }
+
+    public override async Task WriteRowsAsync(
+        RangeResponse rest, long rowBytes, IAsyncEnumerable<ReadOnlyMemory<byte>> rows, CancellationToken gone)
+    {
+        await StartAsync();
+        Begin(rest, (int)rowBytes);
+        await foreach (ReadOnlyMemory<byte> piece in rows)
         {
-            for (int at = 0; at < moreFields[i].Length; at += FlushBytes)
-            {
-                if (Response.BodyWriter.UnflushedBytes >= FlushBytes) await FlushAsync(gone);
-                Response.BodyWriter.Write(moreFields[i].Span.Slice(at, Math.Min(FlushBytes, moreFields[i].Length - at)));
-            }
+            if ((rowBytes -= piece.Length) < 0) break;
+            await WritePieceAsync(piece, gone);
+        }
+
+        if (rowBytes != 0) throw new InvalidOperationException($"the rows of a revision have changed by {-rowBytes} bytes");
+    }
+
+    private async ValueTask WritePieceAsync(ReadOnlyMemory<byte> piece, CancellationToken gone)
+    {
+        for (int at = 0; at < piece.Length; at += FlushBytes)
+        {
+            if (Response.BodyWriter.UnflushedBytes >= FlushBytes) await FlushAsync(gone);
+            Response.BodyWriter.Write(piece.Span.Slice(at, Math.Min(FlushBytes, piece.Length - at)));
         }
     }
 

@@ -75,15 +75,17 @@ internal sealed class EtcdDoor(Door door, LiveMap live, DiskIdentity identity)
     /// <summary>Throws <see cref="RpcException"/> for an answer that is an error.</summary>
     /// <param name="held">Takes the call, whose values count until it is disposed of. Null: they count until the request ends.</param>
     /// <param name="ranges">Of a call on several keys. It follows its hash through a split, but the split may have parted them.</param>
+    /// <param name="isAdmitted">See <see cref="DoorCall.IsAdmitted"/>.</param>
     public async ValueTask<KvResponse> AskAsync(
-        KvRequest request, ulong hash, EtcdCall call, List<IDisposable>? held = null, IEnumerable<EtcdRange>? ranges = null)
+        KvRequest request, ulong hash, EtcdCall call, List<IDisposable>? held = null, IEnumerable<EtcdRange>? ranges = null,
+        bool isAdmitted = false)
     {
         if (request.IsWrite && call.ReadFence() is { } fence) request = request with { Fence = fence };
-        PendingCall pending = door.Begin(request.Encode(), request.Operation, hash, call.Deadline);
+        PendingCall pending = door.Begin(request.Encode(), request.Operation, hash, call.Deadline, call.Http.AnswerShare(), isAdmitted);
         await using CancellationTokenRegistration registration = call.Gone.UnsafeRegister(static state => ((PendingCall)state!).Abandon(), pending);
         KvResponse answer = await pending.Completion;
         if (held is not null) held.Add(pending);
-        else if (answer.ValueBytes > 0) call.Keep(pending);
+        else if (pending.CountedBytes > 0) call.Keep(pending);
         if (answer.IsMisrouted && ranges is not null) _ = ShardOf(ranges);
         EtcdError.Checked(answer);
         if (pending.IsWrite) door.OnAnswered(pending, answer);

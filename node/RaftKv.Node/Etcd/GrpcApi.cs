@@ -13,6 +13,7 @@ using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Hosting;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
+using RaftKv.Node.Http;
 
 namespace RaftKv.Node.Etcd;
 
@@ -22,9 +23,6 @@ internal sealed class GrpcApi(EtcdMethods methods, HealthCalls health)
 {
     /// <summary>More than <see cref="EtcdDoor.MaxRequestBytes"/>, so that a request a little too large gets etcd's own error.</summary>
     private const int MaxMessageBytes = 2 * Limits.Mebi;
-
-    /// <summary>A smaller answer leaves together with its trailers, which saves a packet.</summary>
-    private const int MaxBufferedBytes = 64 * Limits.Kibi;
 
     private readonly ArrivingMessages _arriving = new(methods.Limits.MaxArrivingBodyBytes);
     private readonly string[] _stayOpen = [.. methods.All.Where(method => method.StaysOpen).Select(method => $"/{method.Service}/{method.Name}")];
@@ -89,8 +87,7 @@ internal sealed class GrpcApi(EtcdMethods methods, HealthCalls health)
         // Requests that do not stay open end by themselves, and are answered before a stop.
         bool staysOpen = _stayOpen.Contains(path) || path.StartsWith("/grpc.reflection.", StringComparison.Ordinal);
         using (_arriving.Count(http, staysOpen ? _stopping : CancellationToken.None)) await method(http);
-        // Without this, the request would end while the server still buffers its answer, and the answer would count no more.
-        if (http.Response.BodyWriter.UnflushedBytes > MaxBufferedBytes) await http.Response.BodyWriter.FlushAsync(http.RequestAborted);
+        await http.FinishAsync();
     }
 
     /// <summary>An answer without a message.</summary>

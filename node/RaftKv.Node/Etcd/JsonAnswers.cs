@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Text;
 using Google.Protobuf;
 using Microsoft.AspNetCore.Http;
+using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Http;
 
 namespace RaftKv.Node.Etcd;
@@ -36,5 +37,35 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
         return Task.CompletedTask;
     }
 
-    public void WriteLine(string member, string json) => Response.BodyWriter.Write(Encoding.UTF8.GetBytes($"{{\"{member}\":{json}}}\n"));
+    public override async Task WriteRowsAsync(
+        RangeResponse rest, long rowBytes, IAsyncEnumerable<ReadOnlyMemory<byte>> rows, CancellationToken gone)
+    {
+        await StartAsync();
+        try
+        {
+            string before = $"{{ \"header\": {s_formatter.Format(rest.Header)}, \"kvs\": [ ";
+            await foreach (ReadOnlyMemory<byte> piece in rows)
+            {
+                foreach (KeyValue row in RangeResponse.Parser.ParseFrom(piece.Span).Kvs)
+                {
+                    WriteText(before + s_formatter.Format(row));
+                    before = ", ";
+                }
+
+                if (Response.BodyWriter.UnflushedBytes >= ClientFlow.PieceBytes) await FlushAsync(gone);
+            }
+
+            WriteText($" ], {(rest.More ? "\"more\": true, " : "")}\"count\": \"{rest.Count}\" }}");
+            await FlushAsync(gone);
+        }
+        catch
+        {
+            Response.HttpContext.Abort(); // The document has no place for an error.
+            throw;
+        }
+    }
+
+    public void WriteLine(string member, string json) => WriteText($"{{\"{member}\":{json}}}\n");
+
+    private void WriteText(string text) => Response.BodyWriter.Write(Encoding.UTF8.GetBytes(text));
 }

@@ -33,19 +33,16 @@ internal sealed class KvCalls(EtcdDoor door)
         long deadline = call.Deadline;
         while (true)
         {
-            RangeReader reader = new(door, request, call);
-            call.Keep(reader);
+            using RangeCall range = new(door, request, answers, call);
             try
             {
-                List<ReadOnlyMemory<byte>> rows = [];
-                RangeResponse answer = EtcdRows.IsPlain(request) ? await ReadPlainAsync(reader, rows) : await ReadSortedAsync(request, reader);
-                await answers.WriteWholeAsync(answer, rows, call.Gone);
+                await range.AnswerAsync();
                 return;
             }
-            catch (RpcException overtaken) when (request.Revision <= 0 && overtaken.StatusCode == StatusCode.OutOfRange)
+            catch (RpcException overtaken)
+                when (request.Revision <= 0 && overtaken.StatusCode == StatusCode.OutOfRange && !call.Http.Response.HasStarted)
             {
                 // A compaction has passed the revision of the first piece. The client has named none, so a newer one will do.
-                reader.GiveBack();
                 if (BootClock.NowMicros >= deadline) throw new RpcException(EtcdError.Of(ErrorCode.Deadline, ""));
             }
         }
@@ -64,24 +61,6 @@ internal sealed class KvCalls(EtcdDoor door)
         }
 
         return await reader.FinishAsync();
-    }
-
-    /// <summary>The rows stay as the shard has encoded them.</summary>
-    private static async Task<RangeResponse> ReadPlainAsync(RangeReader reader, List<ReadOnlyMemory<byte>> rows)
-    {
-        while (reader.WantsMore) rows.Add((await reader.ReadAsync()).Rows);
-        return await reader.FinishAsync();
-    }
-
-    private static async Task<RangeResponse> ReadSortedAsync(RangeRequest request, RangeReader reader)
-    {
-        List<KeyValue> rows = [];
-        while (reader.WantsMore)
-            rows.AddRange((await reader.ReadAsync()).ParseRows().Where(row => EtcdRows.Passes(request, (ulong)row.CreateRevision, (ulong)row.ModRevision)));
-        RangeResponse counted = await reader.FinishAsync();
-        RangeResponse answer = EtcdRows.Answer(request, rows, counted.Count);
-        answer.Header = counted.Header;
-        return answer;
     }
 
     public async Task<PutResponse> PutAsync(PutRequest request, EtcdCall call)

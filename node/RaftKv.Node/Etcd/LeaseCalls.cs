@@ -26,7 +26,7 @@ internal sealed class LeaseCalls(EtcdDoor door, Leases leases, Renewals renewals
 
     public async Task<LeaseTimeToLiveResponse> TimeToLiveAsync(LeaseTimeToLiveRequest request, EtcdCall call)
     {
-        PendingCall read = leases.BeginRead(LeaseName.Of(request.ID, call.TagHash), request.Keys, call.Deadline);
+        PendingCall read = leases.BeginRead(LeaseName.Of(request.ID, call.TagHash), request.Keys, call.Deadline, call.Http.AnswerShare());
         await using CancellationTokenRegistration registration = call.Gone.Register(read.Abandon);
         KvResponse answer = await read.Completion;
         call.Keep(read);

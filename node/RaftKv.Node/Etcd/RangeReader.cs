@@ -24,6 +24,7 @@ internal sealed class RangeReader(EtcdDoor door, RangeRequest asked, EtcdCall ca
     private ReadOnlyMemory<byte>? _next = asked.Key.Memory;
     private ulong _at = (ulong)Math.Max(0, asked.Revision);
     private long _count;
+    private bool _isAdmitted;
 
     /// <summary>The first answer: its header says what the store's revision was.</summary>
     public KvResponse? First { get; private set; }
@@ -32,6 +33,11 @@ internal sealed class RangeReader(EtcdDoor door, RangeRequest asked, EtcdCall ca
 
     /// <summary>The next keys in order, whatever the filters say.</summary>
     public ValueTask<EtcdPiece> ReadAsync() => AskAsync(_wanted == 0 ? uint.MaxValue : uint.CreateSaturating(_wanted - _count), countOnly: false);
+
+    /// <summary>Another reader that goes on from here, at the same revision. It holds its own pieces.</summary>
+    /// <param name="isAdmitted">See <see cref="Http.DoorCall.IsAdmitted"/>.</param>
+    public RangeReader Fork(bool isAdmitted) =>
+        new(door, asked, call) { First = First, _next = _next, _at = _at, _count = _count, _isAdmitted = isAdmitted };
 
     /// <summary>Counts the keys that are left. The answer has everything but keys.</summary>
     public async ValueTask<RangeResponse> FinishAsync()
@@ -75,11 +81,12 @@ internal sealed class RangeReader(EtcdDoor door, RangeRequest asked, EtcdCall ca
     {
         try
         {
-            return await door.AskAsync(First is null ? list : list with { Consistency = KvConsistency.Stale }, _hash, call, _held);
+            KvRequest nearest = First is null ? list : list with { Consistency = KvConsistency.Stale };
+            return await door.AskAsync(nearest, _hash, call, _held, isAdmitted: _isAdmitted);
         }
         catch (RpcException behind) when (First is not null && behind.StatusCode == StatusCode.OutOfRange)
         {
-            return await door.AskAsync(list, _hash, call, _held);
+            return await door.AskAsync(list, _hash, call, _held, isAdmitted: _isAdmitted);
         }
     }
 }

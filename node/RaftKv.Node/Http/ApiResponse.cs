@@ -6,6 +6,7 @@ using System.Text.Unicode;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
 using RaftKv.Kv;
+using RaftKv.Node.Sockets;
 using RaftKv.Node.Telemetry;
 
 namespace RaftKv.Node.Http;
@@ -74,19 +75,26 @@ internal static class ApiResponse
         return new Answer(error.HttpStatus, ProblemType, JsonSerializer.SerializeToUtf8Bytes(problem, ApiJson.Readable.ProblemJson));
     }
 
-    /// <summary>Kestrel has copied the body when this returns.</summary>
+    /// <summary>Kestrel has copied the body when this returns. A large body is a value, which its call has counted.</summary>
     public static Task WriteAsync(HttpContext http, in Answer answer)
     {
         http.Response.StatusCode = answer.Status;
-        return answer.ContentType is null ? Task.CompletedTask : WriteBytesAsync(http, answer.Body, answer.ContentType);
+        return answer.ContentType is null ? Task.CompletedTask : WriteCountedAsync(http, answer.Body, answer.ContentType);
     }
 
+    /// <summary>The body counts in the connection's share until the client has taken it.</summary>
     public static async Task WriteBytesAsync(HttpContext http, ReadOnlyMemory<byte> body, string contentType)
+    {
+        using ClientWait? wait = body.Length > ClientFlow.SmallBytes ? http.AnswerShare().BeginWait(body.Length, http.Abort) : null;
+        await WriteCountedAsync(http, body, contentType);
+    }
+
+    private static Task WriteCountedAsync(HttpContext http, ReadOnlyMemory<byte> body, string contentType)
     {
         http.Response.ContentType = contentType;
         http.Response.ContentLength = body.Length;
-        if (http.Request.Method == HttpMethods.Head) return; // Kestrel too compares case-sensitively.
-        await http.Response.BodyWriter.WriteAsync(body, http.RequestAborted);
+        // Kestrel too compares case-sensitively.
+        return http.Request.Method == HttpMethods.Head ? Task.CompletedTask : http.SendAsync(body);
     }
 
     /// <summary>

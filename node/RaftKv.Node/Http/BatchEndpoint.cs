@@ -28,7 +28,8 @@ internal sealed class BatchEndpoint(Door door, BodyReader bodies, LiveMap map)
             for (IReadOnlyList<KvBatchPart> parts = plan.TakeParts(); parts.Count > 0; parts = plan.TakeParts())
             {
                 int before = calls.Count;
-                foreach (KvBatchPart part in parts) calls.Add(door.Begin(part.Request, part.Operation, part.Hash, deadline));
+                foreach (KvBatchPart part in parts)
+                    calls.Add(door.Begin(part.Request, part.Operation, part.Hash, deadline, http.AnswerShare()));
                 for (int i = 0; i < parts.Count; i++) plan.OnAnswer(parts[i], await calls[before + i].Completion);
             }
 

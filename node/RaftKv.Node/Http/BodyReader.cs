@@ -5,6 +5,7 @@ using Microsoft.Extensions.Primitives;
 using RaftKv.Contracts;
 using RaftKv.Kv;
 using RaftKv.Node.Native;
+using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Http;
 
@@ -109,6 +110,7 @@ internal sealed class BodyReader(Limits limits)
     {
         using CancellationTokenSource timer = TimerUntil(deadline);
         long announced = http.ContentLength ?? long.MaxValue;
+        using ClientWait wait = http.HttpContext.BeginUpload();
         ArrivingBody body = new(this);
         try
         {
@@ -128,6 +130,7 @@ internal sealed class BodyReader(Limits limits)
                 }
 
                 isEnd = read.IsCompleted;
+                wait.Bytes = body.Capacity;
             }
 
             if (http.ContentLength is not null && body.Length < announced) throw new ApiException(ErrorCode.BadArgument, $"the body ended {announced - body.Length} bytes early");
@@ -174,6 +177,8 @@ internal sealed class BodyReader(Limits limits)
         private byte[] _buffer = [];
 
         public int Length { get; private set; }
+
+        public int Capacity => _buffer.Length;
 
         public ReadOnlySpan<byte> Bytes => _buffer.AsSpan(0, Length);
 

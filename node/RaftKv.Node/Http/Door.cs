@@ -3,6 +3,7 @@ using RaftKv.Contracts;
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
 using RaftKv.Node.Native;
+using RaftKv.Node.Sockets;
 using RaftKv.Node.Telemetry;
 
 namespace RaftKv.Node.Http;
@@ -10,7 +11,9 @@ namespace RaftKv.Node.Http;
 /// <summary>Brings a request to the STEP thread, and its answer back.</summary>
 internal sealed class Door(string nodeName, Limits limits, GroupWorker worker, NodeMetrics metrics)
 {
-    public AnswerRoom Room { get; } = new(limits.MaxUntakenAnswerBytes);
+    public ClientBudgets Clients { get; } = new(limits);
+
+    public ClientBudget Room => Clients.Answers;
 
     public string NodeName => nodeName;
 
@@ -21,17 +24,18 @@ internal sealed class Door(string nodeName, Limits limits, GroupWorker worker, N
 
     /// <summary>
     /// Begins a call. It ends with an answer or at its deadline. A client that goes away gives up the answer, not the write. The caller
-    /// disposes of the call when the answer is written. Until then the values of the answer count, and when there are too many of them
-    /// further reads are refused.
+    /// disposes of the call when the answer is written. Until then the values of the answer count in the connection's
+    /// <paramref name="share"/>, and when that is used up further reads are refused.
     /// </summary>
-    public PendingCall Begin(byte[] request, KvOperation operation, ulong hash, long deadline) =>
-        Post(new PendingCall(request, operation, hash, deadline, Room));
+    public PendingCall Begin(
+        byte[] request, KvOperation operation, ulong hash, long deadline, BudgetShare share, bool isAdmitted = false) =>
+        Post(new PendingCall(request, operation, hash, deadline, share) { IsAdmitted = isAdmitted });
 
     /// <summary>
     /// The same for an answer without values, or with values that have another bound: there may be only so many lists at once.
     /// </summary>
     public ValueTask<KvResponse> CallAsync(byte[] request, KvOperation operation, ulong hash, long deadline) =>
-        Post(new PendingCall(request, operation, hash, deadline, room: null)).Completion;
+        Post(new PendingCall(request, operation, hash, deadline, share: null)).Completion;
 
     /// <summary>The same for a caller to which every error is the end. Throws <see cref="ApiException"/>.</summary>
     public async Task<KvResponse> AskAsync(KvRequest request, ulong hash, long deadline) =>

@@ -1,16 +1,21 @@
 using RaftKv.Contracts;
 using RaftKv.Kv;
 using RaftKv.Node.Native;
+using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Http;
 
 /// <summary>A call that goes through the <see cref="Door"/>. Its owner disposes of it when the answer is written.</summary>
 /// <remarks>It is never reused: an attempt that was slower than the deadline may still complete it.</remarks>
-/// <param name="room">Room for the values of the answer. A read that finds none is refused. Null if the answer has another bound.</param>
-internal abstract class DoorCall(byte[] request, KvOperation operation, ulong hash, long deadlineMicros, AnswerRoom? room)
+/// <param name="share">The values of the answer count in it. Null if the answer has another bound.</param>
+internal abstract class DoorCall(byte[] request, KvOperation operation, ulong hash, long deadlineMicros, BudgetShare? share)
     : KvCall(request, operation, hash, deadlineMicros), IDisposable
 {
-    private long _roomTaken;
+    /// <summary>It reads a part of an answer that has begun, so it is never refused for memory.</summary>
+    public bool IsAdmitted { get; init; }
+
+    /// <summary>What the answer has taken of the share.</summary>
+    public long CountedBytes { get; private set; }
 
     /// <summary>When the call was made, in µs on the host's clock.</summary>
     public long StartedAt { get; } = BootClock.NowMicros;
@@ -24,7 +29,7 @@ internal abstract class DoorCall(byte[] request, KvOperation operation, ulong ha
     protected override void OnCompleted(KvResponse response)
     {
         CompletedAt = BootClock.NowMicros;
-        Deliver(WithRoom(response));
+        Deliver(Counted(response));
     }
 
     /// <summary>Must not block: it runs on the STEP or APPLY thread.</summary>
@@ -34,21 +39,26 @@ internal abstract class DoorCall(byte[] request, KvOperation operation, ulong ha
     public void Abandon() => TryComplete(KvResponse.Fail(ErrorCode.Deadline, "the client has cancelled the request"));
 
     /// <summary>Call this once, after the answer was delivered.</summary>
-    public void Dispose() => room?.GiveBack(_roomTaken);
-
-    private static KvResponse NoRoom(AnswerRoom room, KvResponse read)
+    public void Dispose()
     {
-        string detail = $"{room.Bytes} bytes of answers wait for clients that do not take them, the limit is {room.MaxBytes}";
-        return KvResponse.Fail(ErrorCode.Overloaded, detail, read.Node, read.Group).Over(room.MaxBytes, room.Bytes);
+        if (CountedBytes > 0) share!.GiveBack(CountedBytes);
     }
 
-    private KvResponse WithRoom(KvResponse response)
+    private static KvResponse Refusal(BudgetShare share, KvResponse read)
+    {
+        (long limit, long used) = (share.Budget.Limit, share.Budget.Used);
+        string detail = $"too little memory is free for an answer of {read.ValueBytes} bytes: {used} bytes of answers wait for clients, "
+            + $"{share.Held} of them on this connection, and the limit is {limit}";
+        return KvResponse.Fail(ErrorCode.Overloaded, detail, read.Node, read.Group).Over(limit, used);
+    }
+
+    private KvResponse Counted(KvResponse response)
     {
         long bytes = response.ValueBytes;
-        if (room is null || bytes == 0) return response;
-        if (IsWrite) room.Take(bytes);
-        else if (!room.TryTake(bytes)) return NoRoom(room, response);
-        _roomTaken = bytes;
+        if (share is null || bytes <= ClientFlow.SmallBytes) return response;
+        if (IsWrite || IsAdmitted) share.Take(bytes);
+        else if (!share.TryTake(bytes)) return Refusal(share, response);
+        CountedBytes = bytes;
         return response;
     }
 }

@@ -48,7 +48,7 @@ internal sealed class EventStream(HttpContext http) : IDisposable
         End();
     }
 
-    public async ValueTask FlushAsync(CancellationToken end) => await http.Response.BodyWriter.FlushAsync(end);
+    public async ValueTask FlushAsync(CancellationToken end) => await http.FlushAsync(end);
 
     public void Dispose() => Body.Dispose();
 }

@@ -8,6 +8,7 @@ using RaftKv.Kv;
 using RaftKv.Node.Admin;
 using RaftKv.Node.Etcd;
 using RaftKv.Node.OpenApi;
+using RaftKv.Node.Sockets;
 using RaftKv.Node.Telemetry;
 
 namespace RaftKv.Node.Http;
@@ -37,6 +38,8 @@ internal sealed partial class HttpApi(
     private volatile bool _isDraining;
     private volatile bool _isStopping;
     private long _drained;
+
+    public ClientBudgets Clients => door.Clients;
 
     /// <summary>Every request must come here: to be closed after its answer, to get a span, or to be logged.</summary>
     public bool WantsAll => _isDraining || telemetry.IsDetailed;
@@ -74,13 +77,14 @@ internal sealed partial class HttpApi(
         bool isClientGone = false;
         try
         {
+            using IDisposable? attention = call.MayWaitForEver(target) ? http.Features.Get<LoopConnection>()?.ForbidHalfClose() : null;
             await AnswerAsync(http, target, route, call);
         }
         catch (ApiException) when (http.Response.HasStarted)
         {
             http.Abort();
         }
-        catch (ApiException problem) when (call == Call.Watch && problem.Error.Retryable && Negotiation.WantsEvents(http.Request))
+        catch (ApiException problem) when (problem.Error.Retryable && call.SendsEvents(target) && Negotiation.WantsEvents(http.Request))
         {
             EventStream.Postpone(http, problem);
         }

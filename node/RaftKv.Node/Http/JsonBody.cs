@@ -36,7 +36,7 @@ internal sealed class JsonBody : IDisposable
     public async ValueTask FlushAsync()
     {
         _json.Flush();
-        await _http.Response.BodyWriter.FlushAsync(_http.RequestAborted);
+        await _http.FlushAsync(_http.RequestAborted);
     }
 
     public void Dispose() => _json.Dispose();

@@ -22,7 +22,7 @@ internal sealed class KvEndpoint(Door door, BodyReader bodies, LiveMap map, KvAn
             if (operation == KvOperation.Get)
             {
                 Preconditions conditions = Preconditions.Read(http.Request.Headers);
-                using PendingCall reading = door.Begin(request.Encode(), operation, hash, deadline);
+                using PendingCall reading = door.Begin(request.Encode(), operation, hash, deadline, http.AnswerShare());
                 KvResponse read = await reading.Completion;
                 await ApiResponse.WriteAsync(http, answers.OfRead(new KestrelHeaders(http), reading, read, conditions));
                 return;
@@ -32,7 +32,9 @@ internal sealed class KvEndpoint(Door door, BodyReader bodies, LiveMap map, KvAn
             request = condition.ApplyTo(request);
             if (operation == KvOperation.Put) RefusePart(http.Request.Headers);
             byte[] encoded = operation == KvOperation.Put ? await bodies.ReadPutAsync(http.Request, request, deadline) : request.Encode();
-            using PendingCall call = condition.IsTxn ? door.Begin(condition.Wrap(encoded), KvOperation.Txn, hash, deadline) : door.Begin(encoded, operation, hash, deadline);
+            using PendingCall call = condition.IsTxn
+                ? door.Begin(condition.Wrap(encoded), KvOperation.Txn, hash, deadline, http.AnswerShare())
+                : door.Begin(encoded, operation, hash, deadline, http.AnswerShare());
             KvResponse written = await call.Completion;
             KvResponse alone = condition.IsTxn ? condition.Unwrap(written) : written;
             await ApiResponse.WriteAsync(http, answers.OfWrite(new KestrelHeaders(http), operation, key, hash, alone));

@@ -46,7 +46,7 @@ internal sealed class LeaseEndpoint(Door door, BodyReader bodies, Leases leases,
     public async Task ReadAsync(HttpContext http, RequestTarget target, string id)
     {
         bool wantsKeys = ListParameters.ReadFlag(target.EncodedParameters(["keys"]), "keys");
-        using PendingCall read = leases.BeginRead(NameOf(http, id), wantsKeys, door.DeadlineOf(http));
+        using PendingCall read = leases.BeginRead(NameOf(http, id), wantsKeys, door.DeadlineOf(http), http.AnswerShare());
         LeaseAnswer found = LeaseAnswer.Decode(Door.Checked(await read.Completion).Value);
         using JsonBody body = new(http, "application/json");
         Begin(body, found.Leases[0]);

@@ -3,6 +3,7 @@ using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
 using RaftKv.Kv;
 using RaftKv.Node.Native;
+using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Http;
 
@@ -31,6 +32,12 @@ internal sealed class ListEndpoint(Door door, LiveMap map)
         if (http.Request.Method == HttpMethods.Head) asked = asked with { Limit = 1 }; // Only the head is sent, and one key is enough to know it.
         int timeoutMillis = KvParameters.ReadTimeoutMillis(http.Request.Headers, door.Limits);
         int most = door.Limits.MaxListsAtOnce;
+        if (door.Clients.Answers is var answers && answers.Used is var used && used >= answers.Limit)
+        {
+            string detail = $"{used} bytes of answers wait for clients, the limit is {answers.Limit}";
+            throw new ApiException(ErrorCode.Overloaded, detail, answers.Limit, used);
+        }
+
         try
         {
             if (Interlocked.Increment(ref _lists) is var lists && lists > most) throw new ApiException(ErrorCode.Overloaded, $"{most} lists are under way, which is the limit", most, lists);
@@ -56,7 +63,7 @@ internal sealed class ListEndpoint(Door door, LiveMap map)
         body.Json.WriteStartObject();
         body.Json.WriteNumber("count", plan.Count);
         body.Json.WriteEndObject();
-        await body.FlushAsync();
+        await AwaitClientAsync(http, body.FlushAsync(), 0);
     }
 
     private async Task PageAsync(HttpContext http, ListParameters asked, int timeoutMillis)
@@ -81,13 +88,13 @@ internal sealed class ListEndpoint(Door door, LiveMap map)
         foreach (KvListItem item in items)
         {
             body.Row(item, asked.Query.KeysOnly);
-            await body.YieldAsync();
+            await AwaitClientAsync(http, body.YieldAsync(), bytes);
         }
 
         body.Json.WriteEndArray();
         WriteEnd(body, items.Count, cursor);
         body.Json.WriteEndObject();
-        await body.FlushAsync();
+        await AwaitClientAsync(http, body.FlushAsync(), bytes);
 
         long Deadline()
         {
@@ -110,7 +117,7 @@ internal sealed class ListEndpoint(Door door, LiveMap map)
             body.EndLine();
             count++;
             last = item.Row.Key;
-            await body.YieldAsync();
+            await AwaitClientAsync(http, body.YieldAsync(), MaxWaitingBytes);
         }
 
         body.Json.WriteStartObject();
@@ -124,9 +131,29 @@ internal sealed class ListEndpoint(Door door, LiveMap map)
 
         body.Json.WriteEndObject();
         body.EndLine();
-        await body.FlushAsync();
+        await AwaitClientAsync(http, body.FlushAsync(), MaxWaitingBytes);
 
         long Deadline() => Door.DeadlineIn(timeoutMillis);
+    }
+
+    /// <summary>
+    /// While a list waits for its client, its keys and values count as an answer, and it does not count as a list that the node works on.
+    /// So clients that do not read cannot take all places.
+    /// </summary>
+    private async ValueTask AwaitClientAsync(HttpContext http, ValueTask flush, long heldBytes)
+    {
+        BudgetShare? share = flush.IsCompleted ? null : http.AnswerShare();
+        share?.Take(heldBytes);
+        if (share is not null) Interlocked.Decrement(ref _lists);
+        try
+        {
+            await flush;
+        }
+        finally
+        {
+            share?.GiveBack(heldBytes);
+            if (share is not null) Interlocked.Increment(ref _lists);
+        }
     }
 
     /// <param name="cursor">The last key, or a later one up to which everything was looked at. So it stays valid whatever happens to shards

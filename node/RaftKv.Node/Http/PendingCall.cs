@@ -1,11 +1,12 @@
 using System.Threading.Tasks.Sources;
 using RaftKv.Kv;
+using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Http;
 
 /// <summary>A call that a request awaits, once. The request continues on the thread pool, never on the thread that completes it.</summary>
-internal sealed class PendingCall(byte[] request, KvOperation operation, ulong hash, long deadlineMicros, AnswerRoom? room)
-    : DoorCall(request, operation, hash, deadlineMicros, room), IValueTaskSource<KvResponse>
+internal sealed class PendingCall(byte[] request, KvOperation operation, ulong hash, long deadlineMicros, BudgetShare? share)
+    : DoorCall(request, operation, hash, deadlineMicros, share), IValueTaskSource<KvResponse>
 {
     private ManualResetValueTaskSourceCore<KvResponse> _completion = new() { RunContinuationsAsynchronously = true };
 

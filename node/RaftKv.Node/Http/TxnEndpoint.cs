@@ -30,7 +30,7 @@ internal sealed class TxnEndpoint(Door door, BodyReader bodies, LiveMap map)
         bool wasUnknown = false;
         if (shards.Count == 1)
         {
-            using PendingCall call = door.Begin(encoded, operation, hash, deadline);
+            using PendingCall call = door.Begin(encoded, operation, hash, deadline, http.AnswerShare());
             KvResponse answer = await call.Completion;
             wasUnknown = answer.Error == ErrorCode.OutcomeUnknown && call.IsRepeatable;
             // The call follows its smallest key through a split. But the split may have parted the keys.
@@ -46,7 +46,7 @@ internal sealed class TxnEndpoint(Door door, BodyReader bodies, LiveMap map)
         // them all: its idempotency key tells.
         KvRequest recall = KvRequest.RecallOf(encoded, smallest);
         if (recall.IdempotencyKey.IsEmpty) throw new ApiException(ErrorCode.SpansShards, Describe(shards));
-        using PendingCall recalled = door.Begin(recall.Encode(), recall.Operation, hash, deadline);
+        using PendingCall recalled = door.Begin(recall.Encode(), recall.Operation, hash, deadline, http.AnswerShare());
         KvResponse first = await recalled.Completion;
         if (first.Error is null && !first.IsReplay) throw new ApiException(ErrorCode.SpansShards, Describe(shards)); // It was never applied.
         await AnswerAsync(http, txn, wasUnknown ? first.AfterUnknown() : first, hash);

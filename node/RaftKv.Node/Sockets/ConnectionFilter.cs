@@ -14,6 +14,8 @@ internal interface IFilteredConnection
     /// <summary>Little waits for the socket. Only then is more of the server's output taken.</summary>
     bool IsOutputLow { get; }
 
+    ConnectionShares Shares { get; }
+
     /// <summary>Another filter takes over with the next bytes.</summary>
     ConnectionFilter Filter { set; }
 
@@ -21,8 +23,8 @@ internal interface IFilteredConnection
 
     void Post(ILoopWork work);
 
-    /// <summary>An answer waits for the client. The connection is aborted unless the result is disposed of in time.</summary>
-    IDisposable AwaitClient();
+    /// <summary>An answer waits for the client. If that takes too long, <paramref name="end"/> runs on the loop's thread.</summary>
+    ClientWait AwaitClient(long bytes, Action end);
 
     /// <summary>Sends what the socket takes at once, and closes it. With a reason, the client sees a reset.</summary>
     void Close(Exception? reason);
@@ -36,6 +38,12 @@ internal class ConnectionFilter(IFilteredConnection connection)
 
     /// <summary>It takes no more of the server's output for now.</summary>
     public virtual bool IsBlocked => false;
+
+    /// <summary>Output of the server that it holds back until the client widens a window.</summary>
+    public virtual int HeldBytes => 0;
+
+    /// <summary>A client that has ended its direction may still wait for answers, as in HTTP/1.1. Otherwise it has gone.</summary>
+    public bool AllowsHalfClose { get; init; }
 
     /// <summary>After the last answer, the client gets a moment to close first.</summary>
     public virtual bool Lingers => false;

@@ -25,7 +25,9 @@ internal sealed class LoopConnection
 
     /// <summary>Of Kestrel's output, what one turn takes.</summary>
     private const int PullBytes = 256 * 1024;
-    private static readonly TimeSpan s_patience = TimeSpan.FromMinutes(10);
+
+    /// <summary>A client that has closed its socket looks like one that has ended only its direction, until an answer is sent.</summary>
+    private static readonly TimeSpan s_halfClosedPatience = TimeSpan.FromMinutes(2);
     private static readonly TimeSpan s_linger = TimeSpan.FromSeconds(1);
 
     private readonly SocketLoop _loop;
@@ -33,11 +35,13 @@ internal sealed class LoopConnection
     private readonly Pipe _fromServer = new(OptionsOf(PipeScheduler.Inline, PipeScheduler.ThreadPool, MaxOutputBytes));
     private readonly ByteQueue _unfiltered = new();
     private readonly CancellationTokenSource _gone = new();
+    private readonly CancellationTokenSource _inputEnded = new();
     private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Action _touch;
     private ValueTaskAwaiter<ReadResult> _read;
     private ValueTaskAwaiter<FlushResult> _flush;
     private Timer? _lingering;
+    private ClientWait? _wait;
     private int _handedBytes;
     private PollEvents _polled = PollEvents.Readable;
     private bool _isReading;
@@ -45,11 +49,16 @@ internal sealed class LoopConnection
     private bool _hasUnflushed;
     private bool _isServerDeaf;
     private bool _hasServerEnded;
+
+    /// <summary>The socket has shown the end of the input. Filter and server may not have seen all that came before.</summary>
+    private bool _isInputAtEnd;
     private bool _hasClientEnded;
     private bool _isClosed;
 
-    public LoopConnection(SocketLoop loop, Socket socket, MemoryPool<byte> pool, Func<IFilteredConnection, ConnectionFilter> filter)
+    public LoopConnection(
+        SocketLoop loop, Socket socket, MemoryPool<byte> pool, Func<IFilteredConnection, ConnectionFilter> filter, ConnectionShares shares)
     {
+        Shares = shares;
         (_loop, Socket, Descriptor) = (loop, socket, (int)socket.SafeHandle.DangerousGetHandle());
         (LocalEndPoint, RemoteEndPoint) = (socket.LocalEndPoint, socket.RemoteEndPoint);
         ReadScheduler reads = new();
@@ -60,6 +69,7 @@ internal sealed class LoopConnection
         ConnectionClosed = _gone.Token;
         Filter = filter(this);
         Features.Set(this);
+        Features.Set(shares);
         Features.Set<IMemoryPoolFeature>(this);
         Features.Set<IConnectionSocketFeature>(this);
         Features.Set<IInlineReads>(reads);
@@ -69,6 +79,8 @@ internal sealed class LoopConnection
     public Socket Socket { get; }
 
     public int Descriptor { get; }
+
+    public ConnectionShares Shares { get; }
 
     /// <summary>Kestrel needs its own kind: the default pool would give it empty buffers.</summary>
     public MemoryPool<byte> MemoryPool { get; }
@@ -103,14 +115,20 @@ internal sealed class LoopConnection
     {
         await _toServer.Reader.CompleteAsync();
         await _fromServer.Writer.CompleteAsync();
-        using (AwaitClient()) await _closed.Task;
+        await _closed.Task;
         await base.DisposeAsync();
     }
 
     public void Post(ILoopWork work) => _loop.Post(this, work);
 
-    public IDisposable AwaitClient() =>
-        new Timer(_ => Abort(new ConnectionAbortedException("the client takes no answers")), null, s_patience, Timeout.InfiniteTimeSpan);
+    public ClientWait AwaitClient(long bytes, Action end) => Shares.Answers.BeginWait(bytes, () => Post(new Work(end)));
+
+    /// <summary>
+    /// Until the result is disposed of, a client that ends its direction has gone. This is for a request that may wait without end, which
+    /// would otherwise not notice that its client has closed the socket. Any thread.
+    /// </summary>
+    public IDisposable ForbidHalfClose() =>
+        _inputEnded.Token.UnsafeRegister(static gone => ((CancellationTokenSource)gone!).Cancel(), _gone);
 
     public void ToServer(ReadOnlySpan<byte> bytes)
     {
@@ -131,8 +149,9 @@ internal sealed class LoopConnection
         }
 
         int count = SocketCalls.Receive(Descriptor, _loop.Received);
+        Shares.Uploads.OnMoved(Math.Max(0, count));
         if (count > 0) OnReceived(_loop.Received.AsSpan(0, count));
-        else if (count == 0) EndInput(reason: null);
+        else if (count == 0) OnEndOfInput();
         else CloseUnlessWouldBlock(count);
     }
 
@@ -142,17 +161,20 @@ internal sealed class LoopConnection
         if (_isClosed) return;
         if (_isFlushing && _flush.IsCompleted) EndFlush();
         if (_isReading && _read.IsCompleted) EndRead();
-        CloseUnlessWouldBlock(Send());
+        int sent = Send();
+        CloseUnlessWouldBlock(sent);
+        if (!_isClosed) CountUntaken(sent);
         bool isOutputLow = IsOutputLow; // Before the filter adds more, or the server would wait until the filter has nothing left.
         if (!_isClosed) Filter.OnSent();
         if (_hasUnflushed && !_isFlushing && !_isServerDeaf) BeginFlush();
         if (_unfiltered.Length > 0) OnReceived([]);
         _handedBytes = 0;
+        if (_isInputAtEnd && _unfiltered.Length == 0 && !_isFlushing && !Filter.IsBusy) EndInput(reason: null);
         if (Output.Length == 0 && IsOver) CloseOrLinger();
         if (_isClosed) return;
         if (!_hasServerEnded && !_isReading && isOutputLow && !Filter.IsBlocked) BeginRead();
 
-        bool hasRoom = !_hasClientEnded && !_isFlushing && _unfiltered.Length < SocketLoop.ReceiveBytes;
+        bool hasRoom = !_isInputAtEnd && !_isFlushing && _unfiltered.Length < SocketLoop.ReceiveBytes;
         PollEvents wanted = (hasRoom ? PollEvents.Readable : 0) | (Output.Length > 0 ? PollEvents.Writable : 0);
         if (wanted != _polled) _loop.Poll.Change(Socket, _polled = wanted, Descriptor);
     }
@@ -163,9 +185,12 @@ internal sealed class LoopConnection
         _isClosed = true;
         _ = Send();
         _loop.Remove(this);
-        if (reason is null) Socket.Dispose();
+        // Kestrel aborts the streams of a client that has ended. That client has done nothing wrong, and expects no reset.
+        if (reason is null || (_isInputAtEnd && Output.Length == 0)) Socket.Dispose();
         else Socket.Close(timeout: 0);
         EndInput(reason ?? new ConnectionAbortedException("the connection is closed"));
+        _ = _gone.CancelAsync();
+        _wait?.Dispose();
         _isReading = false;
         _fromServer.Reader.Complete();
         _lingering?.Dispose();
@@ -253,6 +278,7 @@ internal sealed class LoopConnection
         if (Output.Length == 0) return 0;
         int count = SocketCalls.Send(Descriptor, Output.Waiting);
         Output.Take(Math.Max(0, count));
+        Shares.Answers.OnMoved(Math.Max(0, count));
         Output.ReleaseIfEmpty();
         return count;
     }
@@ -270,12 +296,42 @@ internal sealed class LoopConnection
         Close(new ConnectionResetException(Marshal.GetPInvokeErrorMessage(-result), cause));
     }
 
+    /// <summary>The buffers of a connection count while the socket or a window holds output back.</summary>
+    private void CountUntaken(int sent)
+    {
+        long bytes = Output.Length + Filter.HeldBytes;
+        if (bytes == 0)
+        {
+            _wait?.Dispose();
+            _wait = null;
+            return;
+        }
+
+        bytes += _unfiltered.Length + (_isFlushing ? MaxInputBytes : 0);
+        _wait ??= AwaitClient(0, () => Close(new ConnectionAbortedException("the client takes no answers")));
+        if (bytes < _wait.Bytes || (sent > 0 && Filter.HeldBytes == 0)) _wait.OnProgress();
+        _wait.Bytes = bytes;
+    }
+
+    private void OnEndOfInput()
+    {
+        _isInputAtEnd = true;
+        if (Filter.AllowsHalfClose)
+        {
+            _gone.CancelAfter(s_halfClosedPatience);
+            _ = _inputEnded.CancelAsync();
+            return;
+        }
+
+        EndInput(reason: null);
+        _ = _gone.CancelAsync();
+    }
+
     private void EndInput(Exception? reason)
     {
         if (_hasClientEnded) return;
         (_hasClientEnded, _isServerDeaf) = (true, true);
         _toServer.Writer.Complete(reason);
-        _ = _gone.CancelAsync();
     }
 
     private sealed class Work(Action action) : ILoopWork

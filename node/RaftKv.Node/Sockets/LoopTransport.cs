@@ -2,6 +2,7 @@ using System.Buffers;
 using System.Net;
 using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
+using RaftKv.Contracts;
 
 namespace RaftKv.Node.Sockets;
 
@@ -16,11 +17,14 @@ internal sealed class LoopTransport(Func<EndPoint, Socket> socketOf, MemoryPool<
     private readonly SocketLoop[] _loops =
         [.. Enumerable.Range(0, Math.Clamp(Environment.ProcessorCount / 2, 1, MaxLoops)).Select(_ => new SocketLoop(logger))];
 
-    public ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default) =>
-        new(Bind(endpoint, static connection => new ConnectionFilter(connection)));
+    /// <summary>Clients cannot make the connections of peers lose their buffers.</summary>
+    private readonly ClientBudgets _peers = new(Limits.Default);
 
-    public IConnectionListener Bind(EndPoint endpoint, Func<IFilteredConnection, ConnectionFilter> filter) =>
-        new Listener(endpoint, socketOf(endpoint), _loops, pool, filter);
+    public ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default) =>
+        new(Bind(endpoint, static connection => new ConnectionFilter(connection), _peers));
+
+    public IConnectionListener Bind(EndPoint endpoint, Func<IFilteredConnection, ConnectionFilter> filter, ClientBudgets budgets) =>
+        new Listener(endpoint, socketOf(endpoint), _loops, pool, filter, budgets);
 
     /// <summary>Call this when the server and the pumps have stopped.</summary>
     public void Dispose()
@@ -29,8 +33,8 @@ internal sealed class LoopTransport(Func<EndPoint, Socket> socketOf, MemoryPool<
     }
 
     private sealed class Listener(
-        EndPoint endpoint, Socket socket, SocketLoop[] loops, MemoryPool<byte> pool, Func<IFilteredConnection, ConnectionFilter> filter)
-        : IConnectionListener
+        EndPoint endpoint, Socket socket, SocketLoop[] loops, MemoryPool<byte> pool, Func<IFilteredConnection, ConnectionFilter> filter,
+        ClientBudgets budgets) : IConnectionListener
     {
         private uint _accepted;
 
@@ -45,7 +49,7 @@ internal sealed class LoopTransport(Func<EndPoint, Socket> socketOf, MemoryPool<
                 {
                     accepted = await socket.AcceptAsync(cancellationToken);
                     accepted.NoDelay = true;
-                    return new LoopConnection(loops[_accepted++ % loops.Length], accepted, pool, filter);
+                    return new LoopConnection(loops[_accepted++ % loops.Length], accepted, pool, filter, budgets.NewShares());
                 }
                 catch (ObjectDisposedException)
                 {

@@ -5,6 +5,7 @@ using Microsoft.AspNetCore.Http.Features;
 using RaftKv.Contracts;
 using RaftKv.Kv;
 using RaftKv.Node.Http;
+using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Tests.Api;
 
@@ -97,6 +98,17 @@ public sealed class BodyReaderTests
         Assert.Equal("{}", Encoding.ASCII.GetString((await _reader.ReadDocumentAsync(new Arriving(2).Write("{}"u8).Request, Door.DeadlineIn(10_000))).Span));
     }
 
+    [Fact]
+    public void A_stalled_body_is_aborted_when_such_bodies_take_half_of_the_limit()
+    {
+        ClientBudget uploads = new(Most, sweepsItself: false);
+        Arriving small = new(Most, uploads), large = new(Most, uploads);
+        _ = ReadAsync(new BodyReader(Limits.Default), small.Write(Kibi));
+        _ = ReadAsync(new BodyReader(Limits.Default), large.Write(30 * Kibi));
+        for (int i = 0; i <= ClientBudget.ShortageSeconds; i++) uploads.Sweep();
+        Assert.Equal((false, true), (small.IsAborted, large.IsAborted));
+    }
+
     private Task<string> ReadAsync(Arriving body) => ReadAsync(_reader, body);
 
     /// <summary>The value that the put would store.</summary>
@@ -104,14 +116,17 @@ public sealed class BodyReaderTests
         Encoding.ASCII.GetString(KvRequest.Decode(await reader.ReadPutAsync(body.Request, s_put, Door.DeadlineIn(10_000))).Value.Span);
 
     /// <summary>A request whose body comes piece by piece.</summary>
-    private sealed class Arriving : IRequestBodyPipeFeature
+    private sealed class Arriving : IRequestBodyPipeFeature, IHttpRequestLifetimeFeature
     {
         private readonly Pipe _pipe = new(new PipeOptions(pauseWriterThreshold: 0));
 
-        public Arriving(int? announced)
+        public Arriving(int? announced, ClientBudget? uploads = null)
         {
             DefaultHttpContext http = new();
             http.Features.Set<IRequestBodyPipeFeature>(this);
+            http.Features.Set<IHttpRequestLifetimeFeature>(this);
+            BudgetShare share = new(uploads ?? new ClientBudget(Most, sweepsItself: false));
+            http.Features.Set(new ConnectionShares(share, share, share));
             Request = http.Request;
             Request.ContentLength = announced;
         }
@@ -119,6 +134,12 @@ public sealed class BodyReaderTests
         public HttpRequest Request { get; }
 
         public PipeReader Reader => _pipe.Reader;
+
+        public CancellationToken RequestAborted { get; set; }
+
+        public bool IsAborted { get; private set; }
+
+        public void Abort() => IsAborted = true;
 
         public Arriving Write(int zeros) => Write(new byte[zeros]);
 

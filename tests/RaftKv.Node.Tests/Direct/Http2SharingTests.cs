@@ -68,7 +68,7 @@ public sealed class Http2SharingTests(DirectNode node)
     }
 
     [Fact]
-    public void A_ping_is_answered_while_data_of_Kestrel_waits_for_the_window()
+    public void A_ping_and_settings_are_answered_while_data_of_Kestrel_waits_for_the_window()
     {
         using RawHttp2 client = new(node.Port) { Widens = false };
         Exchange direct = client.Ask(GetLarge);
@@ -78,6 +78,7 @@ public sealed class Http2SharingTests(DirectNode node)
         client.Widen(1);
         client.ReadUntil(() => held.Body.Count == 1);
         client.Ping();
+        client.Set(RawHttp2.WindowSetting, 100_000);
         client.Widen(2);
         Assert.Equal("ok\n", client.Await(held).Text);
     }
@@ -138,6 +139,17 @@ public sealed class Http2SharingTests(DirectNode node)
         Assert.Equal("0", client.Await(range).Headers["grpc-status"]);
         Assert.Equal(EmptyTable, range.LastBlock[0]);
         Assert.Equal(200, client.Await(client.Ask("GET /livez")).Status);
+    }
+
+    [Fact]
+    public void A_direct_stream_whose_window_overflows_is_reset()
+    {
+        using RawHttp2 client = new(node.Port, streamWindow: 0);
+        Exchange get = client.Ask(GetLarge);
+        client.ReadUntil(() => get.Status == 200);
+        for (int i = 0; i < 2; i++) Http2Frame.AddWindowUpdate(client.Output, int.MaxValue, get.Stream);
+        client.ReadUntil(() => get.HasEnded);
+        Assert.Equal(3, get.ResetError);
     }
 
     /// <summary>A client sends the streams above the last id again.</summary>
@@ -216,6 +228,9 @@ public sealed class Http2SharingTests(DirectNode node)
     [Theory]
     [InlineData("004001 00 00 00000005", 6)] // Too long.
     [InlineData("000001 01 05 00000005 FE", 9)] // A field that is in no table.
+    [InlineData("000002 01 05 00000005 82 20", 9)] // A table size behind a field.
+    [InlineData("000006 01 25 00000005 00000005 00 82", 1)] // A stream that depends on itself.
+    [InlineData("000004 08 00 00000003 00000000", 1)] // It widens a stream by nothing.
     [InlineData("000001 01 0D 00000005 09", 1)] // More padding than payload.
     [InlineData("000001 01 05 00000004 82", 1)] // An even stream.
     [InlineData("000001 01 05 00000003 82", 1)] // A stream that has ended.

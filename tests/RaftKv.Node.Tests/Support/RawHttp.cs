@@ -19,6 +19,9 @@ internal sealed class RawHttp(int port) : IDisposable
 {
     private readonly TcpClient _client = new("127.0.0.1", port) { NoDelay = true };
 
+    /// <summary>It is kept, because the client hands out none after its direction has ended.</summary>
+    private NetworkStream Stream => field ??= _client.GetStream();
+
     public static async Task<RawResponse> OnceAsync(int port, string method, string target, byte[]? body = null, params (string Name, string Value)[] headers)
     {
         using RawHttp connection = new(port);
@@ -47,7 +50,17 @@ internal sealed class RawHttp(int port) : IDisposable
     public async Task WriteAsync(string bytes) => await _client.GetStream().WriteAsync(Encoding.Latin1.GetBytes(bytes));
 
     /// <summary>Reads one response.</summary>
-    public Task<RawResponse> ReadAsync() => ReadResponseAsync(_client.GetStream(), hasBody: true);
+    public Task<RawResponse> ReadAsync() => ReadResponseAsync(Stream, hasBody: true);
+
+    public void EndSending() => Stream.Socket.Shutdown(SocketShutdown.Send);
+
+    /// <summary>All that comes until the node closes the connection.</summary>
+    public async Task<string> ReadToEndAsync()
+    {
+        using CancellationTokenSource limit = new(Wait.Limit);
+        using StreamReader reader = new(Stream, Encoding.Latin1, leaveOpen: true);
+        return await reader.ReadToEndAsync(limit.Token);
+    }
 
     public void Dispose() => _client.Dispose();
 

@@ -48,6 +48,8 @@ internal sealed class RawHttp2 : IDisposable
     /// <summary>What the node still takes on the connection.</summary>
     public long SendWindow { get; private set; } = FirstWindow;
 
+    public int MaxStreams { get; private set; }
+
     public (int LastStream, int Error)? GoAway { get; private set; }
 
     /// <summary>A request without a body ends with its head.</summary>
@@ -157,12 +159,13 @@ internal sealed class RawHttp2 : IDisposable
                 OnAnswer(_exchanges[frame.Stream], frame, payload);
                 break;
             case FrameType.ResetStream:
-                _exchanges[frame.Stream].HasEnded = true;
+                (_exchanges[frame.Stream].HasEnded, _exchanges[frame.Stream].ResetError) = (true, Http2Frame.NumberIn(payload, 4));
                 break;
             case FrameType.Settings or FrameType.Ping when frame.Has(Http2Frame.Acknowledgement):
                 _unacknowledged--;
                 break;
             case FrameType.Settings:
+                MaxStreams = payload.Chunk(6).Where(setting => setting[1] == 3).Sum(setting => Http2Frame.NumberIn(setting.AsSpan(2), 4));
                 Http2Frame.Add(Output, FrameType.Settings, Http2Frame.Acknowledgement, 0, []);
                 break;
             case FrameType.WindowUpdate when frame.Stream == 0:
@@ -210,6 +213,8 @@ internal sealed class RawHttp2 : IDisposable
         public int Window { get; set; }
 
         public bool HasEnded { get; set; }
+
+        public int? ResetError { get; set; }
 
         public void OnField(ReadOnlySpan<byte> name, ReadOnlySpan<byte> value) =>
             Headers.Add(Encoding.ASCII.GetString(name), Encoding.ASCII.GetString(value));

@@ -1,0 +1,87 @@
+using System.IO.Pipelines;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
+using RaftKv.Contracts;
+using RaftKv.Node.Sockets;
+
+namespace RaftKv.Node.Http;
+
+/// <summary>
+/// Every wait of an endpoint for its client goes through here, so that it counts in a <see cref="ClientBudget"/> and can be ended.
+/// </summary>
+/// <remarks>An answer that Kestrel takes at once costs no allocation and no lock.</remarks>
+internal static class ClientFlow
+{
+    /// <summary>An answer up to this size takes one buffer of the server, as every request does. It is never refused for memory.</summary>
+    public const int SmallBytes = 4 * Limits.Kibi;
+
+    /// <summary>A larger answer is written in pieces, so that the server's buffers never hold a second copy of it.</summary>
+    public const int PieceBytes = 256 * Limits.Kibi;
+
+    private const int RefusedStream = 7;
+
+    public static BudgetShare AnswerShare(this HttpContext http) => http.Features.GetRequiredFeature<ConnectionShares>().Answers;
+
+    /// <summary>Counts an HTTP/2 stream until its answer is sent. False: there are too many, and it was reset as never begun.</summary>
+    public static bool TryAdmit(this HttpContext http)
+    {
+        if (!HttpProtocol.IsHttp2(http.Request.Protocol)) return true;
+        BudgetShare streams = http.Features.GetRequiredFeature<ConnectionShares>().Streams;
+        if (!streams.TryTake(1))
+        {
+            http.Features.GetRequiredFeature<IHttpResetFeature>().Reset(RefusedStream);
+            return false;
+        }
+
+        http.Response.OnCompleted(Leave, streams);
+        return true;
+
+        static Task Leave(object share)
+        {
+            ((BudgetShare)share).GiveBack(1);
+            return Task.CompletedTask;
+        }
+    }
+
+    /// <summary>The request has arrived in part. The caller keeps <see cref="ClientWait.Bytes"/> up to date.</summary>
+    public static ClientWait BeginUpload(this HttpContext http) =>
+        http.Features.GetRequiredFeature<ConnectionShares>().Uploads.BeginWait(0, http.Abort);
+
+    /// <summary>Waits while the client lags. Throws <see cref="OperationCanceledException"/> if it was too slow.</summary>
+    public static ValueTask<FlushResult> FlushAsync(this HttpContext http, CancellationToken cancel)
+    {
+        PipeWriter writer = http.Response.BodyWriter;
+        long bytes = writer.UnflushedBytes;
+        return Counted(http, writer.FlushAsync(cancel), bytes);
+    }
+
+    /// <summary>Writes and flushes, piece by piece.</summary>
+    public static async Task SendAsync(this HttpContext http, ReadOnlyMemory<byte> body)
+    {
+        do
+        {
+            ReadOnlyMemory<byte> piece = body[..Math.Min(body.Length, PieceBytes)];
+            await Counted(http, http.Response.BodyWriter.WriteAsync(piece, http.RequestAborted), piece.Length);
+            body = body[piece.Length..];
+        }
+        while (!body.IsEmpty);
+    }
+
+    /// <summary>Ends the answer. What is not flushed yet leaves together with the trailers, and counts until then.</summary>
+    public static async ValueTask FinishAsync(this HttpContext http)
+    {
+        long bytes = http.Response.BodyWriter.UnflushedBytes;
+        if (bytes <= SmallBytes) return;
+        using (http.AnswerShare().BeginWait(bytes, http.Abort)) await http.Response.CompleteAsync();
+    }
+
+    private static ValueTask<FlushResult> Counted(HttpContext http, ValueTask<FlushResult> flush, long bytes) =>
+        flush.IsCompleted ? flush : AwaitAsync(http, flush, bytes);
+
+    private static async ValueTask<FlushResult> AwaitAsync(HttpContext http, ValueTask<FlushResult> flush, long bytes)
+    {
+        using ClientWait wait = http.AnswerShare().BeginWait(bytes, http.Abort);
+        FlushResult result = await flush;
+        return wait.WasOverdue ? throw new OperationCanceledException() : result;
+    }
+}

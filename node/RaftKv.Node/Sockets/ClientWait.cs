@@ -1,0 +1,51 @@
+namespace RaftKv.Node.Sockets;
+
+/// <summary>The node waits until a client takes an answer, or sends the rest of a request. Its owner disposes of it afterwards.</summary>
+internal sealed class ClientWait(BudgetShare share, Action abort) : IDisposable
+{
+    private readonly Lock _lock = new();
+    private bool _isOver;
+    private volatile int _idleSeconds;
+
+    public BudgetShare Share => share;
+
+    /// <summary>What is held for this wait alone. Only the owner sets it.</summary>
+    public long Bytes
+    {
+        get;
+        set
+        {
+            share.Take(value - field);
+            field = value;
+        }
+    }
+
+    public bool WasOverdue { get; private set; }
+
+    internal int Seconds { get; private set; }
+
+    internal int IdleSeconds => _idleSeconds;
+
+    public void OnProgress() => _idleSeconds = 0;
+
+    public void Dispose()
+    {
+        lock (_lock) _isOver = true;
+        Bytes = 0;
+        share.Budget.Remove(this);
+    }
+
+    internal void OnSecond() => (Seconds, _idleSeconds) = (Seconds + 1, _idleSeconds + 1);
+
+    /// <summary>Under the lock, because Kestrel reuses the context of a request that has ended for another.</summary>
+    internal bool TryEnd()
+    {
+        lock (_lock)
+        {
+            if (_isOver) return false;
+            _isOver = WasOverdue = true;
+            abort();
+            return true;
+        }
+    }
+}
