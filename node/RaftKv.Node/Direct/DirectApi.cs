@@ -158,7 +158,7 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
 
     private DirectCall Begin(
         DirectFilter owner, in DirectRequest asked, ReadOnlyMemory<byte> key, byte[] encoded, IMessage? message = null) =>
-        door.Post(new DirectCall(owner, encoded, asked.Request.Operation, KeyHash.Of(key.Span), asked.Deadline, door.Room)
+        door.Post(new DirectCall(owner, encoded, asked.Request.Operation, KeyHash.Of(key.Span), asked.Deadline)
         {
             Call = asked.Call,
             Key = key,

@@ -19,11 +19,6 @@ internal sealed class DirectCall(DirectFilter owner, byte[] request, KvOperation
 {
     private KvResponse? _response;
 
-    public DirectCall(DirectFilter owner, byte[] request, KvOperation operation, ulong hash, long deadlineMicros, ClientBudget _)
-        : this(owner, request, operation, hash, deadlineMicros)
-    {
-    }
-
     public required Call Call { get; init; }
 
     public required ReadOnlyMemory<byte> Key { get; init; }

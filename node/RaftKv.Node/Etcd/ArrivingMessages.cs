@@ -4,6 +4,8 @@ using Grpc.Core;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using RaftKv.Contracts;
+using RaftKv.Node.Http;
+using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Etcd;
 
@@ -22,7 +24,7 @@ internal sealed class ArrivingMessages(long maxBytes)
     /// <param name="stopping">Only for a stream of requests. Ends a wait for the client with etcd's "server stopped".</param>
     public IDisposable Count(HttpContext http, CancellationToken stopping)
     {
-        CountedBody body = new(this, http.Request.BodyReader, stopping);
+        CountedBody body = new(this, http, http.Request.BodyReader, stopping);
         http.Features.Set<IRequestBodyPipeFeature>(body);
         return body;
     }
@@ -30,11 +32,13 @@ internal sealed class ArrivingMessages(long maxBytes)
     /// <summary>Returns whether the sum is within the limit. The bytes count in either case.</summary>
     private bool Add(long bytes) => Interlocked.Add(ref _bytes, bytes) <= maxBytes;
 
-    private sealed class CountedBody(ArrivingMessages all, PipeReader body, CancellationToken stopping) : PipeReader, IRequestBodyPipeFeature, IDisposable
+    private sealed class CountedBody(ArrivingMessages all, HttpContext http, PipeReader body, CancellationToken stopping)
+        : PipeReader, IRequestBodyPipeFeature, IDisposable
     {
         /// <summary>The most that was buffered at once. A message that is parsed still takes that much while the end is awaited.</summary>
         private long _counted;
         private ReadOnlySequence<byte> _read;
+        private ClientWait? _wait;
 
         public PipeReader Reader => this;
 
@@ -63,8 +67,7 @@ internal sealed class ArrivingMessages(long maxBytes)
         {
             // A stream has no end that would give the room back. Its messages count until they are parsed.
             long parsed = _counted > 0 && stopping.CanBeCanceled ? Math.Min(_counted, _read.Slice(0, consumed).Length) : 0;
-            if (parsed > 0) all.Add(-parsed);
-            _counted -= parsed;
+            if (parsed > 0) Count(-parsed);
             body.AdvanceTo(consumed, examined);
         }
 
@@ -74,8 +77,23 @@ internal sealed class ArrivingMessages(long maxBytes)
 
         public void Dispose()
         {
-            if (_counted > 0) all.Add(-_counted);
-            _counted = 0;
+            if (_counted > 0) Count(-_counted);
+        }
+
+        /// <summary>Returns whether all requests together are within the limit.</summary>
+        private bool Count(long bytes)
+        {
+            _counted += bytes;
+            _wait ??= http.BeginUpload();
+            _wait.Bytes = _counted;
+            _wait.OnProgress();
+            if (_counted == 0)
+            {
+                _wait.Dispose();
+                _wait = null;
+            }
+
+            return all.Add(bytes);
         }
 
         private ReadResult Counted(ReadResult read)
@@ -84,8 +102,7 @@ internal sealed class ArrivingMessages(long maxBytes)
             if (read.IsCompleted) Dispose();
             long more = read.Buffer.Length - FreeBytes - _counted;
             if (read.IsCompleted || more <= 0) return read;
-            _counted += more;
-            if (all.Add(more)) return read;
+            if (Count(more)) return read;
             body.AdvanceTo(read.Buffer.End);
             throw new RpcException(stopping.CanBeCanceled ? EtcdError.StreamOverloaded : EtcdError.Of(ErrorCode.Overloaded, ""));
         }

@@ -81,7 +81,11 @@ internal sealed class EtcdDoor(Door door, LiveMap live, DiskIdentity identity)
         bool isAdmitted = false)
     {
         if (request.IsWrite && call.ReadFence() is { } fence) request = request with { Fence = fence };
-        PendingCall pending = door.Begin(request.Encode(), request.Operation, hash, call.Deadline, call.Http.AnswerShare(), isAdmitted);
+        PendingCall pending = door.Post(new PendingCall(request.Encode(), request.Operation, hash, call.Deadline, call.Http.AnswerShare())
+        {
+            IsAdmitted = isAdmitted,
+            EndsWithoutLeader = true,
+        });
         await using CancellationTokenRegistration registration = call.Gone.UnsafeRegister(static state => ((PendingCall)state!).Abandon(), pending);
         KvResponse answer = await pending.Completion;
         if (held is not null) held.Add(pending);

@@ -13,7 +13,6 @@ using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Hosting;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
-using RaftKv.Node.Http;
 
 namespace RaftKv.Node.Etcd;
 
@@ -87,7 +86,6 @@ internal sealed class GrpcApi(EtcdMethods methods, HealthCalls health)
         // Requests that do not stay open end by themselves, and are answered before a stop.
         bool staysOpen = _stayOpen.Contains(path) || path.StartsWith("/grpc.reflection.", StringComparison.Ordinal);
         using (_arriving.Count(http, staysOpen ? _stopping : CancellationToken.None)) await method(http);
-        await http.FinishAsync();
     }
 
     /// <summary>An answer without a message.</summary>

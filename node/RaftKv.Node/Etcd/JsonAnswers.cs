@@ -56,7 +56,6 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
             }
 
             WriteText($" ], {(rest.More ? "\"more\": true, " : "")}\"count\": \"{rest.Count}\" }}");
-            await FlushAsync(gone);
         }
         catch
         {

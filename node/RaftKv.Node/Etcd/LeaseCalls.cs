@@ -14,19 +14,19 @@ internal sealed class LeaseCalls(EtcdDoor door, Leases leases, Renewals renewals
     public async Task<LeaseGrantResponse> GrantAsync(LeaseGrantRequest request, EtcdCall call)
     {
         if (request.TTL > LeaseRequest.MaxTtlSeconds) throw new RpcException(EtcdError.TtlTooLarge);
-        var (id, ttl, answer) = await leases.GrantAsync(request.ID, call.TagHash, request.TTL, call.Deadline).WaitAsync(call.Gone);
+        var (id, ttl, answer) = await leases.GrantAsync(request.ID, call.TagHash, request.TTL, call.ShortDeadline).WaitAsync(call.Gone);
         return new LeaseGrantResponse { Header = door.HeaderOf(answer, answer.Revision), ID = id, TTL = ttl };
     }
 
     public async Task<LeaseRevokeResponse> RevokeAsync(LeaseRevokeRequest request, EtcdCall call)
     {
-        KvResponse answer = await leases.RevokeAsync(LeaseName.Of(request.ID, call.TagHash), call.ReadFence(), call.Deadline).WaitAsync(call.Gone);
+        KvResponse answer = await leases.RevokeAsync(LeaseName.Of(request.ID, call.TagHash), call.ReadFence(), call.ShortDeadline).WaitAsync(call.Gone);
         return new LeaseRevokeResponse { Header = door.HeaderOf(answer, answer.Revision) };
     }
 
     public async Task<LeaseTimeToLiveResponse> TimeToLiveAsync(LeaseTimeToLiveRequest request, EtcdCall call)
     {
-        PendingCall read = leases.BeginRead(LeaseName.Of(request.ID, call.TagHash), request.Keys, call.Deadline, call.Http.AnswerShare());
+        PendingCall read = leases.BeginRead(LeaseName.Of(request.ID, call.TagHash), request.Keys, call.ShortDeadline, call.Http.AnswerShare());
         await using CancellationTokenRegistration registration = call.Gone.Register(read.Abandon);
         KvResponse answer = await read.Completion;
         call.Keep(read);
@@ -41,7 +41,7 @@ internal sealed class LeaseCalls(EtcdDoor door, Leases leases, Renewals renewals
     public async Task<LeaseLeasesResponse> ListAsync(LeaseLeasesRequest request, EtcdCall call)
     {
         LeaseLeasesResponse response = new();
-        await foreach (var (some, answer) in leases.ListAsync(() => call.Deadline))
+        await foreach (var (some, answer) in leases.ListAsync(() => call.ShortDeadline))
         {
             call.Gone.ThrowIfCancellationRequested();
             response.Header ??= door.HeaderOf(answer, door.Map.Shards.Length == 1 ? answer.Revision : 0);

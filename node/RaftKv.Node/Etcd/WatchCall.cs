@@ -6,6 +6,7 @@ using RaftKv.Kv;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Node.Coordination;
 using RaftKv.Node.Http;
+using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Etcd;
 
@@ -75,7 +76,12 @@ internal sealed class WatchCall(EtcdDoor door, Watches watches, EtcdAnswers answ
     private async Task SendAsync(CancellationToken end)
     {
         _grace = end.Register(() => _writing.CancelAfter(s_writeGrace));
-        while (await _subscription.WaitAsync(end)) await InTurnAsync(null, end);
+        ClientBudget budget = call.Http.AnswerShare().Budget;
+        while (await _subscription.WaitAsync(end))
+        {
+            await budget.WhenAvailableAsync(end);
+            await InTurnAsync(null, end);
+        }
     }
 
     /// <summary>Also to watchers that have not asked for progress: etcd's clients resume from it all the same.</summary>

@@ -67,13 +67,14 @@ internal static class ClientFlow
         while (!body.IsEmpty);
     }
 
-    /// <summary>Ends the answer. What is not flushed yet leaves together with the trailers, and counts until then.</summary>
-    public static async ValueTask FinishAsync(this HttpContext http)
-    {
-        long bytes = http.Response.BodyWriter.UnflushedBytes;
-        if (bytes <= SmallBytes) return;
-        using (http.AnswerShare().BeginWait(bytes, http.Abort)) await http.Response.CompleteAsync();
-    }
+    /// <summary>
+    /// Call this at the end of an answer. Kestrel would send the rest by itself, but no longer let it be aborted. A small rest is left to
+    /// Kestrel: it then leaves together with the trailers, which saves a packet.
+    /// </summary>
+    public static ValueTask<FlushResult> FlushRestAsync(this HttpContext http) =>
+        http.Response.BodyWriter.UnflushedBytes > SmallBytes && !http.RequestAborted.IsCancellationRequested
+            ? http.FlushAsync(http.RequestAborted)
+            : default;
 
     private static ValueTask<FlushResult> Counted(HttpContext http, ValueTask<FlushResult> flush, long bytes) =>
         flush.IsCompleted ? flush : AwaitAsync(http, flush, bytes);

@@ -13,8 +13,6 @@ internal sealed class Door(string nodeName, Limits limits, GroupWorker worker, N
 {
     public ClientBudgets Clients { get; } = new(limits);
 
-    public ClientBudget Room => Clients.Answers;
-
     public string NodeName => nodeName;
 
     public Limits Limits => limits;
@@ -27,9 +25,8 @@ internal sealed class Door(string nodeName, Limits limits, GroupWorker worker, N
     /// disposes of the call when the answer is written. Until then the values of the answer count in the connection's
     /// <paramref name="share"/>, and when that is used up further reads are refused.
     /// </summary>
-    public PendingCall Begin(
-        byte[] request, KvOperation operation, ulong hash, long deadline, BudgetShare share, bool isAdmitted = false) =>
-        Post(new PendingCall(request, operation, hash, deadline, share) { IsAdmitted = isAdmitted });
+    public PendingCall Begin(byte[] request, KvOperation operation, ulong hash, long deadline, BudgetShare share) =>
+        Post(new PendingCall(request, operation, hash, deadline, share));
 
     /// <summary>
     /// The same for an answer without values, or with values that have another bound: there may be only so many lists at once.

@@ -79,6 +79,7 @@ internal sealed partial class HttpApi(
         {
             using IDisposable? attention = call.MayWaitForEver(target) ? http.Features.Get<LoopConnection>()?.ForbidHalfClose() : null;
             await AnswerAsync(http, target, route, call);
+            await http.FlushRestAsync();
         }
         catch (ApiException) when (http.Response.HasStarted)
         {

@@ -51,6 +51,9 @@ internal sealed record NodeOptions
     /// <summary>Whether the leaders of a new cluster may serve reads under a lease.</summary>
     public bool LeaseReads { get; init; }
 
+    /// <summary>False: Kestrel serves every request.</summary>
+    public bool DirectPath { get; init; } = true;
+
     public string ClusterToken { get; init; } = "";
 
     public int TickMillis { get; init; } = 50;

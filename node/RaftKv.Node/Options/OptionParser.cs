@@ -59,6 +59,7 @@ internal static class OptionParser
             Zone = CheckZone(read),
             InitialShards = (int)(read.Number(OptionTable.InitialShards) ?? defaults.InitialShards),
             LeaseReads = read.IsTrue(OptionTable.LeaseReads),
+            DirectPath = read.Text(OptionTable.DirectPath) is null || read.IsTrue(OptionTable.DirectPath),
             ClusterToken = read.Text(OptionTable.ClusterToken) ?? defaults.ClusterToken,
             TickMillis = (int)(read.Number(OptionTable.TickMillis) ?? defaults.TickMillis),
             HeartbeatMillis = (int)(read.Number(OptionTable.HeartbeatMillis) ?? defaults.HeartbeatMillis),

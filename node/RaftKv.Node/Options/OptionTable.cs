@@ -81,6 +81,10 @@ internal static class OptionTable
     public static readonly OptionName CatchUpEntries = OptionName.Number("catch-up-entries", "N", 10_000, 0, 1_000_000_000, "How many entries a cut leaves, so that followers a little behind need no snapshot. It never leaves more than half of them.");
     public static readonly OptionName MaxValueBytes = OptionName.Number("max-value-bytes", "BYTES", Limits.Default.MaxValueBytes, 1, Limits.MaxValueBytesCeiling, "The largest value that a client may store. Like every size, it may have a unit: 2MiB.");
     public static readonly OptionName MaxConnections = OptionName.Number("max-connections", "N", Limits.Default.MaxConnections, 1, 1_000_000, "How many connections clients may have open at once. The node takes fewer when the process may open few files (ulimit -n).");
+    public static readonly OptionName DirectPath = new(
+        "direct-path", "true|false", "true", null,
+        "Whether plain requests on one key pass the web framework by. Without that they take about three times the processor time. "
+        + "Turn it off if you suspect it in a fault of a client or proxy.");
     public static readonly OptionName MinFreeDiskBytes = OptionName.Number(
         "min-free-disk-bytes", "BYTES", Limits.Default.MinFreeDiskBytes, 0, long.MaxValue, "With less disk free than this, the node refuses puts for the shards it leads. Deletes still work.");
     public static readonly OptionName MinFreeDiskPercent = OptionName.Number("min-free-disk-percent", "N", Limits.Default.MinFreeDiskPercent, 0, 99, "The same limit in percent of the disk. The larger of the two counts.");
@@ -93,7 +97,7 @@ internal static class OptionTable
         Name, DataDirectory, ListenClient, ListenPeer, AdvertiseClient, AdvertisePeer, InitialCluster, WaitForFounders, Join, Zone,
         InitialShards, Replicas, LeaseReads, ClusterToken,
         TickMillis, HeartbeatMillis, ElectionTimeoutMillis, ElectionPriority, DiskStallTimeoutMillis, TimeScalePercent, MaxInflightBytes, SegmentBytes, SnapshotEntries, SnapshotBytes, CatchUpEntries,
-        MaxValueBytes, MaxConnections, MinFreeDiskBytes, MinFreeDiskPercent, LogLevel, LogFormat, OtlpEndpoint,
+        MaxValueBytes, MaxConnections, DirectPath, MinFreeDiskBytes, MinFreeDiskPercent, LogLevel, LogFormat, OtlpEndpoint,
     ];
 
     /// <summary>The one option that cannot stand in the file, because it names the file.</summary>

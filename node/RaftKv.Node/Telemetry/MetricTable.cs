@@ -24,6 +24,15 @@ internal static class MetricTable
         "Few of all such requests: let clients keep their connections. Traces and the log level debug close the short way.");
     public static readonly MetricName Connections = Gauge("raftkv.server.connections", "{connection}", "Open connections of clients", "Near `--max-connections`: let clients keep and share connections, or raise the limit.");
     public static readonly MetricName ConnectionsRefused = Counter("raftkv.server.connections.refused", "{connection}", "Connections of clients that were closed at once because there were too many", "Any growth: as above.");
+    public static readonly MetricName UntakenBytes = Gauge(
+        "raftkv.server.answers.untaken", "By", "Memory of answers that clients have not taken yet",
+        "Near `maxUntakenAnswerBytes`: clients ask for more than they read, and large reads are refused.");
+    public static readonly MetricName OpenStreams = Gauge(
+        "raftkv.server.streams", "{stream}", "Open HTTP/2 streams, without those on the short way",
+        "Steady growth: a client leaves calls open. Above 120,000 new ones are refused.");
+    public static readonly MetricName SlowClients = Counter(
+        "raftkv.server.slow_clients.aborted", "{abort}", "Streams and connections that were aborted because their client read or sent too slowly",
+        "Any growth: a client hangs, or its network is too slow for what it asks.");
     public static readonly MetricName Watchers = Gauge("raftkv.watchers", "{watcher}", "Open watches; a contender that waits for a lock has two", "Steady growth: a client does not cancel its watches.");
     public static readonly MetricName WatchHistoryReads = Counter("raftkv.watch.history.reads", "{read}", "Reads of the store for watchers whose events were not in memory", "Steady growth: clients read more slowly than keys change, or reconnect all the time.");
 
@@ -157,7 +166,7 @@ internal static class MetricTable
 
     public static IReadOnlyList<MetricSection> Sections { get; } =
     [
-        new("Requests", [Requests, DirectRequests, Connections, ConnectionsRefused, Watchers, WatchHistoryReads]),
+        new("Requests", [Requests, DirectRequests, Connections, ConnectionsRefused, OpenStreams, UntakenBytes, SlowClients, Watchers, WatchHistoryReads]),
         new("Writes, stage by stage", [Write, Persist, Commit, Apply, Reply]),
         new("The raft log", [SyncTime, Syncs, LogWritten, LogSize, LogBudget]),
         new("Stores and disk", [StoreSize, StoreLive, StoreMemory, DiskFree, DiskFloor, DiskFull, DiskStalled, ReplicasStopped]),

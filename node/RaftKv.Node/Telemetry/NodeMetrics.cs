@@ -4,6 +4,7 @@ using RaftKv.MultiRaft.Ports;
 using RaftKv.Node.Cluster;
 using RaftKv.Node.Coordination;
 using RaftKv.Node.Http;
+using RaftKv.Node.Sockets;
 using RaftKv.Node.Storage;
 using RaftKv.Raft;
 using RaftKv.RaftLog.Posix;
@@ -119,6 +120,13 @@ internal sealed class NodeMetrics : IDisposable
         Gauge(MetricTable.EtcdHasLeader, () => controller.Vitals.KnowsLeaders ? 1 : 0);
         Gauge(MetricTable.OtherReleases, () => view.PeersOfOtherRelease);
         new ClusterMetrics(controller).AddTo(_meter);
+    }
+
+    public void Watch(ClientBudgets clients)
+    {
+        Gauge(MetricTable.UntakenBytes, () => clients.Answers.Used);
+        Gauge(MetricTable.OpenStreams, () => clients.Streams.Used);
+        Counter(MetricTable.SlowClients, () => clients.Answers.Ended + clients.Uploads.Ended);
     }
 
     public void Watch(Watches watches)

@@ -12,6 +12,8 @@ public sealed class DirectNode : IAsyncLifetime
 
     private readonly TestCluster _cluster = TestCluster.Make(1);
 
+    internal bool HasDirectPath { get; init; } = true;
+
     /// <summary>A header that the direct path does not know.</summary>
     internal static (string, string) ByKestrel => ("x-unlisted", "1");
 
@@ -25,7 +27,7 @@ public sealed class DirectNode : IAsyncLifetime
 
     public async ValueTask InitializeAsync()
     {
-        Node.Start(before: ["env", "DOTNET_PROCESSOR_COUNT=8"]);
+        Node.Start(before: ["env", "DOTNET_PROCESSOR_COUNT=8", $"RAFTKV_DIRECT_PATH={(HasDirectPath ? "true" : "false")}"]);
         await Node.WaitReadyAsync();
         Assert.Equal(200, (await RawHttp.OnceAsync(Port, "PUT", "/v1/kv/large", Large)).Status);
     }
@@ -54,6 +56,7 @@ public sealed class DirectNode : IAsyncLifetime
     {
         RawHttp connection = new(Port);
         await connection.SendAsync("GET", "/livez");
+        if (!HasDirectPath) return connection;
         double before = await CountDirectAsync();
         await Wait.UntilAsync("a direct answer", async () =>
         {

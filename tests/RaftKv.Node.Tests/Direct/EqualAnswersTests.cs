@@ -6,7 +6,7 @@ using static RaftKv.Node.Tests.Direct.DirectNode;
 
 namespace RaftKv.Node.Tests.Direct;
 
-/// <summary>Two new nodes get the same requests. One answers as it likes, and the other by Kestrel.</summary>
+/// <summary>Two new nodes get the same requests. One answers as it likes, and the other has no direct path.</summary>
 public sealed class EqualAnswersTests(EqualAnswersTests.Twins twins) : IClassFixture<EqualAnswersTests.Twins>
 {
     private static readonly string[] s_moving = ["Date", "RaftKv-Index", "RaftKv-Term", "RaftKv-Age-Ms", "RaftKv-Ttl"];
@@ -47,7 +47,7 @@ public sealed class EqualAnswersTests(EqualAnswersTests.Twins twins) : IClassFix
         ];
         foreach (var (isDirect, line, body, headers) in script)
         {
-            RawResponse expected = await AskAsync(twins.Kestrel, version, isDirect: false, line, body, [.. headers, ByKestrel]);
+            RawResponse expected = await AskAsync(twins.Kestrel, version, isDirect: false, line, body, headers);
             RawResponse actual = await AskAsync(twins.Direct, version, isDirect, line, body, headers);
             Assert.Equal(HeadOf(expected), HeadOf(actual));
             Assert.Equal(expected.Text, actual.Text);
@@ -76,12 +76,23 @@ public sealed class EqualAnswersTests(EqualAnswersTests.Twins twins) : IClassFix
         {
             string line = $"POST /etcdserverpb.KV/{request.Descriptor.Name[..^"Request".Length]}";
             string body = Encoding.Latin1.GetString(Framed(request));
-            RawResponse expected = await AskAsync(twins.Kestrel, 2, isDirect: false, line, body, [AsGrpc, ByKestrel]);
+            RawResponse expected = await AskAsync(twins.Kestrel, 2, isDirect: false, line, body, [AsGrpc]);
             RawResponse actual =
                 await AskAsync(twins.Direct, 2, isDirect, line, body, [AsGrpc, ("te", "trailers"), ("grpc-timeout", "9S")]);
             Assert.Equal(HeadOf(expected), HeadOf(actual));
             Assert.Equal(MessageOf(request, expected), MessageOf(request, actual));
         }
+    }
+
+    [Fact]
+    public async Task A_node_without_the_direct_path_takes_any_authority_and_answers_a_half_closed_connection()
+    {
+        using RawHttp2 http2 = new(twins.Kestrel.Port) { Scheme = "https", Authority = "a:1,b:2" };
+        Assert.Equal(404, http2.Await(http2.Ask("GET /v1/kv/none")).Status);
+        using RawHttp http1 = new(twins.Kestrel.Port);
+        await http1.WriteAsync(Http1("GET /v1/kv/none"));
+        http1.EndSending();
+        Assert.Equal(404, (await http1.ReadAsync()).Status);
     }
 
     private static async Task<RawResponse> AskAsync(
@@ -117,7 +128,7 @@ public sealed class EqualAnswersTests(EqualAnswersTests.Twins twins) : IClassFix
     {
         internal DirectNode Direct { get; } = new();
 
-        internal DirectNode Kestrel { get; } = new();
+        internal DirectNode Kestrel { get; } = new() { HasDirectPath = false };
 
         public ValueTask InitializeAsync() => new(Task.WhenAll(Direct.InitializeAsync().AsTask(), Kestrel.InitializeAsync().AsTask()));
 

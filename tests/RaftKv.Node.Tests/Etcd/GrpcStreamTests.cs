@@ -9,6 +9,7 @@ using Microsoft.AspNetCore.Http.Features;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Etcd;
+using RaftKv.Node.Sockets;
 using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Etcd;
@@ -85,11 +86,27 @@ public sealed class GrpcStreamTests
         await calls[3].Request.BodyReader.ReadAsync();
     }
 
-    private static async Task<HttpContext> BeginAsync(int kibibytes)
+    [Fact]
+    public async Task A_large_request_that_stalls_is_aborted()
+    {
+        ClientBudget uploads = new(50 * Limits.Kibi, sweepsItself: false);
+        HttpContext call = await BeginAsync(40, uploads);
+        using (new ArrivingMessages(uploads.Limit).Count(call, CancellationToken.None))
+        {
+            await call.Request.BodyReader.ReadAsync();
+            for (int i = 0; i <= ClientBudget.ShortageSeconds; i++) uploads.Sweep();
+        }
+
+        Assert.Equal((1, 0), (uploads.Ended, uploads.Used));
+    }
+
+    private static async Task<HttpContext> BeginAsync(int kibibytes, ClientBudget? uploads = null)
     {
         Pipe pipe = new();
         await pipe.Writer.WriteAsync(new byte[kibibytes * Limits.Kibi]);
         DefaultHttpContext http = new();
+        BudgetShare share = new(uploads ?? new ClientBudget(Limits.Mebi, sweepsItself: false));
+        http.Features.Set(new ConnectionShares(share, share, share));
         http.Features.Set<IRequestBodyPipeFeature>(new Body(pipe.Reader));
         return http;
     }
