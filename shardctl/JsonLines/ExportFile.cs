@@ -46,8 +46,9 @@ internal sealed class ExportFile
     public FileStream Open()
     {
         FileStream part = new(PartialPath, _isResumed ? FileMode.Append : FileMode.Create, FileAccess.Write, FileShare.None, bufferSize: 0);
-        if (File.Exists(_path) && File.GetUnixFileMode(_path) is var mode && mode != File.GetUnixFileMode(part.SafeFileHandle))
-            File.SetUnixFileMode(part.SafeFileHandle, mode);
+        if (OperatingSystem.IsWindows() || !File.Exists(_path)) return part;
+        UnixFileMode mode = File.GetUnixFileMode(_path);
+        if (mode != File.GetUnixFileMode(part.SafeFileHandle)) File.SetUnixFileMode(part.SafeFileHandle, mode);
         return part;
     }
 

@@ -16,7 +16,8 @@ internal static partial class FileKind
     public static bool IsSpecial(string path)
     {
         Span<byte> status = stackalloc byte[StatxBytes];
-        return Statx(CurrentDirectory, path, 0, WantsType, status) == 0 && (BitConverter.ToUInt16(status[ModeOffset..]) & TypeBits) != Regular;
+        return OperatingSystem.IsLinux() && Statx(CurrentDirectory, path, 0, WantsType, status) == 0
+            && (BitConverter.ToUInt16(status[ModeOffset..]) & TypeBits) != Regular;
     }
 
     [LibraryImport("libc", EntryPoint = "statx", StringMarshalling = StringMarshalling.Utf8)]

@@ -25,7 +25,7 @@ internal static class FailoverVerb
         Option<string> output = new("--out") { Description = "On a disk: where the results are kept, and the clusters while they run.", HelpName = "DIR", DefaultValueFactory = _ => "out/failover" };
         Option<bool> fresh = new("--fresh") { Description = "Forget what was measured before." };
         Option<string> format = OutputOption.Create();
-        Command command = new("failover", "Measure how long writes stop when the leader is killed, paused, cut off, told to stop, or its disk hangs. A repetition takes some 7 s. Goes on where it was stopped, as long as the nodes' build is the same.")
+        Command command = new("failover", "Measure how long writes stop when the leader is killed, paused, cut off, told to stop, or its disk hangs. A repetition takes some 7 s. Resumes where it was stopped, as long as the nodes' build is the same.")
         {
             repetitions, faults, shards, protocol, peer, etcd, seed, output, fresh, format,
         };
@@ -59,11 +59,11 @@ internal static class FailoverVerb
         }
         catch (OperationCanceledException) when (signals.Stop.IsCancellationRequested)
         {
-            throw new CommandException(ExitCode.Unknown, "stopped; the same command goes on from here");
+            throw new CommandException(ExitCode.Unknown, "stopped; the same command resumes from here");
         }
         catch (FailoverFailedException failure)
         {
-            throw new CommandException(ExitCode.Unknown, $"{failure.Message}; the same command goes on from here");
+            throw new CommandException(ExitCode.Unknown, $"{failure.Message}; the same command resumes from here");
         }
     }
 

@@ -27,7 +27,7 @@ internal static class SuiteVerb
         Option<int> seed = Seed();
         Option<double> seconds = new("--seconds") { Description = "Of each run.", HelpName = "N", DefaultValueFactory = _ => 20 };
         Option<string> output = Output("out/matrix");
-        Command command = new("matrix", "Every workload under every fault: some seven hours. Goes on where it was stopped, as long as the nodes' build is the same.") { seed, seconds, output };
+        Command command = new("matrix", "Every workload under every fault: some seven hours. Resumes where it was stopped, as long as the nodes' build is the same.") { seed, seconds, output };
         command.SetAction((result, _) => RunAsync(screen, Suite.Matrix(result.GetValue(seed), result.GetValue(seconds)), result.GetValue(output)!, resumes: true));
         return command;
     }
@@ -38,7 +38,7 @@ internal static class SuiteVerb
         Option<double> minutes = new("--minutes") { Description = "How long clients are at work, all runs together; starting, final reads and checks come on top.", HelpName = "N", DefaultValueFactory = _ => 120 };
         Option<double> seconds = new("--run-seconds") { Description = "How long clients are at work in each run.", HelpName = "N", DefaultValueFactory = _ => 180 };
         Option<string> output = Output("out/soak");
-        Command command = new("soak", "Hours of mixed faults: every workload by turns, four to eight faults at once, clusters of all sizes. Goes on where it was stopped, as long as the nodes' build is the same. Several may run side by side, each with a seed and a directory of its own.")
+        Command command = new("soak", "Hours of mixed faults: every workload by turns, four to eight faults at once, clusters of all sizes. Resumes where it was stopped, as long as the nodes' build is the same. Several may run side by side, each with a seed and a directory of its own.")
         {
             seed, minutes, seconds, output,
         };
@@ -71,7 +71,7 @@ internal static class SuiteVerb
             }
             catch (OperationCanceledException) when (signals.Stop.IsCancellationRequested)
             {
-                screen.Line($"stopped; {(resumes ? "the same command goes on from here" : "nothing is left running")}", "yellow");
+                screen.Line($"stopped; {(resumes ? "the same command resumes from here" : "nothing is left running")}", "yellow");
                 break;
             }
 

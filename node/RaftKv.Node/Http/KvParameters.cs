@@ -92,7 +92,7 @@ internal static class KvParameters
         byte[] key;
         if (IsKeyInPath(target)) key = RequestTarget.DecodePercent(target.Path.AsSpan(Path.Length + 1));
         else if (ReadQuery(target, operation).TryGetValue(Key64, out string? encoded)) key = RequestTarget.DecodeBase64Url(encoded);
-        else throw new ApiException(ErrorCode.KeyEmpty, $"the key stands behind {Path}/ or in ?{Key64}=");
+        else throw new ApiException(ErrorCode.KeyEmpty, $"the key stands after {Path}/ or in ?{Key64}=");
         if (key.Length == 0) throw new ApiException(ErrorCode.KeyEmpty, "the key is empty");
         if (key.Length > limits.MaxKeyBytes) throw new ApiException(ErrorCode.KeyTooLong, $"the key has {key.Length} bytes, the limit is {limits.MaxKeyBytes}", limits.MaxKeyBytes, key.Length);
         return key;

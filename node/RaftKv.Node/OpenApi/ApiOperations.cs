@@ -28,7 +28,7 @@ internal static class ApiOperations
             [
                 .. OfRange,
                 Query("limit", Positive, $"At most so many keys. A page has at most {Limits.Default.MaxListKeys}."),
-                Query("cursor", Text, "Go on where an answer ended."),
+                Query("cursor", Text, "Resume where an answer ended."),
                 Query("keysOnly", Flag, "No values."),
                 Query("countOnly", Flag, "Only the number of keys. Not with limit or cursor."),
                 Key64 with { IsRequired = false },
@@ -56,7 +56,7 @@ internal static class ApiOperations
             Query("prev", Flag, "Add the value that each change has replaced."),
             Query("only", OneOf("put", "delete"), "Only changes of this kind."),
             Query("progress", Between(1, 3_600), "Seconds between events of progress. By default 10."),
-            Header("Last-Event-ID", Whole, "Go on behind this event. It counts before revision."),
+            Header("Last-Event-ID", Whole, "Resume after this event. It counts before revision."),
         ],
     };
 

@@ -20,15 +20,15 @@ internal static class MetricTable
         "raftkv.server.request.duration", "Requests, from their head until their answer is written",
         "Many 429: the node has too much to do. 503 and 504: shards have no leader, or writes take too long; see /readyz and the stages below. 499 counts clients that went away.", Call, Status);
     public static readonly MetricName DirectRequests = Counter(
-        "raftkv.server.requests.direct", "{request}", "Requests on one key that took the short way, past the web framework",
-        "Few of all such requests: let clients keep their connections. Traces and the log level debug close the short way.");
+        "raftkv.server.requests.direct", "{request}", "Requests on one key that took the direct path, past the web framework",
+        "Few of all such requests: let clients keep their connections. Traces and the log level debug close the direct path.");
     public static readonly MetricName Connections = Gauge("raftkv.server.connections", "{connection}", "Open connections of clients", "Near `--max-connections`: let clients keep and share connections, or raise the limit.");
     public static readonly MetricName ConnectionsRefused = Counter("raftkv.server.connections.refused", "{connection}", "Connections of clients that were closed at once because there were too many", "Any growth: as above.");
     public static readonly MetricName UntakenBytes = Gauge(
         "raftkv.server.answers.untaken", "By", "Memory of answers that clients have not taken yet",
         "Near `maxUntakenAnswerBytes`: clients ask for more than they read, and large reads are refused.");
     public static readonly MetricName OpenStreams = Gauge(
-        "raftkv.server.streams", "{stream}", "Open HTTP/2 streams, without those on the short way",
+        "raftkv.server.streams", "{stream}", "Open HTTP/2 streams, without those on the direct path",
         "Steady growth: a client leaves calls open. Above 120,000 new ones are refused.");
     public static readonly MetricName SlowClients = Counter(
         "raftkv.server.slow_clients.aborted", "{abort}", "Streams and connections that were aborted because their client read or sent too slowly",
@@ -67,12 +67,12 @@ internal static class MetricTable
     public static readonly MetricName ApplyStalled = Gauge(
         "raftkv.apply.stalled", "", "1 while APPLY has been at one entry or read for more than 5 s, else 0",
         "1: this node applies and reads nothing. The log and /readyz name shard and index. If the disk is well, please report it.");
-    public static readonly MetricName FramesDropped = Counter("raftkv.pump.frames.dropped", "{frame}", "Frames from peers that found no room, or that were not valid", "Steady growth: the node does not keep up with its peers.");
+    public static readonly MetricName FramesDropped = Counter("raftkv.pump.frames.dropped", "{frame}", "Frames from peers that found a full queue, or that were not valid", "Steady growth: the node does not keep up with its peers.");
 
     public static readonly MetricName SnapshotsSent = Counter("raftkv.snapshots.sent", "{snapshot}", "Snapshots that followers have installed from here", "Steady growth: followers fall too far behind. Raise `--catch-up-entries`, or find out why they are slow.");
     public static readonly MetricName SnapshotsInstalled = Counter("raftkv.snapshots.installed", "{snapshot}", "Snapshots that this node has installed", "As above; here this node is the slow one.");
     public static readonly MetricName SnapshotsFailed = Counter("raftkv.snapshots.failed", "{snapshot}", "Snapshots that were not installed in the end, sent or received", "Steady growth: the log names the reason.");
-    public static readonly MetricName SnapshotsWaiting = Gauge("raftkv.snapshots.waiting", "{snapshot}", "Snapshots offered to this node that wait for room on its disk", "Above 0 for long: free some space. Until then these replicas do not catch up.");
+    public static readonly MetricName SnapshotsWaiting = Gauge("raftkv.snapshots.waiting", "{snapshot}", "Snapshots offered to this node that wait for free space on its disk", "Above 0 for long: free some space. Until then these replicas do not catch up.");
 
     public static readonly MetricName ControllerMajority = Gauge(
         "raftkv.controller.has_majority", "", "1 while this node hears a majority of the controller's voters, else 0",
