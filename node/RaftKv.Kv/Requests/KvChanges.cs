@@ -10,10 +10,9 @@ namespace RaftKv.Kv;
 /// <param name="MaxBytes">The answer ends with the revision that reaches this, and within a revision at twice as much.</param>
 /// <remarks>
 /// <code>
-/// flags u8 (1 one key, 2 previous values, 4 waits) | hash start u64 | hash end u64 | start (block) | end (block) | revision u64
-/// | max bytes u32 | item u32
+/// flags u8 (1 one key, 2 previous values, 4 waits, 8 has ranges) | hash start u64 | hash end u64 | start (block) | end (block)
+/// | revision u64 | max bytes u32 | item u32 | if it has ranges: those (block)
 /// </code>
-/// That is the value of the request. Its key holds <see cref="Only"/>.
 /// </remarks>
 public sealed record ChangesRequest(HashRange Hashes, EtcdRange Keys, ulong Revision, uint MaxBytes)
 {
@@ -22,7 +21,7 @@ public sealed record ChangesRequest(HashRange Hashes, EtcdRange Keys, ulong Revi
 
     public bool WantsPrevious { get; init; }
 
-    /// <summary>Not null: events of other keys may be left out. A replica of release 1.1 ignores this, and sends them.</summary>
+    /// <summary>Not null: events of other keys may be left out. A node before protocol 4 is asked without this, and sends them.</summary>
     public KeyRanges? Only { get; init; }
 
     /// <summary>A replica that has not reached the revision keeps the request until it has. It may also forget it.</summary>
@@ -35,7 +34,7 @@ public sealed record ChangesRequest(HashRange Hashes, EtcdRange Keys, ulong Revi
     public KvRequest ToRequest()
     {
         ByteWriter writer = new();
-        writer.U8((byte)((Keys.IsOneKey ? 1 : 0) | (WantsPrevious ? 2 : 0) | (Waits ? 4 : 0)));
+        writer.U8((byte)((Keys.IsOneKey ? 1 : 0) | (WantsPrevious ? 2 : 0) | (Waits ? 4 : 0) | (Only is null ? 0 : 8)));
         writer.U64(Hashes.Start);
         writer.U64(Hashes.End);
         writer.Block(Keys.Start.Span);
@@ -43,16 +42,21 @@ public sealed record ChangesRequest(HashRange Hashes, EtcdRange Keys, ulong Revi
         writer.U64(Revision);
         writer.U32(MaxBytes);
         writer.U32(Item);
+        if (Only is not null) writer.Block(Only.Encode().Span);
         KvConsistency consistency = Waits ? KvConsistency.Stale : KvConsistency.Linearizable;
         return new(KvOperation.Changes, default, writer.WrittenMemory, Consistency: consistency);
     }
+
+    /// <summary>An encoded request for changes, which must parse, without <see cref="Only"/>.</summary>
+    public static byte[] WithoutRanges(ReadOnlyMemory<byte> encoded) =>
+        (Decode(KvRequest.Decode(encoded).Value) with { Only = null }).ToRequest().Encode();
 
     /// <summary>Throws <see cref="MalformedException"/>.</summary>
     public static ChangesRequest Decode(ReadOnlyMemory<byte> value, ReadOnlyMemory<byte> key = default)
     {
         ByteReader reader = new(value);
         byte flags = reader.U8();
-        if (flags > 7) throw new MalformedException($"flags {flags:x2} of a request for changes");
+        if (flags > 15) throw new MalformedException($"flags {flags:x2} of a request for changes");
         HashRange hashes = KvListRequest.ReadRange(ref reader);
         EtcdRange keys = new(reader.Block(), reader.Block());
         ChangesRequest request = new(hashes, (flags & 1) != 0 ? keys with { End = null } : keys, reader.U64(), reader.U32())
@@ -60,7 +64,7 @@ public sealed record ChangesRequest(HashRange Hashes, EtcdRange Keys, ulong Revi
             Item = reader.U32(),
             WantsPrevious = (flags & 2) != 0,
             Waits = (flags & 4) != 0,
-            Only = KeyRanges.Decode(key),
+            Only = (flags & 8) != 0 ? KeyRanges.Decode(reader.Block()) : null,
         };
         reader.ExpectEnd();
         return request;

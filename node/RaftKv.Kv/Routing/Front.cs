@@ -441,6 +441,8 @@ public sealed class Front : IFront
     private void Forward(long now, KvCall call, NodeId node, ulong addresseeBoot)
     {
         ReadOnlyMemory<byte> request = call.Request;
+        if (call.Operation == KvOperation.Changes && _links.ProtocolOf(node) < Hello.BudgetProtocol)
+            request = ChangesRequest.WithoutRanges(request);
         bool isOfFirstRelease = _links.ProtocolOf(node) < Hello.EtcdProtocol;
         if (isOfFirstRelease && KvRequest.IsNewerThanFirstRelease(request))
         {

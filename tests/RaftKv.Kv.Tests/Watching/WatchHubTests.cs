@@ -226,7 +226,10 @@ public sealed class WatchHubTests : IDisposable
 
     private WatchHub NewHub(WatchOptions options) => new(
         options, new LiveMap(ShardMap.Initial(["n1"], 1, 1, false)),
-        (request, _, _, then) => _reads.Add((ChangesRequest.Decode(request.Value, _ignoresRanges ? default : request.Key), then)), _paused.Enqueue);
+        (request, _, _, then) => _reads.Add((AsReceived(request.Encode()), then)), _paused.Enqueue);
+
+    private ChangesRequest AsReceived(byte[] encoded) =>
+        ChangesRequest.Decode(KvRequest.DecodeWhole(_ignoresRanges ? ChangesRequest.WithoutRanges(encoded) : encoded).Value);
 
     private WatchStream Watch(WatchQuery query, ulong start = 1)
     {
