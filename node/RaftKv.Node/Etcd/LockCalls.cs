@@ -40,7 +40,7 @@ internal sealed class LockCalls(EtcdDoor door, Locks locks, Leases leases, KvCal
 
     public async Task<LeaderResponse> LeaderAsync(LeaderRequest request, EtcdCall call)
     {
-        Holding holding = await locks.HoldingAsync(locks.QueueOf(request.Name.Memory), call.Deadline).WaitAsync(call.Gone);
+        Holding holding = await locks.HoldingAsync(locks.QueueOf(request.Name.Memory), call.ShortDeadline).WaitAsync(call.Gone);
         return holding.Holder is null ? throw new RpcException(EtcdError.NoLeaderOfElection) : ResponseOf(holding);
     }
 
@@ -58,9 +58,9 @@ internal sealed class LockCalls(EtcdDoor door, Locks locks, Leases leases, KvCal
     private async Task<Holding> AcquireAsync(ByteString name, long lease, ByteString value, EtcdCall call)
     {
         LockQueue queue = locks.QueueOf(name.Memory);
-        if (lease == 0) lease = (await leases.GrantAsync(0, queue.Keys.Hash, DefaultTtlSeconds, call.Deadline)).Id;
+        if (lease == 0) lease = (await leases.GrantAsync(0, queue.Keys.Hash, DefaultTtlSeconds, call.ShortDeadline)).Id;
         Contender contender = new(queue, lease, value, call.ReadFence());
-        Holding held = await locks.AcquireAsync(contender, Timeout.InfiniteTimeSpan, call.Deadline, call.Gone);
+        Holding held = await locks.AcquireAsync(contender, Timeout.InfiniteTimeSpan, call.ShortDeadline, call.Gone);
         if (!call.Http.Response.HasStarted) call.Http.Response.Headers[LeaseText.FenceHeader] = LeaseText.Of(LockQueue.PlaceOf(held.Holder!));
         return held;
     }

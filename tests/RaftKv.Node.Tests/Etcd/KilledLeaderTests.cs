@@ -22,7 +22,7 @@ public sealed class KilledLeaderTests
     {
         string etcdctl = Prerequisites.Program("etcdctl", "etcd-client");
         // No election may begin while the test holds nodes still.
-        await using TestCluster cluster = await TestCluster.StartAsync(3, 1, "--election-timeout-ms", "5000");
+        await using TestCluster cluster = await TestCluster.StartAsync(3, 1, "--election-timeout-ms", "3000");
         for (int kill = 1; kill <= kills; kill++)
         {
             NodeUnderTest leader = await cluster.LeaderAsync();
@@ -38,9 +38,9 @@ public sealed class KilledLeaderTests
         string url = followers[0].Url.ToString().TrimEnd('/');
         string value = new('v', ValueBytes);
         using dotnet_etcd.EtcdClient dotnet = new(url, configureChannelOptions: channel => channel.Credentials = ChannelCredentials.Insecure);
-        await dotnet.PutAsync("connected", "");
         string[] arguments = [$"--endpoints={url}", "--dial-timeout=30s", "--command-timeout=50s", "put", prefix + "go"];
         using Process go = Process.Start(new ProcessStartInfo(etcdctl, arguments) { RedirectStandardInput = true, RedirectStandardError = true })!;
+        await dotnet.PutAsync("connected", "");
 
         // The writes come as far as the leader's sockets, and then their entries as far as those of the followers.
         leader.Signal(Posix.Stop);
