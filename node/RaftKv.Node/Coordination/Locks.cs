@@ -26,6 +26,9 @@ internal sealed class Locks(Door door, LiveMap map, Watches watches, Cancellatio
 
     private static readonly TimeSpan s_withdrawalWait = TimeSpan.FromSeconds(5);
 
+    /// <summary>For so long a withdrawal is tried. After that the place stays until its lease ends or the lock is released.</summary>
+    private const int WithdrawalMillis = 10 * 60 * 1000;
+
     private readonly ConcurrentDictionary<Task, bool> _contending = [];
 
     private long Deadline => Door.DeadlineIn(door.Limits.DefaultDeadlineMillis);
@@ -142,6 +145,7 @@ internal sealed class Locks(Door door, LiveMap map, Watches watches, Cancellatio
     {
         var (queue, lease, value, fence) = contender;
         ulong hash = queue.Keys.Hashes.Start;
+        Backoff backoff = new();
         for (ApiException? unknown = null; ;)
         {
             try
@@ -166,7 +170,7 @@ internal sealed class Locks(Door door, LiveMap map, Watches watches, Cancellatio
             {
                 if (problem.Error == ErrorCode.OutcomeUnknown) unknown = PlaceMayRemain();
                 if (BootClock.NowMicros >= deadline) throw unknown ?? problem;
-                await Task.Delay(Watches.RetryPause, gone);
+                await backoff.PauseAsync(gone);
             }
         }
     }
@@ -174,7 +178,7 @@ internal sealed class Locks(Door door, LiveMap map, Watches watches, Cancellatio
     /// <summary>It outlasts a time without a leader. It returns a look from afterwards, because the turn may have come just before.</summary>
     private async Task<TxnResponse> WithdrawAsync(LockQueue queue, KeyValue own)
     {
-        ulong hash = KeyHash.Of(own.Key.Span);
+        (ulong hash, long end, Backoff backoff) = (KeyHash.Of(own.Key.Span), Door.DeadlineIn(WithdrawalMillis), new());
         while (true)
         {
             try
@@ -184,7 +188,8 @@ internal sealed class Locks(Door door, LiveMap map, Watches watches, Cancellatio
             }
             catch (ApiException problem) when (problem.Error.Retryable)
             {
-                await Task.Delay(Watches.RetryPause);
+                if (BootClock.NowMicros >= end) throw PlaceMayRemain();
+                await backoff.PauseAsync(CancellationToken.None);
             }
             catch (ApiException problem) when (problem.Error == ErrorCode.BatchTooLarge && own.Version == 1)
             {
@@ -197,17 +202,19 @@ internal sealed class Locks(Door door, LiveMap map, Watches watches, Cancellatio
     /// <summary>Returns the look that shows the lock held, or the place lost. Each contender watches only the one before it.</summary>
     private async Task<TxnResponse> AwaitTurnAsync(LockQueue queue, Fence place, CancellationToken patience)
     {
+        Backoff backoff = new();
         while (true)
         {
             try
             {
                 TxnResponse look = await RunAsync(queue.Look(place), queue.Keys.Hashes.Start, Deadline);
                 if (LockQueue.KeyIn(look) is not { } before) return look;
+                backoff.Reset();
                 await EventsAsync([DeletesOf(before.Key.Memory), DeletesOf(place.Key)], look.Header.Revision, patience).AnyAsync(patience);
             }
             catch (ApiException problem) when (problem.Error.Retryable && problem.Error != ErrorCode.Overloaded)
             {
-                await Task.Delay(Watches.RetryPause, patience);
+                await backoff.PauseAsync(patience);
             }
         }
 
