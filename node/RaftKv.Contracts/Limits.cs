@@ -28,6 +28,9 @@ public sealed record Limits
     /// <summary>Keys and values together of one batch.</summary>
     public int MaxBatchBytes { get; init; } = 8 * Mebi;
 
+    /// <summary>What one transaction, or the end of one lease, may read and write in the store. Every other request of a node waits for it.</summary>
+    public long MaxEntryBytes { get; init; } = 256L * Mebi;
+
     /// <summary>The JSON body of one batch or transaction, with all that base64 and escapes add to its keys and values.</summary>
     public int MaxBatchBodyBytes { get; init; } = 16 * Mebi;
 

@@ -33,9 +33,6 @@ public static class FeatureLevel
     public const byte WithBudget = 2;
     public const byte Newest = WithBudget;
 
-    /// <summary>The protocol that came with <see cref="Newest"/>.</summary>
-    public const ushort NewestProtocol = Hello.BudgetProtocol;
-
     /// <summary>The newest level that a node of this protocol knows.</summary>
     public static byte Of(ushort protocol) => protocol >= Hello.BudgetProtocol ? WithBudget : protocol >= Hello.EtcdProtocol ? WithEtcd : First;
 }

@@ -144,10 +144,6 @@ internal sealed class SimStore(SplitMix? random = null, int flushChance = 0, Act
 
     public void ThrowIfFailed() { }
 
-    public long FreedBytes { get; private set; }
-
-    public void OnFreed(long bytes) => FreedBytes += bytes;
-
     public StoreSize Size
     {
         get

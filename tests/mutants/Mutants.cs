@@ -355,6 +355,21 @@ public enum Mutant
 
     /// <summary>A follower commits its entry at a read index, whichever leader has written that entry.</summary>
     ReadIndexCommitsAnyEntry,
+
+    /// <summary>A transaction is not refused for the bytes that it would write.</summary>
+    WritesOutsideBudget,
+
+    /// <summary>A lease takes keys that its end cannot delete within the budget of an entry.</summary>
+    LeaseOutgrowsBudget,
+
+    /// <summary>Expiry and sweep take their full number of rows, however long these are.</summary>
+    SweepOutsideBudget,
+
+    /// <summary>Scans go on jumping over a range of deleted keys after a key was put there.</summary>
+    EmptyRangeHidesNewKey,
+
+    /// <summary>The index of a lock's queue keeps a waiter that has gone.</summary>
+    AgeIndexKeepsDeletedKey,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

@@ -70,7 +70,17 @@ public sealed record HotKeys(IReadOnlyList<HotKey> Keys);
 
 /// <summary>The settings that can change while the cluster runs.</summary>
 /// <param name="SplitLoad">Requests a second.</param>
-public sealed record ClusterConfig(int Replicas, long MaxShardBytes, long SplitLoad, long DownAfterMillis, bool Balance);
+public sealed record ClusterConfig(int Replicas, long MaxShardBytes, long SplitLoad, long DownAfterMillis, bool Balance)
+{
+    /// <summary>For how long superseded versions are kept; 0: until a client compacts. Nodes before release 1.2 do not say, nor the next two.</summary>
+    public long? HistoryMillis { get; init; }
+
+    /// <summary>They are also kept through so many revisions of their shard.</summary>
+    public long? HistoryRevisions { get; init; }
+
+    /// <summary>But a shard keeps no more than this, in keys and values written.</summary>
+    public long? MaxHistoryBytes { get; init; }
+}
 
 /// <summary>One change of the cluster.</summary>
 /// <param name="Id">Counts from 1. It is 0 for an operation that a dry run has only planned.</param>

@@ -19,4 +19,11 @@ public sealed record MoveRequest(string From, string To) : ChangeRequest;
 /// <summary>New values for <see cref="ClusterConfig"/>. Null leaves a setting as it is.</summary>
 public sealed record ConfigRequest(
     long? Replicas = null, long? MaxShardBytes = null, long? SplitLoad = null, long? DownAfterMillis = null, bool? Balance = null)
-    : ChangeRequest;
+    : ChangeRequest
+{
+    public long? HistoryMillis { get; init; }
+
+    public long? HistoryRevisions { get; init; }
+
+    public long? MaxHistoryBytes { get; init; }
+}

@@ -19,6 +19,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
     private readonly ControlLinks _links;
     private readonly Silences _peers;
     private readonly OperationDriver _driver;
+    private readonly HistoryDriver _history;
     private readonly Reporter _reporter;
     private readonly CommandClient _commands;
     private volatile ClusterState _state;
@@ -36,6 +37,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         _links = new ControlLinks(options.Own.Id, worker, links);
         _peers = new Silences(options.Pace);
         _driver = new OperationDriver(options, worker, _links);
+        _history = new HistoryDriver(options, worker);
         _reporter = new Reporter(options, worker, front, _driver, _peers, _links);
         _commands = new CommandClient(options, _links);
         _vitals = Vitals.AtStart(state);
@@ -53,6 +55,9 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
 
     public ulong MapNumber => _state.Number;
 
+    /// <inheritdoc/>
+    public byte MaxFeatureLevel => _state.Version >= ClusterState.BudgetVersion ? FeatureLevel.WithBudget : FeatureLevel.WithEtcd;
+
     public bool HasCalls => _front.HasCalls || _commands.HasCalls;
 
     /// <summary>
@@ -69,6 +74,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         {
             _reporter.RoomBytes = space.FreeBytes - space.FloorBytes;
             _worker.SetDiskFull(now, !space.TakesPuts);
+            _history.IsOwnDiskFull = !space.TakesPuts;
         }
 
         if (work is ClusterState state) Adopt(state);
@@ -97,6 +103,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
             if (open.Kind == OperationKind.Split && _worker.MembersOf(open.Shard) is { } parent) _front.Map.TryReach(open.Shard, parent.Epoch.Version);
 
         _driver.OnTick(now, _state);
+        _history.OnTick(now, _state);
         _reporter.OnTick(now, _state);
         _commands.OnTick(now, _state);
         _front.OnTick(now);
@@ -149,7 +156,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         RaftGroup? group = _worker.Find(GroupId.Controller);
         if (_worker.MachineOf(GroupId.Controller) is ControllerMachine machine) Adopt(machine.State);
         if (group is not { Role: Role.Leader }) _leader = null;
-        else if (_leader?.Term != group.Term) _leader = new ControllerLeader(_options, _worker, group, _links, AllKnowController);
+        else if (_leader?.Term != group.Term) _leader = new ControllerLeader(_options, _worker, group, _links, CommonVersion);
         _leader?.OnTick(now, _state);
         _census = _leader?.Census;
     }
@@ -183,7 +190,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
     /// </summary>
     private void TryFound(long now)
     {
-        if (_front.Map.Current.FirstRevision == 0 && _state.Number == 0 && !AllKnowController(now)) return;
+        if (_front.Map.Current.FirstRevision == 0 && _state.Number == 0 && !AllKnow(now, ClusterState.ControlledVersion)) return;
         _hasFounded = true;
         if (_options.Initial is not { } initial) return;
         ReplicaId own = initial.Shards[GroupId.Controller].Members.ReplicaOn(_options.Own.Id);
@@ -201,6 +208,9 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
             if (!_links.Understands(node.Id) && _worker.IsConnected(node.Id)) _peers.OnHeard(now, node.Id);
     }
 
-    private bool AllKnowController(long now) =>
-        _state.Members.All(node => _links.Understands(node.Id) || _peers.MillisOf(now, node.Id) >= _state.Settings.DownAfterMillis);
+    private byte CommonVersion(long now) => AllKnow(now, ClusterState.BudgetVersion) ? ClusterState.BudgetVersion
+        : AllKnow(now, ClusterState.ControlledVersion) ? ClusterState.ControlledVersion : _state.Version;
+
+    private bool AllKnow(long now, byte version) => _state.Members.All(node =>
+        _links.Speaks(node.Id, Admission.ProtocolOf(version)) || _peers.MillisOf(now, node.Id) >= _state.Settings.DownAfterMillis);
 }

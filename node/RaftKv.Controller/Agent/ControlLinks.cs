@@ -30,7 +30,9 @@ internal enum ControlKind : byte
 internal sealed class ControlLinks(NodeId own, GroupWorker worker, IPeerLinks links)
 {
     /// <summary>Whether a node has said that it knows the controller. An older build closes a connection at a frame it does not know.</summary>
-    public bool Understands(NodeId node) => node == own || links.ProtocolOf(node) >= Hello.ControllerProtocol;
+    public bool Understands(NodeId node) => Speaks(node, Hello.ControllerProtocol);
+
+    public bool Speaks(NodeId node, ushort protocol) => node == own || links.ProtocolOf(node) >= protocol;
 
     /// <summary>The leader of shard 0 if the replica here knows it, else every node that may be.</summary>
     public IEnumerable<NodeId> Controllers(ClusterState state) => worker.LeaderNodeOf(GroupId.Controller) is { } leader

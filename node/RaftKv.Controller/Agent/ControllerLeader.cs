@@ -7,9 +7,9 @@ namespace RaftKv.Controller;
 /// One leadership of shard 0. It gathers reports, and makes one decision at a time: bookkeeping first, then commands, then what the
 /// scheduler plans. Only decisions are entries, so shard 0 sleeps in a steady cluster. On the STEP thread.
 /// </summary>
-/// <param name="allKnowController">Whether, at that time, every node that is not down runs a release with the controller.</param>
+/// <param name="versionAt">The newest cluster version that every node knows which is not down at that time.</param>
 internal sealed class ControllerLeader(
-    AgentOptions options, GroupWorker worker, RaftGroup group, ControlLinks links, Predicate<long> allKnowController)
+    AgentOptions options, GroupWorker worker, RaftGroup group, ControlLinks links, Func<long, byte> versionAt)
 {
     private const int MaxWaiting = 256;
     private const int MaxRemembered = 256;
@@ -56,7 +56,7 @@ internal sealed class ControllerLeader(
         bool isDue = now >= _planAt || _waiting.Count > 0 || _proposed is not null || (_hasNews && !state.Open.IsEmpty);
         if (!isDue || isUnderWay || !group.IsSettledLeader || !HearsMajority(now) || !_book.IsComplete(now, state)) return;
 
-        if (!_book.HearsAll(now, state)) _standstill.End();
+        if (!_book.HearsAll(now, state) || IsUpgraded(now, state)) _standstill.End();
         if (Census is not null && _waiting.Count == 0 && _proposed is null && _standstill.Holds(now, state))
         {
             _planAt = now + options.RoundMicros;
@@ -73,6 +73,8 @@ internal sealed class ControllerLeader(
     private HashSet<NodeId> WaitingDisks(long now) =>
         [.. _diskWaitedAt.Where(pair => now - pair.Value < options.Pace.SuspectMillis * 1000 && !_book.Hears(now, pair.Key)).Select(pair => pair.Key)];
 
+    private bool IsUpgraded(long now, ClusterState state) => state.Version < ClusterState.BudgetVersion && versionAt(now) > state.Version;
+
     /// <summary>A leader that sleeps does not notice otherwise that it is cut off.</summary>
     private bool HearsMajority(long now) =>
         group.Configuration.Incoming.Voters.Count(voter => worker.IsAlive(now, voter.Node)) >= group.Configuration.Incoming.Majority;
@@ -81,7 +83,7 @@ internal sealed class ControllerLeader(
     {
         bool isControlled = view.State.Version >= ClusterState.ControlledVersion;
         ClusterChange books = Bookkeeping.Of(view);
-        if (!isControlled && allKnowController(now)) books.Version = ClusterState.ControlledVersion;
+        if (IsUpgraded(now, view.State)) books.Version = versionAt(now);
         if (!books.IsEmpty)
         {
             Propose(now, books);
@@ -134,7 +136,7 @@ internal sealed class ControllerLeader(
     {
         ByteWriter entry = new();
         StateCodec.Write(entry, change);
-        ProposeResult proposal = worker.Propose(now, GroupId.Controller, FeatureLevel.Newest, entry.ToArray(), Nobody.Instance);
+        ProposeResult proposal = worker.Propose(now, GroupId.Controller, FeatureLevel.WithEtcd, entry.ToArray(), Nobody.Instance);
         if (proposal.Status == ProposeStatus.Appended) _proposed = (proposal.Index, request, result);
     }
 

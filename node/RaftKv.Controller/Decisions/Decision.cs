@@ -114,7 +114,10 @@ public sealed partial class Decision
         foreach (var (setting, value) in values)
         {
             var (name, min, max, unit) = ClusterSettings.Describe(setting);
-            if (value < min || value > max) return new(ErrorCode.BadArgument, $"{name} is {value}{unit}, and must be {min} to {max}{unit}");
+            if ((value < min || value > max) && (setting, value) != (Setting.HistoryMillis, 0))
+                return new(ErrorCode.BadArgument, $"{name} is {value}{unit}, and must be {min} to {max}{unit}");
+            if (setting >= Setting.HistoryMillis && State.Version < ClusterState.BudgetVersion)
+                return new(ErrorCode.UpgradeUnfinished, $"not every node is known to run a release with the setting {name}");
             settings = settings.With(setting, value);
             notes.Add($"{name}={TextOf(setting, value)}");
         }
@@ -122,14 +125,16 @@ public sealed partial class Decision
         int active = State.Members.Count(node => node.State == NodeState.Active);
         if (settings.Replicas > Math.Max(active, State.Settings.Replicas))
             return Refused($"replicas is {settings.Replicas}, and only {active} nodes take replicas");
+        if (settings.History != State.Settings.History) settings = settings with { History = settings.History! with { Number = State.Number + 1 } };
         Change.Settings = settings;
         return Begin(Recorded(OperationKind.Configure) with { Note = string.Join(", ", notes) });
     }
 
     private static string TextOf(Setting setting, long value) => setting switch
     {
-        Setting.MaxShardBytes => Phrases.Size(value),
-        Setting.DownAfterMillis => Phrases.Time(value),
+        Setting.MaxShardBytes or Setting.HistoryBytes => Phrases.Size(value),
+        Setting.HistoryMillis when value == 0 => "until-compact",
+        Setting.DownAfterMillis or Setting.HistoryMillis => Phrases.Time(value),
         Setting.Balance => value == 0 ? "off" : "on",
         _ => $"{value}",
     };

@@ -1,3 +1,5 @@
+using RaftKv.Kv;
+
 namespace RaftKv.Controller;
 
 /// <summary>What an operator can change while the cluster runs. The numbers are on the wire.</summary>
@@ -10,6 +12,11 @@ public enum Setting : byte
 
     /// <summary>0 or 1.</summary>
     Balance,
+
+    /// <summary>0: until a client compacts. This and the next two are known from <see cref="ClusterState.BudgetVersion"/> on.</summary>
+    HistoryMillis,
+    HistoryRevisions,
+    HistoryBytes,
 }
 
 /// <param name="Replicas">How many voters each shard should have.</param>
@@ -27,6 +34,9 @@ public sealed record ClusterSettings(int Replicas)
     /// <summary>Whether replicas and leaders move only to even out the nodes. Repairs and drains do not depend on it.</summary>
     public bool Balance { get; init; } = true;
 
+    /// <summary>Null until an operator sets it: then shards keep what their limits say.</summary>
+    public HistoryRule? History { get; init; }
+
     /// <summary>A setting's name for operators, and its limits, both included.</summary>
     public static (string Name, long Min, long Max, string Unit) Describe(Setting setting) => setting switch
     {
@@ -35,6 +45,9 @@ public sealed record ClusterSettings(int Replicas)
         Setting.SplitLoad => ("split-load", 10, 1_000_000_000, " requests/s"),
         Setting.DownAfterMillis => ("down-after", 1_000, 365 * 86_400_000L, " ms"),
         Setting.Balance => ("balance", 0, 1, ""),
+        Setting.HistoryMillis => ("history", 1_000, 3_650 * 86_400_000L, " ms"),
+        Setting.HistoryRevisions => ("history-revisions", 0, 1_000_000_000, ""),
+        Setting.HistoryBytes => ("history-size", Limits.Mebi, 1024L * Limits.Gibi, " bytes"),
         _ => throw new ArgumentOutOfRangeException(nameof(setting)),
     };
 
@@ -45,6 +58,9 @@ public sealed record ClusterSettings(int Replicas)
         Setting.SplitLoad => this with { SplitLoad = value },
         Setting.DownAfterMillis => this with { DownAfterMillis = value },
         Setting.Balance => this with { Balance = value != 0 },
+        Setting.HistoryMillis => this with { History = (History ?? HistoryRule.Default) with { Millis = value == 0 ? HistoryRule.UntilCompact : value } },
+        Setting.HistoryRevisions => this with { History = (History ?? HistoryRule.Default) with { Revisions = value } },
+        Setting.HistoryBytes => this with { History = (History ?? HistoryRule.Default) with { Bytes = value } },
         _ => throw new ArgumentOutOfRangeException(nameof(setting)),
     };
 }

@@ -1,3 +1,4 @@
+using RaftKv.Kv;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Controller;
@@ -6,7 +7,7 @@ namespace RaftKv.Controller;
 /// <remarks>
 /// <code>
 /// change:    format u8 (1) | basis u64 | version u8 | settings (optional) | nodes (list) | shards (list) | operations (list)
-///            format 2, only if it has alarms: the same | alarms (list)
+///            format 2, only if it has one of these: the same | alarms (optional list) | the settings' <see cref="HistoryRule"/> (optional)
 /// state:     the change that makes it of nothing, with its number as the basis | last operation id u64 | last shard id u64
 /// settings:  replicas u32 | max shard bytes u64 | split load u64 | down after ms u64 | balance u8
 /// node:      facts | state u8 | joined at u64 | has moved u8
@@ -21,7 +22,7 @@ public static class StateCodec
     private const byte Format = 1;
 
     /// <summary>Since <see cref="ClusterState.BudgetVersion"/>.</summary>
-    private const byte FormatWithAlarms = 2;
+    private const byte ExtendedFormat = 2;
 
     public static void Write(ByteWriter writer, ClusterState state)
     {
@@ -47,30 +48,37 @@ public static class StateCodec
 
     public static void Write(ByteWriter writer, ClusterChange change)
     {
-        writer.U8(change.Alarms is null ? Format : FormatWithAlarms);
+        bool isExtended = change.Alarms is not null || change.Settings?.History is not null;
+        writer.U8(isExtended ? ExtendedFormat : Format);
         writer.U64(change.Basis);
         writer.U8(change.Version);
         writer.Optional(change.Settings, Write);
         writer.List(change.Nodes, Write);
         writer.List(change.Shards, Write);
         writer.List(change.Operations, Write);
-        if (change.Alarms is { } alarms) writer.List(alarms, Alarm.Write);
+        if (!isExtended) return;
+        writer.Optional(change.Alarms, static (to, alarms) => to.List(alarms, Alarm.Write));
+        writer.Optional(change.Settings?.History, static (to, rule) => rule.Write(to));
     }
 
     public static ClusterChange ReadChange(ref ByteReader reader)
     {
         byte format = reader.U8();
-        if (format is not (Format or FormatWithAlarms))
-            throw new MalformedException($"cluster state of format {format}, this build knows {Format} and {FormatWithAlarms}");
-        return new ClusterChange(reader.U64())
+        if (format is not (Format or ExtendedFormat))
+            throw new MalformedException($"cluster state of format {format}, this build knows {Format} and {ExtendedFormat}");
+        ClusterChange change = new(reader.U64())
         {
             Version = reader.U8(),
             Settings = reader.Optional(ReadSettings),
             Nodes = reader.List(ReadNode),
             Shards = reader.List(ReadShard),
             Operations = reader.List(ReadOperation),
-            Alarms = format == FormatWithAlarms ? reader.List(Alarm.Read) : null,
         };
+        if (format == Format) return change;
+        change.Alarms = reader.Optional<IReadOnlyList<Alarm>>(static (ref from) => from.List(Alarm.Read));
+        if (reader.Optional(HistoryRule.Read) is { } rule)
+            change.Settings = (change.Settings ?? throw new MalformedException("a rule of history without settings")) with { History = rule };
+        return change;
     }
 
     public static void Write(ByteWriter writer, NodeFacts facts)
@@ -172,7 +180,7 @@ public static class StateCodec
     }
 
     private static ShardRecord ReadShard(ref ByteReader reader) =>
-        new(reader.Group(), Kv.ShardMeta.ReadRange(ref reader), reader.Epoch(), ConfigurationCodec.Read(ref reader), reader.U32())
+        new(reader.Group(), ShardMeta.ReadRange(ref reader), reader.Epoch(), ConfigurationCodec.Read(ref reader), reader.U32())
         {
             LastLeft = reader.Node(),
         };

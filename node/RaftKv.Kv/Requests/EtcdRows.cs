@@ -17,6 +17,13 @@ public static class EtcdRows
     public static bool IsPlain(RangeRequest asked) =>
         asked is { SortTarget: RangeRequest.Types.SortTarget.Key, SortOrder: not RangeRequest.Types.SortOrder.Descend } && !HasFilter(asked);
 
+    /// <summary>Whether it asks for a few of the oldest or youngest keys as they are now, as the waiters of a lock do.</summary>
+    public static bool IsByAge(RangeRequest asked) => asked is
+    {
+        SortTarget: RangeRequest.Types.SortTarget.Create, SortOrder: not RangeRequest.Types.SortOrder.None,
+        Limit: > 0 and <= 100, Revision: <= 0, MinModRevision: 0, MaxModRevision: 0,
+    };
+
     public static bool HasFilter(RangeRequest asked) => (asked.MinModRevision | asked.MaxModRevision | asked.MinCreateRevision | asked.MaxCreateRevision) != 0;
 
     /// <summary>How many keys, in their order, decide the answer; 0: all of them.</summary>

@@ -233,15 +233,23 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
         if (refusal == ErrorCode.IdempotencyWindowPassed) return Front.KeyClock.PassedDetail(request);
         if (refusal == ErrorCode.IdempotencyKeyAhead) return Front.KeyClock.AheadDetail(request);
         if (refusal == ErrorCode.IdempotencyRecordsFull) return $"the shard's idempotency records, or their bytes, have come to {exceeded?.Actual}, the limit is {exceeded?.Limit}; they expire";
-        if (refusal == ErrorCode.BatchTooLarge) return $"it would come to {exceeded?.Actual} bytes of values, or keys in its ranges, or more; the limit is {exceeded?.Limit}";
+        if (refusal == ErrorCode.BatchTooLarge) return $"it would {TooMuchOf(exceeded!)} or more; the limit is {exceeded?.Limit}";
         if (refusal == ErrorCode.LeaseNotFound) return "the lease has expired, was revoked, or was never granted";
         if (refusal == ErrorCode.LeaseElsewhere) return "no lease of this id has the key's tag: grant it with the {tag} that its keys have";
         if (refusal == ErrorCode.TooManyLeases) return $"the shard has {exceeded?.Actual} leases, the limit is {exceeded?.Limit}";
+        if (refusal == ErrorCode.LeaseFull && exceeded?.Limit == Limits.Default.MaxEntryBytes)
+            return $"the end of the lease would read and write {exceeded?.Actual} bytes for its keys, the limit is {exceeded?.Limit}";
         if (refusal == ErrorCode.LeaseFull) return $"the lease has {exceeded?.Actual} keys, the limit is {exceeded?.Limit}";
         if (refusal == ErrorCode.Fenced) return $"the lock is not held with token {KvRequest.Decode(request).Fence?.Token} any more";
         if (refusal == ErrorCode.SpansShards) return "its keys, or the lock of its fence, are in several shards: give them the same {tag}";
         return refusal == ErrorCode.WrongShard ? "the shard does not own all of the request's keys" : "";
     }
+
+    /// <summary>Three limits share one code, and no option changes them.</summary>
+    private static string TooMuchOf(LimitExceeded exceeded) =>
+        exceeded.Limit == KvStateMachine.MaxKeysOfRanges ? $"look at {exceeded.Actual} keys in its ranges"
+        : exceeded.Limit >= Limits.Default.MaxEntryBytes ? $"read and write {exceeded.Actual} bytes in the store"
+        : $"answer with {exceeded.Actual} bytes of keys and values";
 
     /// <inheritdoc/>
     public abstract void OnSuperseded();

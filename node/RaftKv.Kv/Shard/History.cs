@@ -12,19 +12,26 @@ namespace RaftKv.Kv;
 /// Part of the replicated state: equal on all replicas at equal index. Marks ascend in all three numbers; there are at most
 /// <see cref="MaxMarks"/>, of which the older ones lie ever farther apart.
 /// <code>
-/// format u8 (1) | count u8 | count × (shard time ms u64 | revision u64 | written bytes u64)
+/// format u8 (1, 2) | count u8 | count × (shard time ms u64 | revision u64 | written bytes u64) | <see cref="HistoryRule"/> (only in format 2)
 /// </code>
-/// Owned by APPLY.
+/// Format 2 is written when the rule is not that of the limits. Owned by APPLY.
 /// </remarks>
 internal sealed class History(Limits limits)
 {
     private const byte FormatVersion = 1;
+    private const byte WithRule = 2;
     private const int MaxMarks = 64;
 
-    /// <summary>Of the time and of the bytes of history; so much later than promised, or sooner than allowed, a version goes.</summary>
+    /// <summary>Marks are 1/16 of the rule's time or bytes apart. So a version may stay 1/16 longer, or go when history is 1/16 smaller.</summary>
     private const int Steps = 16;
 
     private readonly List<Mark> _marks = [];
+    private volatile HistoryRule _rule = HistoryRule.Of(limits);
+
+    /// <summary>May be read from any thread.</summary>
+    public HistoryRule Rule { get => _rule; set => _rule = value; }
+
+    private ulong StepMillis => (ulong)_rule.Millis / Steps;
 
     /// <summary>Reads the row, if there is one. Throws <see cref="StoreDamagedException"/> when it is malformed.</summary>
     public static History ReadFrom(byte[]? row, Limits limits, string group)
@@ -69,7 +76,8 @@ internal sealed class History(Limits limits)
 
     public void Write(ByteWriter writer)
     {
-        writer.U8(FormatVersion);
+        bool hasRule = _rule != HistoryRule.Of(limits);
+        writer.U8(hasRule ? WithRule : FormatVersion);
         writer.U8((byte)_marks.Count);
         foreach (Mark mark in _marks)
         {
@@ -77,6 +85,8 @@ internal sealed class History(Limits limits)
             writer.U64(mark.Revision);
             writer.U64(mark.WrittenBytes);
         }
+
+        if (hasRule) _rule.Write(writer);
     }
 
     /// <summary>After an entry: remembers where the shard stands, if that is worth it. False: the row has not changed.</summary>
@@ -85,7 +95,7 @@ internal sealed class History(Limits limits)
         if (meta.ShardTimeMillis == 0) return false; // No leader has stamped anything yet.
         Mark last = _marks.Count > 0 ? _marks[^1] : default;
         if (meta.Revision <= last.Revision) return false;
-        bool isWorthIt = _marks.Count == 0 || meta.ShardTimeMillis - last.TimeMillis >= (ulong)limits.HistoryMillis / Steps || meta.WrittenBytes - last.WrittenBytes >= (ulong)limits.MaxHistoryBytes / Steps;
+        bool isWorthIt = _marks.Count == 0 || meta.ShardTimeMillis - last.TimeMillis >= StepMillis || meta.WrittenBytes - last.WrittenBytes >= (ulong)_rule.Bytes / Steps;
         if (!isWorthIt) return false;
         if (_marks.Count == MaxMarks) Thin();
         _marks.Add(new Mark(meta.ShardTimeMillis, meta.Revision, meta.WrittenBytes));
@@ -96,24 +106,29 @@ internal sealed class History(Limits limits)
     public ulong? Target(in ShardMeta meta)
     {
         ulong? target = null;
+        if (_rule.Millis == HistoryRule.UntilCompact) return null;
         foreach (Mark mark in _marks)
         {
             if (mark.Revision <= meta.CompactRevision) continue;
-            if (!MayGo(mark, meta)) break;
+            if (!MayGo(mark, meta)) return IsOld(mark, meta) && FarBack(meta) is { } far && far > (target ?? 0) ? far : target;
             target = mark.Revision;
         }
 
         return target;
     }
 
-    /// <summary>The shard time at which <see cref="Target"/> will have something, unless more is written; null: never.</summary>
+    /// <summary>The shard time at which <see cref="Target"/> or <see cref="TryNote"/> has something, unless more is written; null: never.</summary>
     public ulong? DueMillis(in ShardMeta meta)
     {
+        if (_rule.Millis == HistoryRule.UntilCompact) return null;
         foreach (Mark mark in _marks)
         {
             if (mark.Revision <= meta.CompactRevision) continue;
             if (MayGo(mark, meta)) return meta.ShardTimeMillis;
-            return IsFarBack(mark, meta) ? mark.TimeMillis + (ulong)limits.HistoryMillis : null;
+
+            // Without a mark after them, the last writes before a shard fell idle would never count as old.
+            if (FarBack(meta) > _marks[^1].Revision) return Math.Min(mark.TimeMillis + (ulong)_rule.Millis, _marks[^1].TimeMillis + StepMillis);
+            return IsFarBack(mark, meta) || FarBack(meta) is not null ? mark.TimeMillis + (ulong)_rule.Millis : null;
         }
 
         return null;
@@ -124,12 +139,23 @@ internal sealed class History(Limits limits)
 
     private bool MayGo(in Mark mark, in ShardMeta meta)
     {
-        bool isOld = mark.TimeMillis + (ulong)limits.HistoryMillis <= meta.ShardTimeMillis;
-        bool isTooMuch = meta.WrittenBytes - mark.WrittenBytes >= (ulong)(limits.MaxHistoryBytes - limits.MaxHistoryBytes / Steps);
-        return (isOld && IsFarBack(mark, meta)) || isTooMuch;
+        bool isTooMuch = meta.WrittenBytes - mark.WrittenBytes >= (ulong)(_rule.Bytes - (_rule.Bytes / Steps));
+        return (IsOld(mark, meta) && IsFarBack(mark, meta)) || isTooMuch;
     }
 
-    private bool IsFarBack(in Mark mark, in ShardMeta meta) => mark.Revision + (ulong)limits.HistoryRevisions <= meta.Revision;
+    private bool IsOld(in Mark mark, in ShardMeta meta) => mark.TimeMillis + (ulong)_rule.Millis <= meta.ShardTimeMillis;
+
+    private bool IsFarBack(in Mark mark, in ShardMeta meta) => mark.Revision + (ulong)_rule.Revisions <= meta.Revision;
+
+    /// <summary>
+    /// The newest revision that the rule's revisions let go, if that is worth an entry. From feature level 2 on, history goes up to it also
+    /// when the next old mark is far ahead, as after a burst of writes.
+    /// </summary>
+    private ulong? FarBack(in ShardMeta meta)
+    {
+        ulong kept = (ulong)_rule.Revisions;
+        return meta.HasBudget && meta.Revision - meta.CompactRevision > kept + (kept / Steps) ? meta.Revision - kept : null;
+    }
 
     /// <summary>Every second one of the older half goes; what is between them is kept a little longer.</summary>
     private void Thin()
@@ -141,9 +167,10 @@ internal sealed class History(Limits limits)
     {
         ByteReader reader = new(row);
         byte format = reader.U8();
-        if (format != FormatVersion) throw new MalformedException($"format {format}, this build knows {FormatVersion}");
+        if (format is not (FormatVersion or WithRule)) throw new MalformedException($"format {format}, this build knows {FormatVersion} and {WithRule}");
         int count = reader.U8();
         for (int i = 0; i < count; i++) _marks.Add(new Mark(reader.U64(), reader.U64(), reader.U64()));
+        if (format == WithRule) _rule = HistoryRule.Read(ref reader);
         reader.ExpectEnd();
     }
 

@@ -40,7 +40,7 @@ internal sealed class KeyCache(long maxBytes)
     public void Resize(long bytes) => Volatile.Write(ref _maxBytes, bytes);
 
     /// <summary>Empty if the key is not here. Valid until the next <see cref="Set"/>.</summary>
-    public ReadOnlySpan<byte> Get(ReadOnlySpan<byte> key)
+    public ReadOnlySpan<byte> Get(scoped ReadOnlySpan<byte> key)
     {
         ulong slot = _slots[Find(key, HashOf(key))];
         if (slot == 0) return [];

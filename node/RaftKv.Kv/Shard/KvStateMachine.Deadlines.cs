@@ -45,10 +45,10 @@ public sealed partial class KvStateMachine
     /// <summary>Removes what shard time has passed. The store holds everything written before this entry.</summary>
     private void Expire(ulong revisionFloor)
     {
-        foreach (long lease in _leases.TakeDue(_meta.ShardTimeMillis, _meta.AppliedTerm)) EndLease(lease, revisionFloor);
+        foreach (long lease in _leases.TakeDue(_meta.ShardTimeMillis, _meta.AppliedTerm, _limits.MaxEntryBytes / 2)) EndLease(lease, revisionFloor);
         ExpireRecords();
-        foreach (var (row, _) in _dedupDeadlines.Passed(_store, _meta.ShardTimeMillis).Take(MaxExpiredPerEntry)) ExpireOldRecord(row);
-        foreach (var (row, _) in _ttlDeadlines.Passed(_store, _meta.ShardTimeMillis).Take(MaxExpiredPerEntry))
+        foreach (var (row, _) in Passed(_dedupDeadlines).Take(MaxExpiredPerEntry)) ExpireOldRecord(row);
+        foreach (var (row, _) in Passed(_ttlDeadlines).Take(MaxExpiredPerEntry))
         {
             ReadOnlySpan<byte> key = RowLayout.TtlKeyOf(row);
             if (!Owns(key))
@@ -60,6 +60,17 @@ public sealed partial class KvStateMachine
             KeyVersion current = CurrentVersion(key);
             Invariant.Holds(current.HasValue && current.Revision == RowLayout.TtlRevisionOf(row), $"{_group}: a ttl deadline for a version that is not the key's newest");
             Delete(key, current, revisionFloor);
+        }
+    }
+
+    /// <summary>As many as the entry has bytes left for.</summary>
+    private IEnumerable<(byte[] Key, byte[] Value)> Passed(DeadlineRows deadlines)
+    {
+        foreach (var row in deadlines.Passed(_store, _meta.ShardTimeMillis))
+        {
+            if (MustPause) yield break;
+            _work.OnRead(row.Key.Length + row.Value.Length);
+            yield return row;
         }
     }
 

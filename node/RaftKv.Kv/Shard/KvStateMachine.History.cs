@@ -12,21 +12,25 @@ namespace RaftKv.Kv;
 /// </content>
 public sealed partial class KvStateMachine
 {
-    /// <summary>Rows of the change index that one entry sweeps at most, but whole revisions.</summary>
+    /// <summary>Rows of the change index that one entry sweeps at most. Before feature level 2 it takes whole revisions.</summary>
     private const int MaxSweptPerEntry = 1_000;
 
     /// <summary>The same for the values in them. A leader takes no more than this in one round, so the sweep can keep up.</summary>
     private const int MaxSweptBytesPerEntry = 16 * Limits.Mebi;
 
+    /// <summary>The feeds of running watches get so long to read the changes that a compaction has given up.</summary>
+    private const ulong SweepDelayMillis = 2_000;
+
     private readonly History _history;
     private readonly SweepPace _sweepPace;
 
-    /// <summary>Bytes of runs' values that the sweep has deleted with no like one in their place, and not told the store of.</summary>
-    private long _freedBytes;
-
     /// <inheritdoc/>
-    public ulong? NextCompactionMillis =>
-        _meta.SweptRevision < _meta.CompactRevision ? _sweepPace.DueMillis(_meta) : Earlier(_history.DueMillis(_meta), NextPurgeMillis);
+    public ulong? NextCompactionMillis => _meta.IsSweeping
+        ? _sweepPace.DueMillis(_meta)
+        : Earlier(Earlier(_history.DueMillis(_meta), NextPurgeMillis), _meta.Sweep.NextLimit > _meta.Sweep.Limit ? _meta.Sweep.NextMillis : null);
+
+    /// <summary>From any thread.</summary>
+    public HistoryRule HistoryRule => _history.Rule;
 
     private void NoteHistory()
     {
@@ -43,14 +47,39 @@ public sealed partial class KvStateMachine
     /// <summary>The store holds everything written before this entry.</summary>
     private void Compact()
     {
-        if (_history.Target(_meta) is { } target)
+        if (MustPause) return;
+        if (_history.Target(_meta) is { } target) GiveUpHistory(target);
+        if (!_meta.IsSweeping && _meta.Sweep is var sweep && sweep.NextLimit > sweep.Limit && sweep.NextMillis <= _meta.ShardTimeMillis)
         {
-            _meta = _meta with { CompactRevision = target };
-            _history.Forget(target);
-            PutHistory();
+            _meta = _meta with { Sweep = sweep with { Limit = sweep.NextLimit } };
+            PlanSweep();
         }
 
-        if (_meta.SweptRevision < _meta.CompactRevision) Sweep();
+        if (_meta.IsSweeping) Sweep();
+    }
+
+    private void GiveUpHistory(ulong revision)
+    {
+        _meta = _meta with { CompactRevision = revision };
+        _history.Forget(revision);
+        PutHistory();
+        PlanSweep();
+    }
+
+    /// <summary>A sweep that is planned keeps its time, so frequent compactions do not put it off for ever.</summary>
+    private void PlanSweep()
+    {
+        if (!_meta.HasBudget || _meta.Sweep.NextLimit > _meta.Sweep.Limit) return;
+        _meta = _meta with { Sweep = _meta.Sweep with { NextLimit = _meta.CompactRevision, NextMillis = _meta.ShardTimeMillis + SweepDelayMillis } };
+    }
+
+    /// <summary>A replica that was behind applies a compaction and its sweep at once. Its feed first gets the changes that it waits for.</summary>
+    private void ServeFeedsBeforeSweep()
+    {
+        if (_awaiting.Count == 0 || _meta.SweptRevision == _meta.CompactRevision) return;
+        _isApplying = false;
+        ServeAwaiting();
+        _isApplying = true;
     }
 
     /// <summary>
@@ -64,12 +93,21 @@ public sealed partial class KvStateMachine
     private void Sweep()
     {
         using IOrderedCursor cursor = _store.OpenCursor([RowLayout.ChangeTag + 1]);
-        ulong swept = _meta.SweptRevision;
-        (int rows, long bytes) = (0, 0);
-        for (cursor.Seek(KeyOfChange(swept)); cursor.IsValid; cursor.Next(), rows++)
+        (ulong swept, ulong limit) = (_meta.SweptRevision, _meta.SweepLimit);
+        (int rows, long bytes, uint nextItem) = (0, 0, 0);
+        _key.Clear();
+        ChangeRow.WriteStart(_key, swept, _meta.Sweep.Item);
+        for (cursor.Seek(_key.Written); cursor.IsValid; cursor.Next(), rows++)
         {
             ChangeRow row = new(cursor.Key, cursor.Value);
-            if (row.Revision > _meta.CompactRevision || (IsEnough() && row.Revision != swept)) break;
+            if (row.Revision > limit || (IsEnough() && row.Revision != swept)) break;
+            if (IsEnough() && _meta.HasBudget)
+            {
+                nextItem = row.Item;
+                break;
+            }
+
+            _work.OnRead(cursor.Key.Length + cursor.Value.Length);
             if (row.Revision != swept) bytes += row.HasVersion ? row.Version.Length : 0;
             swept = row.Revision;
             Change change = row.Change ?? FindChange(row.Key, swept);
@@ -77,29 +115,17 @@ public sealed partial class KvStateMachine
             if (Mutants.On(Mutant.CompactionRemovesLiveVersion)) change = change with { IsDelete = true };
             if (Mutants.On(Mutant.SweepTakesLiveValue) && row.HasVersion) _batch.Delete(cursor.Key);
 #endif
-            if (change.SupersededRun != 0 && !row.HasVersion && _store.Get(WriteVersionKey(row.Key, change.SupersededRun)) is { } run)
-                _freedBytes += RowLayout.ValueBytesOf(run);
             if (change.Superseded != 0) DeleteSuperseded(row.Key, change);
-            if (swept == _meta.CompactRevision && _meta.FeatureLevel > 0) continue;
+            if (swept == limit && _meta.FeatureLevel > 0) continue;
             if (change.IsDelete) _batch.Delete(WriteVersionKey(row.Key, swept));
             if (row.HasVersion && Owns(row.Key)) continue;
-            if (row.HasVersion) _freedBytes += row.Version.Length;
             _batch.Delete(cursor.Key);
         }
 
-        _meta = _meta with { SweptRevision = IsEnough() ? swept : _meta.CompactRevision };
+        _meta = _meta with { SweptRevision = IsEnough() ? swept : limit, Sweep = _meta.Sweep with { Item = nextItem } };
         _sweepPace.OnSwept(rows, bytes, _meta);
 
-        bool IsEnough() => rows >= MaxSweptPerEntry || bytes >= MaxSweptBytesPerEntry;
-    }
-
-    /// <summary>After the rows of an entry that sweeps or purges are written.</summary>
-    private void Reclaim(bool hasPurged)
-    {
-        if (hasPurged) _store.BeginReclaim();
-        if (_freedBytes == 0 || _meta.SweptRevision < _meta.CompactRevision) return;
-        _store.OnFreed(_freedBytes);
-        _freedBytes = 0;
+        bool IsEnough() => rows >= MaxSweptPerEntry || bytes >= MaxSweptBytesPerEntry || MustPause;
     }
 
     /// <summary>What a change did, from the versions: older builds did not write it down.</summary>

@@ -141,7 +141,7 @@ public sealed partial class KvStateMachine
     private void ExpireRecords()
     {
         int count = 0;
-        foreach (var (row, value) in _recordDeadlines.Passed(_store, _meta.ShardTimeMillis))
+        foreach (var (row, value) in Passed(_recordDeadlines))
         {
             _batch.Delete(row);
             _openDeadline.OnPassed(row);

@@ -61,7 +61,7 @@ public sealed partial class KvStateMachine
     }
 
     /// <summary>A key's first row is its newest, unless the cache has a newer one. Once it forgets keys, that cannot be told.</summary>
-    private void LoadKeys() => _loadFrom = WalkVersions(_loadFrom!, (key, row) =>
+    private void LoadKeys() => _loadFrom = WalkVersions(_loadFrom!, isEntry: false, (key, row) =>
     {
         if (_newest.HasForgotten || _newest.TryGet(key, out _)) return;
         Remember(key, RowLayout.ReadVersion(row.Key, row.Value));

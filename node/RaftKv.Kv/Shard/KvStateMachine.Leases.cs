@@ -82,6 +82,7 @@ public sealed partial class KvStateMachine
         uint item = 0;
         foreach (byte[] key in KeysOf(id))
         {
+            _work.OnRead(key.Length);
             if (!Owns(key))
             {
                 _batch.Delete(AttachmentKey(id, key));
@@ -105,8 +106,32 @@ public sealed partial class KvStateMachine
         bool isAtHome = _meta.Range.IsFull || (OwnLease(id)?.Home ?? LeaseName.Of(id).Home) == LeaseName.HomeOf(KeyHash.Of(key));
         if (!isAtHome) return (ErrorCode.LeaseElsewhere, null);
         if (OwnLease(id) is not { } lease) return (ErrorCode.LeaseNotFound, null);
-        bool isFull = lease.Keys >= _limits.MaxKeysPerLease && CurrentVersion(key).Lease != id;
-        return isFull ? (ErrorCode.LeaseFull, new LimitExceeded(_limits.MaxKeysPerLease, lease.Keys)) : null;
+        return RefusalOfMore(lease, 1, EntryWork.OfLeasedKey(key)) is { } full && CurrentVersion(key).Lease != id ? (ErrorCode.LeaseFull, full) : null;
+    }
+
+    /// <summary>The limit that a lease would pass if a transaction wrote this; null if none would.</summary>
+    private LimitExceeded? RefusalOfLeases(TxnWrites writes)
+    {
+        Dictionary<long, (int Keys, long Bytes)>? added = null;
+        for (int i = 0; i < writes.Count && _meta.HasBudget; i++)
+        {
+            if (writes[i].Version.Lease is var id && (id == 0 || id == writes[i].Replaced.Lease)) continue;
+            var (keys, bytes) = (added ??= []).GetValueOrDefault(id);
+            added[id] = (++keys, bytes += EntryWork.OfLeasedKey(writes[i].Key.Span));
+            if (RefusalOfMore(_leases.Find(id)!.Value, keys, bytes) is { } full) return full;
+        }
+
+        return null;
+    }
+
+    private LimitExceeded? RefusalOfMore(in LeaseRow lease, int keys, long bytes)
+    {
+        if (lease.Keys + keys > _limits.MaxKeysPerLease) return new LimitExceeded(_limits.MaxKeysPerLease, lease.Keys + keys - 1);
+        bool isTooLarge = _meta.HasBudget && lease.EndBytes + bytes > _limits.MaxEntryBytes;
+#if MUTANTS
+        isTooLarge &= !Mutants.On(Mutant.LeaseOutgrowsBudget);
+#endif
+        return isTooLarge ? new LimitExceeded(_limits.MaxEntryBytes, lease.EndBytes + bytes) : null;
     }
 
     /// <summary>Why a write with this fence must not be applied; null if it may, or if it has none.</summary>
@@ -124,12 +149,14 @@ public sealed partial class KvStateMachine
     /// <summary>A key's lease goes with its version: another version, another lease or none.</summary>
     private void ReplaceLease(ReadOnlySpan<byte> key, long before, long after)
     {
+        long bytes = _meta.HasBudget ? EntryWork.OfLeasedKey(key) : 0;
         if (before != 0) _batch.Delete(AttachmentKey(before, key));
-        if (_leases.Find(before) is { } left) _leases.Set(before, left with { Keys = left.Keys - 1 });
+        if (_leases.Find(before) is { } left) _leases.Set(before, left with { Keys = left.Keys - 1, EndBytes = Math.Max(0, left.EndBytes - bytes) });
         if (after == 0) return;
         LeaseRow lease = _leases.Find(after) ?? throw new InvariantViolatedException($"{_group}: a put with lease {after:x}, which is gone");
         _batch.Put(AttachmentKey(after, key), default);
-        _leases.Set(after, lease with { Keys = lease.Keys + 1, IsLoose = lease.IsLoose || lease.Home != LeaseName.HomeOf(KeyHash.Of(key)) });
+        bool isLoose = lease.IsLoose || lease.Home != LeaseName.HomeOf(KeyHash.Of(key));
+        _leases.Set(after, lease with { Keys = lease.Keys + 1, IsLoose = isLoose, EndBytes = lease.EndBytes + bytes });
     }
 
     private bool IsParted(in LeaseRow lease) =>

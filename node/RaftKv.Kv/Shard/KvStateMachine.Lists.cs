@@ -1,6 +1,5 @@
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
-using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 #if MUTANTS
 using RaftKv.Raft;
@@ -22,15 +21,6 @@ public sealed partial class KvStateMachine
     /// </summary>
     private const int MaxCountSteps = 5_000;
 
-    /// <summary>Versions of one key that are stepped over before the rest is jumped.</summary>
-    private const int MaxVersionSteps = 8;
-
-    private ByteWriter _listKey = new();
-
-    /// <summary>The key before it.</summary>
-    private ByteWriter _listLast = new();
-    private readonly ByteWriter _listSeek = new();
-
     /// <summary>
     /// A chunk of what is asked for, or null when the shard owns none of the hashes wanted; on the APPLY thread, between batches.
     /// </summary>
@@ -46,112 +36,34 @@ public sealed partial class KvStateMachine
         List<KvRow> rows = [];
         ulong count = 0;
         long bytes = 0;
-        ReadOnlyMemory<byte>? next = null;
-        using IOrderedCursor cursor = _store.OpenCursor(EndOfRows(asked.End.Span));
-        SeekToKey(cursor, asked.Start.Span);
         int maxSteps = asked.CountOnly ? MaxCountSteps : MaxListSteps;
-        for (int steps = 0; cursor.IsValid; steps++)
+        using KeyScan scan = _scan.Open(asked.Start.Span, asked.End, revision);
+        for (int steps = 0; scan.MoveNext(); steps++)
         {
-            (_listKey, _listLast) = (_listLast, _listKey);
-            _listKey.Clear();
-            RowLayout.WriteKeyOf(_listKey, cursor.Key);
-            if (count >= asked.MaxRows || steps >= maxSteps || etcdRows?.Length > asked.MaxBytes)
-            {
-                next = BehindLast();
-                break;
-            }
+            if (count >= asked.MaxRows || steps >= maxSteps || etcdRows?.Length > asked.MaxBytes) return Unfinished();
 
             // First the hash: of a key of the other half of a split, some rows may be gone.
-            bool isCovered = covered.IsFull || covered.Contains(KeyHash.Of(_listKey.Written));
-            if (isCovered && VersionAt(cursor, revision) is { HasValue: true } version)
-            {
-                if (!asked.CountOnly && etcdRows is not null)
-                {
-                    ReadOnlySpan<byte> value = asked.KeysOnly ? default : ValueOf(version, cursor.Value);
-                    EtcdWire.WriteRow(etcdRows, RangeResponse.KvsFieldNumber, _listKey.Written, version, value);
-                }
-                else if (!asked.CountOnly && !TryAddRow(asked, rows, cursor, version, ref bytes))
-                {
-                    next = BehindLast();
-                    break;
-                }
-
-                count++;
-            }
-
-            SkipKey(cursor);
+            bool isCovered = covered.IsFull || covered.Contains(KeyHash.Of(scan.Key));
+            if (!isCovered || scan.Find(asked.CountOnly) is not { HasValue: true } version) continue;
+            ReadOnlySpan<byte> value = asked.CountOnly || asked.KeysOnly ? default : scan.ValueOf(version);
+            if (!asked.CountOnly && etcdRows is not null) EtcdWire.WriteRow(etcdRows, RangeResponse.KvsFieldNumber, scan.Key, version, value);
+            else if (!asked.CountOnly && !TryAddRow(asked, rows, scan.Key, version, value, ref bytes)) return Unfinished();
+            count++;
         }
 
-        return new KvListChunk(covered, revision, next, count, [.. rows]);
+        return new KvListChunk(covered, revision, null, count, [.. rows]);
+
+        // It resumes at a key and a zero. A page can then end there, because its cursor is a key after which the next page resumes.
+        KvListChunk Unfinished() => new(covered, revision, scan.AfterLast.ToArray(), count, [.. rows]);
     }
 
-    /// <summary>
-    /// Right behind the last key that was looked at: that key and a zero. A page can then end there, for its cursor is a key behind which
-    /// the next page goes on.
-    /// </summary>
-    private byte[] BehindLast() => [.. _listLast.Written, 0];
-
-    private bool TryAddRow(KvListRequest asked, List<KvRow> rows, IOrderedCursor cursor, in KeyVersion version, ref long bytes)
+    private bool TryAddRow(KvListRequest asked, List<KvRow> rows, ReadOnlySpan<byte> key, in KeyVersion version, ReadOnlySpan<byte> value, ref long bytes)
     {
-        ReadOnlySpan<byte> value = asked.KeysOnly ? default : ValueOf(version, cursor.Value);
-        bytes += _listKey.Length + value.Length;
+        bytes += key.Length + value.Length;
         bool isTooLarge = bytes > asked.MaxBytes;
         if (isTooLarge && rows.Count > 0) return false;
         bool isLeftOut = isTooLarge && !value.IsEmpty;
-        rows.Add(new KvRow(_listKey.ToArray(), version.Revision, version.Created, version.Version, TtlLeft(version), isLeftOut, isLeftOut ? default : value.ToArray()));
+        rows.Add(new KvRow(key.ToArray(), version.Revision, version.Created, version.Version, TtlLeft(version), isLeftOut, isLeftOut ? default : value.ToArray()));
         return true;
-    }
-
-    /// <summary>
-    /// From the newest version of a key to the one that stood at <paramref name="revision"/>; default if the key had none yet, and then the
-    /// cursor may be on the next key already.
-    /// </summary>
-    private KeyVersion VersionAt(IOrderedCursor cursor, ulong revision)
-    {
-        _listSeek.Clear();
-        _listSeek.Raw(RowLayout.PrefixOf(cursor.Key));
-        int prefixLength = _listSeek.Length;
-        ulong newest = RowLayout.RevisionOf(cursor.Key, _listSeek.Written)!.Value;
-        if (newest <= revision) return AsOf(revision, RowLayout.ReadVersion(newest, cursor.Value));
-        RowLayout.WriteRevisionDescending(_listSeek, revision);
-        cursor.Seek(_listSeek.Written);
-        if (!cursor.IsValid || RowLayout.RevisionOf(cursor.Key, _listSeek.Written[..prefixLength]) is not { } found) return default;
-        return AsOf(revision, RowLayout.ReadVersion(found, cursor.Value));
-    }
-
-    /// <summary>
-    /// From any version of the key in _listKey to the next key. Most keys have few versions, and a seek costs as much as ten steps.
-    /// </summary>
-    private void SkipKey(IOrderedCursor cursor)
-    {
-        _listSeek.Clear();
-        RowLayout.WriteKeyPrefix(_listSeek, _listKey.Written);
-        for (int steps = 0; steps < MaxVersionSteps; steps++)
-        {
-            if (!IsOnKey()) return;
-            cursor.Next();
-        }
-
-        if (!IsOnKey()) return;
-        RowLayout.WriteRevisionDescending(_listSeek, 0);
-        cursor.Seek(_listSeek.Written);
-
-        bool IsOnKey() => cursor.IsValid && cursor.Key.StartsWith(_listSeek.Written);
-    }
-
-    private void SeekToKey(IOrderedCursor cursor, ReadOnlySpan<byte> key)
-    {
-        _listSeek.Clear();
-        RowLayout.WriteKeyPrefix(_listSeek, key);
-        cursor.Seek(_listSeek.Written);
-    }
-
-    /// <summary>Above every version row whose key is below <paramref name="end"/>, and below all others.</summary>
-    private byte[] EndOfRows(ReadOnlySpan<byte> end)
-    {
-        if (end.IsEmpty) return [RowLayout.VersionTag + 1];
-        _listSeek.Clear();
-        RowLayout.WriteKeyPrefix(_listSeek, end);
-        return _listSeek.ToArray();
     }
 }

@@ -66,6 +66,7 @@ public sealed partial class KvStateMachine
     internal KvTxnApplied ReadTxn(KvTxn txn)
     {
         if (!OwnsAll(txn)) return RefusedTxn(ErrorCode.WrongShard);
+        _work.Begin();
         KvTxnApplied result = Run(txn, revisionFloor: 0);
         CloseCursor();
         return result;
@@ -98,7 +99,7 @@ public sealed partial class KvStateMachine
     private KvTxnApplied Run(KvTxn txn, ulong revisionFloor, Fence? fence = null)
     {
         if (RefusalOf(fence) is { } fenced) return RefusedTxn(fenced);
-        bool succeeded = txn.Compare.All(Holds);
+        bool succeeded = txn.Compare.All(compare => ExceededBy(0) is null && Holds(compare));
         ulong revision = NextRevision(revisionFloor);
         TxnWrites writes = new();
         KvTxnItem[] items = new KvTxnItem[(succeeded ? txn.Then : txn.Else).Length];
@@ -118,6 +119,8 @@ public sealed partial class KvStateMachine
             if (valueBytes > _limits.MaxBatchBytes) return RefusedTxn(ErrorCode.BatchTooLarge, new LimitExceeded(_limits.MaxBatchBytes, valueBytes));
         }
 
+        if (ExceededBy(writes.Bytes) is { } tooMuch) return RefusedTxn(ErrorCode.BatchTooLarge, tooMuch);
+        if (RefusalOfLeases(writes) is { } full) return RefusedTxn(ErrorCode.LeaseFull, full);
         if (writes.Count > 0) TakeRevision(revisionFloor);
         int written = writes.Count;
 #if MUTANTS
@@ -127,12 +130,26 @@ public sealed partial class KvStateMachine
         return new KvTxnApplied(null, succeeded, _meta.Revision, [.. items], _meta.Epoch);
     }
 
+    /// <summary>
+    /// Null if the transaction that is being planned may write so many bytes more. The budget holds for every one that only reads,
+    /// because no other replica must come to the same result.
+    /// </summary>
+    private LimitExceeded? ExceededBy(long plannedBytes) => IsBudgeted ? _work.ExceededBy(plannedBytes) : null;
+
+    /// <summary>A value that a transaction reads.</summary>
+    private ReadOnlySpan<byte> CountedValue(ReadOnlySpan<byte> key, scoped in KeyVersion version)
+    {
+        ReadOnlySpan<byte> value = CurrentValue(key, version);
+        _work.OnRead(value.Length);
+        return value;
+    }
+
     private bool Holds(KvCompare compare)
     {
         KeyVersion current = CurrentVersion(compare.Key.Span);
         if (compare.Target == KvTarget.Value)
             return current.HasValue
-                && IsMet(compare.Relation, CurrentValue(compare.Key.Span, current).SequenceCompareTo(compare.Value.Span));
+                && IsMet(compare.Relation, CountedValue(compare.Key.Span, current).SequenceCompareTo(compare.Value.Span));
         ulong actual = !current.HasValue ? 0 : compare.Target switch
         {
             KvTarget.Revision => current.Revision,
@@ -160,7 +177,7 @@ public sealed partial class KvStateMachine
         TxnWrite? own = writes.Find(key.Span);
         KeyVersion found = own?.Version ?? CurrentVersion(key.Span);
         if (!found.HasValue) return default;
-        ReadOnlyMemory<byte> value = own?.Value ?? CurrentValue(key.Span, found).ToArray();
+        ReadOnlyMemory<byte> value = own?.Value ?? CountedValue(key.Span, found).ToArray();
         return new KvTxnItem(found.Revision, 0, found.Created, found.Version, true, TtlLeft(found), value);
     }
 
@@ -181,7 +198,10 @@ public sealed partial class KvStateMachine
     }
 
     /// <summary>A version that a transaction will write.</summary>
-    private sealed record TxnWrite(ReadOnlyMemory<byte> Key, KeyVersion Replaced, KeyVersion Version, ReadOnlyMemory<byte> Value);
+    private sealed record TxnWrite(ReadOnlyMemory<byte> Key, KeyVersion Replaced, KeyVersion Version, ReadOnlyMemory<byte> Value)
+    {
+        public long Bytes => EntryWork.OfWrite(Key.Span, Value.Length, Replaced, Version);
+    }
 
     /// <summary>What a transaction will write, one version a key.</summary>
     private sealed class TxnWrites
@@ -192,6 +212,9 @@ public sealed partial class KvStateMachine
 
         public int Count => _inOrder.Count;
 
+        /// <summary>Of the rows that they make.</summary>
+        public long Bytes { get; private set; }
+
         public TxnWrite this[int i] => _inOrder[i];
 
         /// <summary>Of two writes of one key the later one counts. It replaces what stood there before both.</summary>
@@ -199,12 +222,15 @@ public sealed partial class KvStateMachine
         {
             if (_positions.TryGetValue(write.Key.Span, out int position))
             {
+                Bytes -= _inOrder[position].Bytes;
                 _inOrder[position] = write with { Replaced = _inOrder[position].Replaced };
+                Bytes += _inOrder[position].Bytes;
                 return;
             }
 
             _positions[write.Key.Span] = _inOrder.Count;
             _inOrder.Add(write);
+            Bytes += write.Bytes;
         }
 
         public TxnWrite? Find(ReadOnlySpan<byte> key) => _positions.TryGetValue(key, out int position) ? _inOrder[position] : null;

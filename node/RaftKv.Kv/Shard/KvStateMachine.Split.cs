@@ -37,6 +37,8 @@ public sealed partial class KvStateMachine
     public void ResizeVersionCache(long bytes)
     {
         _newest.Resize(bytes);
+        _runs.Resize(bytes);
+        _ageIndexes.Resize(bytes);
         _recent.Resize(FilterWordsFor(bytes));
     }
 
@@ -44,7 +46,7 @@ public sealed partial class KvStateMachine
     public void CountOn(LiveBytesCount count)
     {
         WriteHeld();
-        count.Next = WalkVersions(count.Next!, (key, row) =>
+        count.Next = WalkVersions(count.Next!, isEntry: false, (key, row) =>
         {
             if (!count.TryBeginKey(key) || RowLayout.ReadVersion(0, row.Value).IsDelete) return;
             count.Add(KeyHash.Of(key), key.Length + RowLayout.ValueBytesOf(row.Value));
@@ -89,15 +91,17 @@ public sealed partial class KvStateMachine
 #if MUTANTS
         if (Mutants.On(Mutant.ChildCountsRevisionsAnew) && _group == split.Child) _meta = _meta with { Revision = _meta.CompactRevision };
 #endif
+        _ageIndexes.Clear();
         SetPurge([RowLayout.VersionTag]);
     }
 
     /// <summary>The store holds everything written before this entry.</summary>
     private void Purge()
     {
-        if (_purgeFrom is null) return;
-        SetPurge(WalkVersions(_purgeFrom, (key, row) =>
+        if (_purgeFrom is null || MustPause) return;
+        SetPurge(WalkVersions(_purgeFrom, isEntry: true, (key, row) =>
         {
+            _work.OnRead(row.Key.Length + row.Value.Length);
 #if MUTANTS
             if (Mutants.On(Mutant.PurgeTakesOwnKeys)) _batch.Delete(row.Key);
 #endif
@@ -117,13 +121,14 @@ public sealed partial class KvStateMachine
     }
 
     /// <summary>Visits some version rows in order. Returns the row to go on with; null behind the last.</summary>
-    private byte[]? WalkVersions(byte[] from, RowVisitor visit)
+    /// <param name="isEntry">It is the work of the entry that is being applied.</param>
+    private byte[]? WalkVersions(byte[] from, bool isEntry, RowVisitor visit)
     {
         using IOrderedCursor cursor = OpenVersions();
         cursor.Seek(from);
         for (int rows = 0, bytes = 0; cursor.IsValid; rows++, cursor.Next())
         {
-            if (rows == MaxWalkRows || bytes >= MaxWalkBytes) return cursor.Key.ToArray();
+            if (rows == MaxWalkRows || bytes >= MaxWalkBytes || (isEntry && MustPause)) return cursor.Key.ToArray();
             bytes += cursor.Value.Length;
             _key.Clear();
             RowLayout.WriteKeyOf(_key, cursor.Key);

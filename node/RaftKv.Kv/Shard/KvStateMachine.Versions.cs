@@ -11,7 +11,7 @@ public sealed partial class KvStateMachine
     /// <summary>The only write of its revision.</summary>
     private void WriteVersion(ReadOnlySpan<byte> key, in KeyVersion replaced, in KeyVersion version, ReadOnlySpan<byte> value)
     {
-        ulong run = version.IsDelete ? 0 : Placement.RunOf(version.Revision, value.Length, replaced, _meta);
+        ulong run = version.IsDelete ? 0 : Placement.RunOf(version, value.Length, replaced, _meta);
         WriteVersion(key, replaced, version with { RunStart = run }, value, item: 0);
     }
 
@@ -36,6 +36,9 @@ public sealed partial class KvStateMachine
         var (keyEnd, valueEnd) = version.IsInRun ? PutInRun(key, version, value, change) : PutAlone(key, version, value, change, item);
         _held.Add((keyEnd - key.Length)..keyEnd, version, (valueEnd - value.Length)..valueEnd);
         _meta = _meta with { WrittenBytes = _meta.WrittenBytes + (ulong)(key.Length + value.Length) };
+        if (continuesRun) _runs.Link(version.Revision, replaced.Revision);
+        if (!replaced.HasValue) _emptyRanges.OnCreated(key);
+        _ageIndexes.OnWritten(key, version, value.Length);
         ReplaceTtlDeadline(key, replaced, version);
         if (replaced.Lease != version.Lease) ReplaceLease(key, replaced.Lease, version.Lease);
 #if MUTANTS
@@ -109,22 +112,10 @@ public sealed partial class KvStateMachine
         if (revision > 0) RowLayout.WriteRevisionDescending(_key, revision);
         cursor.Seek(_key.Written);
         if (!cursor.IsValid || RowLayout.RevisionOf(cursor.Key, _key.Written[..prefixLength]) is not { } found) return default;
-        return revision == 0 ? RowLayout.ReadVersion(found, cursor.Value) : AsOf(revision, RowLayout.ReadVersion(found, cursor.Value));
+        return revision == 0 ? RowLayout.ReadVersion(found, cursor.Value) : _runs.AsOf(revision, RowLayout.ReadVersion(found, cursor.Value));
     }
 
-    /// <summary>Goes back in a run that had begun at the revision, to the version that stood then.</summary>
-    private KeyVersion AsOf(ulong revision, in KeyVersion last)
-    {
-#if MUTANTS
-        if (Mutants.On(Mutant.PastOfRunIsItsLastVersion)) return last;
-#endif
-        if (last.Revision <= revision) return last;
-        ChangeRow change = ChangeAt(last.Revision);
-        while (change.Revision > revision) change = ChangeAt(change.Change!.Value.Superseded);
-        return RowLayout.ReadVersion(change.Revision, change.Version) with { RunStart = last.RunStart };
-    }
-
-    /// <summary>The value of a version that was just found; valid until the next write.</summary>
+    /// <summary>The value of a version that was just found; valid until the next write or read.</summary>
     private ReadOnlySpan<byte> CurrentValue(ReadOnlySpan<byte> key, scoped in KeyVersion version)
     {
         if (_held.TryGet(key, out _, out ReadOnlySpan<byte> held)) return held;
@@ -133,7 +124,7 @@ public sealed partial class KvStateMachine
 
     /// <summary>The value of a version that was found in <paramref name="row"/> of the store.</summary>
     private ReadOnlySpan<byte> ValueOf(scoped in KeyVersion version, ReadOnlySpan<byte> row) =>
-        RowLayout.ValueOf(version.IsInRun ? ChangeAt(version.Revision).Version : row);
+        RowLayout.ValueOf(version.IsInRun ? _runs.VersionAt(version.Revision) : row);
 
     /// <summary>Null when it was superseded and swept away.</summary>
     private byte[]? PastValue(ReadOnlySpan<byte> key, ulong revision)
@@ -155,10 +146,7 @@ public sealed partial class KvStateMachine
 
     /// <summary>Header and value of a version that the store holds.</summary>
     private ReadOnlySpan<byte> RowAt(scoped ReadOnlySpan<byte> key, ulong revision, bool isInRun) =>
-        isInRun ? ChangeAt(revision).Version : _store.Get(WriteVersionKey(key, revision)) ?? throw Lost(revision);
-
-    /// <summary>The change that holds a version of a run. Its revision is valid as long as _key is.</summary>
-    private ChangeRow ChangeAt(ulong revision) => new(KeyOfChange(revision), _store.Get(_key.Written) ?? throw Lost(revision));
+        isInRun ? _runs.VersionAt(revision) : _store.Get(WriteVersionKey(key, revision)) ?? throw Lost(revision);
 
     private StoreDamagedException Lost(ulong revision) => new($"{_group}: the store has lost revision {revision} of a key");
 

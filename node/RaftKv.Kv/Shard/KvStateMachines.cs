@@ -22,6 +22,8 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
 
     public ValuePlacement Placement { get; init; } = ValuePlacement.Default;
 
+    public int ShortcutKeys { get; init; } = KvStateMachine.ShortcutKeys;
+
     /// <inheritdoc/>
     public IStateMachine Open(GroupId group, ulong generation) => stores.Open(group, generation).GiveTo(store =>
     {
@@ -89,5 +91,5 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
     }
 
     private KvStateMachine Over(GroupId group, IOrderedStore store) =>
-        new(group, store, limits, VersionCacheBytes, heldBytes) { Placement = Placement };
+        new(group, store, limits, VersionCacheBytes, heldBytes, ShortcutKeys) { Placement = Placement };
 }

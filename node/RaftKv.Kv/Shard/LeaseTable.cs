@@ -7,15 +7,21 @@ namespace RaftKv.Kv;
 /// <param name="DeadlineMillis">In shard time.</param>
 /// <param name="Keys">How many are attached.</param>
 /// <param name="IsLoose">A key that is not at its home was attached, which only a cluster of one shard allows.</param>
-/// <remarks><code>home u64 | ttl ms u64 | deadline ms u64 | keys u32 | loose u8</code></remarks>
-internal readonly record struct LeaseRow(ulong Home, ulong TtlMillis, ulong DeadlineMillis, uint Keys, bool IsLoose)
+/// <param name="EndBytes">What its end will read and write: see <see cref="EntryWork.OfLeasedKey"/>. Keys that were attached before
+/// feature level 2 are not in it.</param>
+/// <remarks><code>home u64 | ttl ms u64 | deadline ms u64 | keys u32 | loose u8 | end bytes u64 (absent: 0)</code></remarks>
+internal readonly record struct LeaseRow(ulong Home, ulong TtlMillis, ulong DeadlineMillis, uint Keys, bool IsLoose, long EndBytes = 0)
 {
-    public const int Bytes = 29;
+    /// <summary>The most that a row has.</summary>
+    public const int Bytes = 37;
+
+    public static bool Parses(ReadOnlySpan<byte> row) => row.Length is Bytes or Bytes - sizeof(long);
 
     public static LeaseRow Read(byte[] row)
     {
+        if (!Parses(row)) throw new StoreDamagedException($"a lease row has {row.Length} bytes in place of {Bytes}");
         ByteReader reader = new(row);
-        return new LeaseRow(reader.U64(), reader.U64(), reader.U64(), reader.U32(), reader.U8() != 0);
+        return new LeaseRow(reader.U64(), reader.U64(), reader.U64(), reader.U32(), reader.U8() != 0, row.Length == Bytes ? (long)reader.U64() : 0);
     }
 
     public void Write(ByteWriter writer)
@@ -25,6 +31,7 @@ internal readonly record struct LeaseRow(ulong Home, ulong TtlMillis, ulong Dead
         writer.U64(DeadlineMillis);
         writer.U32(Keys);
         writer.U8(IsLoose ? (byte)1 : (byte)0);
+        if (EndBytes != 0) writer.U64((ulong)EndBytes);
     }
 }
 
@@ -67,7 +74,7 @@ internal sealed class LeaseTable
 
         using IOrderedCursor cursor = store.OpenCursor([RowLayout.LeaseTag + 1]);
         for (cursor.Seek([RowLayout.LeaseTag]); cursor.IsValid; cursor.Next())
-            Keep(RowLayout.LeaseOf(Whole(cursor.Key, RowLayout.LeaseKeyBytes)), LeaseRow.Read(Whole(cursor.Value, LeaseRow.Bytes)));
+            Keep(RowLayout.LeaseOf(Whole(cursor.Key, RowLayout.LeaseKeyBytes)), LeaseRow.Read(cursor.Value.ToArray()));
     }
 
     public int Count => _leases.Count;
@@ -108,7 +115,8 @@ internal sealed class LeaseTable
     }
 
     /// <summary>The leases that the entry with this stamp ends. The caller removes them.</summary>
-    public List<long> TakeDue(ulong nowMillis, Term term)
+    /// <param name="maxBytes">What their ends may read and write together. The first lease is taken in any case.</param>
+    public List<long> TakeDue(ulong nowMillis, Term term, long maxBytes)
     {
         List<long> due = [];
         if (_leases.Count == 0) return due;
@@ -119,10 +127,11 @@ internal sealed class LeaseTable
 
         // A lease that has become due since the last grace may get its own, if this entry is late.
         ulong last = hadGrace ? _pause.UntilMillis : nowMillis;
-        long keys = 0;
+        (long keys, long bytes) = (0, 0);
         foreach (var (deadline, id) in _byDeadline)
         {
             if (deadline > last || due.Count == MaxEndedLeases || keys >= MaxEndedKeys) break;
+            if ((bytes += _leases[id].EndBytes) > maxBytes && due.Count > 0) break;
             due.Add(id);
             keys += _leases[id].Keys;
         }

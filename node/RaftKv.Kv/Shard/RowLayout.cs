@@ -52,6 +52,7 @@ internal static class RowLayout
     public const byte AttachmentTag = 0x41;
     public const int LeaseKeyBytes = 9;
     public const int DeadlineBytes = 9;
+    public const int VersionHeaderBytes = 25;
     private const byte DeleteKind = 1;
     private const byte LeasedKind = 2;
     private const byte RunKind = 4;
@@ -59,7 +60,6 @@ internal static class RowLayout
     private const byte EscapedZero = 0xFF;
     private const byte EndOfKey = 0x01;
     private const int RevisionBytes = 8;
-    private const int VersionHeaderBytes = 25;
 
     public static ReadOnlySpan<byte> MetaKey => [MetaTag];
 
@@ -177,6 +177,9 @@ internal static class RowLayout
     public static ulong? RevisionOf(ReadOnlySpan<byte> rowKey, ReadOnlySpan<byte> prefix) =>
         rowKey.Length == prefix.Length + RevisionBytes && rowKey.StartsWith(prefix) ? ~BinaryPrimitives.ReadUInt64BigEndian(rowKey[prefix.Length..]) : null;
 
+    /// <summary>The revision in a version row's key: of a run, its first.</summary>
+    public static ulong RevisionOf(ReadOnlySpan<byte> rowKey) => ~BinaryPrimitives.ReadUInt64BigEndian(rowKey[^RevisionBytes..]);
+
     /// <summary>The prefix that a version row's key shares with all versions of its key.</summary>
     public static ReadOnlySpan<byte> PrefixOf(ReadOnlySpan<byte> rowKey) => rowKey[..^RevisionBytes];
 
@@ -251,8 +254,11 @@ internal static class RowLayout
         _ => false,
     };
 
-    public static KeyVersion ReadVersion(ReadOnlySpan<byte> rowKey, ReadOnlySpan<byte> value) =>
-        ReadVersion(~BinaryPrimitives.ReadUInt64BigEndian(rowKey[^RevisionBytes..]), value);
+    public static bool IsDeleteValue(ReadOnlySpan<byte> versionValue) => versionValue[0] == DeleteKind;
+
+    public static bool IsRunValue(ReadOnlySpan<byte> versionValue) => versionValue[0] >= RunKind;
+
+    public static KeyVersion ReadVersion(ReadOnlySpan<byte> rowKey, ReadOnlySpan<byte> value) => ReadVersion(RevisionOf(rowKey), value);
 
     /// <summary>Of a run's row, the last version.</summary>
     /// <param name="revision">In the row's key.</param>
@@ -272,7 +278,7 @@ internal static class RowLayout
 
     /// <summary>The length of the value, wherever it is.</summary>
     public static int ValueBytesOf(ReadOnlySpan<byte> versionValue) =>
-        versionValue[0] >= RunKind ? BinaryPrimitives.ReadInt32LittleEndian(ValueOf(versionValue)) : ValueOf(versionValue).Length;
+        IsRunValue(versionValue) ? BinaryPrimitives.ReadInt32LittleEndian(ValueOf(versionValue)) : ValueOf(versionValue).Length;
 }
 
 /// <summary>One version of a key, without its value. A delete is a version too, so that revisions go on.</summary>

@@ -7,7 +7,7 @@ public sealed partial class ShardCheck
 {
     private string? OfLease(byte[] key, byte[] value)
     {
-        if (key.Length != RowLayout.LeaseKeyBytes || value.Length != LeaseRow.Bytes) return "a lease that does not parse";
+        if (key.Length != RowLayout.LeaseKeyBytes || !LeaseRow.Parses(value)) return "a lease that does not parse";
         byte[] prefix = [RowLayout.AttachmentTag, .. key.AsSpan(1)];
         (long found, long said) = (0, LeaseRow.Read(value).Keys);
         using IOrderedCursor cursor = _store.OpenCursor(EtcdRange.EndOfPrefix(prefix));

@@ -162,7 +162,7 @@ public sealed partial class ShardCheck
         KeyVersion version = RowLayout.ReadVersion(revision, value);
         if (revision == 0 || version.Revision > _meta.Revision)
             return $"revision {version.Revision}, the shard's newest is {_meta.Revision}";
-        if (version.Created > revision) return $"created at {version.Created}, after its revision {revision}";
+        if (version.Created > version.Revision) return $"created at {version.Created}, after its revision {version.Revision}";
         if (IsOfOtherHalf(user))
         {
             bool isToBePurged = _purgeFrom is not null && key.AsSpan().SequenceCompareTo(_purgeFrom) >= 0;
@@ -171,7 +171,7 @@ public sealed partial class ShardCheck
 
         if (version.IsInRun && OfRun(user, version, RowLayout.ValueBytesOf(value)) is { } complaint) return complaint;
         if (!version.IsInRun && revision > _meta.SweptRevision) _versionsToFind++;
-        if (revision <= _meta.SweptRevision && IsSwept(key, version))
+        if (revision <= _meta.WhollySweptRevision && IsSwept(key, version))
             return $"revision {revision}, which was superseded or a delete, and history is swept up to {_meta.SweptRevision}";
         if (isNewest && version is { IsDelete: false, DeadlineMillis: > 0 } && !HasTtlDeadline(user, version))
             return $"revision {version.Revision} is to expire at {version.DeadlineMillis}, but has no ttl deadline";

@@ -11,6 +11,12 @@ namespace RaftKv.Kv;
 /// <param name="Records">How many records there are, and <paramref name="Bytes"/> their size.</param>
 public readonly record struct IdempotencyTally(ulong FloorMillis, ulong Records, ulong Bytes);
 
+/// <summary>From feature level 2 on the sweep follows a compaction after a while, and divides large revisions.</summary>
+/// <param name="Limit">The revision that it sweeps up to now; ≤ <see cref="ShardMeta.CompactRevision"/>.</param>
+/// <param name="NextLimit">If it is above <paramref name="Limit"/>, it becomes the limit from the shard time <paramref name="NextMillis"/> on.</param>
+/// <param name="Item">Unless 0, <see cref="ShardMeta.SweptRevision"/> is swept only before this one of its changes.</param>
+public readonly record struct SweepState(ulong Limit, ulong NextLimit, ulong NextMillis, uint Item);
+
 /// <summary>A shard's own state beside its rows; written in the same batch as what it covers.</summary>
 /// <param name="Applied">The last entry applied, and <paramref name="AppliedTerm"/> its term.</param>
 /// <param name="Revision">The last revision assigned.</param>
@@ -23,12 +29,13 @@ public readonly record struct IdempotencyTally(ulong FloorMillis, ulong Records,
 /// <param name="WrittenBytes">Keys and values of all versions ever written.</param>
 /// <remarks>
 /// <code>
-/// format u8 (4) | applied u64 | applied term u64 | revision u64 | shard time u64 | chain hash u64 | range start u64 | range end u64
+/// format u8 (5) | applied u64 | applied term u64 | revision u64 | shard time u64 | chain hash u64 | range start u64 | range end u64
 /// | epoch version u64 | epoch conf version u64 | dedup floor ms u64 | dedup records u64 | dedup bytes u64
 /// | compact revision u64 | swept revision u64 | written bytes u64        (not in format 1: all 0)
-/// | feature level u8 | old records u64 | short floor ms u64 | short records u64 | short bytes u64        (only in format 4)
+/// | feature level u8 | old records u64 | short floor ms u64 | short records u64 | short bytes u64        (from format 4 on)
+/// | sweep limit u64 | next limit u64 | next ms u64 | item u32        (only in format 5)
 ///
-/// Format 4 is written from feature level 1 on, until then format 3. Formats 1 and 2 are still read; of 2 only rows of the change index differ.
+/// Feature levels 0, 1 and 2 write formats 3, 4 and 5. Formats 1 and 2 are still read; of 2 only rows of the change index differ.
 /// </code>
 /// </remarks>
 public readonly record struct ShardMeta(
@@ -46,7 +53,8 @@ public readonly record struct ShardMeta(
     ulong SweptRevision = 0,
     ulong WrittenBytes = 0)
 {
-    private const byte FormatVersion = 4;
+    private const byte FormatVersion = 5;
+    private const byte WithoutSweepState = 4;
     private const byte WithoutFeatureLevel = 3;
     private const byte WithoutHistory = 1;
 
@@ -60,6 +68,19 @@ public readonly record struct ShardMeta(
 
     /// <summary>Of short windows. Its floor is never below that of long ones.</summary>
     public IdempotencyTally ShortWindows { get; init; }
+
+    public SweepState Sweep { get; init; }
+
+    /// <summary>Whether the rules of <see cref="MultiRaft.FeatureLevel.WithBudget"/> hold.</summary>
+    public bool HasBudget => FeatureLevel >= MultiRaft.FeatureLevel.WithBudget;
+
+    /// <summary>The revision up to which rows may be swept now.</summary>
+    public ulong SweepLimit => HasBudget ? Sweep.Limit : CompactRevision;
+
+    public bool IsSweeping => SweptRevision < SweepLimit || Sweep.Item != 0;
+
+    /// <summary>Up to here nothing is left to sweep.</summary>
+    public ulong WhollySweptRevision => Sweep.Item == 0 ? SweptRevision : SweptRevision - 1;
 
     public IdempotencyTally LongWindows
     {
@@ -75,7 +96,7 @@ public readonly record struct ShardMeta(
     /// <param name="firstRevision">See <see cref="ShardMap.FirstRevision"/>. Only builds that know feature level 1 make clusters that begin
     /// above 0, and no older build can join one. So such a shard begins at that level.</param>
     public static ShardMeta AtBirth(ShardDescription shard, ulong firstRevision = 0) =>
-        new(BirthIndex, BirthTerm, firstRevision, 0, 0, shard.Range, shard.Epoch, 0, 0, 0) { FeatureLevel = firstRevision == 0 ? MultiRaft.FeatureLevel.First : (byte)1 };
+        new(BirthIndex, BirthTerm, firstRevision, 0, 0, shard.Range, shard.Epoch, 0, 0, 0) { FeatureLevel = firstRevision == 0 ? MultiRaft.FeatureLevel.First : MultiRaft.FeatureLevel.WithEtcd };
 
     /// <summary>Reads a store's meta row. Throws <see cref="StoreDamagedException"/> when it is missing or malformed.</summary>
     public static ShardMeta ReadFrom(IOrderedStore store, GroupId group) => Parse(store.Get(RowLayout.MetaKey), group);
@@ -94,7 +115,8 @@ public readonly record struct ShardMeta(
             ShardMeta meta = new(new LogIndex(reader.U64()), new Term(reader.U64()), reader.U64(), reader.U64(), reader.U64(),
                 ReadRange(ref reader), new ShardEpoch(reader.U64(), reader.U64()), reader.U64(), reader.U64(), reader.U64());
             if (format != WithoutHistory) meta = meta with { CompactRevision = reader.U64(), SweptRevision = reader.U64(), WrittenBytes = reader.U64() };
-            if (format == FormatVersion) meta = meta with { FeatureLevel = reader.U8(), OldRecords = reader.U64(), ShortWindows = new IdempotencyTally(reader.U64(), reader.U64(), reader.U64()) };
+            if (format >= WithoutSweepState) meta = meta with { FeatureLevel = reader.U8(), OldRecords = reader.U64(), ShortWindows = new IdempotencyTally(reader.U64(), reader.U64(), reader.U64()) };
+            if (format == FormatVersion) meta = meta with { Sweep = new SweepState(reader.U64(), reader.U64(), reader.U64(), reader.U32()) };
             reader.ExpectEnd();
             return meta;
         }
@@ -115,7 +137,7 @@ public readonly record struct ShardMeta(
 
     public void Write(ByteWriter writer)
     {
-        writer.U8(FeatureLevel == 0 ? WithoutFeatureLevel : FormatVersion);
+        writer.U8(HasBudget ? FormatVersion : FeatureLevel == 0 ? WithoutFeatureLevel : WithoutSweepState);
         writer.U64(Applied.Value);
         writer.U64(AppliedTerm.Value);
         writer.U64(Revision);
@@ -137,5 +159,10 @@ public readonly record struct ShardMeta(
         writer.U64(ShortWindows.FloorMillis);
         writer.U64(ShortWindows.Records);
         writer.U64(ShortWindows.Bytes);
+        if (!HasBudget) return;
+        writer.U64(Sweep.Limit);
+        writer.U64(Sweep.NextLimit);
+        writer.U64(Sweep.NextMillis);
+        writer.U32(Sweep.Item);
     }
 }

@@ -35,12 +35,12 @@ internal sealed class SweepPace(ShardMeta opened)
     public void OnSwept(int rows, long valueBytes, in ShardMeta meta)
     {
         var (revisions, millis) = (meta.Revision - _then.Revision, meta.ShardTimeMillis - _then.ShardTimeMillis);
-        bool goesOn = _then.SweptRevision < _then.CompactRevision;
+        bool goesOn = _then.IsSweeping;
         ulong counted = meta.ShardTimeMillis - _window.Millis;
         bool hasCalmed = counted >= WindowMillis && meta.Revision - _window.Revision <= counted;
         if (!goesOn || counted >= WindowMillis) _window = (meta.Revision, meta.ShardTimeMillis);
         bool isStillPaced = _isPaced && meta.CompactRevision == _then.CompactRevision && !hasCalmed;
-        _isPaced = meta.SweptRevision < meta.CompactRevision && (goesOn ? isStillPaced : revisions > millis);
+        _isPaced = meta.IsSweeping && (goesOn ? isStillPaced : revisions > millis);
         long debt = goesOn ? DebtAt(meta) - ((long)millis * BytesPerMilli) : 0;
         _debt = _isPaced ? debt + (rows * RowBytes) + valueBytes : 0;
         _then = meta;

@@ -8,6 +8,9 @@ public interface IClusterKnowledge
     /// <summary>The number of the newest map here. Heartbeats between nodes carry it.</summary>
     ulong MapNumber { get; }
 
+    /// <summary>No shard may rise above this level, because some node of the cluster may still go back to an older release.</summary>
+    byte MaxFeatureLevel { get; }
+
     bool HasRemoved(NodeId node);
 
     void OnHeartbeat(long now, NodeId from, ulong mapNumber);

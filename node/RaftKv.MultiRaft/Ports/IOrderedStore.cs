@@ -41,11 +41,6 @@ public interface IOrderedStore : IDisposable
     {
     }
 
-    /// <summary>Small deletes have freed so many bytes. When that is worth it, the store gives their room back.</summary>
-    void OnFreed(long bytes)
-    {
-    }
-
     /// <summary>
     /// The store does not keep up with flushing or compacting what is written. A write never waits for that; so until this is false again,
     /// nobody should be promised another one. Any thread may ask, as often as it likes.

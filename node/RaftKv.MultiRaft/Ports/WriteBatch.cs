@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.MultiRaft.Ports;
 
@@ -62,8 +63,7 @@ public sealed class WriteBatch
 
     private Span<byte> Take(int count)
     {
-        if (_length + count > _bytes.Length)
-            Array.Resize(ref _bytes, Math.Max(_bytes.Length * 2, _length + count));
+        if (count > _bytes.Length - _length) ByteWriter.Grow(ref _bytes, (long)_length + count);
         Span<byte> room = _bytes.AsSpan(_length, count);
         _length += count;
         return room;

@@ -59,12 +59,17 @@ public sealed class ByteWriter(int capacity = 256)
     [MethodImpl(MethodImplOptions.AggressiveInlining)]
     public Span<byte> Take(int count)
     {
-        if (Length + count > _bytes.Length) Grow(count);
+        if (count > _bytes.Length - Length) Grow(ref _bytes, (long)Length + count);
         Span<byte> room = _bytes.AsSpan(Length, count);
         Length += count;
         return room;
     }
 
+    /// <summary>Doubles an array, as far as one can grow. Throws <see cref="OverflowException"/> if none holds what is needed.</summary>
     [MethodImpl(MethodImplOptions.NoInlining)]
-    private void Grow(int count) => Array.Resize(ref _bytes, Math.Max(_bytes.Length * 2, Length + count));
+    internal static void Grow(ref byte[] bytes, long needed) => Array.Resize(ref bytes, GrownLength(bytes.Length, needed));
+
+    public static int GrownLength(int length, long needed) => needed <= Array.MaxLength
+        ? (int)Math.Clamp(2L * length, needed, Array.MaxLength)
+        : throw new OverflowException($"{needed} bytes in one buffer, the limit is {Array.MaxLength}");
 }

@@ -72,9 +72,12 @@ internal static class AdminCommands
         if (config.SplitLoad is { } load) settings.Add((Setting.SplitLoad, load));
         if (config.DownAfterMillis is { } millis) settings.Add((Setting.DownAfterMillis, millis));
         if (config.Balance is { } balance) settings.Add((Setting.Balance, balance ? 1 : 0));
+        if (config.HistoryMillis is { } history) settings.Add((Setting.HistoryMillis, history));
+        if (config.HistoryRevisions is { } revisions) settings.Add((Setting.HistoryRevisions, revisions));
+        if (config.MaxHistoryBytes is { } historyBytes) settings.Add((Setting.HistoryBytes, historyBytes));
         return settings.Count > 0
             ? new Command(CommandKind.Configure) { Settings = settings }
-            : throw Bad("the body names none of replicas, maxShardBytes, splitLoad, downAfterMillis, balance");
+            : throw Bad("the body names none of replicas, maxShardBytes, splitLoad, downAfterMillis, balance, historyMillis, historyRevisions, maxHistoryBytes");
     }
 
     private static ulong Number(string text, string what) =>

@@ -47,7 +47,13 @@ internal static class ClusterDocuments
     public static ClusterConfig Config(ClusterView view)
     {
         ClusterSettings settings = view.State.Settings;
-        return new(settings.Replicas, settings.MaxShardBytes, settings.SplitLoad, settings.DownAfterMillis, settings.Balance);
+        Kv.HistoryRule history = settings.History ?? Kv.HistoryRule.Default;
+        return new(settings.Replicas, settings.MaxShardBytes, settings.SplitLoad, settings.DownAfterMillis, settings.Balance)
+        {
+            HistoryMillis = history.Millis == Kv.HistoryRule.UntilCompact ? 0 : history.Millis,
+            HistoryRevisions = history.Revisions,
+            MaxHistoryBytes = history.Bytes,
+        };
     }
 
     private static NodeInfo Of(NodeStatus node, ShardStatus[] held)

@@ -1,22 +1,30 @@
+using Google.Protobuf;
 using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+using RaftKv.MultiRaft;
 using RaftKv.Raft;
 using RaftKv.Simulator;
 
 namespace RaftKv.Kv.Tests.StateMachine;
 
-/// <summary>A state machine that is given one entry at a time, at the newest feature level.</summary>
+/// <summary>A state machine that is given one entry at a time, at feature level 1 unless it is told another.</summary>
 internal sealed class DrivenShard : IDisposable
 {
     private readonly Limits _limits;
     private ulong _last = 10;
 
-    public DrivenShard(Limits? limits = null)
+    public DrivenShard(Limits? limits = null, long maxRowsBytes = int.MaxValue)
     {
         KvStateMachine.InitialiseStore(Store, Shard.BirthMeta(HashRange.Full), Configuration.Empty);
-        Machine = new KvStateMachine(Shard.Id, Store, _limits = limits ?? Limits.Default, heldBytes: Limits.Mebi);
+        Counted = new CountingStore(Store);
+        Machine = new KvStateMachine(Shard.Id, Counted, _limits = limits ?? Limits.Default, heldBytes: Limits.Mebi) { MaxRowsBytes = maxRowsBytes };
     }
 
     public SimStore Store { get; } = new();
+
+    public CountingStore Counted { get; }
+
+    public byte Level { get; set; } = FeatureLevel.WithEtcd;
 
     public KvStateMachine Machine { get; private set; }
 
@@ -30,13 +38,17 @@ internal sealed class DrivenShard : IDisposable
     public object? Apply(byte[] command)
     {
         Machine.Begin();
-        object? result = Machine.Apply(new Entry(new LogIndex(++_last), Term, EntryKind.Command, 1, Now, 0, command), wantsResult: true);
+        object? result = Machine.Apply(new Entry(new LogIndex(++_last), Term, EntryKind.Command, Level, Now, 0, command), wantsResult: true);
         Machine.Commit();
         return result;
     }
 
-    public KvApplied Put(string key, long lease = 0, Fence? fence = null) =>
-        Apply<KvApplied>(new KvRequest(KvOperation.Put, Entries.Bytes(key), new byte[8]) { Lease = lease, Fence = fence });
+    public KvApplied Put(string key, long lease = 0, Fence? fence = null, int valueBytes = 8) =>
+        Apply<KvApplied>(new KvRequest(KvOperation.Put, Entries.Bytes(key), new byte[valueBytes]) { Lease = lease, Fence = fence });
+
+    public EtcdApplied Run(TxnRequest txn) => Apply<EtcdApplied>(new KvRequest(KvOperation.EtcdTxn, default, txn.ToByteArray()));
+
+    public EtcdApplied Run(params RequestOp[] operations) => Run(new TxnRequest { Success = { operations } });
 
     public bool Has(string key) => Machine.Get(Entries.Bytes(key)).Value is not null;
 
@@ -49,7 +61,7 @@ internal sealed class DrivenShard : IDisposable
     public void Restart()
     {
         Machine.Flush();
-        Machine = new KvStateMachine(Shard.Id, Store, _limits, heldBytes: Limits.Mebi);
+        Machine = new KvStateMachine(Shard.Id, Counted, _limits, heldBytes: Limits.Mebi);
     }
 
     public List<string> Check()

@@ -17,10 +17,14 @@ public sealed class GoldenChainTests
 
     [Fact]
     public void Entries_of_feature_level_1_leave_exactly_the_state_that_release_1_1_made_of_them() =>
-        GoldenHex.AssertEqual("chain-level-1.txt", Chains(static _ => 1));
+        GoldenHex.AssertEqual("chain-level-1.txt", Chains(static _ => 1, maxEntryBytes: 1));
+
+    [Fact]
+    public void Entries_of_feature_level_2_leave_the_state_that_is_on_record() =>
+        GoldenHex.AssertEqual("chain-level-2.txt", Chains(static i => i < 150 ? (byte)1 : (byte)2, maxEntryBytes: 900));
 
     /// <summary>Also shows that the entries reach what the golden files are meant to pin.</summary>
-    private static List<(string, byte[])> Chains(Func<int, byte> levelAt)
+    private static List<(string, byte[])> Chains(Func<int, byte> levelAt, long maxEntryBytes)
     {
         List<(string, byte[])> chains = [];
         HashSet<string> seen = [];
@@ -28,7 +32,8 @@ public sealed class GoldenChainTests
         {
             using SimStore store = new();
             KvStateMachine.InitialiseStore(store, Shard.BirthMeta(HashRange.Full), Configuration.Empty);
-            using KvStateMachine machine = new(Shard.Id, store, MixedEntries.Limits) { Placement = new ValuePlacement(LargeBytes: 18, HotBytes: 6) };
+            Limits limits = MixedEntries.Limits with { MaxEntryBytes = maxEntryBytes };
+            using KvStateMachine machine = new(Shard.Id, store, limits) { Placement = new ValuePlacement(LargeBytes: 18, HotBytes: 6) };
             MixedEntries entries = new(seed);
             for (int i = 0; i < Count; i++)
             {

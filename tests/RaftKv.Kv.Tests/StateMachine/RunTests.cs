@@ -148,16 +148,6 @@ public sealed class RunTests : IDisposable
         Assert.Equal(0UL, SweepPause());
     }
 
-    [Fact]
-    public void The_store_hears_of_large_values_that_deletes_have_freed()
-    {
-        Put("overwritten", Large);
-        Put("overwritten", Large);
-        Put("deleted", 5_000);
-        CompactTo(_shard.Apply<KvApplied>(new KvRequest(KvOperation.Delete, Entries.Bytes("deleted"))).Revision);
-        Assert.Equal(5_000, _shard.Store.FreedBytes);
-    }
-
     [Theory]
     [InlineData(RowLayout.ChangeTag, "a run without revision 1")]
     [InlineData(RowLayout.VersionTag, "its changes hold 3 versions, but its runs lead to 0")]

@@ -1,0 +1,126 @@
+using Google.Protobuf;
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv.Tests.StateMachine;
+
+/// <summary>What a request asks of the store follows the live data that it is about. Counted in lookups, seeks and steps.</summary>
+public sealed class CostTests : IDisposable
+{
+    private static readonly LockQueue s_queue = new("jobs"u8.ToArray());
+
+    private readonly DrivenShard _shard = new() { Level = FeatureLevel.WithBudget };
+
+    public void Dispose() => _shard.Dispose();
+
+    [Fact]
+    public void A_queue_finds_its_first_key_at_the_same_cost_however_many_were_deleted()
+    {
+        PutAndDelete(3_000);
+        for (int i = 3_000; i < 3_100; i++) _shard.Put($"jobs/{i:d6}");
+        for (ReadOnlyMemory<byte>? next = "jobs/"u8.ToArray(); next is { } start;) next = List(start, rows: 1_000).Next;
+        for (int i = 3_000; i < 3_100; i++)
+        {
+            long before = _shard.Counted.Reads;
+            Assert.Equal(Entries.Bytes($"jobs/{i:d6}"), List("jobs/"u8.ToArray(), rows: 1).Rows[0].Key.ToArray());
+            Assert.InRange(_shard.Counted.Reads - before, 1, 5);
+            _shard.Apply<KvApplied>(new KvRequest(KvOperation.Delete, Entries.Bytes($"jobs/{i:d6}")));
+        }
+    }
+
+    [Fact]
+    public void A_free_lock_costs_the_same_however_many_have_held_it()
+    {
+        PutAndDelete(3_000);
+        Cycle(lease: 1);
+        Assert.All(Enumerable.Range(2, 100), lease => Assert.InRange(Cycle(lease * 7919), 1, 20));
+
+        long Cycle(long lease)
+        {
+            long before = _shard.Counted.Reads;
+            Fence place = LockQueue.PlaceOf(Enter(lease));
+            Assert.Null(LockQueue.KeyIn(_shard.Machine.ReadEtcd(s_queue.Look(place)).Response!));
+            _shard.Run(LockQueue.Leave(place));
+            return _shard.Counted.Reads - before;
+        }
+    }
+
+    [Fact]
+    public void A_waiter_comes_and_goes_at_the_same_cost_however_long_the_queue_is()
+    {
+        List<KeyValue> waiters = [.. Enumerable.Range(1, 1_000).Select(lease => Enter(lease))];
+        _shard.Machine.ReadEtcd(s_queue.Holder());
+        long before = _shard.Counted.Reads;
+        for (int i = waiters.Count - 1; i > 0; i -= 2)
+        {
+            TxnResponse look = _shard.Machine.ReadEtcd(s_queue.Look(LockQueue.PlaceOf(waiters[i]))).Response!;
+            Assert.Equal(waiters[i - 1].Key, LockQueue.KeyIn(look)!.Key);
+            Assert.False(_shard.Run(s_queue.Withdraw(waiters[i])).Response!.Succeeded);
+        }
+
+        // etcd's Go client puts its key and reads the oldest in one transaction.
+        RangeResponse oldest = _shard.Run(Etcd.Put("jobs/own"), s_queue.Holder().Success[0]).Response!.Responses[1].ResponseRange;
+        Assert.Equal((501, true, waiters[0].Key), (oldest.Count, oldest.More, oldest.Kvs.Single().Key));
+        Assert.InRange(_shard.Counted.Reads - before, 0, 10);
+    }
+
+    [Fact]
+    public void Deleted_keys_count_against_the_limit_of_keys_only_before_feature_level_2()
+    {
+        _shard.Level = FeatureLevel.WithEtcd;
+        PutAndDelete(KvStateMachine.MaxKeysOfRanges + 1_000);
+        _shard.Put("jobs/last");
+        Assert.Equal(1, _shard.Machine.ReadEtcd(s_queue.Holder()).Response!.Responses[0].ResponseRange.Count);
+        Assert.Equal(ErrorCode.BatchTooLarge, _shard.Run(Etcd.Delete("jobs/", "jobs0")).Error);
+        _shard.Level = FeatureLevel.WithBudget;
+        Assert.Equal(1, _shard.Run(Etcd.Delete("jobs/", "jobs0")).Response!.Responses[0].ResponseDeleteRange.Deleted);
+    }
+
+    [Fact]
+    public void A_range_of_the_past_looks_each_value_up_once_and_then_not_again()
+    {
+        for (int write = 0; write < 8; write++)
+            for (int key = 0; key < 100; key++) _shard.Put($"jobs/{key:d3}", valueBytes: 300 + write);
+        foreach (int lookups in (int[])[100, 0])
+        {
+            long before = _shard.Counted.Reads;
+            KvListChunk chunk = List("jobs/"u8.ToArray(), rows: 1_000, revision: 200);
+            Assert.Equal(Enumerable.Range(101, 100).Select(at => ((ulong)at, 301)), chunk.Rows.Select(row => (row.Revision, row.Value.Length)));
+            Assert.Equal(201 + lookups, _shard.Counted.Reads - before);
+        }
+    }
+
+    [Fact]
+    public void A_key_that_one_transaction_deletes_and_puts_again_begins_a_run_of_its_own()
+    {
+        foreach (byte level in (byte[])[FeatureLevel.WithEtcd, FeatureLevel.WithBudget])
+        {
+            _shard.Level = level;
+            _shard.Put($"a{level}", valueBytes: 3_000);
+            for (int i = 0; i < 10; i++) _shard.Run(Etcd.Delete($"a{level}", "\0"), Etcd.Put($"a{level}", new string('v', 3_000)));
+            Assert.Empty(_shard.Check());
+            int runs = Shard.RowsOf(_shard.Store).Count(row => row.Key is [RowLayout.VersionTag, _, var digit, ..] && digit == '0' + level);
+            Assert.Equal(level == FeatureLevel.WithEtcd ? 1 : 11, runs);
+        }
+    }
+
+    private KeyValue Enter(long lease)
+    {
+        _shard.Apply<EtcdApplied>(new LeaseRequest([LeaseName.Of(lease)], 5_000).As(KvOperation.Grant));
+        return LockQueue.KeyIn(_shard.Run(s_queue.Enter(lease, ByteString.Empty)).Response!)!;
+    }
+
+    private KvListChunk List(ReadOnlyMemory<byte> start, uint rows, ulong revision = 0) =>
+        _shard.Machine.List(new KvListRequest(HashRange.Full, start, "jobs0"u8.ToArray(), revision, rows, Limits.Mebi), (ByteWriter?)null)!;
+
+    private void PutAndDelete(int count)
+    {
+        foreach (int[] some in Enumerable.Range(0, count).Chunk(1_000))
+        {
+            _shard.Run([.. some.Select(i => Etcd.Put($"jobs/{i:d6}"))]);
+            _shard.Run(Etcd.Delete($"jobs/{some[0]:d6}", $"jobs/{some[^1] + 1:d6}"));
+        }
+    }
+}

@@ -1,0 +1,93 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv.Tests.StateMachine;
+
+/// <summary>From feature level 2 on: how long history stays, and when its rows go.</summary>
+public sealed class HistoryRuleTests : IDisposable
+{
+    private readonly DrivenShard _shard = new() { Level = FeatureLevel.WithBudget };
+
+    private ShardMeta Meta => _shard.Machine.Meta;
+
+    public void Dispose() => _shard.Dispose();
+
+    [Fact]
+    public void Until_compact_nothing_goes_by_itself_also_after_a_restart()
+    {
+        _shard.Apply(new HistoryRule(HistoryRule.UntilCompact, 0, 100) { Number = 2 }.ToCommand());
+        _shard.Apply(new HistoryRule(1_000, 0, 100) { Number = 1 }.ToCommand()); // Of a leader with an older state of the cluster.
+        Write(50);
+        _shard.Restart();
+        _shard.ExpireAfter(365 * 86_400_000UL);
+        Assert.Equal((0UL, null), (Meta.CompactRevision, _shard.Machine.NextCompactionMillis));
+        Assert.Empty(_shard.Check());
+
+        _shard.Apply(new HistoryRule(60_000, 10, Limits.Gibi) { Number = 3 }.ToCommand());
+        Idle();
+        Assert.Equal((40UL, 40UL), (Meta.CompactRevision, Meta.SweptRevision));
+    }
+
+    /// <summary>All writes come within one step of the marks.</summary>
+    [Theory]
+    [InlineData(0, 100)]
+    [InlineData(30, 70)]
+    public void The_history_of_a_burst_passes_on_time_although_nothing_more_is_written(long revisions, ulong compacted)
+    {
+        _shard.Apply(new HistoryRule(160_000, revisions, Limits.Gibi).ToCommand());
+        Write(100);
+        ulong writtenAt = _shard.Now;
+        Idle();
+        Assert.Equal((compacted, compacted), (Meta.CompactRevision, Meta.SweptRevision));
+        Assert.InRange(_shard.Now - writtenAt, 160_000UL, 160_000UL + 10_000 + 2_000);
+    }
+
+    [Fact]
+    public void The_sweep_leaves_running_watches_two_seconds_and_frequent_compactions_do_not_put_it_off()
+    {
+        List<ulong> swept = [];
+        for (int second = 0; second < 6; second++)
+        {
+            Write(10);
+            _shard.Apply<EtcdApplied>(KvRequest.CompactTo(Meta.Revision));
+            _shard.ExpireAfter(1_000);
+            swept.Add(Meta.SweptRevision);
+            Assert.Equal(10, Changes(Meta.Revision - 9).Events.Count);
+        }
+
+        Assert.Equal([0UL, 10, 10, 20, 20, 40], swept);
+    }
+
+    [Fact]
+    public void A_replica_that_applies_writes_compaction_and_sweep_at_once_first_serves_the_feed_that_waits()
+    {
+        Write(1);
+        int events = 0;
+        _shard.Machine.AwaitChange(default, HashRange.Full, () => events = Changes(2).Events.Count);
+        byte[] put = new KvRequest(KvOperation.Put, "a"u8.ToArray()).Encode();
+        _shard.Machine.Begin();
+        foreach (byte[] command in (byte[][])[put, put, KvRequest.CompactTo(3).Encode(), KvRequest.ExpireCommand])
+            _shard.Machine.Apply(new Entry(Meta.Applied.Next, _shard.Term, EntryKind.Command, 0, _shard.Now += 2_000, 0, command), wantsResult: false);
+        _shard.Machine.Commit();
+        Assert.Equal((3UL, 2), (Meta.SweptRevision, events));
+    }
+
+    private ChangesChunk Changes(ulong from) =>
+        _shard.Machine.Changes(new ChangesRequest(HashRange.Full, EtcdRange.OfPrefix(default), from, Limits.Mebi));
+
+    private void Write(int count)
+    {
+        for (int i = 0; i < count; i++) _shard.Put("a");
+    }
+
+    /// <summary>Applies what a leader would propose, when it would.</summary>
+    private void Idle()
+    {
+        for (int entries = 0; _shard.Machine.NextCompactionMillis is { } due; entries++)
+        {
+            Assert.True(entries < 10, "the shard does not come to rest");
+            _shard.ExpireAfter(due - Math.Min(due, _shard.Now));
+        }
+    }
+}
