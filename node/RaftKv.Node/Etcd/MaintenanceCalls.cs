@@ -7,12 +7,13 @@ using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
 using RaftKv.Node.Http;
 using RaftKv.Raft;
+using RaftKv.Storage;
 
 namespace RaftKv.Node.Etcd;
 
 /// <summary>etcd's Maintenance service, as far as there is something to maintain here.</summary>
 /// <remarks>In a cluster of several shards the status shows raft's position in the first one.</remarks>
-internal sealed class MaintenanceCalls(EtcdDoor door, NodeView view)
+internal sealed class MaintenanceCalls(EtcdDoor door, NodeView view, RocksEnvironment stores)
 {
     /// <summary>The release of etcd whose API this is. Clients look at it before they use what is newer.</summary>
     public const string EtcdVersion = "3.6.0";
@@ -60,17 +61,22 @@ internal sealed class MaintenanceCalls(EtcdDoor door, NodeView view)
     {
         ShardDescription shard = door.OnlyShard("a compaction");
         KvResponse answer = await door.AskAsync(KvRequest.CompactTo((ulong)Math.Max(0, request.Revision)), shard.Range.Start, call);
-        while (request.Physical && await HistoryAsync(shard, call) is { } history && history.Swept < (ulong)request.Revision)
-        {
-            call.ThrowIfStopping();
-            await Task.Delay(s_sweepInterval, call.Gone);
-        }
-
+        if (request.Physical) await AwaitSweepAsync(shard, (ulong)request.Revision, call);
         return new CompactionResponse { Header = door.HeaderOf(answer, answer.Revision) };
     }
 
-    /// <summary>The store compacts its files by itself.</summary>
-    public Task<DefragmentResponse> DefragmentAsync(DefragmentRequest request, EtcdCall call) => Task.FromResult(new DefragmentResponse { Header = door.Header() });
+    /// <summary>
+    /// Rewrites this node's stores without their deleted rows, and answers when that is done. Requests go on meanwhile. It first waits for
+    /// the sweep of a Compact, which operators send just before.
+    /// </summary>
+    public async Task<DefragmentResponse> DefragmentAsync(DefragmentRequest request, EtcdCall call)
+    {
+        if (door.Map.Shards is [var only] && await HistoryAsync(only, call) is { } history) await AwaitSweepAsync(only, history.Compacted, call);
+        using CancellationTokenSource end = call.UntilGoneOrStopping();
+        if (await stores.DefragmentAsync(end.Token) is { } failed)
+            throw new RpcException(new Status(StatusCode.FailedPrecondition, $"store {failed} could not be rewritten: its disk may be full"));
+        return new DefragmentResponse { Header = door.Header() };
+    }
 
     public async Task<HashResponse> HashAsync(HashRequest request, EtcdCall call)
     {
@@ -130,6 +136,15 @@ internal sealed class MaintenanceCalls(EtcdDoor door, NodeView view)
     public static Task<DowngradeResponse> DowngradeAsync(DowngradeRequest request, EtcdCall call) => throw new RpcException(new Status(StatusCode.Unimplemented, "see the manual's page on upgrades for how to go back to an older release"));
 
     private Task<StatusJson> AskAsync(EtcdCall call) => AnswerOfAsync(view.StatusAsync(door.Limits.DefaultDeadlineMillis), call);
+
+    private async Task AwaitSweepAsync(ShardDescription shard, ulong revision, EtcdCall call)
+    {
+        while (await HistoryAsync(shard, call) is { } history && history.Swept < revision)
+        {
+            call.ThrowIfStopping();
+            await Task.Delay(s_sweepInterval, call.Gone);
+        }
+    }
 
     private Task<(ulong Compacted, ulong Swept)?> HistoryAsync(ShardDescription shard, EtcdCall call) =>
         AnswerOfAsync(view.HistoryAsync(shard.Id, door.Limits.DefaultDeadlineMillis), call);

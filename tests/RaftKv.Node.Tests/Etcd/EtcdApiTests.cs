@@ -1,6 +1,7 @@
 using System.Buffers.Binary;
 using System.Net;
 using System.Net.Http.Headers;
+using System.Security.Cryptography;
 using System.Text;
 using Google.Protobuf;
 using Grpc.Core;
@@ -120,7 +121,7 @@ public sealed class EtcdApiTests
     }
 
     [Fact]
-    public async Task A_physical_compaction_is_answered_when_the_old_versions_are_swept()
+    public async Task A_physical_compaction_is_answered_when_the_old_versions_are_swept_and_a_defragmentation_when_their_disk_is_back()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1);
         using EtcdClient client = new(cluster.Nodes[0].Url);
@@ -131,6 +132,20 @@ public sealed class EtcdApiTests
 
         Assert.InRange(await CommitIndexAsync() - before, 21ul, ulong.MaxValue); // The compaction, and an entry for each 1,000 changes.
         Assert.Equal(201, (await client.CallAsync<HashKVRequest, HashKVResponse>("Maintenance", "HashKV", new HashKVRequest())).CompactRevision);
+
+        // Too little for the store to rewrite itself.
+        PutRequest large = new() { Key = Key("large"), Value = ByteString.CopyFrom(RandomNumberGenerator.GetBytes(500_000)) };
+        await client.CallAsync<PutRequest, PutResponse>("KV", "Put", large);
+        Assert.InRange(await DefragmentAsync(), 500_000, 600_000);
+        long emptied = (await client.CallAsync<PutRequest, PutResponse>("KV", "Put", new PutRequest { Key = large.Key })).Header.Revision;
+        await client.CallAsync<CompactionRequest, CompactionResponse>("KV", "Compact", new CompactionRequest { Revision = emptied });
+        Assert.InRange(await DefragmentAsync(), 1, 100_000);
+
+        async Task<long> DefragmentAsync()
+        {
+            await client.CallAsync<DefragmentRequest, DefragmentResponse>("Maintenance", "Defragment", new DefragmentRequest());
+            return (await client.CallAsync<StatusRequest, StatusResponse>("Maintenance", "Status", new StatusRequest())).DbSize;
+        }
 
         async Task<ulong> CommitIndexAsync() => (await client.CallAsync<StatusRequest, StatusResponse>("Maintenance", "Status", new StatusRequest())).RaftIndex;
     }
