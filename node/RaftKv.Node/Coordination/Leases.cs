@@ -39,7 +39,9 @@ internal sealed class Leases(Door door, LiveMap map)
 
     /// <summary>The caller disposes of it when the keys are sent.</summary>
     public PendingCall BeginRead(LeaseName lease, bool wantsKeys, long deadline, BudgetShare share) =>
-        door.Begin(new LeaseRequest([lease], WantsKeys: wantsKeys).As(KvOperation.ReadLease).Encode(), KvOperation.ReadLease, lease.Home, deadline, share);
+        door.Begin(
+            new LeaseRequest([lease], WantsKeys: wantsKeys).As(KvOperation.ReadLease).Encode(), KvOperation.ReadLease, lease.Home, deadline,
+            share);
 
     /// <summary>The leases of all shards, some thousands at a time. It is no snapshot.</summary>
     /// <param name="deadline">Of each step.</param>

@@ -3,6 +3,8 @@ using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
 using RaftKv.Node.Coordination;
+using RaftKv.Node.Http;
+using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Etcd;
 
@@ -15,6 +17,10 @@ internal sealed class KeepAliveCall(EtcdDoor door, Renewals renewals, EtcdAnswer
     /// <summary>With so many renewals unanswered, the stream is not read on.</summary>
     private const int MaxUnanswered = 65_536;
 
+    /// <summary>About what a renewal holds until it is answered. It counts in the connection's share of the answers.</summary>
+    private const int RenewalBytes = 64;
+
+    private readonly BudgetShare _share = call.Http.AnswerShare();
     private readonly SemaphoreSlim _room = new(MaxUnanswered);
     private readonly Channel<bool> _answered = Channel.CreateBounded<bool>(1);
     private readonly Lock _lock = new();
@@ -26,7 +32,11 @@ internal sealed class KeepAliveCall(EtcdDoor door, Renewals renewals, EtcdAnswer
 
     public Task RunAsync(IAsyncEnumerable<LeaseKeepAliveRequest> requests) => Duplex.RunAsync(call, end => ReceiveAsync(requests, end), SendAsync);
 
-    public void Dispose() => _room.Dispose();
+    public void Dispose()
+    {
+        _share.GiveBack((MaxUnanswered - _room.CurrentCount) * RenewalBytes);
+        _room.Dispose();
+    }
 
     private async Task ReceiveAsync(IAsyncEnumerable<LeaseKeepAliveRequest> requests, CancellationToken end)
     {
@@ -34,6 +44,7 @@ internal sealed class KeepAliveCall(EtcdDoor door, Renewals renewals, EtcdAnswer
         await foreach (LeaseKeepAliveRequest request in requests.WithCancellation(end))
         {
             await _room.WaitAsync(end);
+            _share.Take(RenewalBytes);
             Add(renewals.Begin(LeaseName.Of(request.ID, tag)), isRepetition: false);
         }
 
@@ -95,7 +106,13 @@ internal sealed class KeepAliveCall(EtcdDoor door, Renewals renewals, EtcdAnswer
         if (isRepetition) _repeating.Remove(id);
         if (answer.Error is null)
             answers.Write(new LeaseKeepAliveResponse { Header = door.HeaderOf(answer, answer.Revision), ID = id, TTL = renewal.TtlSeconds });
-        if (answer.Error is not null && _repeating.Add(id)) Add(renewals.Begin(renewal.Lease), isRepetition: true);
-        else _room.Release();
+        if (answer.Error is not null && _repeating.Add(id))
+        {
+            Add(renewals.Begin(renewal.Lease), isRepetition: true);
+            return;
+        }
+
+        _share.GiveBack(RenewalBytes);
+        _room.Release();
     }
 }

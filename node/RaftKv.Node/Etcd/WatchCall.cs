@@ -76,10 +76,10 @@ internal sealed class WatchCall(EtcdDoor door, Watches watches, EtcdAnswers answ
     private async Task SendAsync(CancellationToken end)
     {
         _grace = end.Register(() => _writing.CancelAfter(s_writeGrace));
-        ClientBudget budget = call.Http.AnswerShare().Budget;
+        BudgetShare share = call.Http.AnswerShare();
         while (await _subscription.WaitAsync(end))
         {
-            await budget.WhenAvailableAsync(end);
+            await share.WhenAvailableAsync(end);
             await InTurnAsync(null, end);
         }
     }

@@ -47,6 +47,12 @@ internal static class ClientFlow
     public static ClientWait BeginUpload(this HttpContext http) =>
         http.Features.GetRequiredFeature<ConnectionShares>().Uploads.BeginWait(0, http.Abort);
 
+    /// <summary>The endpoint keeps this document and its parsed form until it has answered. So both count while the answer waits.</summary>
+    public static void KeepDocument(this HttpContext http, int bytes)
+    {
+        if (bytes > SmallBytes) http.Features.Set(new KeptDocument(2L * bytes));
+    }
+
     /// <summary>Waits while the client lags. Throws <see cref="OperationCanceledException"/> if it was too slow.</summary>
     public static ValueTask<FlushResult> FlushAsync(this HttpContext http, CancellationToken cancel)
     {
@@ -81,8 +87,10 @@ internal static class ClientFlow
 
     private static async ValueTask<FlushResult> AwaitAsync(HttpContext http, ValueTask<FlushResult> flush, long bytes)
     {
-        using ClientWait wait = http.AnswerShare().BeginWait(bytes, http.Abort);
+        using ClientWait wait = http.AnswerShare().BeginWait(bytes + (http.Features.Get<KeptDocument>()?.Bytes ?? 0), http.Abort);
         FlushResult result = await flush;
         return wait.WasOverdue ? throw new OperationCanceledException() : result;
     }
+
+    private sealed record KeptDocument(long Bytes);
 }

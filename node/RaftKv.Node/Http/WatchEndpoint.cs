@@ -41,7 +41,7 @@ internal sealed class WatchEndpoint(Door door, Watches watches, CancellationToke
                 await stream.FlushAsync(end.Token);
                 foreach (WatchNote note in await subscription.NextAsync(end.Token))
                 {
-                    await door.Clients.Answers.WhenAvailableAsync(end.Token);
+                    await stream.Share.WhenAvailableAsync(end.Token);
                     await WriteAsync(stream, note);
                     sent = note.Revision;
                     if (note.End is not null) return;

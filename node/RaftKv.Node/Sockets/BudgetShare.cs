@@ -27,6 +27,14 @@ internal sealed class BudgetShare(ClientBudget budget)
         return true;
     }
 
+    /// <summary>A stream that cannot be refused awaits this before it writes more.</summary>
+    /// <remarks>It waits where a read would be refused. But a connection that holds nothing goes on up to twice the limit.</remarks>
+    public async ValueTask WhenAvailableAsync(CancellationToken cancel)
+    {
+        while (Held > 0 ? Held / 2 > budget.Limit - budget.Used : budget.Used / 2 >= budget.Limit)
+            await budget.PauseAsync().WaitAsync(cancel);
+    }
+
     /// <summary>For memory that is needed in any case.</summary>
     public void Take(long amount)
     {

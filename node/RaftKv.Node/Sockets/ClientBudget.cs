@@ -34,16 +34,6 @@ internal sealed class ClientBudget(long limit, bool sweepsItself = true)
     /// <summary>How many waits were overdue.</summary>
     public long Ended => Interlocked.Read(ref _ended);
 
-    /// <summary>A stream that cannot be refused awaits this before it writes more. It holds such streams at twice the limit.</summary>
-    public async ValueTask WhenAvailableAsync(CancellationToken cancel)
-    {
-        while (Used / 2 >= limit)
-        {
-            if (_pause.IsCompleted) _pause = Task.Delay(100, CancellationToken.None); // One timer for all that wait.
-            await _pause.WaitAsync(cancel);
-        }
-    }
-
     /// <summary>A second has passed. Returns false if nothing waits.</summary>
     public bool Sweep()
     {
@@ -73,6 +63,9 @@ internal sealed class ClientBudget(long limit, bool sweepsItself = true)
     }
 
     internal void Add(long amount) => Interlocked.Add(ref _used, amount);
+
+    /// <summary>A moment until memory may be free. All that wait share one timer.</summary>
+    internal Task PauseAsync() => _pause.IsCompleted ? _pause = Task.Delay(100) : _pause;
 
     internal void Enlist(ClientWait wait)
     {

@@ -65,14 +65,17 @@ public sealed class ClientBudgetTests
         Assert.Equal(isEnded, wait.WasOverdue);
     }
 
-    [Fact]
-    public async Task Streams_that_cannot_be_refused_wait_at_twice_the_limit()
+    [Theory]
+    [InlineData(Limit, true)]
+    [InlineData(2 * Limit, false)]
+    public async Task Streams_of_a_greedy_connection_wait_and_those_of_others_only_at_twice_the_limit(int bytes, bool doOthersGoOn)
     {
-        ClientWait wait = Begin(2 * Limit);
-        ValueTask available = _budget.WhenAvailableAsync(TestContext.Current.CancellationToken);
-        Assert.False(available.IsCompleted);
+        ClientWait wait = Begin(bytes);
+        Task own = wait.Share.WhenAvailableAsync(CancellationToken.None).AsTask();
+        Task others = new BudgetShare(_budget).WhenAvailableAsync(CancellationToken.None).AsTask();
+        Assert.Equal((false, doOthersGoOn), (own.IsCompleted, others.IsCompleted));
         wait.Dispose();
-        await available;
+        await Task.WhenAll(own, others);
         Assert.Equal((0, false), (_budget.Used, _budget.Sweep()));
     }
 

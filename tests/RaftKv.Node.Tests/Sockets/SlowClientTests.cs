@@ -98,6 +98,28 @@ public sealed class SlowClientTests(DirectNode node)
     }
 
     [Fact]
+    public async Task What_a_stalled_stream_holds_counts_until_its_client_has_gone()
+    {
+        const string Untaken = "raftkv_server_answers_untaken_bytes", Streams = "raftkv_server_streams";
+        await Wait.UntilAsync("earlier clients have gone", () => ShowsAsync(metrics => metrics[Untaken] + metrics[Streams] == 0));
+        using (RawHttp2 stalled = new(node.Port, streamWindow: 0))
+        {
+            Exchange small = stalled.Ask("GET /livez"), renewals = stalled.Begin("POST /etcdserverpb.Lease/LeaseKeepAlive", false, AsGrpc);
+            byte[] thousand = [.. Enumerable.Repeat(Framed(new LeaseKeepAliveRequest { ID = 7 }), 1_000).SelectMany(bytes => bytes)];
+            stalled.AddData(renewals, thousand);
+            stalled.ReadUntil(() => small.Status == 200 && renewals.Status == 200);
+            await Wait.UntilAsync("the answers wait", () => ShowsAsync(metrics => metrics[Untaken] > 4 * Limits.Kibi));
+            for (int i = 0; i < 5; i++) stalled.AddData(renewals, thousand);
+            stalled.Ping();
+            await Wait.UntilAsync("all counts", () => ShowsAsync(metrics => metrics[Untaken] > 5_000 * 64 && metrics[Streams] == 2));
+        }
+
+        await Wait.UntilAsync("all is given back", () => ShowsAsync(metrics => metrics[Untaken] + metrics[Streams] == 0));
+
+        async Task<bool> ShowsAsync(Func<MetricsText, bool> holds) => holds(await MetricsText.OfAsync(node.Node));
+    }
+
+    [Fact]
     public void A_connection_is_told_how_many_streams_it_may_open()
     {
         using RawHttp2 client = new(node.Port);
