@@ -45,6 +45,8 @@ internal sealed class Http2Filter(IFilteredConnection connection, DirectApi api)
 
     public override bool IsBlocked => _output.IsBlocked;
 
+    public override bool CountsStreams => true;
+
     public override int HeldBytes => _output.HeldBytes;
 
     /// <summary>
@@ -226,6 +228,7 @@ internal sealed class Http2Filter(IFilteredConnection connection, DirectApi api)
             else CollectionsMarshal.AsSpan(_held)[index].Credit = number;
         }
 
+        if (isReset) _output.ServerStreams.Close(frame.Stream);
         if (isReset ? _output.TryCancel(frame.Stream) : _output.TryWiden(frame.Stream, number)) return true;
         return frame.Stream > _lastServerStream && frame.Stream <= _lastStream;
     }
@@ -269,6 +272,7 @@ internal sealed class Http2Filter(IFilteredConnection connection, DirectApi api)
     private void HeadersToServer(int stream, ReadOnlySpan<byte> block, bool isEnd)
     {
         Http2Frame.AddHeaders(_forServer, stream, block, isEnd);
+        if (stream > _lastServerStream) _output.ServerStreams.Open(stream);
         _lastServerStream = Math.Max(_lastServerStream, stream);
         OnRequestToServer();
     }

@@ -71,6 +71,8 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
 
     public int HeldBytes => _held.Length;
 
+    public ServerStreams ServerStreams { get; } = new(connection.Shares.Streams);
+
     /// <summary>Kestrel's last GOAWAY names no error.</summary>
     public bool EndsGracefully { get; private set; }
 
@@ -132,6 +134,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
     public void CancelAll()
     {
         foreach (int stream in _calls.Keys.ToArray()) TryCancel(stream);
+        ServerStreams.CloseAll();
     }
 
     /// <summary>Ends the connection for a fault of the client.</summary>
@@ -328,6 +331,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
     private void Pass(in Http2Frame first, Span<byte> frames)
     {
         Note(first, frames.Slice(Http2Frame.HeadBytes, first.Length));
+        ServerStreams.OnSent(first);
         connection.Output.Add(frames);
     }
 

@@ -22,18 +22,20 @@ internal static class ClientFlow
 
     public static BudgetShare AnswerShare(this HttpContext http) => http.Features.GetRequiredFeature<ConnectionShares>().Answers;
 
-    /// <summary>Counts an HTTP/2 stream until its answer is sent. False: there are too many, and it was reset as never begun.</summary>
+    /// <summary>False: there are too many HTTP/2 streams, and this one was reset as never begun.</summary>
+    /// <remarks>Without a filter that counts it, a stream counts until its request ends.</remarks>
     public static bool TryAdmit(this HttpContext http)
     {
         if (!HttpProtocol.IsHttp2(http.Request.Protocol)) return true;
-        BudgetShare streams = http.Features.GetRequiredFeature<ConnectionShares>().Streams;
-        if (!streams.TryTake(1))
+        LoopConnection connection = http.Features.GetRequiredFeature<LoopConnection>();
+        (BudgetShare streams, bool isCounted) = (connection.Shares.Streams, connection.Filter.CountsStreams);
+        if (!streams.TryTake(isCounted ? 0 : 1))
         {
             http.Features.GetRequiredFeature<IHttpResetFeature>().Reset(RefusedStream);
             return false;
         }
 
-        http.Response.OnCompleted(Leave, streams);
+        if (!isCounted) http.Response.OnCompleted(Leave, streams);
         return true;
 
         static Task Leave(object share)

@@ -7,7 +7,7 @@ using RaftKv.Node.Etcd;
 
 namespace RaftKv.Node.Http;
 
-/// <summary>GET /livez, /readyz, /health and /version. They take etcd's parameters, and ignore unknown ones as etcd does.</summary>
+/// <summary>GET /livez, /readyz, /health and /version. They take etcd's parameters.</summary>
 internal sealed class ProbeEndpoint(NodeView view, MaintenanceCalls maintenance, Limits limits)
 {
     private const string Stopping = "this node is stopping";
@@ -44,7 +44,11 @@ internal sealed class ProbeEndpoint(NodeView view, MaintenanceCalls maintenance,
         await WriteJsonAsync(http, new JsonObject { ["health"] = reason.Length == 0 ? "true" : "false", ["reason"] = reason });
     }
 
-    private static bool IsVerbose(HttpContext http) => http.Request.Query.ContainsKey("verbose");
+    /// <summary>Throws <see cref="ApiException"/> for a parameter that /livez and /readyz do not have.</summary>
+    private static bool IsVerbose(HttpContext http) =>
+        http.Request.Query.Keys.FirstOrDefault(name => name is not ("verbose" or "exclude")) is { } other
+            ? throw new ApiException(ErrorCode.UnknownParameter, $"this call has no parameter '{other}'")
+            : http.Request.Query.ContainsKey("verbose");
 
     private static bool Excludes(HttpContext http, string name) => http.Request.Query["exclude"].Contains(name);
 

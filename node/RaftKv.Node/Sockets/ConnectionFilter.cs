@@ -39,6 +39,9 @@ internal class ConnectionFilter(IFilteredConnection connection)
     /// <summary>It takes no more of the server's output for now.</summary>
     public virtual bool IsBlocked => false;
 
+    /// <summary>It keeps the connection's share of the streams up to date. Any thread may ask.</summary>
+    public virtual bool CountsStreams => false;
+
     /// <summary>Output of the server that it holds back until the client widens a window.</summary>
     public virtual int HeldBytes => 0;
 

@@ -108,10 +108,10 @@ public sealed class SlowClientTests(DirectNode node)
             byte[] thousand = [.. Enumerable.Repeat(Framed(new LeaseKeepAliveRequest { ID = 7 }), 1_000).SelectMany(bytes => bytes)];
             stalled.AddData(renewals, thousand);
             stalled.ReadUntil(() => small.Status == 200 && renewals.Status == 200);
-            await Wait.UntilAsync("the answers wait", () => ShowsAsync(metrics => metrics[Untaken] > 4 * Limits.Kibi));
-            for (int i = 0; i < 5; i++) stalled.AddData(renewals, thousand);
+            await Wait.UntilAsync("all counts", () => ShowsAsync(metrics => metrics[Untaken] > 20_000 && metrics[Streams] == 2));
+            stalled.Reset(renewals);
             stalled.Ping();
-            await Wait.UntilAsync("all counts", () => ShowsAsync(metrics => metrics[Untaken] > 5_000 * 64 && metrics[Streams] == 2));
+            await Wait.UntilAsync("the small answer is left", () => ShowsAsync(metrics => (metrics[Untaken], metrics[Streams]) == (0, 1)));
         }
 
         await Wait.UntilAsync("all is given back", () => ShowsAsync(metrics => metrics[Untaken] + metrics[Streams] == 0));

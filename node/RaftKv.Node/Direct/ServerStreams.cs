@@ -1,0 +1,34 @@
+using RaftKv.Net;
+using RaftKv.Node.Sockets;
+
+namespace RaftKv.Node.Direct;
+
+/// <summary>Counts the streams of one connection that Kestrel has open. Owned by the connection's loop.</summary>
+/// <remarks>Only the frames tell: a stream outlives its request while the end of its answer waits for a window.</remarks>
+internal sealed class ServerStreams(BudgetShare share)
+{
+    private readonly HashSet<int> _open = [];
+
+    public void Open(int stream)
+    {
+        if (_open.Add(stream)) share.Take(1);
+    }
+
+    /// <summary>A frame of Kestrel's goes to the client.</summary>
+    public void OnSent(in Http2Frame frame)
+    {
+        bool isEnd = frame.Type is FrameType.Data or FrameType.Headers && frame.Has(Http2Frame.EndStream);
+        if (isEnd || frame.Type == FrameType.ResetStream) Close(frame.Stream);
+    }
+
+    public void Close(int stream)
+    {
+        if (_open.Remove(stream)) share.GiveBack(1);
+    }
+
+    public void CloseAll()
+    {
+        share.GiveBack(_open.Count);
+        _open.Clear();
+    }
+}
