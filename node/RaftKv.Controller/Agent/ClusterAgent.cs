@@ -22,6 +22,9 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
     private readonly HistoryDriver _history;
     private readonly Reporter _reporter;
     private readonly CommandClient _commands;
+
+    /// <summary>By peer: the number of its newest state, as its last heartbeat said.</summary>
+    private readonly Dictionary<NodeId, ulong> _stateNumbers = [];
     private volatile ClusterState _state;
     private volatile Vitals _vitals;
     private volatile Census? _census;
@@ -66,6 +69,10 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
     /// </summary>
     public void Ask(long now, Command command, long deadlineMicros, Action<CommandResult> onDone) =>
         _commands.Ask(now, _state, command, deadlineMicros, onDone);
+
+    /// <summary>Whether every member that is alive has the state of this number, or a newer one. On the STEP thread.</summary>
+    public bool HasSpread(long now, ulong number) => _state.Members.All(node =>
+        node.Id == _options.Own.Id || !_worker.IsAlive(now, node.Id) || _stateNumbers.GetValueOrDefault(node.Id) >= number);
 
     /// <summary>Besides what the front takes: a <see cref="ClusterState"/> that the shell has fetched.</summary>
     public void OnPosted(long now, object work)
@@ -115,6 +122,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
     public void OnHeartbeat(long now, NodeId from, ulong mapNumber)
     {
         _peers.OnHeard(now, from);
+        _stateNumbers[from] = mapNumber;
         // A removed node gets no heartbeats any more, so it would not ask.
         if (mapNumber < _state.Number && HasRemoved(from)) _links.Send([from], ControlKind.State, WriteState);
         if (mapNumber <= _state.Number || now < _askStateAt) return;
@@ -179,6 +187,8 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         foreach (NodeRecord node in state.Members.Where(node => node.Id != _options.Own.Id)) _worker.Watch(node.Id);
         bool isLeaving = state.Nodes.GetValueOrDefault(_options.Own.Id) is { State: NodeState.Removing or NodeState.Removed };
         _front.IsClosed = isLeaving && !state.Shards.Values.Any(shard => shard.IsOn(_options.Own.Id));
+        _front.Alarms = new RaisedAlarms(
+            state.Alarms.Any(alarm => alarm.Kind == AlarmKind.NoSpace), state.Alarms.Any(alarm => alarm.Kind == AlarmKind.Corrupt));
         _front.UpdateMap(
             state.Descriptions(),
             state.Open.Where(open => open.Kind == OperationKind.Split).ToDictionary(split => split.Shard, OperationDriver.EntryOf));

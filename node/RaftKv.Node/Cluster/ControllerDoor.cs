@@ -45,6 +45,13 @@ internal sealed class ControllerDoor(ClusterAgent agent, GroupWorker worker)
         if (look.Error is { } error) throw new ApiException(error, look.Detail);
     }
 
+    /// <summary>Waits until the other nodes that are alive have <see cref="State"/> too, or until the timeout.</summary>
+    public async Task SpreadAsync(int timeoutMillis)
+    {
+        (ulong number, long end) = (State.Number, Door.DeadlineIn(timeoutMillis));
+        while (!await OnStepAsync(now => now >= end || agent.HasSpread(now, number))) await Task.Delay(20);
+    }
+
     private Task<bool> OnStepAsync(Predicate<long> question)
     {
         TaskCompletionSource<bool> answer = new(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -13,7 +13,7 @@ namespace RaftKv.Node.Etcd;
 
 /// <summary>etcd's Maintenance service, as far as there is something to maintain here.</summary>
 /// <remarks>In a cluster of several shards the status shows raft's position in the first one.</remarks>
-internal sealed class MaintenanceCalls(EtcdDoor door, NodeView view, RocksEnvironment stores)
+internal sealed class MaintenanceCalls(EtcdDoor door, NodeView view, Alarms alarms, RocksEnvironment stores)
 {
     /// <summary>The release of etcd whose API this is. Clients look at it before they use what is newer.</summary>
     public const string EtcdVersion = "3.6.0";
@@ -25,6 +25,7 @@ internal sealed class MaintenanceCalls(EtcdDoor door, NodeView view, RocksEnviro
     {
         StatusJson status = await AskAsync(call);
         GroupJson? group = status.Groups.FirstOrDefault();
+        string[] noLeader = status.Groups.Any(one => one.Leader is null) ? [EtcdError.Of(ErrorCode.NoLeader, "").Detail] : [];
         return new StatusResponse
         {
             Header = door.Header(group?.Term ?? 0, door.Map.Shards.Length == 1 ? group?.Revision ?? 0 : 0),
@@ -37,20 +38,16 @@ internal sealed class MaintenanceCalls(EtcdDoor door, NodeView view, RocksEnviro
             RaftTerm = group?.Term ?? 0,
             RaftAppliedIndex = group?.Applied ?? 0,
             DowngradeInfo = new DowngradeInfo(),
+            Errors = { noLeader.Concat(alarms.Raised(status).Select(Alarms.TextOf)) },
         };
     }
 
-    /// <summary>
-    /// A node whose disk is nearly full takes no puts. It ends that by itself, so an alarm can neither be set nor taken away.
-    /// </summary>
     public async Task<AlarmResponse> AlarmAsync(AlarmRequest request, EtcdCall call)
     {
-        if (request.Action == AlarmRequest.Types.AlarmAction.Activate) throw new RpcException(new Status(StatusCode.FailedPrecondition, "alarms come from the disks alone"));
-        AlarmResponse response = new() { Header = door.Header() };
-        StatusJson status = await AskAsync(call);
-        bool isAsked = request.Action == AlarmRequest.Types.AlarmAction.Get && request.Alarm is AlarmType.None or AlarmType.Nospace;
-        if (isAsked && !status.Disk.TakesPuts) response.Alarms.Add(new AlarmMember { MemberID = NodeIdentity.IdOf(status.Node), Alarm = AlarmType.Nospace });
-        return response;
+        IEnumerable<AlarmMember> listed = request.Action == AlarmRequest.Types.AlarmAction.Get
+            ? alarms.Raised(await AskAsync(call)).Where(raised => request.Alarm == AlarmType.None || request.Alarm == raised.Alarm)
+            : await alarms.SetAsync(request).WaitAsync(call.Gone);
+        return new AlarmResponse { Header = door.Header(), Alarms = { listed } };
     }
 
     /// <summary>

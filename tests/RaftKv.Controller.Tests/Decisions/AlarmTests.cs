@@ -6,7 +6,7 @@ namespace RaftKv.Controller.Tests;
 public sealed class AlarmTests
 {
     private static readonly Alarm NoSpace = new(AlarmKind.NoSpace, 0);
-    private readonly ClusterView _view = new Script("nodes a b c; shards abc").Cluster.View();
+    private readonly ClusterView _view = new Script("nodes a b c; shards abc abc").Cluster.View();
     private ClusterState _state;
 
     public AlarmTests() => _state = _view.State with { Version = ClusterState.BudgetVersion };

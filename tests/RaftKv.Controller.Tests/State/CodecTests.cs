@@ -59,8 +59,8 @@ public sealed class CodecTests
 
     [Fact]
     public void A_newer_format_is_named() => Assert.Equal(
-        "cluster state of format 2, this build knows 1",
-        Assert.Throws<MalformedException>(() => Formats[0].Copy([2, .. Formats[0].Bytes[1..]])).Message);
+        "cluster state of format 3, this build knows 1 and 2",
+        Assert.Throws<MalformedException>(() => Formats[0].Copy([3, .. Formats[0].Bytes[1..]])).Message);
 
     /// <param name="Copy">Reads a value, and writes it again.</param>
     private sealed record Format(string Name, byte[] Bytes, Func<byte[], byte[]> Copy)

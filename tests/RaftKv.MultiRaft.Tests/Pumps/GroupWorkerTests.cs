@@ -56,7 +56,7 @@ public sealed class GroupWorkerTests
     }
 
     [Fact]
-    public void A_proposal_whose_index_another_leader_took_is_superseded_when_that_is_committed()
+    public void Proposals_from_the_index_that_another_leader_took_are_superseded_when_that_is_committed()
     {
         HostFixture deposed = HostFixture.Leading();
         deposed.Propose("p");
@@ -65,9 +65,9 @@ public sealed class GroupWorkerTests
         deposed.Receive(Some.Message(MessageKind.Append, 2, 1, 7, 11, 6, 11, Some.Entry(12, 7)));
         Assert.DoesNotContain("p superseded", deposed.Trace.Take());
         deposed.Receive(Some.Message(MessageKind.Append, 2, 1, 7, 12, 7, 12));
-        Assert.Equal(["s1 applied 12..12", "p superseded"], deposed.Trace.Take().Where(what => !what.StartsWith("send", StringComparison.Ordinal)));
-        deposed.Receive(Some.Message(MessageKind.Append, 2, 1, 7, 12, 7, 13, Some.Entry(13, 7))); // Only now is it proved of q.
-        Assert.Contains("q superseded", deposed.Trace.Take());
+        Assert.Equal(["s1 applied 12..12", "p superseded", "q superseded"], deposed.Trace.Take().Where(what => !what.StartsWith("send", StringComparison.Ordinal)));
+        deposed.Receive(Some.Message(MessageKind.Append, 2, 1, 7, 12, 7, 13, Some.Entry(13, 7)));
+        Assert.DoesNotContain("q superseded", deposed.Trace.Take());
     }
 
     [Fact]

@@ -415,17 +415,13 @@ public sealed class SnapshotTransferTests
 
     // A proposal below the snapshot may be in it or not: nobody here can say any more, so nobody does.
     [Fact]
-    public void Proposals_below_the_snapshot_are_forgotten_and_those_above_it_wait_for_their_index()
+    public void Proposals_below_the_snapshot_are_forgotten_and_those_above_it_are_superseded_by_its_term()
     {
         TestNetwork network = Deposed();
         HostUnderTest two = network.Two;
         HandedSnapshot.Give(two, index: 14, term: 7);
         network.Settle();
         Assert.Equal((14UL, 14UL, 14UL), (two.Group.Applied.Value, two.Group.LastIndex.Value, two.Machine.Applied.Value));
-        Assert.DoesNotContain(two.Trace.Take(), what => what.StartsWith("p12", StringComparison.Ordinal) || what.StartsWith("p15", StringComparison.Ordinal));
-        // Of the one at 15 another term's entry is the proof.
-        two.Arrive((1UL, Some.Message(MessageKind.Append, 1, 2, 7, 14, 7, 16, Some.Entry(15, 7), Some.Entry(16, 7))));
-        network.Settle();
         Assert.Equal(["p15 superseded"], two.Trace.Take().Where(what => what[0] == 'p'));
     }
 
