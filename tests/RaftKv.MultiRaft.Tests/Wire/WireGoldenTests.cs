@@ -24,8 +24,8 @@ public sealed class WireGoldenTests
             Assert.Equal($"frame {kind}", name);
         }
 
-        FrameKind[] ofProtocol3 = [FrameKind.Control, FrameKind.Exchange];
-        Assert.Equal(Enum.GetValues<FrameKind>().Except(ofProtocol3).Select(kind => $"frame {kind}").Order(StringComparer.Ordinal), GoldenHex.Load(File).Keys.Where(name => name.StartsWith("frame ", StringComparison.Ordinal)).Order(StringComparer.Ordinal));
+        FrameKind[] later = [FrameKind.Control, FrameKind.Exchange, FrameKind.Inquiry];
+        Assert.Equal(Enum.GetValues<FrameKind>().Except(later).Select(kind => $"frame {kind}").Order(StringComparer.Ordinal), GoldenHex.Load(File).Keys.Where(name => name.StartsWith("frame ", StringComparison.Ordinal)).Order(StringComparer.Ordinal));
     }
 
     [Fact]
