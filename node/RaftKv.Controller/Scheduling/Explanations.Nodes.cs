@@ -36,18 +36,18 @@ public static partial class Explanations
         return lines;
     }
 
-    /// <summary>One for each replica of the node, by shard, as if the node were draining. The node must be in the view.</summary>
-    public static IReadOnlyList<ReplicaFate> Emptying(ClusterView view, NodeId id)
+    /// <summary>One for each replica of the node, by shard, as if the node had this state. The node must be in the view.</summary>
+    public static IReadOnlyList<ReplicaFate> Emptying(ClusterView view, NodeId id, NodeState state = NodeState.Draining)
     {
-        Board board = new(AsDraining(view, view.Nodes[id]), view.State.Number);
+        Board board = new(WithState(view, view.Nodes[id], state), view.State.Number);
         Placement placement = new(board, ignoresTurns: true);
         return [.. board.Shards.Where(shard => shard.Record.IsOn(id)).Select(shard => Fate(board, placement, shard, board.Node(id)))];
     }
 
-    private static ClusterView AsDraining(ClusterView view, NodeStatus node)
+    private static ClusterView WithState(ClusterView view, NodeStatus node, NodeState state)
     {
-        if (node.Record.State != NodeState.Active) return view;
-        NodeRecord record = node.Record with { State = NodeState.Draining };
+        if (node.Record.State == state) return view;
+        NodeRecord record = node.Record with { State = state };
         return view with
         {
             State = view.State with { Nodes = view.State.Nodes.SetItem(node.Id, record) },

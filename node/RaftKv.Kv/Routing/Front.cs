@@ -146,6 +146,7 @@ public sealed class Front : IFront
                 break;
             case DiskSpace space:
                 _runner.Space = space;
+                _worker.SetDiskFull(now, !space.TakesPuts);
                 break;
             case Action<long> action:
                 action(now);

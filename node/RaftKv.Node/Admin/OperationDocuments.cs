@@ -30,7 +30,8 @@ internal static class OperationDocuments
         if (!operation.IsOpen) return recorded;
         if (!operation.IsOnShard)
         {
-            IEnumerable<RemainingReplica> remaining = Explanations.Emptying(view, operation.From)
+            NodeState state = operation.Kind == OperationKind.Remove ? NodeState.Removing : NodeState.Draining;
+            IEnumerable<RemainingReplica> remaining = Explanations.Emptying(view, operation.From, state)
                 .Select(fate => new RemainingReplica(fate.Shard.Value, NameOf(view.State, fate.To), OrNull(fate.WaitsFor)));
             return recorded with { Remaining = [.. remaining] };
         }

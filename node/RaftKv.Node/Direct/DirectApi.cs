@@ -67,7 +67,7 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
         headers.Set("RaftKv-Node", door.NodeName);
         headers.Set("Content-Type", "application/grpc");
         Status status = StatusOf(call, response);
-        Measure(call, response, JsonGateway.HttpStatusOf(status.StatusCode));
+        Measure(call, response, JsonGateway.HttpStatusOf(status.StatusCode), status.StatusCode);
         if (status.StatusCode == StatusCode.OK)
         {
             return call.Message is RangeRequest range ? etcd.AnswerOfGet(range, response)
@@ -84,7 +84,7 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
     /// <summary>Ends a call whose client has gone.</summary>
     public void Drop(DirectCall call, KvResponse response)
     {
-        Measure(call, response, RequestTelemetry.ClientGone);
+        Measure(call, response, RequestTelemetry.ClientGone, StatusCode.Cancelled);
         call.Dispose();
     }
 
@@ -167,10 +167,13 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
             EndsWithoutLeader = asked.Call == Call.EtcdKv,
         });
 
-    private void Measure(DirectCall call, KvResponse response, int status)
+    /// <param name="code">Counts only for a call over gRPC.</param>
+    private void Measure(DirectCall call, KvResponse response, int status, StatusCode code = StatusCode.OK)
     {
+        TimeSpan elapsed = new((BootClock.NowMicros - call.StartedAt) * TimeSpan.TicksPerMicrosecond);
         metrics.ServedDirectly();
-        metrics.Requested(call.Call, status, new TimeSpan((BootClock.NowMicros - call.StartedAt) * TimeSpan.TicksPerMicrosecond));
+        metrics.Requested(call.Call, status, elapsed);
+        if (call.Call == Call.EtcdKv) metrics.Grpc.Handled(call.Operation, code, elapsed);
         if (call.IsWrite) door.OnAnswered(call, response);
     }
 }

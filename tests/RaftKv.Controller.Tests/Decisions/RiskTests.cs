@@ -25,6 +25,14 @@ public sealed class RiskTests
         Assert.Equal([planned], Risks.Of(script.Cluster.View(), command));
     }
 
+    [Fact]
+    public void The_plan_of_a_removal_drops_the_voters_of_a_silent_node_and_that_of_a_drain_waits()
+    {
+        ClusterView view = new Script(Three + "; silence c").Cluster.View();
+        Assert.All(Explanations.Emptying(view, Script.Id("c"), NodeState.Removing), fate => Assert.Equal((0UL, ""), (fate.To.Value, fate.WaitsFor)));
+        Assert.All(Explanations.Emptying(view, Script.Id("c")), fate => Assert.StartsWith("a node that takes replicas", fate.WaitsFor));
+    }
+
     [Theory]
     [InlineData(Zones, "set Replicas 3")]
     [InlineData(Zones, "set MaxShardBytes 67108864")]

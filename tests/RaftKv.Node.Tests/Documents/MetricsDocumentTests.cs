@@ -1,3 +1,4 @@
+using System.Text.RegularExpressions;
 using RaftKv.Node.Telemetry;
 using RaftKv.Node.Tests.Api;
 using RaftKv.Node.Tests.Support;
@@ -7,7 +8,7 @@ namespace RaftKv.Node.Tests.Documents;
 
 /// <summary>docs/reference/metrics.md has every metric of the table that instruments are made of, and a node shows no other.</summary>
 [Collection(nameof(SingleNode))]
-public sealed class MetricsDocumentTests(SingleNode single)
+public sealed partial class MetricsDocumentTests(SingleNode single)
 {
     private static IEnumerable<MetricName> All => MetricTable.Sections.SelectMany(section => section.Metrics);
 
@@ -38,6 +39,18 @@ public sealed class MetricsDocumentTests(SingleNode single)
             Assert.All(shown.LabelsOf(family), label => Assert.Contains(label, attributes));
         }
     }
+
+    /// <summary>An alert on a metric that does not exist never fires.</summary>
+    [Fact]
+    public void The_page_on_monitoring_names_only_metrics_that_there_are()
+    {
+        string[] named = [.. MetricWord().Matches(DocumentExamples.Read("docs/operating/monitoring.md")).Select(word => word.Groups[1].Value)];
+        Assert.NotEmpty(named);
+        Assert.Empty(named.Except(All.Select(FamilyOf)));
+    }
+
+    [GeneratedRegex(@"\b((?:raftkv|etcd)_[a-z_]*?[a-z])(?:_count)?\b")]
+    private static partial Regex MetricWord();
 
     /// <summary>
     /// As <see cref="PrometheusText"/> names it. Some of .NET's gauges are counters by their instruments, and keep that name.

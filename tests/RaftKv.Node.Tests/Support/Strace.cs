@@ -18,6 +18,11 @@ internal sealed partial record FailingCall(string Call, string Error, int From, 
 {
     private const int Numbers = 200;
 
+    /// <summary>If not 0, the call does not fail. Only the <see cref="From"/>th is held up, for so many seconds.</summary>
+    public int HangSeconds { get; init; }
+
+    public string Injection => HangSeconds == 0 ? $"error={Error}:when={From}+" : $"delay_enter={HangSeconds * 1_000_000}:when={From}";
+
     public IEnumerable<string> PathsBelow(string directory) => Files
         .SelectMany(file => file.Contains('#', StringComparison.Ordinal) ? Enumerable.Range(1, Numbers).Select(number => WithNumber(file, number)) : [file])
         .Select(file => Path.GetFullPath(Path.Combine(directory, file)));
@@ -44,7 +49,7 @@ internal static partial class Strace
     public static string[] Before(string traceFile, NodeUnderTest node, FailingCall failing)
     {
         IEnumerable<string> paths = failing.PathsBelow(node.Directory).SelectMany(path => (string[])["-P", path]);
-        return [.. Before(traceFile, $"trace={failing.Call}", $"inject={failing.Call}:error={failing.Error}:when={failing.From}+"), "-ttt", .. paths];
+        return [.. Before(traceFile, $"trace={failing.Call}", $"inject={failing.Call}:{failing.Injection}"), "-ttt", .. paths];
     }
 
     /// <summary>Makes the calls of a running node fail so, from now on until the node ends; not all files need be there yet.</summary>

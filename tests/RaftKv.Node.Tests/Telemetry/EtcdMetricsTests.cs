@@ -1,8 +1,10 @@
 using System.Text;
 using Grpc.Core;
+using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
 using RaftKv.Node.Telemetry;
 using RaftKv.Node.Tests.Api;
+using RaftKv.Node.Tests.Etcd;
 using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Telemetry;
@@ -12,6 +14,18 @@ namespace RaftKv.Node.Tests.Telemetry;
 public sealed class EtcdMetricsTests(SingleNode single)
 {
     private const string Put = "grpc_method=\"Put\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"";
+
+    [Fact]
+    public async Task Calls_count_by_their_status_on_the_direct_path_and_beside_it()
+    {
+        string[] series = [$"grpc_server_handled_total{{grpc_code=\"OK\",{Put}}}", $"grpc_server_handled_total{{grpc_code=\"InvalidArgument\",{Put}}}"];
+        MetricsText before = await MetricsText.OfAsync(single.Node);
+        using EtcdClient client = new(single.Node.Url);
+        for (int i = 0; i < 3; i++) await client.PutAsync("counted");
+        await client.CallAsync(new PutRequest());
+        await Wait.UntilAsync("they are counted", async () =>
+            await MetricsText.OfAsync(single.Node) is var after && series.Select(one => after[one] - before[one]).SequenceEqual([3, 1]));
+    }
 
     [Fact]
     public async Task Sizes_and_the_process_agree_with_what_the_system_says()
