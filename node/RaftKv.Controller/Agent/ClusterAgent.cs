@@ -80,7 +80,6 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         if (work is DiskSpace space)
         {
             _reporter.RoomBytes = space.FreeBytes - space.FloorBytes;
-            _worker.SetDiskFull(now, !space.TakesPuts);
             _history.IsOwnDiskFull = !space.TakesPuts;
         }
 
