@@ -97,7 +97,9 @@ internal sealed partial class SimNode : IPeerLinks
     public bool IsPaused => _world.Now < _pausedUntil;
 
     /// <summary>It runs, and no fault holds up its process, its disk or its clock.</summary>
-    public bool IsWell => IsRunning && !IsPaused && _world.Now >= _slowUntil && _nextWriteHangs == 0 && FullSince is null && _clockPerMille == _ownClockPerMille;
+    public bool IsWell => IsWellButForSpace && FullSince is null;
+
+    public bool IsWellButForSpace => IsRunning && !IsPaused && _world.Now >= _slowUntil && _nextWriteHangs == 0 && _clockPerMille == _ownClockPerMille;
 
     /// <summary>Since when its disk has been below the floor, and it knew; null while there is room.</summary>
     public long? FullSince { get; private set; }
