@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Globalization;
+using RaftKv.Contracts;
 using RaftKv.Contracts.Admin;
 
 namespace RaftKv.Shardctl.Cluster;
@@ -7,6 +8,8 @@ namespace RaftKv.Shardctl.Cluster;
 /// <summary><c>shardctl config get|set</c>. The controller checks the limits of values.</summary>
 internal static class ConfigVerb
 {
+    private const string UntilCompact = "until-compact";
+
     private static readonly Setting[] s_settings =
     [
         new("replicas", "voters of each shard", "a whole number",
@@ -22,6 +25,16 @@ internal static class ConfigVerb
         new("balance", "replicas and leaders move to even out the nodes", "on or off",
             config => config.Balance ? "on" : "off", text => text switch { "on" or "true" => 1, "off" or "false" => 0, _ => null },
             (request, value) => request with { Balance = value != 0 }),
+        new("history", "old versions are kept for so long", $"a duration such as 10m or 7d, or {UntilCompact}",
+            config => (config.HistoryMillis ?? Limits.Default.HistoryMillis) is not 0 and var millis ? Quantity.Millis.Format(millis) : UntilCompact,
+            text => text == UntilCompact ? 0 : Quantity.Millis.TryParse(text) is not 0 and var millis ? millis : null,
+            (request, value) => request with { HistoryMillis = value }),
+        new("history-revisions", "and through so many revisions", "a whole number",
+            config => $"{config.HistoryRevisions ?? Limits.Default.HistoryRevisions}", Count,
+            (request, value) => request with { HistoryRevisions = value }),
+        new("history-size", "but a shard keeps no more than this", "a size such as 512MiB or 1GiB",
+            config => Quantity.Bytes.Format(config.MaxHistoryBytes ?? Limits.Default.MaxHistoryBytes), Quantity.Bytes.TryParse,
+            (request, value) => request with { MaxHistoryBytes = value }),
     ];
 
     private static IEnumerable<string> Names => s_settings.Select(setting => setting.Name);
@@ -31,7 +44,8 @@ internal static class ConfigVerb
         Argument<string?> name = new("name") { Description = "Print only this setting's value.", Arity = ArgumentArity.ZeroOrOne };
         Argument<string[]> pairs = new("name=value")
         {
-            Description = "Any of replicas=3 max-shard-size=1GiB split-load=20000 down-after=5m balance=on|off.",
+            Description = "Any of replicas=3 max-shard-size=1GiB split-load=20000 down-after=5m balance=on|off "
+                + "history=10m|until-compact history-revisions=10000 history-size=1GiB.",
             Arity = ArgumentArity.OneOrMore,
         };
         return new Command("config", "Show and change the cluster's settings.")

@@ -30,6 +30,12 @@ internal sealed class KvCalls(EtcdDoor door)
             return;
         }
 
+        if (EtcdRows.IsByAge(request) && await TryByAgeAsync(request, call) is { } found)
+        {
+            await answers.WriteWholeAsync(found, [], call.Gone);
+            return;
+        }
+
         long deadline = call.Deadline;
         while (true)
         {
@@ -45,6 +51,22 @@ internal sealed class KvCalls(EtcdDoor door)
                 // A compaction has passed the revision of the first piece. The client has named none, so a newer one will do.
                 if (BootClock.NowMicros >= deadline) throw new RpcException(EtcdError.Of(ErrorCode.Deadline, ""));
             }
+        }
+    }
+
+    /// <summary>
+    /// This is how a waiter of etcd's clients finds the one before it. As a transaction it is served from the shard's index of the queue.
+    /// Null: the range is too large for a transaction.
+    /// </summary>
+    private async Task<RangeResponse?> TryByAgeAsync(RangeRequest request, EtcdCall call)
+    {
+        try
+        {
+            return (await RunAsync(new RequestOp { RequestRange = request }, call)).ResponseRange;
+        }
+        catch (RpcException refusal) when (refusal.Status.Detail.StartsWith(ErrorCode.BatchTooLarge.Code, StringComparison.Ordinal))
+        {
+            return null;
         }
     }
 
@@ -138,6 +160,7 @@ internal sealed class KvCalls(EtcdDoor door)
     {
         TxnResponse response = await TxnAsync(EtcdTxn.Of(operation), call);
         ResponseOp result = response.Responses[0];
+        if (result.ResponseRange is { } range) range.Header = response.Header;
         if (result.ResponsePut is { } put) put.Header = response.Header;
         if (result.ResponseDeleteRange is { } delete) delete.Header = response.Header;
         return result;
