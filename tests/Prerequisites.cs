@@ -2,7 +2,7 @@ using System.Diagnostics.CodeAnalysis;
 
 namespace RaftKv;
 
-/// <summary>What a test needs from the machine. If it is missing, the test is skipped, and the reason names the command that helps.</summary>
+/// <summary>What a test needs from the machine. Without it the test is skipped, and the reason names the command that helps.</summary>
 internal static class Prerequisites
 {
     /// <summary>The path of a program that comes in this package of Debian.</summary>

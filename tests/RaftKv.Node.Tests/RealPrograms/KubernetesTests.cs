@@ -47,8 +47,8 @@ public sealed class KubernetesTests : RealProgramTest
 
         await api.JsonAsync($"PATCH {Deployments}/web", """{"spec":{"replicas":7}}""", "application/merge-patch+json");
         await HasPodsAsync(api, 7);
-        await Scenario.UntilAsync(
-            "an old page is compacted", async () => (await api.AskAsync($"GET {Pods}?limit=1&continue={oldPage}")).Status == HttpStatusCode.Gone);
+        await Scenario.UntilAsync("an old page is compacted", async () =>
+            (await api.AskAsync($"GET {Pods}?limit=1&continue={oldPage}")).Status == HttpStatusCode.Gone);
         await api.JsonAsync($"DELETE {Deployments}/web");
         await HasPodsAsync(api, 0); // The garbage collector's work.
     }

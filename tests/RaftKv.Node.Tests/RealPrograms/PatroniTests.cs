@@ -67,16 +67,18 @@ public sealed class PatroniTests : RealProgramTest
         return Path.GetDirectoryName(File.ResolveLinkTarget(initdb, returnFinalTarget: true)?.FullName ?? initdb)!;
     }
 
-    private Task IsAsync(Server server, string role) =>
-        Scenario.UntilAsync($"{server.Patroni.Name} is {role}", () => server.Api.IsOkAsync($"GET /{role}"));
+    /// <summary>Patroni calls a server primary as soon as it has asked for the promotion, so PostgreSQL is asked too.</summary>
+    private Task IsAsync(Server server, string role) => Scenario.UntilAsync($"{server.Patroni.Name} is {role}", async () =>
+        await server.Api.IsOkAsync($"GET /{role}")
+        && await QueryAsync(server, "select pg_is_in_recovery()") == (role == "replica" ? "t" : "f"));
 
     private Task ShowsAsync(Server server, string query, string expected) =>
         Scenario.UntilAsync($"{server.Patroni.Name}: {query}: {expected}", async () => await QueryAsync(server, query) == expected);
 
     private async Task SqlAsync(Server server, string statement) => Assert.Equal("", await QueryAsync(server, statement));
 
-    private Task<string> QueryAsync(Server server, string sql) =>
-        RunAsync(Path.Combine(_programs, "psql"), "-XAtq", $"hostaddr=127.0.0.1 port={server.Port} user=postgres dbname=postgres", "-c", sql);
+    private Task<string> QueryAsync(Server server, string sql) => RunAsync(
+        Path.Combine(_programs, "psql"), "-XAtq", $"hostaddr=127.0.0.1 port={server.Port} user=postgres dbname=postgres", "-c", sql);
 
     /// <summary>Patroni starts PostgreSQL in a session of its own, so that is ended by itself.</summary>
     private async Task KillAsync(Server server)

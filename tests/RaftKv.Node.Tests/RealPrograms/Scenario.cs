@@ -19,7 +19,8 @@ internal sealed class Scenario : IAsyncDisposable
     public static string CondaProgram(string name, string package)
     {
         string? path = Prerequisites.Find(name);
-        Assert.SkipWhen(path is null, $"{name} is missing; run: micromamba create -p DIR -c conda-forge {package}, and add DIR/bin to PATH");
+        Assert.SkipWhen(
+            path is null, $"{name} is missing; run: micromamba create -p DIR -c conda-forge {package}, and add DIR/bin to PATH");
         return path;
     }
 

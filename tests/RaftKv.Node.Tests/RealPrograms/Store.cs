@@ -27,7 +27,7 @@ internal sealed class Store
         };
         Member[] all = [.. Enumerable.Range(1, 3).Select(i => new Member($"n{i}", FreePorts.Next(), FreePorts.Next()))];
         Store store = new(scenario, [.. all.Select(member => (scenario.Start(member.Name, command(member, all)), member.ClientPort))]);
-        await store.ServesAsync("the store serves");
+        await store.ServesAsync();
         return store;
     }
 
@@ -53,7 +53,8 @@ internal sealed class Store
     public Task PutAsync(string key, string value) => _scenario.UntilAsync($"put {key}", async () =>
     {
         using EtcdClient client = LivingClient();
-        await client.CallAsync<PutRequest, PutResponse>("KV", "Put", new() { Key = EtcdClient.Bytes(key), Value = EtcdClient.Bytes(value) });
+        PutRequest put = new() { Key = EtcdClient.Bytes(key), Value = EtcdClient.Bytes(value) };
+        await client.CallAsync<PutRequest, PutResponse>("KV", "Put", put);
         return true;
     });
 
@@ -66,7 +67,7 @@ internal sealed class Store
         return true;
     });
 
-    private Task ServesAsync(string what) => _scenario.UntilAsync(what, async () =>
+    private Task ServesAsync() => _scenario.UntilAsync("the store serves", async () =>
     {
         foreach (var (_, port) in _members)
         {

@@ -28,7 +28,8 @@ public sealed class TraefikTests : RealProgramTest
         await AddRouteAsync("third");
         await Scenario.UntilAsync("a route from after the kill is served", () => web.IsOkAsync("GET /third"));
         await store.DeleteBelowAsync("traefik/http/routers/first");
-        await Scenario.UntilAsync("a deleted route is gone", async () => (await web.AskAsync("GET /first")).Status == HttpStatusCode.NotFound);
+        await Scenario.UntilAsync(
+            "a deleted route is gone", async () => (await web.AskAsync("GET /first")).Status == HttpStatusCode.NotFound);
         Assert.True(await web.IsOkAsync("GET /second"));
 
         async Task AddRouteAsync(string name)

@@ -33,7 +33,8 @@ public sealed class VaultTests : RealProgramTest
         await WriteAsync(successor, "after");
         string[] names = ["after", "before", "between"];
         Assert.Equal(names, (await successor.Api.JsonAsync("GET /v1/secret?list=true"))["data"]!["keys"]!.AsArray().GetValues<string>());
-        foreach (string name in names) Assert.Equal(name, (string?)(await successor.Api.JsonAsync($"GET /v1/secret/{name}"))["data"]!["word"]);
+        foreach (string name in names)
+            Assert.Equal(name, (string?)(await successor.Api.JsonAsync($"GET /v1/secret/{name}"))["data"]!["word"]);
     }
 
     private Task WriteAsync(Server server, string name) => Scenario.UntilAsync($"the secret '{name}' is written", async () =>

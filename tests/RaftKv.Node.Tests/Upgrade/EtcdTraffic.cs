@@ -147,7 +147,7 @@ internal sealed class EtcdTraffic : IAsyncDisposable
         }
     }
 
-    /// <summary>One renewal a second at each node, because a node that is starting may hold a call for longer than the lease lives.</summary>
+    /// <summary>Each node gets a renewal a second, because one that is starting may hold a call for longer than the lease lives.</summary>
     private async Task RenewAsync(EtcdClient client)
     {
         using PeriodicTimer timer = new(TimeSpan.FromSeconds(1));
@@ -156,7 +156,8 @@ internal sealed class EtcdTraffic : IAsyncDisposable
             try
             {
                 LeaseKeepAliveRequest renew = new() { ID = _held };
-                Assert.Equal(HeldSeconds, (await client.CallAsync<LeaseKeepAliveRequest, LeaseKeepAliveResponse>("Lease", "LeaseKeepAlive", renew)).TTL);
+                var renewed = await client.CallAsync<LeaseKeepAliveRequest, LeaseKeepAliveResponse>("Lease", "LeaseKeepAlive", renew);
+                Assert.Equal(HeldSeconds, renewed.TTL);
             }
             catch (RpcException error) when (IsOutage(error))
             {
@@ -172,7 +173,8 @@ internal sealed class EtcdTraffic : IAsyncDisposable
             for (int i = 0; i < 3; i++) await PutAsync("hot", valueBytes: 3_000); // Such versions form runs.
             for (int i = 0; i < 3; i++) await PutAsync($"brief/{i}");
             RangeRequest brief = RangeOf("brief/");
-            await CallAsync<DeleteRangeRequest, DeleteRangeResponse>("KV", "DeleteRange", new() { Key = brief.Key, RangeEnd = brief.RangeEnd });
+            DeleteRangeRequest delete = new() { Key = brief.Key, RangeEnd = brief.RangeEnd };
+            await CallAsync<DeleteRangeRequest, DeleteRangeResponse>("KV", "DeleteRange", delete);
             LockRequest take = new() { Name = EtcdClient.Bytes($"{Folder}/lock"), Lease = _held };
             LockResponse taken = await CallAsync<LockRequest, LockResponse>(EtcdClient.Lock, "Lock", take);
             await CallAsync<UnlockRequest, UnlockResponse>(EtcdClient.Lock, "Unlock", new() { Key = taken.Key });
@@ -207,7 +209,8 @@ internal sealed class EtcdTraffic : IAsyncDisposable
             try
             {
                 using EtcdWatch watch = _clients[node % _clients.Length].Watch();
-                WatchResponse response = await watch.CreateAsync(new(EtcdWatch.Below($"{Folder}/item")) { StartRevision = _told[watcher] + 1 });
+                WatchCreateRequest create = new(EtcdWatch.Below($"{Folder}/item")) { StartRevision = _told[watcher] + 1 };
+                WatchResponse response = await watch.CreateAsync(create);
                 for (; !response.Canceled; response = await watch.NextAsync())
                 {
                     foreach (KeyValue item in response.Events.Select(change => change.Kv))

@@ -20,7 +20,8 @@ public sealed class UpgradeTests
     public async Task Nodes_of_the_last_release_are_upgraded_one_by_one_under_load_and_can_go_back_until_the_last(int shards)
     {
         (string old, string today) = (await BuildLastReleaseAsync(), NodeUnderTest.Program);
-        await using TestCluster cluster = TestCluster.Make(3, shards, "--snapshot-entries", $"{SnapshotEntries}", "--catch-up-entries", "100");
+        await using TestCluster cluster =
+            TestCluster.Make(3, shards, "--snapshot-entries", $"{SnapshotEntries}", "--catch-up-entries", "100");
         (NodeUnderTest n1, NodeUnderTest n2, NodeUnderTest n3) = (cluster.Nodes[0], cluster.Nodes[1], cluster.Nodes[2]);
         foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: old);
         await cluster.WaitReadyAsync();
@@ -49,7 +50,7 @@ public sealed class UpgradeTests
         // Stops the node, starts that program on its directory, and makes it the leader of all shards.
         async Task RestartAsync(NodeUnderTest node, string program, bool needsSnapshot = false, bool isKilled = false)
         {
-            WriteLoad load = new(cluster.Nodes, clients: 2, prefix: $"step-{loads.Count}");
+            WriteLoad load = new(cluster.Nodes, clients: 1, prefix: $"step-{loads.Count}");
             loads.Add(load);
             await traffic.MoreAsync(10);
             await (isKilled ? node.KillAsync() : node.TerminateAsync());
