@@ -314,6 +314,9 @@ public enum Mutant
     /// <summary>After a split a watcher goes on at the shard that has given its keys away.</summary>
     WatchStaysWithParent,
 
+    /// <summary>A watcher goes on with a shared read of the history that began after its next revision.</summary>
+    WatchJoinsReadAheadOfIt,
+
     /// <summary>Progress is told before the events that it covers.</summary>
     ProgressOvertakesEvents,
 

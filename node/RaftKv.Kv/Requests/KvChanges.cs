@@ -52,9 +52,9 @@ public sealed record ChangesRequest(HashRange Hashes, EtcdRange Keys, ulong Revi
         (Decode(KvRequest.Decode(encoded).Value) with { Only = null }).ToRequest().Encode();
 
     /// <summary>Throws <see cref="MalformedException"/>.</summary>
-    public static ChangesRequest Decode(ReadOnlyMemory<byte> value, ReadOnlyMemory<byte> key = default)
+    public static ChangesRequest Decode(ReadOnlyMemory<byte> bytes)
     {
-        ByteReader reader = new(value);
+        ByteReader reader = new(bytes);
         byte flags = reader.U8();
         if (flags > 15) throw new MalformedException($"flags {flags:x2} of a request for changes");
         HashRange hashes = KvListRequest.ReadRange(ref reader);

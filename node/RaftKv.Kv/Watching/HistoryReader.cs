@@ -97,6 +97,9 @@ internal sealed class HistoryReader(WatchHub hub, ShardFeed feed)
     /// <summary>A watcher that still holds its last chunk joins too: its client will mostly have taken that before the answer comes.</summary>
     private static bool Joins(Place place, ulong from)
     {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.WatchJoinsReadAheadOfIt)) return !place.ReadsAlone;
+#endif
         return !place.ReadsAlone && place.Watcher.ReadUpTo >= from;
     }
 
