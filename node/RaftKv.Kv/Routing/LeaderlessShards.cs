@@ -7,11 +7,19 @@ namespace RaftKv.Kv;
 /// <remarks>Owned by <see cref="Front"/>; on the STEP thread.</remarks>
 internal sealed class LeaderlessShards(GroupWorker worker, long graceMicros)
 {
+    /// <summary>A node that has just started may take so many times of grace to learn of its first leader.</summary>
+    private const int GracesOfStart = 25;
+
     private Dictionary<GroupId, long> _since = [];
     private Dictionary<GroupId, long> _before = [];
     private volatile bool _areAll;
+    private bool _hasKnownLeader;
 
     /// <summary>The node has replicas, and none has known a leader for the time of grace, which a hand-over needs. From any thread.</summary>
+    /// <remarks>
+    /// After a start the grace is longer. etcd's Go client ends a watch for good when it hears that there is no leader, and it reconnects as
+    /// soon as the port is open.
+    /// </remarks>
     public bool AreAll => _areAll;
 
     /// <summary>For how long the shard has had no leader, in µs. Null if no replica here can tell.</summary>
@@ -31,7 +39,8 @@ internal sealed class LeaderlessShards(GroupWorker worker, long graceMicros)
         {
             if (!CanTell(replica)) continue;
             if (replica.Leader.IsNone) _since[replica.Group] = _before.GetValueOrDefault(replica.Group, now);
-            areAll &= replica.Leader.IsNone && now - _since[replica.Group] >= graceMicros;
+            else _hasKnownLeader = true;
+            areAll &= replica.Leader.IsNone && now - _since[replica.Group] >= graceMicros * (_hasKnownLeader ? 1 : GracesOfStart);
         }
 
         _areAll = areAll && _since.Count > 0;

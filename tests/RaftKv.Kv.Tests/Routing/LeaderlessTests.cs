@@ -41,13 +41,24 @@ public sealed class LeaderlessTests
     [Fact]
     public void The_moment_of_a_hand_over_does_not_count_as_having_no_leader()
     {
-        FrontNode node = new(ShardMap.Initial(["n1", "n2", "n3"], 1, 3));
-        node.After(150_000);
+        FrontNode node = FrontNode.LeaderOfThree();
+        node.Tick();
+        node.Receive(node.From(2, MessageKind.AppendResponse, 7));
+        Assert.InRange(MillisUntilLeaderless(node), 200, 250);
+        node.Receive(node.From(2, MessageKind.Heartbeat, 7));
         Assert.False(node.Front.HasNoLeader);
-        node.After(100_000);
-        Assert.True(node.Front.HasNoLeader);
-        node.Receive(node.From(2, MessageKind.Heartbeat, 6));
-        Assert.False(node.Front.HasNoLeader);
+    }
+
+    /// <summary>Otherwise a restart would end every watch of a client that demands a leader, as etcdctl does.</summary>
+    [Fact]
+    public void A_node_that_has_just_started_has_five_seconds_to_learn_of_a_leader() =>
+        Assert.InRange(MillisUntilLeaderless(new FrontNode(ShardMap.Initial(["n1", "n2", "n3"], 1, 3))), 5_000, 5_050);
+
+    private static long MillisUntilLeaderless(FrontNode node)
+    {
+        long from = node.Now;
+        for (int i = 0; i < 200 && !node.Front.HasNoLeader; i++) node.Tick();
+        return (node.Now - from) / 1000;
     }
 
     private static TestCall Put(FrontNode node, ulong shard = 1)

@@ -80,6 +80,21 @@ public sealed class MixedClusterTests
         Assert.Empty(node.TakeForwards());
     }
 
+    [Theory]
+    [InlineData(3)]
+    [InlineData(4)]
+    public void A_node_before_protocol_4_is_asked_for_the_changes_of_one_range(ushort protocol)
+    {
+        FrontNode node = FrontNode.FollowerOfN2();
+        KeyRanges keys = KeyRanges.Covering([new(Entries.Bytes("a"), null), new(Entries.Bytes("z"), null)], maxBytes: 100);
+        ChangesRequest plain = new(HashRange.Full, keys.Hull, Revision: 1, MaxBytes: 100);
+        KvRequest shared = (plain with { Only = keys }).ToRequest();
+        node.Links.OlderProtocols[FrontNode.N2] = protocol;
+        node.Call(shared);
+        for (int tick = 0; tick < 40; tick++) node.Tick(); // The leader tells no read index, so the read is forwarded.
+        Assert.Equal((protocol < 4 ? plain.ToRequest() : shared).Encode(), node.TakeForwards()[0].Request);
+    }
+
     [Fact]
     public void A_node_of_the_first_release_is_answered_with_errors_that_it_knows()
     {
