@@ -32,7 +32,7 @@ internal sealed class Garbage(IStoredRows files, long leastBytes)
     /// <summary>A period is so many looks.</summary>
     public const int PeriodLooks = 30;
 
-    /// <summary>Garbage of such a part of the store is removed at once.</summary>
+    /// <summary>Garbage of such a part of the store is removed at once, unless the puts go on so fast that a period replaces it.</summary>
     private const int LargePart = 4;
 
     /// <summary>Garbage of such a part is removed after a period whose puts were less than a quarter of it.</summary>
@@ -50,7 +50,7 @@ internal sealed class Garbage(IStoredRows files, long leastBytes)
     private (long All, long Most, KeySpan? OfMost) _skips;
 
     private (long PutBytes, long Deletes) _flushed;
-    private (long Deletes, bool WasDeleting) _lastLook;
+    private (long PutBytes, long Deletes, bool WasDeleting) _lastLook;
     private long _putBytesBeforePeriod;
     private long _looks;
 
@@ -95,7 +95,8 @@ internal sealed class Garbage(IStoredRows files, long leastBytes)
         (long putBytes, long deletes) = (_flushed.PutBytes + table.PutBytes, _flushed.Deletes + table.Deletes.Count);
         bool isDeleting = deletes != _lastLook.Deletes;
         bool hasEnded = _lastLook.WasDeleting && !isDeleting;
-        _lastLook = (deletes, isDeleting);
+        long comingPuts = (putBytes - _lastLook.PutBytes) * PeriodLooks;
+        _lastLook = (putBytes, deletes, isDeleting);
         _isPending |= isDeleting;
         long? periodsPuts = null;
         if (++_looks % PeriodLooks == 0) (periodsPuts, _putBytesBeforePeriod) = (putBytes - _putBytesBeforePeriod, putBytes);
@@ -108,7 +109,7 @@ internal sealed class Garbage(IStoredRows files, long leastBytes)
         if (garbage < least && !guesses) return null;
 
         (long size, long rows, long stored) = files.Totals();
-        if (garbage >= Math.Max(leastBytes, size / LargePart)) return new Compaction(Keys: null, RewritesAll: true);
+        if (garbage >= Math.Max(leastBytes, size / LargePart) && garbage > comingPuts) return new Compaction(Keys: null, RewritesAll: true);
 
         // Each old delete is taken to hide a row of the average size.
         if (guesses) garbage = Math.Max(garbage, (long)(size * Math.Min(1, stored / Math.Max(1.0, rows - stored))));

@@ -93,7 +93,7 @@ public sealed class GarbageTests : IDisposable
     [Fact]
     public void A_store_that_deletes_as_much_as_it_puts_is_never_compacted_for_its_disk()
     {
-        Garbage garbage = new(new Files(32 * Mebi), Mebi);
+        Garbage garbage = new(new Files(8 * Mebi), Mebi);
         for (int look = 0; look < 3 * Garbage.PeriodLooks; look++)
         {
             using Memtable table = new();
