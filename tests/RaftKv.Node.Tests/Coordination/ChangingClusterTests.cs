@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Text.Json;
 using Grpc.Core;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Tests.Etcd;
@@ -101,18 +102,37 @@ public sealed class ChangingClusterTests
         Task<string> waitingByGrpc = etcd.CallAsync(new LockRequest { Name = EtcdClient.Bytes(heldLock) });
         await node.SeesWaitingAsync(heldLock, 2);
         using ServerEvents observer = await ServerEvents.OpenAsync(node, $"/v1/locks/{heldLock}?observe");
-        using ServerEvents watch = await ServerEvents.OpenAsync(node, "/v1/watch?key=a");
-        long seen = (await watch.NextAsync()).Id;
         Assert.Equal("held", (await observer.NextAsync()).Name);
-        Task<RpcException> grpcEnd = Assert.ThrowsAsync<RpcException>(grpc.NextAsync);
+
+        // Watchers of a quiet key, while another key of its shard is written.
+        using ServerEvents watch = await ServerEvents.OpenAsync(node, $"/v1/watch?key={Tags.Upper}quiet&progress=3600");
+        WatchCreateRequest quiet = new() { Key = EtcdClient.Bytes(Tags.Upper + "quiet") };
+        long quietId = (await grpc.CreateAsync(quiet)).WatchId;
+        using HttpClient http = new() { BaseAddress = new Uri($"{node.Url}") };
+        using HttpRequestMessage json = new(HttpMethod.Post, "/v3/watch") { Content = new StringContent($"{new WatchRequest { CreateRequest = quiet }}") };
+        using HttpResponseMessage gateway = await http.SendAsync(json, HttpCompletionOption.ResponseHeadersRead);
+        long newest = await WriteAsync(node, "last", Tags.Upper);
+        await grpc.UntilAsync(response => response.Events.Any(change => change.Kv.ModRevision == newest));
+        Task<RpcException> grpcEnd = Assert.ThrowsAsync<RpcException>(() => grpc.UntilAsync(_ => false));
+        Task<string> gatewayEnd = gateway.Content.ReadAsStringAsync();
 
         await node.TerminateAsync();
         Assert.Equal("shutting-down", (await waiting).Code);
         Assert.Equal("Unavailable: etcdserver: server stopped", await waitingByGrpc);
         Assert.Equal("shutting-down", (await observer.NextAsync()).End.Code);
-        Assert.Equal(("shutting-down", seen + 1), (await watch.NewsAsync()).End);
+        var (code, resumeAt) = (await watch.NewsAsync()).End;
+        Assert.Equal("shutting-down", code);
         Assert.True(await watch.HasEndedAsync());
         Assert.Equal("etcdserver: server stopped", (await grpcEnd).Status.Detail);
+        WatchResponse progress = grpc.Told[^1];
+        Assert.Equal((quietId, 0), (progress.WatchId, progress.Events.Count));
+        string[] lines = (await gatewayEnd).Split('\n', StringSplitOptions.RemoveEmptyEntries);
+        Assert.Equal(3, lines.Length);
+        Assert.Contains("server stopped", lines[2], StringComparison.Ordinal);
+        long inJson = WatchResponse.Parser.ParseJson($"{JsonDocument.Parse(lines[1]).RootElement.GetProperty("result")}").Header.Revision;
+
+        // The two that wait for the lock leave its queue meanwhile, by a revision each.
+        Assert.All([resumeAt!.Value - 1, progress.Header.Revision, inJson], told => Assert.InRange(told, newest, newest + 2));
     }
 
     private static async Task SplitAsync(NodeUnderTest node)

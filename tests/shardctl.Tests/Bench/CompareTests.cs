@@ -157,6 +157,20 @@ public sealed class CompareTests
         Assert.Equal([isReached, true], GrpcSuite.Judge([Summarise([1_000], [puts])]).Select(finding => finding.IsReached == true));
 
     [Fact]
+    public void Processor_time_is_judged_by_its_ratio_within_each_round()
+    {
+        CostOutput[] costs =
+        [
+            CostRounds.Summarise("cheap", goal: 1, [1_000, 8_000, 3_000], [2_000, 4_000, 3_000]),
+            CostRounds.Summarise("dear", goal: 1.5, [3_200], [2_000]),
+            CostRounds.Summarise("alone", goal: 1, [1_000], etcd: null),
+        ];
+        BenchOutput bench = CostRounds.Report("queue", "t", costs);
+        Assert.Equal([(1, true), (1.6, false)], bench.Findings.Select(finding => (finding.Value!.Value, finding.IsReached == true)));
+        Assert.Matches(@"cheap +3.00 \(1.00-8.00\) +3.00 \(2.00-4.00\) +1.00 \(0.500-2.00\)\n", Shown(screen => CompareText.Show(screen, bench)));
+    }
+
+    [Fact]
     public void A_read_by_prefix_is_judged_by_its_speed_in_each_round_and_by_the_highest_peak()
     {
         PrefixRoundOutput[] own = [new(5, 100_000, 100 * Mebi, 200 * Mebi), new(4, 200_000, 200 * Mebi, 500 * Mebi)];
