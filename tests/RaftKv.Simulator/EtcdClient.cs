@@ -160,7 +160,7 @@ internal sealed class EtcdClient(World world, SplitMix random)
     /// <summary>That nobody has changed some keys lately, or that they were written often enough.</summary>
     private Compare DrawCompare()
     {
-        RangeRequest keys = DrawRange(0);
+        RangeRequest keys = DrawKeys(0);
         Compare compare = random.Below(2) == 0
             ? new() { Target = Compare.Types.CompareTarget.Mod, Result = Compare.Types.CompareResult.Less, ModRevision = Oracle.Known.Revision + 1 }
             : new() { Target = Compare.Types.CompareTarget.Version, Result = Compare.Types.CompareResult.Greater, Version = random.Below(2) };
@@ -168,7 +168,18 @@ internal sealed class EtcdClient(World world, SplitMix random)
         return compare;
     }
 
-    private RangeRequest DrawRange(long revision)
+    /// <summary>Now and then the oldest or youngest keys, as a waiter of a lock asks for them.</summary>
+    private RangeRequest DrawRange(long revision) => random.Below(5) > 0 ? DrawKeys(revision) : new RangeRequest
+    {
+        Key = Named("key"),
+        RangeEnd = Named("kez"),
+        Limit = 1 + random.Below(2),
+        SortTarget = RangeRequest.Types.SortTarget.Create,
+        SortOrder = (RangeRequest.Types.SortOrder)(1 + random.Below(2)),
+        Revision = revision,
+    };
+
+    private RangeRequest DrawKeys(long revision)
     {
         long start = random.Below(Keys);
         return new RangeRequest { Key = Key(start), RangeEnd = EndOf(start, start + 1 + random.Below(Keys - start)), Limit = random.Below(4), Revision = revision };

@@ -66,6 +66,8 @@ internal sealed class EtcdModel
         private RangeResponse Range(RangeRequest range)
         {
             List<KeyValue> rows = Within(range.Revision == 0 ? Rows : model.At(range.Revision), range.Key, range.RangeEnd);
+            if (range.SortOrder == RangeRequest.Types.SortOrder.Ascend) rows = [.. rows.OrderBy(row => row.CreateRevision)];
+            if (range.SortOrder == RangeRequest.Types.SortOrder.Descend) rows = [.. rows.OrderByDescending(row => row.CreateRevision)];
             int shown = range.Limit == 0 ? rows.Count : (int)range.Limit;
             return new RangeResponse { Header = Header, Count = rows.Count, More = rows.Count > shown, Kvs = { rows.Take(shown) } };
         }

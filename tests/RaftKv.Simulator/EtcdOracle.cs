@@ -30,6 +30,9 @@ internal sealed class EtcdOracle(SimOptions options)
 
     public EtcdKnowledge Known { get; private set; }
 
+    /// <summary>A disk has been at its floor in a cluster with a controller, which then shortens the history.</summary>
+    public bool MayBeShortened { get; set; }
+
     /// <summary>Whether everything is checked.</summary>
     public bool IsSettled { get; private set; } = options.EtcdClients == 0;
 
@@ -106,6 +109,6 @@ internal sealed class EtcdOracle(SimOptions options)
     private bool MayBeGone(long past, long revision)
     {
         long mostBytes = (revision - past) * 2 * options.MaxPaddingBytes; // They put two values at a revision at most.
-        return past < _highestCompactionAsked || past + World.Limits.HistoryRevisions < revision || mostBytes > World.Limits.MaxHistoryBytes / 2;
+        return MayBeShortened || past < _highestCompactionAsked || past + World.Limits.HistoryRevisions < revision || mostBytes > World.Limits.MaxHistoryBytes / 2;
     }
 }

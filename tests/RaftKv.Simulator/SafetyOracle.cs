@@ -47,6 +47,7 @@ internal sealed class SafetyOracle(World world)
             ExpectDurable(node, machine.Group, machine.Applied, machine.Meta.AppliedTerm, "has applied");
             ExpectOneConfiguration(node, machine);
             Compacted = Math.Max(Compacted, machine.Meta.CompactRevision);
+            ExpectWithinBudget(node, machine);
             var key = (machine.Group.Value, machine.Applied.Value);
             ulong hash = machine.Meta.ChainHash;
             if (!_states.TryAdd(key, (hash, node.Name)))
@@ -55,6 +56,16 @@ internal sealed class SafetyOracle(World world)
                 Invariant.Holds(known == hash, $"{machine.Group} at {machine.Applied}: {node.Name} has state {hash:x16}, {by} has {known:x16}");
             }
         }
+    }
+
+    /// <summary>The shard of <see cref="BulkClient"/> has reached feature level 2.</summary>
+    public bool HasBulkBudget { get; private set; }
+
+    private void ExpectWithinBudget(SimNode node, KvStateMachine machine)
+    {
+        HasBulkBudget |= machine.Meta.HasBudget && machine.Meta.Range.Contains(BulkClient.Hash);
+        long bytes = machine.LargestEntryBytes;
+        Invariant.Holds(bytes <= world.Options.MaxEntryBytes, $"{machine.Group}: {node.Name} has read and written {bytes} bytes for one entry");
     }
 
     /// <summary>The node lost its memory: what it has committed is to be checked again as it learns it again.</summary>

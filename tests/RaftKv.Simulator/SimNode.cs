@@ -52,8 +52,9 @@ internal sealed partial class SimNode : IPeerLinks
         _clockAt = 1_000_000 + random.Below(1_000_000_000);
         _isFounder = index < world.Options.Nodes - world.Options.Spares;
         (IsOutside, _saved) = (!_isFounder, world.Cluster?.Initial);
-        IsOfFirstRelease = world.Options.IsUpgraded && _isFounder;
-        if (IsOfFirstRelease) world.After(1 + random.Fork(9).Below(world.Options.DurationMicros / 2), Upgrade);
+        if (_isFounder && world.Options.IsUpgraded) Protocol = Hello.OldestProtocol;
+        if (_isFounder && world.Options.HasRelease11) Protocol = Hello.ControllerProtocol;
+        if (Protocol < Hello.NewestProtocol) world.After(1 + random.Fork(9).Below(world.Options.DurationMicros / 2), Upgrade);
     }
 
     /// <summary>The nodes' wall clocks agree, as they do in a cluster that is run well. Those of clients may be wrong.</summary>
@@ -92,7 +93,10 @@ internal sealed partial class SimNode : IPeerLinks
     public bool IsRunning => Host is not null;
 
     /// <summary>It speaks protocol 1 only, and must never have to apply an entry that a newer release has written by new rules.</summary>
-    public bool IsOfFirstRelease { get; private set; }
+    public bool IsOfFirstRelease => Protocol == Hello.OldestProtocol;
+
+    /// <summary>The newest that its release speaks.</summary>
+    public ushort Protocol { get; private set; } = Hello.NewestProtocol;
 
     public bool IsPaused => _world.Now < _pausedUntil;
 
@@ -145,7 +149,7 @@ internal sealed partial class SimNode : IPeerLinks
         _world.Trace(() => $"{Name} is upgraded");
         bool wasRunning = IsRunning;
         Crash(cutPower: false);
-        IsOfFirstRelease = false;
+        Protocol = Hello.NewestProtocol;
         if (wasRunning) Start();
     }
 
@@ -254,6 +258,7 @@ internal sealed partial class SimNode : IPeerLinks
     public void FillDiskFor(long micros)
     {
         _fullUntil = Math.Max(_fullUntil, _world.Now + micros);
+        _world.Etcd.MayBeShortened |= _world.Cluster is not null;
         if (FullSince is null) SetFree(_random.Below(FreeDiskFloorBytes));
         _world.After(micros, () => { if (_world.Now >= _fullUntil) EmptyDisk(); });
     }
@@ -284,7 +289,7 @@ internal sealed partial class SimNode : IPeerLinks
     public ulong BootIdOf(NodeId node) => _world.NodeOf(node).BootId;
 
     /// <inheritdoc/>
-    public ushort ProtocolOf(NodeId node) => IsOfFirstRelease || _world.NodeOf(node).IsOfFirstRelease ? Hello.OldestProtocol : Hello.NewestProtocol;
+    public ushort ProtocolOf(NodeId node) => Math.Min(Protocol, _world.NodeOf(node).Protocol);
 
     /// <summary>A frame arrives, perhaps damaged: the production codec decides.</summary>
     public void Deliver(SimNode from, byte[] frame)
@@ -371,7 +376,11 @@ internal sealed partial class SimNode : IPeerLinks
             HasLeases = world.HasLeases,
             Clock = () => Now,
         };
-        KvStateMachines shards = new(_stores, World.Limits, world.VersionCacheBytes, world.HeldRowBytes) { Placement = world.Placement };
+        KvStateMachines shards = new(_stores, World.Limits with { MaxEntryBytes = world.MaxEntryBytes }, world.VersionCacheBytes, world.HeldRowBytes)
+        {
+            Placement = world.Placement,
+            ShortcutKeys = Index == 0 ? KvStateMachine.ShortcutKeys : world.ShortcutKeys, // Replicas must not differ by their caches.
+        };
         NodeMachines machines = new(_stores, shards);
         Host = MultiRaftHost.Start(options, recovered, log, machines, this, Now);
         Connect(new Front(new FrontOptions(Name, BootId) { WallClock = new WallClock(_world), MaxKeyAheadMillis = World.Limits.MaxIdempotencyKeyAheadMillis }, _world.Map, Host.Worker, this), machines);
@@ -476,8 +485,8 @@ internal sealed partial class SimNode : IPeerLinks
                 Host!.Applier.RunOnce();
                 _world.Safety.AfterApply(this);
                 _world.Cluster?.AfterApply(this);
-                if (IsOfFirstRelease)
-                    foreach (IStateMachine machine in Host.Worker.Machines) Invariant.Holds(machine.FeatureLevel == 0, $"{Name} is of the first release, and has to apply entries of feature level {machine.FeatureLevel}");
+                foreach (IStateMachine machine in Protocol < Hello.NewestProtocol ? Host.Worker.Machines : [])
+                    Invariant.Holds(machine.FeatureLevel <= FeatureLevel.Of(Protocol), $"{Name} speaks protocol {Protocol}, and has to apply feature level {machine.FeatureLevel}");
                 if (Host.Applier.HasWork) Schedule(Pump.Apply);
                 break;
             case Pump.Snapshot:

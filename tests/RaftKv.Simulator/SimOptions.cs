@@ -70,6 +70,16 @@ internal sealed partial record SimOptions
     public int HeldRowBytes { get; private init; }
 
     /// <summary>Most simulated values are tiny, so some worlds have sizes to match.</summary>
+    /// <summary>See <see cref="KvStateMachines.ShortcutKeys"/>.</summary>
+    public int ShortcutKeys { get; private init; }
+
+    public bool HasBulkClient { get; private init; }
+
+    public long MaxEntryBytes => HasBulkClient ? BulkClient.MaxEntryBytes : World.Limits.MaxEntryBytes;
+
+    /// <summary>The founders begin with release 1.1, and are upgraded one by one. Only in worlds with a controller.</summary>
+    public bool HasRelease11 { get; private init; }
+
     public ValuePlacement Placement { get; private init; } = ValuePlacement.Default;
 
     public long NetworkBaseMicros { get; private init; }
@@ -204,6 +214,7 @@ internal sealed partial record SimOptions
             VersionCacheBytes = Pick(new SplitMix(seed).Fork(3), 0, 400, 2_000, 1_000_000),
             HeldRowBytes = Pick(new SplitMix(seed).Fork(4), 0, 300, 2_000, 64 * 1024),
             Placement = new SplitMix(seed).Fork(41).Below(4) switch { 0 => new(0, 0), 1 => new(1_000, 0), _ => ValuePlacement.Default },
+            ShortcutKeys = Pick(new SplitMix(seed).Fork(42), 1, 2, KvStateMachine.ShortcutKeys),
             ManyKeysClients = Pick(new SplitMix(seed).Fork(2), 0, 1, 3),
             ManyFollowers = Pick(new SplitMix(seed).Fork(33_230), 0, 8, 8, 8), // This fork spares the seeds noted for other behaviour.
         };
@@ -223,6 +234,8 @@ internal sealed partial record SimOptions
         if (theme == SimTheme.Coordination) world = world with { Shards = 1, EtcdClients = 3 };
         if (theme is null ? new SplitMix(seed).Fork(1285).Below(5) == 0 : theme == SimTheme.Coordination)
             world = world with { Watches = DrawWatches(new SplitMix(seed).Fork(19)) };
+        if (theme == SimTheme.Bulk || (theme is null && world.MaxPaddingBytes <= 2_000 && new SplitMix(seed).Fork(43).Below(8) == 0))
+            world = world with { HasBulkClient = true, MaxPaddingBytes = Math.Min(world.MaxPaddingBytes, 2_000), SnapshotChunkBytes = 500_000 };
         bool hasController = theme is null ? new SplitMix(seed).Fork(16655).Below(3) == 0 : theme >= SimTheme.Controller;
         return hasController ? world.WithController(theme, new SplitMix(seed).Fork(18)) : world;
     }
@@ -233,7 +246,7 @@ internal sealed partial record SimOptions
         $"sync {SyncMicros} µs, slow {SlowDiskChance} ppm, apply {ApplyMicros} µs; append {MaxAppendBytes} B, cache {MaxCachedBytes} B, uncommitted {MaxUncommittedBytes} B, segment {SegmentBytes} B × {LogBudgetSegments}, log {SnapshotEntries} entries and {CatchUpEntries}, chunk {SnapshotChunkBytes} B; " +
         (Watches is null ? "" : $"watches, leases and locks with {Watches}; ") +
         (Settings is null ? "" : $"a controller with {Settings}, {Spares} spares, {Zones} zones, rounds of {RoundMillis} ms; ") +
-        $"clock ±{ClockRateSpreadPerMille} ‰{(HasLeases ? ", leases" : "")}{(IsUpgraded ? ", upgraded" : "")}; assassin {AssassinChance} ppm; a fault every {FaultIntervalMicros / 1000} ms of " +
+        $"clock ±{ClockRateSpreadPerMille} ‰{(HasLeases ? ", leases" : "")}{(IsUpgraded ? ", upgraded" : "")}{(HasRelease11 ? ", upgraded from 1.1" : "")}{(HasBulkClient ? ", long keys" : "")}; assassin {AssassinChance} ppm; a fault every {FaultIntervalMicros / 1000} ms of " +
         string.Join(' ', Enum.GetValues<Fault>().Where(fault => FaultWeights[(int)fault] > 0));
 
     /// <summary>An event takes about 130 bytes. So queues overflow, memory forgets, and a revision may take several reads.</summary>

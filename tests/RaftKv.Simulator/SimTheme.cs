@@ -46,6 +46,12 @@ internal enum SimTheme
 
     /// <summary>Only asked for: one shard at first, a controller, and watches, leases and locks. One drawn world in five has those too.</summary>
     Coordination = 23,
+
+    /// <summary>Only asked for: a controller, and a <see cref="BulkClient"/>. One drawn world in ten has that client too.</summary>
+    Bulk = 24,
+
+    /// <summary>Only asked for: as <see cref="Upgrades"/>, from release 1.1.</summary>
+    UpgradesFrom11 = 25,
 }
 
 /// <summary>What the nemesis does to the world.</summary>

@@ -22,6 +22,9 @@ internal sealed class HistoryDriver(AgentOptions options, GroupWorker worker)
         bool hasFullDisk = state.Members.Any(node => IsFull(node.Id));
         if (!hasFullDisk) _seen.Clear();
         if (!hasFullDisk && state.Settings.History is null) return;
+#if MUTANTS
+        if (Mutants.On(Mutant.HistoryRuleStaysInController)) return;
+#endif
         foreach (RaftGroup group in worker.Groups.Where(static group => group.IsSettledLeader).ToArray())
         {
             if (worker.MachineOf(group.Group) is not KvStateMachine shard) continue;

@@ -74,6 +74,11 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
             < 15 => Empty(),
             < 16 => new Command(CommandKind.Configure) { Settings = [(Setting.Replicas, world.Options.Replicas + random.Below(2))] },
             < 17 when world.Dead is { IsOutside: false } dead => new Command(CommandKind.Remove) { Node = dead.Name },
+            // Never less than the limits keep, which the clients' checks rely on.
+            < 18 => new Command(CommandKind.Configure)
+            {
+                Settings = [(Setting.HistoryMillis, random.Below(3) * World.Limits.HistoryMillis), (Setting.HistoryRevisions, World.Limits.HistoryRevisions)],
+            },
             _ => Undrain(),
         };
     }

@@ -63,6 +63,9 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
 
     public void AfterApply(SimNode node)
     {
+        // Until the controller has seen all nodes upgraded, each may go back. That holds for the members of a shard of new nodes too.
+        if (Newest.Version < ClusterState.BudgetVersion)
+            Invariant.Holds(!node.Host!.Machines.OfType<KvStateMachine>().Any(shard => shard.Meta.HasBudget), $"{node.Name} cannot go back to 1.1");
         if (node.Host!.Worker.MachineOf(GroupId.Controller) is ControllerMachine controller)
         {
             if (!ReferenceEquals(_checked.GetValueOrDefault(node.Index), controller.State)) Check(_checked[node.Index] = controller.State);
@@ -76,16 +79,21 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
         }
     }
 
+    /// <summary>A shard does not reach feature level 2 while it has a dead member that its leader has never met.</summary>
+    private bool HasHeardAll(KvStateMachine shard) => shard.Meta.HasBudget || world.Dead is not { } dead || !Newest.Shards[shard.Group].IsOn(dead.Id);
+
     /// <summary>What keeps the cluster from being at rest, with every shard placed as well as its nodes allow; null if nothing does.</summary>
     public string? Unsettled()
     {
-        if (Newest.Version < ClusterState.ControlledVersion) return "the cluster's version is not raised";
+        if (Newest.Version < ClusterState.BudgetVersion) return "the cluster's version is not raised";
         if (Newest.Open is [var open, ..]) return $"{open} is open";
         foreach (SimNode node in world.Nodes.Where(node => node != world.Dead || node.IsOutside))
         {
             if (!node.IsRunning || node.Known!.Number != Newest.Number) return $"{node.Name} lacks map {Newest.Number}";
             if (Newest.Nodes[node.Id].State != NodeState.Active) return $"{node.Name} is not active";
             if (node.Host!.Worker.Stopped.Any()) return $"{node.Name} has a damaged replica";
+            foreach (KvStateMachine shard in node.Host.Machines.OfType<KvStateMachine>().Where(shard => Newest.Shards[shard.Group].IsOn(node.Id)))
+                if (Newest.Settings.History is { } rule && shard.HistoryRule != rule && HasHeardAll(shard)) return $"{shard.Group} lacks {rule} on {node.Name}";
         }
 
         int living = world.Nodes.Count(node => node != world.Dead);
@@ -118,7 +126,7 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
         }
 
         if (state.Version > Newest.Version)
-            Invariant.Holds(world.HasHadFaults || !world.Nodes.Exists(node => node.IsOfFirstRelease), "a node of the first release is shut out");
+            Invariant.Holds(world.HasHadFaults || world.Nodes.TrueForAll(node => node.Protocol >= Admission.ProtocolOf(state.Version)), "an older node is shut out");
         foreach (ClusterOperation operation in state.Operations) Check(state, operation);
         Newest = state;
     }

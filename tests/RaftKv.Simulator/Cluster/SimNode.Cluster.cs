@@ -32,7 +32,7 @@ internal sealed partial class SimNode
     public void LeaveDiskBehind()
     {
         ReplaceDisk();
-        (IsOutside, IsOfFirstRelease, _isFounder, _isDead, _rot, _peerDisks) = (true, false, false, false, null, null);
+        (IsOutside, Protocol, _isFounder, _isDead, _rot, _peerDisks) = (true, Hello.NewestProtocol, false, false, null, null);
         _world.Network.ForgetFramesOf(this);
     }
 
@@ -106,7 +106,7 @@ internal sealed partial class SimNode
 
     private bool Admits(SimNode other)
     {
-        Hello hello = other.IsOfFirstRelease ? other.Hello with { ProtocolMax = Hello.OldestProtocol } : other.Hello;
+        Hello hello = other.Hello with { ProtocolMax = other.Protocol };
         return Admission.Refusal(Known ?? _world.Cluster!.Initial, _peerDisks!, hello) is null;
     }
 }

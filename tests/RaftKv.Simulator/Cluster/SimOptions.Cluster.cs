@@ -44,11 +44,13 @@ internal sealed partial record SimOptions
             ThinkMicros = Math.Max(ThinkMicros, 40_000),
             JudgesLateness = false,
             CatchUpMicros = 0,
+            HasRelease11 = theme is null && !IsUpgraded && Replicas > 1 && new SplitMix(Seed).Fork(44).Below(4) == 0,
         };
         return (theme ?? (SimTheme)Pick(random, (int)SimTheme.PlannedChanges, (int)SimTheme.NewDisks, 0, 0, 0, 0, 0, 0)) switch
         {
             SimTheme.PlannedChanges => world.Swift() with { IsCalm = true, FaultWeights = Only(), HasLeases = false, ClientTroubleChance = 0 },
             SimTheme.Upgrades => world.Swift() with { IsUpgraded = Replicas > 1, Spares = 0, Shards = 1, FaultWeights = Only() },
+            SimTheme.UpgradesFrom11 => world.Swift() with { HasRelease11 = Replicas > 1, Spares = 0, Shards = 1, FaultWeights = Only() },
             SimTheme.SlowBirths => world.WithSlowBirths(random),
             SimTheme.NewDisks => world.WithNewDisks(random),
             _ => world,
@@ -93,6 +95,7 @@ internal sealed partial record SimOptions
         ClockRateSpreadPerMille = 0,
         MaxUncommittedBytes = 16_000_000,
         IsUpgraded = false,
+        HasRelease11 = false,
         LeavesOneDead = false,
     };
 }
