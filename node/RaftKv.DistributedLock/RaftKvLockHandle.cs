@@ -13,9 +13,6 @@ public sealed class RaftKvLockHandle : IDistributedSynchronizationHandle
 
     internal RaftKvLockHandle(HeldLock held) => _held = held;
 
-    /// <summary>A handle that nobody can dispose of any more releases its lock, as those of DistributedLock's own providers do.</summary>
-    ~RaftKvLockHandle() => _ = Task.Run(() => _held.DisposeAsync().AsTask());
-
     /// <summary>For <see cref="RaftKvClient.WithFence"/>.</summary>
     public Fence Fence => _held.Fence;
 
@@ -32,17 +29,9 @@ public sealed class RaftKvLockHandle : IDistributedSynchronizationHandle
         }
     }
 
-    public ValueTask DisposeAsync()
-    {
-        GC.SuppressFinalize(this);
-        return new(ReleaseAsync());
-    }
+    public ValueTask DisposeAsync() => new(ReleaseAsync());
 
-    public void Dispose()
-    {
-        GC.SuppressFinalize(this);
-        ReleaseAsync().GetAwaiter().GetResult();
-    }
+    public void Dispose() => ReleaseAsync().GetAwaiter().GetResult();
 
     private Task ReleaseAsync()
     {
