@@ -17,6 +17,9 @@ internal sealed class FullDiskHandOver(NodeWatch nodes, long retryMicros)
     /// <param name="touch">Told of each group that has something to do now.</param>
     public void Tick(long now, IEnumerable<HostedReplica> replicas, Action<HostedReplica> touch)
     {
+#if MUTANTS
+        if (Mutants.On(Mutant.FullLeaderStays)) return;
+#endif
         foreach (HostedReplica replica in replicas)
         {
             RaftGroup group = replica.Group;

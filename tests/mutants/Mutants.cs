@@ -373,6 +373,15 @@ public enum Mutant
 
     /// <summary>The index of a lock's queue keeps a waiter that has gone.</summary>
     AgeIndexKeepsDeletedKey,
+
+    /// <summary>No leader brings the cluster's rule of history into its shard.</summary>
+    HistoryRuleStaysInController,
+
+    /// <summary>A shard whose members are upgraded rises to feature level 2, although other nodes are not.</summary>
+    LevelRisesBeforeClusterVersion,
+
+    /// <summary>A leader whose disk is below its floor does not hand over.</summary>
+    FullLeaderStays,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

@@ -19,7 +19,7 @@ internal sealed class HistoryDriver(AgentOptions options, GroupWorker worker)
     {
         if (now < _lookAt) return;
         _lookAt = now + options.RoundMicros;
-        bool hasFullDisk = state.Members.Any(node => IsFull(node.Id));
+        bool hasFullDisk = state.Members.Any(node => IsFull(now, node.Id));
         if (!hasFullDisk) _seen.Clear();
         if (!hasFullDisk && state.Settings.History is null) return;
 #if MUTANTS
@@ -29,12 +29,13 @@ internal sealed class HistoryDriver(AgentOptions options, GroupWorker worker)
         {
             if (worker.MachineOf(group.Group) is not KvStateMachine shard) continue;
             if (state.Settings.History is { } rule && rule.Number > shard.HistoryRule.Number) Propose(now, shard, FeatureLevel.WithBudget, rule.ToCommand());
-            if (group.Configuration.Members.Any(member => IsFull(member.Node))) Shorten(now, shard);
+            if (group.Configuration.Members.Any(member => IsFull(now, member.Node))) Shorten(now, shard);
             else _seen.Remove(shard.Group);
         }
     }
 
-    private bool IsFull(NodeId node) => node == options.Own.Id ? IsOwnDiskFull : worker.IsDiskFull(node);
+    /// <summary>A node that has died with a full disk would gain nothing.</summary>
+    private bool IsFull(long now, NodeId node) => node == options.Own.Id ? IsOwnDiskFull : worker.IsDiskFull(node) && worker.IsAlive(now, node);
 
     private void Shorten(long now, KvStateMachine shard)
     {

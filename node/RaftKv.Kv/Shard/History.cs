@@ -121,17 +121,18 @@ internal sealed class History(Limits limits)
     public ulong? DueMillis(in ShardMeta meta)
     {
         if (_rule.Millis == HistoryRule.UntilCompact) return null;
+
+        // Without a mark after them, the last writes before a shard fell idle would never count as old.
+        ulong? note = _marks.Count > 0 && FarBack(meta) > _marks[^1].Revision ? _marks[^1].TimeMillis + StepMillis : null;
         foreach (Mark mark in _marks)
         {
             if (mark.Revision <= meta.CompactRevision) continue;
             if (MayGo(mark, meta)) return meta.ShardTimeMillis;
-
-            // Without a mark after them, the last writes before a shard fell idle would never count as old.
-            if (FarBack(meta) > _marks[^1].Revision) return Math.Min(mark.TimeMillis + (ulong)_rule.Millis, _marks[^1].TimeMillis + StepMillis);
-            return IsFarBack(mark, meta) || FarBack(meta) is not null ? mark.TimeMillis + (ulong)_rule.Millis : null;
+            if (!IsFarBack(mark, meta) && FarBack(meta) is null) return null;
+            return Math.Min(mark.TimeMillis + (ulong)_rule.Millis, note ?? ulong.MaxValue);
         }
 
-        return null;
+        return note;
     }
 
     /// <summary>Marks up to the revision are of no use any more.</summary>

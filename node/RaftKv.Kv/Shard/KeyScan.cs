@@ -30,6 +30,9 @@ internal sealed class KeyScan(IOrderedStore store, EmptyRanges empty, Runs runs)
 
     public ReadOnlySpan<byte> Key => _after.Written[..^1];
 
+    /// <summary>The current key's newest row is of a later revision than the scan's.</summary>
+    public bool IsNewer { get; private set; }
+
     /// <summary>The key before the current one, and a zero.</summary>
     public ReadOnlySpan<byte> AfterLast => _afterLast.Written;
 
@@ -59,6 +62,7 @@ internal sealed class KeyScan(IOrderedStore store, EmptyRanges empty, Runs runs)
         }
 
         ReadOnlySpan<byte> row = cursor.Key;
+        IsNewer = RowLayout.RevisionOf(row) > _revision;
         bool isDeleted = RowLayout.IsDeleteValue(cursor.Value);
         if (isDeleted) _deleted = BeginEmpty() is var (keys, since) ? (keys + 1, Math.Max(since, RowLayout.RevisionOf(row))) : default;
         (_afterLast, _after) = (_after, _afterLast);
@@ -99,7 +103,8 @@ internal sealed class KeyScan(IOrderedStore store, EmptyRanges empty, Runs runs)
         if (_ahead is not null && _after.Written.SequenceCompareTo(_ahead.End) >= 0) _ahead = empty.From(_after.Written);
         if (_ahead is { } range && range.Since <= _revision && _after.Written.SequenceCompareTo(range.Start) >= 0)
         {
-            _deleted = BeginEmpty();
+            var (keys, since) = BeginEmpty();
+            _deleted = (keys, Math.Max(since, range.Since)); // The range itself may be evicted before this one ends.
             if (!_end.IsEmpty && _end.Span.SequenceCompareTo(range.End) <= 0) return false;
             cursor.Seek(RowsOf(range.End));
         }

@@ -366,7 +366,9 @@ public sealed partial class KvStateMachine
             {
                 bool isWanted = wanted == 0 || count < wanted;
                 KeyVersion version = scan.Find(isCounted: !isWanted);
-                if (version.HasValue || countsDeleted) Count(1, version.HasValue ? scan.RowBytes : 0);
+
+                // No scan can jump over a key that was written after the revision, so such a key counts too.
+                if (version.HasValue || countsDeleted || scan.IsNewer) Count(1, version.HasValue ? scan.RowBytes : 0);
                 if (!version.HasValue) continue;
                 if (isWanted) rows.Add(new FoundKey(scan.Key.ToArray(), version, scan.RowBytes));
                 count++;

@@ -25,12 +25,17 @@ public sealed class MixedClusterTests
         Assert.Equal(0, old.FeatureLevel);
         Assert.Equal((put with { IdempotencyWindowMillis = 0 }).Encode(), old.Payload.ToArray());
 
-        node.Links.OlderProtocols.Clear();
+        node.Links.OlderProtocols[FrontNode.N3] = 3;
         node.Post(put);
         node.Step();
         Entry current = Appended(node);
         Assert.Equal(1, current.FeatureLevel);
         Assert.Equal(put.Encode(), current.Payload.ToArray());
+
+        node.Links.OlderProtocols.Clear();
+        node.Post(put);
+        node.Step();
+        Assert.Equal(2, Appended(node).FeatureLevel);
     }
 
     /// <summary>A node that this one has not met yet may be of any release.</summary>
@@ -49,8 +54,8 @@ public sealed class MixedClusterTests
     {
         FrontNode node = FrontNode.Alone();
         node.Put();
-        Assert.Equal(1, node.Host.Worker.FeatureLevelOf(new GroupId(1)));
-        Assert.All(node.Host.Worker.Machines, machine => Assert.Equal(1, machine.FeatureLevel));
+        Assert.Equal(2, node.Host.Worker.FeatureLevelOf(new GroupId(1)));
+        Assert.All(node.Host.Worker.Machines, machine => Assert.Equal(2, machine.FeatureLevel));
     }
 
     /// <summary>The first release's state machine believes any time in a key, so this leader must not let a wrong one in.</summary>

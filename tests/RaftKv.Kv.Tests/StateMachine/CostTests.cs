@@ -79,6 +79,42 @@ public sealed class CostTests : IDisposable
     }
 
     [Fact]
+    public void Keys_that_are_newer_than_a_range_count_against_the_limit_of_keys()
+    {
+        _shard.Put("a");
+        foreach (int[] some in Enumerable.Range(0, 2_000).Chunk(1_000)) _shard.Run([.. some.Select(i => Etcd.Put($"jobs/{i:d6}"))]);
+        RequestOp before = new() { RequestRange = new RangeRequest { Key = Etcd.Text("jobs/"), RangeEnd = Etcd.Text("jobs0"), Revision = 1 } };
+        Assert.Equal(KvStateMachine.MaxKeysOfRanges, _shard.Run([.. Enumerable.Repeat(before, 128)]).Exceeded?.Limit);
+    }
+
+    /// <summary>The scan evicts known ranges while it runs, among them the one that it jumps next.</summary>
+    [Fact]
+    public void More_empty_ranges_than_are_kept_hide_no_key_from_a_read_of_the_past()
+    {
+        using DrivenShard shard = new(shortcutKeys: 1) { Level = FeatureLevel.WithBudget };
+        foreach (int[] some in Enumerable.Range(0, 600).Chunk(100))
+            shard.Run([.. some.SelectMany(i => "abcde".Select(letter => Etcd.Put($"{i:d3}{letter}")))]);
+        DeleteEach("a", "b");
+        DeleteEach("d", "e");
+        ulong past = shard.Machine.Meta.Revision;
+        DeleteEach("c", "d");
+        for (int i = 0; i < 600; i++)
+        {
+            Count($"{i:d3}c", $"{i:d3}d", revision: 0);
+            Count($"{i:d3}", $"{i + 1:d3}", revision: 0);
+            Assert.Equal((i, 3UL), (i, Count($"{i:d3}", $"{i + 1:d3}", past)));
+        }
+
+        void DeleteEach(string start, string end)
+        {
+            foreach (int[] some in Enumerable.Range(0, 600).Chunk(100)) shard.Run([.. some.Select(i => Etcd.Delete($"{i:d3}{start}", $"{i:d3}{end}"))]);
+        }
+
+        ulong Count(string start, string end, ulong revision) =>
+            shard.Machine.List(new KvListRequest(HashRange.Full, Entries.Bytes(start), Entries.Bytes(end), revision, 100, Limits.Mebi))!.Count;
+    }
+
+    [Fact]
     public void A_range_of_the_past_looks_each_value_up_once_and_then_not_again()
     {
         for (int write = 0; write < 8; write++)

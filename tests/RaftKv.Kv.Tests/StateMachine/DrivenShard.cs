@@ -13,11 +13,12 @@ internal sealed class DrivenShard : IDisposable
     private readonly Limits _limits;
     private ulong _last = 10;
 
-    public DrivenShard(Limits? limits = null, long maxRowsBytes = int.MaxValue)
+    public DrivenShard(Limits? limits = null, long maxRowsBytes = int.MaxValue, int shortcutKeys = KvStateMachine.ShortcutKeys)
     {
         KvStateMachine.InitialiseStore(Store, Shard.BirthMeta(HashRange.Full), Configuration.Empty);
         Counted = new CountingStore(Store);
-        Machine = new KvStateMachine(Shard.Id, Counted, _limits = limits ?? Limits.Default, heldBytes: Limits.Mebi) { MaxRowsBytes = maxRowsBytes };
+        _limits = limits ?? Limits.Default;
+        Machine = new KvStateMachine(Shard.Id, Counted, _limits, heldBytes: Limits.Mebi, shortcutKeys: shortcutKeys) { MaxRowsBytes = maxRowsBytes };
     }
 
     public SimStore Store { get; } = new();

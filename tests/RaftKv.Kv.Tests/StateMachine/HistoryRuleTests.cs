@@ -44,6 +44,18 @@ public sealed class HistoryRuleTests : IDisposable
     }
 
     [Fact]
+    public void What_is_written_just_after_a_compaction_at_the_newest_revision_passes_too()
+    {
+        _shard.Apply(new HistoryRule(160_000, 0, Limits.Gibi).ToCommand());
+        Write(10);
+        _shard.Apply<EtcdApplied>(KvRequest.CompactTo(10));
+        Idle();
+        Write(10);
+        Idle();
+        Assert.Equal(20UL, Meta.SweptRevision);
+    }
+
+    [Fact]
     public void The_sweep_leaves_running_watches_two_seconds_and_frequent_compactions_do_not_put_it_off()
     {
         List<ulong> swept = [];
