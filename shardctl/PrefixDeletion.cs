@@ -45,7 +45,8 @@ internal sealed class PrefixDeletion(RaftKvClient client, IReadOnlyList<ClientEn
         {
             // By itself, so that the client tries it until its time is up.
             WriteResult again = await client.DeleteAsync(delete.Key, cancellation: stop);
-            if (again.Error is { } refusal) throw Failure(again.Outcome, refusal);
+            if (again.Error is { } refusal)
+                throw Failure(items.Any(item => item.Result.Outcome == RequestOutcome.Unknown) ? RequestOutcome.Unknown : again.Outcome, refusal);
             if (again.PrevRevision > 0 || failed.Outcome == RequestOutcome.Unknown) progress.Add(1, delete.Key.Length);
         }
 

@@ -38,7 +38,11 @@ public sealed record DiskStatus(long FreeBytes, long FloorBytes, bool TakesPuts,
 /// <param name="Controllers">The nodes with a voter of shard 0. There should be <paramref name="WantedControllers"/>.</param>
 /// <param name="HeardControllers">Those of them that the node hears.</param>
 public sealed record ClusterKnowledge(
-    ulong StateNumber, int Replicas, int WantedControllers, ImmutableArray<string> Controllers, ImmutableArray<string> HeardControllers);
+    ulong StateNumber, int Replicas, int WantedControllers, ImmutableArray<string> Controllers, ImmutableArray<string> HeardControllers)
+{
+    /// <summary>The kinds of alarm that clients of etcd's API have raised: NOSPACE or CORRUPT.</summary>
+    public IReadOnlyList<string>? Alarms { get; init; }
+}
 
 public sealed record ApplyStallStatus(ulong Shard, ulong Index, long Millis);
 

@@ -21,10 +21,13 @@ internal sealed class Diagnosis(
     private readonly ClusterKnowledge? _cluster = statuses.Values.Select(status => status.Cluster).MaxBy(cluster => cluster?.StateNumber);
 
     public ImmutableArray<string> Problems() =>
-        [.. Silences(), .. ControllerWithoutMajority(), .. MissingVoters(), .. _answering.SelectMany(Faults)];
+        [.. Silences(), .. ControllerWithoutMajority(), .. MissingVoters(), .. _answering.SelectMany(Faults), .. Alarms()];
 
     public ImmutableArray<string> Warnings() =>
         [.. FullDisks(), .. FewReplicas(), .. FewControllers(), .. MixedReleases(), .. LargeOnlyShard()];
+
+    private IEnumerable<string> Alarms() =>
+        (_cluster?.Alarms ?? []).Select(alarm => $"the alarm {alarm} is raised, so puts are refused; 'etcdctl alarm disarm' ends it");
 
     private IEnumerable<string> Silences()
     {

@@ -45,6 +45,8 @@ internal sealed class ExportFile
     /// <summary>The part is locked against a second export, and no more readable than the file that it will replace.</summary>
     public FileStream Open()
     {
+        // The rename would replace a file that its owner has protected from writes.
+        if (File.Exists(_path)) File.OpenHandle(_path, FileMode.Open, FileAccess.Write, FileShare.ReadWrite).Dispose();
         FileStream part = new(PartialPath, _isResumed ? FileMode.Append : FileMode.Create, FileAccess.Write, FileShare.None, bufferSize: 0);
         if (OperatingSystem.IsWindows() || !File.Exists(_path)) return part;
         UnixFileMode mode = File.GetUnixFileMode(_path);
@@ -55,7 +57,7 @@ internal sealed class ExportFile
     /// <param name="part">What <see cref="Open"/> has returned, still open.</param>
     public void Complete(FileStream part)
     {
-        part.Flush(flushToDisk: true);
+        Native.FileSync.Run(part);
         File.Move(PartialPath, _path, overwrite: true);
     }
 

@@ -8,7 +8,7 @@ namespace RaftKv.CommandLine;
 /// </summary>
 public static partial class TerminalText
 {
-    private const string Steering = @"[\p{Cc}\u061C\u200E\u200F\u2028-\u202E\u2066-\u2069]";
+    private const string Steering = @"[\p{Cc}\u2028-\u202E\u2066-\u2069]";
 
     public static bool IsPlain(string text) => !InLine().IsMatch(text);
 

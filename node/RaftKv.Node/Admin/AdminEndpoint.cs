@@ -41,6 +41,7 @@ internal sealed class AdminEndpoint(ControllerDoor controller, BodyReader bodies
         long deadline = Door.DeadlineIn(TimeoutMillisOf(http));
         var (command, isDryRun) = AdminCommands.Read(call, subject, (await bodies.ReadDocumentAsync(http.Request, deadline)).Span);
         int leftMillis = (int)Math.Max(1, (deadline - BootClock.NowMicros) / 1000);
+        if (command.Settings.Any(one => one.Setting >= Setting.HistoryMillis)) await ExpectUpgradedAsync(leftMillis);
         CommandResult result = Accepted(await controller.AskAsync(isDryRun ? s_look : command, leftMillis));
         ClusterView view = result.Census!.ToView();
         OperationInfo operation = isDryRun
@@ -48,6 +49,14 @@ internal sealed class AdminEndpoint(ControllerDoor controller, BodyReader bodies
             : OperationDocuments.Find(result.Operation!.Id, view); // The answer to a repetition is older than its census.
         if (Risks.Of(view, command) is { Count: > 0 } risks) operation = operation with { Warnings = risks };
         await ApiResponse.WriteJsonAsync(http, operation, AdminJson.Readable.OperationInfo);
+    }
+
+    /// <summary>A controller of release 1.1 drops a command with a setting that it does not know, and would seem to be down.</summary>
+    private async Task ExpectUpgradedAsync(int leftMillis)
+    {
+        if (controller.State.Version < ClusterState.BudgetVersion) Accepted(await controller.AskAsync(s_look, leftMillis));
+        if (controller.State.Version < ClusterState.BudgetVersion)
+            throw new ApiException(ErrorCode.UpgradeUnfinished, "not every node is known to run a release with the settings of history");
     }
 
     private Task ShowKeysAsync(HttpContext http, IReadOnlyDictionary<string, string> query)

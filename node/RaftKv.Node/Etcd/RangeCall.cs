@@ -10,7 +10,8 @@ namespace RaftKv.Node.Etcd;
 /// <summary>One attempt to answer a Range over several keys. The answer may be as large as a message of gRPC, as in etcd.</summary>
 /// <remarks>
 /// A message begins with its length, so all rows are read before the first is sent. They are kept while the node's answers take less than a
-/// quarter of their limit. The others are only measured, and are read again at the same revision while the client takes them.
+/// fifth of their limit, because a slow client that holds a quarter is ended. The others are only measured, and are read again at the same
+/// revision while the client takes them.
 /// </remarks>
 internal sealed class RangeCall(EtcdDoor door, RangeRequest request, EtcdAnswers answers, EtcdCall call) : IDisposable
 {
@@ -37,7 +38,7 @@ internal sealed class RangeCall(EtcdDoor door, RangeRequest request, EtcdAnswers
     private async Task AnswerPlainAsync()
     {
         ClientBudget budget = call.Http.AnswerShare().Budget;
-        while (_reader.WantsMore && (_kept.Count == 0 || budget.Used < budget.Limit / 4))
+        while (_reader.WantsMore && (_kept.Count == 0 || budget.Used < budget.Limit / 5))
         {
             _kept.Add((await _reader.ReadAsync()).Rows);
             _bytes += _kept[^1].Length;

@@ -28,7 +28,9 @@ internal sealed record StatusJson(
 /// <param name="Replicas">How many voters each shard should have.</param>
 /// <param name="Controllers">The nodes with a voter of shard 0. There should be <paramref name="WantedControllers"/>.</param>
 /// <param name="HeardControllers">Those of them that this node hears.</param>
-internal sealed record ClusterJson(ulong StateNumber, int Replicas, int WantedControllers, string[] Controllers, string[] HeardControllers);
+/// <param name="Alarms">The kinds of alarm that clients of etcd's API have raised.</param>
+internal sealed record ClusterJson(
+    ulong StateNumber, int Replicas, int WantedControllers, string[] Controllers, string[] HeardControllers, string[] Alarms);
 
 /// <summary>Where APPLY stands still, and for how long.</summary>
 internal sealed record ApplyStallJson(ulong Shard, ulong Index, long Millis);

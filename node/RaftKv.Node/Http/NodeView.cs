@@ -25,7 +25,7 @@ internal sealed class NodeView(
         // STEP answers only what it alone knows, so that this costs it little time.
         ((GroupJson Group, KvStateMachine Machine)[] groups, StoppedReplicaJson[] stopped, bool isDiskStalled, ApplyStallJson? stall) = await AskStepAsync(timeoutMillis, now => (
             host.Machines.OfType<KvStateMachine>().Select(machine => (GroupOf(host.Worker.Find(machine.Group)!, machine), machine)).ToArray(),
-            host.Worker.Stopped.Select(replica => new StoppedReplicaJson(replica.Group.Value, ApiResponse.Text(replica.Replica.Value), replica.Reason)).ToArray(),
+            host.Worker.Stopped.Select(replica => new StoppedReplicaJson(replica.Group.Value, replica.Replica.ToString(), replica.Reason)).ToArray(),
             host.Worker.IsDiskStalled, StallAt(now)));
         DiskSpace disk = space.Latest;
         return new StatusJson(
@@ -107,7 +107,7 @@ internal sealed class NodeView(
         NodeId[] voters = [.. state.Shards[GroupId.Controller].Voters.Select(voter => voter.Node)];
         return new ClusterJson(
             state.Number, state.Settings.Replicas, state.WantedVoters(GroupId.Controller), [.. voters.Select(NameOf)],
-            [.. voters.Intersect(controller.Vitals.HeardControllers).Select(NameOf)]);
+            [.. voters.Intersect(controller.Vitals.HeardControllers).Select(NameOf)], [.. state.Alarms.Select(alarm => alarm.Name).Distinct()]);
     }
 
     private GroupJson GroupOf(RaftGroup group, KvStateMachine machine) => new(

@@ -39,9 +39,12 @@ internal sealed class WatchEndpoint(Door door, Watches watches, CancellationToke
             while (true)
             {
                 await stream.FlushAsync(end.Token);
-                foreach (WatchNote note in await subscription.NextAsync(end.Token))
+
+                // A note that is taken counts as sent when the node stops, so all waiting comes before that.
+                await subscription.WaitAsync(end.Token);
+                await stream.Share.WhenAvailableAsync(end.Token);
+                foreach (WatchNote note in subscription.Take())
                 {
-                    await stream.Share.WhenAvailableAsync(end.Token);
                     await WriteAsync(stream, note);
                     sent = note.Revision;
                     if (note.End is not null) return;

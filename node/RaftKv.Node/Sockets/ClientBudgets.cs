@@ -7,7 +7,7 @@ internal sealed class ClientBudgets(Limits limits)
 {
     /// <summary>An open stream takes some 14 KB of the server's memory. There are more of them than a node may have watchers.</summary>
     public const int MaxStreams = 128 * 1024;
-    public const int MaxStreamsPerConnection = 16 * 1024;
+    public const int MaxStreamsPerConnection = 100_000;
 
     /// <summary>In bytes that clients have not taken yet.</summary>
     public ClientBudget Answers { get; } = new(limits.MaxUntakenAnswerBytes);

@@ -23,6 +23,7 @@ internal sealed class ClusterMetrics(ControllerDoor controller)
         Gauges(meter, MetricTable.ClusterReplicas, all => [new(all.WantedReplicas)]);
         Gauges(meter, MetricTable.ClusterOperations, all => [new(all.OpenOperations)]);
         Gauges(meter, MetricTable.ClusterLag, all => [new(all.LagEntries)]);
+        Gauges(meter, MetricTable.ClusterAlarms, _ => [new(controller.State.Alarms.Count)]);
     }
 
     private static Measurement<long> Nodes(int count, string health) => new(count, new KeyValuePair<string, object?>("raftkv.health", health));

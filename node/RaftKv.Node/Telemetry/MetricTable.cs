@@ -99,6 +99,9 @@ internal static class MetricTable
     public static readonly MetricName ClusterOperations = Gauge(
         "raftkv.cluster.operations.open", "{operation}", "Moves, splits, drains and removals that have not ended",
         "Above 0 for hours: `shardctl op list` says what they wait for.");
+    public static readonly MetricName ClusterAlarms = Gauge(
+        "raftkv.cluster.alarms", "{alarm}", "Alarms that clients of etcd's API have raised",
+        "Above 0: puts are refused. See `etcdctl alarm list`, and end them with `etcdctl alarm disarm`.");
     public static readonly MetricName ClusterLag = Gauge(
         "raftkv.cluster.lag", "{entry}", "The most committed entries that any replica lacks",
         "Steady growth: a node is slow or away. `shardctl node list` names it.");
@@ -174,7 +177,7 @@ internal static class MetricTable
         new("The cluster, as each node sees it", [ControllerMajority, OtherReleases]),
         new(
             "The cluster, on the controller's leader only",
-            [ClusterNodes, ClusterShards, ClusterLeaderless, ClusterMissingVoters, ClusterDegraded, ClusterReplicas, ClusterOperations, ClusterLag]),
+            [ClusterNodes, ClusterShards, ClusterLeaderless, ClusterMissingVoters, ClusterDegraded, ClusterReplicas, ClusterOperations, ClusterLag, ClusterAlarms]),
         new("Queues", [QueueLength, QueueSize, ApplyStalled, FramesDropped]),
         new("Snapshots", [SnapshotsSent, SnapshotsInstalled, SnapshotsFailed, SnapshotsWaiting]),
         new("Links between nodes", TransportMetricTable.All),

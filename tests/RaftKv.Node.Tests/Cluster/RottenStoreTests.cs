@@ -37,7 +37,7 @@ public sealed class RottenStoreTests
         Assert.Equal(1, stopped.GetProperty("shard").GetInt32());
         Assert.Contains(store, stopped.GetProperty("reason").GetString(), StringComparison.Ordinal);
         Assert.Contains("its store is damaged", rotten.Output, StringComparison.Ordinal);
-        Assert.Equal(("1", 1), (stopped.GetProperty("replicaId").GetString(), (await MetricsText.OfAsync(rotten))["raftkv_replicas_stopped"]));
+        Assert.Equal(("r1", 1), (stopped.GetProperty("replicaId").GetString(), (await MetricsText.OfAsync(rotten))["raftkv_replicas_stopped"]));
         foreach (string key in keys) Assert.Equal(value, await Client.GetAsync(rotten.Url, key));
         foreach (string key in keys) Assert.Equal(Outcome.Applied, await Client.PutAsync(rotten.Url, key, "it goes on"));
         Assert.Equal(["2"], (await Client.GetJsonAsync(rotten.Url, "/v1/status")).GetProperty("groups").EnumerateArray().Select(group => group.GetProperty("shard").ToString()));

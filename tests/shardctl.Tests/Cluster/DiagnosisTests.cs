@@ -21,6 +21,11 @@ public sealed class DiagnosisTests
         "problem: shard 1 has 3 of 5 voters", Findings(On("n2", node => node with { Cluster = Known with { StateNumber = 6, Replicas = 5 } })));
 
     [Fact]
+    public void A_raised_alarm_is_a_problem() => Assert.Equal(
+        "problem: the alarm NOSPACE is raised, so puts are refused; 'etcdctl alarm disarm' ends it",
+        Findings(node => node with { Cluster = Known with { Alarms = ["NOSPACE"] } }));
+
+    [Fact]
     public void A_stopped_replica_is_a_problem() => Assert.Equal(
         "problem: n3 has stopped its replica of shard 1, because the store is damaged",
         Findings(On("n3", node => node with { Groups = [], Stopped = [new(1, "3", "rot")] })));

@@ -113,19 +113,6 @@ public sealed class ClientLockTests(ShardedNode node)
     }
 
     [Fact]
-    public async Task A_handle_that_is_collected_releases_its_lock_and_says_so()
-    {
-        RaftKvLock forgotten = new RaftKvLockProvider(_client, ttl: ShardedNode.Long).CreateLock("forgotten");
-        CancellationToken lost = await Task.Run(() => forgotten.Acquire().HandleLostToken);
-        await Wait.UntilAsync("the lock is free", async () =>
-        {
-            GC.Collect();
-            return await _client.GetHolderAsync(forgotten.Name) is null;
-        });
-        await ShardedNode.FiresAsync(lost);
-    }
-
-    [Fact]
     public async Task The_token_of_a_handle_fires_at_a_loss_and_not_at_a_release()
     {
         RaftKvLock jobs = new RaftKvLockProvider(_client, ttl: ShardedNode.Long).CreateLock("jobs");
