@@ -17,6 +17,9 @@ internal sealed class BulkClient(World world, SplitMix random)
 
     public static readonly ulong Hash = KeyHash.Of(Key(0).Span);
 
+    /// <summary>Unlike the other clients, it also deletes single keys of a lease.</summary>
+    public static ReadOnlySpan<byte> Tag => "{bulk}"u8;
+
     private const int Keys = 24;
     private const int KeyBytes = 2_000;
 

@@ -70,12 +70,13 @@ public sealed class CostTests : IDisposable
     public void Deleted_keys_count_against_the_limit_of_keys_only_before_feature_level_2()
     {
         _shard.Level = FeatureLevel.WithEtcd;
-        PutAndDelete(KvStateMachine.MaxKeysOfRanges + 1_000);
+        PutAndDelete(2_000);
         _shard.Put("jobs/last");
-        Assert.Equal(1, _shard.Machine.ReadEtcd(s_queue.Holder()).Response!.Responses[0].ResponseRange.Count);
-        Assert.Equal(ErrorCode.BatchTooLarge, _shard.Run(Etcd.Delete("jobs/", "jobs0")).Error);
+        RequestOp[] looks = [.. Enumerable.Repeat(s_queue.Holder().Success[0], 127)];
+        Assert.Null(_shard.Machine.ReadEtcd(new TxnRequest { Success = { looks } }).Error);
+        Assert.Equal(KvStateMachine.MaxKeysOfRanges, _shard.Run([.. looks, Etcd.Delete("jobs/", "jobs0")]).Exceeded?.Limit);
         _shard.Level = FeatureLevel.WithBudget;
-        Assert.Equal(1, _shard.Run(Etcd.Delete("jobs/", "jobs0")).Response!.Responses[0].ResponseDeleteRange.Deleted);
+        Assert.Equal(1, _shard.Run([.. looks, Etcd.Delete("jobs/", "jobs0")]).Response!.Responses[^1].ResponseDeleteRange.Deleted);
     }
 
     [Fact]

@@ -70,7 +70,7 @@ public sealed class ManyConnectionsTests
     [Fact]
     public async Task Answers_that_clients_do_not_take_do_not_fill_the_memory()
     {
-        const int ValueBytes = 1024 * 1024; // 256 of these may wait.
+        const int ValueBytes = 1024 * 1024; // 256 of these may wait, and two thirds of them on one connection.
         const int Asked = 400;
         await using TestCluster cluster = await TestCluster.StartAsync(1);
         NodeUnderTest node = cluster.Nodes[0];
@@ -82,7 +82,7 @@ public sealed class ManyConnectionsTests
         try
         {
             Assert.All(answers, answer => Assert.Contains(answer.StatusCode, new[] { HttpStatusCode.OK, HttpStatusCode.TooManyRequests }));
-            Assert.InRange(answers.Count(answer => answer.IsSuccessStatusCode), 200, 260);
+            Assert.InRange(answers.Count(answer => answer.IsSuccessStatusCode), 130, 175);
             string problem = await answers.First(answer => !answer.IsSuccessStatusCode).Content.ReadAsStringAsync();
             Assert.Contains("\"overloaded\"", problem, StringComparison.Ordinal);
             Assert.Contains("the limit is 268435456", problem, StringComparison.Ordinal);

@@ -28,6 +28,7 @@ public sealed class WipedDiskTests
         await wiped.SaysAsync("shardctl node remove n3");
         await cluster.Nodes[0].OrderAsync("/v1/admin/nodes/n3/remove");
         await cluster.Nodes[0].SaysAsync("is done: join n3");
+        await wiped.WaitReadyAsync(); // Until it has joined it answers 503.
         await wiped.SeesVotersAsync("n1", "n2", "n3");
         Assert.NotEqual("3", (await Client.GetJsonAsync(wiped.Url, "/debug/groups/1")).GetProperty("replicaId").GetString());
         await cluster.Nodes[0].TerminateAsync();

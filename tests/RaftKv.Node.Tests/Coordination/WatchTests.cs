@@ -110,7 +110,7 @@ public sealed class WatchTests(OneShard shared) : IDisposable
         Assert.Equal(written, slow.Events.Select(change => change.Kv.ModRevision));
         await Wait.UntilAsync("its reads of the store are counted", async () => (await MetricsText.OfAsync(_node))[Reads] > readsBefore);
 
-        await _etcd.CallAsync(new CompactionRequest { Revision = written[^1] });
+        await _etcd.CallAsync(new CompactionRequest { Revision = written[^1], Physical = true }); // Until the sweep it could read on.
         ServerEvent told;
         for (int i = 0; (told = await tooSlow.NewsAsync()).Name == "change"; i++) Assert.Equal(written[i], told.Id);
         Assert.Equal(("revision-compacted", written[^1]), told.End);

@@ -65,7 +65,7 @@ internal sealed class CoordinationOracle
             if (change.PrevKv is not { CreateRevision: var created }) _places.Add((revision, long.MaxValue));
             else _places[_places.FindLastIndex(place => place.Created == created)] = (created, revision);
         }
-        else if (change.PrevKv is { Lease: not 0 and var lease } && key[0] == '{')
+        else if (change.PrevKv is { Lease: not 0 and var lease } && key[0] == '{' && !key.Span.StartsWith(BulkClient.Tag))
         {
             if (_endedAt.TryAdd(lease, revision)) Counts += new CoordinationCounts(0, 1, 0);
             Invariant.Holds(_endedAt[lease] == revision, $"the keys of lease {lease:x} go at revisions {_endedAt[lease]} and {revision}");
