@@ -73,6 +73,9 @@ internal sealed partial record SimOptions
     /// <summary>See <see cref="KvStateMachines.ShortcutKeys"/>.</summary>
     public int ShortcutKeys { get; private init; }
 
+    /// <summary>One drawn world in three. None whose theme is asked for: the seeds that are noted for those are rare.</summary>
+    public bool HasPatientCalls { get; private init; }
+
     public bool HasBulkClient { get; private init; }
 
     public long MaxEntryBytes => HasBulkClient ? BulkClient.MaxEntryBytes : World.Limits.MaxEntryBytes;
@@ -214,6 +217,7 @@ internal sealed partial record SimOptions
             VersionCacheBytes = Pick(new SplitMix(seed).Fork(3), 0, 400, 2_000, 1_000_000),
             HeldRowBytes = Pick(new SplitMix(seed).Fork(4), 0, 300, 2_000, 64 * 1024),
             Placement = new SplitMix(seed).Fork(41).Below(4) switch { 0 => new(0, 0), 1 => new(1_000, 0), _ => ValuePlacement.Default },
+            HasPatientCalls = theme is null && new SplitMix(seed).Fork(8).Below(3) == 0,
             ShortcutKeys = Pick(new SplitMix(seed).Fork(42), 1, 2, KvStateMachine.ShortcutKeys),
             ManyKeysClients = Pick(new SplitMix(seed).Fork(2), 0, 1, 3),
             ManyFollowers = Pick(new SplitMix(seed).Fork(33_230), 0, 8, 8, 8), // This fork spares the seeds noted for other behaviour.

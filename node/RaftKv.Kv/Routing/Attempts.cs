@@ -151,6 +151,7 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
         ownsAll |= Mutants.On(Mutant.WatchStaysWithParent) && state.Meta.Range.Overlaps(asked.Hashes);
 #endif
         if (!ownsAll) return place with { Error = ErrorCode.WrongShard, Detail = $"the shard does not own all of {asked.Hashes}" };
+        if (asked.Waits && Origin == default) state.FeedReserve.OnWaiting(asked);
         if (!asked.Waits || asked.Revision <= state.Meta.Revision) return place with { Value = state.Changes(asked).Encode() };
         if (IsWanted) state.AwaitChange(Origin, asked.Hashes, () => Serve(state, group, term, isByLease: false));
         return null;

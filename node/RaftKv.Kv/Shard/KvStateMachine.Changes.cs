@@ -14,6 +14,8 @@ public sealed partial class KvStateMachine
     /// <summary>Requests for a revision that has not come. A node has one for each shard, so its next one replaces its last.</summary>
     private readonly List<(NodeId Node, HashRange Hashes, Action Serve)> _awaiting = [];
 
+    internal FeedReserve FeedReserve => field ??= new FeedReserve(ReadChanges);
+
     /// <summary>The field <c>type</c> of an encoded <see cref="Event"/>, with the value DELETE.</summary>
     private static ReadOnlySpan<byte> DeleteType => [0x08, 0x01];
 
@@ -27,6 +29,12 @@ public sealed partial class KvStateMachine
     internal ChangesChunk Changes(ChangesRequest asked)
     {
         WriteHeld();
+        ChangesChunk chunk = ReadChanges(asked);
+        return chunk.Next == 0 ? FeedReserve.Find(asked, chunk) ?? chunk : chunk;
+    }
+
+    private ChangesChunk ReadChanges(ChangesRequest asked)
+    {
         using IOrderedCursor cursor = _store.OpenCursor([RowLayout.ChangeTag + 1]);
         ulong kept = FirstKeptChange(cursor);
         ChangesChunk chunk = new(_meta.Range, Math.Max(kept, _meta.CompactRevision), _meta.Revision, 0, 0, []);

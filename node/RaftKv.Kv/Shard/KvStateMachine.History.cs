@@ -73,15 +73,6 @@ public sealed partial class KvStateMachine
         _meta = _meta with { Sweep = _meta.Sweep with { NextLimit = _meta.CompactRevision, NextMillis = _meta.ShardTimeMillis + SweepDelayMillis } };
     }
 
-    /// <summary>A replica that was behind applies a compaction and its sweep at once. Its feed first gets the changes that it waits for.</summary>
-    private void ServeFeedsBeforeSweep()
-    {
-        if (_awaiting.Count == 0 || _meta.SweptRevision == _meta.CompactRevision) return;
-        _isApplying = false;
-        ServeAwaiting();
-        _isApplying = true;
-    }
-
     /// <summary>
     /// Of the changes next: removes what each superseded, deletes themselves, and their rows of the change index, unless those hold
     /// a version of this shard. Little else is read, so a step costs what its rows take.

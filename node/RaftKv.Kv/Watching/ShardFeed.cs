@@ -19,6 +19,7 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
 
     /// <summary>Only the answer to the last read counts.</summary>
     private long _reads;
+    private ulong _askedAgainAt;
 
     public HashRange Shard => shard;
 
@@ -78,6 +79,14 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
     private void OnChunk(ErrorCode? error, ChangesChunk chunk, bool hasWaited)
     {
         IsCutOff = false;
+        if (error == ErrorCode.RevisionCompacted && !hasWaited && _askedAgainAt != Next)
+        {
+            // The leader may have answered. A read that waits goes to the replica here, which keeps what this feed lacks: see FeedReserve.
+            _askedAgainAt = Next;
+            Read(waits: true);
+            return;
+        }
+
         Recent.TrimTo(hub.RecentShare);
         if (error is null) Offer(chunk);
         else SkipTo(error == ErrorCode.RevisionCompacted ? chunk.Oldest : chunk.Next + 1);

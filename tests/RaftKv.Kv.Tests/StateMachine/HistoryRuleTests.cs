@@ -72,21 +72,26 @@ public sealed class HistoryRuleTests : IDisposable
     }
 
     [Fact]
-    public void A_replica_that_applies_writes_compaction_and_sweep_at_once_first_serves_the_feed_that_waits()
+    public void A_replica_that_applies_writes_compaction_and_sweep_at_once_keeps_the_changes_for_its_feed()
     {
         Write(1);
-        int events = 0;
-        _shard.Machine.AwaitChange(default, HashRange.Full, () => events = Changes(2).Events.Count);
+        _shard.Machine.FeedReserve.OnWaiting(Asked(2));
         byte[] put = new KvRequest(KvOperation.Put, "a"u8.ToArray()).Encode();
         _shard.Machine.Begin();
         foreach (byte[] command in (byte[][])[put, put, KvRequest.CompactTo(3).Encode(), KvRequest.ExpireCommand])
             _shard.Machine.Apply(new Entry(Meta.Applied.Next, _shard.Term, EntryKind.Command, 0, _shard.Now += 2_000, 0, command), wantsResult: false);
         _shard.Machine.Commit();
-        Assert.Equal((3UL, 2), (Meta.SweptRevision, events));
+        Assert.Equal((3UL, 0UL), (Meta.SweptRevision, Changes(1).Next));
+        Assert.Equal([2UL, 3], Changes(2).Events.Select(change => change.Revision));
+        Assert.Equal(0UL, _shard.Machine.Changes(Asked(2) with { Keys = EtcdRange.OfPrefix("b"u8.ToArray()) }).Next);
+
+        _shard.Machine.FeedReserve.OnWaiting(Asked(4));
+        Assert.Equal(0UL, Changes(2).Next);
     }
 
-    private ChangesChunk Changes(ulong from) =>
-        _shard.Machine.Changes(new ChangesRequest(HashRange.Full, EtcdRange.OfPrefix(default), from, Limits.Mebi));
+    private static ChangesRequest Asked(ulong from) => new(HashRange.Full, EtcdRange.OfPrefix(default), from, Limits.Mebi);
+
+    private ChangesChunk Changes(ulong from) => _shard.Machine.Changes(Asked(from));
 
     private void Write(int count)
     {
