@@ -66,7 +66,11 @@ internal static class ConfigVerb
         });
     }
 
-    private static Cell[] Row(Setting setting, ClusterConfig config) => [new(setting.Name, "bold"), setting.Show(config), setting.Meaning];
+    private static Cell[] Row(Setting setting, ClusterConfig config) =>
+    [
+        new(setting.Name, "bold"), setting.Show(config),
+        config.HistoryMillis == 0 && setting.Name.StartsWith("history-", StringComparison.Ordinal) ? $"does not count with {UntilCompact}" : setting.Meaning,
+    ];
 
     private static ConfigRequest Parse(string[] pairs)
     {

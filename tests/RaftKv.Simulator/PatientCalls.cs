@@ -13,7 +13,7 @@ internal sealed class PatientCalls(World world, SplitMix random)
     /// <summary>A call that is repeated waits 4 s at most between two attempts, by a clock that may be slow.</summary>
     private const long SlackMicros = 15_000_000;
 
-    private readonly List<(SimNode Node, long BegunAt)> _open = [];
+    private readonly List<(SimClient Client, long BegunAt)> _open = [];
 
     public void Start() => world.After(random.Below(1_000_000), () =>
     {
@@ -35,14 +35,15 @@ internal sealed class PatientCalls(World world, SplitMix random)
         Invariant.Holds(!Waiting().Any(), $"no progress: every node serves every key, but a call still waits: {string.Join(", ", Waiting())}");
     }
 
-    private IEnumerable<string> Waiting() =>
-        _open.Where(call => call.Node != world.Dead && !call.Node.IsOutside).Select(call => $"at {call.Node.Name} since {call.BegunAt} µs");
+    private IEnumerable<string> Waiting() => _open
+        .Where(call => call.Client.LastAsked != world.Dead && !call.Client.LastAsked!.IsOutside)
+        .Select(call => $"at {call.Client.LastAsked!.Name} since {call.BegunAt} µs");
 
     private void Call(SimNode node)
     {
         if (world.IsQuiet) return;
-        var call = (node, world.Now);
+        (SimClient Client, long BegunAt) call = (new SimClient(world, random.Fork(random.Next())) { DeadlineMicros = DeadlineMicros }, world.Now);
         _open.Add(call);
-        new SimClient(world, random.Fork(random.Next())) { DeadlineMicros = DeadlineMicros }.CallOnce(node, () => _open.Remove(call));
+        call.Client.CallOnce(node, () => _open.Remove(call));
     }
 }

@@ -89,7 +89,7 @@ internal static class Runs
     {
         try
         {
-            return (new World(SimOptions.Draw(seed, seconds * 1_000_000L, theme), trace).Run(), null);
+            return (new World(SimOptions.Draw(seed % SimOptions.Worlds, seconds * 1_000_000L, theme).RunWith(seed), trace).Run(), null);
         }
         catch (Exception failure)
         {

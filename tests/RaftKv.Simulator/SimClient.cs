@@ -43,6 +43,9 @@ internal sealed class SimClient(World world, SplitMix random, PlannedRequests? p
         });
     }
 
+    /// <summary>A write with an idempotency key is repeated at other nodes.</summary>
+    public SimNode? LastAsked { get; private set; }
+
     public void CallOnce(SimNode node, Action onDone)
     {
         int key = (int)random.Below(world.Options.Keys);
@@ -86,7 +89,7 @@ internal sealed class SimClient(World world, SplitMix random, PlannedRequests? p
 
         void Attempt(int number, bool wasUnknown)
         {
-            SimNode target = number == 1 ? node : world.AnyNode(random);
+            SimNode target = LastAsked = number == 1 ? node : world.AnyNode(random);
             world.Trace(() => $"client {_process} asks {target.Name}: {request} of {World.KeyName(key)}{(isKeyed ? $" with an idempotency key, attempt {number}" : "")}");
             SimCall.Send(world, target, Spelled(asked), KeyHash.Of(keyBytes), DeadlineMicros, answer =>
             {

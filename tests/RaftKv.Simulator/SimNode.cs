@@ -408,6 +408,10 @@ internal sealed partial class SimNode : IPeerLinks
         {
             _world.Trace(() => $"{Name}: {crash.Message}");
         }
+        catch (LogCorruptException) when (_rot is not null)
+        {
+            // The batch has met the rot while it carried records. The process ends either way.
+        }
     }
 
     private void Down(bool cutPower)

@@ -163,6 +163,11 @@ internal sealed partial record SimOptions
     /// <summary>How soon a group without requests goes to sleep.</summary>
     public long HibernateAfterMicros { get; private init; }
 
+    /// <summary>Seeds that differ by a multiple of this are different runs of one world. Some faults show only in few worlds, but often there.</summary>
+    public const ulong Worlds = 1_000_000;
+
+    public SimOptions RunWith(ulong seed) => this with { Seed = seed };
+
     /// <param name="theme">The theme instead of a drawn one: to look for something rare where it is less so.</param>
     public static SimOptions Draw(ulong seed, long durationMicros, SimTheme? theme = null)
     {

@@ -5,7 +5,12 @@ internal static class Phrases
 {
     public static string Count(long count, string noun) => count == 1 ? $"1 {noun}" : $"{count} {noun}s";
 
-    public static string Time(long millis) => millis < 120_000 ? $"{millis / 1000.0:0.#} s" : $"{millis / 60_000.0:0.#} min";
+    public static string Time(long millis) => millis switch
+    {
+        < 120_000 => $"{millis / 1000.0:0.#} s",
+        < 2 * 86_400_000 => $"{millis / 60_000.0:0.#} min",
+        _ => $"{millis / 86_400_000.0:0.#} days",
+    };
 
     public static string Size(long bytes) => bytes switch
     {

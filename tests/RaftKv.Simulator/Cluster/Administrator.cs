@@ -35,7 +35,10 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
     public void Bury(SimNode node)
     {
         node.Die();
-        if (random.Chance(750_000)) world.After(random.Below(4_000_000), node.LeaveDiskBehind);
+
+        // Shards wait for a new disk that comes soon. One that comes after down-after finds them being rebuilt elsewhere.
+        long lateMicros = world.Options.NewDisksComeLate ? world.Options.Settings!.DownAfterMillis * 1000 : 0;
+        if (random.Chance(750_000)) world.After(lateMicros + random.Below(4_000_000), node.LeaveDiskBehind);
     }
 
     private void JoinWhenOutside(SimNode node)

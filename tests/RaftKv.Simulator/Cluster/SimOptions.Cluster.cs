@@ -19,6 +19,8 @@ internal sealed partial record SimOptions
     /// <summary>How often an administrator gives a command.</summary>
     public long CommandMicros { get; private init; }
 
+    public bool NewDisksComeLate { get; private init; }
+
     /// <summary>There are no faults, so no client may see an error.</summary>
     public bool IsCalm { get; private init; }
 
@@ -52,7 +54,7 @@ internal sealed partial record SimOptions
             SimTheme.Upgrades => world.Swift() with { IsUpgraded = Replicas > 1, Spares = 0, Shards = 1, FaultWeights = Only() },
             SimTheme.UpgradesFrom11 => world.Swift() with { HasRelease11 = Replicas > 1, Spares = 0, Shards = 1, FaultWeights = Only() },
             SimTheme.SlowBirths => world.WithSlowBirths(random),
-            SimTheme.NewDisks => world.WithNewDisks(random),
+            SimTheme.NewDisks => world.WithNewDisks(random) with { NewDisksComeLate = Seed % 2 == 0 },
             _ => world,
         };
     }
