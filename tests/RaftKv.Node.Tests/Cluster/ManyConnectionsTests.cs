@@ -76,7 +76,7 @@ public sealed class ManyConnectionsTests
         NodeUnderTest node = cluster.Nodes[0];
         Assert.Equal(200, (await RawHttp.OnceAsync(node.ClientPort, "PUT", "/v1/kv/large", new byte[ValueBytes])).Status);
         // Over HTTP/2 the client says how much it takes of each answer; over HTTP/1.1 the kernels' buffers would take the whole.
-        using SocketsHttpHandler handler = new() { EnableMultipleHttp2Connections = true, InitialHttp2StreamWindowSize = 65_535 };
+        using SocketsHttpHandler handler = new() { InitialHttp2StreamWindowSize = 65_535 }; // One connection, so one share of the budget.
         using HttpClient http = new(handler) { BaseAddress = node.Url, DefaultRequestVersion = HttpVersion.Version20, DefaultVersionPolicy = HttpVersionPolicy.RequestVersionExact };
         HttpResponseMessage[] answers = await Task.WhenAll(Enumerable.Range(0, Asked).Select(_ => http.GetAsync("/v1/kv/large", HttpCompletionOption.ResponseHeadersRead)));
         try
