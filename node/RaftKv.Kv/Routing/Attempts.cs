@@ -230,27 +230,33 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
     /// <summary>Why it was refused at apply.</summary>
     private string DetailOf(ErrorCode refusal, LimitExceeded? exceeded)
     {
+        if (exceeded is not null) return DetailOf(exceeded);
         if (refusal == ErrorCode.IdempotencyKeyReused) return "the idempotency key names another request on this key, or another value, condition or ttl";
         if (refusal == ErrorCode.IdempotencyWindowPassed) return Front.KeyClock.PassedDetail(request);
-        if (refusal == ErrorCode.IdempotencyKeyAhead) return Front.KeyClock.AheadDetail(request);
-        if (refusal == ErrorCode.IdempotencyRecordsFull) return $"the shard's idempotency records, or their bytes, have come to {exceeded?.Actual}, the limit is {exceeded?.Limit}; they expire";
-        if (refusal == ErrorCode.BatchTooLarge) return $"it would {TooMuchOf(exceeded!)} or more; the limit is {exceeded?.Limit}";
         if (refusal == ErrorCode.LeaseNotFound) return "the lease has expired, was revoked, or was never granted";
         if (refusal == ErrorCode.LeaseElsewhere) return "no lease of this id has the key's tag: grant it with the {tag} that its keys have";
-        if (refusal == ErrorCode.TooManyLeases) return $"the shard has {exceeded?.Actual} leases, the limit is {exceeded?.Limit}";
-        if (refusal == ErrorCode.LeaseFull && exceeded?.Limit == Limits.Default.MaxEntryBytes)
-            return $"the end of the lease would read and write {exceeded?.Actual} bytes for its keys, the limit is {exceeded?.Limit}";
-        if (refusal == ErrorCode.LeaseFull) return $"the lease has {exceeded?.Actual} keys, the limit is {exceeded?.Limit}";
         if (refusal == ErrorCode.Fenced) return $"the lock is not held with token {KvRequest.Decode(request).Fence?.Token} any more";
         if (refusal == ErrorCode.SpansShards) return "its keys, or the lock of its fence, are in several shards: give them the same {tag}";
         return refusal == ErrorCode.WrongShard ? "the shard does not own all of the request's keys" : "";
     }
 
-    /// <summary>Three limits share one code, and no option changes them.</summary>
-    private static string TooMuchOf(LimitExceeded exceeded) =>
-        exceeded.Limit == KvStateMachine.MaxKeysOfRanges ? $"look at {exceeded.Actual} keys in its ranges"
-        : exceeded.Limit >= Limits.Default.MaxEntryBytes ? $"read and write {exceeded.Actual} bytes in the store"
-        : $"answer with {exceeded.Actual} bytes of keys and values";
+    private string DetailOf(LimitExceeded exceeded)
+    {
+        var (kind, limit, actual) = exceeded;
+        return kind switch
+        {
+            LimitKind.AnswerBytes => $"it would answer with {actual} bytes of keys and values or more; the limit is {limit}",
+            LimitKind.StoreBytes => $"it would read and write {actual} bytes in the store or more; the limit is {limit}",
+            LimitKind.RangeKeys => $"it would look at {actual} keys in its ranges or more; the limit is {limit}",
+            LimitKind.Leases => $"the shard has {actual} leases, the limit is {limit}",
+            LimitKind.LeaseKeys => $"the lease has {actual} keys, the limit is {limit}",
+            LimitKind.LeaseEndBytes => $"the end of the lease would read and write {actual} bytes for its keys, the limit is {limit}",
+            LimitKind.IdempotencyRecords => $"the shard's idempotency records have come to {actual}, the limit is {limit}; they expire",
+            LimitKind.IdempotencyBytes => $"the shard's idempotency records take {actual} bytes, the limit is {limit}; they expire",
+            LimitKind.KeyAheadMillis => Front.KeyClock.AheadDetail(request),
+            _ => throw new InvariantViolatedException($"a request was refused by the limit {kind}"),
+        };
+    }
 
     /// <inheritdoc/>
     public abstract void OnSuperseded();
@@ -265,7 +271,8 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
 }
 
 /// <summary>A try for a client of this node.</summary>
-internal sealed class LocalAttempt(Front front, KvCall call, AcknowledgedWrite acknowledged) : Attempt(front, call.Request)
+/// <param name="acknowledged">Where a write is noted; null for any other request.</param>
+internal sealed class LocalAttempt(Front front, KvCall call, AcknowledgedWrite? acknowledged) : Attempt(front, call.Request)
 {
     private readonly int _number = call.Attempts;
 
@@ -283,7 +290,7 @@ internal sealed class LocalAttempt(Front front, KvCall call, AcknowledgedWrite a
 
     protected override void Complete(KvResponse response)
     {
-        if (call.IsWrite) acknowledged.OnAppliedHere(response.Index);
+        acknowledged?.OnAppliedHere(response.Index);
         // A refusal may speak of this attempt only, and STEP may just be beginning another one.
         bool mayBeOfOneAttempt = call.IsWrite && call.IsRepeatable && (response.Error is not null || !response.Items.IsEmpty);
         if (mayBeOfOneAttempt || response.IsMisrouted) Front.PostCompletion(call, response, _number);

@@ -1,4 +1,3 @@
-using System.Runtime.InteropServices;
 using RaftKv.Contracts;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
@@ -77,7 +76,7 @@ public sealed class Front : IFront
     private readonly ForwardedRequests _forwardedHere;
     private readonly LeaderSearch _leaders;
     private readonly LeaderlessShards _leaderless;
-    private readonly Dictionary<GroupId, AcknowledgedWrite> _acknowledged = [];
+    private readonly OwnWrites _ownWrites;
     private readonly List<KvCall> _active = [];
     private readonly List<KvCall> _pausedBriefly = [];
 
@@ -99,6 +98,7 @@ public sealed class Front : IFront
         _runner = new RequestRunner(options.NodeName, worker, KeyClock);
         _forwardedHere = new ForwardedRequests(this, options.BootId, worker, links, _runner);
         _leaders = new LeaderSearch(worker, links, _map);
+        _ownWrites = new OwnWrites(worker, _leaders);
         _leaderless = new LeaderlessShards(worker, graceMicros: options.LeaderlessMicros / 5);
     }
 
@@ -223,6 +223,7 @@ public sealed class Front : IFront
     {
         _map.Update(shards, planned);
         _leaders.ForgetFormerMembers();
+        _ownWrites.ForgetShardsOutside(_map.Current);
     }
 
     /// <summary>
@@ -315,9 +316,8 @@ public sealed class Front : IFront
         call.RetryAfterMicros = call.PatienceWith(default, _options.RetryMicros);
         ForgetForward(call);
 
-        AcknowledgedWrite acknowledged = AcknowledgedOf(call.Group);
-        LocalAttempt attempt = new(this, call, acknowledged);
-        bool mayRunHere = !call.SeesOwnWrites || TryCatchUp(call, attempt, acknowledged);
+        LocalAttempt attempt = new(this, call, call.IsWrite ? _ownWrites.Of(call.Group) : null);
+        bool mayRunHere = !call.SeesOwnWrites || _ownWrites.TryCatchUp(call, attempt);
         switch (mayRunHere ? _runner.TryRun(now, call.Group, call.Operation, call.Consistency, call.Request, attempt) : RunStatus.NotHere)
         {
             case RunStatus.Begun:
@@ -329,24 +329,6 @@ public sealed class Front : IFront
             case RunStatus.NotHere: AskElsewhere(now, call, attempt); break;
             case var status: throw new InvariantViolatedException($"{call.Group}: a request ended with {status}");
         }
-    }
-
-    private AcknowledgedWrite AcknowledgedOf(GroupId group) => CollectionsMarshal.GetValueRefOrAddDefault(_acknowledged, group, out _) ??= new();
-
-    /// <summary>
-    /// Makes a stale read wait for the newest write that this node has acknowledged. That needs no other node if the entry is in the log
-    /// here. False: the replica here lacks it, or has not applied it in time.
-    /// </summary>
-    private bool TryCatchUp(KvCall call, LocalAttempt attempt, AcknowledgedWrite acknowledged)
-    {
-#if MUTANTS
-        if (Mutants.On(Mutant.StaleReadMissesOwnWrite)) return true;
-#endif
-        var (index, term) = acknowledged.Position;
-        call.LeastIndex = attempt.LeastIndex = index;
-        if (_worker.Find(call.Group) is not { } here || here.Applied >= index) return true;
-        if (call.WasReadHere || _worker.IsDiskStalled) return false;
-        return call.WasReadHere = _worker.TryLearnCommit(call.Group, index, term);
     }
 
     /// <summary>See <see cref="KvCall.EndsWithoutLeader"/>. A node without a replica goes by whether anybody has named a leader.</summary>
@@ -510,31 +492,18 @@ public sealed class Front : IFront
             return;
         }
 
-        if (response.Index != LogIndex.Zero && response.Index < call.LeastIndex)
+        if (OwnWrites.IsTooOld(call, response))
         {
-            OnTooOld(now, from, call);
+            Park(call);
+            if (_ownWrites.TryAskAgain(call, from)) Resume(now, call);
             return;
         }
 
         bool isLost = response.Error == ErrorCode.OutcomeUnknown;
-        if (call.IsWrite) AcknowledgedOf(call.Group).OnAnswered(response);
+        if (call.IsWrite) _ownWrites.Of(call.Group).OnAnswered(response);
         if (call.IsTransfer) _leaders.OnHint(call.Group, default); // Whoever led has just given that up.
         else if (!call.IsStaleRead && !isLost && response.Error != ErrorCode.Overloaded) _leaders.OnHint(call.Group, from); // It leads, or it would have refused.
         Complete(now, call, isLost && call.IsTransfer ? response with { Error = ErrorCode.TransferUnknown } : response);
-    }
-
-    /// <summary>The replica that has answered a stale read lacks a write that this node has acknowledged.</summary>
-    private void OnTooOld(long now, NodeId from, KvCall call)
-    {
-        Park(call);
-        if (call.WasAnsweredTooOld)
-        {
-            _leaders.Forget(call.Group, from);
-            return;
-        }
-
-        call.WasAnsweredTooOld = true;
-        Resume(now, call);
     }
 
     private void SearchOn(long now, KvCall call)
@@ -597,7 +566,7 @@ public sealed class Front : IFront
             ? Fail(ErrorCode.OutcomeUnknown, "the write may have been appended; its outcome was not known when the deadline passed", call.Group)
             : isLed && !call.HasEffects
             ? Fail(ErrorCode.Deadline, "the shard has a leader, as far as is known here, but had not answered when the deadline passed", call.Group)
-            : Fail(ErrorCode.NoLeader, "no leader could be reached before the deadline; nothing was appended", call.Group));
+            : Fail(ErrorCode.NoLeader, $"no leader could be reached before the deadline{(call.IsWrite ? "; nothing was appended" : "")}", call.Group));
     }
 
     private KvResponse Fail(ErrorCode error, string detail, GroupId group = default) => KvResponse.Fail(error, detail, NodeName, group);

@@ -44,7 +44,7 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>Any replica may serve it, as it is.</summary>
     public bool IsStaleRead => Consistency == KvConsistency.Stale;
 
-    /// <summary>See <see cref="AcknowledgedWrite"/>. Watches go by revisions of their own.</summary>
+    /// <summary>See <see cref="OwnWrites"/>. Watches go by revisions of their own.</summary>
     internal bool SeesOwnWrites => IsStaleRead && Operation != KvOperation.Changes;
 
     /// <summary>A replica keeps it until something changes, so silence says nothing about that replica.</summary>
@@ -92,7 +92,7 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>Of the attempt under way, if the replica here has appended it.</summary>
     internal Proposal Proposal { get; set; }
 
-    /// <summary>Of a stale read: the index that its answer must have reached. See <see cref="AcknowledgedWrite"/>.</summary>
+    /// <summary>Of a stale read: the index that its answer must have reached. See <see cref="OwnWrites"/>.</summary>
     internal LogIndex LeastIndex { get; set; }
 
     /// <summary>Another replica has answered from before that index. The node that has answered the write is asked next.</summary>

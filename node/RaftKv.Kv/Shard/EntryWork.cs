@@ -29,7 +29,7 @@ internal sealed class EntryWork(WriteBatch batch, long maxBytes)
 
     /// <summary>Null if rows of so many bytes can still be written.</summary>
     public LimitExceeded? ExceededBy(long plannedBytes) =>
-        Bytes + plannedBytes + RunBytes is var total && total > maxBytes ? new LimitExceeded(maxBytes, total) : null;
+        Bytes + plannedBytes + RunBytes is var total && total > maxBytes ? new LimitExceeded(LimitKind.StoreBytes, maxBytes, total) : null;
 
     /// <summary>Exactly what the rows of a version that is in no run take in a <see cref="WriteBatch"/>: see <see cref="RowLayout"/>.</summary>
     public static long OfWrite(ReadOnlySpan<byte> key, int valueBytes, in KeyVersion replaced, in KeyVersion version)

@@ -11,8 +11,31 @@ internal interface IRecordedResult
     void Write(ByteWriter writer);
 }
 
+/// <summary>What a limit of the state machine counts. Several limits share one error code. Never stored or sent.</summary>
+public enum LimitKind
+{
+    /// <summary>Keys and values in one answer.</summary>
+    AnswerBytes,
+
+    /// <summary>What one transaction reads and writes in the store.</summary>
+    StoreBytes,
+
+    /// <summary>Keys that the ranges of one transaction look at.</summary>
+    RangeKeys,
+    Leases,
+    LeaseKeys,
+
+    /// <summary>What the end of one lease would read and write in the store.</summary>
+    LeaseEndBytes,
+    IdempotencyRecords,
+    IdempotencyBytes,
+
+    /// <summary>How far the time in an idempotency key is ahead.</summary>
+    KeyAheadMillis,
+}
+
 /// <summary>The limit that refused something, and the actual value.</summary>
-public sealed record LimitExceeded(long Limit, long Actual);
+public sealed record LimitExceeded(LimitKind Kind, long Limit, long Actual);
 
 /// <summary>What an applied write did. <see cref="Error"/> is null when it took effect (or was a delete of nothing).</summary>
 /// <param name="FirstIndex">For a replay: the index of the entry that was applied first, and <paramref name="FirstTerm"/> its term; else

@@ -59,7 +59,7 @@ public sealed partial class KvStateMachine
         if (response is null) return RefusedEtcd(run.Error!, run.Exceeded);
 
         // Release 1.1 ends at such an entry, each time it starts. So no replica has applied it, and refusing it lets none differ.
-        if (run.Writes.Bytes > MaxRowsBytes) return RefusedEtcd(ErrorCode.BatchTooLarge, new LimitExceeded(MaxRowsBytes, run.Writes.Bytes));
+        if (run.Writes.Bytes > MaxRowsBytes) return RefusedEtcd(ErrorCode.BatchTooLarge, new LimitExceeded(LimitKind.StoreBytes, MaxRowsBytes, run.Writes.Bytes));
         if (RefusalOfLeases(run.Writes) is { } full) return RefusedEtcd(ErrorCode.LeaseFull, full);
         if (run.Writes.Count > 0) TakeRevision(revisionFloor);
         int written = run.Writes.Count;
@@ -275,7 +275,7 @@ public sealed partial class KvStateMachine
         {
             ReadOnlySpan<byte> value = hasValue ? ValueOf(row) : default;
             _bytes += row.Key.Length + value.Length;
-            if (_bytes > shard._limits.MaxBatchBytes) Refuse(ErrorCode.BatchTooLarge, shard._limits.MaxBatchBytes, _bytes);
+            if (_bytes > shard._limits.MaxBatchBytes) Refuse(new LimitExceeded(LimitKind.AnswerBytes, shard._limits.MaxBatchBytes, _bytes));
             if (!wantsResult || Error is not null) return null;
             var (modified, _, created, version, _, lease) = row.Version;
             return EtcdRows.Row(ByteString.CopyFrom(row.Key.Span), ByteString.CopyFrom(value), created, modified, version, lease);
@@ -303,22 +303,22 @@ public sealed partial class KvStateMachine
 
         private void CheckBudget()
         {
-            if (shard.ExceededBy(Writes.Bytes) is { } exceeded) Refuse(ErrorCode.BatchTooLarge, exceeded.Limit, exceeded.Actual);
+            if (shard.ExceededBy(Writes.Bytes) is { } exceeded) Refuse(exceeded);
         }
 
         /// <summary>Counts keys of a range, and what their rows have.</summary>
         private void Count(int keys, long bytes)
         {
             shard._work.OnRead(bytes);
-            if ((_keys += keys) > MaxKeysOfRanges) Refuse(ErrorCode.BatchTooLarge, MaxKeysOfRanges, _keys);
+            if ((_keys += keys) > MaxKeysOfRanges) Refuse(new LimitExceeded(LimitKind.RangeKeys, MaxKeysOfRanges, _keys));
             CheckBudget();
         }
 
-        private void Refuse(ErrorCode error, long limit, long actual)
+        private void Refuse(LimitExceeded exceeded)
         {
             if (Error is not null) return;
-            Error = error;
-            Exceeded = new LimitExceeded(limit, actual);
+            Error = ErrorCode.BatchTooLarge;
+            Exceeded = exceeded;
         }
 
         /// <summary>The keys of the range that have a value, in order, and how many there are.</summary>

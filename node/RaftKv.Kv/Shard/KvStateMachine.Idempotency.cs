@@ -73,7 +73,7 @@ public sealed partial class KvStateMachine
 
         if (FindOldRecord(key, name) is { } old) return old;
         if (name.KeyAheadMillis > _limits.MaxIdempotencyKeyAheadMillis)
-            return new Recollection(id) { Refusal = ErrorCode.IdempotencyKeyAhead, Exceeded = new LimitExceeded(_limits.MaxIdempotencyKeyAheadMillis, name.KeyAheadMillis) };
+            return new Recollection(id) { Refusal = ErrorCode.IdempotencyKeyAhead, Exceeded = new LimitExceeded(LimitKind.KeyAheadMillis, _limits.MaxIdempotencyKeyAheadMillis, name.KeyAheadMillis) };
 
         ulong floor = name.Window == WindowKind.Long || _meta.FeatureLevel == 0 ? _meta.DedupFloorMillis : _meta.ShortWindows.FloorMillis;
 #if MUTANTS
@@ -114,8 +114,8 @@ public sealed partial class KvStateMachine
     private LimitExceeded? FullBound(in WriteName name)
     {
         IdempotencyTally tally = name.IsShort && _meta.FeatureLevel > 0 ? _meta.ShortWindows : _meta.LongWindows;
-        if (tally.Records >= (ulong)_limits.MaxIdempotencyRecordsPerShard) return new LimitExceeded(_limits.MaxIdempotencyRecordsPerShard, (long)tally.Records);
-        return tally.Bytes >= (ulong)_limits.MaxIdempotencyBytesPerShard ? new LimitExceeded(_limits.MaxIdempotencyBytesPerShard, (long)tally.Bytes) : null;
+        if (tally.Records >= (ulong)_limits.MaxIdempotencyRecordsPerShard) return new LimitExceeded(LimitKind.IdempotencyRecords, _limits.MaxIdempotencyRecordsPerShard, (long)tally.Records);
+        return tally.Bytes >= (ulong)_limits.MaxIdempotencyBytesPerShard ? new LimitExceeded(LimitKind.IdempotencyBytes, _limits.MaxIdempotencyBytesPerShard, (long)tally.Bytes) : null;
     }
 
     /// <summary>Writes the record that stands in _row, and the deadline at which it goes.</summary>

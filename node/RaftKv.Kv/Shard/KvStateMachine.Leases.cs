@@ -28,7 +28,7 @@ public sealed partial class KvStateMachine
         foreach (byte[] key in asked.WantsKeys ? KeysOf(name.Id) : [])
         {
             bytes += key.Length;
-            if (bytes > _limits.MaxBatchBytes) return RefusedEtcd(ErrorCode.BatchTooLarge, new LimitExceeded(_limits.MaxBatchBytes, bytes));
+            if (bytes > _limits.MaxBatchBytes) return RefusedEtcd(ErrorCode.BatchTooLarge, new LimitExceeded(LimitKind.AnswerBytes, _limits.MaxBatchBytes, bytes));
             if (Owns(key)) keys.Add(key);
         }
 
@@ -53,7 +53,7 @@ public sealed partial class KvStateMachine
     {
         if (_leases.Find(name.Id) is not null) return RefusedEtcd(ErrorCode.LeaseExists);
         if (_leases.Count >= _limits.MaxLeasesPerShard)
-            return RefusedEtcd(ErrorCode.TooManyLeases, new LimitExceeded(_limits.MaxLeasesPerShard, _leases.Count));
+            return RefusedEtcd(ErrorCode.TooManyLeases, new LimitExceeded(LimitKind.Leases, _limits.MaxLeasesPerShard, _leases.Count));
         _leases.Add(name.Id, new LeaseRow(name.Home, ttlMillis, _meta.ShardTimeMillis + ttlMillis, 0, false), _meta.AppliedTerm);
         return Told(null);
     }
@@ -126,12 +126,12 @@ public sealed partial class KvStateMachine
 
     private LimitExceeded? RefusalOfMore(in LeaseRow lease, int keys, long bytes)
     {
-        if (lease.Keys + keys > _limits.MaxKeysPerLease) return new LimitExceeded(_limits.MaxKeysPerLease, lease.Keys + keys - 1);
+        if (lease.Keys + keys > _limits.MaxKeysPerLease) return new LimitExceeded(LimitKind.LeaseKeys, _limits.MaxKeysPerLease, lease.Keys + keys - 1);
         bool isTooLarge = _meta.HasBudget && lease.EndBytes + bytes > _limits.MaxEntryBytes;
 #if MUTANTS
         isTooLarge &= !Mutants.On(Mutant.LeaseOutgrowsBudget);
 #endif
-        return isTooLarge ? new LimitExceeded(_limits.MaxEntryBytes, lease.EndBytes + bytes) : null;
+        return isTooLarge ? new LimitExceeded(LimitKind.LeaseEndBytes, _limits.MaxEntryBytes, lease.EndBytes + bytes) : null;
     }
 
     /// <summary>Why a write with this fence must not be applied; null if it may, or if it has none.</summary>

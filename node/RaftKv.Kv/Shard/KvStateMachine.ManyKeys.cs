@@ -116,7 +116,7 @@ public sealed partial class KvStateMachine
                 _ => throw Unknown(operation.Operation),
             };
             valueBytes += items[i].Value.Length;
-            if (valueBytes > _limits.MaxBatchBytes) return RefusedTxn(ErrorCode.BatchTooLarge, new LimitExceeded(_limits.MaxBatchBytes, valueBytes));
+            if (valueBytes > _limits.MaxBatchBytes) return RefusedTxn(ErrorCode.BatchTooLarge, new LimitExceeded(LimitKind.AnswerBytes, _limits.MaxBatchBytes, valueBytes));
         }
 
         if (ExceededBy(writes.Bytes) is { } tooMuch) return RefusedTxn(ErrorCode.BatchTooLarge, tooMuch);

@@ -72,6 +72,8 @@ public sealed class LocalCallTests
         node.Tick();
         Assert.Same(ErrorCode.NoLeader, put.Ended.Error);
         Assert.Same(ErrorCode.NoLeader, get.Ended.Error);
+        Assert.Equal("no leader could be reached before the deadline; nothing was appended", put.Ended.Detail);
+        Assert.Equal("no leader could be reached before the deadline", get.Ended.Detail);
         Assert.Equal(10UL, node.Group.LastIndex.Value);
     }
 

@@ -1,3 +1,4 @@
+using RaftKv.Contracts;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv.Tests.Routing;
@@ -36,6 +37,18 @@ public sealed class OwnWriteTests
         SentForward second = Assert.Single(node.TakeForwards());
         node.Answered(second.To, second.Number, Written);
         Assert.Equal((FrontNode.N2, 11UL), (second.To, read.Ended.Index.Value));
+    }
+
+    [Theory]
+    [InlineData(1UL, 11UL)]
+    [InlineData(2UL, 0UL)]
+    public void A_write_is_remembered_as_long_as_its_shard_is_in_the_map(ulong shardOfNextMap, ulong leastIndex)
+    {
+        FrontNode node = FollowerAfterWrite(heldTerm: null);
+        ShardDescription only = Assert.Single(node.Map.Shards);
+        node.Front.UpdateMap([new(shardOfNextMap, only.Range, only.Epoch, only.Replicas)], new Dictionary<GroupId, ShardSplit>());
+        node.Front.UpdateMap([only], new Dictionary<GroupId, ShardSplit>());
+        Assert.Equal(leastIndex, Stale(node).LeastIndex.Value);
     }
 
     private static TestCall Stale(FrontNode node) => node.Call(new KvRequest(KvOperation.Get, node.KeyIn(1), Consistency: KvConsistency.Stale));

@@ -85,7 +85,8 @@ public sealed class CostTests : IDisposable
         _shard.Put("a");
         foreach (int[] some in Enumerable.Range(0, 2_000).Chunk(1_000)) _shard.Run([.. some.Select(i => Etcd.Put($"jobs/{i:d6}"))]);
         RequestOp before = new() { RequestRange = new RangeRequest { Key = Etcd.Text("jobs/"), RangeEnd = Etcd.Text("jobs0"), Revision = 1 } };
-        Assert.Equal(KvStateMachine.MaxKeysOfRanges, _shard.Run([.. Enumerable.Repeat(before, 128)]).Exceeded?.Limit);
+        LimitExceeded exceeded = _shard.Run([.. Enumerable.Repeat(before, 128)]).Exceeded!;
+        Assert.Equal((LimitKind.RangeKeys, KvStateMachine.MaxKeysOfRanges), (exceeded.Kind, exceeded.Limit));
     }
 
     /// <summary>The scan evicts known ranges while it runs, among them the one that it jumps next.</summary>

@@ -45,7 +45,7 @@ public sealed class EtcdTxnTests
         ulong before = machine.Meta.Revision;
 
         EtcdApplied tooLarge = Apply(machine, 12, new TxnRequest { Success = { Put("b", "x"), Get("a"), Get("a") } });
-        Assert.Equal((ErrorCode.BatchTooLarge, new LimitExceeded(10, 18)), (tooLarge.Error, tooLarge.Exceeded));
+        Assert.Equal((ErrorCode.BatchTooLarge, new LimitExceeded(LimitKind.AnswerBytes, 10, 18)), (tooLarge.Error, tooLarge.Exceeded));
         EtcdApplied leased = Apply(machine, 13, new TxnRequest { Success = { Put("b", "x"), new RequestOp { RequestPut = new PutRequest { Key = Key("c"), Lease = 1 } } } });
         Assert.Equal(ErrorCode.LeaseNotFound, leased.Error);
         EtcdApplied future = Apply(machine, 14, new TxnRequest { Success = { Put("b", "x"), new RequestOp { RequestRange = new RangeRequest { Key = Key("a"), Revision = 99 } } } });

@@ -33,7 +33,7 @@ public sealed class LockoutTests : IDisposable
     {
         const ulong Hours = 8 * 60 * Minute;
         KvApplied refused = Put("a", Entries.Uuid7(Now + Hours), ahead: (uint)Hours);
-        Assert.Equal((ErrorCode.IdempotencyKeyAhead, new LimitExceeded(Minute, (long)Hours)), (refused.Error, refused.Exceeded));
+        Assert.Equal((ErrorCode.IdempotencyKeyAhead, new LimitExceeded(LimitKind.KeyAheadMillis, Minute, (long)Hours)), (refused.Error, refused.Exceeded));
         Assert.Equal((0UL, 0UL), (_machine.Meta.Revision, _machine.Meta.DedupRecords));
         Pass(11 * Minute);
         Assert.Null(Put("b", Entries.Uuid7(Now + (11 * Minute))).Error);

@@ -98,11 +98,11 @@ internal sealed class Model(HashRange range, Limits limits)
         }
 
         if (isReused) return (null, ErrorCode.IdempotencyKeyReused, null, id);
-        if (naming.Ahead > limits.MaxIdempotencyKeyAheadMillis) return (null, ErrorCode.IdempotencyKeyAhead, new LimitExceeded(limits.MaxIdempotencyKeyAheadMillis, naming.Ahead), id);
+        if (naming.Ahead > limits.MaxIdempotencyKeyAheadMillis) return (null, ErrorCode.IdempotencyKeyAhead, new LimitExceeded(LimitKind.KeyAheadMillis, limits.MaxIdempotencyKeyAheadMillis, naming.Ahead), id);
         ulong floor = Level > 0 && (IsShort(naming) || !naming.KnowsWindow) ? ShortFloor : Floor;
         if (TimestampOf(plain) <= floor) return (null, ErrorCode.IdempotencyWindowPassed, null, id);
         int records = IsShort(naming) ? ShortRecords : Records;
-        return records < limits.MaxIdempotencyRecordsPerShard ? (null, null, null, id) : (null, ErrorCode.IdempotencyRecordsFull, new LimitExceeded(limits.MaxIdempotencyRecordsPerShard, records), id);
+        return records < limits.MaxIdempotencyRecordsPerShard ? (null, null, null, id) : (null, ErrorCode.IdempotencyRecordsFull, new LimitExceeded(LimitKind.IdempotencyRecords, limits.MaxIdempotencyRecordsPerShard, records), id);
     }
 
     private void Remember(string id, Naming naming, object first)
@@ -196,7 +196,7 @@ internal sealed class Model(HashRange range, Limits limits)
 
         long sum = 0;
         foreach (KvTxnItem item in items)
-            if ((sum += item.Value.Length) > limits.MaxBatchBytes) return Refused(ErrorCode.BatchTooLarge) with { Exceeded = new LimitExceeded(limits.MaxBatchBytes, sum) };
+            if ((sum += item.Value.Length) > limits.MaxBatchBytes) return Refused(ErrorCode.BatchTooLarge) with { Exceeded = new LimitExceeded(LimitKind.AnswerBytes, limits.MaxBatchBytes, sum) };
         if (written.Count > 0) Revision = revision;
         foreach (var (key, current) in written) Set(key, current);
         return new KvTxnApplied(null, holds, Revision, [.. items], _epoch);
