@@ -21,8 +21,9 @@ public interface IModel<TState>
     bool TryStep(in TState state, int operation, out TState next);
 
     /// <summary>
-    /// True when an optional operation cannot take effect in <paramref name="state"/>, nor in any state that can follow. Returning false is
-    /// always correct. Returning true lets the search see that two configurations are the same.
+    /// True when the operation cannot be placed in <paramref name="state"/>, nor in any state that can follow. Returning false is always
+    /// correct. For an optional operation, true lets the search see that two configurations are the same. For a required one, it lets the
+    /// search see a dead end early.
     /// </summary>
     bool IsSpent(in TState state, int operation);
 

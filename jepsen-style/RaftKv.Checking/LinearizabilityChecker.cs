@@ -32,6 +32,10 @@ public static class LinearizabilityChecker
             steps += search.Steps;
             if (verdict == Verdict.Unknown) undecided.Add(key.Key);
             if (verdict != Verdict.NotLinearizable) continue;
+
+            // A search that looks ahead stops before the wrong answer, and may name an operation that only waits for it.
+            LinearizationSearch<VersionedRegisterModel, RegisterState> plain = new(key.Intervals, model, maxStepsPerKey, looksAhead: false);
+            if (plain.Run() == Verdict.NotLinearizable) search = plain;
             return new CheckResult(verdict, Explain(key, model, search.LongestPrefix, search.Misfit), undecided, steps);
         }
 

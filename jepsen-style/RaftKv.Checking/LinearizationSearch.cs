@@ -17,6 +17,8 @@ namespace RaftKv.Checking;
 /// nothing. So no alternative to it is tried.</para>
 /// <para>Of two twins, the one that was called first is placed first. In a linearization with the other order the two can be
 /// exchanged.</para>
+/// <para>The search looks ahead: it makes no step after which a required operation that has been called can never be placed. Otherwise it
+/// would notice only at that operation's return, and n operations that wait through an outage would cost 2^n.</para>
 /// <para>Invariants: the stack holds exactly the operations that are in <see cref="_placed"/> and not in
 /// <see cref="_list"/>; requiredLeft counts the returns in the list. One use per instance; not thread-safe.</para>
 /// </remarks>
@@ -26,6 +28,7 @@ public sealed class LinearizationSearch<TModel, TState>
 {
     private readonly TModel _model;
     private readonly long _maxSteps;
+    private readonly bool _looksAhead;
     private readonly Interval[] _intervals;
     private readonly EventList _list;
     private readonly LinearizedSet _placed;
@@ -47,7 +50,8 @@ public sealed class LinearizationSearch<TModel, TState>
     /// <param name="intervals">When operation n can have taken effect, for each n of the model.</param>
     /// <param name="maxSteps">The search gives up after this many <see cref="Steps"/>. It finishes the scan during which it reaches
     /// them.</param>
-    public LinearizationSearch(ReadOnlySpan<Interval> intervals, TModel model, long maxSteps)
+    /// <param name="looksAhead">False gives the same verdict with more steps, and a <see cref="Misfit"/> that explains it better.</param>
+    public LinearizationSearch(ReadOnlySpan<Interval> intervals, TModel model, long maxSteps, bool looksAhead = true)
     {
         _intervals = intervals.ToArray();
         foreach (Interval interval in _intervals)
@@ -58,6 +62,7 @@ public sealed class LinearizationSearch<TModel, TState>
 
         _model = model;
         _maxSteps = maxSteps;
+        _looksAhead = looksAhead;
         _list = new EventList(intervals);
         List<(int Operation, bool Required)> byCall = OperationsByCall();
         _placed = new LinearizedSet(byCall);
@@ -141,11 +146,24 @@ public sealed class LinearizationSearch<TModel, TState>
         if (interval.Required == candidate.IsOptional) return false;
         if (interval.Twin >= 0 && !_placed.Contains(interval.Twin)) return false;
         if (!TryStep(candidate.Node, out TState next)) return false;
+        if (_looksAhead && StrandsAnother(candidate.Node, next)) return false;
         _placed.Add(operation);
         bool isNew = _visited.TryAdd(_placed, Unavailable(next), next, _model.Hash(next));
         _placed.Remove(operation);
         if (isNew) Push(candidate.Node, next, isOnlyChoice: false);
         return isNew;
+    }
+
+    /// <summary>Whether the step to <paramref name="next"/> leaves behind a required operation that could only come before it.</summary>
+    private bool StrandsAnother(int call, in TState next)
+    {
+        for (int node = _list.First; _list.IsCall(node); node = _list.Next(node))
+        {
+            int operation = _list.OperationOf(node);
+            if (node != call && _intervals[operation].Required && _model.IsSpent(next, operation)) return true;
+        }
+
+        return false;
     }
 
     /// <summary>

@@ -52,11 +52,12 @@ public readonly struct VersionedRegisterModel : IModel<RegisterState>
         return BitMixer.Mix(hash ^ (((ulong)state.RuledOut << 3) | (uint)flags));
     }
 
-    /// <summary>An if-match can no longer take effect once the key's revision is larger than its own.</summary>
+    /// <summary>Revisions only grow. So it is too late for an operation once the key is past the revision that it met or was given.</summary>
     public bool IsSpent(in RegisterState state, int operation)
     {
-        ulong match = _history.Operations[operation].Request.MatchRevision;
-        return match != 0 && (state.Present ? match < state.Revision : match <= state.Revision);
+        if (_history.Revisions[operation] is > 0 and ulong given && given <= state.Revision) return true;
+        ulong met = RevisionMet(_history.Operations[operation]);
+        return met != 0 && (state.Present ? met < state.Revision : met <= state.Revision);
     }
 
     public bool TryStep(in RegisterState state, int operation, out RegisterState next)
@@ -79,6 +80,11 @@ public readonly struct VersionedRegisterModel : IModel<RegisterState>
         string except = state.RuledOut == RevisionSets.Empty ? "" : $", not {string.Join(", ", _sets.Elements(state.RuledOut))}";
         return $"the key holds v{state.Value} at an unreported revision ≥ {state.Revision}{except}";
     }
+
+    /// <summary>The revision that the key must have where the operation is placed; 0 if that is not known, or the key is absent.</summary>
+    private static ulong RevisionMet(Operation step) => step.Request.Kind == RequestKind.Get || step.Outcome.Kind == OutcomeKind.Refused
+        ? step.Outcome.Revision ?? 0
+        : step.Outcome.Previous ?? step.Request.MatchRevision;
 
     private bool TryGet(in RegisterState state, in RegisterOutcome outcome, out RegisterState next)
     {
@@ -133,7 +139,6 @@ public readonly struct VersionedRegisterModel : IModel<RegisterState>
 
     /// <summary>
     /// True if the operation replaces the result of an optional write directly before it without having looked at it. A delete that is
-    /// known to have found something has looked.
     /// known to have found something has looked.
     /// </summary>
     private static bool IsBlind(Operation step, bool isOptional)

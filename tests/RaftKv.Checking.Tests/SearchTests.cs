@@ -59,6 +59,33 @@ public sealed class SearchTests
     }
 
     [Fact]
+    public void Operations_that_wait_through_an_outage_are_ordered_by_their_revisions()
+    {
+        for (int seed = 0; seed < 20; seed++)
+        {
+            CheckResult result = LinearizabilityChecker.Check(Outage(seed, unknown: 0.5), maxStepsPerKey: 20_000);
+            Assert.True(result.Verdict == Verdict.Linearizable, $"seed {seed}: {result}");
+        }
+    }
+
+    [Fact]
+    public void Two_writes_over_one_revision_are_found_among_those_that_wait()
+    {
+        Operation[] history = Outage(seed: 0, unknown: 0.1);
+        Operation write = history.Where(operation => IsWritten(operation) && operation.Outcome.Previous > 0).MaxBy(put => put.Outcome.Revision)!;
+        Operation rival = write with { Request = Put(-1), Outcome = Written(1_000_000, write.Outcome.Previous) };
+        CheckResult result = LinearizabilityChecker.Check([.. history, rival], maxStepsPerKey: 200_000);
+        Assert.True(result.Verdict == Verdict.NotLinearizable, result.ToString());
+    }
+
+    [Fact]
+    public void A_wrong_read_is_named_and_not_the_write_that_waits_for_it()
+    {
+        Operation wrong = Op(1, 2, 9, Get, Found(7, 1));
+        AssertNotLinearizable([FirstPut, wrong, Op(2, 3, 4, Put(2), Written(2, 1))], misfit: wrong);
+    }
+
+    [Fact]
     public void Executions_of_a_correct_store_are_linearizable_at_every_concurrency()
     {
         for (int seed = 0; seed < 150; seed++)
@@ -121,6 +148,10 @@ public sealed class SearchTests
     /// <summary>2,000 operations, of which about five run at the same time.</summary>
     private static Operation[] LongExecution(double unknown) =>
         new HistoryGenerator(seed: 7).Execution(LongHistory, spacing: 4, width: 20, unknown, unreported: 0);
+
+    /// <summary>300 operations, of which about a third run at the same time.</summary>
+    private static Operation[] Outage(int seed, double unknown) =>
+        new HistoryGenerator(seed).Execution(operations: 300, spacing: 1, width: 100, unknown, unreported: 0);
 
     /// <summary>A counter. Each operation answers with the number it took.</summary>
     private readonly struct CounterModel(int[] answers) : IModel<int>
