@@ -23,16 +23,13 @@ internal sealed class LostTimes
     private readonly SortedDictionary<ulong, long> _micros = [];
 
     /// <summary>
-    /// The last entry of each replica when it was first seen. With a newer one it has heard the leader that sent it; by an old one alone it
-    /// may know nothing. A replica that starts again is another one here.
+    /// The last entry of each replica when it was first seen. With a newer one of its current term it has heard that term's leader; by an
+    /// old one alone it may know nothing. A replica that starts again is another one here.
     /// </summary>
     private readonly Dictionary<RaftGroup, LogIndex> _startedWith = [];
 
     /// <summary>The replicas that have heard the leader of a shard's term since they started.</summary>
     private readonly Dictionary<(GroupId Shard, Term Term), HashSet<RaftGroup>> _informed = [];
-
-    /// <summary>By shard: the term of the newest leader that was seen.</summary>
-    private readonly Dictionary<GroupId, Term> _newest = [];
 
     public LostTimes(World world)
     {
@@ -44,6 +41,25 @@ internal sealed class LostTimes
     /// <summary>All of it since the world began, in µs.</summary>
     public long Of(ulong shard) => _micros[shard];
 
+    /// <summary>After each STEP turn. An entry of an older term tells nothing of that term's time: a later leader has passed it on.</summary>
+    public void AfterStep(RaftGroup replica)
+    {
+        if (!_world.Options.JudgesLateness || _startedWith.TryAdd(replica, replica.LastIndex)) return;
+        if (replica.LastIndex <= _startedWith[replica] || replica.TermAt(replica.LastIndex) != replica.Term) return;
+        if (!_informed.TryGetValue((replica.Group, replica.Term), out var replicas)) _informed.Add((replica.Group, replica.Term), replicas = []);
+        replicas.Add(replica);
+    }
+
+    public void OnElected(RaftGroup leader)
+    {
+        if (!_world.Options.JudgesLateness || !_micros.ContainsKey(leader.Group.Value)) return;
+
+        // Only what the leader of the last entry has said counts: see GroupClock.
+        HashSet<RaftGroup> informed = _informed.GetValueOrDefault((leader.Group, leader.LastTermBefore(leader.Term))) ?? [];
+        if (!informed.Contains(leader) && HasMajority(leader, voter => voter.Group(leader.Group) is { } replica && !informed.Contains(replica)))
+            _micros[leader.Group.Value] += OldestStampMicros;
+    }
+
     private void Later() => _world.After(LookMicros, () =>
     {
         foreach (ShardDescription shard in _world.Map.Shards) _micros[shard.Id] += LostSinceLastLook(new GroupId(shard.Id));
@@ -52,34 +68,12 @@ internal sealed class LostTimes
 
     private long LostSinceLastLook(GroupId id)
     {
-        NoteInformed(id);
         SimNode? node = _world.LeaderOf(id);
         if (node?.Group(id) is not { } leader) return LookMicros;
-        long lost = 0;
-        if (leader.Term > _newest.GetValueOrDefault(id))
-        {
-            _newest[id] = leader.Term;
-            if (!IsInformed(node) && HasMajority(leader, voter => voter.Group(id) is not null && !IsInformed(voter))) lost = OldestStampMicros;
-        }
-
         bool canWrite = !node.IsPaused && leader.TransferTarget.IsNone && leader.TermAt(leader.Applied) == leader.Term && HasMajority(leader, IsReached);
-        return canWrite ? lost : lost + LookMicros;
-
-        // Only what the leader of the last entry has said counts: see GroupClock.
-        bool IsInformed(SimNode voter) => _informed.TryGetValue((id, leader.LastTermBefore(leader.Term)), out var replicas) && replicas.Contains(voter.Group(id)!);
+        return canWrite ? 0 : LookMicros;
 
         bool IsReached(SimNode voter) => voter == node || (voter is { IsRunning: true, IsPaused: false } && _world.Network.Connects(node, voter));
-    }
-
-    private void NoteInformed(GroupId id)
-    {
-        foreach (SimNode node in _world.Nodes)
-        {
-            if (node.Group(id) is not { } replica || _startedWith.TryAdd(replica, replica.LastIndex) || replica.LastIndex <= _startedWith[replica]) continue;
-            if (replica.TermAt(replica.LastIndex) is not { } term) continue;
-            if (!_informed.TryGetValue((id, term), out var replicas)) _informed.Add((id, term), replicas = []);
-            replicas.Add(replica);
-        }
     }
 
     /// <summary>Whether that is so of the nodes of as many voters as it takes to elect a leader.</summary>

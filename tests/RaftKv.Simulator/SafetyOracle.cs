@@ -31,6 +31,7 @@ internal sealed class SafetyOracle(World world)
         {
             group.CheckInvariants();
             world.Cluster?.AfterStep(node, group);
+            world.LostTimes.AfterStep(group);
             CountSleep(node, group);
             if (group.Role == Role.Leader) CheckLeader(node, group);
             CheckCommitted(node, group);
