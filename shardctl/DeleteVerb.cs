@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Diagnostics;
 using System.Text;
 using RaftKv.Client;
 using RaftKv.Shardctl.Coordination;
@@ -17,20 +18,43 @@ internal static class DeleteVerb
             Description = "In place of the key: all keys that begin with this text. They go in steps, not at one revision.",
             HelpName = "TEXT",
         };
-        Command command = new("del", "Delete a key, or all keys of a prefix. Ends with exit code 4 if there is none.") { prefix, ifRevision };
+        Option<bool> dryRun = new("--dry-run") { Description = "With --prefix: count the keys, and delete none." };
+        Command command = new("del", "Delete a key, or all keys of a prefix. Ends with exit code 4 if there is none.")
+        {
+            prefix, dryRun, ifRevision,
+        };
         command.Options.Add(CoordinationOptions.Fence);
         KeyInput key = new(command);
         command.SetAction((result, cancellation) =>
         {
             if (result.GetValue(prefix) is not { } start)
+            {
+                GlobalOptions.Refuse(result, "del without --prefix", dryRun);
                 return RunAsync(screen, result, key.Read(result).Key, result.GetValue(ifRevision), cancellation);
+            }
+
             if (key.IsGiven(result)) throw new CommandException(ExitCode.Usage, "del takes either a key or --prefix");
             // A script with an unset variable must not empty the cluster.
             if (start.Length == 0) throw new CommandException(ExitCode.Usage, "--prefix is empty, which would delete every key");
             GlobalOptions.Refuse(result, "del --prefix", ifRevision);
-            return DeleteAllAsync(screen, result, Encoding.UTF8.GetBytes(start));
+            byte[] bytes = Encoding.UTF8.GetBytes(start);
+            return result.GetValue(dryRun) ? CountAsync(screen, result, bytes, cancellation) : DeleteAllAsync(screen, result, bytes);
         });
         return command;
+    }
+
+    private static async Task<int> CountAsync(Screen screen, ParseResult result, byte[] prefix, CancellationToken cancellation)
+    {
+        bool isJson = GlobalOptions.IsJson(result);
+        IReadOnlyList<ClientEndpoint> endpoints = GlobalOptions.EndpointsOf(result);
+        using RaftKvClient client = KeyArgument.ConnectForLongWork(result, endpoints);
+        long began = Stopwatch.GetTimestamp();
+        CountResult counted = await client.CountAsync(new ListQuery(prefix), cancellation);
+        if (counted.Error is { } error) throw Outcomes.Failure(counted.Outcome, error, "del", endpoints);
+
+        DeletePrefixOutput output = new(counted.Count, true, Math.Round(Stopwatch.GetElapsedTime(began).TotalSeconds, 3), DryRun: true);
+        if (isJson) screen.Line(OutputJson.Write(output, OutputJson.OfKey.DeletePrefixOutput));
+        return End(screen, isJson, prefix, counted.Count, "would delete");
     }
 
     private static async Task<int> DeleteAllAsync(Screen screen, ParseResult result, byte[] prefix)
@@ -63,9 +87,14 @@ internal static class DeleteVerb
                 $"{failure.Message}; at least {progress.KeysAre} deleted, repeat the command for the rest");
         }
 
-        if (progress.Keys == 0 && !isJson) throw new CommandException(ExitCode.NotFound, $"no key begins with {KeyInput.Shown(prefix)}");
-        if (!isJson) screen.Line($"deleted {progress.Keys} {(progress.Keys == 1 ? "key" : "keys")}");
-        return progress.Keys > 0 ? ExitCode.Ok : ExitCode.NotFound;
+        return End(screen, isJson, prefix, progress.Keys, "deleted");
+    }
+
+    private static int End(Screen screen, bool isJson, byte[] prefix, long keys, string verb)
+    {
+        if (keys == 0 && !isJson) throw new CommandException(ExitCode.NotFound, $"no key begins with {KeyInput.Shown(prefix)}");
+        if (!isJson) screen.Line($"{verb} {keys} {(keys == 1 ? "key" : "keys")}");
+        return keys > 0 ? ExitCode.Ok : ExitCode.NotFound;
     }
 
     private static async Task<int> RunAsync(Screen screen, ParseResult result, byte[] key, ulong ifRevision, CancellationToken cancellation)

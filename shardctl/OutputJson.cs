@@ -30,7 +30,8 @@ internal sealed record ListOutput(ImmutableArray<ListItemOutput> Items, int Coun
 internal sealed record CopyOutput(long Keys, long Bytes, double Seconds, long? NextLine, string? Cursor, string? PartialFile = null);
 
 /// <summary>del --prefix: how many keys it has deleted, and whether it has come to the last one.</summary>
-internal sealed record DeletePrefixOutput(long Keys, bool Complete, double Seconds);
+/// <param name="DryRun">True if the keys were only counted; else null.</param>
+internal sealed record DeletePrefixOutput(long Keys, bool Complete, double Seconds, bool? DryRun = null);
 
 /// <summary>One key of a list; without a value if only keys were asked for. <c>ttl</c> is in seconds, if it has one.</summary>
 internal sealed record ListItemOutput(

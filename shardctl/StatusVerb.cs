@@ -92,13 +92,16 @@ internal static class StatusVerb
 
     private static Cell[] ShardRow(ShardOutput shard) =>
     [
-        new($"{shard.Id}", "bold"), $"{Short(shard.Start)}-{Short(shard.End)}", $"{shard.Version}.{shard.ConfVersion}", shard.Leader is null ? new Cell("none", "red") : shard.Leader,
+        new($"{shard.Id}", "bold"), Range(shard.Start, shard.End), $"{shard.Version}.{shard.ConfVersion}", shard.Leader is null ? new Cell("none", "red") : shard.Leader,
         Number(shard.Term), Number(shard.Commit), Number(shard.Revision), Size(shard.DataBytes), Size(shard.FileBytes),
         string.Join(' ', shard.Replicas.Select(replica => Replica(replica.Node, replica.Role))), Lag(shard),
     ];
 
     /// <summary>A learner stands in brackets.</summary>
     internal static string Replica(string node, string role) => role == "learner" ? $"({node})" : node;
+
+    /// <summary><c>2000-4000</c>. The range of an only shard starts and ends at 0, and is shown as <c>all</c>.</summary>
+    internal static string Range(string start, string end) => start == end ? "all" : $"{Short(start)}-{Short(end)}";
 
     /// <summary>A bound without the zeros at its end, but with four digits at least: <c>2000</c>.</summary>
     internal static string Short(string bound) => bound.Length > 4 ? bound[..4] + bound[4..].TrimEnd('0') : bound;

@@ -37,7 +37,7 @@ internal static class ClusterTables
 
     private static Cell[] Row(ShardInfo shard) =>
     [
-        new($"{shard.Id}", "bold"), shard.Start is null ? "-" : $"{StatusVerb.Short(shard.Start)}-{StatusVerb.Short(shard.End!)}",
+        new($"{shard.Id}", "bold"), shard.Start is null ? "-" : StatusVerb.Range(shard.Start, shard.End!),
         shard.Leader ?? new Cell("none", "red"), string.Join(' ', shard.Replicas.Select(one => StatusVerb.Replica(one.Node, one.Role))),
         StatusVerb.Size(shard.Bytes), $"{shard.ReadsPerSecond}", $"{shard.WritesPerSecond}", shard.Operation?.ToString() ?? "-",
     ];

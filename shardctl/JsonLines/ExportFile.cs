@@ -1,4 +1,5 @@
 using System.Buffers.Text;
+using RaftKv.RaftLog.Posix;
 using RaftKv.Shardctl.Native;
 
 namespace RaftKv.Shardctl.JsonLines;
@@ -18,6 +19,9 @@ internal sealed class ExportFile
 
     public string PartialPath => _path + PartialSuffix;
 
+    /// <summary>Whether a file with content stands there now, and the export begins anew.</summary>
+    public bool ReplacesContent => !_isResumed && new FileInfo(_path) is { Exists: true, Length: > 0 };
+
     /// <summary>Whether a name stands for a device, a pipe or an open descriptor. These are written in place.</summary>
     public static bool IsStream(string name) => FileKind.IsSpecial(name) || Path.GetFullPath(name).Split('/') is ["", "proc", ..]
         or ["", "dev", "stderr" or "fd", ..];
@@ -35,7 +39,7 @@ internal sealed class ExportFile
             throw new CommandException(ExitCode.Usage, $"--cursor {cursor}: {file.PartialPath} {how}");
         }
 
-        if (cursor is null || file._isResumed || new FileInfo(path) is not { Exists: true, Length: > 0 }) return file;
+        if (cursor is null || !file.ReplacesContent) return file;
         throw new CommandException(
             ExitCode.Usage,
             $"--cursor {cursor}: there is no {file.PartialPath} to resume, and the later keys alone would replace {name}; "
@@ -57,7 +61,8 @@ internal sealed class ExportFile
     /// <param name="part">What <see cref="Open"/> has returned, still open.</param>
     public void Complete(FileStream part)
     {
-        Native.FileSync.Run(part);
+        part.Flush(flushToDisk: !OperatingSystem.IsLinux());
+        if (OperatingSystem.IsLinux() && FileSync.Run(part.SafeFileHandle, PartialPath) is { } failure) throw new IOException(failure.Message);
         File.Move(PartialPath, _path, overwrite: true);
     }
 

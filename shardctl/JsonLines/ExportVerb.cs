@@ -40,6 +40,7 @@ internal static class ExportVerb
         bool isStandardOutput = name == StandardStream;
         IReadOnlyList<ClientEndpoint> endpoints = GlobalOptions.EndpointsOf(result);
         ExportFile? file = isStandardOutput || ExportFile.IsStream(name) ? null : await ExportFile.PlanAsync(name, query.Cursor);
+        bool replacesContent = file is { ReplacesContent: true };
         using RaftKvClient client = KeyArgument.ConnectForLongWork(result, endpoints);
         using StopSignals signals = new();
         // Where the keys themselves are on the screen, nothing may be drawn among them.
@@ -51,6 +52,7 @@ internal static class ExportVerb
         TextWriter summary = isStandardOutput ? screen.Error : screen.Out;
         if (isJson) summary.WriteLine(OutputJson.Write(export.Describe(), OutputJson.OfKey.CopyOutput));
         if (export.Failure is { } failure) throw export.Cursor is null ? failure : Stopped(failure);
+        if (replacesContent && export.Progress.Keys == 0) screen.Complain($"warning: no key was found, and what {name} held is replaced");
         if (!isJson) summary.WriteLine(export.Progress);
         return ExitCode.Ok;
 

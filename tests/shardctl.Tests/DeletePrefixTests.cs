@@ -13,9 +13,14 @@ public sealed class DeletePrefixTests(ShardedNode node)
     {
         foreach (string[] keys in Enumerable.Range(0, 2_100).Select(i => $"gone/{i}").Concat(["gone", "gone0"]).Chunk(1_000))
             await node.Client.BatchAsync([.. keys.Select(key => Operation.Put(Encoding.UTF8.GetBytes(key), default))]);
+        Assert.Equal("would delete 2100 keys\n", (await node.RunAsync("del --prefix gone/ --dry-run")).Out);
+        Shardctl.Ended counted = await node.RunAsync("del --prefix gone/ --dry-run -o json");
+        Assert.Matches(@"^\{\s+.keys.: 2100,\s+.complete.: true,\s+.seconds.: [0-9.]+,\s+.dryRun.: true\s+\}\n$", counted.Out);
         Assert.Equal("deleted 2100 keys\n", (await node.RunAsync("del --prefix gone/")).Out);
         Assert.Equal("gone\ngone0\n", (await node.RunAsync("list --prefix gone --keys-only")).Out);
         Shardctl.Complained(await node.RunAsync("del --prefix gone/"), ExitCode.NotFound, "no key begins with gone/");
+        Shardctl.Complained(await node.RunAsync("del --prefix gone/ --dry-run"), ExitCode.NotFound, "no key begins with gone/");
+        Assert.DoesNotContain("dryRun", (await node.RunAsync("del --prefix gone/ -o json")).Out, StringComparison.Ordinal);
     }
 
     [Fact]
@@ -33,6 +38,7 @@ public sealed class DeletePrefixTests(ShardedNode node)
 
     [Theory]
     [InlineData("del --prefix ", "--prefix is empty")]
+    [InlineData("del a --dry-run", "del without --prefix does not know --dry-run")]
     [InlineData("del a --prefix a", "either a key or --prefix")]
     [InlineData("del --prefix a --if-revision 2", "does not know --if-revision")]
     public async Task A_wrong_command_line_deletes_nothing(string line, string why) =>

@@ -46,6 +46,13 @@ public sealed class StatusVerbTests
         Assert.Equal((ExitCode.Ok, ""), (ended.ExitCode, ended.Error));
     }
 
+    [Theory]
+    [InlineData("0000000000000000", "0000000000000000", "all")]
+    [InlineData("0000000000000000", "0000800000000000", "0000-00008")]
+    [InlineData("e000000000000000", "0000000000000000", "e000-0000")]
+    public void The_range_of_an_only_shard_does_not_look_empty(string start, string end, string shown) =>
+        Assert.Equal(shown, StatusVerb.Range(start, end));
+
     /// <summary>Nobody can read or search a word that is broken over two lines.</summary>
     [Theory]
     [InlineData(64, true)]

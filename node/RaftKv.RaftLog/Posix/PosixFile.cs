@@ -70,11 +70,7 @@ internal sealed unsafe class PosixFile(PosixDisk disk, string path, string name,
     {
         disk.ThrowIfFailed(path);
         long began = Stopwatch.GetTimestamp();
-        while (Libc.SyncData(handle) != 0)
-        {
-            if (!PosixError.WasInterrupted()) throw disk.Fail(PosixError.Last(path, "fdatasync"));
-        }
-
+        if (FileSync.Run(handle, path) is { } failure) throw disk.Fail(failure);
         disk.Counters.OnSynced(began);
         if (IsUncached) LeaveCache();
     }

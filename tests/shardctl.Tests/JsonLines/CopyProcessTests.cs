@@ -4,7 +4,10 @@ using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Shardctl.Tests.JsonLines;
 
-/// <summary>export and import at pipes whose other end is silent, or gone. No read or write of such a pipe can be cancelled.</summary>
+/// <summary>
+/// export and import at pipes whose other end is silent, or gone: no read or write of such a pipe can be cancelled. And on a disk whose
+/// sync fails.
+/// </summary>
 public sealed class CopyProcessTests
 {
     [Fact]
@@ -43,6 +46,33 @@ public sealed class CopyProcessTests
         Assert.Equal((ExitCode.Error, ""), await EndAsync(export));
     }
 
+    [Theory]
+    [InlineData("EINTR", ExitCode.Ok, "^$", """{"key":"a","value":"one"}""")]
+    [InlineData("EIO", ExitCode.Error, "keys.partial: fdatasync failed: Input/output error", "older")]
+    public async Task An_export_repeats_an_interrupted_sync_and_replaces_nothing_after_a_failed_one(
+        string errno, int exitCode, string error, string content)
+    {
+        string strace = Prerequisites.Program("strace", "strace");
+        DirectoryInfo directory = Directory.CreateTempSubdirectory("shardctl-sync-");
+        try
+        {
+            string file = Path.Combine(directory.FullName, "keys");
+            File.WriteAllText(file, "older");
+            await using FakeNode node = new(new FakeReply(200, """{"items":[{"key":"a","value":"one"}],"more":false}"""));
+            using Process export = Start(
+                "export", file, node, strace, "-f", "--seccomp-bpf", "-qq", "-o", $"{file}.trace", "-e", "trace=fdatasync",
+                "-e", $"inject=fdatasync:error={errno}:when=1");
+            var ended = await EndAsync(export);
+            Assert.Matches(error, ended.Error);
+            Assert.Equal((exitCode, content), (ended.ExitCode, File.ReadAllText(file).TrimEnd()));
+            Assert.Contains("(INJECTED)", File.ReadAllText($"{file}.trace"), StringComparison.Ordinal);
+        }
+        finally
+        {
+            directory.Delete(recursive: true);
+        }
+    }
+
     private static async Task<(int ExitCode, string Error)> StopAsync(Process process, FakeNode node, int requests)
     {
         await Wait.UntilAsync("it is at work", () => Task.FromResult(node.Requests.Length >= requests));
@@ -50,13 +80,18 @@ public sealed class CopyProcessTests
         return await EndAsync(process);
     }
 
-    private static Process Start(string verb, string file, FakeNode node) => Process.Start(
-        new ProcessStartInfo(Path.Combine(AppContext.BaseDirectory, "../../shardctl/release/shardctl"), [verb, file, "--endpoints", node.Endpoint.ToString()])
+    /// <param name="before">A program that runs it, with its arguments.</param>
+    private static Process Start(string verb, string file, FakeNode node, params string[] before)
+    {
+        string program = Path.Combine(AppContext.BaseDirectory, "../../shardctl/release/shardctl");
+        string[] command = [.. before, program, verb, file, "--endpoints", node.Endpoint.ToString()];
+        return Process.Start(new ProcessStartInfo(command[0], command[1..])
         {
             RedirectStandardInput = true,
             RedirectStandardOutput = true,
             RedirectStandardError = true,
         })!;
+    }
 
     private static async Task<(int ExitCode, string Error)> EndAsync(Process process)
     {

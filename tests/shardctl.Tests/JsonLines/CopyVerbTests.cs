@@ -111,6 +111,20 @@ public sealed class CopyVerbTests : IDisposable
         Assert.Equal(["k1=v", "k2=v"], store.Shown);
     }
 
+    [Theory]
+    [InlineData("older", "", true)]
+    [InlineData("", "", false)]
+    [InlineData(null, "", false)]
+    [InlineData("older", """{"key":"a","value":"one"}""", false)]
+    public async Task An_export_without_keys_warns_when_it_replaces_a_file_with_content(string? before, string items, bool warns)
+    {
+        if (before is not null) System.IO.File.WriteAllText(File, before);
+        await using FakeNode node = new(new FakeReply(200, $$"""{"items":[{{items}}],"more":false}"""));
+        Shardctl.Ended ended = await Shardctl.RunAsync("export", File, "--endpoints", $"{node.Endpoint}");
+        string warning = $"shardctl: warning: no key was found, and what {File} held is replaced\n";
+        Assert.Equal((ExitCode.Ok, warns ? warning : "", items), (ended.ExitCode, ended.Error, System.IO.File.ReadAllText(File).TrimEnd()));
+    }
+
     [Fact]
     public async Task A_cluster_that_does_not_answer_leaves_an_older_file_as_it_is()
     {
