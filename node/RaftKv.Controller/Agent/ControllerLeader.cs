@@ -64,10 +64,10 @@ internal sealed class ControllerLeader(
         }
 
         _hasNews = false;
-        Census census = Census = _book.Count(now, state);
+        Census census = Census = _book.Count(now, state) with { WaitingDisks = WaitingDisks(now) };
         if (_proposed is (var index, { } request, { } result) && state.Number == index.Value) Answer(request, result, census);
         _proposed = null;
-        Decide(now, census, census.ToView() with { WaitingDisks = WaitingDisks(now) });
+        Decide(now, census, census.ToView());
     }
 
     private HashSet<NodeId> WaitingDisks(long now) =>

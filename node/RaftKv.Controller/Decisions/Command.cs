@@ -102,7 +102,10 @@ public sealed record Command(CommandKind Kind)
 
 /// <summary>The answer to a <see cref="Command"/>.</summary>
 /// <param name="Operation">What the command began or changed. With <see cref="ErrorCode.ShardBusy"/>, the operation that is in its way.</param>
-/// <remarks>On the wire: error code (text; empty for none) | detail (text) | operation (optional) | census (optional).</remarks>
+/// <remarks>
+/// On the wire: error code (text; empty for none) | detail (text) | operation (optional) | census (optional) | the census's waiting disks
+/// (list of node u64). That list is there only if it is not empty. Release 1.1 neither writes it nor reads so far.
+/// </remarks>
 public sealed record CommandResult(ErrorCode? Error, string Detail = "", ClusterOperation? Operation = null)
 {
     /// <summary>What the controller knew when it answered, the command's effect included. Never null without an error.</summary>
@@ -114,11 +117,15 @@ public sealed record CommandResult(ErrorCode? Error, string Detail = "", Cluster
         writer.Text(Detail);
         writer.Optional(Operation, StateCodec.Write);
         writer.Optional(Census, ReportCodec.Write);
+        if (Census is { WaitingDisks.Count: > 0 }) writer.List(Census.WaitingDisks, static (to, node) => to.U64(node.Value));
     }
 
     internal static CommandResult Read(ref ByteReader reader)
     {
         ErrorCode? error = reader.Text() is { Length: > 0 } code ? ErrorCode.Find(code) ?? ErrorCode.Internal : null;
-        return new(error, reader.Text(), reader.Optional(StateCodec.ReadOperation)) { Census = reader.Optional(ReportCodec.ReadCensus) };
+        CommandResult result = new(error, reader.Text(), reader.Optional(StateCodec.ReadOperation));
+        Census? census = reader.Optional(ReportCodec.ReadCensus);
+        if (census is not null && reader.Remaining > 0) census = census with { WaitingDisks = reader.List(Fields.Node).ToHashSet() };
+        return result with { Census = census };
     }
 }

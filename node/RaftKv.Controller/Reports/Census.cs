@@ -12,9 +12,12 @@ public sealed record ShardTimes(GroupId Shard, Term Term, long LedMillis, long H
 /// <param name="Nodes">One for each member.</param>
 public sealed record Census(ClusterState State, Pace Pace, long WallMillis, IReadOnlyList<Heard> Nodes, IReadOnlyList<ShardTimes> Times)
 {
+    /// <inheritdoc cref="ClusterView.WaitingDisks"/>
+    public IReadOnlySet<NodeId> WaitingDisks { get; init; } = ImmutableHashSet<NodeId>.Empty;
+
     public ClusterView ToView()
     {
-        ClusterView view = new(State, Pace, WallMillis, [], []);
+        ClusterView view = new(State, Pace, WallMillis, [], []) { WaitingDisks = WaitingDisks };
         foreach (ShardRecord shard in State.Shards.Values) view.Shards.Add(shard.Id, new ShardStatus(shard, default, null));
         foreach (Heard heard in Nodes)
         {

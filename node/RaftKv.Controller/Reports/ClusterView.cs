@@ -62,7 +62,7 @@ public sealed record ClusterView(
     SortedList<NodeId, NodeStatus> Nodes,
     SortedList<GroupId, ShardStatus> Shards)
 {
-    /// <summary>Members that are not up, and under whose name a new disk asks to join. Only the controller's leader knows them.</summary>
+    /// <summary>Members that are not up, and under whose name a new disk asks to join.</summary>
     public IReadOnlySet<NodeId> WaitingDisks { get; init; } = ImmutableHashSet<NodeId>.Empty;
 
     /// <summary>Whether a shard's member on that node can vote and store.</summary>

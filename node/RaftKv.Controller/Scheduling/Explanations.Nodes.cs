@@ -22,6 +22,7 @@ public static partial class Explanations
             $"It holds {Count(data.Length, "replica")} with {Size(data.Sum(shard => shard.Bytes))}, "
                 + $"and leads {Count(led.Length, "shard")} with {led.Sum(shard => shard.Load)} requests/s.",
         ];
+        if (NewDisk(board, node) is { } waiting) lines.Add(waiting);
         if (held.Length > data.Length) lines.Add("It also holds a replica of the controller, shard 0.");
         lines.AddRange(Activity(board, move => move.From == id || move.To == id, move => move.From == id || move.To == id));
 
@@ -83,6 +84,16 @@ public static partial class Explanations
         { IsBackedOff: true } => $"gets no replicas for {Time(board.View.Pace.SettleMillis)}, because a move to it was undone",
         _ => "is up and takes replicas",
     };
+
+    private static string? NewDisk(Board board, BoardNode node)
+    {
+        const string Waits = "A node with a new disk waits to join under this name.";
+        if (node.Status.Record.State == NodeState.Removing)
+            return board.AwaitsNewDisk(node.Id) ? $"{Waits} It is admitted when the old disk has left every shard." : null;
+        return board.View.WaitingDisks.Contains(node.Id)
+            ? $"{Waits} The old disk is given up after down-after, or by: shardctl node remove {node.Name}"
+            : null;
+    }
 
     private static string Silence(NodeStatus node) => $"is {Health(node)}: it has been silent for {Time(node.SilentMillis)}";
 

@@ -40,6 +40,16 @@ public sealed class NewDiskTests
         Assert.NotEmpty(Scheduler.Plan(Cluster.View(), seed: 1).Operations);
     }
 
+    [Fact]
+    public void Why_node_says_that_the_new_disk_waits_and_for_what()
+    {
+        const string Waits = "A node with a new disk waits to join under this name.";
+        Assert.DoesNotContain(Explanations.OfNode(Cluster.View(), C), line => line.StartsWith(Waits, StringComparison.Ordinal));
+        Assert.Contains($"{Waits} The old disk is given up after down-after, or by: shardctl node remove c", Explanations.OfNode(Waiting, C));
+        GiveUpOldDisk();
+        Assert.Contains($"{Waits} It is admitted when the old disk has left every shard.", Explanations.OfNode(Cluster.View(), C));
+    }
+
     private void GiveUpOldDisk()
     {
         Cluster.Commit(new Decision(Waiting, new Command(CommandKind.Remove) { Node = "c" }).Change);

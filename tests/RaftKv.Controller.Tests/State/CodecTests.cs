@@ -41,6 +41,15 @@ public sealed class CodecTests
     }
 
     [Fact]
+    public void Waiting_disks_follow_the_bytes_that_release_1_1_reads()
+    {
+        Census census = Samples.Result.Census! with { WaitingDisks = new HashSet<Raft.NodeId> { new(55) } };
+        byte[] bytes = Samples.Bytes(Samples.Result with { Census = census }, (writer, result) => result.Write(writer));
+        Assert.Equal([.. Formats[^1].Bytes, 1, 0, 0, 0, 55, 0, 0, 0, 0, 0, 0, 0], bytes);
+        Assert.Equal(bytes, Formats[^1].Copy(bytes));
+    }
+
+    [Fact]
     public void Bytes_that_end_early_are_malformed() => Assert.All(Formats, format =>
     {
         for (int length = 0; length < format.Bytes.Length; length++)

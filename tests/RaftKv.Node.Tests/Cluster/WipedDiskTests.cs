@@ -26,6 +26,8 @@ public sealed class WipedDiskTests
         Directory.Delete(wiped.Directory, recursive: true);
         wiped.Start(arguments: [.. wiped.Arguments, "--join", $"127.0.0.1:{cluster.Nodes[0].PeerPort}"]);
         await wiped.SaysAsync("shardctl node remove n3");
+        await Wait.UntilAsync("why node says that the new disk waits", async () =>
+            (await RawHttp.OnceAsync(cluster.Nodes[0].ClientPort, "GET", "/v1/admin/nodes/n3")).Text.Contains("new disk waits", StringComparison.Ordinal));
         await cluster.Nodes[0].OrderAsync("/v1/admin/nodes/n3/remove");
         await cluster.Nodes[0].SaysAsync("is done: join n3");
         await wiped.WaitReadyAsync(); // Until it has joined it answers 503.
