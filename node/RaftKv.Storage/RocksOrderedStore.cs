@@ -1,6 +1,7 @@
 using System.Globalization;
 using System.Text;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 using RaftKv.Storage.Memory;
 using RaftKv.Storage.Native;
@@ -96,23 +97,11 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     public static RocksOrderedStore OpenReadOnly(RocksEnvironment environment, string path, bool withOwnCache = false) =>
         new(environment, RocksOpening.OpenReadOnly(environment, path, withOwnCache), path, options: null);
 
-    public byte[]? Get(ReadOnlySpan<byte> key)
-    {
-        using RocksDatabaseHandle.UseScope use = _database.Use();
-        lock (_gate)
-        {
-            for (int i = OpenTables().Length - 1; i >= 0; i--)
-                if (_tables[i].Find(key) is { } row) return row.IsPut ? row.Value.ToArray() : null;
-        }
+    public byte[]? Get(ReadOnlySpan<byte> key) => Find(key, null, isPersisted: false);
 
-        return Read(key);
-    }
+    public bool TryGet(ReadOnlySpan<byte> key, ByteWriter value) => Find(key, value, isPersisted: false) is not null;
 
-    public byte[]? GetPersisted(ReadOnlySpan<byte> key)
-    {
-        using RocksDatabaseHandle.UseScope use = _database.Use();
-        return Read(key);
-    }
+    public byte[]? GetPersisted(ReadOnlySpan<byte> key) => Find(key, null, isPersisted: true);
 
     /// <inheritdoc/>
     /// <remarks>A cursor that is still open when the store is disposed keeps the database open until it is closed.</remarks>
@@ -388,9 +377,20 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
         return value;
     }
 
-    /// <summary>Pinned, so that a value in the block cache is copied once, into the result.</summary>
-    private byte[]? Read(ReadOnlySpan<byte> key)
+    /// <summary>Pinned, so that a value in the block cache is copied once. Null: there is none.</summary>
+    /// <param name="into">Takes the value in place of the result, which is empty then.</param>
+    private byte[]? Find(ReadOnlySpan<byte> key, ByteWriter? into, bool isPersisted)
     {
+        using RocksDatabaseHandle.UseScope use = _database.Use();
+        if (!isPersisted)
+        {
+            lock (_gate)
+            {
+                for (int i = OpenTables().Length - 1; i >= 0; i--)
+                    if (_tables[i].Find(key) is { } row) return row.IsPut ? Copy(row.Value, into) : null;
+            }
+        }
+
         byte* error = null;
         PinnedValue* pinned;
         fixed (byte* start = key)
@@ -401,11 +401,18 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
         {
             nuint length;
             byte* value = rocksdb_pinnableslice_value(pinned, &length);
-            return new ReadOnlySpan<byte>(value, checked((int)length)).ToArray();
+            return Copy(new ReadOnlySpan<byte>(value, checked((int)length)), into);
         }
         finally
         {
             rocksdb_pinnableslice_destroy(pinned);
         }
+    }
+
+    private static byte[] Copy(ReadOnlySpan<byte> value, ByteWriter? into)
+    {
+        if (into is null) return value.ToArray();
+        into.Raw(value);
+        return [];
     }
 }

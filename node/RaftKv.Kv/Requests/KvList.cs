@@ -16,18 +16,39 @@ namespace RaftKv.Kv;
 /// <param name="MaxBytes">Of keys and values. A first value above it is left out; so one row can always be given.</param>
 /// <remarks>
 /// <code>
-/// flags u8 (1 = no values, 2 = only count) | range start u64 | range end u64 | revision u64 | max rows u32 | max bytes u32 | start (block) | end (block)
+/// flags u8 | range start u64 | range end u64 | revision u64 | max rows u32 | max bytes u32 | start (block) | end (block)
+///
+/// flags: 1 no values, 2 only count; since protocol 4: 4 counts the rest, 8 only measure
 /// </code>
 /// </remarks>
 public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, ReadOnlyMemory<byte> End, ulong Revision, uint MaxRows, uint MaxBytes, bool KeysOnly = false, bool CountOnly = false)
 {
     private const byte KeysOnlyFlag = 1;
     private const byte CountOnlyFlag = 2;
+    private const byte CountsRestFlag = 4;
+    private const byte MeasureOnlyFlag = 8;
+
+    /// <summary>The keys after <see cref="MaxRows"/> are counted. A node before protocol 4 is asked without this, and stops there.</summary>
+    public bool CountsRest { get; init; }
+
+    /// <summary>
+    /// In place of etcd's rows the answer has <see cref="KvListChunk.MeasuredBytes"/>. A node before protocol 4 is asked without this, and
+    /// sends the rows.
+    /// </summary>
+    public bool MeasureOnly { get; init; }
+
+    /// <summary>An encoded <see cref="KvOperation.EtcdList"/>, which must parse, as a node before protocol 4 reads it.</summary>
+    public static byte[] ForOlderNode(ReadOnlyMemory<byte> encoded)
+    {
+        KvRequest request = KvRequest.Decode(encoded);
+        return (request with { Value = (Decode(request.Value) with { CountsRest = false, MeasureOnly = false }).Encode() }).Encode();
+    }
 
     public byte[] Encode()
     {
         ByteWriter writer = new(41 + Start.Length + End.Length);
-        writer.U8((byte)((KeysOnly ? KeysOnlyFlag : 0) | (CountOnly ? CountOnlyFlag : 0)));
+        writer.U8((byte)((KeysOnly ? KeysOnlyFlag : 0) | (CountOnly ? CountOnlyFlag : 0)
+            | (CountsRest ? CountsRestFlag : 0) | (MeasureOnly ? MeasureOnlyFlag : 0)));
         writer.U64(Range.Start);
         writer.U64(Range.End);
         writer.U64(Revision);
@@ -43,13 +64,17 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
     {
         ByteReader reader = new(bytes);
         byte flags = reader.U8();
-        if (flags > (KeysOnlyFlag | CountOnlyFlag)) throw new MalformedException($"list flags {flags:x2}");
+        if (flags >= 2 * MeasureOnlyFlag) throw new MalformedException($"list flags {flags:x2}");
         HashRange range = ReadRange(ref reader);
         ulong revision = reader.U64();
         uint maxRows = reader.U32();
         if (maxRows == 0) throw new MalformedException("a list of no rows");
         uint maxBytes = reader.U32();
-        KvListRequest request = new(range, reader.Block(), reader.Block(), revision, maxRows, maxBytes, (flags & KeysOnlyFlag) != 0, (flags & CountOnlyFlag) != 0);
+        KvListRequest request = new(range, reader.Block(), reader.Block(), revision, maxRows, maxBytes, (flags & KeysOnlyFlag) != 0, (flags & CountOnlyFlag) != 0)
+        {
+            CountsRest = (flags & CountsRestFlag) != 0,
+            MeasureOnly = (flags & MeasureOnlyFlag) != 0,
+        };
         reader.ExpectEnd();
         return request;
     }
@@ -73,10 +98,11 @@ public readonly record struct KvRow(ReadOnlyMemory<byte> Key, ulong Revision, ul
 /// <param name="Revision">Of the state that was read.</param>
 /// <param name="Next">Where to go on: every key below it was looked at. It is the last of them and a zero; nodes of the first release say
 /// the first key that was not looked at. Null: there is none below the end.</param>
-/// <param name="Count">How many keys were found; <paramref name="Rows"/> are all of them, or none if only counted.</param>
+/// <param name="Count">How many keys were found; <paramref name="Rows"/> are those that were not only counted.</param>
 /// <remarks>
 /// <code>
-/// covered start u64 | covered end u64 | revision u64 | has next u8 | next (block) | count u64 | row count u32 | row…
+/// covered start u64 | covered end u64 | revision u64 | flags u8 | next (block) | count u64 | row count u32 | row… | if measured: bytes u64
+/// flags: 1 has next, 2 measured
 /// row: key (block) | revision u64 | created u64 | version u64 | ttl ms u64 | value left out u8 | value (block)
 /// </code>
 /// </remarks>
@@ -84,6 +110,11 @@ public sealed record KvListChunk(HashRange Covered, ulong Revision, ReadOnlyMemo
 {
     private const int LeastHeadBytes = 41;
     private const int LeastRowBytes = 41;
+    private const byte NextFlag = 1;
+    private const byte MeasuredFlag = 2;
+
+    /// <summary>What etcd's rows would take. Null unless the shard has done <see cref="KvListRequest.MeasureOnly"/>.</summary>
+    public long? MeasuredBytes { get; init; }
 
     /// <summary>Allocates once, and exactly. A chunk is a large object, and each copy of it brings the next full collection nearer.</summary>
     public ReadOnlyMemory<byte> Encode()
@@ -92,7 +123,7 @@ public sealed record KvListChunk(HashRange Covered, ulong Revision, ReadOnlyMemo
         writer.U64(Covered.Start);
         writer.U64(Covered.End);
         writer.U64(Revision);
-        writer.U8(Next is null ? (byte)0 : (byte)1);
+        writer.U8((byte)((Next is null ? 0 : NextFlag) | (MeasuredBytes is null ? 0 : MeasuredFlag)));
         writer.Block((Next ?? default).Span);
         writer.U64(Count);
         writer.U32((uint)Rows.Length);
@@ -107,6 +138,7 @@ public sealed record KvListChunk(HashRange Covered, ulong Revision, ReadOnlyMemo
             writer.Block(row.Value.Span);
         }
 
+        if (MeasuredBytes is { } measured) writer.U64((ulong)measured);
         return writer.WrittenMemory;
     }
 
@@ -116,14 +148,15 @@ public sealed record KvListChunk(HashRange Covered, ulong Revision, ReadOnlyMemo
         ByteReader reader = new(bytes);
         HashRange covered = KvListRequest.ReadRange(ref reader);
         ulong revision = reader.U64();
-        // Said with types: a bare null would become an empty key, and the list would begin anew for ever.
-        bool hasNext = reader.U8() != 0;
+        byte flags = reader.U8();
         ReadOnlyMemory<byte> block = reader.Block();
-        ReadOnlyMemory<byte>? next = hasNext ? block : default(ReadOnlyMemory<byte>?);
+        // Said with types: a bare null would become an empty key, and the list would begin anew for ever.
+        ReadOnlyMemory<byte>? next = (flags & NextFlag) != 0 ? block : default(ReadOnlyMemory<byte>?);
         ulong count = reader.U64();
         KvRow[] rows = new KvRow[reader.Count(LeastRowBytes)];
         for (int i = 0; i < rows.Length; i++) rows[i] = new KvRow(reader.Block(), reader.U64(), reader.U64(), reader.U64(), reader.U64(), reader.U8() != 0, reader.Block());
+        long? measured = (flags & MeasuredFlag) != 0 ? (long)reader.U64() : null;
         reader.ExpectEnd();
-        return new KvListChunk(covered, revision, next, count, ImmutableCollectionsMarshal.AsImmutableArray(rows));
+        return new KvListChunk(covered, revision, next, count, ImmutableCollectionsMarshal.AsImmutableArray(rows)) { MeasuredBytes = measured };
     }
 }

@@ -426,6 +426,8 @@ public sealed class Front : IFront
         ReadOnlyMemory<byte> request = call.Request;
         if (call.Operation == KvOperation.Changes && _links.ProtocolOf(node) < Hello.BudgetProtocol)
             request = ChangesRequest.WithoutRanges(request);
+        if (call.Operation == KvOperation.EtcdList && _links.ProtocolOf(node) < Hello.BudgetProtocol)
+            request = KvListRequest.ForOlderNode(request);
         bool isOfFirstRelease = _links.ProtocolOf(node) < Hello.EtcdProtocol;
         if (isOfFirstRelease && KvRequest.IsNewerThanFirstRelease(request))
         {

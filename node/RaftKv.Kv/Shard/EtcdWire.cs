@@ -10,7 +10,7 @@ public static class EtcdWire
     /// <summary>Writes an encoded message as that field of the message around it.</summary>
     public static void WriteField(ByteWriter writer, int field, ReadOnlySpan<byte> message)
     {
-        Span<byte> room = writer.Take(SizeOf(message));
+        Span<byte> room = writer.Take(SizeOfBlock(message.Length));
         Put(ref room, field, message);
     }
 
@@ -26,9 +26,8 @@ public static class EtcdWire
     /// <summary>Writes a <c>KeyValue</c> as that field of the message around it.</summary>
     internal static void WriteRow(ByteWriter writer, int field, ReadOnlySpan<byte> key, in KeyVersion version, ReadOnlySpan<byte> value)
     {
-        int numbers = SizeOf(version.Created) + SizeOf(version.Revision) + SizeOf(version.Version) + SizeOf((ulong)version.Lease);
-        int length = SizeOf(key) + SizeOf(value) + numbers;
-        Span<byte> room = writer.Take(SizeOf((ulong)length) + length);
+        int length = LengthOf(key.Length, version, value.Length);
+        Span<byte> room = writer.Take(SizeOfBlock(length));
         Put(ref room, field, WireFormat.WireType.LengthDelimited, (ulong)length);
         Put(ref room, 1, key);
         Put(ref room, 2, WireFormat.WireType.Varint, version.Created);
@@ -38,9 +37,15 @@ public static class EtcdWire
         Put(ref room, 6, WireFormat.WireType.Varint, (ulong)version.Lease);
     }
 
+    /// <summary>How many bytes <see cref="WriteRow"/> writes.</summary>
+    internal static int SizeOfRow(int keyBytes, in KeyVersion version, int valueBytes) => SizeOfBlock(LengthOf(keyBytes, version, valueBytes));
+
+    private static int LengthOf(int keyBytes, in KeyVersion version, int valueBytes) => SizeOfBlock(keyBytes) + SizeOfBlock(valueBytes)
+        + SizeOf(version.Created) + SizeOf(version.Revision) + SizeOf(version.Version) + SizeOf((ulong)version.Lease);
+
     private static int SizeOf(ulong number) => number == 0 ? 0 : 1 + CodedOutputStream.ComputeUInt64Size(number);
 
-    private static int SizeOf(ReadOnlySpan<byte> bytes) => SizeOf((ulong)bytes.Length) + bytes.Length;
+    private static int SizeOfBlock(int length) => SizeOf((ulong)length) + length;
 
     private static void Put(ref Span<byte> room, int field, scoped ReadOnlySpan<byte> bytes)
     {

@@ -21,6 +21,9 @@ public sealed partial class KvStateMachine
     /// </summary>
     private const int MaxCountSteps = 5_000;
 
+    /// <summary>A chunk that only measures ends at so many times its bytes. At a past revision it may have to read the values.</summary>
+    private const int MeasuredChunks = 8;
+
     /// <summary>
     /// A chunk of what is asked for, or null when the shard owns none of the hashes wanted; on the APPLY thread, between batches.
     /// </summary>
@@ -40,21 +43,37 @@ public sealed partial class KvStateMachine
         using KeyScan scan = _scan.Open(asked.Start.Span, asked.End, revision);
         for (int steps = 0; scan.MoveNext(); steps++)
         {
-            if (count >= asked.MaxRows || steps >= maxSteps || etcdRows?.Length > asked.MaxBytes) return Unfinished();
+            bool isRest = count >= asked.MaxRows;
+            bool isFull = asked.MeasureOnly ? bytes > (long)MeasuredChunks * asked.MaxBytes : etcdRows?.Length > asked.MaxBytes;
+            if (steps >= maxSteps || (isRest ? !asked.CountsRest : isFull)) return Chunk(scan.AfterLast.ToArray());
 
             // First the hash: of a key of the other half of a split, some rows may be gone.
             bool isCovered = covered.IsFull || covered.Contains(KeyHash.Of(scan.Key));
-            if (!isCovered || scan.Find(asked.CountOnly) is not { HasValue: true } version) continue;
-            ReadOnlySpan<byte> value = asked.CountOnly || asked.KeysOnly ? default : scan.ValueOf(version);
-            if (!asked.CountOnly && etcdRows is not null) EtcdWire.WriteRow(etcdRows, RangeResponse.KvsFieldNumber, scan.Key, version, value);
-            else if (!asked.CountOnly && !TryAddRow(asked, rows, scan.Key, version, value, ref bytes)) return Unfinished();
+            bool isCounted = asked.CountOnly || isRest;
+            if (!isCovered || scan.Find(isCounted) is not { HasValue: true } version) continue;
+            if (!isCounted && !TryShow(version)) return Chunk(scan.AfterLast.ToArray());
             count++;
         }
 
-        return new KvListChunk(covered, revision, null, count, [.. rows]);
+        return Chunk(default(ReadOnlyMemory<byte>?));
+
+        bool TryShow(in KeyVersion version)
+        {
+            if (asked.MeasureOnly)
+            {
+                bytes += EtcdWire.SizeOfRow(scan.Key.Length, version, asked.KeysOnly ? 0 : scan.ValueBytesOf(version));
+                return true;
+            }
+
+            ReadOnlySpan<byte> value = asked.KeysOnly ? default : scan.ValueOf(version);
+            if (etcdRows is null) return TryAddRow(asked, rows, scan.Key, version, value, ref bytes);
+            EtcdWire.WriteRow(etcdRows, RangeResponse.KvsFieldNumber, scan.Key, version, value);
+            return true;
+        }
 
         // It resumes at a key and a zero. A page can then end there, because its cursor is a key after which the next page resumes.
-        KvListChunk Unfinished() => new(covered, revision, scan.AfterLast.ToArray(), count, [.. rows]);
+        KvListChunk Chunk(ReadOnlyMemory<byte>? next) =>
+            new(covered, revision, next, count, [.. rows]) { MeasuredBytes = asked.MeasureOnly ? bytes : null };
     }
 
     private bool TryAddRow(KvListRequest asked, List<KvRow> rows, ReadOnlySpan<byte> key, in KeyVersion version, ReadOnlySpan<byte> value, ref long bytes)

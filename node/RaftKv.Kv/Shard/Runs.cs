@@ -8,15 +8,13 @@ namespace RaftKv.Kv;
 
 /// <summary>
 /// Reads the versions that lie in the change index: see <see cref="ValuePlacement"/>. A lookup there costs as much as twenty steps of a
-/// cursor, so it keeps which revision leads to which, and the small versions that ranges have read. Neither changes a result, because a
+/// cursor, so it keeps which revision leads to which, and the versions up to 32 KiB that ranges have read. Neither changes a result, because a
 /// revision's change never changes. Owned by APPLY. Hot path.
 /// </summary>
-/// <param name="cacheBytes">The shard's share. Links take a sixteenth of it in addition, and versions a quarter.</param>
+/// <param name="cacheBytes">The shard's share. Versions take as much again once ranges read so much, and links a sixteenth.</param>
 internal sealed class Runs(IOrderedStore store, GroupId group, long cacheBytes)
 {
-    private const int MaxKeptBytes = 2048 + RowLayout.VersionHeaderBytes;
-
-    private readonly KeyCache _versions = new(cacheBytes / 4);
+    private readonly KeyCache _versions = new(cacheBytes);
     private readonly ByteWriter _key = new();
 
     /// <summary>By the low bits of a revision: its higher bits u32 | how far back the version before it is u32. 0 is free.</summary>
@@ -24,12 +22,15 @@ internal sealed class Runs(IOrderedStore store, GroupId group, long cacheBytes)
     private volatile int _wantedLinks = LinksFor(cacheBytes);
 
     /// <summary>The change that was looked up last. A read of the past asks for its header, and then for its value.</summary>
-    private (ulong Revision, byte[]? Row) _last;
+    private (ulong Revision, ReadOnlyMemory<byte> Row) _last;
+
+    /// <summary>Takes each change that a scan looks up. As arrays of their own they would be as much garbage as the range has bytes.</summary>
+    private ByteWriter? _scanned;
 
     /// <summary>From any thread.</summary>
     public void Resize(long bytes)
     {
-        _versions.Resize(bytes / 4);
+        _versions.Resize(bytes);
         _wantedLinks = LinksFor(bytes);
     }
 
@@ -48,23 +49,23 @@ internal sealed class Runs(IOrderedStore store, GroupId group, long cacheBytes)
 #endif
         if (last.Revision <= revision) return last;
         ulong at = last.Revision;
-        while (at > revision) at = Before(at);
+        while (at > revision) at = Before(at, keeps);
         return RowLayout.ReadVersion(at, VersionAt(at, keeps)) with { RunStart = last.RunStart };
     }
 
     /// <summary>Header and value of a version that the store holds; valid until the next call.</summary>
-    /// <param name="keeps">It may be asked for again soon.</param>
+    /// <param name="keeps">A scan asks, and may ask again soon.</param>
     public ReadOnlySpan<byte> VersionAt(ulong revision, bool keeps = false)
     {
         ReadOnlySpan<byte> name = MemoryMarshal.AsBytes(new ReadOnlySpan<ulong>(in revision));
         if (_versions.Get(name) is { IsEmpty: false } kept) return kept;
-        ReadOnlySpan<byte> version = ChangeAt(revision).Version;
-        if (keeps && version.Length <= MaxKeptBytes) _versions.Set(name, version);
+        ReadOnlySpan<byte> version = ChangeAt(revision, keeps).Version;
+        if (keeps) _versions.Set(name, version);
         return version;
     }
 
     /// <summary>Between batches nothing large is kept.</summary>
-    public void Rest() => _last = default;
+    public void Rest() => (_last, _scanned) = (default, null);
 
     private static int LinksFor(long cacheBytes) => 1 << BitOperations.Log2((ulong)Math.Max(1, cacheBytes / 16 / sizeof(ulong)));
 
@@ -72,21 +73,27 @@ internal sealed class Runs(IOrderedStore store, GroupId group, long cacheBytes)
 
     private ulong TagOf(ulong revision) => (uint)(revision >> BitOperations.Log2((uint)_links.Length));
 
-    private ulong Before(ulong revision)
+    private ulong Before(ulong revision, bool isScan)
     {
         ulong link = _links.Length == 0 ? 0 : _links[SlotOf(revision)];
         if (link != 0 && link >> 32 == TagOf(revision)) return revision - (uint)link;
-        ulong superseded = ChangeAt(revision).Change!.Value.Superseded;
+        ulong superseded = ChangeAt(revision, isScan).Change!.Value.Superseded;
         Link(revision, superseded);
         return superseded;
     }
 
-    private ChangeRow ChangeAt(ulong revision)
+    private ChangeRow ChangeAt(ulong revision, bool isScan)
     {
         _key.Clear();
         ChangeRow.WriteStart(_key, revision);
-        if (_last.Row is null || _last.Revision != revision)
-            _last = (revision, store.Get(_key.Written) ?? throw new StoreDamagedException($"{group}: the store has lost revision {revision} of a key"));
-        return new ChangeRow(_key.Written, _last.Row);
+        if (_last.Row.IsEmpty || _last.Revision != revision) _last = (revision, isScan ? Scan() : store.Get(_key.Written));
+        if (_last.Row.IsEmpty) throw new StoreDamagedException($"{group}: the store has lost revision {revision} of a key");
+        return new ChangeRow(_key.Written, _last.Row.Span);
+    }
+
+    private ReadOnlyMemory<byte> Scan()
+    {
+        (_scanned ??= new ByteWriter()).Clear();
+        return store.TryGet(_key.Written, _scanned) ? _scanned.WrittenMemory : default;
     }
 }

@@ -1,3 +1,5 @@
+using RaftKv.MultiRaft.Wire;
+
 namespace RaftKv.MultiRaft.Ports;
 
 /// <summary>
@@ -14,6 +16,14 @@ public interface IOrderedStore : IDisposable
 {
     /// <summary>The newest value of <paramref name="key"/>, or null when there is none.</summary>
     byte[]? Get(ReadOnlySpan<byte> key);
+
+    /// <summary>Appends the newest value of <paramref name="key"/>, for a reader of many that keeps none. False: there is none.</summary>
+    bool TryGet(ReadOnlySpan<byte> key, ByteWriter value)
+    {
+        byte[]? found = Get(key);
+        value.Raw(found);
+        return found is not null;
+    }
 
     /// <summary>The value of <paramref name="key"/> as a crash right now would leave it: from what was flushed only.</summary>
     byte[]? GetPersisted(ReadOnlySpan<byte> key);

@@ -7,13 +7,14 @@ using RaftKv.Kv;
 using RaftKv.Node.Etcd;
 using RaftKv.Node.Http;
 using RaftKv.Node.Native;
+using RaftKv.Node.Sockets;
 using RaftKv.Node.Telemetry;
 
 namespace RaftKv.Node.Direct;
 
 /// <summary>
-/// The requests that a socket loop serves itself: put, get and delete of one key, over HTTP and gRPC. It reads and answers them with the
-/// code of the endpoints. It refuses nothing: a request with a fault is left to Kestrel, whose endpoint then words the error.
+/// The requests that a socket loop serves itself: put, get and delete of one key, over HTTP and gRPC, and plain ranges over gRPC. It reads
+/// and answers them with the code of the endpoints. A request with a fault is left to Kestrel, whose endpoint then words the error.
 /// </summary>
 /// <remarks>Any loop's thread. Hot path.</remarks>
 /// <param name="isOpen">False while every request must pass <see cref="HttpApi"/>, for example to be refused for want of a leader.</param>
@@ -21,6 +22,9 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
 {
     /// <summary>Before each message of gRPC: whether it is compressed (u8), and its length (u32 BE).</summary>
     public const int GrpcPrefixBytes = 5;
+
+    /// <summary>As gRPC's server says it.</summary>
+    public static readonly Status Late = new(StatusCode.DeadlineExceeded, "Deadline Exceeded");
 
     public bool TryPrepare(RequestHead head, out DirectRequest request)
     {
@@ -37,10 +41,12 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
     }
 
     /// <summary>Null if the body is a matter for Kestrel. Nothing has happened then.</summary>
-    public DirectCall? TryBegin(DirectFilter owner, in DirectRequest asked, ReadOnlySpan<byte> body)
+    /// <param name="plainRange">Not null: the result is null, but a <see cref="DirectRange"/> may answer this.</param>
+    public DirectCall? TryBegin(DirectFilter owner, in DirectRequest asked, ReadOnlySpan<byte> body, out RangeRequest? plainRange)
     {
+        plainRange = null;
         if (asked.ContentLength is { } length && length != body.Length) return null;
-        if (asked.Call == Call.EtcdKv) return TryBeginGrpc(owner, asked, body);
+        if (asked.Call == Call.EtcdKv) return TryBeginGrpc(owner, asked, body, ref plainRange);
         if (asked.Call != Call.Put) return body.IsEmpty ? Begin(owner, asked, asked.Request.Key, asked.Request.Encode()) : null;
         if (body.Length > door.Limits.MaxValueBytes) return null;
         byte[] encoded = asked.Request.EncodeFor(body.Length, out Memory<byte> value);
@@ -60,12 +66,19 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
         return answer;
     }
 
-    /// <summary>Null for an error, which stands in the headers then.</summary>
-    public IMessage? AnswerGrpc(IAnswerHeaders headers, DirectCall call, KvResponse response)
+    /// <summary>The head of an answer over gRPC.</summary>
+    public HeaderBlock BeginGrpc()
     {
+        HeaderBlock headers = HeaderBlock.Begin(isHttp2: true);
         headers.Set("Cache-Control", HttpApi.NoStore);
         headers.Set("RaftKv-Node", door.NodeName);
         headers.Set("Content-Type", "application/grpc");
+        return headers;
+    }
+
+    /// <summary>Null for an error, which stands in the headers then.</summary>
+    public IMessage? AnswerGrpc(IAnswerHeaders headers, DirectCall call, KvResponse response)
+    {
         Status status = StatusOf(call, response);
         Measure(call, response, JsonGateway.HttpStatusOf(status.StatusCode), status.StatusCode);
         if (status.StatusCode == StatusCode.OK)
@@ -75,11 +88,24 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
         }
 
         headers.Set("Content-Length", 0);
-        headers.Set("grpc-status", (ulong)status.StatusCode);
-        headers.Set("grpc-message", GrpcApi.MessageOf(status));
-        if (response.Error?.Outcome == ErrorOutcome.Unknown) headers.Set(EtcdError.NoRetry.Key, EtcdError.NoRetry.Value);
+        SetStatus(headers, status, isUnknown: response.Error?.Outcome == ErrorOutcome.Unknown);
         return null;
     }
+
+    public Task AnswerRangeAsync(RangeRequest range, IRangeAnswer answer, BudgetShare share, long? clientDeadline, CancellationToken gone) =>
+        etcd.SeveralAsync(range, answer, new Caller(share, door.Limits, clientDeadline, gone));
+
+    /// <summary>The last header block of a range that has failed.</summary>
+    public ReadOnlySpan<byte> EndOf(RpcException error, bool hasStarted)
+    {
+        HeaderBlock headers = hasStarted ? HeaderBlock.BeginTrailers() : BeginGrpc();
+        if (!hasStarted) headers.Set("Content-Length", 0);
+        SetStatus(headers, error.Status, isUnknown: error.Trailers.Contains(EtcdError.NoRetry));
+        return headers.Bytes;
+    }
+
+    public void MeasureRange(long startedAt, StatusCode code) =>
+        Measure(Call.EtcdKv, KvOperation.Get, startedAt, JsonGateway.HttpStatusOf(code), code);
 
     /// <summary>Ends a call whose client has gone.</summary>
     public void Drop(DirectCall call, KvResponse response)
@@ -88,12 +114,19 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
         call.Dispose();
     }
 
+    private static void SetStatus(IAnswerHeaders headers, Status status, bool isUnknown)
+    {
+        headers.Set("grpc-status", (ulong)status.StatusCode);
+        headers.Set("grpc-message", GrpcApi.MessageOf(status));
+        if (isUnknown) headers.Set(EtcdError.NoRetry.Key, EtcdError.NoRetry.Value);
+    }
+
     private static Status StatusOf(DirectCall call, KvResponse response)
     {
         if (response.Error is not { } error)
             return call.IsWrite || response.ShardRevision is not null ? Status.DefaultSuccess : EtcdError.OldLeader;
         bool isLate = call.IsClientDeadline && call.CompletedAt >= call.DeadlineMicros;
-        return isLate ? new Status(StatusCode.DeadlineExceeded, "Deadline Exceeded") : EtcdError.Of(error, response.Detail);
+        return isLate ? Late : EtcdError.Of(error, response.Detail);
     }
 
     private bool TryPrepareHttp(RequestHead head, out DirectRequest prepared)
@@ -126,15 +159,12 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
             _ => null,
         };
         long? named = BootClock.NowMicros + head.GrpcTimeoutMicros;
-        long deadline = EtcdCall.DeadlineOf(named, door.Limits);
-        prepared = new(Call.EtcdKv, new KvRequest(operation ?? default, default), deadline, head.ContentLength)
-        {
-            IsClientDeadline = deadline == named,
-        };
+        long deadline = Caller.DeadlineOf(named, door.Limits);
+        prepared = new(Call.EtcdKv, new KvRequest(operation ?? default, default), deadline, head.ContentLength) { ClientDeadline = named };
         return operation is not null && head.Method == "POST" && head.Parameters.Count == 0;
     }
 
-    private DirectCall? TryBeginGrpc(DirectFilter owner, in DirectRequest asked, ReadOnlySpan<byte> body)
+    private DirectCall? TryBeginGrpc(DirectFilter owner, in DirectRequest asked, ReadOnlySpan<byte> body, ref RangeRequest? plainRange)
     {
         if (body.Length < GrpcPrefixBytes || body[0] != 0) return null;
         ReadOnlySpan<byte> message = body[GrpcPrefixBytes..];
@@ -148,6 +178,7 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
                 KvOperation.Get => KvCalls.SingleOf(range = RangeRequest.Parser.ParseFrom(message)),
                 _ => KvCalls.SingleOf(DeleteRangeRequest.Parser.ParseFrom(message)),
             };
+            if (single is null && range is not null && EtcdRows.IsPlain(range)) plainRange = range;
             return single is { } request ? Begin(owner, asked, request.Key, request.Encode(), range) : null;
         }
         catch (Exception fault) when (fault is RpcException or InvalidProtocolBufferException)
@@ -163,17 +194,22 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
             Call = asked.Call,
             Key = key,
             Message = message,
-            IsClientDeadline = asked.IsClientDeadline,
+            IsClientDeadline = asked.Deadline == asked.ClientDeadline,
             EndsWithoutLeader = asked.Call == Call.EtcdKv,
         });
 
     /// <param name="code">Counts only for a call over gRPC.</param>
     private void Measure(DirectCall call, KvResponse response, int status, StatusCode code = StatusCode.OK)
     {
-        TimeSpan elapsed = new((BootClock.NowMicros - call.StartedAt) * TimeSpan.TicksPerMicrosecond);
-        metrics.ServedDirectly();
-        metrics.Requested(call.Call, status, elapsed);
-        if (call.Call == Call.EtcdKv) metrics.Grpc.Handled(call.Operation, code, elapsed);
+        Measure(call.Call, call.Operation, call.StartedAt, status, code);
         if (call.IsWrite) door.OnAnswered(call, response);
+    }
+
+    private void Measure(Call call, KvOperation operation, long startedAt, int status, StatusCode code)
+    {
+        TimeSpan elapsed = new((BootClock.NowMicros - startedAt) * TimeSpan.TicksPerMicrosecond);
+        metrics.ServedDirectly();
+        metrics.Requested(call, status, elapsed);
+        if (call == Call.EtcdKv) metrics.Grpc.Handled(operation, code, elapsed);
     }
 }

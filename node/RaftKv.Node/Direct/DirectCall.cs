@@ -9,13 +9,13 @@ namespace RaftKv.Node.Direct;
 /// <param name="Request">Without a value. Of a gRPC call only the operation is known yet.</param>
 internal readonly record struct DirectRequest(Call Call, KvRequest Request, long Deadline, int? ContentLength)
 {
-    /// <summary>The deadline is the one that a gRPC client has named.</summary>
-    public bool IsClientDeadline { get; init; }
+    /// <summary>The deadline that a gRPC client has named. It may be later than the longest one.</summary>
+    public long? ClientDeadline { get; init; }
 }
 
 /// <summary>A call that its connection's loop answers.</summary>
 internal sealed class DirectCall(DirectFilter owner, byte[] request, KvOperation operation, ulong hash, long deadlineMicros)
-    : DoorCall(request, operation, hash, deadlineMicros, owner.AnswerShare), ILoopWork
+    : DoorCall(request, operation, hash, deadlineMicros, owner.AnswerShare), ILoopWork, IDirectStream
 {
     private KvResponse? _response;
 
@@ -23,17 +23,23 @@ internal sealed class DirectCall(DirectFilter owner, byte[] request, KvOperation
 
     public required ReadOnlyMemory<byte> Key { get; init; }
 
-    /// <inheritdoc cref="DirectRequest.IsClientDeadline"/>
+    /// <summary>The deadline is the one that a gRPC client has named.</summary>
     public bool IsClientDeadline { get; init; }
 
     /// <summary>The request of a gRPC call that reads.</summary>
     public IMessage? Message { get; init; }
 
-    /// <summary>Of HTTP/2.</summary>
     public int Stream { get; set; }
 
-    /// <summary>How far the stream's window is wider than the initial one.</summary>
     public long Credit { get; set; }
+
+    /// <summary>As at the endpoints: a cancelled gRPC call is not tried again, and an HTTP request gives up only its answer.</summary>
+    public void OnCancelled()
+    {
+        if (Call == Call.EtcdKv) Abandon();
+    }
+
+    public void OnReleased() => Dispose();
 
     /// <summary>The front holds a call until its next tick. The values of the answer must not live that long.</summary>
     public void Run()

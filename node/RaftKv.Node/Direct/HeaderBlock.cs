@@ -33,6 +33,14 @@ internal sealed class HeaderBlock : IAnswerHeaders
         return block;
     }
 
+    /// <summary>An empty block for HTTP/2, valid as long as one of <see cref="Begin"/>.</summary>
+    public static HeaderBlock BeginTrailers()
+    {
+        HeaderBlock block = Begin(isHttp2: true);
+        block._bytes.Clear();
+        return block;
+    }
+
     /// <summary>For HTTP/2.</summary>
     public void SetStatus(int status) => status.TryFormat(Bytes[2..5], out _, default, CultureInfo.InvariantCulture);
 

@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
 using RaftKv.Net;
 using RaftKv.Node.Sockets;
@@ -32,6 +33,7 @@ internal sealed class Http2Filter(IFilteredConnection connection, DirectApi api)
     /// <summary>The new encodings of the held requests' blocks, and of the one being read.</summary>
     private readonly ByteQueue _blocks = new();
     private readonly List<Held> _held = [];
+    private LoopContext? _context;
     private RequestHead _head = null!;
     private Http2Frame _openHeaders;
     private int _blockStart;
@@ -235,10 +237,13 @@ internal sealed class Http2Filter(IFilteredConnection connection, DirectApi api)
 
     private bool TryBegin(int stream, in DirectRequest request, ReadOnlySpan<byte> body, int credit)
     {
-        if (api.TryBegin(this, request, body) is not { } call) return false;
+        IDirectStream? call = api.TryBegin(this, request, body, out RangeRequest? range);
+        if (range is not null && _output.TryAdmitRange()) call = new DirectRange(api, _output, AnswerShare, range, request.ClientDeadline);
+        if (call is null) return false;
         call.Stream = stream;
         _output.Add(call);
         if (credit > 0) _output.TryWiden(stream, credit);
+        if (call is DirectRange) (_context ??= new LoopContext(Connection)).Run(static range => ((DirectRange)range!).Run(), call);
         _unrefilled += body.Length;
         if (_unrefilled < RefillBytes) return true;
         Http2Frame.AddWindowUpdate(Connection.Output, _unrefilled);

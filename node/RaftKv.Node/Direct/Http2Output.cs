@@ -23,6 +23,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
     /// <summary>Kestrel aborts a stream with this too. etcd's Go client resumes a watch after it.</summary>
     private const int InternalError = 2;
     private const int MaxCalls = 4096;
+    private const int MaxRanges = 64;
 
     /// <summary>Beyond this, bodies stay with their calls, whose values count in the node's bound.</summary>
     private const int MaxOutputBytes = 256 * 1024;
@@ -36,7 +37,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
     private readonly ByteQueue _held = new();
     private readonly HashSet<int> _heldStreams = [];
     private readonly ByteQueue _message = new();
-    private readonly Dictionary<int, DirectCall> _calls = [];
+    private readonly Dictionary<int, IDirectStream> _calls = [];
     private readonly List<Unsent> _unsent = [];
 
     /// <summary>For each SETTINGS that Kestrel has not acknowledged yet, what it says of the initial window, the table and frames.</summary>
@@ -56,6 +57,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
 
     /// <summary>Calls that are not completed, cancelled ones included.</summary>
     private int _running;
+    private int _ranges;
 
     /// <summary>Kestrel has accepted the client's newest settings, and has sent headers since.</summary>
     private bool _isSettled;
@@ -76,13 +78,27 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
     /// <summary>Kestrel's last GOAWAY names no error.</summary>
     public bool EndsGracefully { get; private set; }
 
-    private static ReadOnlySpan<byte> GrpcOk => "\0\u000Bgrpc-status\u00010"u8;
+    public static ReadOnlySpan<byte> GrpcOk => "\0\u000Bgrpc-status\u00010"u8;
 
     private int OutputRoom => MaxOutputBytes - connection.Output.Length;
 
     public bool Has(int stream) => _calls.ContainsKey(stream);
 
-    public void Add(DirectCall call)
+    /// <summary>A range may last as long as its client likes, so it counts among the node's open streams. False: it is Kestrel's.</summary>
+    public bool TryAdmitRange()
+    {
+        if (_ranges >= MaxRanges || !connection.Shares.Streams.TryTake(1)) return false;
+        _ranges++;
+        return true;
+    }
+
+    public void OnRangeEnded()
+    {
+        (_ranges, _running) = (_ranges - 1, _running - 1);
+        connection.Shares.Streams.GiveBack(1);
+    }
+
+    public void Add(IDirectStream call)
     {
         _calls.Add(call.Stream, call);
         _lastStream = Math.Max(_lastStream, call.Stream);
@@ -98,7 +114,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
 
     public bool TryWiden(int stream, int more)
     {
-        if (!_calls.TryGetValue(stream, out DirectCall? call)) return false;
+        if (!_calls.TryGetValue(stream, out IDirectStream? call)) return false;
         call.Credit += more;
         if (_initialWindow + call.Credit > int.MaxValue) Reset(stream, FlowControlError);
         return true;
@@ -119,15 +135,14 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         _isSettled = false;
     }
 
-    /// <summary>As at the endpoints: a cancelled gRPC call is not tried again, and an HTTP request gives up only its answer.</summary>
     public bool TryCancel(int stream)
     {
-        if (!_calls.Remove(stream, out DirectCall? call)) return false;
-        if (call.Call == Call.EtcdKv) call.Abandon();
+        if (!_calls.Remove(stream, out IDirectStream? call)) return false;
+        call.OnCancelled();
         if (_unsent.Find(unsent => unsent.Call == call) is not { } cancelled) return true;
         _unsent.Remove(cancelled);
         cancelled.Wait.Dispose();
-        call.Dispose();
+        call.OnReleased();
         return true;
     }
 
@@ -155,14 +170,29 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
             return;
         }
 
-        HeaderBlock headers = HeaderBlock.Begin(isHttp2: true);
+        HeaderBlock headers = call.Call == Call.EtcdKv ? api.BeginGrpc() : HeaderBlock.Begin(isHttp2: true);
         ReadOnlySpan<byte> body =
             call.Call == Call.EtcdKv ? BodyOf(api.AnswerGrpc(headers, call, response)) : BodyOf(headers, call, response);
         SendHeaders(call.Stream, headers.Bytes, endsStream: body.IsEmpty);
         body = body[SendBody(call, body)..];
-        if (body.IsEmpty) End(call);
+        if (body.IsEmpty) Release(call);
         else _unsent.Add(new Unsent(call, AwaitClient(call.Stream, call.CountedBytes > 0 ? 0 : body.Length)) { Body = Keep(body, response.Value) });
         _message.ReleaseIfEmpty();
+    }
+
+    /// <summary>False: the rest waits for room, and <see cref="IDirectStream.OnReleased"/> will tell.</summary>
+    public bool TrySendPart(DirectRange range, ReadOnlyMemory<byte> part)
+    {
+        // While others wait, it takes its turn after them. Otherwise its many parts would keep the room to themselves.
+        if (_unsent.Count == 0) part = part[SendBody(range, part.Span)..];
+        if (!part.IsEmpty) _unsent.Add(new Unsent(range, AwaitClient(range.Stream, 0)) { Body = part });
+        return part.IsEmpty;
+    }
+
+    public void End(DirectRange range, ReadOnlySpan<byte> lastHeaders)
+    {
+        _calls.Remove(range.Stream);
+        SendHeaders(range.Stream, lastHeaders, endsStream: true);
     }
 
     public void OnServerOutput(ReadOnlySpan<byte> bytes)
@@ -225,7 +255,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         return body;
     }
 
-    private void SendHeaders(int stream, ReadOnlySpan<byte> block, bool endsStream)
+    public void SendHeaders(int stream, ReadOnlySpan<byte> block, bool endsStream)
     {
         if (_untoldTableBytes < HeaderTable.DefaultBytes)
         {
@@ -239,15 +269,15 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         Http2Frame.AddHeaders(connection.Output, stream, block, endsStream);
     }
 
-    /// <summary>Returns how many bytes there was room for. Ends the stream behind the last.</summary>
-    private int SendBody(DirectCall call, ReadOnlySpan<byte> body)
+    /// <summary>Returns how many bytes there was room for. Ends the stream behind the last, but not that of a range.</summary>
+    private int SendBody(IDirectStream call, ReadOnlySpan<byte> body)
     {
         int room = (int)Math.Clamp(Math.Min(Math.Min(_window, _initialWindow + call.Credit), OutputRoom), 0, body.Length);
         (_window, call.Credit) = (_window - room, call.Credit - room);
         for (int at = 0; at < room; at += Http2Frame.MaxLength)
         {
             int end = Math.Min(room, at + Http2Frame.MaxLength);
-            (bool isLast, bool hasTrailers) = (end == body.Length, call.Call == Call.EtcdKv);
+            (bool isLast, bool hasTrailers) = call is DirectCall whole ? (end == body.Length, whole.Call == Call.EtcdKv) : default;
             byte flags = isLast && !hasTrailers ? Http2Frame.EndStream : default;
             Http2Frame.Add(connection.Output, FrameType.Data, flags, call.Stream, body[at..end]);
             if (isLast && hasTrailers) SendHeaders(call.Stream, GrpcOk, endsStream: true);
@@ -263,7 +293,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         unsent.Body = unsent.Body[sent..];
         if (!unsent.Body.IsEmpty) return false;
         unsent.Wait.Dispose();
-        End(unsent.Call);
+        Release(unsent.Call);
         return true;
     }
 
@@ -274,10 +304,10 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         if (TryCancel(stream)) Http2Frame.Add(connection.Output, FrameType.ResetStream, 0, stream, [0, 0, 0, error]);
     }
 
-    private void End(DirectCall call)
+    private void Release(IDirectStream call)
     {
-        _calls.Remove(call.Stream);
-        call.Dispose();
+        if (call is DirectCall) _calls.Remove(call.Stream);
+        call.OnReleased();
     }
 
     private bool Fits(in Http2Frame frame) => frame.Type != FrameType.Data || frame.Length <= _window;
@@ -367,9 +397,9 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         }
     }
 
-    private sealed class Unsent(DirectCall call, ClientWait wait)
+    private sealed class Unsent(IDirectStream call, ClientWait wait)
     {
-        public DirectCall Call => call;
+        public IDirectStream Call => call;
 
         public ClientWait Wait => wait;
 

@@ -9,8 +9,10 @@ namespace RaftKv.Node.Etcd;
 
 /// <summary>Where a call of etcd's API writes its messages, over gRPC or JSON. Nothing leaves before a flush, or the call's end.</summary>
 /// <remarks>Rows and events come from the shards encoded. They follow a message as they are: protobuf reads both as one message.</remarks>
-internal abstract class EtcdAnswers(HttpResponse response)
+internal abstract class EtcdAnswers(HttpResponse response) : IRangeAnswer
 {
+    public bool HasStarted => response.HasStarted;
+
     protected HttpResponse Response => response;
 
     /// <summary>Call this before the first <see cref="Write"/>. An error before it is the whole answer.</summary>
@@ -18,13 +20,8 @@ internal abstract class EtcdAnswers(HttpResponse response)
 
     public abstract void Write(IMessage message, ReadOnlySpan<byte> moreFields = default);
 
-    /// <summary>Starts, and writes one message that may be large.</summary>
     public abstract Task WriteWholeAsync(IMessage message, IReadOnlyList<ReadOnlyMemory<byte>> moreFields, CancellationToken gone);
 
-    /// <summary>Starts, and writes the answer to a range while its rows are read. After an error the client never sees a whole answer.</summary>
-    /// <param name="rest">The answer without its rows.</param>
-    /// <param name="rowBytes">Of all pieces together; more than 0.</param>
-    /// <param name="rows">Encoded answers that have only rows. Each is valid until the next is asked for.</param>
     public abstract Task WriteRowsAsync(
         RangeResponse rest, long rowBytes, IAsyncEnumerable<ReadOnlyMemory<byte>> rows, CancellationToken gone);
 
@@ -63,13 +60,7 @@ internal sealed class GrpcAnswers(HttpResponse response) : EtcdAnswers(response)
     {
         await StartAsync();
         Begin(rest, (int)rowBytes);
-        await foreach (ReadOnlyMemory<byte> piece in rows)
-        {
-            if ((rowBytes -= piece.Length) < 0) break;
-            await WritePieceAsync(piece, gone);
-        }
-
-        if (rowBytes != 0) throw new InvalidOperationException($"the rows of a revision have changed by {-rowBytes} bytes");
+        await foreach (ReadOnlyMemory<byte> piece in rows) await WritePieceAsync(piece, gone);
     }
 
     private async ValueTask WritePieceAsync(ReadOnlyMemory<byte> piece, CancellationToken gone)

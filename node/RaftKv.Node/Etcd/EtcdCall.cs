@@ -14,11 +14,10 @@ namespace RaftKv.Node.Etcd;
 /// <param name="ClientDeadline">In µs on the host's clock; null if the client named none.</param>
 internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, long? ClientDeadline)
 {
-    /// <summary>
-    /// When a question that is asked now must be answered, on the host's clock. A long answer takes many questions, and each has its own
-    /// time. So the answer may take as long as the client waits.
-    /// </summary>
-    public long Deadline => DeadlineOf(ClientDeadline, Limits);
+    public Caller Caller => new(Http.AnswerShare(), Limits, ClientDeadline, Gone);
+
+    /// <inheritdoc cref="Caller.Deadline"/>
+    public long Deadline => Caller.DeadlineOf(ClientDeadline, Limits);
 
     /// <summary>
     /// The same for the small requests of leases and locks. They get 7 s at most, as in etcd, so that the client can try another node.
@@ -38,10 +37,6 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, long? 
     public ulong? TagHash => LeaseText.ReadTag(Http.Request.Headers);
 
     private CancellationToken Stopping => Http.RequestServices.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
-
-    public static long DeadlineOf(long? clientDeadline, Limits limits) => clientDeadline is { } named
-        ? Math.Min(named, Door.DeadlineIn(limits.MaxDeadlineMillis))
-        : Door.DeadlineIn(limits.DefaultDeadlineMillis);
 
     /// <summary>The metadata raftkv-fence.</summary>
     public Fence? ReadFence()

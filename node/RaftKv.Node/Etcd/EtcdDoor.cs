@@ -72,28 +72,30 @@ internal sealed class EtcdDoor(Door door, LiveMap live, DiskIdentity identity)
         ? only
         : throw new RpcException(new Status(StatusCode.FailedPrecondition, $"{ErrorCode.SpansShards.Code}: {call} needs a cluster of one shard. This one has {Map.Shards.Length}, each with revisions of its own."));
 
-    /// <summary>Throws <see cref="RpcException"/> for an answer that is an error.</summary>
-    /// <param name="held">Takes the call, whose values count until it is disposed of. Null: they count until the request ends.</param>
+    /// <summary>Throws <see cref="RpcException"/> for an answer that is an error. Its values count until the request ends.</summary>
     /// <param name="ranges">Of a call on several keys. It follows its hash through a split, but the split may have parted them.</param>
-    /// <param name="isAdmitted">See <see cref="DoorCall.IsAdmitted"/>.</param>
-    public async ValueTask<KvResponse> AskAsync(
-        KvRequest request, ulong hash, EtcdCall call, List<IDisposable>? held = null, IEnumerable<EtcdRange>? ranges = null,
-        bool isAdmitted = false)
+    public async ValueTask<KvResponse> AskAsync(KvRequest request, ulong hash, EtcdCall call, IEnumerable<EtcdRange>? ranges = null)
     {
         if (request.IsWrite && call.ReadFence() is { } fence) request = request with { Fence = fence };
-        PendingCall pending = door.Post(new PendingCall(request.Encode(), request.Operation, hash, call.Deadline, call.Http.AnswerShare())
-        {
-            IsAdmitted = isAdmitted,
-            EndsWithoutLeader = true,
-        });
-        await using CancellationTokenRegistration registration = call.Gone.UnsafeRegister(static state => ((PendingCall)state!).Abandon(), pending);
-        KvResponse answer = await pending.Completion;
-        if (held is not null) held.Add(pending);
-        else if (pending.CountedBytes > 0) call.Keep(pending);
+        (PendingCall pending, KvResponse answer) = await CallAsync(request, hash, call.Caller);
+        if (pending.CountedBytes > 0) call.Keep(pending);
         if (answer.IsMisrouted && ranges is not null) _ = ShardOf(ranges);
         EtcdError.Checked(answer);
         if (pending.IsWrite) door.OnAnswered(pending, answer);
         return answer;
+    }
+
+    /// <summary>The answer may be an error. Its values count until the call is disposed of.</summary>
+    /// <param name="isAdmitted">See <see cref="DoorCall.IsAdmitted"/>.</param>
+    public async ValueTask<(PendingCall Call, KvResponse Answer)> CallAsync(KvRequest request, ulong hash, Caller caller, bool isAdmitted = false)
+    {
+        PendingCall pending = door.Post(new PendingCall(request.Encode(), request.Operation, hash, caller.Deadline, caller.Share)
+        {
+            IsAdmitted = isAdmitted,
+            EndsWithoutLeader = true,
+        });
+        await using CancellationTokenRegistration registration = caller.Gone.UnsafeRegister(static state => ((PendingCall)state!).Abandon(), pending);
+        return (pending, await pending.Completion);
     }
 
     public ResponseHeader HeaderOf(KvResponse answer, ulong revision) => Header(answer.Term.Value, revision);

@@ -3,7 +3,7 @@ using Grpc.Core;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
-using RaftKv.Node.Native;
+using RaftKv.Node.Http;
 
 namespace RaftKv.Node.Etcd;
 
@@ -36,23 +36,11 @@ internal sealed class KvCalls(EtcdDoor door)
             return;
         }
 
-        long deadline = call.Deadline;
-        while (true)
-        {
-            using RangeCall range = new(door, request, answers, call);
-            try
-            {
-                await range.AnswerAsync();
-                return;
-            }
-            catch (RpcException overtaken)
-                when (request.Revision <= 0 && overtaken.StatusCode == StatusCode.OutOfRange && !call.Http.Response.HasStarted)
-            {
-                // A compaction has passed the revision of the first piece. The client has named none, so a newer one will do.
-                if (BootClock.NowMicros >= deadline) throw new RpcException(EtcdError.Of(ErrorCode.Deadline, ""));
-            }
-        }
+        await SeveralAsync(request, answers, call.Caller);
     }
+
+    /// <summary>A range that is checked, and is no read of one key.</summary>
+    public Task SeveralAsync(RangeRequest request, IRangeAnswer answer, Caller caller) => RangeCall.AnswerAsync(door, request, answer, caller);
 
     /// <summary>
     /// This is how a waiter of etcd's clients finds the one before it. As a transaction it is served from the shard's index of the queue.
@@ -72,7 +60,7 @@ internal sealed class KvCalls(EtcdDoor door)
 
     private async Task<RangeResponse> StreamRowsAsync(RangeRequest request, EtcdAnswers answers, EtcdCall call)
     {
-        using RangeReader reader = new(door, request, call);
+        using RangeReader reader = new(door, request, call.Caller);
         for (; reader.WantsMore; reader.GiveBack())
         {
             call.ThrowIfStopping();
@@ -134,7 +122,7 @@ internal sealed class KvCalls(EtcdDoor door)
         bool isWrite = EtcdTxn.HasWrites(request);
         KvConsistency consistency = !isWrite && EtcdTxn.IsSerializable(request) ? KvConsistency.Stale : KvConsistency.Linearizable;
         KvRequest txn = new(isWrite ? KvOperation.EtcdTxn : KvOperation.EtcdRead, default, request.ToByteArray(), Consistency: consistency);
-        KvResponse answer = await door.AskAsync(txn, door.HashOf(ranges), call, ranges: ranges);
+        KvResponse answer = await door.AskAsync(txn, door.HashOf(ranges), call, ranges);
         TxnResponse response = TxnResponse.Parser.ParseFrom(answer.Value.Span);
         response.Header = door.HeaderOf(answer, answer.Revision);
         return response;

@@ -89,7 +89,7 @@ internal sealed class MaintenanceCalls(EtcdDoor door, NodeView view, Alarms alar
     {
         ShardDescription shard = door.OnlyShard("a hash of all keys");
         ByteString all = ByteString.CopyFrom(0);
-        using RangeReader reader = new(door, new RangeRequest { Key = all, RangeEnd = all, Revision = request.Revision, Serializable = true }, call);
+        using RangeReader reader = new(door, new RangeRequest { Key = all, RangeEnd = all, Revision = request.Revision, Serializable = true }, call.Caller);
         XxHash32 hash = new();
         byte[] numbers = new byte[32];
         do

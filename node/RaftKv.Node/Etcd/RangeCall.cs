@@ -1,8 +1,10 @@
 using Google.Protobuf;
 using Grpc.Core;
+using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
 using RaftKv.Node.Http;
+using RaftKv.Node.Native;
 using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Etcd;
@@ -13,16 +15,33 @@ namespace RaftKv.Node.Etcd;
 /// fifth of their limit, because a slow client that holds a quarter is ended. The others are only measured, and are read again at the same
 /// revision while the client takes them.
 /// </remarks>
-internal sealed class RangeCall(EtcdDoor door, RangeRequest request, EtcdAnswers answers, EtcdCall call) : IDisposable
+internal sealed class RangeCall(EtcdDoor door, RangeRequest request, IRangeAnswer answers, Caller caller) : IDisposable
 {
     /// <summary>A little is left for the header of the answer.</summary>
     private const long MaxRowBytes = int.MaxValue - 1024;
 
-    private readonly RangeReader _reader = new(door, request, call);
+    private readonly RangeReader _reader = new(door, request, caller);
     private readonly List<ReadOnlyMemory<byte>> _kept = [];
     private long _bytes;
 
-    public Task AnswerAsync() => EtcdRows.IsPlain(request) ? AnswerPlainAsync() : AnswerSortedAsync();
+    public static async Task AnswerAsync(EtcdDoor door, RangeRequest request, IRangeAnswer answers, Caller caller)
+    {
+        long deadline = caller.Deadline;
+        while (true)
+        {
+            using RangeCall range = new(door, request, answers, caller);
+            try
+            {
+                await (EtcdRows.IsPlain(request) ? range.AnswerPlainAsync() : range.AnswerSortedAsync());
+                return;
+            }
+            catch (RpcException overtaken) when (request.Revision <= 0 && overtaken.StatusCode == StatusCode.OutOfRange && !answers.HasStarted)
+            {
+                // A compaction has passed the revision of the first piece. The client has named none, so a newer one will do.
+                if (BootClock.NowMicros >= deadline) throw new RpcException(EtcdError.Of(ErrorCode.Deadline, ""));
+            }
+        }
+    }
 
     public void Dispose() => _reader.Dispose();
 
@@ -37,7 +56,7 @@ internal sealed class RangeCall(EtcdDoor door, RangeRequest request, EtcdAnswers
     /// <summary>The rows stay as the shard has encoded them.</summary>
     private async Task AnswerPlainAsync()
     {
-        ClientBudget budget = call.Http.AnswerShare().Budget;
+        ClientBudget budget = caller.Share.Budget;
         while (_reader.WantsMore && (_kept.Count == 0 || budget.Used < budget.Limit / 5))
         {
             _kept.Add((await _reader.ReadAsync()).Rows);
@@ -45,25 +64,33 @@ internal sealed class RangeCall(EtcdDoor door, RangeRequest request, EtcdAnswers
         }
 
         using RangeReader measuring = _reader.Fork(isAdmitted: false);
-        for (; measuring.WantsMore; measuring.GiveBack()) CheckSize(_bytes += (await measuring.ReadAsync()).Rows.Length);
+        for (; measuring.WantsMore; measuring.GiveBack()) CheckSize(_bytes += await measuring.MeasureAsync());
         RangeResponse rest = await measuring.FinishAsync();
         measuring.GiveBack();
-        if (_bytes == 0 || (!_reader.WantsMore && _bytes <= ClientFlow.PieceBytes)) await answers.WriteWholeAsync(rest, _kept, call.Gone);
-        else await answers.WriteRowsAsync(rest, _bytes, PiecesAsync(), call.Gone);
+        if (_bytes == 0 || (!_reader.WantsMore && _bytes <= ClientFlow.PieceBytes)) await answers.WriteWholeAsync(rest, _kept, caller.Gone);
+        else await answers.WriteRowsAsync(rest, _bytes, PiecesAsync(), caller.Gone);
     }
 
     private async IAsyncEnumerable<ReadOnlyMemory<byte>> PiecesAsync()
     {
+        long left = _bytes - _kept.Sum(static rows => (long)rows.Length);
         foreach (ReadOnlyMemory<byte> rows in _kept) yield return rows;
         _kept.Clear();
         _reader.GiveBack();
         using RangeReader again = _reader.Fork(isAdmitted: true);
-        for (; again.WantsMore; again.GiveBack()) yield return (await again.ReadAsync()).Rows;
+        for (; again.WantsMore; again.GiveBack())
+        {
+            ReadOnlyMemory<byte> rows = (await again.ReadAsync()).Rows;
+            if ((left -= rows.Length) < 0) break;
+            yield return rows;
+        }
+
+        if (left != 0) throw new InvalidOperationException($"the rows of a revision have changed by {-left} bytes");
     }
 
     private async Task AnswerSortedAsync()
     {
-        using SortedRows rows = new(request, call.Http.AnswerShare());
+        using SortedRows rows = new(request, caller.Share);
         for (; _reader.WantsMore; _reader.GiveBack()) rows.Add((await _reader.ReadAsync()).ParseRows());
         RangeResponse counted = await _reader.FinishAsync();
         RangeResponse answer = rows.Answer(counted.Count);
@@ -71,14 +98,14 @@ internal sealed class RangeCall(EtcdDoor door, RangeRequest request, EtcdAnswers
         long bytes = answer.Kvs.Sum(SizeOf);
         if (bytes <= ClientFlow.PieceBytes)
         {
-            await answers.WriteWholeAsync(answer, [], call.Gone);
+            await answers.WriteWholeAsync(answer, [], caller.Gone);
             return;
         }
 
         CheckSize(bytes);
         RangeResponse rest = new() { Header = answer.Header, Count = answer.Count, More = answer.More };
         IEnumerable<ReadOnlyMemory<byte>> encoded = answer.Kvs.Select(Encode);
-        await answers.WriteRowsAsync(rest, bytes, encoded.ToAsyncEnumerable(), call.Gone);
+        await answers.WriteRowsAsync(rest, bytes, encoded.ToAsyncEnumerable(), caller.Gone);
 
         static long SizeOf(KeyValue row) => 1 + CodedOutputStream.ComputeMessageSize(row);
 

@@ -2,6 +2,7 @@ using Grpc.Core;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
+using RaftKv.Node.Http;
 
 namespace RaftKv.Node.Etcd;
 
@@ -9,7 +10,7 @@ namespace RaftKv.Node.Etcd;
 /// Reads a range of keys piece by piece, all at the revision of the first piece. So no piece keeps the shard busy for long.
 /// </summary>
 /// <remarks>The values of the pieces count until <see cref="GiveBack"/>, or until the reader is disposed of.</remarks>
-internal sealed class RangeReader(EtcdDoor door, RangeRequest asked, EtcdCall call) : IDisposable
+internal sealed class RangeReader(EtcdDoor door, RangeRequest asked, Caller caller) : IDisposable
 {
     /// <summary>With its last row a piece mostly fits an array of 512 KiB.</summary>
     private const uint MaxPieceBytes = 500 * Limits.Kibi;
@@ -23,6 +24,8 @@ internal sealed class RangeReader(EtcdDoor door, RangeRequest asked, EtcdCall ca
     private readonly long _wanted = EtcdRows.IsPlain(asked) ? Math.Max(0, asked.Limit) : EtcdRows.WantedOf(asked);
     private ReadOnlyMemory<byte>? _next = asked.Key.Memory;
     private ulong _at = (ulong)Math.Max(0, asked.Revision);
+
+    /// <summary>The keys before <see cref="_next"/>. Those beyond the wanted ones were only counted.</summary>
     private long _count;
     private bool _isAdmitted;
 
@@ -32,19 +35,26 @@ internal sealed class RangeReader(EtcdDoor door, RangeRequest asked, EtcdCall ca
     public bool WantsMore => _next is not null && !asked.CountOnly && (_wanted == 0 || _count < _wanted);
 
     /// <summary>The next keys in order, whatever the filters say.</summary>
-    public ValueTask<EtcdPiece> ReadAsync() => AskAsync(_wanted == 0 ? uint.MaxValue : uint.CreateSaturating(_wanted - _count), countOnly: false);
+    public ValueTask<EtcdPiece> ReadAsync() => AskAsync(NextList());
+
+    /// <summary>Passes the next keys. Returns how many bytes their rows have.</summary>
+    public async ValueTask<long> MeasureAsync()
+    {
+        EtcdPiece piece = await AskAsync(NextList() with { MeasureOnly = true });
+        return piece.Chunk.MeasuredBytes ?? piece.Rows.Length;
+    }
 
     /// <summary>Another reader that goes on from here, at the same revision. It holds its own pieces.</summary>
-    /// <param name="isAdmitted">See <see cref="Http.DoorCall.IsAdmitted"/>.</param>
+    /// <param name="isAdmitted">It reads what was counted before. See <see cref="DoorCall.IsAdmitted"/>.</param>
     public RangeReader Fork(bool isAdmitted) =>
-        new(door, asked, call) { First = First, _next = _next, _at = _at, _count = _count, _isAdmitted = isAdmitted };
+        new(door, asked, caller) { First = First, _next = _next, _at = _at, _count = _count, _isAdmitted = isAdmitted };
 
     /// <summary>Counts the keys that are left. The answer has everything but keys.</summary>
     public async ValueTask<RangeResponse> FinishAsync()
     {
-        long read = _count;
-        while (_next is not null) await AskAsync(uint.MaxValue, countOnly: true);
-        return new RangeResponse { Header = door.HeaderOf(First!, First!.Revision), Count = _count, More = !asked.CountOnly && _count > read };
+        while (_next is not null) await AskAsync(NextList() with { MaxRows = uint.MaxValue, CountOnly = true, CountsRest = false });
+        bool hasMore = !asked.CountOnly && _wanted > 0 && _count > _wanted;
+        return new RangeResponse { Header = door.HeaderOf(First!, First!.Revision), Count = _count, More = hasMore };
     }
 
     /// <summary>Gives back the room and the bytes of the pieces so far. They must not be read afterwards.</summary>
@@ -60,10 +70,15 @@ internal sealed class RangeReader(EtcdDoor door, RangeRequest asked, EtcdCall ca
 
     internal static KvConsistency ConsistencyOf(RangeRequest asked) => asked.Serializable ? KvConsistency.Stale : KvConsistency.Linearizable;
 
-    private async ValueTask<EtcdPiece> AskAsync(uint maxRows, bool countOnly)
+    /// <summary>A shard answers for those of the hashes that it owns. Asked for one hash, it refuses after a split, and the call follows.</summary>
+    private KvListRequest NextList()
     {
-        // A shard answers for those of the wanted hashes that it owns. Asked for one hash, it refuses after a split, and the call follows.
-        KvListRequest list = new(_range.Hashes, _next!.Value, _range.End!.Value, _at, maxRows, MaxPieceBytes, !EtcdRows.NeedsValues(asked), countOnly);
+        uint rows = _wanted == 0 ? uint.MaxValue : uint.CreateSaturating(_wanted - _count);
+        return new(_range.Hashes, _next!.Value, _range.End!.Value, _at, rows, MaxPieceBytes, !EtcdRows.NeedsValues(asked)) { CountsRest = !_isAdmitted };
+    }
+
+    private async ValueTask<EtcdPiece> AskAsync(KvListRequest list)
+    {
         KvResponse answer = await AskAsync(new KvRequest(KvOperation.EtcdList, default, list.Encode(), Consistency: ConsistencyOf(asked)));
         if (answer.Node == door.NodeName) _rented.Add(answer.Value);
         EtcdPiece piece = EtcdPiece.Decode(answer.Value);
@@ -79,14 +94,15 @@ internal sealed class RangeReader(EtcdDoor door, RangeRequest asked, EtcdCall ca
     /// <summary>Once the revision is fixed, any replica that has it may answer. Only if the nearest lacks it is a majority asked again.</summary>
     private async ValueTask<KvResponse> AskAsync(KvRequest list)
     {
-        try
-        {
-            KvRequest nearest = First is null ? list : list with { Consistency = KvConsistency.Stale };
-            return await door.AskAsync(nearest, _hash, call, _held, isAdmitted: _isAdmitted);
-        }
-        catch (RpcException behind) when (First is not null && behind.StatusCode == StatusCode.OutOfRange)
-        {
-            return await door.AskAsync(list, _hash, call, _held, isAdmitted: _isAdmitted);
-        }
+        KvResponse answer = await CallAsync(First is null ? list : list with { Consistency = KvConsistency.Stale });
+        bool isBehind = First is not null && (answer.Error == ErrorCode.BadRevision || answer.Error == ErrorCode.RevisionCompacted);
+        return EtcdError.Checked(isBehind ? await CallAsync(list) : answer);
+    }
+
+    private async ValueTask<KvResponse> CallAsync(KvRequest list)
+    {
+        (PendingCall call, KvResponse answer) = await door.CallAsync(list, _hash, caller, _isAdmitted);
+        _held.Add(call);
+        return answer;
     }
 }

@@ -83,7 +83,7 @@ internal static class OptionTable
     public static readonly OptionName MaxConnections = OptionName.Number("max-connections", "N", Limits.Default.MaxConnections, 1, 1_000_000, "How many connections clients may have open at once. The node takes fewer when the process may open few files (ulimit -n).");
     public static readonly OptionName DirectPath = new(
         "direct-path", "true|false", "true", null,
-        "Whether plain requests on one key pass the web framework by. Without that they take about three times the processor time. "
+        "Whether plain requests on keys pass the web framework by. Without that they take about three times the processor time. "
         + "Turn it off if you suspect it in a fault of a client or proxy.");
     public static readonly OptionName MinFreeDiskBytes = OptionName.Number(
         "min-free-disk-bytes", "BYTES", Limits.Default.MinFreeDiskBytes, 0, long.MaxValue, "With less disk free than this, the node refuses puts for the shards it leads. Deletes still work.");

@@ -15,7 +15,7 @@ internal sealed class ClientBudgets(Limits limits)
     /// <summary>In bytes of requests that have arrived in part.</summary>
     public ClientBudget Uploads { get; } = new(limits.MaxArrivingBodyBytes);
 
-    /// <summary>In HTTP/2 streams that Kestrel serves.</summary>
+    /// <summary>In HTTP/2 streams that Kestrel serves, and direct ranges.</summary>
     public ClientBudget Streams { get; } = new(MaxStreams);
 
     public ConnectionShares NewShares() => new(new BudgetShare(Answers), new BudgetShare(Uploads), new BudgetShare(Streams));

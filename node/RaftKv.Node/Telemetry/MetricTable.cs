@@ -20,7 +20,7 @@ internal static class MetricTable
         "raftkv.server.request.duration", "Requests, from their head until their answer is written",
         "Many 429: the node has too much to do. 503 and 504: shards have no leader, or writes take too long; see /readyz and the stages below. 499 counts clients that went away.", Call, Status);
     public static readonly MetricName DirectRequests = Counter(
-        "raftkv.server.requests.direct", "{request}", "Requests on one key that took the direct path, past the web framework",
+        "raftkv.server.requests.direct", "{request}", "Requests on keys that took the direct path, past the web framework",
         "Few of all such requests: let clients keep their connections. Traces and the log level debug close the direct path.");
     public static readonly MetricName Connections = Gauge("raftkv.server.connections", "{connection}", "Open connections of clients", "Near `--max-connections`: let clients keep and share connections, or raise the limit.");
     public static readonly MetricName ConnectionsRefused = Counter("raftkv.server.connections.refused", "{connection}", "Connections of clients that were closed at once because there were too many", "Any growth: as above.");
@@ -28,7 +28,7 @@ internal static class MetricTable
         "raftkv.server.answers.untaken", "By", "Memory of answers that clients have not taken yet",
         "Near `maxUntakenAnswerBytes`: clients ask for more than they read, and large reads are refused.");
     public static readonly MetricName OpenStreams = Gauge(
-        "raftkv.server.streams", "{stream}", "Open HTTP/2 streams, without those on the direct path",
+        "raftkv.server.streams", "{stream}", "Open HTTP/2 streams, without those of one key on the direct path",
         "Steady growth: a client leaves calls open. Above 120,000 new ones are refused.");
     public static readonly MetricName SlowClients = Counter(
         "raftkv.server.slow_clients.aborted", "{abort}", "Streams and connections that were aborted because their client read or sent too slowly",

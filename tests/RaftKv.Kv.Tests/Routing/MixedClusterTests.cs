@@ -100,6 +100,20 @@ public sealed class MixedClusterTests
         Assert.Equal((protocol < 4 ? plain.ToRequest() : shared).Encode(), node.TakeForwards()[0].Request);
     }
 
+    [Theory]
+    [InlineData(3)]
+    [InlineData(4)]
+    public void A_node_before_protocol_4_is_not_asked_to_measure_or_to_count_the_rest(ushort protocol)
+    {
+        FrontNode node = FrontNode.FollowerOfN2();
+        KvListRequest plain = new(HashRange.Full, Entries.Bytes("a"), default, 0, MaxRows: 5, MaxBytes: 100, KeysOnly: true);
+        KvRequest newer = new(KvOperation.EtcdList, default, (plain with { CountsRest = true, MeasureOnly = true }).Encode());
+        node.Links.OlderProtocols[FrontNode.N2] = protocol;
+        node.Call(newer);
+        for (int tick = 0; tick < 40; tick++) node.Tick();
+        Assert.Equal((protocol < 4 ? newer with { Value = plain.Encode() } : newer).Encode(), node.TakeForwards()[0].Request);
+    }
+
     [Fact]
     public void A_node_of_the_first_release_is_answered_with_errors_that_it_knows()
     {

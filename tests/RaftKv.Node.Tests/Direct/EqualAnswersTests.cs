@@ -57,7 +57,7 @@ public sealed class EqualAnswersTests(EqualAnswersTests.Twins twins) : IClassFix
     [Fact]
     public async Task Calls_over_gRPC_get_the_same_answers_both_ways()
     {
-        ByteString key = ByteString.CopyFromUtf8("grpc");
+        ByteString key = ByteString.CopyFromUtf8("grpc"), end = ByteString.CopyFromUtf8("grpd");
         (bool IsDirect, IMessage Request)[] script =
         [
             (true, new RangeRequest { Key = key }),
@@ -67,6 +67,14 @@ public sealed class EqualAnswersTests(EqualAnswersTests.Twins twins) : IClassFix
             (true, new RangeRequest { Key = key, KeysOnly = true, Serializable = true }),
             (true, new RangeRequest { Key = key, CountOnly = true }),
             (true, new RangeRequest { Key = key, Revision = 999_999 }),
+            (true, new PutRequest { Key = ByteString.CopyFromUtf8("grpc2") }),
+            (true, new RangeRequest { Key = key, RangeEnd = end }),
+            (true, new RangeRequest { Key = key, RangeEnd = end, Limit = 1 }),
+            (true, new RangeRequest { Key = key, RangeEnd = end, Limit = 2, KeysOnly = true }),
+            (true, new RangeRequest { Key = key, RangeEnd = end, Limit = 1, CountOnly = true }),
+            (true, new RangeRequest { Key = key, RangeEnd = end, Revision = 999_999 }),
+            (true, new RangeRequest { Key = end, RangeEnd = key }),
+            (false, new RangeRequest { Key = key, RangeEnd = end, MinModRevision = 1 }),
             (false, new PutRequest { Key = key, PrevKv = true }),
             (false, new PutRequest()),
             (true, new DeleteRangeRequest { Key = key }),

@@ -1,0 +1,90 @@
+using System.Buffers.Binary;
+using Google.Protobuf;
+using Grpc.Core;
+using RaftKv.Contracts.Etcd;
+using RaftKv.Node.Etcd;
+using RaftKv.Node.Native;
+using RaftKv.Node.Sockets;
+
+namespace RaftKv.Node.Direct;
+
+/// <summary>
+/// A Range over several keys that its connection's loop answers. The pieces of the shard are copied once on their way to the socket; through
+/// Kestrel they would be copied four times. It runs in a <see cref="LoopContext"/>.
+/// </summary>
+internal sealed class DirectRange(DirectApi api, Http2Output output, BudgetShare share, RangeRequest request, long? clientDeadline)
+    : IDirectStream, IRangeAnswer, IDisposable
+{
+    private readonly CancellationTokenSource _gone = new();
+    private TaskCompletionSource? _released;
+
+    public int Stream { get; set; }
+
+    public long Credit { get; set; }
+
+    public bool HasStarted { get; private set; }
+
+    /// <summary>Answers the call and ends the stream. A fault of our own closes the connection.</summary>
+    public async void Run()
+    {
+        long startedAt = BootClock.NowMicros;
+        RpcException? error = null;
+        try
+        {
+            await api.AnswerRangeAsync(request, this, share, clientDeadline, _gone.Token);
+        }
+        catch (Exception failure) when (failure is RpcException or OperationCanceledException)
+        {
+            error = failure as RpcException;
+            if (BootClock.NowMicros >= clientDeadline) error = new RpcException(DirectApi.Late);
+        }
+        finally
+        {
+            output.OnRangeEnded();
+        }
+
+        if (_gone.IsCancellationRequested) error = new RpcException(Status.DefaultCancelled);
+        else if (error is null) output.End(this, Http2Output.GrpcOk);
+        else output.End(this, api.EndOf(error, HasStarted));
+        api.MeasureRange(startedAt, error?.StatusCode ?? StatusCode.OK);
+        Dispose();
+    }
+
+    public void Dispose() => _gone.Dispose();
+
+    public void OnCancelled() => _gone.Cancel();
+
+    public void OnReleased() => _released!.SetResult();
+
+    public async Task WriteWholeAsync(IMessage message, IReadOnlyList<ReadOnlyMemory<byte>> moreFields, CancellationToken gone)
+    {
+        await StartAsync(message, moreFields.Sum(static piece => piece.Length));
+        for (int i = 0; i < moreFields.Count; i++) await SendAsync(moreFields[i]);
+    }
+
+    public async Task WriteRowsAsync(RangeResponse rest, long rowBytes, IAsyncEnumerable<ReadOnlyMemory<byte>> rows, CancellationToken gone)
+    {
+        await StartAsync(rest, (int)rowBytes);
+        await foreach (ReadOnlyMemory<byte> piece in rows) await SendAsync(piece);
+    }
+
+    private Task StartAsync(IMessage message, int moreBytes)
+    {
+        _gone.Token.ThrowIfCancellationRequested();
+        int length = message.CalculateSize();
+        byte[] body = new byte[DirectApi.GrpcPrefixBytes + length];
+        BinaryPrimitives.WriteInt32BigEndian(body.AsSpan(1), length + moreBytes);
+        message.WriteTo(body.AsSpan(DirectApi.GrpcPrefixBytes));
+        output.SendHeaders(Stream, api.BeginGrpc().Bytes, endsStream: false);
+        HasStarted = true;
+        return SendAsync(body);
+    }
+
+    private Task SendAsync(ReadOnlyMemory<byte> part)
+    {
+        _gone.Token.ThrowIfCancellationRequested();
+        if (output.TrySendPart(this, part)) return Task.CompletedTask;
+        _released = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        return _released.Task;
+    }
+}

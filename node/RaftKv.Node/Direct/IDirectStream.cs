@@ -1,0 +1,16 @@
+namespace RaftKv.Node.Direct;
+
+/// <summary>An HTTP/2 stream that is answered without Kestrel. On its loop's thread.</summary>
+internal interface IDirectStream
+{
+    int Stream { get; set; }
+
+    /// <summary>How far the stream's window is wider than the initial one.</summary>
+    long Credit { get; set; }
+
+    /// <summary>Nobody takes the answer any more.</summary>
+    void OnCancelled();
+
+    /// <summary>The bytes that it gave to <see cref="Http2Output"/> are not needed any more: they are sent, or never will be.</summary>
+    void OnReleased();
+}
