@@ -68,7 +68,7 @@ public static class EtcdTxn
         }
     }
 
-    public static bool HasWrites(TxnRequest txn) => Operations(txn).Any(static operation => operation.RequestPut is not null || operation.RequestDeleteRange is not null);
+    public static bool HasWrites(TxnRequest txn) => Operations(txn).Any(static operation => UseOf(operation).Use != KeyUse.Read);
 
     /// <summary>Whether it is content with whatever the nearest replica has: it has reads, and all say so.</summary>
     public static bool IsSerializable(TxnRequest txn) =>
@@ -77,11 +77,10 @@ public static class EtcdTxn
     public static IEnumerable<ByteString> KeysPut(TxnRequest txn) => Operations(txn).Where(static operation => operation.RequestPut is not null).Select(static operation => operation.RequestPut.Key);
 
     /// <summary>Whether it needs more than the newest versions of single keys.</summary>
-    public static bool ReadsStore(TxnRequest txn) => Ranges(txn).Any(static range => !range.IsOneKey) || Operations(txn).Any(static operation => operation.RequestRange is { Revision: > 0 });
+    public static bool ReadsStore(TxnRequest txn) => Footprint.Of(txn).Ranges().Any(static range => !range.IsOneKey)
+        || Operations(txn).Any(static operation => operation.RequestRange is { Revision: > 0 });
 
-    /// <summary>Everything it compares, reads or writes, in all branches.</summary>
-    public static IEnumerable<EtcdRange> Ranges(TxnRequest txn) =>
-        WithNested(txn).SelectMany(static one => one.Compare).Select(static compare => EtcdRange.Of(compare.Key, compare.RangeEnd)).Concat(Operations(txn).Select(RangeOf));
+    public static IEnumerable<EtcdRange> Ranges(TxnRequest txn) => Footprint.Of(txn).Ranges();
 
     /// <summary>What is wrong with a transaction, wherever it is run; null if nothing is.</summary>
     public static EtcdRefusal? RefusalOf(TxnRequest txn)
@@ -107,21 +106,22 @@ public static class EtcdTxn
     public static EtcdRefusal? RefusalOf(DeleteRangeRequest delete) => delete.Key.IsEmpty ? EtcdRefusal.EmptyKey : null;
 
     /// <summary>Puts, reads and deletes in all branches on all levels.</summary>
-    private static IEnumerable<RequestOp> Operations(TxnRequest txn) => WithNested(txn).SelectMany(BranchesOf).Where(static operation => operation.RequestTxn is null);
+    internal static IEnumerable<RequestOp> Operations(TxnRequest txn) =>
+        WithNested(txn).SelectMany(BranchesOf).Where(static operation => operation.RequestTxn is null);
 
-    private static IEnumerable<TxnRequest> WithNested(TxnRequest txn) =>
+    internal static IEnumerable<TxnRequest> WithNested(TxnRequest txn) =>
         BranchesOf(txn).Where(static operation => operation.RequestTxn is not null).SelectMany(static operation => WithNested(operation.RequestTxn)).Prepend(txn);
 
     private static int DepthOf(TxnRequest? txn) => txn is null ? 0 : 1 + BranchesOf(txn).Select(static operation => DepthOf(operation.RequestTxn)).DefaultIfEmpty().Max();
 
     private static IEnumerable<RequestOp> BranchesOf(TxnRequest txn) => txn.Success.Concat(txn.Failure);
 
-    private static EtcdRange RangeOf(RequestOp operation) => operation.RequestCase switch
+    internal static UsedRange UseOf(RequestOp operation) => operation switch
     {
-        RequestOp.RequestOneofCase.RequestRange => EtcdRange.Of(operation.RequestRange.Key, operation.RequestRange.RangeEnd),
-        RequestOp.RequestOneofCase.RequestPut => EtcdRange.Of(operation.RequestPut.Key, ByteString.Empty),
-        RequestOp.RequestOneofCase.RequestDeleteRange => EtcdRange.Of(operation.RequestDeleteRange.Key, operation.RequestDeleteRange.RangeEnd),
-        var other => throw new MalformedException($"a {other} without keys"),
+        { RequestRange: { } range } => new(EtcdRange.Of(range.Key, range.RangeEnd), KeyUse.Read),
+        { RequestPut: { } put } => new(new EtcdRange(put.Key.Memory, null), KeyUse.Put | (put.PrevKv ? KeyUse.Read : 0)),
+        { RequestDeleteRange: { } delete } => new(EtcdRange.Of(delete.Key, delete.RangeEnd), KeyUse.Delete | (delete.PrevKv ? KeyUse.Read : 0)),
+        _ => throw new MalformedException($"a {operation.RequestCase} without keys"),
     };
 
     private static EtcdRefusal? ShapeOf(TxnRequest txn, int most, ref int all)
@@ -167,7 +167,7 @@ public static class EtcdTxn
     private static (HashSet<ByteString> Puts, List<EtcdRange> Deletes)? WritesOf(RepeatedField<RequestOp> branch)
     {
         HashSet<ByteString> puts = [];
-        List<EtcdRange> deletes = [.. branch.Where(static operation => operation.RequestDeleteRange is not null).Select(RangeOf)];
+        List<EtcdRange> deletes = [.. from operation in branch where operation.RequestDeleteRange is not null select UseOf(operation).Keys];
         foreach (RequestOp operation in branch)
         {
             if (operation.RequestTxn is not { } nested) continue;

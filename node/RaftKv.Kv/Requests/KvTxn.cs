@@ -52,14 +52,14 @@ public sealed record KvTxn(ImmutableArray<KvCompare> Compare, ImmutableArray<KvR
     public bool HasWrites => Then.Any(operation => operation.IsWrite) || Else.Any(operation => operation.IsWrite);
 
     /// <summary>Of everything it compares, reads or writes, in both branches; some of them twice. At least one.</summary>
-    public IEnumerable<ReadOnlyMemory<byte>> Keys => Compare.Select(compare => compare.Key).Concat(Then.Concat(Else).Select(operation => operation.Key));
+    public IEnumerable<ReadOnlyMemory<byte>> Keys => Footprint.Of(this).Ranges().Select(static range => range.Start);
 
     /// <summary>In byte order: the one that its idempotency record hangs on.</summary>
     public ReadOnlyMemory<byte> SmallestKey => Keys.Aggregate((smallest, key) => key.Span.SequenceCompareTo(smallest.Span) < 0 ? key : smallest);
 
     public byte[] Encode()
     {
-        ByteWriter writer = new(12 + Keys.Sum(key => 64 + key.Length) + Then.Concat(Else).Sum(operation => operation.Value.Length));
+        ByteWriter writer = new(12 + Compare.Sum(one => 64 + one.Key.Length) + Then.Concat(Else).Sum(one => 64 + one.Key.Length + one.Value.Length));
         writer.U32((uint)Compare.Length);
         foreach (KvCompare compare in Compare)
         {

@@ -1,0 +1,96 @@
+using System.Diagnostics.CodeAnalysis;
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+
+namespace RaftKv.Kv;
+
+/// <summary>What a request may do with keys. A comparison reads. So does a write that has a condition or returns the old value.</summary>
+[Flags]
+public enum KeyUse : byte
+{
+    None = 0,
+    Read = 1,
+    Put = 2,
+    Delete = 4,
+    Write = Put | Delete,
+}
+
+public readonly record struct UsedRange(EtcdRange Keys, KeyUse Use);
+
+/// <summary>The keys and leases that a request names, in all branches at every depth. For one key it allocates nothing.</summary>
+/// <remarks>The keys attached to a lease are not part of it: only the shard knows them.</remarks>
+public readonly struct Footprint
+{
+    private readonly UsedRange _one;
+    private readonly UsedRange[]? _many;
+
+    private Footprint(UsedRange one) => _one = one;
+
+    private Footprint(IEnumerable<UsedRange> many) => _many = [.. many];
+
+    /// <summary>Comparisons come first, then operations. A key may occur several times.</summary>
+    [UnscopedRef]
+    public ReadOnlySpan<UsedRange> Uses => _one.Use == KeyUse.None ? _many : new ReadOnlySpan<UsedRange>(in _one);
+
+    /// <summary>The leases that a lease call is about. The lease of a put is not listed: it must have the home of the key.</summary>
+    public IReadOnlyList<LeaseName> Leases { get => field ?? []; init; }
+
+    /// <summary>The fence's key is read. It is not in <see cref="Uses"/>, because a request is not routed by it.</summary>
+    public Fence? Fence { get; init; }
+
+    public static Footprint Of(EtcdRange keys, KeyUse use) => new(new UsedRange(keys, use));
+
+    public static Footprint Of(ReadOnlyMemory<byte> key, KeyUse use) => Of(new EtcdRange(key, null), use);
+
+    /// <param name="items">Puts, gets and deletes, as in a batch.</param>
+    public static Footprint Of(IEnumerable<KvRequest> items) => new(items.Select(UseOf));
+
+    public static Footprint Of(KvTxn txn) => new(txn.Compare
+        .Select(static compare => new UsedRange(new EtcdRange(compare.Key, null), KeyUse.Read))
+        .Concat(txn.Then.Concat(txn.Else).Select(UseOf)));
+
+    public static Footprint Of(TxnRequest txn) => new(EtcdTxn.WithNested(txn).SelectMany(static one => one.Compare)
+        .Select(static compare => new UsedRange(EtcdRange.Of(compare.Key, compare.RangeEnd), KeyUse.Read))
+        .Concat(EtcdTxn.Operations(txn).Select(EtcdTxn.UseOf)));
+
+    /// <summary>Decodes the value of a request on several keys. Where the value is parsed already, use another overload.</summary>
+    public static Footprint Of(in KvRequest request) => (request.Operation switch
+    {
+        KvOperation.Put or KvOperation.Delete or KvOperation.Get or KvOperation.Recall => new Footprint(UseOf(request)),
+        KvOperation.Batch => Of(KvBatch.Decode(request.Value).Items.Select(static item => item.Request)),
+        KvOperation.GetMany => Of(KvGets.Decode(request.Value).Gets),
+        KvOperation.Txn or KvOperation.ReadTxn => Of(KvTxn.Decode(request.Value)),
+        KvOperation.EtcdTxn or KvOperation.EtcdRead => Of(EtcdTxn.Decode(request.Value)),
+        KvOperation.List or KvOperation.EtcdList when KvListRequest.Decode(request.Value) is var list =>
+            Of(new EtcdRange(list.Start, list.End), KeyUse.Read),
+        KvOperation.Changes when ChangesRequest.Decode(request.Value) is { Revision: > 0 } changes => Of(changes.Keys, KeyUse.Read),
+        KvOperation.Grant or KvOperation.Revoke or KvOperation.Renew or KvOperation.ReadLease or KvOperation.ListLeases =>
+            new Footprint { Leases = LeaseRequest.Decode(request).Leases },
+        _ => default,
+    }) with { Fence = request.Fence };
+
+    /// <summary>The ranges that have one of these uses. It allocates, unlike <see cref="Uses"/>.</summary>
+    public IEnumerable<EtcdRange> Ranges(KeyUse anyOf = KeyUse.Read | KeyUse.Write) =>
+        (_many ?? [_one]).Where(used => (used.Use & anyOf) != 0).Select(static used => used.Keys);
+
+    /// <summary>Null if a shard with these hashes owns all the leases, and all keys that the ranges could hold. Ignores the fence.</summary>
+    public ErrorCode? RefusalBy(HashRange owned)
+    {
+        if (owned.IsFull) return null;
+        foreach (UsedRange used in Uses)
+        {
+            if (used.Keys.Hash is not { } hash) return ErrorCode.SpansShards;
+            if (!owned.Contains(hash)) return ErrorCode.WrongShard;
+        }
+
+        for (int i = 0; i < Leases.Count; i++)
+            if (!owned.Contains(Leases[i].Home)) return ErrorCode.WrongShard;
+        return null;
+    }
+
+    private static UsedRange UseOf(KvRequest request)
+    {
+        KeyUse write = request.Operation switch { KvOperation.Put => KeyUse.Put, KvOperation.Delete => KeyUse.Delete, _ => KeyUse.Read };
+        return new UsedRange(new EtcdRange(request.Key, null), request.Condition == KvCondition.None ? write : write | KeyUse.Read);
+    }
+}
