@@ -11,7 +11,7 @@ export DOTNET_NOLOGO = 1
 export DOTNET_CLI_TELEMETRY_OPTOUT = 1
 
 .DEFAULT_GOAL := help
-.PHONY: help build up test faults upgrade-test real-programs sim sim-scheduler etcd-diff golden mutants bench profile jepsen jepsen-all soak failover changes kill-table microbench dist dist-test fmt clean
+.PHONY: help build up test test-long faults upgrade-test real-programs sim sim-scheduler etcd-diff golden mutants bench profile jepsen jepsen-all soak failover changes kill-table microbench dist dist-test fmt clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z][a-z-]*:.*## / { printf "%-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -24,14 +24,14 @@ up: ## Build what it takes and start three nodes in the foreground, with one sha
 build: ## Build everything in Release; the programs are in bin/
 	@build/build.sh all
 
-test: ## Build, check the format, run every test, SIM_SEEDS=200 simulations and the mutants; last line: N passed, N failed
+test: ## Build, check the format, run all tests but the long ones, SIM_SEEDS=200 simulations and the mutants; last line: N passed, N failed
 	@tests/run.sh
 
-faults: ## The tests of real nodes that are too long for make test: every sync and write made to fail, each in a life of its own; some ten minutes, needs strace
-	@dotnet build tests/RaftKv.Node.Tests --configuration Release --verbosity quiet
-	@artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -class- '*.EtcdDiffTests' -class- '*.UpgradeTests' -class- '*.RealPrograms.*' -showLiveOutput
-	@dotnet build tests/RaftKv.Storage.Tests --configuration Release --verbosity quiet
-	@artifacts/bin/RaftKv.Storage.Tests/release/RaftKv.Storage.Tests -explicit only
+test-long: ## What is too long for make test: clusters, faults, upgrade-test, real-programs, dist-test; ONLY=clusters for one stage; last line: N passed, N failed
+	@tests/run.sh --long $(ONLY)
+
+faults: ## Real nodes with full disks and stalled clients, and every sync and write made to fail, each in a life of its own; some ten minutes, needs strace
+	@tests/run.sh --long faults
 
 upgrade-test: ## Upgrade real nodes of the last release one by one under load, and go back; builds that release from git, once
 	@dotnet build tests/RaftKv.Node.Tests --configuration Release --verbosity quiet

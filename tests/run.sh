@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# Builds everything and runs every check; make test calls it.
+# Builds and runs the checks; make test and make test-long call it.
 #
-#   tests/run.sh              dependencies, build, format, every test program, simulator, mutants
-#   tests/run.sh SUITE...     builds and runs these test programs only, e.g. RaftKv.Raft.Tests
+#   tests/run.sh                      dependencies, build, format, every test program without its long tests, simulator, mutants
+#   tests/run.sh SUITE...             builds and runs these test programs only, e.g. RaftKv.Raft.Tests
+#   tests/run.sh --long [STAGE...]    make test-long: clusters, faults, upgrade-test, real-programs and dist-test, or those named
 #
-# Variables: SIM_SEEDS (200) seeds for the simulator; STALL_SECONDS (600) for which a program may make no progress; CI=true makes a test
-# that could not run a failure; INSTALL_TOOLS=false installs nothing.
+# Variables: SIM_SEEDS (200) seeds for the simulator; STALL_SECONDS (600, with --long 1800) for which a program may make no progress;
+# CI=true makes a test that could not run a failure; INSTALL_TOOLS=false installs nothing.
 #
 # Prints a line per stage. The closing lines name each test that failed, "failed: <test>: <message>" (its beginning), and each
 # that could not run, "not run: <reason> (<test>)"; the last line is always "N passed, N failed". Exits 0 only when nothing failed.
@@ -13,16 +14,18 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 readonly results=artifacts/test-results
-readonly stall_seconds=${STALL_SECONDS:-600}
+readonly long_stages=(clusters faults upgrade-test real-programs dist-test)
+readonly long_trait=Stage=long
 readonly cores_are_taken=$results/cores-are-taken
 readonly progress_pattern=' \[(STARTING|FINISHED)\]( Time: .*)?$'
 readonly totals_pattern='^[0-9]+ passed, [0-9]+ failed$'
 export DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1
 
+stall_seconds=${STALL_SECONDS:-600}
 passed=0
 failed=0
 finished=false
-computing=
+lanes=()
 not_run=()
 failures=()
 
@@ -30,8 +33,9 @@ failures=()
 close() {
   local status=$?
   trap - EXIT
+  local lane
   # Its shell first, or that would begin with the next program.
-  [ -z "$computing" ] || kill "$computing" $(pgrep -P "$computing" 2>/dev/null) 2>/dev/null || true
+  for lane in ${lanes[@]+"${lanes[@]}"}; do kill "$lane" $(pgrep -P "$lane" 2>/dev/null) 2>/dev/null || true; done
   if [ "$finished" = false ]; then
     echo "stopped before the end (exit code $status)"
     failed=$((failed + 1))
@@ -48,8 +52,8 @@ close() {
   exit 0
 }
 
-# report NAME SECONDS PASSED FAILED NOT_RUN
-report() { printf '%-32s %6d passed %4d failed %4d not run %6d s\n' "$1" "$3" "$4" "$5" "$2"; }
+# report NAME PASSED FAILED NOT_RUN SECONDS PROCESSOR_SECONDS
+report() { printf '%-32s %6d passed %4d failed %4d not run %6d s %6d s of CPU\n' "$@"; }
 
 # check NAME COMMAND...: a step that passes or fails as a whole. It adds nothing to the passed tests; failing adds 1 to failed.
 check() {
@@ -63,15 +67,19 @@ check() {
 begin() {
   local name=$1
   shift
-  began=$SECONDS
-  ("$@") >"$results/$name.log" 2>&1 &
+  (
+    start=$SECONDS status=0
+    ("$@") >"$results/$name.log" 2>&1 || status=$?
+    echo "$status $((SECONDS - start))" >"$results/$name.status"
+  ) &
   beside=$!
 }
 
 finish() {
-  local status=0
-  wait "$beside" || status=$?
-  settle_check "$1" "$began" "$status"
+  local status seconds
+  wait "$beside"
+  read -r status seconds <"$results/$1.status"
+  settle_check "$1" $((SECONDS - seconds)) "$status"
 }
 
 # settle_check NAME START STATUS
@@ -87,23 +95,24 @@ settle_check() {
   return 1
 }
 
-# record NAME COMMAND...: runs a program for as long as it prints, and keeps its output, exit code and seconds. One that stalls is ended
-# with its process group, so that no node started by a test is left. At a terminal it shares our group, or Ctrl-C would not reach it.
+# record NAME COMMAND...: runs a program for as long as it prints, and keeps its output, exit code, seconds and processor seconds. One
+# that stalls is ended with its process group, so that no node started by a test is left. At a terminal it shares our group, or Ctrl-C would
+# not reach it.
 foreground=false
 [ ! -t 1 ] || foreground=true
 record() {
-  local name=$1 start=$SECONDS status=0
+  local name=$1 start=$SECONDS status=0 before after
   shift
+  read -ra before <"/proc/$BASHPID/stat" # Fields 16 and 17 are the user and system time of ended children, in 1/100 s.
   FOREGROUND=$foreground tests/watchdog.sh "$stall_seconds" "$results/$name.log" "$@" || status=$?
-  echo "$status $((SECONDS - start))" >"$results/$name.status"
+  read -ra after <"/proc/$BASHPID/stat"
+  echo "$status $((SECONDS - start)) $(((after[15] + after[16] - before[15] - before[16]) / 100))" >"$results/$name.status"
 }
 
 # add_computed NAME: a program of many tests that ends with a line "N passed, N failed", which is added to the totals, and
 # may print lines "not run: <reason>".
 add_computed() {
-  local name=$1 start status seconds log="$results/$1.log" totals here_passed here_failed line here_not_run=0
-  read -r status seconds <"$results/$name.status"
-  start=$((SECONDS - seconds))
+  local name=$1 log="$results/$1.log" totals here_passed here_failed line here_not_run=0
   totals=$(grep -E "$totals_pattern" "$log" | tail -n 1) || totals="0 passed, 0 failed"
   here_passed=${totals%% passed*}
   here_failed=${totals#*, }
@@ -112,28 +121,32 @@ add_computed() {
     not_run+=("$line")
     here_not_run=$((here_not_run + 1))
   done < <(grep '^not run: ' "$log")
-  settle "$name" "$start" "$status" "$log" "$here_passed" "$here_failed" "$here_not_run"
+  settle "$name" "$here_passed" "$here_failed" "$here_not_run"
 }
 
-# run_suite NAME [WRAPPER...]: runs the xunit.v3 program of tests/NAME. It prints a line when a test begins and when it ends, which is
-# its progress. add_suite says what became of it.
-run_suite() {
+# run_tests NAME COMMAND...: runs an xunit.v3 program. It prints a line when a test begins and when it ends, which is its progress.
+# add_suite says what became of it.
+run_tests() {
   local name=$1 xml="$results/$1.xml"
   shift
   rm -f "$xml"
-  record "$name" "$@" "artifacts/bin/$name/release/$name" -noColor -noLogo -noAutoReporters -reporter verbose -xml "$xml"
+  record "$name" "$@" -noColor -noLogo -noAutoReporters -reporter verbose -xml "$xml"
 }
 
+program_of() { echo "artifacts/bin/$1/release/$1"; }
+
+# run_suite NAME [WRAPPER...]: the tests of tests/NAME that are not long.
+run_suite() { run_tests "$@" "$(program_of "$1")" -trait- "$long_trait"; }
+
 suite() {
-  (run_suite "$1") # In a subshell: else a trap's closing lines would go to the log.
+  (run_suite "$@") # In a subshell: else a trap's closing lines would go to the log.
   add_suite "$1"
 }
 
 # add_suite NAME: counts and reasons come from its XML report, not from its output.
 add_suite() {
-  local name=$1 start status seconds log="$results/$1.log" xml="$results/$1.xml" summary here_failed line here_not_run=0
-  read -r status seconds <"$results/$name.status"
-  start=$((SECONDS - seconds))
+  local name=$1 status log="$results/$1.log" xml="$results/$1.xml" summary here_failed line here_not_run=0
+  read -r status _ <"$results/$name.status"
   summary=$(grep -o '<assembly [^>]*>' "$xml" 2>/dev/null | head -n 1) || summary=""
   here_failed=$(($(attribute failed "$summary") + $(attribute errors "$summary")))
   if [ -n "$summary" ]; then
@@ -144,7 +157,7 @@ add_suite() {
     while IFS= read -r line; do failures+=("$line"); done < <(failed_tests "$xml")
   fi
   [ "$status" -eq 0 ] || while IFS= read -r line; do failures+=("$line"); done < <(unfinished_tests "$log")
-  settle "$name" "$start" "$status" "$log" "$(attribute passed "$summary")" "$here_failed" "$here_not_run"
+  settle "$name" "$(attribute passed "$summary")" "$here_failed" "$here_not_run"
 }
 
 # attribute NAME ELEMENT: the number in an attribute of an XML element, 0 if there is none.
@@ -172,10 +185,11 @@ tests_of() {
     sed -n "/^<test [^>]* result=\"$2\"/ { s/<!\[CDATA\[//; s/\]\]>//; s/^<test [^>]* name=\"\([^\"]*\)\"[^>]*>.*<$3>\(.*\)<\/$3>.*/$4/; "'s/\\\{0,1\}&quot;/"/g; s/\\"/"/g; s/&lt;/</g; s/&gt;/>/g; s/&amp;/\&/g; p }'
 }
 
-# settle NAME START STATUS LOG PASSED FAILED NOT_RUN: adds up, reports, and shows the log of what failed. A program that
+# settle NAME PASSED FAILED NOT_RUN: adds up, reports, and shows the log of what failed. A program that
 # ends badly although no test of it failed, or that ran no test at all, has failed as a whole: 1.
 settle() {
-  local name=$1 start=$2 status=$3 log=$4 here_passed=$5 here_failed=$6 here_not_run=$7 why=""
+  local name=$1 log="$results/$1.log" here_passed=$2 here_failed=$3 here_not_run=$4 status seconds processor_seconds why=""
+  read -r status seconds processor_seconds <"$results/$name.status"
   if [ "$here_failed" -eq 0 ]; then
     if [ "$status" -eq 124 ] || [ "$status" -eq 137 ]; then
       why="killed, or no progress for $stall_seconds s"
@@ -188,7 +202,7 @@ settle() {
   [ -z "$why" ] || here_failed=1
   passed=$((passed + here_passed))
   failed=$((failed + here_failed))
-  report "$name" $((SECONDS - start)) "$here_passed" "$here_failed" "$here_not_run"
+  report "$name" "$here_passed" "$here_failed" "$here_not_run" "$seconds" "$processor_seconds"
   [ "$here_failed" -eq 0 ] || {
     sed -E "/$progress_pattern/d" "$log" | tail -n 200
     echo "$name FAILED${why:+ ($why)}, see $log"
@@ -208,9 +222,14 @@ install_tools() { [ "${INSTALL_TOOLS:-}" = false ] || tests/deps.sh test || echo
 
 compile_node() { sdk publish node/RaftKv.Node --configuration Release --verbosity quiet --property:ReleaseFor=tests; }
 
-# process_suite NAME: a suite that starts processes. Most of them live for seconds, and would spend a quarter of their CPU time on optimizing
-# code that they hardly run again. So a method is optimized after 4,096 calls (the variable is hexadecimal), and without profiling.
-process_suite() { DOTNET_TieredPGO=0 DOTNET_TC_CallCountThreshold=1000 suite "$1"; }
+use_compiled_node() { export RAFTKV_NODE=$PWD/artifacts/release/tests/publish/RaftKv.Node; }
+
+# For suites that start processes. Most of those live for seconds, and would spend a quarter of their CPU time on optimizing code that they
+# hardly run again. So a method is optimized after 4,096 calls (the variable is hexadecimal), and without profiling.
+readonly with_processes=(env DOTNET_TieredPGO=0 DOTNET_TC_CallCountThreshold=1000)
+
+# For suites that only compute. They too end before profiling pays, and nobody minds the pause of a collection.
+readonly in_idle_time=(nice -n 19 env DOTNET_TieredPGO=0 DOTNET_gcConcurrent=0)
 
 # By project, not by what lies in artifacts/: so a suite that was not built is seen, and a removed one is not run.
 all_suites() {
@@ -227,50 +246,119 @@ run_some() {
   local name
   for name in "$@"; do
     check "build-$name" build "tests/$name" || continue
-    if has_processes "$name"; then process_suite "$name"; else suite "$name"; fi
+    if has_processes "$name"; then suite "$name" "${with_processes[@]}"; else suite "$name"; fi
   done
 }
 
 run_all() {
-  local name installing
+  local name installing status=0
   check dependencies tests/deps.sh run || return 0
   install_tools &
   installing=$!
-  check build build RaftKv.sln || { wait "$installing"; return 0; }
-  begin format format
-  check build-DotNextKv build shardctl/Bench/DotNextKv || true # Not in the solution: only a benchmark needs it.
+  begin format format # The build begins on one core.
+  check build build RaftKv.sln || status=$?
   finish format || true
   wait "$installing"
-  # Suites that start processes and watch their times wait until the node is compiled.
+  [ "$status" -eq 0 ] || return 0
+
+  touch "$cores_are_taken"
+  lane run_simulator
   begin compile-node compile_node
   for name in $(all_suites); do if ! has_processes "$name" && ! only_computes "$name"; then suite "$name"; fi; done
-  if finish compile-node; then export RAFTKV_NODE=$PWD/artifacts/release/tests/publish/RaftKv.Node; fi
-  # Those suites wait most of the time, for elections and deadlines.
-  touch "$cores_are_taken"
-  compute_all &
-  computing=$!
-  for name in $(all_suites); do if has_processes "$name"; then process_suite "$name"; fi; done
+  if finish compile-node; then use_compiled_node; fi
+
+  # Before the suites that watch their times, because the compiler server does not run at the lowest priority.
+  begin build-DotNextKv build shardctl/Bench/DotNextKv # Not in the solution: only a benchmark needs it.
+  check build-mutants tests/mutants/run.sh --build || status=$?
+  finish build-DotNextKv || true
+  lane run_computing "$status"
+  for name in $(all_suites); do if has_processes "$name"; then suite "$name" "${with_processes[@]}"; fi; done
   rm "$cores_are_taken"
-  wait "$computing"
-  computing=
+  wait "${lanes[@]}"
+  lanes=()
   for name in $(all_suites); do if only_computes "$name"; then add_suite "$name"; fi; done
   add_computed simulator
-  add_computed mutants
+  [ "$status" -ne 0 ] || add_computed mutants
 }
 
-compute_all() {
-  trap - EXIT # The closing lines are not its to write.
-  foreground=false # Ctrl-C does not reach the background. When close ends the watchdog, that ends its process group.
-  export PAUSE_FILE=$cores_are_taken # At the lowest priority a sound program may get no processor for minutes.
+# lane COMMAND...: in the background, for programs of the lowest priority. There are two, so that a program of one thread leaves no core idle.
+lane() {
+  (
+    foreground=false # Ctrl-C does not reach the background. When close ends the watchdog, that ends its process group.
+    export PAUSE_FILE=$cores_are_taken # At the lowest priority a sound program may get no processor for minutes.
+    "$@"
+  ) &
+  lanes+=("$!")
+}
+
+run_simulator() { record simulator nice -n 19 "$(program_of RaftKv.Simulator)" run --fresh --seeds "${SIM_SEEDS:-200}"; }
+
+# run_computing STATUS: of the mutants' build. They come first, because they run on one thread.
+run_computing() {
   local name
-  for name in $(all_suites); do if only_computes "$name"; then run_suite "$name" nice -n 19; fi; done
-  record simulator nice -n 19 artifacts/bin/RaftKv.Simulator/release/RaftKv.Simulator run --fresh --seeds "${SIM_SEEDS:-200}"
-  record mutants nice -n 19 tests/mutants/run.sh
+  [ "$1" -ne 0 ] || record mutants nice -n 19 tests/mutants/run.sh --no-build
+  for name in $(all_suites); do if only_computes "$name"; then run_suite "$name" "${in_idle_time[@]}"; fi; done
+}
+
+run_long() {
+  local stage
+  [ $# -gt 0 ] || set -- "${long_stages[@]}"
+  for stage in "$@"; do
+    [[ " ${long_stages[*]} " != *" $stage "* ]] || continue
+    echo "there is no stage '$stage'; the stages are: ${long_stages[*]}"
+    failed=$((failed + 1))
+  done
+  [ "$failed" -eq 0 ] || return 0
+  stall_seconds=${STALL_SECONDS:-1800} # A test of the upgrade builds the last release.
+  check dependencies tests/deps.sh run || return 0
+  install_tools
+  for stage in "$@"; do "long_${stage//-/_}"; done
+}
+
+# explicit_tests NAME SUITE FILTER...
+explicit_tests() {
+  local name=$1 suite=$2
+  shift 2
+  check "build-$suite" build "tests/$suite" || return 0
+  (run_tests "$name" "$(program_of "$suite")" -explicit only -showLiveOutput "$@")
+  add_suite "$name"
+}
+
+# The tests that make test leaves out by their trait, run as it runs the others.
+long_clusters() {
+  local name
+  check build build RaftKv.sln || return 0
+  check build-DotNextKv build shardctl/Bench/DotNextKv || true
+  check compile-node compile_node || return 0
+  for name in $(all_suites); do
+    grep -rqF "Trait(\"${long_trait%=*}\", \"${long_trait#*=}\")" --include '*.cs' "tests/$name" || continue
+    (use_compiled_node && run_tests "clusters-$name" "${with_processes[@]}" "$(program_of "$name")" -trait "$long_trait")
+    add_suite "clusters-$name"
+  done
+}
+
+long_faults() {
+  explicit_tests faults RaftKv.Node.Tests -class- '*.EtcdDiffTests' -class- '*.UpgradeTests' -class- '*.RealPrograms.*'
+  explicit_tests faults-of-stores RaftKv.Storage.Tests
+}
+
+long_upgrade_test() { explicit_tests upgrade-test RaftKv.Node.Tests -class '*.UpgradeTests'; }
+
+long_real_programs() { explicit_tests real-programs RaftKv.Node.Tests -class '*.RealPrograms.*' -failSkips; }
+
+long_dist_test() {
+  check dist build/dist.sh || return 0
+  (record dist-test build/dist-test.sh)
+  add_computed dist-test
 }
 
 mkdir -p "$results"
 trap close EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
-if [ $# -gt 0 ]; then run_some "$@"; else run_all; fi
+case ${1:-} in
+  '') run_all ;;
+  --long) run_long "${@:2}" ;;
+  *) run_some "$@" ;;
+esac
 finished=true

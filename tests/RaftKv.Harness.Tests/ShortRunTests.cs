@@ -3,7 +3,7 @@ using RaftKv.Harness.Reports;
 
 namespace RaftKv.Harness.Tests;
 
-/// <summary>Whole runs against real nodes: the part of the harness that every test run covers.</summary>
+/// <summary>Whole runs against real nodes.</summary>
 public sealed class ShortRunTests : IDisposable
 {
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("harness-tests-");
@@ -13,18 +13,18 @@ public sealed class ShortRunTests : IDisposable
     [Fact]
     public Task Registers_stay_linearizable_while_leaders_are_killed_and_the_network_is_parted() => RunAsync("register", "kill-leader,partition");
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public Task Registers_stay_linearizable_while_shards_split_and_move_and_a_node_is_replaced() =>
         RunAsync("register", "split,move,replace-node,kill", nodes: 5);
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task Nothing_acknowledged_is_lost_when_the_power_of_all_nodes_fails()
     {
         JepsenStyle.RequireDiskImages();
         await RunAsync("set", "power-cut-all");
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task Nodes_in_namespaces_survive_connections_that_are_half_open_and_leave_no_network_behind()
     {
         JepsenStyle.RequireNamespaces();

@@ -6,6 +6,7 @@
 #   tests/mutants/run.sh --search [NAME...]
 #                                   SEEDS=1000 seeds for each, or for those named: says in how many each is caught, and writes the first
 #                                   one to seeds.txt (make mutants); needed when a change of the product shifts what seeds do
+#   tests/mutants/run.sh --build    only builds the simulator with the mutants; --no-build is the quick run without that step
 #
 # The last line is always "N passed, N failed": a mutant that is caught has passed.
 set -euo pipefail
@@ -50,13 +51,14 @@ log=$(mktemp)
 found=$(mktemp)
 results=$(mktemp -d)
 trap 'rm -rf "$log" "$found" "$results"' EXIT
-# The usual build runs the analyzers. A compiler server would not have this script's priority.
-if ! DOTNET_TieredPGO=0 dotnet build tests/RaftKv.Simulator --configuration Release --verbosity quiet --property:Mutants=true --property:RestoreLockedMode=true \
-  --property:RunAnalyzers=false --property:GenerateDocumentationFile=false --disable-build-servers >"$log" 2>&1; then
+# The usual build runs the analyzers.
+if [ "${1:-}" != --no-build ] && ! DOTNET_TieredPGO=0 dotnet build tests/RaftKv.Simulator --configuration Release --verbosity quiet \
+  --property:Mutants=true --property:RestoreLockedMode=true --property:RunAnalyzers=false --property:GenerateDocumentationFile=false >"$log" 2>&1; then
   cat "$log"
   echo "0 passed, 1 failed"
   exit 1
 fi
+[ "${1:-}" != --build ] || exit 0
 
 # by_seed NAME: the seed noted, and if that is stale, another. Prints "true TEXT" or "false TEXT".
 by_seed() {

@@ -114,7 +114,7 @@ public sealed class PlaygroundTests : IDisposable
     }
 
     /// <summary>If a node cannot start on its directory, the playground says why, and the others serve.</summary>
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task A_node_whose_disk_is_gone_does_not_keep_the_others_from_serving()
     {
         int port = Shardctl.PlaygroundPort();

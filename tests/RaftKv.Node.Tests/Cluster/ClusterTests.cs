@@ -5,7 +5,7 @@ namespace RaftKv.Node.Tests.Cluster;
 /// <summary>Three processes, real sockets, real disks: what is acknowledged stays, whoever dies or pauses.</summary>
 public sealed class ClusterTests
 {
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task A_write_at_one_node_is_read_at_every_node()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 8);
@@ -21,7 +21,7 @@ public sealed class ClusterTests
         Assert.Single(maps.Distinct());
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task Every_node_knows_where_clients_reach_the_others()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3);
@@ -31,7 +31,7 @@ public sealed class ClusterTests
                 urls.SequenceEqual((await Client.GetJsonAsync(node.Url, "/v1/nodes")).GetProperty("nodes").EnumerateArray().Select(other => other.TryGetProperty("clientUrl", out var url) ? url.GetString() : null)));
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task When_the_leader_is_killed_under_load_the_others_go_on_and_nothing_acknowledged_is_lost()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3);
@@ -63,7 +63,7 @@ public sealed class ClusterTests
         Assert.Equal(Outcome.Applied, await Client.PutAsync(cluster.Nodes[0].Url, "after", "it goes on"));
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task When_the_leader_is_paused_the_others_go_on_and_it_follows_when_it_wakes()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3);
@@ -123,7 +123,7 @@ public sealed class ClusterTests
         Assert.All(batch.Json.GetProperty("results").EnumerateArray(), result => Assert.Equal((503, "no-leader", "not-applied"), (result.GetProperty("status").GetInt32(), result.GetProperty("error").GetProperty("code").GetString(), result.GetProperty("error").GetProperty("outcome").GetString())));
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task Any_node_lists_batches_and_transacts_over_all_shards_also_when_one_is_gone()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 8);
@@ -150,7 +150,7 @@ public sealed class ClusterTests
             [.. (await RawHttp.OnceAsync(node.ClientPort, "GET", "/v1/kv?prefix=many/")).Json.GetProperty("items").EnumerateArray().Select(item => item.GetProperty("key").GetString()!)];
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task Stale_reads_go_on_without_a_majority_and_say_how_old_they_are()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 2);
@@ -175,7 +175,7 @@ public sealed class ClusterTests
         Task<RawResponse> Stale() => RawHttp.OnceAsync(last.ClientPort, "GET", "/v1/kv/a?consistency=stale");
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task A_leader_that_loses_its_majority_calls_a_write_unknown_that_it_may_have_appended()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3);
@@ -188,7 +188,7 @@ public sealed class ClusterTests
         Assert.Equal(Outcome.Applied, await Client.PutAsync(leader.Url, "b", "2"));
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task A_write_forwarded_to_a_leader_that_fell_silent_is_called_unknown_once_another_leads()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3);
@@ -201,7 +201,7 @@ public sealed class ClusterTests
         leader.Signal(Posix.Continue);
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task A_terminated_node_exits_cleanly_and_restarts_without_initial_flags()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1, shards: 2);

@@ -69,7 +69,7 @@ public sealed class FailedSyncTests
         await load.CheckAsync(node);
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task When_one_nodes_sync_fails_the_others_go_on_and_nothing_acknowledged_is_lost()
     {
         await using TestCluster cluster = TestCluster.Make(3);

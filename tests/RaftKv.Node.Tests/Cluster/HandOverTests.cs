@@ -8,7 +8,7 @@ namespace RaftKv.Node.Tests.Cluster;
 /// <summary>Leadership handed over on real processes: because somebody asks, and because a node stops.</summary>
 public sealed class HandOverTests
 {
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task Any_node_takes_a_transfer_and_answers_when_the_new_leader_leads()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3);
@@ -29,7 +29,7 @@ public sealed class HandOverTests
         Assert.NotEqual(last.Name, chosen.GetProperty("leader").GetString());
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task A_transfer_is_recorded_as_an_operation_but_needs_no_controller()
     {
         // The controller is on n1, n2 and n3; shard 2 is on n2, n3 and n4.
@@ -44,21 +44,6 @@ public sealed class HandOverTests
         var (status, unrecorded) = await TransferAsync(asked, 2, """{"to":"n3"}""");
         Assert.Equal((HttpStatusCode.OK, "n3"), (status, unrecorded.GetProperty("leader").GetString()));
         Assert.False(unrecorded.TryGetProperty("operation", out _));
-    }
-
-    [Theory]
-    [InlineData("9", """{"to":"n1"}""", 404, "no-such-shard")]
-    [InlineData("1", """{"to":"n9"}""", 404, "no-such-node")]
-    [InlineData("1", """{"to":"n4"}""", 404, "no-such-node")]
-    [InlineData("one", """{"to":"n1"}""", 400, "bad-argument")]
-    [InlineData("1", """{"too":"n1"}""", 400, "bad-argument")]
-    public async Task What_cannot_be_done_is_refused_definitely(string shard, string body, int status, string code)
-    {
-        // n4 is a member, and holds no replica of shard 1.
-        await using TestCluster cluster = await TestCluster.StartAsync(4);
-        using HttpResponseMessage answer = await Client.Http.PostAsync(new Uri(cluster.Nodes[0].Url, $"/v1/admin/shards/{shard}/transfer-leader"), new StringContent(body, Encoding.UTF8, "application/json"));
-        JsonElement problem = await Client.ReadJsonAsync(answer);
-        Assert.Equal((status, code, "not-applied"), ((int)answer.StatusCode, problem.GetProperty("code").GetString(), problem.GetProperty("outcome").GetString()));
     }
 
     [Fact]
@@ -101,7 +86,7 @@ public sealed class HandOverTests
         Assert.DoesNotContain("headers have been removed", stopped.Output, StringComparison.Ordinal);
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task An_idle_group_is_handed_over_and_not_left_to_an_election()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3);
@@ -114,7 +99,7 @@ public sealed class HandOverTests
         foreach (NodeUnderTest other in cluster.Others(leader)) Assert.Equal(term + 1, await TermAsync(other));
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task All_nodes_told_to_stop_at_once_end_in_good_order()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 4);

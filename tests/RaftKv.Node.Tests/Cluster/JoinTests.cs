@@ -42,7 +42,7 @@ public sealed class JoinTests
         await load.CheckAsync(joined);
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task A_node_that_was_away_learns_of_new_members_and_of_its_removal()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(2, 1, "--replicas", "1");
@@ -95,7 +95,7 @@ public sealed class JoinTests
             (await Client.GetJsonAsync(other.Url, "/v1/nodes")).GetProperty("nodes")[0].GetProperty("peerAddress").GetString());
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task A_second_node_of_a_name_waits_stops_at_a_signal_and_gives_up_in_the_end()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1);

@@ -8,7 +8,7 @@ public sealed class RottenStoreTests
 {
     private const int Value = 500_000;
 
-    [Theory]
+    [Theory, Trait("Stage", "long")]
     [InlineData(false, Explicit = true)]
     [InlineData(true)]
     public async Task A_replica_with_a_rotten_store_stops_and_the_nodes_others_go_on(bool isManifest)
@@ -45,7 +45,7 @@ public sealed class RottenStoreTests
 
     // A sector that cannot be read is damage too, also if it is a compaction that meets it: then the next write to the store is refused
     // with what the compaction was told.
-    [Theory]
+    [Theory, Trait("Stage", "long")]
     [InlineData(false)]
     [InlineData(true, Explicit = true)]
     public async Task A_replica_whose_table_files_cannot_be_read_stops_and_the_nodes_others_go_on(bool isMetByCompaction)

@@ -38,7 +38,7 @@ public sealed class WipedDiskTests
         Assert.Equal("value", await Client.GetAsync(wiped.Url, "kept?consistency=stale"));
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task A_sole_founder_that_founds_again_is_ended_by_a_joined_node_whatever_its_map_and_stays_ended()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1);

@@ -10,7 +10,7 @@ namespace RaftKv.Node.Tests.Coordination;
 /// <summary>Watches, leases and locks while nodes die and stop, and while their shard splits.</summary>
 public sealed class ChangingClusterTests
 {
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task A_follower_serves_on_when_the_leader_dies_and_tells_those_who_ask_when_there_is_none()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3);

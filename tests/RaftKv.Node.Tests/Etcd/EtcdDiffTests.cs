@@ -19,6 +19,9 @@ public sealed class EtcdDiffTests
     private const int CallsWithPast = 20;
 
     [Fact]
+    public Task A_few_random_sequences_are_answered_as_etcd_answers_them() => CompareAsync(first: 1, count: 4);
+
+    [Fact, Trait("Stage", "long")]
     public Task Random_calls_are_answered_as_etcd_answers_them() => CompareAsync(first: 1, count: 20);
 
     [Fact(Explicit = true)]

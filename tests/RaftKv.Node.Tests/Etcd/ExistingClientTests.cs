@@ -13,10 +13,23 @@ public sealed class ExistingClientTests
 
     [Theory]
     [InlineData("bash", "etcdctl.sh")]
-    [InlineData("/usr/bin/python3", "python-etcd3.py")] // Debian's Python has Debian's modules.
     [InlineData("node", "node-etcd3.js")]
+    public Task Prints_the_same_with_RaftKv_as_with_etcd(string program, string script) => CompareAsync(program, script);
+
+    [Theory, Trait("Stage", "long")]
+    [InlineData("/usr/bin/python3", "python-etcd3.py")] // Debian's Python has Debian's modules.
     [InlineData("node", "grpc-js.js")]
-    public async Task Prints_the_same_with_RaftKv_as_with_etcd(string program, string script)
+    public Task A_further_client_prints_the_same_with_RaftKv_as_with_etcd(string program, string script) => CompareAsync(program, script);
+
+    [Fact, Trait("Stage", "long")]
+    public async Task The_client_for_dotnet_is_told_the_same_by_RaftKv_as_by_etcd()
+    {
+        await using EtcdServer etcd = await EtcdServer.StartAsync();
+        await using TestCluster cluster = await TestCluster.StartAsync(1);
+        Assert.Equal(await DotnetEtcdScript.RunAsync(etcd.Url), await DotnetEtcdScript.RunAsync(cluster.Nodes[0].Url));
+    }
+
+    private static async Task CompareAsync(string program, string script)
     {
         await RequireClientAsync(script);
         await using EtcdServer etcd = await EtcdServer.StartAsync();
@@ -24,14 +37,6 @@ public sealed class ExistingClientTests
         string[] printed = await Task.WhenAll(RunAsync(program, script, etcd.Url), RunAsync(program, script, cluster.Nodes[0].Url));
         Assert.NotEmpty(printed[0]);
         Assert.Equal(printed[0], printed[1]);
-    }
-
-    [Fact]
-    public async Task The_client_for_dotnet_is_told_the_same_by_RaftKv_as_by_etcd()
-    {
-        await using EtcdServer etcd = await EtcdServer.StartAsync();
-        await using TestCluster cluster = await TestCluster.StartAsync(1);
-        Assert.Equal(await DotnetEtcdScript.RunAsync(etcd.Url), await DotnetEtcdScript.RunAsync(cluster.Nodes[0].Url));
     }
 
     private static async Task RequireClientAsync(string script)

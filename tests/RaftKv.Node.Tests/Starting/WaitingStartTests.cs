@@ -5,7 +5,7 @@ namespace RaftKv.Node.Tests.Starting;
 /// <summary>A start that waits says why, in its log and to probes.</summary>
 public sealed class WaitingStartTests
 {
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task Founders_wait_for_each_other_and_two_empty_disks_serve_nothing()
     {
         await using TestCluster cluster = TestCluster.Make(3, shards: 1, "--wait-for-founders", "true");

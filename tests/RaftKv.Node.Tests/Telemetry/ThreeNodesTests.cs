@@ -6,7 +6,7 @@ namespace RaftKv.Node.Tests.Telemetry;
 /// <summary>What three nodes say of each other: readiness, followers, leaders, links.</summary>
 public sealed class ThreeNodesTests
 {
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task A_node_says_why_it_is_not_ready_until_it_is()
     {
         await using TestCluster cluster = TestCluster.Make(3, 2);

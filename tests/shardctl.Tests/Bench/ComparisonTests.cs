@@ -33,7 +33,7 @@ public sealed class ComparisonTests : IDisposable
         }
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task It_measures_clusters_of_its_own_and_shows_every_figure()
     {
         using Process comparison = Start("--allocation-seconds", "1", "--warm-up", "0.1");

@@ -11,7 +11,7 @@ public sealed class DotNextClusterTests : IDisposable
 
     public void Dispose() => Directory.Delete(_directory, recursive: true);
 
-    [Theory]
+    [Theory, Trait("Stage", "long")]
     [InlineData(false)]
     [InlineData(true)]
     public async Task It_takes_puts_and_gets_over_both_protocols(bool isDurable)
