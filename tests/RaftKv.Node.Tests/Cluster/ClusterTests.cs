@@ -175,7 +175,7 @@ public sealed class ClusterTests
         Task<RawResponse> Stale() => RawHttp.OnceAsync(last.ClientPort, "GET", "/v1/kv/a?consistency=stale");
     }
 
-    [Fact, Trait("Stage", "long")]
+    [Fact]
     public async Task A_leader_that_loses_its_majority_calls_a_write_unknown_that_it_may_have_appended()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3);
