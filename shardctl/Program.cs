@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Help;
 using System.CommandLine.Parsing;
 using RaftKv.Client;
+using RaftKv.Shardctl.Bench;
 using RaftKv.Shardctl.Cluster;
 using RaftKv.Shardctl.Coordination;
 using RaftKv.Shardctl.JsonLines;

@@ -3,11 +3,10 @@ using System.CommandLine;
 using System.Globalization;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
-using RaftKv.Shardctl.Bench;
 using RaftKv.Shardctl.Bench.Servers;
 using RaftKv.Shardctl.Bench.Suites;
 
-namespace RaftKv.Shardctl;
+namespace RaftKv.Shardctl.Bench;
 
 /// <summary>
 /// <c>shardctl bench compare</c>: starts three RaftKv nodes and three servers of a peer in a temporary directory, and measures one beside

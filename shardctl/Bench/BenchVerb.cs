@@ -3,9 +3,8 @@ using System.Globalization;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
 using RaftKv.Client;
-using RaftKv.Shardctl.Bench;
 
-namespace RaftKv.Shardctl;
+namespace RaftKv.Shardctl.Bench;
 
 /// <summary><c>shardctl bench</c>: a closed-loop load on a running cluster, RaftKv's or etcd's, and what it came to.</summary>
 internal static class BenchVerb

@@ -2,10 +2,9 @@ using System.CommandLine;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
 using RaftKv.Client;
-using RaftKv.Shardctl.Bench;
 using RaftKv.Shardctl.Bench.Profile;
 
-namespace RaftKv.Shardctl;
+namespace RaftKv.Shardctl.Bench;
 
 /// <summary><c>shardctl bench profile</c>: where the nodes of a running playground spend their CPU time under a load.</summary>
 internal static class BenchProfileVerb
