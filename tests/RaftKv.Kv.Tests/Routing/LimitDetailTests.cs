@@ -2,7 +2,6 @@ using Google.Protobuf;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv.Tests.StateMachine;
-using RaftKv.Raft;
 
 namespace RaftKv.Kv.Tests.Routing;
 
