@@ -47,7 +47,7 @@ public readonly struct Footprint
 
     public static Footprint Of(KvTxn txn) => new(txn.Compare
         .Select(static compare => new UsedRange(new EtcdRange(compare.Key, null), KeyUse.Read))
-        .Concat(txn.Then.Concat(txn.Else).Select(UseOf)));
+        .Concat(txn.Operations.Select(UseOf)));
 
     public static Footprint Of(TxnRequest txn) => new(EtcdTxn.WithNested(txn).SelectMany(static one => one.Compare)
         .Select(static compare => new UsedRange(EtcdRange.Of(compare.Key, compare.RangeEnd), KeyUse.Read))
@@ -56,7 +56,7 @@ public readonly struct Footprint
     /// <summary>Decodes the value of a request on several keys. Where the value is parsed already, use another overload.</summary>
     public static Footprint Of(in KvRequest request) => (request.Operation switch
     {
-        KvOperation.Put or KvOperation.Delete or KvOperation.Get or KvOperation.Recall => new Footprint(UseOf(request)),
+        _ when request.Info.IsOnOneKey => new Footprint(UseOf(request)),
         KvOperation.Batch => Of(KvBatch.Decode(request.Value).Items.Select(static item => item.Request)),
         KvOperation.GetMany => Of(KvGets.Decode(request.Value).Gets),
         KvOperation.Txn or KvOperation.ReadTxn => Of(KvTxn.Decode(request.Value)),

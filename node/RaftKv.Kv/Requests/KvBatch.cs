@@ -74,14 +74,11 @@ public sealed record KvBatch(ulong Fingerprint, ImmutableArray<KvBatchItem> Item
 /// </remarks>
 public sealed record KvGets(uint MaxValueBytes, ImmutableArray<KvRequest> Gets)
 {
-    private const int LeastBytes = 4;
-
     public byte[] Encode()
     {
         ByteWriter writer = new(8 + Gets.Sum(get => 64 + get.Key.Length));
         writer.U32(MaxValueBytes);
-        writer.U32((uint)Gets.Length);
-        foreach (KvRequest get in Gets) writer.Block(get.Encode());
+        KvRequest.WriteAll(writer, Gets);
         return writer.ToArray();
     }
 
@@ -89,16 +86,11 @@ public sealed record KvGets(uint MaxValueBytes, ImmutableArray<KvRequest> Gets)
     public static KvGets Decode(ReadOnlyMemory<byte> bytes)
     {
         ByteReader reader = new(bytes);
-        uint maxValueBytes = reader.U32();
-        KvRequest[] gets = new KvRequest[reader.Count(LeastBytes)];
-        if (gets.Length == 0) throw new MalformedException("nothing to get");
-        for (int i = 0; i < gets.Length; i++)
-        {
-            gets[i] = KvRequest.Decode(reader.Block());
-            if (gets[i].Operation != KvOperation.Get) throw new MalformedException($"a {gets[i].Operation} among gets");
-        }
-
+        KvGets asked = new(reader.U32(), KvRequest.ReadAll(ref reader));
+        if (asked.Gets.IsEmpty) throw new MalformedException("nothing to get");
+        foreach (KvRequest get in asked.Gets)
+            if (get.Operation != KvOperation.Get) throw new MalformedException($"a {get.Operation} among gets");
         reader.ExpectEnd();
-        return new KvGets(maxValueBytes, [.. gets]);
+        return asked;
     }
 }

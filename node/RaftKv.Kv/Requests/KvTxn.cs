@@ -47,9 +47,10 @@ public readonly record struct KvCompare(ReadOnlyMemory<byte> Key, KvTarget Targe
 public sealed record KvTxn(ImmutableArray<KvCompare> Compare, ImmutableArray<KvRequest> Then, ImmutableArray<KvRequest> Else)
 {
     private const int LeastCompareBytes = 18;
-    private const int LeastRequestBytes = 4;
 
-    public bool HasWrites => Then.Any(operation => operation.IsWrite) || Else.Any(operation => operation.IsWrite);
+    public IEnumerable<KvRequest> Operations => Then.Concat(Else);
+
+    public bool HasWrites => Operations.Any(operation => operation.IsWrite);
 
     /// <summary>Of everything it compares, reads or writes, in both branches; some of them twice. At least one.</summary>
     public IEnumerable<ReadOnlyMemory<byte>> Keys => Footprint.Of(this).Ranges().Select(static range => range.Start);
@@ -59,7 +60,7 @@ public sealed record KvTxn(ImmutableArray<KvCompare> Compare, ImmutableArray<KvR
 
     public byte[] Encode()
     {
-        ByteWriter writer = new(12 + Compare.Sum(one => 64 + one.Key.Length) + Then.Concat(Else).Sum(one => 64 + one.Key.Length + one.Value.Length));
+        ByteWriter writer = new(12 + Compare.Sum(one => 64 + one.Key.Length) + Operations.Sum(one => 64 + one.Key.Length + one.Value.Length));
         writer.U32((uint)Compare.Length);
         foreach (KvCompare compare in Compare)
         {
@@ -70,8 +71,8 @@ public sealed record KvTxn(ImmutableArray<KvCompare> Compare, ImmutableArray<KvR
             writer.Block(compare.Value.Span);
         }
 
-        WriteBranch(writer, Then);
-        WriteBranch(writer, Else);
+        KvRequest.WriteAll(writer, Then);
+        KvRequest.WriteAll(writer, Else);
         return writer.ToArray();
     }
 
@@ -109,23 +110,16 @@ public sealed record KvTxn(ImmutableArray<KvCompare> Compare, ImmutableArray<KvR
         return new KvCompare(key, target, relation, number, reader.Block());
     }
 
-    private static void WriteBranch(ByteWriter writer, ImmutableArray<KvRequest> operations)
-    {
-        writer.U32((uint)operations.Length);
-        foreach (KvRequest operation in operations) writer.Block(operation.Encode());
-    }
-
     private static ImmutableArray<KvRequest> ReadBranch(ref ByteReader reader)
     {
-        KvRequest[] operations = new KvRequest[reader.Count(LeastRequestBytes)];
-        for (int i = 0; i < operations.Length; i++)
+        ImmutableArray<KvRequest> operations = KvRequest.ReadAll(ref reader);
+        foreach (KvRequest operation in operations)
         {
-            operations[i] = KvRequest.Decode(reader.Block());
-            if (operations[i] is not { Operation: KvOperation.Put or KvOperation.Delete or KvOperation.Get, Condition: KvCondition.None, Revision: 0, IdempotencyKey.IsEmpty: true })
-                throw new MalformedException($"a {operations[i].Operation} that no transaction has");
+            bool isPlain = operation is { Condition: KvCondition.None, Revision: 0, IdempotencyKey.IsEmpty: true };
+            if (!isPlain || operation.Operation is not (KvOperation.Put or KvOperation.Delete or KvOperation.Get))
+                throw new MalformedException($"a {operation.Operation} that no transaction has");
         }
 
-        if (FindWrittenTwice(operations) is not null) throw new MalformedException("a key is written twice");
-        return [.. operations];
+        return FindWrittenTwice(operations) is null ? operations : throw new MalformedException("a key is written twice");
     }
 }

@@ -28,12 +28,7 @@ internal readonly record struct ForwardFrame(
     /// <summary>The whole frame, ready to send.</summary>
     public ByteWriter ToFrame()
     {
-        ByteWriter frame = new(96 + Request.Length);
-        PeerFrame.Begin(frame, FrameKind.Forward);
-        frame.U8(Format);
-        frame.U64(OriginBoot);
-        frame.U64(AddresseeBoot);
-        frame.U64(Number);
+        ByteWriter frame = Begin(FrameKind.Forward, 96 + Request.Length, OriginBoot, AddresseeBoot, Number);
         frame.U8(Hops);
         frame.U64(RemainingMicros);
         frame.U64(Group.Value);
@@ -63,6 +58,15 @@ internal readonly record struct ForwardFrame(
         reader.U64();
         return (originBoot, reader.U64());
     }
+
+    public static ByteWriter Begin(FrameKind kind, int capacity, params ReadOnlySpan<ulong> head)
+    {
+        ByteWriter frame = new(capacity);
+        PeerFrame.Begin(frame, kind);
+        frame.U8(Format);
+        foreach (ulong number in head) frame.U64(number);
+        return frame;
+    }
 }
 
 /// <summary>Asks what has become of the <see cref="ForwardFrame"/> with these members. A request that is still under way gets no reply.</summary>
@@ -76,12 +80,7 @@ internal readonly record struct InquiryFrame(ulong OriginBoot, ulong AddresseeBo
     /// <summary>The whole frame, ready to send.</summary>
     public ByteWriter ToFrame()
     {
-        ByteWriter frame = new(48);
-        PeerFrame.Begin(frame, FrameKind.Inquiry);
-        frame.U8(ForwardFrame.Format);
-        frame.U64(OriginBoot);
-        frame.U64(AddresseeBoot);
-        frame.U64(Number);
+        ByteWriter frame = ForwardFrame.Begin(FrameKind.Inquiry, 48, OriginBoot, AddresseeBoot, Number);
         PeerFrame.Finish(frame);
         return frame;
     }
@@ -106,11 +105,7 @@ internal readonly record struct AnswerFrame(ulong OriginBoot, ulong Number, KvRe
     /// <summary>The whole frame, ready to send.</summary>
     public ByteWriter ToFrame()
     {
-        ByteWriter frame = new(256 + Response.Value.Length);
-        PeerFrame.Begin(frame, FrameKind.Answer);
-        frame.U8(ForwardFrame.Format);
-        frame.U64(OriginBoot);
-        frame.U64(Number);
+        ByteWriter frame = ForwardFrame.Begin(FrameKind.Answer, 256 + Response.Value.Length, OriginBoot, Number);
         Response.Write(frame);
         PeerFrame.Finish(frame);
         return frame;

@@ -31,9 +31,7 @@ internal sealed class ForwardedRequests(Front front, ulong bootId, GroupWorker w
     public void OnForward(long now, NodeId from, in ForwardFrame frame)
     {
         KvRequest request = KvRequest.DecodeWhole(frame.Request);
-        if (request.Operation == KvOperation.Expire) throw new MalformedException("an expire from another node: only leaders propose it");
-        if (request.Operation == KvOperation.KeepHistory) throw new MalformedException("a rule of history from another node: only leaders propose it");
-        if (request.Operation == KvOperation.Split) throw new MalformedException("a split from another node: only leaders propose it");
+        if (request.Info.LeaderCommand is { } name) throw new MalformedException($"{name} from another node: only leaders propose it");
         if (request.KeyAheadMillis != 0) throw new MalformedException("another node says how far an idempotency key is ahead: only leaders do");
         if (!IsCurrent(from, frame.OriginBoot, frame.AddresseeBoot) || frame.RemainingMicros == 0) return;
         bool isNew = WindowOf(from, frame.OriginBoot).TryTake(frame.Number);

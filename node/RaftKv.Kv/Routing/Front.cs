@@ -266,27 +266,9 @@ public sealed class Front : IFront
     private void OnCall(long now, KvCall call)
     {
         if (_active.Count >= _forgetAtCount) ForgetCompleted();
-        if (IsClosed)
+        if (RefusalOf(call) is { } refusal)
         {
-            call.TryComplete(Fail(ErrorCode.ShuttingDown, $"node {NodeName} is being removed"));
-            return;
-        }
-
-        if (Alarms.RefusalOf(call, NodeName) is { } alarmed)
-        {
-            call.TryComplete(alarmed);
-            return;
-        }
-
-        if (_active.Count >= _options.MaxCalls)
-        {
-            call.TryComplete(Fail(ErrorCode.Overloaded, $"{_active.Count} requests are under way, the limit is {_options.MaxCalls}").Over(_options.MaxCalls, _active.Count));
-            return;
-        }
-
-        if (_activeBytes + call.Request.Length > _options.MaxCallBytes)
-        {
-            call.TryComplete(Fail(ErrorCode.Overloaded, $"requests of {_activeBytes} bytes are under way, the limit is {_options.MaxCallBytes}").Over(_options.MaxCallBytes, _activeBytes));
+            call.TryComplete(refusal);
             return;
         }
 
@@ -294,6 +276,18 @@ public sealed class Front : IFront
         _activeBytes += call.Request.Length;
         _active.Add(call);
         Route(now, call);
+    }
+
+    private KvResponse? RefusalOf(KvCall call)
+    {
+        if (IsClosed) return Fail(ErrorCode.ShuttingDown, $"node {NodeName} is being removed");
+        if (Alarms.RefusalOf(call, NodeName) is { } alarmed) return alarmed;
+        if (_active.Count >= _options.MaxCalls) return Overloaded($"{_active.Count} requests", _options.MaxCalls, _active.Count);
+        if (_activeBytes + call.Request.Length <= _options.MaxCallBytes) return null;
+        return Overloaded($"requests of {_activeBytes} bytes", _options.MaxCallBytes, _activeBytes);
+
+        KvResponse Overloaded(string what, long limit, long actual) =>
+            Fail(ErrorCode.Overloaded, $"{what} are under way, the limit is {limit}").Over(limit, actual);
     }
 
     /// <summary>Nobody would answer a forward that has no time left, and a write that was not appended would end unknown.</summary>
@@ -358,11 +352,10 @@ public sealed class Front : IFront
 
     /// <summary>
     /// A follower serves reads itself, at an index that its leader vouches for. It must keep up with that leader, or the read would wait
-    /// for long. Leases are the leader's.
+    /// for long.
     /// </summary>
     private bool MayFollowerRead(long now, KvCall call) =>
-        !call.HasEffects && call.Consistency == KvConsistency.Linearizable && !call.WasReadHere && _leaders.HasReplica(call.Group)
-        && call.Operation is not (KvOperation.ReadLease or KvOperation.ListLeases)
+        call is { Info.Kind: OperationKind.Read, Consistency: KvConsistency.Linearizable, WasReadHere: false } && _leaders.HasReplica(call.Group)
         && RequestRunner.HasState(_worker.Find(call.Group)) && _worker.AgeMicros(now, call.Group) < _options.RetryMicros;
 
     /// <summary>
@@ -424,27 +417,12 @@ public sealed class Front : IFront
     private void Forward(long now, KvCall call, NodeId node, ulong addresseeBoot)
     {
         ReadOnlyMemory<byte> request = call.Request;
-        if (call.Operation == KvOperation.Changes && _links.ProtocolOf(node) < Hello.BudgetProtocol)
-            request = ChangesRequest.WithoutRanges(request);
-        if (call.Operation == KvOperation.EtcdList && _links.ProtocolOf(node) < Hello.BudgetProtocol)
-            request = KvListRequest.ForOlderNode(request);
-        bool isOfFirstRelease = _links.ProtocolOf(node) < Hello.EtcdProtocol;
-        if (isOfFirstRelease && KvRequest.IsNewerThanFirstRelease(request))
+        if (call.Info.ForOlderNode is { } rewrite && _links.ProtocolOf(node) < Hello.BudgetProtocol) request = rewrite(request);
+        if (_links.ProtocolOf(node) < Hello.EtcdProtocol
+            && _runner.AdaptToFirstRelease(ref request, call.Group, "the node that leads the shard") is { } refusal)
         {
-            call.TryComplete(Fail(ErrorCode.UpgradeUnfinished, "the node that leads the shard still runs the first release", call.Group));
+            call.TryComplete(refusal);
             return;
-        }
-
-        if (isOfFirstRelease && KvRequest.HasIdempotencyKey(call.Request))
-        {
-            // A node of the first release believes any time in a key, and knows no notes about one.
-            if (KeyClock.RefusalOf(request) is { } refusal)
-            {
-                call.TryComplete(refusal with { Group = call.Group });
-                return;
-            }
-
-            request = KvRequest.WithoutNotes(request);
         }
 
         ulong number = ++_nextNumber;

@@ -16,45 +16,21 @@ public sealed record KvBatchPart(byte[] Request, KvOperation Operation, ulong Ha
 /// gets that did not fit are asked for again. After a round that answered none, shards are asked one by one with all that is left; a get
 /// that does not fit then is refused.
 /// </remarks>
-public sealed class KvBatchPlan
+/// <param name="items">At least one put, get or delete, each as it would be asked for alone; without idempotency keys.</param>
+/// <param name="idempotencyKey">Names every write, together with its position; empty for none.</param>
+/// <param name="windowMillis">See <see cref="KvRequest.IdempotencyWindowMillis"/>; 0 without a key.</param>
+/// <param name="maxValueBytes">Of what the gets return together.</param>
+public sealed class KvBatchPlan(
+    IReadOnlyList<KvRequest> items, ReadOnlyMemory<byte> idempotencyKey, uint windowMillis, LiveMap map, int maxValueBytes, Fence? fence = null)
 {
-    private readonly IReadOnlyList<KvRequest> _items;
-    private readonly ReadOnlyMemory<byte> _idempotencyKey;
-    private readonly uint _idempotencyWindowMillis;
-    private readonly int _maxValueBytes;
-    private readonly LiveMap _map;
-    private readonly Fence? _fence;
-    private readonly ulong _fingerprint;
+    private readonly ulong _fingerprint = idempotencyKey.IsEmpty ? 0 : KvBatch.FingerprintOf(items);
     private readonly List<KvBatchPart> _writes = [];
     private readonly List<int[]> _gets = [];
-    private readonly KvResponse?[] _results;
+    private readonly KvResponse?[] _results = new KvResponse?[items.Count];
+    private bool _isPlanned;
     private int _valueBytes;
     private bool _isOneByOne;
     private bool _isAlone;
-
-    /// <param name="items">At least one put, get or delete, each as it would be asked for alone; without idempotency keys.</param>
-    /// <param name="idempotencyKey">Names every write, together with its position; empty for none.</param>
-    /// <param name="idempotencyWindowMillis">See <see cref="KvRequest.IdempotencyWindowMillis"/>; 0 without a key.</param>
-    /// <param name="maxValueBytes">Of what the gets return together.</param>
-    public KvBatchPlan(IReadOnlyList<KvRequest> items, ReadOnlyMemory<byte> idempotencyKey, uint idempotencyWindowMillis, LiveMap map, int maxValueBytes,
-        Fence? fence = null)
-    {
-        _fence = fence;
-        _idempotencyWindowMillis = idempotencyWindowMillis;
-        _items = items;
-        _idempotencyKey = idempotencyKey;
-        _maxValueBytes = maxValueBytes;
-        _results = new KvResponse?[items.Count];
-        _map = map;
-        _fingerprint = idempotencyKey.IsEmpty ? 0 : KvBatch.FingerprintOf(items);
-        Plan([.. Enumerable.Range(0, items.Count)]);
-    }
-
-    /// <summary>The same over a map that never changes.</summary>
-    public KvBatchPlan(IReadOnlyList<KvRequest> items, ReadOnlyMemory<byte> idempotencyKey, uint idempotencyWindowMillis, ShardMap map, int maxValueBytes)
-        : this(items, idempotencyKey, idempotencyWindowMillis, new LiveMap(map), maxValueBytes)
-    {
-    }
 
     /// <summary>One per item, in their order; complete once <see cref="TakeParts"/> has nothing more.</summary>
     public IReadOnlyList<KvResponse> Results => _results!;
@@ -62,12 +38,13 @@ public sealed class KvBatchPlan
     /// <summary>What to ask next, side by side; none when all is answered. Call it when every part taken before was answered.</summary>
     public IReadOnlyList<KvBatchPart> TakeParts()
     {
+        if (!_isPlanned) Plan([.. Enumerable.Range(0, items.Count)]);
         List<KvBatchPart> parts = [.. _writes];
         _writes.Clear();
         int shards = _isOneByOne ? Math.Min(1, _gets.Count) : _gets.Count;
         _isAlone = shards == 1;
         _isOneByOne = true; // Until one of them is answered.
-        int left = Math.Max(0, _maxValueBytes - _valueBytes);
+        int left = Math.Max(0, maxValueBytes - _valueBytes);
         parts.AddRange(_gets.Take(shards).Select(positions => GetsOf(positions, left / shards)));
         _gets.RemoveRange(0, shards);
         return parts;
@@ -88,17 +65,18 @@ public sealed class KvBatchPlan
     /// <summary>Whether a split has taken an item's key from the shard that was asked. Nothing of the item was applied there.</summary>
     private bool HasMoved(int position) =>
         _results[position] is { } result && result.Error == ErrorCode.WrongShard
-        && _map.Current.ByKey(_items[position].Key.Span).Id != result.Group.Value;
+        && map.Current.ByKey(items[position].Key.Span).Id != result.Group.Value;
 
     private void Plan(int[] open)
     {
-        ShardMap map = _map.Current;
-        _writes.AddRange(ByShard(isWrite: true).Select(positions => WritesOf(positions, _fingerprint)));
+        _isPlanned = true;
+        ShardMap current = map.Current;
+        _writes.AddRange(ByShard(isWrite: true).Select(WritesOf));
         _gets.AddRange(ByShard(isWrite: false));
 
         IEnumerable<int[]> ByShard(bool isWrite) => open
-            .Where(position => _items[position].IsWrite == isWrite)
-            .GroupBy(position => map.ByKey(_items[position].Key.Span).Id, (_, positions) => positions.ToArray());
+            .Where(position => items[position].IsWrite == isWrite)
+            .GroupBy(position => current.ByKey(items[position].Key.Span).Id, (_, positions) => positions.ToArray());
     }
 
     private void OnWrites(int[] positions, KvResponse answer)
@@ -120,25 +98,26 @@ public sealed class KvBatchPlan
         _isOneByOne &= answered == 0;
         if (answered == 0 && _isAlone)
         {
-            string why = $"the values that a batch reads have at most {_maxValueBytes} bytes together, and {_valueBytes} have been read";
+            string why = $"the values that a batch reads have at most {maxValueBytes} bytes together, and {_valueBytes} have been read";
             KvResponse refused = KvResponse.Fail(ErrorCode.BatchTooLarge, why, answer.Node, answer.Group);
-            _results[positions[answered++]] = answer.UnfitBytes is { } unfit ? refused.Over(_maxValueBytes, _valueBytes + unfit) : refused;
+            _results[positions[answered++]] = answer.UnfitBytes is { } unfit ? refused.Over(maxValueBytes, _valueBytes + unfit) : refused;
         }
 
         if (answered < positions.Length) _gets.Add(positions[answered..]);
     }
 
-    private KvBatchPart WritesOf(int[] positions, ulong fingerprint)
+    private KvBatchPart WritesOf(int[] positions)
     {
-        KvBatch batch = new(fingerprint, [.. positions.Select(position => new KvBatchItem((uint)position, _items[position]))]);
-        return PartOf(positions, new KvRequest(KvOperation.Batch, default, batch.Encode(), IdempotencyKey: _idempotencyKey) { IdempotencyWindowMillis = _idempotencyWindowMillis, Fence = _fence });
+        KvBatch batch = new(_fingerprint, [.. positions.Select(position => new KvBatchItem((uint)position, items[position]))]);
+        KvRequest request = new(KvOperation.Batch, default, batch.Encode(), IdempotencyKey: idempotencyKey);
+        return PartOf(positions, request with { IdempotencyWindowMillis = windowMillis, Fence = fence });
     }
 
-    private KvBatchPart GetsOf(int[] positions, int maxValueBytes)
+    private KvBatchPart GetsOf(int[] positions, int bytes)
     {
-        KvGets gets = new((uint)maxValueBytes, [.. positions.Select(position => _items[position])]);
+        KvGets gets = new((uint)bytes, [.. positions.Select(position => items[position])]);
         return PartOf(positions, new KvRequest(KvOperation.GetMany, default, gets.Encode()));
     }
 
-    private KvBatchPart PartOf(int[] positions, KvRequest request) => new(request.Encode(), request.Operation, KeyHash.Of(_items[positions[0]].Key.Span), positions);
+    private KvBatchPart PartOf(int[] positions, KvRequest request) => new(request.Encode(), request.Operation, KeyHash.Of(items[positions[0]].Key.Span), positions);
 }

@@ -21,7 +21,7 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
 
     public KvOperation Operation { get; } = operation;
 
-    public bool IsWrite => KvRequest.IsWriteOperation(Operation);
+    public bool IsWrite => Info.IsWrite;
 
     public bool IsTransfer => Operation == KvOperation.Transfer;
 
@@ -35,6 +35,8 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// after an error.
     /// </summary>
     public bool EndsWithoutLeader { get; init; }
+
+    internal OperationInfo Info => OperationInfo.Of(Operation);
 
     /// <summary>A write or a transfer: an attempt without an answer may have taken effect.</summary>
     internal bool HasEffects => IsWrite || IsTransfer;
@@ -122,9 +124,8 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     internal int Redirects { get; set; }
 
     /// <inheritdoc cref="IsRepeatable"/>
-    internal static bool MayRepeat(KvOperation operation, ReadOnlyMemory<byte> request) => KvRequest.IsWriteOperation(operation)
-        ? KvRequest.HasIdempotencyKey(request.Span) || operation == KvOperation.Renew
-        : operation != KvOperation.Transfer;
+    internal static bool MayRepeat(KvOperation operation, ReadOnlyMemory<byte> request) => OperationInfo.Of(operation).Kind is var kind
+        && (kind == OperationKind.Write ? KvRequest.HasIdempotencyKey(request.Span) : kind != OperationKind.Handover);
 
     /// <summary>
     /// The node has not answered in time: the next time it is given twice as long, up to eight times the first wait. Another node is not

@@ -47,7 +47,7 @@ public sealed class LoadMeter(ulong seed)
     {
         if (operation == KvOperation.Changes) return; // A node asks for these, not a client.
         Tally tally = CollectionsMarshal.GetValueRefOrAddDefault(_tallies, group, out _) ??= new Tally(IsSampled(group));
-        bool isWrite = KvRequest.IsWriteOperation(operation);
+        bool isWrite = OperationInfo.Of(operation).IsWrite;
         if (isWrite) tally.Writes++;
         tally.Requests++;
         if (!tally.IsSampled) return;
@@ -63,18 +63,13 @@ public sealed class LoadMeter(ulong seed)
     /// <summary>Of many shards only those are sampled that were the busiest last time.</summary>
     private bool IsSampled(GroupId group) => _busiest.Length < MaxSampledShards || _busiest.Contains(group);
 
-    /// <summary>Empty for a request that names no key.</summary>
-    private ReadOnlyMemory<byte> AnyKeyOf(in KvRequest request) => request.Operation switch
+    /// <summary>Empty for a list, and for a request that names no key.</summary>
+    private ReadOnlyMemory<byte> AnyKeyOf(in KvRequest request)
     {
-        KvOperation.Batch => OneOf(KvBatch.Decode(request.Value).Items.Select(item => item.Request.Key)),
-        KvOperation.GetMany => OneOf(KvGets.Decode(request.Value).Gets.Select(get => get.Key)),
-        KvOperation.Txn or KvOperation.ReadTxn => OneOf(KvTxn.Decode(request.Value).Keys),
-        KvOperation.EtcdTxn or KvOperation.EtcdRead => OneOf(EtcdTxn.Ranges(EtcdTxn.Decode(request.Value)).Select(range => range.Start)),
-        _ => request.Key,
-    };
-
-    private ReadOnlyMemory<byte> OneOf(IEnumerable<ReadOnlyMemory<byte>> keys) =>
-        keys.ToArray() is { Length: > 0 } all ? all[_random.Below(all.Length)] : default;
+        if (request.Info.IsOnOneKey || request.Operation is KvOperation.List or KvOperation.EtcdList) return request.Key;
+        Footprint footprint = Footprint.Of(request);
+        return footprint.Uses.IsEmpty ? default : footprint.Uses[(int)_random.Below(footprint.Uses.Length)].Keys.Start;
+    }
 
     private static KeyLoad[] KeysOf(Tally tally, double perSecond)
     {

@@ -38,7 +38,7 @@ public sealed record WatchNote(long Id, ulong Revision, IReadOnlyList<WatchEvent
 public sealed record WatchEnd(ErrorCode Error, string Detail, ulong ResumeAt)
 {
     public static WatchEnd Compacted(ulong wanted, ulong oldest) =>
-        new(ErrorCode.RevisionCompacted, Attempt.Compacted(wanted, oldest), oldest);
+        new(ErrorCode.RevisionCompacted, ShardAnswers.Compacted(wanted, oldest), oldest);
 
     internal static WatchEnd Split(ulong next) =>
         new(ErrorCode.SpansShards, "the only shard was split: watch one key, or keys that begin with the same {tag}", next);

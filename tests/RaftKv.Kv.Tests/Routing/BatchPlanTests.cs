@@ -13,7 +13,7 @@ public sealed class BatchPlanTests
     public void Each_shard_gets_its_writes_as_one_entry_and_its_gets_as_one_read_and_the_results_are_in_order()
     {
         KvRequest[] items = [Put(2, "a"), Get(1, "b"), Delete(2, "c"), Put(3, "d"), Get(1, "e"), Get(2, "a")];
-        KvBatchPlan plan = new(items, default, 0, Map, Budget);
+        KvBatchPlan plan = new(items, default, 0, new LiveMap(Map), Budget);
         IReadOnlyList<KvBatchPart> parts = plan.TakeParts();
         Assert.Equal(
             ["Batch 0 2", "Batch 3", "GetMany 1 4", "GetMany 5"],
@@ -34,7 +34,7 @@ public sealed class BatchPlanTests
     {
         KvRequest[] items = [Put(2, "a"), Put(1, "b"), Get(3, "c"), Delete(2, "d")];
         byte[] id = Bytes("id-1");
-        KvBatch[] batches = [.. new KvBatchPlan(items, id, 65_000, Map, Budget).TakeParts().Select(part => KvRequest.Decode(part.Request)).Where(request => request.Operation == KvOperation.Batch).Select(request =>
+        KvBatch[] batches = [.. new KvBatchPlan(items, id, 65_000, new LiveMap(Map), Budget).TakeParts().Select(part => KvRequest.Decode(part.Request)).Where(request => request.Operation == KvOperation.Batch).Select(request =>
         {
             Assert.Equal(id, request.IdempotencyKey.ToArray());
             Assert.Equal(65_000U, request.IdempotencyWindowMillis);
@@ -57,7 +57,7 @@ public sealed class BatchPlanTests
     public void A_part_that_failed_as_a_whole_fails_each_of_its_items()
     {
         KvRequest[] items = [Put(1, "a"), Put(2, "b"), Put(1, "c"), Get(3, "d"), Get(3, "e")];
-        KvBatchPlan plan = new(items, default, 0, Map, Budget);
+        KvBatchPlan plan = new(items, default, 0, new LiveMap(Map), Budget);
         IReadOnlyList<KvBatchPart> parts = plan.TakeParts();
         plan.OnAnswer(parts[0], KvResponse.Fail(ErrorCode.OutcomeUnknown, "who knows"));
         plan.OnAnswer(parts[1], Answer([new KvResponse()]));
@@ -73,7 +73,7 @@ public sealed class BatchPlanTests
     [InlineData(3)]
     public void An_answer_for_another_number_of_writes_is_unknown(int count)
     {
-        KvBatchPlan plan = new([Put(1, "a"), Put(1, "b")], default, 0, Map, Budget);
+        KvBatchPlan plan = new([Put(1, "a"), Put(1, "b")], default, 0, new LiveMap(Map), Budget);
         plan.OnAnswer(Assert.Single(plan.TakeParts()), Answer([.. Enumerable.Range(0, count).Select(_ => new KvResponse())]));
         Assert.All(plan.Results, result => Assert.Equal(ErrorOutcome.Unknown, result.Error!.Outcome));
     }
@@ -87,7 +87,7 @@ public sealed class BatchPlanTests
             Random random = new(seed);
             int[] sizes = [.. Enumerable.Range(0, random.Next(1, 20)).Select(_ => random.Next(10) == 0 ? random.Next(2 * Budget) : random.Next(Budget / 8))];
             KvRequest[] items = [.. sizes.Select((_, i) => Get((ulong)random.Next(1, 4), $"k{i}"))];
-            KvBatchPlan plan = new(items, default, 0, Map, Budget);
+            KvBatchPlan plan = new(items, default, 0, new LiveMap(Map), Budget);
             int rounds = 0;
             for (IReadOnlyList<KvBatchPart> parts = plan.TakeParts(); parts.Count > 0; parts = plan.TakeParts(), rounds++)
             {
@@ -114,7 +114,7 @@ public sealed class BatchPlanTests
     [Fact]
     public void A_get_that_does_not_fit_is_refused_and_those_behind_it_go_on()
     {
-        KvBatchPlan plan = new([Get(1, "a"), Get(1, "b"), Get(1, "c")], default, 0, Map, Budget);
+        KvBatchPlan plan = new([Get(1, "a"), Get(1, "b"), Get(1, "c")], default, 0, new LiveMap(Map), Budget);
         for (IReadOnlyList<KvBatchPart> parts = plan.TakeParts(); parts.Count > 0; parts = plan.TakeParts())
             foreach (KvBatchPart part in parts) plan.OnAnswer(part, Serve(part, [10, Budget, 10]));
         Assert.Equal([null, ErrorCode.BatchTooLarge, null], plan.Results.Select(result => result.Error));

@@ -1,0 +1,139 @@
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+using static RaftKv.Kv.OperationKind;
+using static RaftKv.MultiRaft.FeatureLevel;
+
+namespace RaftKv.Kv;
+
+/// <summary>What a request does. The numbers are in log entries and on the wire. <see cref="OperationInfo"/> has a row for each.</summary>
+public enum KvOperation : byte
+{
+    Put = 1,
+    Delete = 2,
+
+    /// <summary>Expires the keys, leases and idempotency records that are due at the entry's timestamp.</summary>
+    Expire = 3,
+
+    /// <summary>Several independent writes on keys of one shard.</summary>
+    Batch = 4,
+
+    /// <summary>Compare, then, else on keys of one shard.</summary>
+    Txn = 5,
+
+    /// <summary>Compare, then, else on ranges of keys of one shard.</summary>
+    EtcdTxn = 6,
+
+    /// <summary>Gives up the history below a revision, which is its value, u64. So does the <see cref="HistoryRule"/>.</summary>
+    Compact = 7,
+
+    /// <summary>Divides the shard, from cluster version 2 on.</summary>
+    Split = 8,
+    Grant = 9,
+    Revoke = 10,
+    Renew = 11,
+
+    /// <summary>Sets the shard's <see cref="HistoryRule"/>.</summary>
+    KeepHistory = 12,
+    Get = 16,
+    GetMany = 17,
+
+    /// <summary>A <see cref="Txn"/> that writes nothing, and so needs no log entry.</summary>
+    ReadTxn = 18,
+
+    /// <summary>
+    /// What became of the transaction with this idempotency key, if it was ever applied here. Its key is the transaction's smallest, its
+    /// value the fingerprint u64: <see cref="KvRequest.FingerprintOf(ReadOnlyMemory{byte})"/> of the encoded transaction.
+    /// </summary>
+    Recall = 19,
+
+    /// <summary>Some of the shard's keys, in order, as a <see cref="KvListChunk"/>.</summary>
+    List = 20,
+
+    /// <summary>Hands over the shard's leadership. Its value is the node u64 that is to lead, 0 for whichever takes over soonest.</summary>
+    Transfer = 21,
+
+    /// <summary>An <see cref="EtcdTxn"/> that writes nothing, and so needs no log entry.</summary>
+    EtcdRead = 22,
+
+    /// <summary>A <see cref="List"/> that is answered with an <see cref="EtcdPiece"/>.</summary>
+    EtcdList = 23,
+
+    /// <summary>What watches read.</summary>
+    Changes = 24,
+    ReadLease = 25,
+    ListLeases = 26,
+}
+
+internal enum OperationKind
+{
+    Read,
+
+    /// <summary>Only the leader serves it, because only the leader knows the shard's time.</summary>
+    LeaderRead,
+
+    /// <summary>It is in no log, but must not be repeated: the next leader would give its leadership away too.</summary>
+    Handover,
+    Write,
+
+    /// <summary>Applying it twice does no harm, so it needs no idempotency key.</summary>
+    RepeatableWrite,
+}
+
+/// <summary>The table of operations: what decoding and routing must know of each.</summary>
+/// <param name="Level">The feature level that brought it. A node knows it if <see cref="MultiRaft.FeatureLevel.Of"/> its protocol does.</param>
+/// <param name="Parse">Throws <see cref="MalformedException"/> for a bad value. Null: the value is plain bytes.</param>
+internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRequest>? Parse = null)
+{
+    private static readonly OperationInfo?[] s_byCode = [.. Enumerable.Range(0, 256).Select(static code => RowOf((KvOperation)code))];
+
+    public bool IsWrite => Kind is Write or RepeatableWrite;
+
+    /// <summary>Its key is <see cref="KvRequest.Key"/>, which is empty for all other operations.</summary>
+    public bool IsOnOneKey { get; private init; }
+
+    /// <summary>If only leaders propose it: what an error calls it.</summary>
+    public string? LeaderCommand { get; private init; }
+
+    /// <summary>Rewrites an encoded request for a node before <see cref="Hello.BudgetProtocol"/>. Null: it needs no change.</summary>
+    public Func<ReadOnlyMemory<byte>, byte[]>? ForOlderNode { get; private init; }
+
+    public static OperationInfo Of(KvOperation operation) =>
+        s_byCode[(byte)operation] ?? throw new InvariantViolatedException($"operation {(byte)operation}, which Decode refuses");
+
+    private static OperationInfo? RowOf(KvOperation operation) => operation switch
+    {
+        KvOperation.Put or KvOperation.Delete => new(Write, First) { IsOnOneKey = true },
+        KvOperation.Expire => new(Write, First) { LeaderCommand = "an expire" },
+        KvOperation.Batch => new(Write, First, r => KvBatch.Decode(r.Value)),
+        KvOperation.Txn => new(Write, First, r => KvTxn.Decode(r.Value)),
+        KvOperation.EtcdTxn => new(Write, WithEtcd, r => EtcdTxn.DecodeWhole(r.Value)),
+        KvOperation.Compact => new(Write, WithEtcd, ExpectNumber),
+        KvOperation.Split => new(Write, WithEtcd, r => ShardSplit.Decode(r.Value)) { LeaderCommand = "a split" },
+        KvOperation.Grant or KvOperation.Revoke => new(Write, WithEtcd, r => LeaseRequest.Decode(r)),
+        KvOperation.Renew => new(RepeatableWrite, WithEtcd, r => LeaseRequest.Decode(r)),
+        KvOperation.KeepHistory => new(Write, WithBudget, r => HistoryRule.Decode(r.Value)) { LeaderCommand = "a rule of history" },
+        KvOperation.Get => new(Read, First) { IsOnOneKey = true },
+        KvOperation.GetMany => new(Read, First, r => KvGets.Decode(r.Value)),
+        KvOperation.ReadTxn => new(Read, First, r => ExpectNoWrite(KvTxn.Decode(r.Value).HasWrites)),
+        KvOperation.Recall => new(Read, First, ExpectNumber) { IsOnOneKey = true },
+        KvOperation.List => new(Read, First, r => KvListRequest.Decode(r.Value)),
+        KvOperation.Transfer => new(Handover, First, ExpectNumber),
+        KvOperation.EtcdRead => new(Read, WithEtcd, r => ExpectNoWrite(EtcdTxn.HasWrites(EtcdTxn.DecodeWhole(r.Value)))),
+        KvOperation.EtcdList => new(Read, WithEtcd, r => KvListRequest.Decode(r.Value)) { ForOlderNode = KvListRequest.ForOlderNode },
+        KvOperation.Changes => new(Read, WithEtcd, r => ChangesRequest.Decode(r.Value)) { ForOlderNode = ChangesRequest.WithoutRanges },
+        KvOperation.ReadLease or KvOperation.ListLeases => new(LeaderRead, WithEtcd, r => LeaseRequest.Decode(r)),
+        _ => null,
+    };
+
+    private static void ExpectNumber(KvRequest request)
+    {
+        if (request.Value.Length == 8) return;
+        string subject = request.Operation == KvOperation.Recall ? "a fingerprint of" : $"a {request.Operation} whose number has";
+        throw new MalformedException($"{subject} {request.Value.Length} bytes");
+    }
+
+    private static void ExpectNoWrite(bool hasWrites)
+    {
+        if (hasWrites) throw new MalformedException("a write in a transaction that is only read");
+    }
+}

@@ -1,0 +1,236 @@
+using System.Runtime.InteropServices;
+using Google.Protobuf;
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>Makes a shard's response to one encoded request: it serves a read, or describes how a write or transfer has ended.</summary>
+internal readonly struct ShardAnswers(Front front, ReadOnlyMemory<byte> request, GroupId group, Term term)
+{
+    public static string Compacted(ulong revision, ulong oldest) =>
+        $"revision {revision} is older than the history kept, which begins at {oldest}";
+
+    public static bool OwnsAll(KvStateMachine state, ChangesRequest asked) =>
+#if MUTANTS
+        (Mutants.On(Mutant.WatchStaysWithParent) && state.Meta.Range.Overlaps(asked.Hashes)) ||
+#endif
+        state.Meta.Range.Contains(asked.Hashes);
+
+    /// <summary>Serves any read but one of changes. On the APPLY thread, between batches.</summary>
+    public KvResponse Serve(KvStateMachine state, in KvRequest asked, long? ageMicros, ulong timeMillis) => asked.Operation switch
+    {
+        KvOperation.Get => ServeGet(state, asked, ageMicros),
+        KvOperation.GetMany => ServeMany(state, KvGets.Decode(asked.Value), ageMicros),
+        KvOperation.ReadTxn => Describe(state.Applied, state.ReadTxn(KvTxn.Decode(asked.Value))),
+        KvOperation.EtcdRead => Describe(state.Applied, state.ReadEtcd(EtcdTxn.Decode(asked.Value))),
+        KvOperation.List => ServeList(state, KvListRequest.Decode(asked.Value), etcdRows: null),
+        KvOperation.EtcdList => ServeList(state, KvListRequest.Decode(asked.Value), front.EtcdRows),
+        KvOperation.ReadLease or KvOperation.ListLeases => Describe(state.Applied, state.ReadLeases(asked, timeMillis)),
+        KvOperation.Recall => state.RecallTxn(asked) is { } first ? Describe(state.Applied, first) : At(state.Applied, state.Meta.Epoch),
+        _ => throw new InvariantViolatedException($"{group}: a {asked.Operation} is served as a read"),
+    };
+
+    public KvResponse ServeChanges(KvStateMachine state, ChangesRequest asked) => OwnsAll(state, asked)
+        ? At(state) with { Value = state.Changes(asked).Encode() }
+        : At(state) with { Error = ErrorCode.WrongShard, Detail = $"the shard does not own all of {asked.Hashes}" };
+
+    /// <param name="result">What the state machine has returned for the entry at <paramref name="index"/>.</param>
+    public KvResponse Describe(LogIndex index, object? result) => result switch
+    {
+        KvApplied applied => Describe(index, applied),
+        KvApplied[] items => Describe(index, items),
+        KvTxnApplied txn => Describe(index, txn),
+        EtcdApplied txn => Describe(index, txn),
+        _ => throw new InvariantViolatedException($"{group}: the entry at {index} has the result {result}"),
+    };
+
+    public KvResponse Describe(TransferResult result)
+    {
+        (string node, string shard) = (front.NodeName, $"shard {group.Value}");
+        string stayed = $"stayed with {node}";
+        (ErrorCode? error, string detail) = result.Outcome switch
+        {
+            TransferOutcome.Done => (null, ""),
+            TransferOutcome.NoTarget => (ErrorCode.NoSuchNode, $"no such node holds a voter of {shard}; leadership {stayed}"),
+            TransferOutcome.TargetDown => (ErrorCode.TransferFailed,
+                $"the target's node is not heard from, its disk is stalled or it is stopping; leadership of {shard} {stayed}"),
+            TransferOutcome.TargetFull => (ErrorCode.TransferFailed,
+                $"the target's disk is below its floor, so it would refuse puts; leadership of {shard} {stayed}"),
+            TransferOutcome.Stayed => (ErrorCode.TransferFailed,
+                $"the target lacks entries, or {shard} is being handed over to another node; leadership {stayed}"),
+            TransferOutcome.NotTaken => (ErrorCode.TransferUnknown,
+                $"the target was told to take over and did not in time; {node} still leads {shard}"),
+            TransferOutcome.Lost => (ErrorCode.TransferUnknown, $"{node} leads {shard} no more, and the target was not seen to take over"),
+            _ => throw new InvariantViolatedException($"{group}: a transfer ended with {result.Outcome}"),
+        };
+        return At(LogIndex.Zero, ShardEpoch.Initial) with { Error = error, Detail = detail, LeaderHint = result.Leader };
+    }
+
+    private KvResponse ServeGet(KvStateMachine state, in KvRequest asked, long? ageMicros)
+    {
+        KvRead read = state.Get(asked.Key.Span, asked.Revision);
+        (ErrorCode? error, string detail) = RefusalOf(asked.Revision, state);
+        return new KvResponse
+        {
+            Error = read.IsInRange ? error : ErrorCode.WrongShard,
+            Detail = detail,
+            Node = front.NodeName,
+            Group = group,
+            Epoch = read.Epoch,
+            Term = term,
+            Index = read.Applied,
+            Revision = error == ErrorCode.BadRevision ? read.ShardRevision : read.Revision,
+            ShardRevision = read.ShardRevision,
+            Created = read.Created,
+            Version = read.Version,
+            Existed = read.Value is not null,
+            TtlMillis = read.TtlMillis,
+            Lease = read.Lease,
+            Value = read.Value,
+            AgeMicros = ageMicros,
+        };
+    }
+
+    /// <summary>Serves as many gets as fit the budget of bytes. The caller asks again for the others.</summary>
+    private KvResponse ServeMany(KvStateMachine state, KvGets gets, long? ageMicros)
+    {
+        KvResponse place = At(state.Applied, state.Meta.Epoch);
+        List<KvResponse> items = [];
+        long budget = gets.MaxValueBytes;
+        foreach (KvRequest get in gets.Gets)
+        {
+            KvResponse item = ServeGet(state, get, ageMicros);
+            budget -= item.Value.Length;
+            if (budget < 0) return items.Count == 0 ? place.WithUnfit(item.Value.Length) : place with { Items = [.. items] };
+            items.Add(item);
+        }
+
+        return place with { Items = [.. items] };
+    }
+
+    private KvResponse ServeList(KvStateMachine state, KvListRequest asked, ByteWriter? etcdRows)
+    {
+        (ErrorCode? error, string detail) = state.Meta.Range.Overlaps(asked.Range)
+            ? RefusalOf(asked.Revision, state)
+            : (ErrorCode.WrongShard, $"the shard owns no hash of {asked.Range}");
+        if (error is not null) return At(state) with { Error = error, Detail = detail };
+        etcdRows?.Clear();
+        KvListChunk chunk = state.List(asked, etcdRows)!;
+        return At(state) with { Value = etcdRows is null ? chunk.Encode() : new EtcdPiece(chunk, etcdRows.WrittenMemory).Encode() };
+    }
+
+    /// <summary>Why the shard cannot be read at this revision, where 0 is the newest. No error if it can.</summary>
+    private static (ErrorCode? Error, string Detail) RefusalOf(ulong revision, KvStateMachine state)
+    {
+        if (revision == 0) return (null, "");
+        (ulong oldest, ulong newest) = (state.Meta.CompactRevision, state.Meta.Revision);
+        if (revision > newest) return (ErrorCode.BadRevision, $"revision {revision} is above {newest}, the newest one at index {state.Applied}");
+        return revision < oldest ? (ErrorCode.RevisionCompacted, Compacted(revision, oldest)) : (null, "");
+    }
+
+    private KvResponse At(KvStateMachine state) => At(state.Applied, state.Meta.Epoch, state.Meta.Revision);
+
+    private KvResponse At(LogIndex index, ShardEpoch epoch, ulong revision = 0) =>
+        new() { Node = front.NodeName, Group = group, Epoch = epoch, Term = term, Index = index, Revision = revision };
+
+    private KvResponse Describe(LogIndex index, KvTxnApplied txn)
+    {
+        KvResponse whole = At(txn.IsReplay ? txn.FirstIndex : index, txn.Epoch, txn.Revision) with
+        {
+            Term = txn.IsReplay ? txn.FirstTerm : term,
+            Succeeded = txn.Succeeded,
+            IsReplay = txn.IsReplay,
+        };
+        if (txn.Error is { } error) return Refused(whole, error, txn.Exceeded);
+        return whole with
+        {
+            Items = [.. txn.Items.Select(item => whole with
+            {
+                Revision = item.Revision,
+                PrevRevision = item.PrevRevision,
+                Created = item.Created,
+                Version = item.Version,
+                Existed = item.Existed,
+                TtlMillis = item.TtlMillis,
+                Value = item.Value,
+                Error = item.IsValueGone ? ErrorCode.RevisionCompacted : null,
+                Detail = item.IsValueGone
+                    ? $"the value that was found at revision {item.Revision} is not repeated; it can be read there while history is kept"
+                    : "",
+            })],
+        };
+    }
+
+    private KvResponse Describe(LogIndex index, EtcdApplied txn)
+    {
+        KvResponse response = At(index, txn.Epoch, txn.Revision);
+        if (txn.Error is { } error) return Refused(response, error, txn.Exceeded);
+        if (txn.Leases is { } leases) return response with { Value = leases.Encode() };
+        return txn.Response is { } found ? response with { Value = found.ToByteArray() } : response;
+    }
+
+    private KvResponse Describe(LogIndex index, KvApplied[] batch)
+    {
+        KvResponse[] items = new KvResponse[batch.Length];
+        for (int i = 0; i < items.Length; i++) items[i] = Describe(index, batch[i]);
+        return At(index, batch[0].Epoch) with { Items = ImmutableCollectionsMarshal.AsImmutableArray(items) };
+    }
+
+    private KvResponse Describe(LogIndex index, KvApplied applied)
+    {
+        KvResponse response = new()
+        {
+            Node = front.NodeName,
+            Group = group,
+            Epoch = applied.Epoch,
+            Term = applied.IsReplay ? applied.FirstTerm : term,
+            Index = applied.IsReplay ? applied.FirstIndex : index,
+            IsReplay = applied.IsReplay,
+            Revision = applied.Revision,
+            PrevRevision = applied.PrevRevision,
+            Created = applied.Created,
+            Version = applied.Version,
+            Existed = applied.Existed,
+        };
+        return applied.Error is { } error ? Refused(response, error, applied.Exceeded) : response;
+    }
+
+    /// <summary>Adds to a response why the state machine has refused the request.</summary>
+    private KvResponse Refused(KvResponse response, ErrorCode error, LimitExceeded? exceeded) => exceeded is null
+        ? response with { Error = error, Detail = DetailOf(error, response.Revision) }
+        : (response with { Error = error, Detail = DetailOf(exceeded) }).Over(exceeded.Limit, exceeded.Actual);
+
+    private string DetailOf(ErrorCode refusal, ulong revision)
+    {
+        if (refusal == ErrorCode.PreconditionFailed) return $"the key's revision is {revision}";
+        if (refusal == ErrorCode.IdempotencyKeyReused)
+            return "the idempotency key names another request on this key, or another value, condition or ttl";
+        if (refusal == ErrorCode.IdempotencyWindowPassed) return front.KeyClock.PassedDetail(request);
+        if (refusal == ErrorCode.LeaseNotFound) return "the lease has expired, was revoked, or was never granted";
+        if (refusal == ErrorCode.LeaseElsewhere) return "no lease of this id has the key's tag: grant it with the {tag} that its keys have";
+        if (refusal == ErrorCode.Fenced) return $"the lock is not held with token {KvRequest.Decode(request).Fence?.Token} any more";
+        if (refusal == ErrorCode.SpansShards) return "its keys, or the lock of its fence, are in several shards: give them the same {tag}";
+        return refusal == ErrorCode.WrongShard ? "the shard does not own all of the request's keys" : "";
+    }
+
+    private string DetailOf(LimitExceeded exceeded)
+    {
+        var (kind, limit, actual) = exceeded;
+        return kind switch
+        {
+            LimitKind.AnswerBytes => $"it would answer with {actual} bytes of keys and values or more; the limit is {limit}",
+            LimitKind.StoreBytes => $"it would read and write {actual} bytes in the store or more; the limit is {limit}",
+            LimitKind.RangeKeys => $"it would look at {actual} keys in its ranges or more; the limit is {limit}",
+            LimitKind.Leases => $"the shard has {actual} leases, the limit is {limit}",
+            LimitKind.LeaseKeys => $"the lease has {actual} keys, the limit is {limit}",
+            LimitKind.LeaseEndBytes => $"the end of the lease would read and write {actual} bytes for its keys, the limit is {limit}",
+            LimitKind.IdempotencyRecords => $"the shard's idempotency records have come to {actual}, the limit is {limit}; they expire",
+            LimitKind.IdempotencyBytes => $"the shard's idempotency records take {actual} bytes, the limit is {limit}; they expire",
+            LimitKind.KeyAheadMillis => front.KeyClock.AheadDetail(request),
+            _ => throw new InvariantViolatedException($"a request was refused by the limit {kind}"),
+        };
+    }
+}
