@@ -10,26 +10,33 @@ using RaftKv.Node.Tests.Support;
 namespace RaftKv.Shardctl.Tests;
 
 /// <summary>
-/// docs/reference/shardctl.md says what three new nodes with eight shards answer: every example is tried; every verb, exit code and member
-/// of the JSON is in it.
+/// The manual's pages on shardctl say what three new nodes with eight shards answer: every example is tried; every verb, exit code and
+/// member of the JSON is in them.
 /// </summary>
-/// <remarks><c>make golden GOLDEN_SUITES=shardctl.Tests</c> writes what the examples print into the document; read the diff.</remarks>
+/// <remarks><c>make golden GOLDEN_SUITES=shardctl.Tests</c> writes what the examples print into the pages; read the diff.</remarks>
 public sealed partial class ReadmeTests
 {
-    private const string Document = "docs/reference/shardctl.md";
+    private const string SharedPage = "docs/reference/shardctl.md";
+    private const string KeysPage = "docs/reference/shardctl-keys.md";
+    private const string ClusterPage = "docs/reference/shardctl-cluster.md";
+    private const string OfflinePage = "docs/reference/shardctl-offline.md";
+    private const string BenchPage = "docs/reference/shardctl-bench.md";
     private const string DataDirectory = ".data/";
     private const int FirstClientPort = 2379;
+
+    /// <summary>In the order in which their examples run on one cluster. The offline page stops a node.</summary>
+    private static readonly string[] s_pages = [SharedPage, KeysPage, ClusterPage, OfflinePage, BenchPage];
 
     [Fact]
     public async Task Every_example_prints_what_the_document_says()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 8);
         await cluster.Nodes[0].ControlledAsync();
-        await DocumentExamples.CheckAsync(Document, words => RunAsync(cluster, words), Mask);
+        foreach (string page in s_pages) await DocumentExamples.CheckAsync(page, words => RunAsync(cluster, words), Mask);
         foreach (string verb in (string[])["inspect", "verify"])
         {
             using JsonDocument printed = JsonDocument.Parse((await Shardctl.RunAsync(verb, cluster.Nodes[0].Directory, "-o", "json")).Out);
-            Assert.Equal(DocumentExamples.ShapeBelow(Document, $"#### `{verb} -o json`"), DocumentExamples.ShapeOf(printed.RootElement));
+            Assert.Equal(DocumentExamples.ShapeBelow(OfflinePage, $"## `{verb} -o json`"), DocumentExamples.ShapeOf(printed.RootElement));
         }
     }
 
@@ -38,13 +45,13 @@ public sealed partial class ReadmeTests
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 8);
         using JsonDocument printed = JsonDocument.Parse((await Shardctl.RunAsync("status", "-o", "json", "--endpoints", EndpointsOf(cluster))).Out);
-        Assert.Equal(DocumentExamples.ShapeBelow(Document, "#### `status -o json`"), DocumentExamples.ShapeOf(printed.RootElement));
+        Assert.Equal(DocumentExamples.ShapeBelow(ClusterPage, "#### `status -o json`"), DocumentExamples.ShapeOf(printed.RootElement));
     }
 
     [Fact]
     public void Every_verb_has_its_row()
     {
-        string[] rows = [.. DocumentExamples.Read(Document).Split('\n').Where(line => line.StartsWith('|'))];
+        string[] rows = [.. DocumentExamples.Read(SharedPage).Split('\n').Where(line => line.StartsWith('|'))];
         string[] verbs = [.. VerbsOf(Program.CreateRoot(new Screen("shardctl", Stream.Null, Stream.Null, Stream.Null)), "")];
         Assert.Contains("shard transfer-leader", verbs);
         Assert.All(verbs, verb => Assert.Contains(rows, row => row.Contains($"`{verb}`", StringComparison.Ordinal)));
@@ -53,7 +60,7 @@ public sealed partial class ReadmeTests
     [Fact]
     public void Every_exit_code_has_its_row()
     {
-        string document = DocumentExamples.Read(Document);
+        string document = DocumentExamples.Read(SharedPage);
         int[] codes = [.. typeof(ExitCode).GetFields(BindingFlags.Static | BindingFlags.Public | BindingFlags.NonPublic).Where(field => field.IsLiteral).Select(field => (int)field.GetRawConstantValue()!)];
         Assert.Equal(Enumerable.Range(0, 10), codes.Order());
         Assert.All(codes, code => Assert.Contains($"\n| {code.ToString(CultureInfo.InvariantCulture)} | ", document, StringComparison.Ordinal));
@@ -62,7 +69,7 @@ public sealed partial class ReadmeTests
     [Fact]
     public void Every_member_of_the_json_is_named()
     {
-        string document = DocumentExamples.Read(Document);
+        string document = string.Concat(s_pages.Select(DocumentExamples.Read));
         HashSet<string> names = [];
         foreach (CustomAttributeData root in typeof(OutputJson).CustomAttributes.Where(attribute => attribute.AttributeType == typeof(JsonSerializableAttribute)))
             AddMembers((Type)root.ConstructorArguments[0].Value!, names, []);

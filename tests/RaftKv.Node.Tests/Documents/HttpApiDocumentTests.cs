@@ -6,13 +6,14 @@ using RaftKv.Node.Tests.Support;
 namespace RaftKv.Node.Tests.Documents;
 
 /// <summary>
-/// docs/reference/http-api.md says what three new nodes with eight shards answer: every example is run, and every member is shown. Codes
-/// and limits have their rows in errors-and-limits.md.
+/// docs/reference/http-api.md says what three new nodes with eight shards answer: every example is run. admin-api.md shows every member of
+/// what a node knows. Codes and limits have their rows in errors-and-limits.md.
 /// </summary>
 /// <remarks><c>make golden GOLDEN_SUITES=RaftKv.Node.Tests</c> writes what the examples print into the document; read the diff.</remarks>
 public sealed partial class HttpApiDocumentTests(HttpApiDocumentTests.Fixture fixture) : IClassFixture<HttpApiDocumentTests.Fixture>
 {
     private const string Document = "docs/reference/http-api.md";
+    private const string AdminApi = "docs/reference/admin-api.md";
     private const string ErrorsAndLimits = "docs/reference/errors-and-limits.md";
 
     [Fact]
@@ -29,7 +30,7 @@ public sealed partial class HttpApiDocumentTests(HttpApiDocumentTests.Fixture fi
     [InlineData("/debug/groups/1")]
     public async Task A_document_that_differs_on_every_node_has_the_members_that_are_shown(string path)
     {
-        string expected = DocumentExamples.ShapeBelow(Document, $"#### `GET {path}`");
+        string expected = DocumentExamples.ShapeBelow(AdminApi, $"#### `GET {path}`");
         string[] shapes = [];
         // Of a group from inside the leader's answer is shown, whoever it is.
         await Wait.UntilAsync($"a node that answers {path} as {expected}", async () =>

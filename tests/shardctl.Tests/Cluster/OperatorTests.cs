@@ -139,9 +139,9 @@ public sealed partial class OperatorTests(FourNodes cluster) : IClassFixture<Fou
         return ended.ExitCode == 0 ? ended.Out : $"{ended.Out}{ended.Error.Replace($":{cluster.N1.ClientPort}", ":2379")}{ended.ExitCode}";
     }
 
-    /// <summary>Hides times, progress, and in the list of nodes all that follows the number of replicas.</summary>
+    /// <summary>Hides times, terms, progress, and in the list of nodes all that follows the number of replicas.</summary>
     private static string Mask(string printed) => Volatile().Replace(printed, " ");
 
-    [GeneratedRegex("""\d{4}-\d\d-\d\dT[0-9:.+]+(Z +\d+s)?|(?<="running".*)"stage":.*|(?<=\nn\d .* (yes|no) +\d+) .*| +""")]
+    [GeneratedRegex("""\d{4}-\d\d-\d\dT[0-9:.+]+(Z +\d+s)?|(?<="term":)\d+|(?<="running".*)"stage":.*|(?<=\nn\d .* (yes|no) +\d+) .*| +""")]
     private static partial Regex Volatile();
 }
