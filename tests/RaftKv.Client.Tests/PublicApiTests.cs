@@ -1,33 +1,40 @@
 using System.Reflection;
-using RaftKv.Contracts;
+using System.Runtime.CompilerServices;
 using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Client.Tests;
 
 /// <summary>
-/// A program that was compiled or written against the first release finds every type and member that it may use, with the same parameters,
+/// A program that was compiled or written against a release finds every type and member that it may use, with the same parameters,
 /// defaults and numbers.
 /// </summary>
 public sealed class PublicApiTests
 {
-    private const string Golden = "public-api-1.0.txt";
-
-    /// <summary>What the compiler makes for every record.</summary>
-    private static readonly string[] s_ofRecords = ["<Clone>$", "Equals", "GetHashCode", "ToString", "op_Equality", "op_Inequality"];
-
-    [Fact]
-    public void Nothing_of_the_first_release_is_gone()
+    [Theory]
+    [InlineData("1.0", 749)]
+    [InlineData("1.1", 4371)]
+    public void Nothing_of_a_release_is_gone(string release, int lines)
     {
-        using StreamReader file = new(typeof(PublicApiTests).Assembly.GetManifestResourceStream(Golden)!);
+        using StreamReader file = new(typeof(PublicApiTests).Assembly.GetManifestResourceStream($"public-api-{release}.txt")!);
         string[] released = [.. file.ReadToEnd().Split('\n', StringSplitOptions.RemoveEmptyEntries).Where(line => line[0] != '#')];
-        Assert.InRange(released.Length, 500, int.MaxValue);
-        Assert.Empty(released.Except(Members()));
+        Assert.Equal(lines, released.Length);
+        string gone = string.Join('\n', released.Except(PublicApi.Lines()));
+        Assert.True(gone.Length == 0, $"removed or changed since release {release}:\n{gone}");
     }
 
-    /// <summary>Who makes such an object does not set a member that is required only since.</summary>
+    /// <summary>Run it with <c>-explicit only</c> at the commit of a release. The file appears beside the test program.</summary>
+    [Fact(Explicit = true)]
+    public void Make_the_file_of_a_release() =>
+        File.WriteAllLines(Path.Combine(AppContext.BaseDirectory, "public-api-NEXT.txt"), PublicApi.Lines());
+
+    /// <summary>A program that makes such an object does not set a member that became required later.</summary>
     [Fact]
-    public void Nothing_more_is_required() =>
-        Assert.Equal(["RaftKv.Client.RaftKvClientOptions Endpoints", "RaftKv.Client.RequestPlanOptions Endpoints"], Types().SelectMany(type => type.GetProperties().Where(property => property.IsDefined(typeof(System.Runtime.CompilerServices.RequiredMemberAttribute))).Select(property => $"{type} {property.Name}")));
+    public void Nothing_more_is_required() => Assert.Equal(
+        ["RaftKv.Client.RaftKvClientOptions Endpoints", "RaftKv.Client.RequestPlanOptions Endpoints"],
+        from type in PublicApi.Types()
+        from property in type.GetProperties()
+        where property.IsDefined(typeof(RequiredMemberAttribute))
+        select $"{type} {property.Name}");
 
     /// <summary>Overloads that came later must not make these ambiguous, or a program that is built anew breaks.</summary>
     [Fact]
@@ -41,24 +48,4 @@ public sealed class PublicApiTests
         Assert.Equal(RequestOutcome.Applied, (await client.DeleteAsync(new(key))).Outcome);
         Assert.Equal(RequestOutcome.Applied, (await client.PutAsync(new(key), default)).Outcome);
     }
-
-    /// <summary>But for messages of etcd's API, which are made from its definition.</summary>
-    private static IEnumerable<Type> Types() =>
-        new[] { typeof(RaftKvClient).Assembly, typeof(ErrorCode).Assembly }.SelectMany(assembly => assembly.GetExportedTypes()).Where(type => type.Namespace is "RaftKv.Client" or "RaftKv.Contracts").OrderBy(type => type.FullName, StringComparer.Ordinal);
-
-    private static IEnumerable<string> Members() => Types().SelectMany(type => type.GetMembers(BindingFlags.Public | BindingFlags.Instance | BindingFlags.Static | BindingFlags.DeclaredOnly)
-        .Where(member => !s_ofRecords.Contains(member.Name))
-        .Select(Describe).OfType<string>().Order(StringComparer.Ordinal).Select(member => $"{type} {member}").Prepend($"{type} : {type.BaseType}"));
-
-    /// <summary>Null for a property: its methods are described.</summary>
-    private static string? Describe(MemberInfo member) => member switch
-    {
-        ConstructorInfo constructor => $"new({ParametersOf(constructor)})",
-        MethodInfo method => $"{(method.IsStatic ? "static " : "")}{method.ReturnType} {method.Name}({ParametersOf(method)})",
-        FieldInfo field => $"{(field.IsStatic ? "static " : "")}{field.FieldType} {field.Name}{(field.IsLiteral ? $" = {field.GetRawConstantValue()}" : "")}",
-        _ => null,
-    };
-
-    private static string ParametersOf(MethodBase method) =>
-        string.Join(", ", method.GetParameters().Select(parameter => $"{parameter.ParameterType} {parameter.Name}{(parameter.HasDefaultValue ? $" = {parameter.RawDefaultValue ?? "default"}" : "")}"));
 }
