@@ -1,0 +1,27 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+      - uses: actions/setup-dotnet@a98b56852c35b8e3190ac28c8c2271da59106c68 # v6.0.0
+        env:
+          DOTNET_CLI_TELEMETRY_OPTOUT: 1
+        with:
+          global-json-file: global.json
+      # The runner's Docker drops forwarded packets, which can include those between the harness's network namespaces.
+      - run: sudo iptables --policy FORWARD ACCEPT
+      # Root installs the tools of the tests, mounts disks and makes namespaces. With CI=true a test that cannot run fails.
+      - run: sudo env CI=true PATH="$PATH" DOTNET_ROOT="$DOTNET_ROOT" .ci/run
