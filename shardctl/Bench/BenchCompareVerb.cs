@@ -45,8 +45,9 @@ internal static class BenchCompareVerb
         Description = $"Which to run, all if none is named: {string.Join("; ", s_suites.Select(suite => $"{suite.Name}: {suite.Description}"))}.",
     };
 
-    private static readonly Option<string> s_peer = new("--peer") { Description = $"What to compare with: {string.Join(", ", Peer.Names)}.", HelpName = "PEER", DefaultValueFactory = _ => Peer.Etcd };
-    private static readonly Option<string> s_etcd = new Option<string>("--etcd") { Description = "The etcd to compare with.", HelpName = "PROGRAM", DefaultValueFactory = _ => "etcd" }.AsPath();
+    private static readonly Option<string> s_peer =
+        BenchVerb.Text("--peer", $"What to compare with: {string.Join(", ", Peer.Names)}.", "PEER", Peer.Etcd);
+    private static readonly Option<string> s_etcd = BenchVerb.Text("--etcd", "The etcd to compare with.", "PROGRAM", "etcd").AsPath();
     private static readonly Option<string> s_directory = new Option<string>("--dir") { Description = "On the disk to be used; a directory is made in it and deleted at the end. [default: the system's for temporary files]", HelpName = "DIR" }.AsPath();
     private static readonly Option<int> s_rounds = BenchVerb.Whole("--rounds", "How often each load is measured.", 5);
     private static readonly Option<double> s_seconds = BenchVerb.Seconds("--seconds", "How long each time.", 10);
@@ -75,12 +76,8 @@ internal static class BenchCompareVerb
     private static readonly Option<string> s_clients =
         new("--clients") { Description = "Numbers of clients in the benches of throughput. [default: the bench's]", HelpName = "N,..." };
 
-    private static readonly Option<string> s_connections = new("--connections")
-    {
-        Description = "Whether those clients have a connection each, or share a few.",
-        HelpName = "own|shared|both",
-        DefaultValueFactory = _ => "both",
-    };
+    private static readonly Option<string> s_connections =
+        BenchVerb.Text("--connections", "Whether those clients have a connection each, or share a few.", "own|shared|both", "both");
 
     private static readonly Option<string> s_charts =
         new Option<string>("--charts") { Description = "Where to write an SVG of each bench of throughput.", HelpName = "DIR" }.AsPath();
@@ -96,23 +93,8 @@ internal static class BenchCompareVerb
             s_charts, s_loadedKeys, s_kills, s_idleSeconds, s_allocationSeconds,
             s_prefixKeys, s_memoryKeys, s_watchers, s_idleWatchers, s_leases, s_scale, s_seed, GlobalOptions.Output,
         };
-        command.SetAction(async (result, _) =>
-        {
-            using StopSignals signals = new();
-            try
-            {
-                await RunAsync(screen, result, signals.Stop);
-                return ExitCode.Ok;
-            }
-            catch (OperationCanceledException) when (signals.Stop.IsCancellationRequested)
-            {
-                throw new CommandException(ExitCode.Error, "stopped; what was started has been ended, and its data deleted");
-            }
-            catch (LoadException failure)
-            {
-                throw new CommandException(ExitCode.Error, failure.Message);
-            }
-        });
+        command.SetAction((result, _) => BenchVerb.RunUntilStoppedAsync(
+            stop => RunAsync(screen, result, stop), "stopped; what was started has been ended, and its data deleted"));
         return command;
     }
 
@@ -182,8 +164,8 @@ internal static class BenchCompareVerb
     private static CompareSettings SettingsOf(ParseResult result, string directory)
     {
         return new CompareSettings(
-            AtLeastOne(s_rounds), Positive(s_seconds), BenchVerb.WarmUpOf(result, s_warmUp), AtLeastOne(s_kills),
-            Positive(s_idleSeconds), Positive(s_allocationSeconds),
+            AtLeastOne(s_rounds), BenchVerb.DurationOf(result, s_seconds), BenchVerb.WarmUpOf(result, s_warmUp), AtLeastOne(s_kills),
+            BenchVerb.DurationOf(result, s_idleSeconds), BenchVerb.DurationOf(result, s_allocationSeconds),
             Keys(s_prefixKeys), Keys(s_memoryKeys), Keys(s_watchers), Keys(s_idleWatchers), Keys(s_leases),
             result.GetValue(s_seed), directory, NodeProgramFile.Find(Environment.GetEnvironmentVariable(NodeProgramFile.Variable)),
             Peer: null, BenchVerb.WarmUpOf(result, s_firstWarmUp), Keys(s_loadedKeys),
@@ -197,9 +179,6 @@ internal static class BenchCompareVerb
         int Keys(Option<int> option) => result.GetValue(option) is > 0 and <= LoadPlan.MaxKeys and var keys
             ? keys
             : throw new CommandException(ExitCode.Usage, $"{option.Name} {result.GetValue(option)}: must be from 1 to {LoadPlan.MaxKeys}");
-        TimeSpan Positive(Option<double> option) => result.GetValue(option) is > 0 and <= LoadPlan.MaxSeconds and var seconds
-            ? TimeSpan.FromSeconds(seconds)
-            : throw new CommandException(ExitCode.Usage, string.Create(CultureInfo.InvariantCulture, $"{option.Name} {result.GetValue(option)}: must be above 0 and at most {LoadPlan.MaxSeconds}"));
     }
 
     private static EnvironmentOutput EnvironmentOf(CompareSettings settings, string etcd)

@@ -13,8 +13,10 @@ internal static class BenchProfileVerb
     private const int MaxSeconds = 30;
     private static readonly Option<double> s_seconds = BenchVerb.Seconds("--seconds", "How long to measure without perf, and with it.", 5);
     private static readonly Option<double> s_warmUp = BenchVerb.Seconds("--warm-up", "How long to run before that.", 15);
-    private static readonly Option<string> s_dataDirectory = DirectoryOption("--data-dir", "The playground's directory.", ".data");
-    private static readonly Option<string> s_out = DirectoryOption("--out", "Where to write the flame graph.", "out/profile");
+    private static readonly Option<string> s_dataDirectory =
+        BenchVerb.Text("--data-dir", "The playground's directory.", "DIR", ".data").AsPath();
+    private static readonly Option<string> s_out =
+        BenchVerb.Text("--out", "Where to write the flame graph.", "DIR", "out/profile").AsPath();
     private static readonly Option<bool> s_spread = new("--spread") { Description = "Load all shards, through the nodes of the first." };
 
     /// <param name="loadOptions">The options of bench that describe the load.</param>
@@ -25,23 +27,7 @@ internal static class BenchProfileVerb
             s_dataDirectory, s_out, s_seconds, s_warmUp, s_spread,
         };
         foreach (Option option in loadOptions) command.Options.Add(option);
-        command.SetAction(async (result, _) =>
-        {
-            using StopSignals signals = new();
-            try
-            {
-                await RunAsync(screen, result, signals.Stop);
-                return ExitCode.Ok;
-            }
-            catch (OperationCanceledException) when (signals.Stop.IsCancellationRequested)
-            {
-                throw new CommandException(ExitCode.Error, "stopped");
-            }
-            catch (Exception failure) when (failure is LoadException or NodeUnreachableException or UnauthorizedAccessException)
-            {
-                throw new CommandException(failure is NodeUnreachableException ? ExitCode.CannotConnect : ExitCode.Error, failure.Message);
-            }
-        });
+        command.SetAction((result, _) => BenchVerb.RunUntilStoppedAsync(stop => RunAsync(screen, result, stop), "stopped"));
         return command;
     }
 
@@ -74,11 +60,9 @@ internal static class BenchProfileVerb
 
     private static LoadPlan PlanOf(ParseResult result)
     {
-        double seconds = result.GetValue(s_seconds);
-        if (seconds is <= 0 or > MaxSeconds)
-            throw new CommandException(ExitCode.Usage, $"--seconds {seconds}: must be above 0 and at most {MaxSeconds}");
+        TimeSpan duration = BenchVerb.DurationOf(result, s_seconds, MaxSeconds);
         TimeSpan warmUp = BenchVerb.WarmUpOf(result, s_warmUp);
-        LoadPlan plan = BenchVerb.PlanOf(result) with { Duration = TimeSpan.FromSeconds(seconds), WarmUp = warmUp };
+        LoadPlan plan = BenchVerb.PlanOf(result) with { Duration = duration, WarmUp = warmUp };
         try
         {
             plan.Check();
@@ -89,7 +73,4 @@ internal static class BenchProfileVerb
             throw new CommandException(ExitCode.Usage, refused.Message);
         }
     }
-
-    private static Option<string> DirectoryOption(string name, string description, string value) =>
-        new Option<string>(name) { Description = description, HelpName = "DIR", DefaultValueFactory = _ => value }.AsPath();
 }

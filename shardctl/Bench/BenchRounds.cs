@@ -37,19 +37,16 @@ internal sealed class BenchRounds(CompareSettings settings, StepProgress progres
         await LoadRun.FillAsync(plan with { Endpoints = [leader.EndpointFor(plan.Protocol)], Seed = settings.Seed }, progress.Detail, cancellation);
     }
 
-    /// <summary>Runs every case once in each round. Every other round goes through them backwards.</summary>
+    /// <summary>Runs every case once in each round.</summary>
     public async Task<ImmutableArray<CaseOutput>> RunAsync(IReadOnlyList<BenchCase> cases)
     {
         Dictionary<BenchCase, List<LoadOutput>> rounds = cases.ToDictionary(one => one, _ => new List<LoadOutput>());
-        for (int round = 1; round <= settings.Rounds; round++)
+        foreach ((int round, (int number, BenchCase one)) in settings.Turns(cases.Index()))
         {
-            foreach ((int number, BenchCase one) in round % 2 == 1 ? cases.Index() : cases.Index().Reverse())
-            {
-                progress.Step($"round {round} of {settings.Rounds}: {one.Cluster.Name}, {one.Load}");
-                await SwitchToAsync(one.Cluster);
-                // Each run has its own seed. Puts with the same values again would compress as no real data does.
-                rounds[one].Add(await RunAsync(one, cases, settings.Seed + (round * cases.Count) + number));
-            }
+            progress.Step($"round {round} of {settings.Rounds}: {one.Cluster.Name}, {one.Load}");
+            await SwitchToAsync(one.Cluster);
+            // Each run has its own seed. Puts with the same values again would compress as no real data does.
+            rounds[one].Add(await RunAsync(one, cases, settings.Seed + (round * cases.Count) + number));
         }
 
         return [.. cases.Select(one => Summarise(one, rounds))];

@@ -11,8 +11,9 @@ internal static class BenchVerb
 {
     private const int SharedConnections = 8;
 
-    private static readonly Option<string> s_target = new("--target") { Description = "What answers at the endpoints.", HelpName = "raftkv|etcd", DefaultValueFactory = _ => "raftkv" };
-    private static readonly Option<string> s_protocol = new("--protocol") { Description = "How RaftKv is spoken to. etcd is spoken to by gRPC.", HelpName = "http1|http2", DefaultValueFactory = _ => "http1" };
+    private static readonly Option<string> s_target = Text("--target", "What answers at the endpoints.", "raftkv|etcd", "raftkv");
+    private static readonly Option<string> s_protocol =
+        Text("--protocol", "How RaftKv is spoken to. etcd is spoken to by gRPC.", "http1|http2", "http1");
     private static readonly Option<int> s_clients = Whole("--clients", "Clients, each with one request under way.", 64);
     private static readonly Option<int> s_connections = new("--connections") { CustomParser = GlobalOptions.WholeNumber, Description = $"Connections that the clients share. [default: {SharedConnections}; over http1 one for each client]", HelpName = "N" };
     private static readonly Option<int> s_valueBytes = Whole("--value-bytes", "Length of a value.", 256);
@@ -119,6 +120,32 @@ internal static class BenchVerb
         }
     }
 
+    /// <summary>Runs a verb that ends what it started when a signal stops it.</summary>
+    /// <param name="stopped">What to say after such a signal.</param>
+    internal static async Task<int> RunUntilStoppedAsync(Func<CancellationToken, Task> run, string stopped)
+    {
+        using StopSignals signals = new();
+        try
+        {
+            await run(signals.Stop);
+            return ExitCode.Ok;
+        }
+        catch (OperationCanceledException) when (signals.Stop.IsCancellationRequested)
+        {
+            throw new CommandException(ExitCode.Error, stopped);
+        }
+        catch (Exception failure) when (failure is LoadException or NodeUnreachableException or UnauthorizedAccessException)
+        {
+            throw new CommandException(failure is NodeUnreachableException ? ExitCode.CannotConnect : ExitCode.Error, failure.Message);
+        }
+    }
+
+    internal static TimeSpan DurationOf(ParseResult result, Option<double> option, double maxSeconds = LoadPlan.MaxSeconds) =>
+        result.GetValue(option) is > 0 and var seconds && seconds <= maxSeconds
+            ? TimeSpan.FromSeconds(seconds)
+            : throw new CommandException(
+                ExitCode.Usage, $"{option.Name} {result.GetValue(option)}: must be above 0 and at most {maxSeconds}");
+
     internal static TimeSpan WarmUpOf(ParseResult result, Option<double> option) =>
         result.GetValue(option) is >= 0 and <= LoadPlan.MaxSeconds and var seconds
             ? TimeSpan.FromSeconds(seconds)
@@ -126,6 +153,9 @@ internal static class BenchVerb
                 ExitCode.Usage, $"{option.Name} {result.GetValue(option)}: must be from 0 to {LoadPlan.MaxSeconds}");
 
     internal static Option<int> Whole(string name, string description, int value) => new(name) { CustomParser = GlobalOptions.WholeNumber, Description = description, HelpName = "N", DefaultValueFactory = _ => value };
+
+    internal static Option<string> Text(string name, string description, string helpName, string value) =>
+        new(name) { Description = description, HelpName = helpName, DefaultValueFactory = _ => value };
 
     internal static Option<double> Seconds(string name, string description, double value) => new(name)
     {

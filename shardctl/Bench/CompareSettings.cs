@@ -28,6 +28,10 @@ internal sealed record CompareSettings(
 
     public int Scaled(int size) => (int)Math.Ceiling(size * Scale);
 
+    /// <summary>Gives every case a turn in each round, from 1. Every other round goes through the cases backwards.</summary>
+    public IEnumerable<(int Round, T Case)> Turns<T>(IEnumerable<T> cases) =>
+        from round in Enumerable.Range(1, Rounds) from one in round % 2 == 1 ? cases : cases.Reverse() select (round, one);
+
     /// <param name="name">The cluster's name in the tables; unique.</param>
     public RaftKvCluster NewRaftKv(int shards, string name = RaftKv, int members = BenchCluster.Members) =>
         new(name, NodeProgram, Path.Combine(Directory, name.Replace(' ', '-')), shards, members);

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using RaftKv.Bench.Costs;
 using RaftKv.Bench.Native;
 using RaftKv.Shardctl.Bench.Servers;
+using RaftKv.Shardctl.Bench.Suites;
 
 namespace RaftKv.Shardctl.Bench;
 
@@ -63,14 +64,11 @@ internal sealed class CostRounds(CompareSettings settings, StepProgress progress
         progress.Step(load);
         await Task.WhenAll(_systems.Select(system => RepeatAsync(() => call(system.Store), settings.WarmUp)));
         List<double>[] micros = [.. _systems.Select(_ => new List<double>())];
-        for (int round = 1; round <= settings.Rounds; round++)
+        foreach ((_, (int at, (BenchServer server, EtcdStore store))) in settings.Turns(_systems.Index()))
         {
-            foreach ((int at, (BenchServer server, EtcdStore store)) in round % 2 == 1 ? _systems.Index() : _systems.Index().Reverse())
-            {
-                TimeSpan before = ProcessClock.Read(server.ProcessId);
-                int calls = await RepeatAsync(() => call(store), settings.Duration < LongestRound ? settings.Duration : LongestRound);
-                micros[at].Add((ProcessClock.Read(server.ProcessId) - before).TotalMicroseconds / calls);
-            }
+            TimeSpan before = ProcessClock.Read(server.ProcessId);
+            int calls = await RepeatAsync(() => call(store), settings.Duration < LongestRound ? settings.Duration : LongestRound);
+            micros[at].Add((ProcessClock.Read(server.ProcessId) - before).TotalMicroseconds / calls);
         }
 
         _costs.Add(Summarise(load, goal, micros[0], micros.ElementAtOrDefault(1)));
@@ -82,14 +80,11 @@ internal sealed class CostRounds(CompareSettings settings, StepProgress progress
 
     internal static BenchOutput Report(string name, string title, IReadOnlyList<CostOutput> costs) => new(
         name, $"{title}; processor time of one server of each system, over gRPC",
-        [
-            .. costs.Where(cost => cost.Ratio is not null).Select(cost =>
-                new FindingOutput($"{cost.Load}: to etcd's", cost.Ratio!.Median, $"≤ {cost.Goal}", cost.Ratio.Median <= cost.Goal)),
-        ],
+        [.. from one in costs where one.Ratio is not null select Findings.AtMost($"{one.Load}: to etcd's", one.Ratio!.Median, one.Goal)],
         Costs: [.. costs]);
 
     /// <summary>Calls at least once. Returns how often.</summary>
-    private static async Task<int> RepeatAsync(Func<Task> call, TimeSpan duration)
+    public static async Task<int> RepeatAsync(Func<Task> call, TimeSpan duration)
     {
         int calls = 0;
         for (long start = Stopwatch.GetTimestamp(); calls == 0 || Stopwatch.GetElapsedTime(start) < duration; calls++) await call();

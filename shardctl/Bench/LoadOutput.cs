@@ -34,16 +34,19 @@ internal sealed record LoadOutput(
         plan.WarmUp.TotalSeconds, Round(load.Elapsed.TotalSeconds), Round(load.Throughput),
         LatencyOutput.Of(load.Tally.Puts, load.Elapsed), LatencyOutput.Of(load.Tally.Gets, load.Elapsed), load.Tally.Absent,
         load.Tally.Refused, load.Tally.Unknown, load.Tally.FailedGets, load.LostConnections, load.FailedConnects,
-        PerOperation(load, load.ClientCpuMicros), Round(load.ClientBusyShare), load.OthersBusyCores is { } others ? Round(others) : null, PerOperation(load, load.DeviceWrittenBytes),
+        PerOperation(load.ClientCpuMicros, load.Tally.Operations), Round(load.ClientBusyShare), Round(load.OthersBusyCores),
+        PerOperation(load.DeviceWrittenBytes, load.Tally.Operations),
         load.Servers.Count == 0 ? null : UseOutput.Total(load), [.. load.Servers.Select(server => UseOutput.Of(server, load.Tally.Operations))]);
 
     public static string NameOf(LoadProtocol protocol) =>
         protocol switch { LoadProtocol.RaftKvHttp1 => "http1", LoadProtocol.RaftKvHttp2 => "http2", _ => "grpc" };
 
-    private static double? PerOperation(LoadResult load, long? figure) => load.Tally.Operations == 0 || figure is null ? null : Round(figure.Value / (double)load.Tally.Operations);
+    public static double? PerOperation(long? figure, long operations) => operations == 0 ? null : Round(figure / (double)operations);
 
     /// <summary>Three decimals are more than any of these figures is worth.</summary>
     public static double Round(double figure) => Math.Round(figure, 3);
+
+    public static double? Round(double? figure) => figure is { } known ? Round(known) : null;
 }
 
 /// <summary>Requests of one kind: how many succeeded, and how long they took.</summary>
@@ -68,7 +71,7 @@ internal sealed record UseOutput(
         return new UseOutput(
             use.Name, use.ProcessId, Per(use.CpuMicros), Per(use.AllocatedBytes), Per(use.DirtiedBytes), Per(use.LogBytes), Per(use.LogSyncs), use.ResidentBytes, use.GcCollections, use.GcPauseMillis);
 
-        double? Per(long? figure) => operations == 0 || figure is null ? null : LoadOutput.Round(figure.Value / (double)operations);
+        double? Per(long? figure) => LoadOutput.PerOperation(figure, operations);
     }
 
     /// <summary>The sum over all servers. Null when one server's figure is not known.</summary>
@@ -78,7 +81,7 @@ internal sealed record UseOutput(
             "all", null, Per(use => use.CpuMicros), Per(use => use.AllocatedBytes), Per(use => use.DirtiedBytes), Per(use => use.LogBytes), Per(use => use.LogSyncs),
             Sum(use => use.ResidentBytes), Sum(use => use.GcCollections), Sum(use => use.GcPauseMillis));
 
-        double? Per(Func<ServerUse, long?> figure) => load.PerOperation(figure) is { } perOperation ? LoadOutput.Round(perOperation) : null;
+        double? Per(Func<ServerUse, long?> figure) => LoadOutput.Round(load.PerOperation(figure));
         long? Sum(Func<ServerUse, long?> figure) => load.Servers.Any(server => figure(server) is null) ? null : load.Servers.Sum(figure);
     }
 }

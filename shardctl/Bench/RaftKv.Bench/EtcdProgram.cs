@@ -1,11 +1,6 @@
-using System.ComponentModel;
-using System.Diagnostics;
-using System.Net.Sockets;
-using RaftKv.Client;
-
 namespace RaftKv.Bench;
 
-/// <summary>Starts etcd members, and asks them how they are.</summary>
+/// <summary>The command lines of etcd.</summary>
 public static class EtcdProgram
 {
     /// <summary>The largest quota that etcd recommends. It decides only when writes are refused for want of space.</summary>
@@ -16,15 +11,12 @@ public static class EtcdProgram
     {
         try
         {
-            using Process process = Process.Start(new ProcessStartInfo(program, ["--version"]) { RedirectStandardOutput = true, RedirectStandardError = true })!;
-            string output = await process.StandardOutput.ReadToEndAsync(cancellation);
-            await process.WaitForExitAsync(cancellation);
-            string line = output.Split('\n')[0].Trim();
+            string line = (await new Tool(program, "etcd-server").RunAsync(["--version"], cancellation)).Split('\n')[0].Trim();
             return line.StartsWith("etcd Version: ", StringComparison.Ordinal) ? line : null;
         }
-        catch (Win32Exception)
+        catch (LoadException)
         {
-            return null; // There is no such program.
+            return null; // There is no such program, or it failed.
         }
     }
 
@@ -41,18 +33,4 @@ public static class EtcdProgram
         "--listen-peer-urls", $"http://{listenPeer}", "--initial-advertise-peer-urls", $"http://{cluster.First(member => member.Name == name).Address}",
         "--initial-cluster", string.Join(',', cluster.Select(member => $"{member.Name}=http://{member.Address}")), "--initial-cluster-token", "raftkv-bench",
     ];
-
-    /// <summary>Whether a member says that it serves.</summary>
-    public static async Task<bool> IsHealthyAsync(HttpClient http, ClientEndpoint member, CancellationToken cancellation)
-    {
-        try
-        {
-            return (await http.GetStringAsync(new Uri(member.Url, "health"), cancellation)).Contains("\"true\"", StringComparison.Ordinal);
-        }
-        catch (Exception exception) when (exception is HttpRequestException or OperationCanceledException or SocketException)
-        {
-            cancellation.ThrowIfCancellationRequested();
-            return false;
-        }
-    }
 }

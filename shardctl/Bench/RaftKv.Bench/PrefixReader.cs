@@ -11,13 +11,12 @@ namespace RaftKv.Bench;
 /// <remarks>It uses HttpClient, whose cost for a request is small beside an answer of many megabytes. Not thread-safe.</remarks>
 public sealed class PrefixReader : IDisposable
 {
-    /// <summary>The largest that HttpClient allows, so that a server seldom waits for the client.</summary>
-    private const int WindowBytes = 16 * 1024 * 1024;
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(60);
     private readonly HttpMessageInvoker _http;
     private readonly MemoryStream _body = new();
 
-    public PrefixReader() : this(new SocketsHttpHandler { UseProxy = false, InitialHttp2StreamWindowSize = WindowBytes })
+    public PrefixReader()
+        : this(new SocketsHttpHandler { UseProxy = false, InitialHttp2StreamWindowSize = GrpcConnection.LargestWindowBytes })
     {
     }
 

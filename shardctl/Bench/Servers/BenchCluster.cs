@@ -10,6 +10,7 @@ internal abstract class BenchCluster(string name, string directory) : IAsyncDisp
 {
     /// <summary>How many servers it has, unless a bench asks for another number.</summary>
     public const int Members = 3;
+    protected static readonly TimeSpan AskTimeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan StartPatience = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan LookInterval = TimeSpan.FromMilliseconds(100);
 
@@ -36,6 +37,8 @@ internal abstract class BenchCluster(string name, string directory) : IAsyncDisp
 
     /// <summary>Measures what the servers use.</summary>
     public abstract IServerMeter Meter { get; }
+
+    protected HttpClient Http { get; } = new(new SocketsHttpHandler { UseProxy = false }) { Timeout = AskTimeout };
 
     /// <summary>Returns when every server is ready. Throws <see cref="CommandException"/> when that takes too long.</summary>
     public async Task StartAsync(CancellationToken cancellation)
@@ -114,6 +117,7 @@ internal abstract class BenchCluster(string name, string directory) : IAsyncDisp
     {
         foreach (BenchServer server in Servers) await server.DisposeAsync();
         if (Directory.Exists(directory)) Directory.Delete(directory, recursive: true);
+        Http.Dispose();
     }
 
     /// <summary>Whether the server says that it is ready.</summary>

@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
-using System.Net.Sockets;
+using RaftKv.Bench;
 using RaftKv.Bench.Meters;
 using RaftKv.Client;
 using RaftKv.Shardctl.Playground;
@@ -10,9 +10,6 @@ namespace RaftKv.Shardctl.Bench.Servers;
 /// <summary>Three nodes of a store on DotNext's Raft: the program of <c>shardctl/Bench/DotNextKv</c>, which says what a node does.</summary>
 internal sealed class DotNextCluster : BenchCluster
 {
-    private static readonly TimeSpan AskTimeout = TimeSpan.FromSeconds(2);
-    private readonly HttpClient _http = new(new SocketsHttpHandler { UseProxy = false }) { Timeout = AskTimeout };
-
     /// <param name="isDurable">Whether a follower syncs its log before it acknowledges.</param>
     public DotNextCluster(string name, string program, string directory, bool isDurable) : base(name, directory)
     {
@@ -41,12 +38,6 @@ internal sealed class DotNextCluster : BenchCluster
         return (await process.StandardOutput.ReadToEndAsync(cancellation)).Trim();
     }
 
-    public override async ValueTask DisposeAsync()
-    {
-        await base.DisposeAsync();
-        _http.Dispose();
-    }
-
     protected override async Task<bool> IsReadyAsync(BenchServer server, CancellationToken cancellation) => await IsLeaderAsync(server, cancellation) is not null;
 
     protected override async Task<BenchServer?> LookForLeaderAsync(CancellationToken cancellation)
@@ -57,18 +48,8 @@ internal sealed class DotNextCluster : BenchCluster
     }
 
     /// <summary>Null when the server does not answer, or knows no leader.</summary>
-    private async Task<bool?> IsLeaderAsync(BenchServer server, CancellationToken cancellation)
-    {
-        try
-        {
-            return await _http.GetStringAsync(new Uri(server.Endpoint.Url, "leader"), cancellation) == "true";
-        }
-        catch (Exception exception) when (exception is HttpRequestException or OperationCanceledException or SocketException)
-        {
-            cancellation.ThrowIfCancellationRequested();
-            return null;
-        }
-    }
+    private async Task<bool?> IsLeaderAsync(BenchServer server, CancellationToken cancellation) =>
+        await HttpProbe.TryGetAsync(Http, server.Endpoint, "leader", cancellation) is { } answer ? answer == "true" : null;
 
     private static string ProgramFile()
     {

@@ -8,9 +8,6 @@ namespace RaftKv.Shardctl.Bench.Servers;
 /// <summary>etcd members with their default settings, except for a quota that lets a long load go on.</summary>
 internal sealed class EtcdCluster : BenchCluster
 {
-    private static readonly TimeSpan AskTimeout = TimeSpan.FromSeconds(2);
-    private readonly HttpClient _http = new(new SocketsHttpHandler { UseProxy = false }) { Timeout = AskTimeout };
-
     /// <param name="program">etcd.</param>
     /// <param name="directory">Is created here.</param>
     public EtcdCluster(string name, string program, string directory, int members = Members) : base(name, directory)
@@ -18,7 +15,7 @@ internal sealed class EtcdCluster : BenchCluster
         PlaygroundNode[] nodes = PlaygroundNode.All(new PlaygroundSettings(members, 1, members, BenchPorts.First(members)), directory);
         (string Name, string Address)[] cluster = [.. nodes.Select(node => (node.Name, node.Peer))];
         Servers = [.. nodes.Select(node => new BenchServer(node.Name, node.Client, node.LogFile, () => Start(program, node, cluster)))];
-        Meter = new EtcdMeter(_http, () => [.. Servers.Select(server => new EtcdMember(server.Name, server.Endpoint, server.ProcessId))]);
+        Meter = new EtcdMeter(Http, () => [.. Servers.Select(server => new EtcdMember(server.Name, server.Endpoint, server.ProcessId))]);
     }
 
     public override LoadProtocol OwnProtocol => LoadProtocol.EtcdGrpc;
@@ -35,18 +32,13 @@ internal sealed class EtcdCluster : BenchCluster
     public static async Task<string> VersionAsync(string program, CancellationToken cancellation) =>
         await EtcdProgram.VersionAsync(program, cancellation) ?? throw new CommandException(ExitCode.Usage, $"--etcd {program}: this is no etcd; install Debian's package etcd-server, or name the program");
 
-    public override async ValueTask DisposeAsync()
-    {
-        await base.DisposeAsync();
-        _http.Dispose();
-    }
-
-    protected override Task<bool> IsReadyAsync(BenchServer server, CancellationToken cancellation) => EtcdProgram.IsHealthyAsync(_http, server.Endpoint, cancellation);
+    protected override async Task<bool> IsReadyAsync(BenchServer server, CancellationToken cancellation) =>
+        (await HttpProbe.TryGetAsync(Http, server.Endpoint, "health", cancellation) ?? "").Contains("\"true\"", StringComparison.Ordinal);
 
     protected override async Task<BenchServer?> LookForLeaderAsync(CancellationToken cancellation)
     {
         foreach (BenchServer server in Servers)
-            if (await EtcdMeter.MetricAsync(_http, server.Endpoint, "etcd_server_is_leader", cancellation) == 1) return server;
+            if (await EtcdMeter.MetricAsync(Http, server.Endpoint, "etcd_server_is_leader", cancellation) == 1) return server;
         return null;
     }
 

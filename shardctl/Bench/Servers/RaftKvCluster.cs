@@ -8,7 +8,6 @@ namespace RaftKv.Shardctl.Bench.Servers;
 /// <summary>RaftKv nodes with their default settings.</summary>
 internal sealed class RaftKvCluster : BenchCluster
 {
-    private static readonly TimeSpan AskTimeout = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan WriteTimeout = TimeSpan.FromSeconds(30);
     private readonly NodeClient _client = new(AskTimeout);
     private readonly PlaygroundSettings _settings;

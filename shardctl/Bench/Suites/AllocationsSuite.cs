@@ -1,6 +1,5 @@
 using System.Collections.Immutable;
 using RaftKv.Bench;
-using RaftKv.Bench.Meters;
 using RaftKv.Shardctl.Bench.Servers;
 
 namespace RaftKv.Shardctl.Bench.Suites;
@@ -30,8 +29,8 @@ internal static class AllocationsSuite
         double? follower = MoreOf(alone.FollowerBytesPerPut);
         return
         [
-            new FindingOutput("bytes on the leader", alone.LeaderBytesPerPut, $"≤ {MaxLeaderBytes}", alone.LeaderBytesPerPut <= MaxLeaderBytes),
-            new FindingOutput("bytes on a follower, the larger", follower, $"≤ {MaxFollowerBytes}", follower <= MaxFollowerBytes),
+            Findings.AtMost("bytes on the leader", alone.LeaderBytesPerPut, MaxLeaderBytes),
+            Findings.AtMost("bytes on a follower, the larger", follower, MaxFollowerBytes),
             Difference("the leader", alone.LeaderBytesPerPut, crowded.LeaderBytesPerPut),
             Difference("a follower, the larger", follower, MoreOf(crowded.FollowerBytesPerPut)),
             Difference("a follower, the smaller", LessOf(alone.FollowerBytesPerPut), LessOf(crowded.FollowerBytesPerPut)),
@@ -44,7 +43,9 @@ internal static class AllocationsSuite
     private static FindingOutput Difference(string where, double? alone, double? crowded)
     {
         double? difference = crowded / alone - 1;
-        return new FindingOutput($"more on {where}, beside {ManyShards - 1} idle shards", difference is { } share ? LoadOutput.Round(share) : null, $"within {MaxDifference}", Math.Abs(difference ?? 1) <= MaxDifference);
+        return new FindingOutput(
+            $"more on {where}, beside {ManyShards - 1} idle shards", LoadOutput.Round(difference),
+            $"within {MaxDifference}", Math.Abs(difference ?? 1) <= MaxDifference);
     }
 
     /// <summary>Null unless the figure is known of every follower.</summary>
@@ -66,9 +67,6 @@ internal static class AllocationsSuite
         return new AllocationOutput(load, LoadOutput.Round(result.Throughput), PerPut(result, leader.Name), [.. cluster.Servers.Where(server => server != leader).Select(server => PerPut(result, server.Name))]);
     }
 
-    private static double? PerPut(LoadResult result, string node)
-    {
-        ServerUse? use = result.Servers.FirstOrDefault(server => server.Name == node);
-        return use?.AllocatedBytes is { } bytes && result.Tally.Operations > 0 ? LoadOutput.Round(bytes / (double)result.Tally.Operations) : null;
-    }
+    private static double? PerPut(LoadResult result, string node) =>
+        LoadOutput.PerOperation(result.Servers.FirstOrDefault(server => server.Name == node)?.AllocatedBytes, result.Tally.Operations);
 }

@@ -15,11 +15,13 @@ internal static class Findings
     public static IEnumerable<FindingOutput> ThroughputAndTail(CaseOutput one, double goal, double tailGoal = 1) =>
     [
         Throughput(one, goal),
-        new($"{one.Load}: p99 to {one.ComparedWith}", one.P99Ratio?.Median, $"≤ {tailGoal}", one.P99Ratio?.Median <= tailGoal),
+        AtMost($"{one.Load}: p99 to {one.ComparedWith}", one.P99Ratio?.Median, tailGoal),
     ];
 
     public static FindingOutput Below(string figure, double? value, double goal) =>
         new(figure, value, $"< {goal}", value is null ? null : value < goal);
+
+    public static FindingOutput AtMost(string figure, double? value, double goal) => new(figure, value, $"≤ {goal}", value <= goal);
 
     public static FindingOutput None(string figure, long count) => new(figure, count, "0", count == 0);
 }

@@ -13,38 +13,37 @@ internal static class IdleSuite
 
     public static async Task<BenchOutput> RunAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
     {
-        IdleOutput raftKv = await MeasureAsync(settings.NewRaftKv(Shards), Shards, settings, progress, cancellation);
-        IdleOutput? peer = settings.NewPeer() is { } cluster ? await MeasureAsync(cluster, 1, settings, progress, cancellation) : null;
+        (IdleOutput raftKv, IdleOutput? peer) = await SideBySide.OneByOneAsync(
+            settings.NewRaftKv(Shards), settings.NewPeer, cluster => MeasureAsync(cluster, settings, progress, cancellation));
         double? resident = raftKv.Servers.Max(server => server.ResidentBytes);
         return new BenchOutput(
             Name, "fresh and idle, three nodes",
             [
-                new FindingOutput($"share of a core, {Shards} shards", raftKv.CoreShare, $"< {MaxCoreShare}", raftKv.CoreShare < MaxCoreShare),
+                Findings.Below($"share of a core, {Shards} shards", raftKv.CoreShare, MaxCoreShare),
                 new FindingOutput($"largest node resident, {Shards} shards, MiB", LoadOutput.Round(resident / 1024 / 1024 ?? double.NaN), "< 200", resident < MaxResidentBytes),
             ],
             Idle: peer is null ? [raftKv] : [raftKv, peer]);
     }
 
-    private static async Task<IdleOutput> MeasureAsync(BenchCluster cluster, int shards, CompareSettings settings, StepProgress progress, CancellationToken cancellation)
+    private static async Task<IdleOutput> MeasureAsync(
+        BenchCluster cluster, CompareSettings settings, StepProgress progress, CancellationToken cancellation)
     {
-        await using (cluster)
-        {
-            progress.Step($"{cluster.Name}: starting");
-            await cluster.StartAsync(cancellation);
-            progress.Step($"{cluster.Name}: leaving it alone for {settings.IdleTime.TotalSeconds} s");
-            await Task.Delay(settings.IdleTime, cancellation);
-            progress.Step($"{cluster.Name}: watching it for {settings.IdleTime.TotalSeconds} s");
-            ProcessMeter processes = new([.. cluster.Servers.Select(server => server.ProcessId)]);
-            (IReadOnlyList<ServerUse> uses, _) = await WatchAsync(processes, settings, cancellation);
-            double cpuMicros = uses.Sum(use => use.CpuMicros ?? 0);
-            // Ask what they allocate only now, because a server that answers is not idle. Compiling the code that answers costs it some 300
-            // ms of CPU, and the end of the connection a minute later some 200 ms.
-            progress.Step($"{cluster.Name}: asking what it allocates in {settings.IdleTime.TotalSeconds} s");
-            (uses, string? gc) = await WatchAsync(cluster.Meter, settings, cancellation);
-            return new IdleOutput(
-                cluster.Name, shards, settings.IdleTime.TotalSeconds, LoadOutput.Round(cpuMicros / settings.IdleTime.TotalMicroseconds), [.. uses.Select(use => UseOutput.Of(use, 0))],
-                [.. uses.Select(use => use.AllocatedBytes is { } bytes ? LoadOutput.Round(bytes / settings.IdleTime.TotalSeconds) : (double?)null)], gc);
-        }
+        progress.Step($"{cluster.Name}: starting");
+        await cluster.StartAsync(cancellation);
+        progress.Step($"{cluster.Name}: leaving it alone for {settings.IdleTime.TotalSeconds} s");
+        await Task.Delay(settings.IdleTime, cancellation);
+        progress.Step($"{cluster.Name}: watching it for {settings.IdleTime.TotalSeconds} s");
+        ProcessMeter processes = new([.. cluster.Servers.Select(server => server.ProcessId)]);
+        (IReadOnlyList<ServerUse> uses, _) = await WatchAsync(processes, settings, cancellation);
+        double cpuMicros = uses.Sum(use => use.CpuMicros ?? 0);
+        // Ask what they allocate only now, because a server that answers is not idle. Compiling the code that answers costs it some 300
+        // ms of CPU, and the end of the connection a minute later some 200 ms.
+        progress.Step($"{cluster.Name}: asking what it allocates in {settings.IdleTime.TotalSeconds} s");
+        (uses, string? gc) = await WatchAsync(cluster.Meter, settings, cancellation);
+        return new IdleOutput(
+            cluster.Name, cluster is RaftKvCluster ? Shards : 1, settings.IdleTime.TotalSeconds,
+            LoadOutput.Round(cpuMicros / settings.IdleTime.TotalMicroseconds), [.. uses.Select(use => UseOutput.Of(use, 0))],
+            [.. uses.Select(use => LoadOutput.Round(use.AllocatedBytes / settings.IdleTime.TotalSeconds))], gc);
     }
 
     /// <summary>Measures what is used in the idle time, and reads how the garbage collector is set up.</summary>

@@ -16,8 +16,10 @@ internal static class IdleWatchersSuite
         for (int round = 1; round <= settings.Rounds; round++)
         {
             progress.Step($"round {round} of {settings.Rounds}");
-            raftKv.Add(await MeasureAsync(settings.NewRaftKv(shards: 1), settings, cancellation));
-            if (settings.NewEtcd() is { } cluster) etcd.Add(await MeasureAsync(cluster, settings, cancellation));
+            (IdleWatchersRoundOutput own, IdleWatchersRoundOutput? other) = await SideBySide.OneByOneAsync(
+                settings.NewRaftKv(shards: 1), () => settings.NewEtcd(), cluster => MeasureAsync(cluster, settings, cancellation));
+            raftKv.Add(own);
+            if (other is not null) etcd.Add(other);
         }
 
         return Report(settings.IdleWatchers, raftKv, etcd);
@@ -47,22 +49,19 @@ internal static class IdleWatchersSuite
     private static async Task<IdleWatchersRoundOutput> MeasureAsync(
         BenchCluster cluster, CompareSettings settings, CancellationToken cancellation)
     {
-        await using (cluster)
-        {
-            await cluster.StartAsync(cancellation);
-            BenchServer leader = await cluster.LeaderAsync(cancellation);
-            // One watcher comes first, so that the code which serves watches does not count as growth.
-            await using WatchLoad first = new(leader.Endpoint, watchers: 1, cancellation);
-            await first.WatchOwnKeysAsync();
-            await Task.Delay(settings.WarmUp, cancellation);
-            ProcessMemory before = ProcessMemory.Read(leader.ProcessId);
+        await cluster.StartAsync(cancellation);
+        BenchServer leader = await cluster.LeaderAsync(cancellation);
+        // One watcher comes first, so that the code which serves watches does not count as growth.
+        await using WatchLoad first = new(leader.Endpoint, watchers: 1, cancellation);
+        await first.WatchOwnKeysAsync();
+        await Task.Delay(settings.WarmUp, cancellation);
+        ProcessMemory before = ProcessMemory.Read(leader.ProcessId);
 
-            await using WatchLoad load = new(leader.Endpoint, settings.IdleWatchers, cancellation);
-            await load.WatchOwnKeysAsync();
-            await Task.Delay(settings.Duration, cancellation);
-            ProcessMemory after = ProcessMemory.Read(leader.ProcessId);
-            await load.ProbeAsync();
-            return new IdleWatchersRoundOutput(before, after);
-        }
+        await using WatchLoad load = new(leader.Endpoint, settings.IdleWatchers, cancellation);
+        await load.WatchOwnKeysAsync();
+        await Task.Delay(settings.Duration, cancellation);
+        ProcessMemory after = ProcessMemory.Read(leader.ProcessId);
+        await load.ProbeAsync();
+        return new IdleWatchersRoundOutput(before, after);
     }
 }

@@ -33,8 +33,8 @@ internal static class KillsSuite
         return new BenchOutput(
             Name, $"kill -9 of a leader under load, {settings.Kills} times: longest gap without a successful write",
             [
-                new FindingOutput("median gap, ms", raftKv.LongestGapMillis?.Median, $"< {MaxMedianMillis}", raftKv.LongestGapMillis?.Median < MaxMedianMillis),
-                new FindingOutput("worst gap, ms", raftKv.LongestGapMillis?.Highest, $"< {MaxWorstMillis}", raftKv.LongestGapMillis?.Highest < MaxWorstMillis),
+                Findings.Below("median gap, ms", raftKv.LongestGapMillis?.Median, MaxMedianMillis),
+                Findings.Below("worst gap, ms", raftKv.LongestGapMillis?.Highest, MaxWorstMillis),
             ],
             Kills: peer is null ? [raftKv] : [raftKv, peer]);
     }

@@ -12,8 +12,8 @@ internal static class LeasesSuite
 
     public static async Task<BenchOutput> RunAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
     {
-        LeasesOutput raftKv = await MeasureAsync(settings.NewRaftKv(shards: 1), settings, progress, cancellation);
-        LeasesOutput? etcd = settings.NewEtcd() is { } cluster ? await MeasureAsync(cluster, settings, progress, cancellation) : null;
+        (LeasesOutput raftKv, LeasesOutput? etcd) = await SideBySide.OneByOneAsync(
+            settings.NewRaftKv(shards: 1), () => settings.NewEtcd(), cluster => MeasureAsync(cluster, settings, progress, cancellation));
         return Report(settings.Leases, raftKv, etcd);
     }
 
@@ -31,24 +31,21 @@ internal static class LeasesSuite
     private static async Task<LeasesOutput> MeasureAsync(
         BenchCluster cluster, CompareSettings settings, StepProgress progress, CancellationToken cancellation)
     {
-        await using (cluster)
+        progress.Step($"starting {cluster.Name}");
+        await cluster.StartAsync(cancellation);
+        await using LeaseLoad load = new((await cluster.LeaderAsync(cancellation)).Endpoint, settings.Leases, cancellation);
+        progress.Step($"granting the leases of {cluster.Name}");
+        await load.StartAsync();
+        await Task.Delay(settings.WarmUp, cancellation);
+        List<LeasesRoundOutput> rounds = [];
+        for (int round = 1; round <= settings.Rounds; round++)
         {
-            progress.Step($"starting {cluster.Name}");
-            await cluster.StartAsync(cancellation);
-            await using LeaseLoad load = new((await cluster.LeaderAsync(cancellation)).Endpoint, settings.Leases, cancellation);
-            progress.Step($"granting the leases of {cluster.Name}");
-            await load.StartAsync();
-            await Task.Delay(settings.WarmUp, cancellation);
-            List<LeasesRoundOutput> rounds = [];
-            for (int round = 1; round <= settings.Rounds; round++)
-            {
-                progress.Step($"round {round} of {settings.Rounds}: {cluster.Name}");
-                (CpuWatch cpu, long before) = (new CpuWatch(cluster), load.Renewed);
-                await Task.Delay(settings.Duration, cancellation);
-                rounds.Add(new LeasesRoundOutput(LoadOutput.Round((load.Renewed - before) / cpu.Elapsed.TotalSeconds), cpu.Read()));
-            }
-
-            return new LeasesOutput(cluster.Name, SpreadOutput.Of(rounds, one => one.Cores.Servers), await load.FinishAsync(), [.. rounds]);
+            progress.Step($"round {round} of {settings.Rounds}: {cluster.Name}");
+            (CpuWatch cpu, long before) = (new CpuWatch(cluster), load.Renewed);
+            await Task.Delay(settings.Duration, cancellation);
+            rounds.Add(new LeasesRoundOutput(LoadOutput.Round((load.Renewed - before) / cpu.Elapsed.TotalSeconds), cpu.Read()));
         }
+
+        return new LeasesOutput(cluster.Name, SpreadOutput.Of(rounds, one => one.Cores.Servers), await load.FinishAsync(), [.. rounds]);
     }
 }

@@ -14,8 +14,8 @@ internal static class MemorySuite
     public static async Task<BenchOutput> RunAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
     {
         LoadPlan plan = Loads.Filling(settings.MemoryKeys);
-        MemoryOutput raftKv = await MeasureAsync(settings.NewRaftKv(shards: 1), plan, settings, progress, cancellation);
-        MemoryOutput? etcd = settings.NewEtcd() is { } cluster ? await MeasureAsync(cluster, plan, settings, progress, cancellation) : null;
+        (MemoryOutput raftKv, MemoryOutput? etcd) = await SideBySide.OneByOneAsync(
+            settings.NewRaftKv(1), () => settings.NewEtcd(), cluster => MeasureAsync(cluster, plan, settings, progress, cancellation));
         return Report(plan, raftKv, etcd);
     }
 
@@ -31,13 +31,10 @@ internal static class MemorySuite
     private static async Task<MemoryOutput> MeasureAsync(
         BenchCluster cluster, LoadPlan plan, CompareSettings settings, StepProgress progress, CancellationToken cancellation)
     {
-        await using (cluster)
-        {
-            BenchRounds rounds = new(settings with { Rounds = 1, FirstWarmUp = TimeSpan.Zero }, progress, cancellation);
-            await rounds.StartAsync(cluster);
-            await rounds.FillAsync(cluster, plan);
-            CaseOutput reads = (await rounds.RunAsync([new BenchCase("reading", cluster, plan with { ReadShare = 1 }, IsSpread: true)]))[0];
-            return new MemoryOutput(cluster.Name, [.. cluster.Servers.Select(server => ProcessMemory.Read(server.ProcessId))], reads.Failures);
-        }
+        BenchRounds rounds = new(settings with { Rounds = 1, FirstWarmUp = TimeSpan.Zero }, progress, cancellation);
+        await rounds.StartAsync(cluster);
+        await rounds.FillAsync(cluster, plan);
+        CaseOutput reads = (await rounds.RunAsync([new BenchCase("reading", cluster, plan with { ReadShare = 1 }, IsSpread: true)]))[0];
+        return new MemoryOutput(cluster.Name, [.. cluster.Servers.Select(server => ProcessMemory.Read(server.ProcessId))], reads.Failures);
     }
 }

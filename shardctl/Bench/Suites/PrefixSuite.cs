@@ -1,5 +1,4 @@
 using System.Collections.Immutable;
-using System.Diagnostics;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
 using RaftKv.Shardctl.Bench.Servers;
@@ -21,14 +20,11 @@ internal static class PrefixSuite
         await rounds.StartAsync(clusters);
         foreach (BenchCluster cluster in clusters) await rounds.FillAsync(cluster, plan);
         Dictionary<BenchCluster, List<PrefixRoundOutput>> measured = clusters.ToDictionary(cluster => cluster, _ => new List<PrefixRoundOutput>());
-        for (int round = 1; round <= settings.Rounds; round++)
+        foreach ((int round, BenchCluster cluster) in settings.Turns(clusters))
         {
-            foreach (BenchCluster cluster in round % 2 == 1 ? clusters : Enumerable.Reverse(clusters))
-            {
-                progress.Step($"round {round} of {settings.Rounds}: {cluster.Name}");
-                await rounds.SwitchToAsync(cluster);
-                measured[cluster].Add(await MeasureAsync(await cluster.LeaderAsync(cancellation), plan, settings, cancellation));
-            }
+            progress.Step($"round {round} of {settings.Rounds}: {cluster.Name}");
+            await rounds.SwitchToAsync(cluster);
+            measured[cluster].Add(await MeasureAsync(await cluster.LeaderAsync(cancellation), plan, settings, cancellation));
         }
 
         return Report(plan, measured[raftKv], etcd is null ? null : measured[etcd]);
@@ -58,17 +54,11 @@ internal static class PrefixSuite
     {
         using PrefixReader reader = new();
         long before = ProcessMemory.Read(leader.ProcessId).ResidentBytes;
-        await ReadForAsync(settings.WarmUp);
-        List<double> micros = await ReadForAsync(settings.Duration);
+        List<double> micros = [];
+        await CostRounds.RepeatAsync(ReadAsync, settings.WarmUp);
+        await CostRounds.RepeatAsync(async () => micros.Add((await ReadAsync()).TotalMicroseconds), settings.Duration);
         return new PrefixRoundOutput(micros.Count, LoadOutput.Round(micros.Average()), before, ProcessMemory.Read(leader.ProcessId).PeakResidentBytes);
 
-        async Task<List<double>> ReadForAsync(TimeSpan duration)
-        {
-            List<double> each = [];
-            long start = Stopwatch.GetTimestamp();
-            do each.Add((await reader.ReadAsync(leader.Endpoint, plan, cancellation)).TotalMicroseconds);
-            while (Stopwatch.GetElapsedTime(start) < duration);
-            return each;
-        }
+        Task<TimeSpan> ReadAsync() => reader.ReadAsync(leader.Endpoint, plan, cancellation);
     }
 }

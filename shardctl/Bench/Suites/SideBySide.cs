@@ -3,7 +3,7 @@ using RaftKv.Shardctl.Bench.Servers;
 
 namespace RaftKv.Shardctl.Bench.Suites;
 
-/// <summary>Puts the same loads on one shard of RaftKv and on a peer.</summary>
+/// <summary>Measures RaftKv and a peer in the same way.</summary>
 internal static class SideBySide
 {
     /// <summary>Starts both clusters, writes the keys if a load reads them, and runs the rounds.</summary>
@@ -19,6 +19,16 @@ internal static class SideBySide
         foreach (BenchCase one in cases.Reverse().Where(one => one.Plan.ReadShare > 0).DistinctBy(one => one.Cluster))
             await rounds.FillAsync(one.Cluster, Loads.Shared(one.Cluster.SharedProtocol, clients: 256) with { Keys = one.Plan.Keys });
         return await rounds.RunAsync(cases);
+    }
+
+    /// <summary>Measures RaftKv and then the peer, if there is one. Each cluster is disposed as soon as it is measured.</summary>
+    public static async Task<(T RaftKv, T? Peer)> OneByOneAsync<T>(
+        BenchCluster raftKv, Func<BenchCluster?> newPeer, Func<BenchCluster, Task<T>> measure) where T : class
+    {
+        T own;
+        await using (raftKv) own = await measure(raftKv);
+        await using BenchCluster? peer = newPeer();
+        return (own, peer is null ? null : await measure(peer));
     }
 
     /// <summary>

@@ -23,14 +23,11 @@ internal static class WatchersSuite
         await rounds.StartAsync(clusters);
         (BenchCluster, bool)[] cases = [.. clusters.SelectMany(cluster => new[] { (cluster, false), (cluster, true) })];
         List<((string, bool) Case, WatchersRoundOutput Round)> measured = [];
-        for (int round = 1; round <= settings.Rounds; round++)
+        foreach ((int round, (BenchCluster cluster, bool hasStalled)) in settings.Turns(cases))
         {
-            foreach (var (cluster, hasStalled) in round % 2 == 1 ? cases : Enumerable.Reverse(cases))
-            {
-                progress.Step($"round {round} of {settings.Rounds}: {cluster.Name}, {LoadOf(hasStalled)}");
-                await rounds.SwitchToAsync(cluster);
-                measured.Add(((cluster.Name, hasStalled), await MeasureAsync(cluster, hasStalled, settings, cancellation)));
-            }
+            progress.Step($"round {round} of {settings.Rounds}: {cluster.Name}, {LoadOf(hasStalled)}");
+            await rounds.SwitchToAsync(cluster);
+            measured.Add(((cluster.Name, hasStalled), await MeasureAsync(cluster, hasStalled, settings, cancellation)));
         }
 
         return Report(settings.Watchers, measured.ToLookup(one => one.Case, one => one.Round));

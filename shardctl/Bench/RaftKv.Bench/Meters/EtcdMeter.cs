@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Net.Sockets;
 using RaftKv.Client;
 
 namespace RaftKv.Bench.Meters;
@@ -39,16 +38,6 @@ public sealed class EtcdMeter(HttpClient http, Func<IReadOnlyList<EtcdMember>> m
     }
 
     /// <summary>A metric of a server. Null when the server does not answer.</summary>
-    public static async Task<double?> MetricAsync(HttpClient http, ClientEndpoint endpoint, string name, CancellationToken cancellation)
-    {
-        try
-        {
-            return MetricIn(await http.GetStringAsync(new Uri(endpoint.Url, "metrics"), cancellation), name);
-        }
-        catch (Exception exception) when (exception is HttpRequestException or OperationCanceledException or SocketException)
-        {
-            cancellation.ThrowIfCancellationRequested();
-            return null;
-        }
-    }
+    public static async Task<double?> MetricAsync(HttpClient http, ClientEndpoint endpoint, string name, CancellationToken cancellation) =>
+        MetricIn(await HttpProbe.TryGetAsync(http, endpoint, "metrics", cancellation) ?? "", name);
 }

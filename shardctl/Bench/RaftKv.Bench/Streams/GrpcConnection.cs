@@ -15,8 +15,9 @@ internal delegate bool AnswerReader(ReadOnlySpan<byte> message, long arrival);
 /// <summary>gRPC calls and streams on one connection of HttpClient. A failure is a <see cref="LoadException"/>. Thread-safe.</summary>
 internal sealed class GrpcConnection(ClientEndpoint server, int windowBytes = GrpcConnection.LargestWindowBytes) : IDisposable
 {
-    public const int SmallestWindowBytes = 65_535;
+    /// <summary>The largest that HttpClient allows, so that a server seldom waits for the client.</summary>
     public const int LargestWindowBytes = 16 * 1024 * 1024;
+    public const int SmallestWindowBytes = 65_535;
     private const int ReadBytes = 64 * 1024;
     private readonly HttpClient _http = new(new SocketsHttpHandler { UseProxy = false, InitialHttp2StreamWindowSize = windowBytes });
 
