@@ -120,7 +120,7 @@ public static class EtcdTxn
     {
         { RequestRange: { } range } => new(EtcdRange.Of(range.Key, range.RangeEnd), KeyUse.Read),
         { RequestPut: { } put } => new(new EtcdRange(put.Key.Memory, null), KeyUse.Put | (put.PrevKv ? KeyUse.Read : 0)),
-        { RequestDeleteRange: { } delete } => new(EtcdRange.Of(delete.Key, delete.RangeEnd), KeyUse.Delete | (delete.PrevKv ? KeyUse.Read : 0)),
+        { RequestDeleteRange: { } del } => new(EtcdRange.Of(del.Key, del.RangeEnd), KeyUse.Delete | (del.PrevKv ? KeyUse.Read : 0)),
         _ => throw new MalformedException($"a {operation.RequestCase} without keys"),
     };
 

@@ -54,20 +54,7 @@ public readonly struct Footprint
         .Concat(EtcdTxn.Operations(txn).Select(EtcdTxn.UseOf)));
 
     /// <summary>Decodes the value of a request on several keys. Where the value is parsed already, use another overload.</summary>
-    public static Footprint Of(in KvRequest request) => (request.Operation switch
-    {
-        _ when request.Info.IsOnOneKey => new Footprint(UseOf(request)),
-        KvOperation.Batch => Of(KvBatch.Decode(request.Value).Items.Select(static item => item.Request)),
-        KvOperation.GetMany => Of(KvGets.Decode(request.Value).Gets),
-        KvOperation.Txn or KvOperation.ReadTxn => Of(KvTxn.Decode(request.Value)),
-        KvOperation.EtcdTxn or KvOperation.EtcdRead => Of(EtcdTxn.Decode(request.Value)),
-        KvOperation.List or KvOperation.EtcdList when KvListRequest.Decode(request.Value) is var list =>
-            Of(new EtcdRange(list.Start, list.End), KeyUse.Read),
-        KvOperation.Changes when ChangesRequest.Decode(request.Value) is { Revision: > 0 } changes => Of(changes.Keys, KeyUse.Read),
-        KvOperation.Grant or KvOperation.Revoke or KvOperation.Renew or KvOperation.ReadLease or KvOperation.ListLeases =>
-            new Footprint { Leases = LeaseRequest.Decode(request).Leases },
-        _ => default,
-    }) with { Fence = request.Fence };
+    public static Footprint Of(in KvRequest request) => WithoutFence(request) with { Fence = request.Fence };
 
     /// <summary>The ranges that have one of these uses. It allocates, unlike <see cref="Uses"/>.</summary>
     public IEnumerable<EtcdRange> Ranges(KeyUse anyOf = KeyUse.Read | KeyUse.Write) =>
@@ -87,6 +74,21 @@ public readonly struct Footprint
             if (!owned.Contains(Leases[i].Home)) return ErrorCode.WrongShard;
         return null;
     }
+
+    private static Footprint WithoutFence(in KvRequest request) => request.Operation switch
+    {
+        _ when request.Info.IsOnOneKey => new Footprint(UseOf(request)),
+        KvOperation.Batch => Of(KvBatch.Decode(request.Value).Items.Select(static item => item.Request)),
+        KvOperation.GetMany => Of(KvGets.Decode(request.Value).Gets),
+        KvOperation.Txn or KvOperation.ReadTxn => Of(KvTxn.Decode(request.Value)),
+        KvOperation.EtcdTxn or KvOperation.EtcdRead => Of(EtcdTxn.Decode(request.Value)),
+        KvOperation.List or KvOperation.EtcdList when KvListRequest.Decode(request.Value) is var list =>
+            Of(new EtcdRange(list.Start, list.End), KeyUse.Read),
+        KvOperation.Changes when ChangesRequest.Decode(request.Value) is { Revision: > 0 } changes => Of(changes.Keys, KeyUse.Read),
+        KvOperation.Grant or KvOperation.Revoke or KvOperation.Renew or KvOperation.ReadLease or KvOperation.ListLeases =>
+            new Footprint { Leases = LeaseRequest.Decode(request).Leases },
+        _ => default,
+    };
 
     private static UsedRange UseOf(KvRequest request)
     {

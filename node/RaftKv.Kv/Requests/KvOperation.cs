@@ -80,7 +80,7 @@ internal enum OperationKind
 }
 
 /// <summary>The table of operations: what decoding and routing must know of each.</summary>
-/// <param name="Level">The feature level that brought it. A node knows it if <see cref="MultiRaft.FeatureLevel.Of"/> its protocol does.</param>
+/// <param name="Level">The feature level that brought it. <see cref="MultiRaft.FeatureLevel.Of"/> tells which protocols know it.</param>
 /// <param name="Parse">Throws <see cref="MalformedException"/> for a bad value. Null: the value is plain bytes.</param>
 internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRequest>? Parse = null)
 {

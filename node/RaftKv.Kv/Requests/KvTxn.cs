@@ -60,7 +60,7 @@ public sealed record KvTxn(ImmutableArray<KvCompare> Compare, ImmutableArray<KvR
 
     public byte[] Encode()
     {
-        ByteWriter writer = new(12 + Compare.Sum(one => 64 + one.Key.Length) + Operations.Sum(one => 64 + one.Key.Length + one.Value.Length));
+        ByteWriter writer = new(12 + Compare.Sum(one => 64 + one.Key.Length) + Operations.Sum(op => 64 + op.Key.Length + op.Value.Length));
         writer.U32((uint)Compare.Length);
         foreach (KvCompare compare in Compare)
         {

@@ -31,7 +31,8 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
     /// <summary>The request was not begun here, and will not be: nothing was appended.</summary>
     public abstract void Refuse(KvResponse refusal);
 
-    public void OnApplied(GroupId group, LogIndex index, Term term, object? result) => Complete(AnswersOf(group, term).Describe(index, result));
+    public void OnApplied(GroupId group, LogIndex index, Term term, object? result) =>
+        Complete(AnswersOf(group, term).Describe(index, result));
 
     public void OnEnded(GroupId group, TransferResult result) => Complete(AnswersOf(group, result.Term).Describe(result));
 

@@ -355,8 +355,9 @@ public sealed class Front : IFront
     /// for long.
     /// </summary>
     private bool MayFollowerRead(long now, KvCall call) =>
-        call is { Info.Kind: OperationKind.Read, Consistency: KvConsistency.Linearizable, WasReadHere: false } && _leaders.HasReplica(call.Group)
-        && RequestRunner.HasState(_worker.Find(call.Group)) && _worker.AgeMicros(now, call.Group) < _options.RetryMicros;
+        call is { Info.Kind: OperationKind.Read, Consistency: KvConsistency.Linearizable, WasReadHere: false }
+        && _leaders.HasReplica(call.Group) && RequestRunner.HasState(_worker.Find(call.Group))
+        && _worker.AgeMicros(now, call.Group) < _options.RetryMicros;
 
     /// <summary>
     /// No answer for long. The node that was asked may be dead, which shows in no other way: the next call asks another one.

@@ -21,7 +21,8 @@ public sealed record KvBatchPart(byte[] Request, KvOperation Operation, ulong Ha
 /// <param name="windowMillis">See <see cref="KvRequest.IdempotencyWindowMillis"/>; 0 without a key.</param>
 /// <param name="maxValueBytes">Of what the gets return together.</param>
 public sealed class KvBatchPlan(
-    IReadOnlyList<KvRequest> items, ReadOnlyMemory<byte> idempotencyKey, uint windowMillis, LiveMap map, int maxValueBytes, Fence? fence = null)
+    IReadOnlyList<KvRequest> items, ReadOnlyMemory<byte> idempotencyKey, uint windowMillis, LiveMap map, int maxValueBytes,
+    Fence? fence = null)
 {
     private readonly ulong _fingerprint = idempotencyKey.IsEmpty ? 0 : KvBatch.FingerprintOf(items);
     private readonly List<KvBatchPart> _writes = [];
@@ -119,5 +120,6 @@ public sealed class KvBatchPlan(
         return PartOf(positions, new KvRequest(KvOperation.GetMany, default, gets.Encode()));
     }
 
-    private KvBatchPart PartOf(int[] positions, KvRequest request) => new(request.Encode(), request.Operation, KeyHash.Of(items[positions[0]].Key.Span), positions);
+    private KvBatchPart PartOf(int[] positions, KvRequest request) =>
+        new(request.Encode(), request.Operation, KeyHash.Of(items[positions[0]].Key.Span), positions);
 }

@@ -127,7 +127,8 @@ internal readonly struct ShardAnswers(Front front, ReadOnlyMemory<byte> request,
     {
         if (revision == 0) return (null, "");
         (ulong oldest, ulong newest) = (state.Meta.CompactRevision, state.Meta.Revision);
-        if (revision > newest) return (ErrorCode.BadRevision, $"revision {revision} is above {newest}, the newest one at index {state.Applied}");
+        if (revision > newest)
+            return (ErrorCode.BadRevision, $"revision {revision} is above {newest}, the newest one at index {state.Applied}");
         return revision < oldest ? (ErrorCode.RevisionCompacted, Compacted(revision, oldest)) : (null, "");
     }
 
