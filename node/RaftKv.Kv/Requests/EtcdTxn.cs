@@ -74,8 +74,6 @@ public static class EtcdTxn
     public static bool IsSerializable(TxnRequest txn) =>
         BranchesOf(txn).Any() && BranchesOf(txn).All(static operation => operation.RequestRange is { Serializable: true });
 
-    public static IEnumerable<ByteString> KeysPut(TxnRequest txn) => Operations(txn).Where(static operation => operation.RequestPut is not null).Select(static operation => operation.RequestPut.Key);
-
     /// <summary>Whether it needs more than the newest versions of single keys.</summary>
     public static bool ReadsStore(TxnRequest txn) => Footprint.Of(txn).Ranges().Any(static range => !range.IsOneKey)
         || Operations(txn).Any(static operation => operation.RequestRange is { Revision: > 0 });

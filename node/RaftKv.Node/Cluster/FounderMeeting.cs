@@ -1,7 +1,6 @@
 using RaftKv.MultiRaft.Wire;
-using RaftKv.Node.Http;
 using RaftKv.Node.Options;
-using RaftKv.Node.Storage;
+using RaftKv.Node.Sockets;
 using RaftKv.Transport;
 
 namespace RaftKv.Node.Cluster;
@@ -14,7 +13,7 @@ internal static class FounderMeeting
     /// </summary>
     public static async Task<IReadOnlyDictionary<string, ulong>> AwaitAsync(NodeOptions options, BoundPorts ports, FounderState own)
     {
-        TransportOptions transport = NodeProcess.TransportOptionsOf(options);
+        TransportOptions transport = options.ToTransportOptions();
         ClusterMember[] others = [.. options.InitialCluster!.Where(member => member.Name != options.Name)];
         Founding founding = new(options.Name, own);
         await using InterimServer server = new(

@@ -2,7 +2,7 @@ using RaftKv.Controller;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Node.Native;
 using RaftKv.Node.Options;
-using RaftKv.Node.Storage;
+using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Cluster;
 
@@ -71,7 +71,7 @@ internal sealed class Joiner(NodeOptions options, IReadOnlyList<ClusterMember> m
         {
             try
             {
-                return await question.AskAsync(Member, NodeProcess.TransportOptionsOf(options), wait.Stop);
+                return await question.AskAsync(Member, options.ToTransportOptions(), wait.Stop);
             }
             catch (MalformedException other)
             {

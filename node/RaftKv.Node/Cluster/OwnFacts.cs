@@ -1,7 +1,7 @@
 using System.Net;
 using RaftKv.Controller;
-using RaftKv.Node.Http;
 using RaftKv.Node.Options;
+using RaftKv.Node.Sockets;
 using RaftKv.Node.Storage;
 
 namespace RaftKv.Node.Cluster;

@@ -2,13 +2,12 @@ using RaftKv.Contracts;
 using RaftKv.Controller;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Node.Options;
-using RaftKv.Node.Storage;
 using RaftKv.Transport;
 
 namespace RaftKv.Node.Cluster;
 
 /// <summary>A running node's side of each <see cref="Question"/>: it answers them, and asks when it lags. From any thread.</summary>
-internal sealed class StateExchange(BootedNode node, ControllerDoor controller, TransportOptions options)
+internal sealed class StateExchange(BootedNode node, ControllerClient controller, TransportOptions options)
 {
     /// <summary>
     /// Whether a state can have come of the known one. Two clusters of the same names and token have the same id, but other disks: a

@@ -1,14 +1,18 @@
 using System.Buffers.Binary;
 using Google.Protobuf;
 using Grpc.Core;
+using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
+using RaftKv.Node.Calls;
 using RaftKv.Node.Etcd;
 using RaftKv.Node.Http;
 using RaftKv.Node.Native;
+using RaftKv.Node.Services;
 using RaftKv.Node.Sockets;
 using RaftKv.Node.Telemetry;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Direct;
 
@@ -17,8 +21,9 @@ namespace RaftKv.Node.Direct;
 /// and answers them with the code of the endpoints. A request with a fault is left to Kestrel, whose endpoint then words the error.
 /// </summary>
 /// <remarks>Any loop's thread. Hot path.</remarks>
-/// <param name="isOpen">False while every request must pass <see cref="HttpApi"/>, for example to be refused for want of a leader.</param>
-internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, NodeMetrics metrics, Func<bool> isOpen)
+/// <param name="isOpen">False while every request must pass Kestrel, for example to be refused for want of a leader.</param>
+internal sealed class DirectApi(
+    Keys keys, KvAnswers answers, KvCalls etcd, NodeMetrics metrics, Limits limits, string nodeName, Func<bool> isOpen)
 {
     /// <summary>Before each message of gRPC: whether it is compressed (u8), and its length (u32 BE).</summary>
     public const int GrpcPrefixBytes = 5;
@@ -46,17 +51,24 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
     {
         plainRange = null;
         if (asked.ContentLength is { } length && length != body.Length) return null;
-        if (asked.Call == Call.EtcdKv) return TryBeginGrpc(owner, asked, body, ref plainRange);
-        if (asked.Call != Call.Put) return body.IsEmpty ? Begin(owner, asked, asked.Request.Key, asked.Request.Encode()) : null;
-        if (body.Length > door.Limits.MaxValueBytes) return null;
-        byte[] encoded = asked.Request.EncodeFor(body.Length, out Memory<byte> value);
-        body.CopyTo(value.Span);
-        return Begin(owner, asked, asked.Request.Key, encoded);
+        try
+        {
+            if (asked.Call == Call.EtcdKv) return TryBeginGrpc(owner, asked, body, ref plainRange);
+            if (asked.Call != Call.Put) return body.IsEmpty ? Begin(owner, asked, asked.Request, asked.Request.Encode()) : null;
+            if (body.Length > limits.MaxValueBytes) return null;
+            byte[] encoded = asked.Request.EncodeFor(body.Length, out Memory<byte> value);
+            body.CopyTo(value.Span);
+            return Begin(owner, asked, asked.Request, encoded);
+        }
+        catch (Exception fault) when (fault is ApiException or RpcException or InvalidProtocolBufferException)
+        {
+            return null;
+        }
     }
 
     public Answer AnswerHttp(IAnswerHeaders headers, DirectCall call, KvResponse response)
     {
-        headers.Set("Cache-Control", HttpApi.NoStore);
+        headers.Set("Cache-Control", ApiResponse.NoStore);
         Answer answer = call.IsWrite
             ? answers.OfWrite(headers, call.Operation, call.Key.Span, call.Hash, response)
             : answers.OfRead(headers, call, response, conditions: default);
@@ -70,8 +82,8 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
     public HeaderBlock BeginGrpc()
     {
         HeaderBlock headers = HeaderBlock.Begin(isHttp2: true);
-        headers.Set("Cache-Control", HttpApi.NoStore);
-        headers.Set("RaftKv-Node", door.NodeName);
+        headers.Set("Cache-Control", ApiResponse.NoStore);
+        headers.Set("RaftKv-Node", nodeName);
         headers.Set("Content-Type", "application/grpc");
         return headers;
     }
@@ -93,7 +105,7 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
     }
 
     public Task AnswerRangeAsync(RangeRequest range, IRangeAnswer answer, BudgetShare share, long? clientDeadline, CancellationToken gone) =>
-        etcd.SeveralAsync(range, answer, new Caller(share, door.Limits, clientDeadline, gone));
+        etcd.SeveralAsync(range, answer, Caller.OfEtcd(clientDeadline, limits, new AnswerMemory(share), gone));
 
     /// <summary>The last header block of a range that has failed.</summary>
     public ReadOnlySpan<byte> EndOf(RpcException error, bool hasStarted)
@@ -110,8 +122,8 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
     /// <summary>Ends a call whose client has gone.</summary>
     public void Drop(DirectCall call, KvResponse response)
     {
-        Measure(call, response, RequestTelemetry.ClientGone, StatusCode.Cancelled);
-        call.Dispose();
+        Measure(call, response, StatusCodes.Status499ClientClosedRequest, StatusCode.Cancelled);
+        call.OnReleased();
     }
 
     private static void SetStatus(IAnswerHeaders headers, Status status, bool isUnknown)
@@ -136,15 +148,15 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
         Call call = Route.Find(target.Path)?.CallOf(head.Method, target) ?? Call.None;
         if (call is not (Call.Put or Call.Get or Call.Delete)) return false;
         KvOperation operation = call == Call.Put ? KvOperation.Put : call == Call.Get ? KvOperation.Get : KvOperation.Delete;
-        byte[] key = KvParameters.ReadKey(target, operation, door.Limits);
-        KvRequest request = KvParameters.ReadRequest(key, target, head.Parameters, operation, door.Limits);
+        byte[] key = KvParameters.ReadKey(target, operation, limits);
+        KvRequest request = KvParameters.ReadRequest(key, target, head.Parameters, operation, limits);
         if (head.Parameters.Count > 0 && Preconditions.Read(head.Parameters) != default)
         {
             if (call == Call.Get || WriteCondition.Read(head.Parameters) is not { IsTxn: false } condition) return false;
             request = condition.ApplyTo(request);
         }
 
-        long deadline = Door.DeadlineIn(KvParameters.ReadTimeoutMillis(head.Parameters, door.Limits));
+        long deadline = BootClock.DeadlineIn(KvParameters.ReadTimeoutMillis(head.Parameters, limits));
         prepared = new DirectRequest(call, request, deadline, head.ContentLength);
         return true;
     }
@@ -159,7 +171,7 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
             _ => null,
         };
         long? named = BootClock.NowMicros + head.GrpcTimeoutMicros;
-        long deadline = Caller.DeadlineOf(named, door.Limits);
+        long deadline = Caller.OfEtcd(named, limits).Deadline;
         prepared = new(Call.EtcdKv, new KvRequest(operation ?? default, default), deadline, head.ContentLength) { ClientDeadline = named };
         return operation is not null && head.Method == "POST" && head.Parameters.Count == 0;
     }
@@ -169,30 +181,23 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
         if (body.Length < GrpcPrefixBytes || body[0] != 0) return null;
         ReadOnlySpan<byte> message = body[GrpcPrefixBytes..];
         if (BinaryPrimitives.ReadInt32BigEndian(body[1..]) != message.Length) return null;
-        try
+        RangeRequest? range = null;
+        KvRequest? single = asked.Request.Operation switch
         {
-            RangeRequest? range = null;
-            KvRequest? single = asked.Request.Operation switch
-            {
-                KvOperation.Put => etcd.SingleOf(PutRequest.Parser.ParseFrom(message)),
-                KvOperation.Get => KvCalls.SingleOf(range = RangeRequest.Parser.ParseFrom(message)),
-                _ => KvCalls.SingleOf(DeleteRangeRequest.Parser.ParseFrom(message)),
-            };
-            if (single is null && range is not null && EtcdRows.IsPlain(range)) plainRange = range;
-            return single is { } request ? Begin(owner, asked, request.Key, request.Encode(), range) : null;
-        }
-        catch (Exception fault) when (fault is RpcException or InvalidProtocolBufferException)
-        {
-            return null;
-        }
+            KvOperation.Put => etcd.SingleOf(PutRequest.Parser.ParseFrom(message)),
+            KvOperation.Get => KvCalls.SingleOf(range = RangeRequest.Parser.ParseFrom(message)),
+            _ => KvCalls.SingleOf(DeleteRangeRequest.Parser.ParseFrom(message)),
+        };
+        if (single is null && range is not null && EtcdRows.IsPlain(range)) plainRange = range;
+        return single is { } request ? Begin(owner, asked, request, request.Encode(), range) : null;
     }
 
-    private DirectCall Begin(
-        DirectFilter owner, in DirectRequest asked, ReadOnlyMemory<byte> key, byte[] encoded, IMessage? message = null) =>
-        door.Post(new DirectCall(owner, encoded, asked.Request.Operation, KeyHash.Of(key.Span), asked.Deadline)
+    private DirectCall Begin(DirectFilter owner, in DirectRequest asked, in KvRequest request, byte[] encoded, IMessage? message = null) => keys.Post(
+        new Caller(Identity.Anonymous, int.MaxValue, asked.Deadline), request,
+        new DirectCall(owner, encoded, request.Operation, KeyHash.Of(request.Key.Span), asked.Deadline)
         {
             Call = asked.Call,
-            Key = key,
+            Key = request.Key,
             Message = message,
             IsClientDeadline = asked.Deadline == asked.ClientDeadline,
             EndsWithoutLeader = asked.Call == Call.EtcdKv,
@@ -202,7 +207,7 @@ internal sealed class DirectApi(Door door, KvAnswers answers, KvCalls etcd, Node
     private void Measure(DirectCall call, KvResponse response, int status, StatusCode code = StatusCode.OK)
     {
         Measure(call.Call, call.Operation, call.StartedAt, status, code);
-        if (call.IsWrite) door.OnAnswered(call, response);
+        if (call.IsWrite) keys.OnAnswered(call, response);
     }
 
     private void Measure(Call call, KvOperation operation, long startedAt, int status, StatusCode code)

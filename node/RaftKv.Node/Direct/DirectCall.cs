@@ -1,7 +1,8 @@
 using Google.Protobuf;
 using RaftKv.Kv;
-using RaftKv.Node.Http;
+using RaftKv.Node.Calls;
 using RaftKv.Node.Sockets;
+using RaftKv.Node.Telemetry;
 
 namespace RaftKv.Node.Direct;
 
@@ -15,7 +16,7 @@ internal readonly record struct DirectRequest(Call Call, KvRequest Request, long
 
 /// <summary>A call that its connection's loop answers.</summary>
 internal sealed class DirectCall(DirectFilter owner, byte[] request, KvOperation operation, ulong hash, long deadlineMicros)
-    : DoorCall(request, operation, hash, deadlineMicros, owner.AnswerShare), ILoopWork, IDirectStream
+    : DispatchedCall(request, operation, hash, deadlineMicros, owner.AnswerShare), ILoopWork, IDirectStream
 {
     private KvResponse? _response;
 
@@ -39,7 +40,10 @@ internal sealed class DirectCall(DirectFilter owner, byte[] request, KvOperation
         if (Call == Call.EtcdKv) Abandon();
     }
 
-    public void OnReleased() => Dispose();
+    public void OnReleased()
+    {
+        if (CountedBytes > 0) owner.AnswerShare.GiveBack(CountedBytes);
+    }
 
     /// <summary>The front holds a call until its next tick. The values of the answer must not live that long.</summary>
     public void Run()

@@ -1,5 +1,4 @@
 using RaftKv.Kv;
-using RaftKv.Node.Http;
 using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Direct;
@@ -23,7 +22,7 @@ internal abstract class DirectFilter(IFilteredConnection connection) : Connectio
     /// <summary>From any thread.</summary>
     public void Post(DirectCall call) => Connection.Post(call);
 
-    /// <summary>Answers the call, and disposes of it when its answer takes no more room.</summary>
+    /// <summary>Answers the call, and releases it when its answer holds no more memory.</summary>
     public abstract void OnCompleted(DirectCall call, KvResponse response);
 
     protected void OnRequestToServer() => _serverTurnAt = Environment.TickCount64 + ServerTurnMillis;

@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using Google.Protobuf;
 using Grpc.Core;
 using RaftKv.Contracts.Etcd;
+using RaftKv.Node.Calls;
 using RaftKv.Node.Etcd;
 using RaftKv.Node.Native;
 using RaftKv.Node.Sockets;
@@ -33,9 +34,9 @@ internal sealed class DirectRange(DirectApi api, Http2Output output, BudgetShare
         {
             await api.AnswerRangeAsync(request, this, share, clientDeadline, _gone.Token);
         }
-        catch (Exception failure) when (failure is RpcException or OperationCanceledException)
+        catch (Exception failure) when (failure is ApiException or RpcException or OperationCanceledException)
         {
-            error = failure as RpcException;
+            error = failure is ApiException problem ? EtcdError.From(problem) : failure as RpcException;
             if (BootClock.NowMicros >= clientDeadline) error = new RpcException(DirectApi.Late);
         }
         finally
@@ -80,11 +81,16 @@ internal sealed class DirectRange(DirectApi api, Http2Output output, BudgetShare
         return SendAsync(body);
     }
 
-    private Task SendAsync(ReadOnlyMemory<byte> part)
+    private async Task SendAsync(ReadOnlyMemory<byte> part)
     {
         _gone.Token.ThrowIfCancellationRequested();
-        if (output.TrySendPart(this, part)) return Task.CompletedTask;
+        if (output.TrySendPart(this, part)) return;
         _released = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
-        return _released.Task;
+
+        // A client that is paused sends no reset at its deadline. The budget ends a longer wait anyway.
+        long leftMicros = Math.Clamp(clientDeadline - BootClock.NowMicros ?? long.MaxValue, 0, TimeSpan.MicrosecondsPerDay);
+        await _released.Task.WaitAsync(TimeSpan.FromMicroseconds(leftMicros)).ConfigureAwait(
+            ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
+        if (!_released.Task.IsCompleted) output.Abort(Stream);
     }
 }

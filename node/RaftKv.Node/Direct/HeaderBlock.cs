@@ -1,7 +1,7 @@
 using System.Globalization;
 using System.Text;
 using RaftKv.Net;
-using RaftKv.Node.Http;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Direct;
 

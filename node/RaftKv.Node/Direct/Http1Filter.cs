@@ -3,8 +3,8 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.WebUtilities;
 using RaftKv.Kv;
 using RaftKv.Net;
-using RaftKv.Node.Http;
 using RaftKv.Node.Sockets;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Direct;
 
@@ -94,7 +94,7 @@ internal sealed class Http1Filter(IFilteredConnection connection, DirectApi api)
 
     private void EndCall()
     {
-        _call!.Dispose();
+        _call!.OnReleased();
         (_call, _isAnswered) = (null, false);
     }
 }

@@ -2,8 +2,9 @@ using System.Buffers.Binary;
 using Google.Protobuf;
 using RaftKv.Kv;
 using RaftKv.Net;
-using RaftKv.Node.Http;
 using RaftKv.Node.Sockets;
+using RaftKv.Node.Telemetry;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Direct;
 
@@ -145,6 +146,8 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         call.OnReleased();
         return true;
     }
+
+    public void Abort(int stream) => Reset(stream, InternalError);
 
     public void CancelAll()
     {
@@ -297,7 +300,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         return true;
     }
 
-    private ClientWait AwaitClient(int stream, int bytes) => connection.AwaitClient(bytes, () => Reset(stream, InternalError));
+    private ClientWait AwaitClient(int stream, int bytes) => connection.AwaitClient(bytes, () => Abort(stream));
 
     private void Reset(int stream, byte error)
     {

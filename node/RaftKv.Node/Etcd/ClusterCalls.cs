@@ -2,22 +2,19 @@ using Grpc.Core;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Controller;
-using RaftKv.Node.Cluster;
-using RaftKv.Node.Http;
-using RaftKv.Node.Native;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Services;
 
 namespace RaftKv.Node.Etcd;
 
 /// <summary>etcd's Cluster service: the members are the nodes.</summary>
-internal sealed class ClusterCalls(EtcdDoor door, NodeView view, ControllerDoor controller)
+internal sealed class ClusterCalls(EtcdHeaders headers, NodeView view, Administration administration)
 {
     public async Task<MemberListResponse> ListAsync(MemberListRequest request, EtcdCall call)
     {
-        // Until the controller has begun, the members are the founders.
-        if (request.Linearizable && controller.State.Version >= ClusterState.ControlledVersion)
-            await controller.RefreshAsync(door.Limits.DefaultDeadlineMillis).WaitAsync(call.Gone);
-        MemberListResponse list = new() { Header = door.Header() };
-        foreach (NodeJson node in view.Nodes().Nodes)
+        if (request.Linearizable) await administration.RefreshAsync(call.Untimed).WaitAsync(call.Gone);
+        MemberListResponse list = new() { Header = headers.Of() };
+        foreach (NodeJson node in view.Nodes(call.Caller).Nodes)
         {
             Member member = new() { ID = NodeIdentity.IdOf(node.Name), Name = node.Name, PeerURLs = { $"http://{node.PeerAddress}" } };
             if (node.ClientUrl is { Length: > 0 } url) member.ClientURLs.Add(url);
@@ -30,12 +27,17 @@ internal sealed class ClusterCalls(EtcdDoor door, NodeView view, ControllerDoor 
     /// <summary>Begins the removal. The node stays a member until its replicas have moved away.</summary>
     public async Task<MemberRemoveResponse> RemoveAsync(MemberRemoveRequest request, EtcdCall call)
     {
-        NodeRecord node = controller.State.Members.FirstOrDefault(known => known.Id.Value == request.ID)
+        NodeJson node = view.Nodes(call.Caller).Nodes.FirstOrDefault(known => NodeIdentity.IdOf(known.Name) == request.ID)
             ?? throw new RpcException(EtcdError.MemberNotFound);
-        int timeoutMillis = (int)((call.Deadline - BootClock.NowMicros) / 1000);
-        CommandResult result = await controller.AskAsync(new(CommandKind.Remove) { Node = node.Name }, timeoutMillis).WaitAsync(call.Gone);
-        if (result.Error is { } error)
-            throw error == ErrorCode.NoSuchNode ? new RpcException(EtcdError.MemberNotFound) : EtcdError.From(error, result.Detail);
+        try
+        {
+            await administration.ChangeAsync(call.Caller, new(CommandKind.Remove) { Node = node.Name }, isDryRun: false).WaitAsync(call.Gone);
+        }
+        catch (ApiException problem) when (problem.Error == ErrorCode.NoSuchNode)
+        {
+            throw new RpcException(EtcdError.MemberNotFound);
+        }
+
         MemberListResponse list = await ListAsync(new MemberListRequest(), call);
         return new MemberRemoveResponse { Header = list.Header, Members = { list.Members.Where(member => member.ID != request.ID) } };
     }

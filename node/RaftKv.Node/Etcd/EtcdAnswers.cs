@@ -3,7 +3,7 @@ using System.Buffers.Binary;
 using Google.Protobuf;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts.Etcd;
-using RaftKv.Node.Http;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Etcd;
 

@@ -1,36 +1,32 @@
+using Google.Protobuf;
 using Grpc.Core;
 using Microsoft.AspNetCore.Http;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using RaftKv.Contracts;
 using RaftKv.Kv;
-using RaftKv.Node.Coordination;
-using RaftKv.Node.Http;
+using RaftKv.Node.Calls;
 using RaftKv.Node.Native;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Etcd;
 
-/// <summary>What a call of etcd's API brings along, over gRPC or JSON: its deadline, and the client's patience.</summary>
-/// <param name="ClientDeadline">In µs on the host's clock; null if the client named none.</param>
-internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, long? ClientDeadline)
+/// <summary>What a call of etcd's API brings along, over gRPC or JSON.</summary>
+internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, Caller Caller)
 {
-    public Caller Caller => new(Http.AnswerShare(), Limits, ClientDeadline, Gone);
+    /// <summary>As etcd's default, whatever the limits of the HTTP API are.</summary>
+    public const int MaxRequestBytes = 3 * Limits.Mebi / 2;
 
-    /// <inheritdoc cref="Caller.Deadline"/>
-    public long Deadline => Caller.DeadlineOf(ClientDeadline, Limits);
+    /// <summary>For the small requests of leases and locks. They get 7 s at most, as in etcd, so that the client can try another node.</summary>
+    public Caller Short =>
+        Caller with { TimeoutMillis = Math.Min(Caller.TimeoutMillis, Limits.DefaultDeadlineMillis + 2_000), EndsWithoutLeader = false };
 
-    /// <summary>
-    /// The same for the small requests of leases and locks. They get 7 s at most, as in etcd, so that the client can try another node.
-    /// </summary>
-    public long ShortDeadline => Math.Min(Deadline, Door.DeadlineIn(Limits.DefaultDeadlineMillis + 2_000));
+    /// <summary>For questions that take the node's default time, whatever the client has named.</summary>
+    public Caller Untimed => Caller.WithoutExpiry with { TimeoutMillis = Limits.DefaultDeadlineMillis };
 
-    /// <summary>
-    /// Fires when the client has gone or cancelled. The call then ends at once, but a write that it began goes on. HTTP/2 counts a
-    /// cancelled call until it ends, and closes connections that have too many of them.
-    /// </summary>
-    public CancellationToken Gone => Http.RequestAborted;
+    public CancellationToken Gone => Caller.Gone;
 
-    /// <summary>The second is how metadata reaches etcd's JSON gateway.</summary>
+    /// <summary>The second header is how metadata reaches etcd's JSON gateway.</summary>
     public bool NeedsLeader => Http.Request.Headers["hasleader"] == "true" || Http.Request.Headers["Grpc-Metadata-Hasleader"] == "true";
 
     /// <summary>Of the metadata raftkv-tag. Throws <see cref="ApiException"/>.</summary>
@@ -38,24 +34,21 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, long? 
 
     private CancellationToken Stopping => Http.RequestServices.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
 
-    /// <summary>The metadata raftkv-fence.</summary>
-    public Fence? ReadFence()
+    /// <summary>Refuses what is wrong with a request, and one that is larger than etcd takes.</summary>
+    public static void Check(IMessage request, EtcdRefusal? refusal)
     {
-        try
-        {
-            return LeaseText.ReadFence(Http.Request.Headers);
-        }
-        catch (ApiException problem)
-        {
-            throw EtcdError.From(problem);
-        }
+        if (refusal is { } reason) throw new RpcException(EtcdError.Of(reason));
+        if (request.CalculateSize() > MaxRequestBytes) throw new RpcException(EtcdError.TooLarge);
     }
+
+    /// <summary>The metadata raftkv-fence. Throws <see cref="ApiException"/>.</summary>
+    public Fence? ReadFence() => LeaseText.ReadFence(Http.Request.Headers);
 
     /// <param name="deadline">UTC; <see cref="DateTime.MaxValue"/> if the client named none.</param>
     public static EtcdCall Of(HttpContext http, DateTime deadline, Limits limits)
     {
-        if (deadline == DateTime.MaxValue) return new EtcdCall(http, limits, null);
-        return new EtcdCall(http, limits, BootClock.NowMicros + (long)Math.Max(1, (deadline - DateTime.UtcNow).TotalMicroseconds));
+        long? named = deadline == DateTime.MaxValue ? null : BootClock.NowMicros + (long)Math.Max(1, (deadline - DateTime.UtcNow).TotalMicroseconds);
+        return new EtcdCall(http, limits, Caller.OfEtcd(named, limits, http.NewAnswerMemory(), http.RequestAborted));
     }
 
     /// <summary>A call that may go on for long asks this between its steps. Otherwise it would hold up the node's stop.</summary>
@@ -84,9 +77,6 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, long? 
         OperationCanceledException or IOException => EtcdError.From(ErrorCode.OutcomeUnknown, exception.Message),
         _ => null,
     };
-
-    /// <summary>Disposes of it when the answer has been sent.</summary>
-    public void Keep(IDisposable held) => Http.Response.RegisterForDispose(held);
 }
 
 /// <summary>A call that writes its answers itself.</summary>

@@ -1,7 +1,7 @@
 using Grpc.Core;
 using RaftKv.Contracts;
 using RaftKv.Kv;
-using RaftKv.Node.Http;
+using RaftKv.Node.Calls;
 
 namespace RaftKv.Node.Etcd;
 
@@ -68,9 +68,6 @@ internal static class EtcdError
         if (error == ErrorCode.OutcomeUnknown || error == ErrorCode.TransferUnknown || error == ErrorCode.Deadline) return TimedOut;
         return new((StatusCode)(int)error.GrpcStatus, $"{error.Code}: {detail}");
     }
-
-    /// <summary>Throws the error of an answer, if it has one.</summary>
-    public static KvResponse Checked(KvResponse answer) => answer.Error is { } error ? throw From(error, answer.Detail) : answer;
 
     public static RpcException From(ApiException problem) => From(problem.Error, problem.Message);
 

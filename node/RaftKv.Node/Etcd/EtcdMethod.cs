@@ -72,7 +72,18 @@ internal sealed record EtcdMethod<TRequest, TResponse>(string Service, string Na
     where TResponse : class, IMessage<TResponse>, new()
 {
     public override void AddTo(ServiceMethodProviderContext<EtcdMethods> context) => context.AddUnaryMethod(
-        MethodOf<TRequest, TResponse>(MethodType.Unary), [], (methods, request, server) => Answer(request, methods.CallOf(server)));
+        MethodOf<TRequest, TResponse>(MethodType.Unary), [], async (methods, request, server) =>
+        {
+            EtcdCall call = methods.CallOf(server);
+            try
+            {
+                return await Answer(request, call);
+            }
+            catch (Exception exception) when (call.ErrorOf(exception) is { } error)
+            {
+                throw error;
+            }
+        });
 
     public override async Task AnswerAsync(ReadOnlyMemory<byte> json, EtcdAnswers answers, EtcdCall call) =>
         await answers.WriteWholeAsync(await Answer(Parse<TRequest>(json), call), [], call.Gone);

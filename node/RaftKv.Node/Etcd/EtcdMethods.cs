@@ -10,7 +10,7 @@ namespace RaftKv.Node.Etcd;
 
 /// <summary>All calls of etcd's API that this node answers: the one table for gRPC and for the JSON gateway.</summary>
 internal sealed class EtcdMethods(
-    EtcdDoor door, KvCalls kv, ClusterCalls cluster, MaintenanceCalls maintenance, AuthCalls auth,
+    Limits limits, KvCalls kv, ClusterCalls cluster, MaintenanceCalls maintenance, AuthCalls auth,
     EtcdStream<IAsyncEnumerable<WatchRequest>> watch, LeaseCalls leases, LockCalls locks, Front front) : IServiceMethodProvider<EtcdMethods>
 {
     private const string Package = "etcdserverpb.";
@@ -25,10 +25,10 @@ internal sealed class EtcdMethods(
             service => [
                 new EtcdStreamMethod<RangeRequest, RangeResponse>(service, "Range", "/v3/kv/range", kv.RangeAsync),
                 new EtcdStreamMethod<RangeRequest, RangeStreamResponse>(service, "RangeStream", null, kv.RangeStreamAsync),
-                new EtcdMethod<PutRequest, PutResponse>(service, "Put", "/v3/kv/put", kv.PutAsync),
-                new EtcdMethod<DeleteRangeRequest, DeleteRangeResponse>(service, "DeleteRange", "/v3/kv/deleterange", kv.DeleteRangeAsync),
-                new EtcdMethod<TxnRequest, TxnResponse>(service, "Txn", "/v3/kv/txn", kv.TxnAsync),
-                new EtcdMethod<CompactionRequest, CompactionResponse>(service, "Compact", "/v3/kv/compaction", maintenance.CompactAsync),
+                Unary<PutRequest, PutResponse>(service, "Put", "/v3/kv/put", kv.PutAsync),
+                Unary<DeleteRangeRequest, DeleteRangeResponse>(service, "DeleteRange", "/v3/kv/deleterange", kv.DeleteRangeAsync),
+                Unary<TxnRequest, TxnResponse>(service, "Txn", "/v3/kv/txn", kv.TxnAsync),
+                Unary<CompactionRequest, CompactionResponse>(service, "Compact", "/v3/kv/compaction", maintenance.CompactAsync),
             ]),
         new EtcdDuplexMethod<WatchRequest, WatchResponse>(Package + "Watch", "Watch", "/v3/watch", watch),
         Unary<LeaseGrantRequest, LeaseGrantResponse>(Lease, "LeaseGrant", "/v3/lease/grant", leases.GrantAsync),
@@ -47,47 +47,47 @@ internal sealed class EtcdMethods(
             "Cluster",
             service => [
                 Unary<MemberListRequest, MemberListResponse>(service, "MemberList", "/v3/cluster/member/list", cluster.ListAsync),
-                new EtcdMethod<MemberAddRequest, MemberAddResponse>(service, "MemberAdd", "/v3/cluster/member/add", ClusterCalls.AddAsync),
-                new EtcdMethod<MemberRemoveRequest, MemberRemoveResponse>(service, "MemberRemove", "/v3/cluster/member/remove", cluster.RemoveAsync),
-                new EtcdMethod<MemberUpdateRequest, MemberUpdateResponse>(service, "MemberUpdate", "/v3/cluster/member/update", ClusterCalls.UpdateAsync),
-                new EtcdMethod<MemberPromoteRequest, MemberPromoteResponse>(service, "MemberPromote", "/v3/cluster/member/promote", ClusterCalls.PromoteAsync),
+                Unary<MemberAddRequest, MemberAddResponse>(service, "MemberAdd", "/v3/cluster/member/add", ClusterCalls.AddAsync),
+                Unary<MemberRemoveRequest, MemberRemoveResponse>(service, "MemberRemove", "/v3/cluster/member/remove", cluster.RemoveAsync),
+                Unary<MemberUpdateRequest, MemberUpdateResponse>(service, "MemberUpdate", "/v3/cluster/member/update", ClusterCalls.UpdateAsync),
+                Unary<MemberPromoteRequest, MemberPromoteResponse>(service, "MemberPromote", "/v3/cluster/member/promote", ClusterCalls.PromoteAsync),
             ]),
         .. Service(
             "Maintenance",
             service => [
-                new EtcdMethod<AlarmRequest, AlarmResponse>(service, "Alarm", "/v3/maintenance/alarm", maintenance.AlarmAsync),
-                new EtcdMethod<StatusRequest, StatusResponse>(service, "Status", "/v3/maintenance/status", maintenance.StatusAsync),
-                new EtcdMethod<DefragmentRequest, DefragmentResponse>(service, "Defragment", "/v3/maintenance/defragment", maintenance.DefragmentAsync),
-                new EtcdMethod<HashRequest, HashResponse>(service, "Hash", "/v3/maintenance/hash", maintenance.HashAsync),
-                new EtcdMethod<HashKVRequest, HashKVResponse>(service, "HashKV", "/v3/maintenance/hashkv", maintenance.HashKvAsync),
-                new EtcdMethod<SnapshotRequest, SnapshotResponse>(service, "Snapshot", "/v3/maintenance/snapshot", MaintenanceCalls.SnapshotAsync),
-                new EtcdMethod<MoveLeaderRequest, MoveLeaderResponse>(service, "MoveLeader", "/v3/maintenance/transfer-leadership", maintenance.MoveLeaderAsync),
-                new EtcdMethod<DowngradeRequest, DowngradeResponse>(service, "Downgrade", "/v3/maintenance/downgrade", MaintenanceCalls.DowngradeAsync),
+                Unary<AlarmRequest, AlarmResponse>(service, "Alarm", "/v3/maintenance/alarm", maintenance.AlarmAsync),
+                Unary<StatusRequest, StatusResponse>(service, "Status", "/v3/maintenance/status", maintenance.StatusAsync),
+                Unary<DefragmentRequest, DefragmentResponse>(service, "Defragment", "/v3/maintenance/defragment", maintenance.DefragmentAsync),
+                Unary<HashRequest, HashResponse>(service, "Hash", "/v3/maintenance/hash", maintenance.HashAsync),
+                Unary<HashKVRequest, HashKVResponse>(service, "HashKV", "/v3/maintenance/hashkv", maintenance.HashKvAsync),
+                Unary<SnapshotRequest, SnapshotResponse>(service, "Snapshot", "/v3/maintenance/snapshot", MaintenanceCalls.SnapshotAsync),
+                Unary<MoveLeaderRequest, MoveLeaderResponse>(service, "MoveLeader", "/v3/maintenance/transfer-leadership", maintenance.MoveLeaderAsync),
+                Unary<DowngradeRequest, DowngradeResponse>(service, "Downgrade", "/v3/maintenance/downgrade", MaintenanceCalls.DowngradeAsync),
             ]),
         .. Service(
             "Auth",
             service => [
-                new EtcdMethod<AuthStatusRequest, AuthStatusResponse>(service, "AuthStatus", "/v3/auth/status", auth.StatusAsync),
-                new EtcdMethod<AuthEnableRequest, AuthEnableResponse>(service, "AuthEnable", "/v3/auth/enable", (_, _) => throw new RpcException(EtcdError.NoRootUser)),
-                new EtcdMethod<AuthDisableRequest, AuthDisableResponse>(service, "AuthDisable", "/v3/auth/disable", auth.DisableAsync),
-                new EtcdMethod<AuthenticateRequest, AuthenticateResponse>(service, "Authenticate", "/v3/auth/authenticate", (_, _) => throw new RpcException(EtcdError.AuthNotEnabled)),
-                new EtcdMethod<AuthUserListRequest, AuthUserListResponse>(service, "UserList", "/v3/auth/user/list", auth.UsersAsync),
-                new EtcdMethod<AuthRoleListRequest, AuthRoleListResponse>(service, "RoleList", "/v3/auth/role/list", auth.RolesAsync),
-                new EtcdMethod<AuthUserAddRequest, AuthUserAddResponse>(service, "UserAdd", "/v3/auth/user/add", (_, _) => throw AuthCalls.NoUsers()),
-                new EtcdMethod<AuthRoleAddRequest, AuthRoleAddResponse>(service, "RoleAdd", "/v3/auth/role/add", (_, _) => throw AuthCalls.NoUsers()),
-                new EtcdMethod<AuthUserGetRequest, AuthUserGetResponse>(service, "UserGet", "/v3/auth/user/get", (_, _) => throw new RpcException(EtcdError.UserNotFound)),
-                new EtcdMethod<AuthUserDeleteRequest, AuthUserDeleteResponse>(service, "UserDelete", "/v3/auth/user/delete", (_, _) => throw new RpcException(EtcdError.UserNotFound)),
-                new EtcdMethod<AuthUserChangePasswordRequest, AuthUserChangePasswordResponse>(service, "UserChangePassword", "/v3/auth/user/changepw", (_, _) => throw new RpcException(EtcdError.UserNotFound)),
-                new EtcdMethod<AuthUserGrantRoleRequest, AuthUserGrantRoleResponse>(service, "UserGrantRole", "/v3/auth/user/grant", (_, _) => throw new RpcException(EtcdError.UserNotFound)),
-                new EtcdMethod<AuthUserRevokeRoleRequest, AuthUserRevokeRoleResponse>(service, "UserRevokeRole", "/v3/auth/user/revoke", (_, _) => throw new RpcException(EtcdError.UserNotFound)),
-                new EtcdMethod<AuthRoleGetRequest, AuthRoleGetResponse>(service, "RoleGet", "/v3/auth/role/get", (_, _) => throw new RpcException(EtcdError.RoleNotFound)),
-                new EtcdMethod<AuthRoleDeleteRequest, AuthRoleDeleteResponse>(service, "RoleDelete", "/v3/auth/role/delete", (_, _) => throw new RpcException(EtcdError.RoleNotFound)),
-                new EtcdMethod<AuthRoleGrantPermissionRequest, AuthRoleGrantPermissionResponse>(service, "RoleGrantPermission", "/v3/auth/role/grant", (_, _) => throw new RpcException(EtcdError.RoleNotFound)),
-                new EtcdMethod<AuthRoleRevokePermissionRequest, AuthRoleRevokePermissionResponse>(service, "RoleRevokePermission", "/v3/auth/role/revoke", (_, _) => throw new RpcException(EtcdError.RoleNotFound)),
+                Unary<AuthStatusRequest, AuthStatusResponse>(service, "AuthStatus", "/v3/auth/status", auth.StatusAsync),
+                Unary<AuthEnableRequest, AuthEnableResponse>(service, "AuthEnable", "/v3/auth/enable", (_, _) => throw new RpcException(EtcdError.NoRootUser)),
+                Unary<AuthDisableRequest, AuthDisableResponse>(service, "AuthDisable", "/v3/auth/disable", auth.DisableAsync),
+                Unary<AuthenticateRequest, AuthenticateResponse>(service, "Authenticate", "/v3/auth/authenticate", (_, _) => throw new RpcException(EtcdError.AuthNotEnabled)),
+                Unary<AuthUserListRequest, AuthUserListResponse>(service, "UserList", "/v3/auth/user/list", auth.UsersAsync),
+                Unary<AuthRoleListRequest, AuthRoleListResponse>(service, "RoleList", "/v3/auth/role/list", auth.RolesAsync),
+                Unary<AuthUserAddRequest, AuthUserAddResponse>(service, "UserAdd", "/v3/auth/user/add", (_, _) => throw AuthCalls.NoUsers()),
+                Unary<AuthRoleAddRequest, AuthRoleAddResponse>(service, "RoleAdd", "/v3/auth/role/add", (_, _) => throw AuthCalls.NoUsers()),
+                Unary<AuthUserGetRequest, AuthUserGetResponse>(service, "UserGet", "/v3/auth/user/get", (_, _) => throw new RpcException(EtcdError.UserNotFound)),
+                Unary<AuthUserDeleteRequest, AuthUserDeleteResponse>(service, "UserDelete", "/v3/auth/user/delete", (_, _) => throw new RpcException(EtcdError.UserNotFound)),
+                Unary<AuthUserChangePasswordRequest, AuthUserChangePasswordResponse>(service, "UserChangePassword", "/v3/auth/user/changepw", (_, _) => throw new RpcException(EtcdError.UserNotFound)),
+                Unary<AuthUserGrantRoleRequest, AuthUserGrantRoleResponse>(service, "UserGrantRole", "/v3/auth/user/grant", (_, _) => throw new RpcException(EtcdError.UserNotFound)),
+                Unary<AuthUserRevokeRoleRequest, AuthUserRevokeRoleResponse>(service, "UserRevokeRole", "/v3/auth/user/revoke", (_, _) => throw new RpcException(EtcdError.UserNotFound)),
+                Unary<AuthRoleGetRequest, AuthRoleGetResponse>(service, "RoleGet", "/v3/auth/role/get", (_, _) => throw new RpcException(EtcdError.RoleNotFound)),
+                Unary<AuthRoleDeleteRequest, AuthRoleDeleteResponse>(service, "RoleDelete", "/v3/auth/role/delete", (_, _) => throw new RpcException(EtcdError.RoleNotFound)),
+                Unary<AuthRoleGrantPermissionRequest, AuthRoleGrantPermissionResponse>(service, "RoleGrantPermission", "/v3/auth/role/grant", (_, _) => throw new RpcException(EtcdError.RoleNotFound)),
+                Unary<AuthRoleRevokePermissionRequest, AuthRoleRevokePermissionResponse>(service, "RoleRevokePermission", "/v3/auth/role/revoke", (_, _) => throw new RpcException(EtcdError.RoleNotFound)),
             ]),
     ];
 
-    public Limits Limits => door.Limits;
+    public Limits Limits => limits;
 
     /// <inheritdoc/>
     public void OnServiceMethodDiscovery(ServiceMethodProviderContext<EtcdMethods> context)
@@ -95,7 +95,7 @@ internal sealed class EtcdMethods(
         foreach (EtcdMethod method in All) method.AddTo(context);
     }
 
-    public EtcdCall CallOf(ServerCallContext context) => Admit(EtcdCall.Of(context.GetHttpContext(), context.Deadline, door.Limits));
+    public EtcdCall CallOf(ServerCallContext context) => Admit(EtcdCall.Of(context.GetHttpContext(), context.Deadline, limits));
 
     /// <summary>Refuses any call that demands a leader while this node has none, as etcd does.</summary>
     public EtcdCall Admit(EtcdCall call) => front.HasNoLeader && call.NeedsLeader ? throw EtcdError.From(ErrorCode.NoLeader, "") : call;
@@ -105,24 +105,8 @@ internal sealed class EtcdMethods(
 
     private static EtcdMethod[] Service(string name, Func<string, EtcdMethod[]> methods) => methods(Package + name);
 
-    /// <summary>For a call whose work the HTTP API shares, and which therefore fails in that API's terms.</summary>
     private static EtcdMethod<TRequest, TResponse> Unary<TRequest, TResponse>(
         string service, string name, string jsonPath, Func<TRequest, EtcdCall, Task<TResponse>> answer)
         where TRequest : class, IMessage<TRequest>, new()
-        where TResponse : class, IMessage<TResponse>, new()
-    {
-        return new(service, name, jsonPath, AnswerAsync);
-
-        async Task<TResponse> AnswerAsync(TRequest request, EtcdCall call)
-        {
-            try
-            {
-                return await answer(request, call);
-            }
-            catch (Exception exception) when (call.ErrorOf(exception) is { } error)
-            {
-                throw error;
-            }
-        }
-    }
+        where TResponse : class, IMessage<TResponse>, new() => new(service, name, jsonPath, answer);
 }

@@ -13,14 +13,16 @@ using Microsoft.Extensions.DependencyInjection.Extensions;
 using Microsoft.Extensions.Hosting;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Etcd;
 
 /// <summary>The gRPC services of a node, found by the path of a request.</summary>
 /// <remarks>The framework's own routing would cost 50 ms at the start, and 7 % of a call's CPU time.</remarks>
-internal sealed class GrpcApi(EtcdMethods methods, HealthCalls health)
+internal sealed class GrpcApi(EtcdMethods methods, HealthCalls health, Access access)
 {
-    /// <summary>More than <see cref="EtcdDoor.MaxRequestBytes"/>, so that a request a little too large gets etcd's own error.</summary>
+    /// <summary>More than <see cref="EtcdCall.MaxRequestBytes"/>, so that a request a little too large gets etcd's own error.</summary>
     private const int MaxMessageBytes = 2 * Limits.Mebi;
 
     private readonly ArrivingMessages _arriving = new(methods.Limits.MaxArrivingBodyBytes);
@@ -83,8 +85,11 @@ internal sealed class GrpcApi(EtcdMethods methods, HealthCalls health)
             return;
         }
 
+        bool isReflection = path.StartsWith("/grpc.reflection.", StringComparison.Ordinal);
+        if (isReflection) access.Check(http.UntimedCaller(methods.Limits), AccessAction.Describe);
+
         // Requests that do not stay open end by themselves, and are answered before a stop.
-        bool staysOpen = _stayOpen.Contains(path) || path.StartsWith("/grpc.reflection.", StringComparison.Ordinal);
+        bool staysOpen = isReflection || _stayOpen.Contains(path);
         using (_arriving.Count(http, staysOpen ? _stopping : CancellationToken.None)) await method(http);
     }
 

@@ -1,7 +1,7 @@
 using Grpc.Core;
 using Grpc.Health.V1;
 using RaftKv.Contracts;
-using RaftKv.Node.Http;
+using RaftKv.Node.Services;
 
 namespace RaftKv.Node.Etcd;
 

@@ -3,7 +3,8 @@ using System.Text.Json;
 using Google.Protobuf;
 using Grpc.Core;
 using Microsoft.AspNetCore.Http;
-using RaftKv.Node.Http;
+using RaftKv.Node.Services;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Etcd;
 
@@ -26,7 +27,7 @@ internal sealed class JsonGateway(EtcdMethods methods, BodyReader bodies)
             if (!_methods.TryGetValue(path, out EtcdMethod? method))
                 throw new RpcException(new Status(StatusCode.NotFound, "Not Found"));
             methods.Admit(call);
-            await method.AnswerAsync(await bodies.ReadDocumentAsync(http.Request, call.Deadline), answers, call);
+            await method.AnswerAsync(await bodies.ReadDocumentAsync(http.Request, call.Caller.Deadline), answers, call);
         }
         catch (Exception exception) when (StatusOf(exception, call) is { } status)
         {

@@ -2,9 +2,9 @@ using System.Threading.Channels;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
-using RaftKv.Node.Coordination;
-using RaftKv.Node.Http;
+using RaftKv.Node.Services;
 using RaftKv.Node.Sockets;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Etcd;
 
@@ -12,7 +12,7 @@ namespace RaftKv.Node.Etcd;
 /// One stream of etcd's LeaseKeepAlive. A client has one for all its leases, so each shard's answers leave as they come: a shard without a
 /// leader must not cost the leases of others. As in etcd, its own renewals wait for one.
 /// </summary>
-internal sealed class KeepAliveCall(EtcdDoor door, Renewals renewals, EtcdAnswers answers, EtcdCall call) : IDisposable
+internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, EtcdAnswers answers, EtcdCall call) : IDisposable
 {
     /// <summary>With so many renewals unanswered, the stream is not read on.</summary>
     private const int MaxUnanswered = 65_536;
@@ -45,7 +45,7 @@ internal sealed class KeepAliveCall(EtcdDoor door, Renewals renewals, EtcdAnswer
         {
             await _room.WaitAsync(end);
             _share.Take(RenewalBytes);
-            Add(renewals.Begin(LeaseName.Of(request.ID, tag)), isRepetition: false);
+            Add(renewals.Begin(call.Caller, LeaseName.Of(request.ID, tag)), isRepetition: false);
         }
 
         _hasAllRequests = true;
@@ -105,10 +105,10 @@ internal sealed class KeepAliveCall(EtcdDoor door, Renewals renewals, EtcdAnswer
         long id = renewal.Lease.Id;
         if (isRepetition) _repeating.Remove(id);
         if (answer.Error is null)
-            answers.Write(new LeaseKeepAliveResponse { Header = door.HeaderOf(answer, answer.Revision), ID = id, TTL = renewal.TtlSeconds });
+            answers.Write(new LeaseKeepAliveResponse { Header = headers.Of(answer), ID = id, TTL = renewal.TtlSeconds });
         if (answer.Error is not null && _repeating.Add(id))
         {
-            Add(renewals.Begin(renewal.Lease), isRepetition: true);
+            Add(renewals.Begin(call.Caller, renewal.Lease), isRepetition: true);
             return;
         }
 

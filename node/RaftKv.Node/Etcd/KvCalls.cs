@@ -3,14 +3,15 @@ using Grpc.Core;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
-using RaftKv.Node.Http;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Services;
 
 namespace RaftKv.Node.Etcd;
 
 /// <summary>
 /// etcd's KV service. A call on one key is an ordinary read or write; the others are <see cref="EtcdTxn"/> or read piece by piece.
 /// </summary>
-internal sealed class KvCalls(EtcdDoor door)
+internal sealed class KvCalls(Keys keys, Transactions transactions, Lists lists, Leases leases, EtcdHeaders headers, Limits limits)
 {
     public async Task RangeStreamAsync(RangeRequest request, EtcdAnswers answers, EtcdCall call)
     {
@@ -40,7 +41,7 @@ internal sealed class KvCalls(EtcdDoor door)
     }
 
     /// <summary>A range that is checked, and is no read of one key.</summary>
-    public Task SeveralAsync(RangeRequest request, IRangeAnswer answer, Caller caller) => RangeCall.AnswerAsync(door, request, answer, caller);
+    public Task SeveralAsync(RangeRequest request, IRangeAnswer answer, Caller caller) => RangeCall.AnswerAsync(lists, headers, request, answer, caller);
 
     /// <summary>
     /// This is how a waiter of etcd's clients finds the one before it. As a transaction it is served from the shard's index of the queue.
@@ -52,7 +53,7 @@ internal sealed class KvCalls(EtcdDoor door)
         {
             return (await RunAsync(new RequestOp { RequestRange = request }, call)).ResponseRange;
         }
-        catch (RpcException refusal) when (refusal.Status.Detail.StartsWith(ErrorCode.BatchTooLarge.Code, StringComparison.Ordinal))
+        catch (ApiException refusal) when (refusal.Error == ErrorCode.BatchTooLarge)
         {
             return null;
         }
@@ -60,7 +61,7 @@ internal sealed class KvCalls(EtcdDoor door)
 
     private async Task<RangeResponse> StreamRowsAsync(RangeRequest request, EtcdAnswers answers, EtcdCall call)
     {
-        using RangeReader reader = new(door, request, call.Caller);
+        using RangeReader reader = lists.Open(call.Caller, request);
         for (; reader.WantsMore; reader.GiveBack())
         {
             call.ThrowIfStopping();
@@ -70,7 +71,9 @@ internal sealed class KvCalls(EtcdDoor door)
             await answers.FlushAsync(call.Gone);
         }
 
-        return await reader.FinishAsync();
+        RangeResponse last = await reader.FinishAsync();
+        last.Header = headers.Of(last.Header);
+        return last;
     }
 
     public async Task<PutResponse> PutAsync(PutRequest request, EtcdCall call)
@@ -87,8 +90,8 @@ internal sealed class KvCalls(EtcdDoor door)
     /// <summary>Checks the call. Returns the ordinary request that it comes to; null if it takes more.</summary>
     public KvRequest? SingleOf(PutRequest request)
     {
-        EtcdDoor.Check(request, EtcdTxn.RefusalOf(request));
-        door.CheckKey(request.Key);
+        EtcdCall.Check(request, EtcdTxn.RefusalOf(request));
+        CheckKey(request.Key.Memory);
         if (request.PrevKv || request.IgnoreValue || request.IgnoreLease) return null;
         return new KvRequest(KvOperation.Put, request.Key.Memory, request.Value.Memory) { Lease = request.Lease };
     }
@@ -96,35 +99,30 @@ internal sealed class KvCalls(EtcdDoor door)
     /// <inheritdoc cref="SingleOf(PutRequest)"/>
     public static KvRequest? SingleOf(DeleteRangeRequest request)
     {
-        EtcdDoor.Check(request, EtcdTxn.RefusalOf(request));
+        EtcdCall.Check(request, EtcdTxn.RefusalOf(request));
         return request.PrevKv || !request.RangeEnd.IsEmpty ? null : new KvRequest(KvOperation.Delete, request.Key.Memory);
     }
 
     /// <inheritdoc cref="SingleOf(PutRequest)"/>
     public static KvRequest? SingleOf(RangeRequest request)
     {
-        EtcdDoor.Check(request, EtcdTxn.RefusalOf(request));
+        EtcdCall.Check(request, EtcdTxn.RefusalOf(request));
         if (!request.RangeEnd.IsEmpty) return null;
         ulong revision = (ulong)Math.Max(0, request.Revision);
-        return new KvRequest(KvOperation.Get, request.Key.Memory, Revision: revision, Consistency: RangeReader.ConsistencyOf(request));
+        return new KvRequest(KvOperation.Get, request.Key.Memory, Revision: revision, Consistency: RangeReader.ConsistencyOf(request.Serializable));
     }
 
-    public PutResponse AnswerOfPut(KvResponse written) => new() { Header = door.HeaderOf(written, written.Revision) };
+    public PutResponse AnswerOfPut(KvResponse written) => new() { Header = headers.Of(written) };
 
     public DeleteRangeResponse AnswerOfDelete(KvResponse deleted) =>
-        new() { Header = door.HeaderOf(deleted, deleted.Revision), Deleted = deleted.Existed ? 1 : 0 };
+        new() { Header = headers.Of(deleted), Deleted = deleted.Existed ? 1 : 0 };
 
     public async Task<TxnResponse> TxnAsync(TxnRequest request, EtcdCall call)
     {
-        EtcdDoor.Check(request, EtcdTxn.RefusalOf(request));
-        foreach (ByteString key in EtcdTxn.KeysPut(request)) door.CheckKey(key);
-        EtcdRange[] ranges = [.. EtcdTxn.Ranges(request)];
-        bool isWrite = EtcdTxn.HasWrites(request);
-        KvConsistency consistency = !isWrite && EtcdTxn.IsSerializable(request) ? KvConsistency.Stale : KvConsistency.Linearizable;
-        KvRequest txn = new(isWrite ? KvOperation.EtcdTxn : KvOperation.EtcdRead, default, request.ToByteArray(), Consistency: consistency);
-        KvResponse answer = await door.AskAsync(txn, door.HashOf(ranges), call, ranges);
-        TxnResponse response = TxnResponse.Parser.ParseFrom(answer.Value.Span);
-        response.Header = door.HeaderOf(answer, answer.Revision);
+        EtcdCall.Check(request, EtcdTxn.RefusalOf(request));
+        foreach (EtcdRange put in Footprint.Of(request).Ranges(KeyUse.Put)) CheckKey(put.Start);
+        TxnResponse response = await transactions.RunAsync(call.Caller, request, EtcdTxn.HasWrites(request) ? call.ReadFence() : null);
+        response.Header = headers.Of(response.Header);
         return response;
     }
 
@@ -135,10 +133,10 @@ internal sealed class KvCalls(EtcdDoor door)
         {
             return (await RunAsync(new RequestOp { RequestPut = request }, call)).ResponsePut;
         }
-        catch (RpcException refusal) when (refusal.Status.Equals(EtcdError.Of(ErrorCode.KeyNotFound, "")))
+        catch (ApiException refusal) when (refusal.Error == ErrorCode.KeyNotFound)
         {
             LeaseName lease = LeaseName.Of(request.Lease, KeyHash.Of(request.Key.Span));
-            await door.AskAsync(new LeaseRequest([lease]).As(KvOperation.ReadLease), lease.Home, call);
+            ApiException.ThrowIfFailed(await leases.ReadAsync(call.Caller, lease, wantsKeys: false));
             throw;
         }
     }
@@ -154,7 +152,11 @@ internal sealed class KvCalls(EtcdDoor door)
         return result;
     }
 
-    private ValueTask<KvResponse> AskAsync(KvRequest single, EtcdCall call) => door.AskAsync(single, KeyHash.Of(single.Key.Span), call);
+    /// <summary>A key has the limit of the HTTP API, because both see the same keys.</summary>
+    private void CheckKey(ReadOnlyMemory<byte> key) => ApiException.ThrowIf(KeyRefusal.OfLength(key.Length, limits));
+
+    private Task<KvResponse> AskAsync(KvRequest single, EtcdCall call) =>
+        keys.AskAsync(call.Caller, single.IsWrite ? single with { Fence = call.ReadFence() } : single);
 
     public RangeResponse AnswerOfGet(RangeRequest request, KvResponse found)
     {
@@ -164,7 +166,7 @@ internal sealed class KvCalls(EtcdDoor door)
             rows.Add(EtcdRows.Row(request.Key, UnsafeByteOperations.UnsafeWrap(found.Value), found.Created, found.Revision, found.Version, found.Lease));
 
         RangeResponse answer = EtcdRows.Answer(request, rows, found.Existed ? 1 : 0);
-        answer.Header = door.HeaderOf(found, revision);
+        answer.Header = headers.Of(found.Term.Value, revision);
         return answer;
     }
 }

@@ -3,36 +3,33 @@ using Grpc.Core;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
-using RaftKv.Node.Coordination;
-using RaftKv.Node.Http;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Services;
 
 namespace RaftKv.Node.Etcd;
 
 /// <summary>etcd's Lease service.</summary>
-internal sealed class LeaseCalls(EtcdDoor door, Leases leases, Renewals renewals)
+internal sealed class LeaseCalls(EtcdHeaders headers, Leases leases, Renewals renewals)
 {
     public async Task<LeaseGrantResponse> GrantAsync(LeaseGrantRequest request, EtcdCall call)
     {
         if (request.TTL > LeaseRequest.MaxTtlSeconds) throw new RpcException(EtcdError.TtlTooLarge);
-        var (id, ttl, answer) = await leases.GrantAsync(request.ID, call.TagHash, request.TTL, call.ShortDeadline).WaitAsync(call.Gone);
-        return new LeaseGrantResponse { Header = door.HeaderOf(answer, answer.Revision), ID = id, TTL = ttl };
+        var (id, ttl, answer) = await leases.GrantAsync(call.Short, request.ID, call.TagHash, request.TTL).WaitAsync(call.Gone);
+        return new LeaseGrantResponse { Header = headers.Of(answer), ID = id, TTL = ttl };
     }
 
     public async Task<LeaseRevokeResponse> RevokeAsync(LeaseRevokeRequest request, EtcdCall call)
     {
-        KvResponse answer = await leases.RevokeAsync(LeaseName.Of(request.ID, call.TagHash), call.ReadFence(), call.ShortDeadline).WaitAsync(call.Gone);
-        return new LeaseRevokeResponse { Header = door.HeaderOf(answer, answer.Revision) };
+        KvResponse answer = await leases.RevokeAsync(call.Short, LeaseName.Of(request.ID, call.TagHash), call.ReadFence()).WaitAsync(call.Gone);
+        return new LeaseRevokeResponse { Header = headers.Of(answer) };
     }
 
     public async Task<LeaseTimeToLiveResponse> TimeToLiveAsync(LeaseTimeToLiveRequest request, EtcdCall call)
     {
-        PendingCall read = leases.BeginRead(LeaseName.Of(request.ID, call.TagHash), request.Keys, call.ShortDeadline, call.Http.AnswerShare());
-        await using CancellationTokenRegistration registration = call.Gone.Register(read.Abandon);
-        KvResponse answer = await read.Completion;
-        call.Keep(read);
-        LeaseTimeToLiveResponse response = new() { Header = door.HeaderOf(answer, answer.Revision), ID = request.ID, TTL = -1 };
+        KvResponse answer = await leases.ReadAsync(call.Short, LeaseName.Of(request.ID, call.TagHash), request.Keys);
+        LeaseTimeToLiveResponse response = new() { Header = headers.Of(answer), ID = request.ID, TTL = -1 };
         if (answer.Error == ErrorCode.LeaseNotFound) return response;
-        LeaseAnswer found = LeaseAnswer.Decode(EtcdError.Checked(answer).Value);
+        LeaseAnswer found = LeaseAnswer.Decode(ApiException.ThrowIfFailed(answer).Value);
         (response.TTL, response.GrantedTTL) = ((long)found.Leases[0].RemainingMillis / 1000, (long)found.Leases[0].TtlMillis / 1000);
         response.Keys.AddRange(found.Keys.Select(UnsafeByteOperations.UnsafeWrap));
         return response;
@@ -41,10 +38,10 @@ internal sealed class LeaseCalls(EtcdDoor door, Leases leases, Renewals renewals
     public async Task<LeaseLeasesResponse> ListAsync(LeaseLeasesRequest request, EtcdCall call)
     {
         LeaseLeasesResponse response = new();
-        await foreach (var (some, answer) in leases.ListAsync(() => call.ShortDeadline))
+        await foreach (var (some, answer) in leases.ListAsync(call.Short))
         {
             call.Gone.ThrowIfCancellationRequested();
-            response.Header ??= door.HeaderOf(answer, door.Map.Shards.Length == 1 ? answer.Revision : 0);
+            response.Header ??= headers.OfCluster(answer.Term.Value, answer.Revision);
             response.Leases.AddRange(some.Select(lease => new LeaseStatus { ID = lease.Id }));
         }
 
@@ -53,7 +50,7 @@ internal sealed class LeaseCalls(EtcdDoor door, Leases leases, Renewals renewals
 
     public async Task KeepAliveAsync(IAsyncEnumerable<LeaseKeepAliveRequest> requests, EtcdAnswers answers, EtcdCall call)
     {
-        using KeepAliveCall stream = new(door, renewals, answers, call);
+        using KeepAliveCall stream = new(headers, renewals, answers, call);
         await stream.RunAsync(requests);
     }
 }

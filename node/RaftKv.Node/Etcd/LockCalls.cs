@@ -2,12 +2,13 @@ using Google.Protobuf;
 using Grpc.Core;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
-using RaftKv.Node.Coordination;
+using RaftKv.Node.Services;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Etcd;
 
 /// <summary>etcd's Lock and Election services. Their messages have no field for a fence, so it comes as metadata.</summary>
-internal sealed class LockCalls(EtcdDoor door, Locks locks, Leases leases, KvCalls kv)
+internal sealed class LockCalls(EtcdHeaders headers, Locks locks, Leases leases, KvCalls kv)
 {
     /// <summary>As in etcd, a contender without a lease gets one that nobody renews.</summary>
     private const long DefaultTtlSeconds = 60;
@@ -15,7 +16,7 @@ internal sealed class LockCalls(EtcdDoor door, Locks locks, Leases leases, KvCal
     public async Task<LockResponse> LockAsync(LockRequest request, EtcdCall call)
     {
         Holding held = await AcquireAsync(request.Name, request.Lease, ByteString.Empty, call);
-        return new LockResponse { Header = HeaderOf(held.At), Key = held.Holder!.Key };
+        return new LockResponse { Header = headers.Of(held.At), Key = held.Holder!.Key };
     }
 
     public async Task<UnlockResponse> UnlockAsync(UnlockRequest request, EtcdCall call) =>
@@ -23,10 +24,10 @@ internal sealed class LockCalls(EtcdDoor door, Locks locks, Leases leases, KvCal
 
     public async Task<CampaignResponse> CampaignAsync(CampaignRequest request, EtcdCall call)
     {
-        EtcdDoor.Check(request, null);
+        EtcdCall.Check(request, null);
         Holding held = await AcquireAsync(request.Name, request.Lease, request.Value, call);
         LeaderKey leader = new() { Name = request.Name, Key = held.Holder!.Key, Rev = held.Holder.CreateRevision, Lease = held.Holder.Lease };
-        return new CampaignResponse { Header = HeaderOf(held.At), Leader = leader };
+        return new CampaignResponse { Header = headers.Of(held.At), Leader = leader };
     }
 
     public async Task<ProclaimResponse> ProclaimAsync(ProclaimRequest request, EtcdCall call)
@@ -40,14 +41,14 @@ internal sealed class LockCalls(EtcdDoor door, Locks locks, Leases leases, KvCal
 
     public async Task<LeaderResponse> LeaderAsync(LeaderRequest request, EtcdCall call)
     {
-        Holding holding = await locks.HoldingAsync(locks.QueueOf(request.Name.Memory), call.ShortDeadline).WaitAsync(call.Gone);
+        Holding holding = await locks.HoldingAsync(call.Short, locks.QueueOf(request.Name.Memory)).WaitAsync(call.Gone);
         return holding.Holder is null ? throw new RpcException(EtcdError.NoLeaderOfElection) : ResponseOf(holding);
     }
 
     public async Task ObserveAsync(LeaderRequest request, EtcdAnswers answers, EtcdCall call)
     {
         using CancellationTokenSource end = call.UntilGoneOrStopping();
-        await foreach (Holding holding in locks.ObserveAsync(locks.QueueOf(request.Name.Memory), end.Token))
+        await foreach (Holding holding in locks.ObserveAsync(call.Caller, locks.QueueOf(request.Name.Memory), end.Token))
         {
             await answers.StartAsync();
             if (holding.Holder is not null) answers.Write(ResponseOf(holding));
@@ -58,9 +59,9 @@ internal sealed class LockCalls(EtcdDoor door, Locks locks, Leases leases, KvCal
     private async Task<Holding> AcquireAsync(ByteString name, long lease, ByteString value, EtcdCall call)
     {
         LockQueue queue = locks.QueueOf(name.Memory);
-        if (lease == 0) lease = (await leases.GrantAsync(0, queue.Keys.Hash, DefaultTtlSeconds, call.ShortDeadline)).Id;
+        if (lease == 0) lease = (await leases.GrantAsync(call.Short, 0, queue.Keys.Hash, DefaultTtlSeconds)).Id;
         Contender contender = new(queue, lease, value, call.ReadFence());
-        Holding held = await locks.AcquireAsync(contender, Timeout.InfiniteTimeSpan, call.ShortDeadline, call.Gone);
+        Holding held = await locks.AcquireAsync(call.Short, contender, Timeout.InfiniteTimeSpan);
         if (!call.Http.Response.HasStarted) call.Http.Response.Headers[LeaseText.FenceHeader] = LeaseText.Of(LockQueue.PlaceOf(held.Holder!));
         return held;
     }
@@ -68,7 +69,5 @@ internal sealed class LockCalls(EtcdDoor door, Locks locks, Leases leases, KvCal
     private static Fence PlaceOf(LeaderKey? leader) =>
         leader is null ? throw new RpcException(EtcdError.LeaderKeyMissing) : new Fence(leader.Key.Memory, (ulong)leader.Rev);
 
-    private LeaderResponse ResponseOf(Holding holding) => new() { Header = HeaderOf(holding.At), Kv = holding.Holder };
-
-    private ResponseHeader HeaderOf(ResponseHeader at) => door.Header(at.RaftTerm, (ulong)at.Revision);
+    private LeaderResponse ResponseOf(Holding holding) => new() { Header = headers.Of(holding.At), Kv = holding.Holder };
 }

@@ -1,34 +1,27 @@
-using System.Buffers.Binary;
-using System.IO.Hashing;
-using Google.Protobuf;
 using Grpc.Core;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
-using RaftKv.Kv;
-using RaftKv.Node.Http;
+using RaftKv.Controller;
+using RaftKv.Node.Services;
 using RaftKv.Raft;
-using RaftKv.Storage;
 
 namespace RaftKv.Node.Etcd;
 
 /// <summary>etcd's Maintenance service, as far as there is something to maintain here.</summary>
 /// <remarks>In a cluster of several shards the status shows raft's position in the first one.</remarks>
-internal sealed class MaintenanceCalls(EtcdDoor door, NodeView view, Alarms alarms, RocksEnvironment stores)
+internal sealed class MaintenanceCalls(EtcdHeaders headers, NodeView view, Maintenance maintenance, Administration administration)
 {
     /// <summary>The release of etcd whose API this is. Clients look at it before they use what is newer.</summary>
     public const string EtcdVersion = "3.6.0";
 
-    /// <summary>How often a physical compaction looks whether the sweep is done.</summary>
-    private static readonly TimeSpan s_sweepInterval = TimeSpan.FromMilliseconds(10);
-
     public async Task<StatusResponse> StatusAsync(StatusRequest request, EtcdCall call)
     {
-        StatusJson status = await AskAsync(call);
+        StatusJson status = await view.StatusAsync(call.Untimed).WaitAsync(call.Gone);
         GroupJson? group = status.Groups.FirstOrDefault();
         string[] noLeader = status.Groups.Any(one => one.Leader is null) ? [EtcdError.Of(ErrorCode.NoLeader, "").Detail] : [];
         return new StatusResponse
         {
-            Header = door.Header(group?.Term ?? 0, door.Map.Shards.Length == 1 ? group?.Revision ?? 0 : 0),
+            Header = headers.OfCluster(group?.Term ?? 0, group?.Revision ?? 0),
             Version = EtcdVersion,
             StorageVersion = EtcdVersion,
             DbSize = status.Groups.Sum(one => one.Store?.FileBytes + one.Store?.MemoryBytes ?? 0),
@@ -38,42 +31,27 @@ internal sealed class MaintenanceCalls(EtcdDoor door, NodeView view, Alarms alar
             RaftTerm = group?.Term ?? 0,
             RaftAppliedIndex = group?.Applied ?? 0,
             DowngradeInfo = new DowngradeInfo(),
-            Errors = { noLeader.Concat(alarms.Raised(status).Select(Alarms.TextOf)) },
+            Errors = { noLeader.Concat(view.AlarmsIn(status).Select(MemberOf).Select(TextOf)) },
         };
     }
 
     public async Task<AlarmResponse> AlarmAsync(AlarmRequest request, EtcdCall call)
     {
         IEnumerable<AlarmMember> listed = request.Action == AlarmRequest.Types.AlarmAction.Get
-            ? alarms.Raised(await AskAsync(call)).Where(raised => request.Alarm == AlarmType.None || request.Alarm == raised.Alarm)
-            : await alarms.SetAsync(request).WaitAsync(call.Gone);
-        return new AlarmResponse { Header = door.Header(), Alarms = { listed } };
+            ? view.AlarmsIn(await view.StatusAsync(call.Untimed).WaitAsync(call.Gone)).Select(MemberOf)
+                .Where(raised => request.Alarm == AlarmType.None || request.Alarm == raised.Alarm)
+            : await SetAlarmAsync(request, call).WaitAsync(call.Gone);
+        return new AlarmResponse { Header = headers.Of(), Alarms = { listed } };
     }
 
-    /// <summary>
-    /// The KV service's Compact. Later entries of the log sweep the rows. As in etcd, <c>physical</c> waits until that is done on this node,
-    /// for as long as the client does.
-    /// </summary>
-    public async Task<CompactionResponse> CompactAsync(CompactionRequest request, EtcdCall call)
-    {
-        ShardDescription shard = door.OnlyShard("a compaction");
-        KvResponse answer = await door.AskAsync(KvRequest.CompactTo((ulong)Math.Max(0, request.Revision)), shard.Range.Start, call);
-        if (request.Physical) await AwaitSweepAsync(shard, (ulong)request.Revision, call);
-        return new CompactionResponse { Header = door.HeaderOf(answer, answer.Revision) };
-    }
+    /// <summary>The KV service's Compact.</summary>
+    public async Task<CompactionResponse> CompactAsync(CompactionRequest request, EtcdCall call) =>
+        new() { Header = headers.Of(await maintenance.CompactAsync(call.Caller, request.Revision, request.Physical, call.ReadFence())) };
 
-    /// <summary>
-    /// Rewrites this node's stores without their deleted rows, and answers when that is done. Requests go on meanwhile. It first waits for
-    /// the sweep of a Compact, which operators send just before.
-    /// </summary>
-    public async Task<DefragmentResponse> DefragmentAsync(DefragmentRequest request, EtcdCall call)
-    {
-        if (door.Map.Shards is [var only] && await HistoryAsync(only, call) is { } history) await AwaitSweepAsync(only, history.Compacted, call);
-        using CancellationTokenSource end = call.UntilGoneOrStopping();
-        if (await stores.DefragmentAsync(end.Token) is { } failed)
-            throw new RpcException(new Status(StatusCode.FailedPrecondition, $"store {failed} could not be rewritten: its disk may be full"));
-        return new DefragmentResponse { Header = door.Header() };
-    }
+    public async Task<DefragmentResponse> DefragmentAsync(DefragmentRequest request, EtcdCall call) =>
+        await maintenance.DefragmentAsync(call.Caller) is { } failed
+            ? throw new RpcException(new Status(StatusCode.FailedPrecondition, $"store {failed} could not be rewritten: its disk may be full"))
+            : new DefragmentResponse { Header = headers.Of() };
 
     public async Task<HashResponse> HashAsync(HashRequest request, EtcdCall call)
     {
@@ -81,50 +59,17 @@ internal sealed class MaintenanceCalls(EtcdDoor door, NodeView view, Alarms alar
         return new HashResponse { Header = hash.Header, Hash = hash.Hash };
     }
 
-    /// <summary>
-    /// A hash of all keys as this node's replica has them at a revision, so that the members can be compared. It is not the number that an
-    /// etcd with the same keys would answer.
-    /// </summary>
     public async Task<HashKVResponse> HashKvAsync(HashKVRequest request, EtcdCall call)
     {
-        ShardDescription shard = door.OnlyShard("a hash of all keys");
-        ByteString all = ByteString.CopyFrom(0);
-        using RangeReader reader = new(door, new RangeRequest { Key = all, RangeEnd = all, Revision = request.Revision, Serializable = true }, call.Caller);
-        XxHash32 hash = new();
-        byte[] numbers = new byte[32];
-        do
-        {
-            foreach (KeyValue row in (await reader.ReadAsync()).ParseRows())
-            {
-                BinaryPrimitives.WriteInt32LittleEndian(numbers, row.Key.Length);
-                BinaryPrimitives.WriteInt64LittleEndian(numbers.AsSpan(4), row.CreateRevision);
-                BinaryPrimitives.WriteInt64LittleEndian(numbers.AsSpan(12), row.ModRevision);
-                BinaryPrimitives.WriteInt64LittleEndian(numbers.AsSpan(20), row.Version);
-                BinaryPrimitives.WriteInt32LittleEndian(numbers.AsSpan(28), row.Value.Length);
-                hash.Append(numbers);
-                hash.Append(row.Key.Span);
-                hash.Append(row.Value.Span);
-            }
-
-            reader.GiveBack();
-        }
-        while (reader.WantsMore);
-        ulong newest = reader.First!.Revision;
-        return new HashKVResponse
-        {
-            Header = door.HeaderOf(reader.First, newest),
-            Hash = hash.GetCurrentHashAsUInt32(),
-            HashRevision = request.Revision > 0 ? request.Revision : (long)newest,
-            CompactRevision = await HistoryAsync(shard, call) is { Compacted: > 0 } history ? (long)history.Compacted : -1,
-        };
+        HashKVResponse hash = await maintenance.HashAsync(call.Caller, request.Revision);
+        hash.Header = headers.Of(hash.Header);
+        return hash;
     }
 
-    public async Task<MoveLeaderResponse> MoveLeaderAsync(MoveLeaderRequest request, EtcdCall call)
-    {
-        if (view.Nodes().Nodes.All(node => NodeIdentity.IdOf(node.Name) != request.TargetID)) throw new RpcException(EtcdError.BadTransferee);
-        foreach (ShardDescription shard in door.Map.Shards) await door.AskAsync(KvRequest.TransferTo(new NodeId(request.TargetID)), shard.Range.Start, call);
-        return new MoveLeaderResponse { Header = door.Header() };
-    }
+    public async Task<MoveLeaderResponse> MoveLeaderAsync(MoveLeaderRequest request, EtcdCall call) =>
+        await administration.TryTransferAllAsync(call.Caller, new NodeId(request.TargetID))
+            ? new MoveLeaderResponse { Header = headers.Of() }
+            : throw new RpcException(EtcdError.BadTransferee);
 
     /// <summary>A stream in etcd. Its refusal looks the same as that of a call with one answer, which the JSON gateway can give too.</summary>
     public static Task<SnapshotResponse> SnapshotAsync(SnapshotRequest request, EtcdCall call) =>
@@ -132,29 +77,20 @@ internal sealed class MaintenanceCalls(EtcdDoor door, NodeView view, Alarms alar
 
     public static Task<DowngradeResponse> DowngradeAsync(DowngradeRequest request, EtcdCall call) => throw new RpcException(new Status(StatusCode.Unimplemented, "see the manual's page on upgrades for how to go back to an older release"));
 
-    private Task<StatusJson> AskAsync(EtcdCall call) => AnswerOfAsync(view.StatusAsync(door.Limits.DefaultDeadlineMillis), call);
+    /// <summary>As etcd's <c>Status</c> prints it, with the space at the end.</summary>
+    private static string TextOf(AlarmMember alarm) =>
+        $"{(alarm.MemberID == 0 ? "" : $"memberID:{alarm.MemberID} ")}alarm:{alarm.Alarm.ToString().ToUpperInvariant()} ";
 
-    private async Task AwaitSweepAsync(ShardDescription shard, ulong revision, EtcdCall call)
+    private static AlarmMember MemberOf(Alarm alarm) => new() { MemberID = alarm.Member, Alarm = (AlarmType)alarm.Kind };
+
+    /// <summary>Returns what etcd lists in its answer.</summary>
+    private async Task<AlarmMember[]> SetAlarmAsync(AlarmRequest request, EtcdCall call)
     {
-        while (await HistoryAsync(shard, call) is { } history && history.Swept < revision)
-        {
-            call.ThrowIfStopping();
-            await Task.Delay(s_sweepInterval, call.Gone);
-        }
-    }
-
-    private Task<(ulong Compacted, ulong Swept)?> HistoryAsync(ShardDescription shard, EtcdCall call) =>
-        AnswerOfAsync(view.HistoryAsync(shard.Id, door.Limits.DefaultDeadlineMillis), call);
-
-    private static async Task<T> AnswerOfAsync<T>(Task<T> question, EtcdCall call)
-    {
-        try
-        {
-            return await question.WaitAsync(call.Gone);
-        }
-        catch (ApiException problem)
-        {
-            throw EtcdError.From(problem);
-        }
+        if (request.Alarm == AlarmType.None) return [];
+        if (!Enum.IsDefined(request.Alarm) || !Enum.IsDefined(request.Action))
+            throw new RpcException(new Status(StatusCode.InvalidArgument, $"action {(int)request.Action} on alarm {(int)request.Alarm}: each must be 0, 1 or 2"));
+        Alarm alarm = new((AlarmKind)request.Alarm, request.MemberID);
+        bool isRaised = request.Action == AlarmRequest.Types.AlarmAction.Activate;
+        return await administration.SetAlarmAsync(call.Untimed, alarm, isRaised) ? [MemberOf(alarm)] : [];
     }
 }

@@ -3,9 +3,11 @@ using Grpc.Core;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
-using RaftKv.Node.Http;
+using RaftKv.Node.Calls;
 using RaftKv.Node.Native;
+using RaftKv.Node.Services;
 using RaftKv.Node.Sockets;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Etcd;
 
@@ -15,35 +17,33 @@ namespace RaftKv.Node.Etcd;
 /// fifth of their limit, because a slow client that holds a quarter is ended. The others are only measured, and are read again at the same
 /// revision while the client takes them.
 /// </remarks>
-internal sealed class RangeCall(EtcdDoor door, RangeRequest request, IRangeAnswer answers, Caller caller) : IDisposable
+internal sealed class RangeCall(RangeReader reader, EtcdHeaders headers, RangeRequest request, IRangeAnswer answers, Caller caller)
 {
     /// <summary>A little is left for the header of the answer.</summary>
     private const long MaxRowBytes = int.MaxValue - 1024;
 
-    private readonly RangeReader _reader = new(door, request, caller);
     private readonly List<ReadOnlyMemory<byte>> _kept = [];
     private long _bytes;
 
-    public static async Task AnswerAsync(EtcdDoor door, RangeRequest request, IRangeAnswer answers, Caller caller)
+    public static async Task AnswerAsync(Lists lists, EtcdHeaders headers, RangeRequest request, IRangeAnswer answers, Caller caller)
     {
         long deadline = caller.Deadline;
         while (true)
         {
-            using RangeCall range = new(door, request, answers, caller);
+            using RangeReader reader = lists.Open(caller, request);
+            RangeCall range = new(reader, headers, request, answers, caller);
             try
             {
                 await (EtcdRows.IsPlain(request) ? range.AnswerPlainAsync() : range.AnswerSortedAsync());
                 return;
             }
-            catch (RpcException overtaken) when (request.Revision <= 0 && overtaken.StatusCode == StatusCode.OutOfRange && !answers.HasStarted)
+            catch (ApiException overtaken) when (request.Revision <= 0 && RangeReader.LacksRevision(overtaken.Error) && !answers.HasStarted)
             {
                 // A compaction has passed the revision of the first piece. The client has named none, so a newer one will do.
                 if (BootClock.NowMicros >= deadline) throw new RpcException(EtcdError.Of(ErrorCode.Deadline, ""));
             }
         }
     }
-
-    public void Dispose() => _reader.Dispose();
 
     /// <summary>With the words of gRPC, which refuses such an answer in etcd.</summary>
     public static void CheckSize(long rowBytes)
@@ -56,18 +56,20 @@ internal sealed class RangeCall(EtcdDoor door, RangeRequest request, IRangeAnswe
     /// <summary>The rows stay as the shard has encoded them.</summary>
     private async Task AnswerPlainAsync()
     {
-        ClientBudget budget = caller.Share.Budget;
-        while (_reader.WantsMore && (_kept.Count == 0 || budget.Used < budget.Limit / 5))
+        ClientBudget budget = caller.Memory!.Share.Budget;
+        while (reader.WantsMore && (_kept.Count == 0 || budget.Used < budget.Limit / 5))
         {
-            _kept.Add((await _reader.ReadAsync()).Rows);
+            _kept.Add((await reader.ReadAsync()).Rows);
             _bytes += _kept[^1].Length;
         }
 
-        using RangeReader measuring = _reader.Fork(isAdmitted: false);
+        using RangeReader measuring = reader.Fork(isAdmitted: false);
         for (; measuring.WantsMore; measuring.GiveBack()) CheckSize(_bytes += await measuring.MeasureAsync());
         RangeResponse rest = await measuring.FinishAsync();
+        rest.Header = headers.Of(rest.Header);
         measuring.GiveBack();
-        if (_bytes == 0 || (!_reader.WantsMore && _bytes <= ClientFlow.PieceBytes)) await answers.WriteWholeAsync(rest, _kept, caller.Gone);
+        if (reader.WantsMore) reader.Reserve(_bytes);
+        if (_bytes == 0 || (!reader.WantsMore && _bytes <= ClientFlow.PieceBytes)) await answers.WriteWholeAsync(rest, _kept, caller.Gone);
         else await answers.WriteRowsAsync(rest, _bytes, PiecesAsync(), caller.Gone);
     }
 
@@ -76,8 +78,8 @@ internal sealed class RangeCall(EtcdDoor door, RangeRequest request, IRangeAnswe
         long left = _bytes - _kept.Sum(static rows => (long)rows.Length);
         foreach (ReadOnlyMemory<byte> rows in _kept) yield return rows;
         _kept.Clear();
-        _reader.GiveBack();
-        using RangeReader again = _reader.Fork(isAdmitted: true);
+        reader.GiveBack();
+        using RangeReader again = reader.Fork(isAdmitted: true);
         for (; again.WantsMore; again.GiveBack())
         {
             ReadOnlyMemory<byte> rows = (await again.ReadAsync()).Rows;
@@ -90,11 +92,11 @@ internal sealed class RangeCall(EtcdDoor door, RangeRequest request, IRangeAnswe
 
     private async Task AnswerSortedAsync()
     {
-        using SortedRows rows = new(request, caller.Share);
-        for (; _reader.WantsMore; _reader.GiveBack()) rows.Add((await _reader.ReadAsync()).ParseRows());
-        RangeResponse counted = await _reader.FinishAsync();
+        using SortedRows rows = new(request, caller.Memory!.Share);
+        for (; reader.WantsMore; reader.GiveBack()) rows.Add((await reader.ReadAsync()).ParseRows());
+        RangeResponse counted = await reader.FinishAsync();
         RangeResponse answer = rows.Answer(counted.Count);
-        answer.Header = counted.Header;
+        answer.Header = headers.Of(counted.Header);
         long bytes = answer.Kvs.Sum(SizeOf);
         if (bytes <= ClientFlow.PieceBytes)
         {

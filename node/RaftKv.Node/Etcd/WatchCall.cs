@@ -4,14 +4,15 @@ using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
 using RaftKv.MultiRaft.Wire;
-using RaftKv.Node.Coordination;
-using RaftKv.Node.Http;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Services;
 using RaftKv.Node.Sockets;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Etcd;
 
 /// <summary>One stream of etcd's Watch service. It answers requests in their order, and goes on when the client sends no more.</summary>
-internal sealed class WatchCall(EtcdDoor door, Watches watches, EtcdAnswers answers, EtcdCall call) : IDisposable
+internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswers answers, EtcdCall call) : IDisposable
 {
     private const int MaxCopiedBytes = 256 * Limits.Kibi;
 
@@ -23,7 +24,7 @@ internal sealed class WatchCall(EtcdDoor door, Watches watches, EtcdAnswers answ
     [ThreadStatic]
     private static ByteWriter? t_events;
 
-    private readonly Subscription _subscription = watches.Subscribe();
+    private readonly Subscription _subscription = watches.Subscribe(call.Caller);
     private readonly HashSet<long> _fragmenting = [];
 
     /// <summary>Held from a change of the subscription until its answer is sent. So no event overtakes "created" or "canceled".</summary>
@@ -38,9 +39,9 @@ internal sealed class WatchCall(EtcdDoor door, Watches watches, EtcdAnswers answ
     private long _nextId;
     private ulong _term;
 
-    public static EtcdStream<IAsyncEnumerable<WatchRequest>> Of(EtcdDoor door, Watches watches) => async (requests, answers, call) =>
+    public static EtcdStream<IAsyncEnumerable<WatchRequest>> Of(EtcdHeaders headers, Watches watches) => async (requests, answers, call) =>
     {
-        using WatchCall watch = new(door, watches, answers, call);
+        using WatchCall watch = new(headers, watches, answers, call);
         try
         {
             await Duplex.RunAsync(call, end => watch.ReceiveAsync(requests, end), watch.SendAsync);
@@ -156,7 +157,7 @@ internal sealed class WatchCall(EtcdDoor door, Watches watches, EtcdAnswers answ
         _subscription.Add(id, query, create.StartRevision == 0 ? head.Newest + 1 : (ulong)create.StartRevision, head);
         if (create.Fragment) _fragmenting.Add(id);
         if (create.ProgressNotify) _subscription.TellProgressEvery(s_progressInterval);
-        answers.Write(new WatchResponse { Header = door.Header(_term, head.Newest), WatchId = id, Created = true });
+        answers.Write(new WatchResponse { Header = headers.Of(_term, head.Newest), WatchId = id, Created = true });
     }
 
     private string? RefusalOf(WatchCreateRequest create, WatchQuery query)
@@ -170,13 +171,13 @@ internal sealed class WatchCall(EtcdDoor door, Watches watches, EtcdAnswers answ
     private bool Has(long id) => _subscription.With(stream => stream.Has(id));
 
     private void Refuse(string reason, ulong revision) =>
-        answers.Write(new WatchResponse { Header = door.Header(_term, revision), WatchId = -1, Created = true, Canceled = true, CancelReason = reason });
+        answers.Write(new WatchResponse { Header = headers.Of(_term, revision), WatchId = -1, Created = true, Canceled = true, CancelReason = reason });
 
     private void Cancel(long id)
     {
         if (_subscription.With(stream => stream.Remove(id)) is not { } revision) return;
         _fragmenting.Remove(id);
-        answers.Write(new WatchResponse { Header = door.Header(_term, revision), WatchId = id, Canceled = true });
+        answers.Write(new WatchResponse { Header = headers.Of(_term, revision), WatchId = id, Canceled = true });
     }
 
     /// <summary>The progress covers every write that was acknowledged before the request. Kubernetes relies on that.</summary>
@@ -196,7 +197,7 @@ internal sealed class WatchCall(EtcdDoor door, Watches watches, EtcdAnswers answ
         {
             try
             {
-                (ChangesChunk head, _term) = await watches.HeadAsync(keys, Door.DeadlineIn(door.Limits.DefaultDeadlineMillis), end);
+                (ChangesChunk head, _term) = await watches.HeadAsync(call.Untimed with { Gone = end }, keys);
                 return head;
             }
             catch (ApiException problem) when (problem.Error.Retryable)
@@ -230,7 +231,7 @@ internal sealed class WatchCall(EtcdDoor door, Watches watches, EtcdAnswers answ
         (List<ReadOnlyMemory<byte>> pieces, long bytes) = ([], 0);
         foreach (ReadOnlyMemory<byte> change in note.Events.Select(change => change.EncodedWith(note.WantsPrevious)))
         {
-            if (bytes > 0 && bytes + change.Length > EtcdDoor.MaxRequestBytes && _fragmenting.Contains(note.Id))
+            if (bytes > 0 && bytes + change.Length > EtcdCall.MaxRequestBytes && _fragmenting.Contains(note.Id))
             {
                 await answers.WriteWholeAsync(ResponseOf(note, isFragment: true), pieces, end);
                 (pieces, bytes) = ([], 0);
@@ -245,7 +246,7 @@ internal sealed class WatchCall(EtcdDoor door, Watches watches, EtcdAnswers answ
 
     /// <summary>The header has the revision of the last event, because some clients resume behind that of the header.</summary>
     private WatchResponse ResponseOf(WatchNote note, bool isFragment) =>
-        new() { Header = door.Header(_term, note.Revision), WatchId = note.Id, Fragment = isFragment };
+        new() { Header = headers.Of(_term, note.Revision), WatchId = note.Id, Fragment = isFragment };
 
     private void SetEnd(WatchResponse response, WatchEnd end)
     {

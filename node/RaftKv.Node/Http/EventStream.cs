@@ -2,7 +2,9 @@ using System.Buffers;
 using System.Text;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
+using RaftKv.Node.Calls;
 using RaftKv.Node.Sockets;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Http;
 

@@ -6,7 +6,8 @@ using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
-using RaftKv.Node.Coordination;
+using RaftKv.Node.Services;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Http;
 

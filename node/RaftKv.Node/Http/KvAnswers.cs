@@ -4,8 +4,10 @@ using System.Text.Unicode;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
 using RaftKv.Kv;
-using RaftKv.Node.Coordination;
+using RaftKv.Node.Calls;
 using RaftKv.Node.Native;
+using RaftKv.Node.Services;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Http;
 
@@ -22,10 +24,40 @@ internal sealed class KvAnswers(string nodeName, LiveMap map)
     [ThreadStatic]
     private static Utf8JsonWriter? t_json;
 
-    public Answer OfRead(IAnswerHeaders headers, DoorCall call, KvResponse read, Preconditions conditions)
+    public ShardMap Map => map.Current;
+
+    /// <summary>
+    /// Says which node served the request, and at which position of which shard. If no shard served it, the headers name the shard that
+    /// the map gives for the hash.
+    /// </summary>
+    public void SetPosition(IAnswerHeaders headers, KvResponse response, ulong hash)
+    {
+        headers.Set("RaftKv-Node", response.Node.Length > 0 ? response.Node : nodeName);
+        if (response.Index.Value == 0)
+        {
+            SetShard(headers, map.Current.ByHash(hash));
+            if (response.Term.Value != 0) headers.Set("RaftKv-Term", response.Term.Value);
+            return;
+        }
+
+        headers.Set("RaftKv-Shard", response.Group.Value);
+        headers.Set("RaftKv-Epoch", response.Epoch.ToString());
+        headers.Set("RaftKv-Term", response.Term.Value);
+        headers.Set("RaftKv-Index", response.Index.Value);
+        headers.Set("RaftKv-Revision", response.Revision);
+    }
+
+    /// <summary>Names the shard that a request is for, when no shard has served it.</summary>
+    public static void SetShard(IAnswerHeaders headers, ShardDescription shard)
+    {
+        headers.Set("RaftKv-Shard", shard.Id);
+        headers.Set("RaftKv-Epoch", shard.Epoch.ToString());
+    }
+
+    public Answer OfRead(IAnswerHeaders headers, DispatchedCall call, KvResponse read, Preconditions conditions)
     {
         SetConsistency(headers, call, read);
-        ApiResponse.SetPosition(headers, read, nodeName, map, call.Hash);
+        SetPosition(headers, read, call.Hash);
         if (read.Error is { } error)
         {
             (long Limit, long Actual)? exceeded = ApiResponse.ExceededBy(KvRequest.Decode(call.Request), read);
@@ -50,7 +82,7 @@ internal sealed class KvAnswers(string nodeName, LiveMap map)
     /// <param name="operation">Put or Delete.</param>
     public Answer OfWrite(IAnswerHeaders headers, KvOperation operation, ReadOnlySpan<byte> key, ulong hash, KvResponse written)
     {
-        ApiResponse.SetPosition(headers, written, nodeName, map, hash);
+        SetPosition(headers, written, hash);
         if (written.IsReplay) headers.Set("Idempotency-Replayed", "true");
         if (written.Error is { } error)
         {
@@ -72,7 +104,7 @@ internal sealed class KvAnswers(string nodeName, LiveMap map)
     /// The node that served a stale read tells its age at the moment it was asked. That was not before the call began, so the time since
     /// then is added.
     /// </summary>
-    private static void SetConsistency(IAnswerHeaders headers, DoorCall call, KvResponse read)
+    private static void SetConsistency(IAnswerHeaders headers, DispatchedCall call, KvResponse read)
     {
         if (read.Index.Value == 0) return;
         headers.Set("RaftKv-Consistency", call.IsStaleRead ? "stale" : read.IsByLease ? "lease" : "linearizable");

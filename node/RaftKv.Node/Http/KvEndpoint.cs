@@ -2,27 +2,30 @@ using System.Runtime.CompilerServices;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
 using RaftKv.Kv;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Services;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Http;
 
-/// <summary>PUT, GET, HEAD and DELETE of one key: request in, <see cref="KvCall"/> through STEP, answer out.</summary>
-internal sealed class KvEndpoint(Door door, BodyReader bodies, LiveMap map, KvAnswers answers)
+/// <summary>PUT, GET, HEAD and DELETE of one key.</summary>
+internal sealed class KvEndpoint(Keys keys, BodyReader bodies, KvAnswers answers, Limits limits)
 {
     /// <summary>Throws <see cref="ApiException"/> for a request that is refused before anything is appended anywhere.</summary>
     /// <param name="operation">Put, Get or Delete.</param>
     [AsyncMethodBuilder(typeof(PoolingAsyncValueTaskMethodBuilder))]
     public async ValueTask HandleAsync(HttpContext http, RequestTarget target, KvOperation operation)
     {
-        byte[] key = KvParameters.ReadKey(target, operation, door.Limits);
+        byte[] key = KvParameters.ReadKey(target, operation, limits);
         ulong hash = KeyHash.Of(key);
         try
         {
-            KvRequest request = KvParameters.ReadRequest(key, target, http.Request.Headers, operation, door.Limits);
-            long deadline = door.DeadlineOf(http);
+            KvRequest request = KvParameters.ReadRequest(key, target, http.Request.Headers, operation, limits);
+            Caller caller = http.Caller(limits);
             if (operation == KvOperation.Get)
             {
                 Preconditions conditions = Preconditions.Read(http.Request.Headers);
-                using PendingCall reading = door.Begin(request.Encode(), operation, hash, deadline, http.AnswerShare());
+                PendingCall reading = keys.Begin(caller, request.Encode(), hash);
                 KvResponse read = await reading.Completion;
                 await ApiResponse.WriteAsync(http, answers.OfRead(new KestrelHeaders(http), reading, read, conditions));
                 return;
@@ -31,18 +34,16 @@ internal sealed class KvEndpoint(Door door, BodyReader bodies, LiveMap map, KvAn
             WriteCondition condition = WriteCondition.Read(http.Request.Headers);
             request = condition.ApplyTo(request);
             if (operation == KvOperation.Put) RefusePart(http.Request.Headers);
-            byte[] encoded = operation == KvOperation.Put ? await bodies.ReadPutAsync(http.Request, request, deadline) : request.Encode();
-            using PendingCall call = condition.IsTxn
-                ? door.Begin(condition.Wrap(encoded), KvOperation.Txn, hash, deadline, http.AnswerShare())
-                : door.Begin(encoded, operation, hash, deadline, http.AnswerShare());
+            byte[] encoded = operation == KvOperation.Put ? await bodies.ReadPutAsync(http.Request, request, caller.Expiry) : request.Encode();
+            PendingCall call = keys.Begin(caller, condition.IsTxn ? condition.Wrap(encoded) : encoded, hash);
             KvResponse written = await call.Completion;
             KvResponse alone = condition.IsTxn ? condition.Unwrap(written) : written;
             await ApiResponse.WriteAsync(http, answers.OfWrite(new KestrelHeaders(http), operation, key, hash, alone));
-            door.OnAnswered(call, written);
+            keys.OnAnswered(call, written);
         }
         catch when (!http.Response.HasStarted)
         {
-            ApiResponse.SetShard(new KestrelHeaders(http), map.Current.ByHash(hash)); // Whoever answers this does not know the key.
+            KvAnswers.SetShard(new KestrelHeaders(http), answers.Map.ByHash(hash)); // The code that answers this does not know the key.
             throw;
         }
     }

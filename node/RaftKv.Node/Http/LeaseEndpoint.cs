@@ -2,32 +2,35 @@ using System.Text;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
 using RaftKv.Kv;
-using RaftKv.Node.Coordination;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Services;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Http;
 
 /// <summary>/v1/leases. Every method throws <see cref="ApiException"/>.</summary>
-internal sealed class LeaseEndpoint(Door door, BodyReader bodies, Leases leases, Renewals renewals)
+internal sealed class LeaseEndpoint(Leases leases, Renewals renewals, BodyReader bodies, Limits limits)
 {
     public async Task GrantAsync(HttpContext http)
     {
-        long deadline = door.DeadlineOf(http);
-        GrantJson grant = RequestJson.Parse((await bodies.ReadDocumentAsync(http.Request, deadline)).Span, RequestJson.Default.GrantJson);
+        Caller caller = http.Caller(limits);
+        GrantJson grant = RequestJson.Parse((await bodies.ReadDocumentAsync(http.Request, caller.Deadline)).Span, RequestJson.Default.GrantJson);
         if (grant.Ttl is not { } seconds) throw new ApiException(ErrorCode.BadTtl, "the body has no ttl, such as {\"ttl\":60}");
-        if (seconds < 1 || seconds > door.Limits.MaxTtlSeconds)
-            throw KvParameters.NotUpTo(door.Limits.MaxTtlSeconds, seconds, ErrorCode.BadTtl, $"ttl {seconds} is not a number of seconds");
+        if (seconds < 1 || seconds > limits.MaxTtlSeconds)
+            throw KvParameters.NotUpTo(limits.MaxTtlSeconds, seconds, ErrorCode.BadTtl, $"ttl {seconds} is not a number of seconds");
         ulong? tag = LeaseText.HashOfTag(Encoding.UTF8.GetBytes(grant.Tag ?? "")) ?? LeaseText.ReadTag(http.Request.Headers);
-        var (id, ttl, _) = await leases.GrantAsync(0, tag, seconds, deadline);
+        var (id, ttl, _) = await leases.GrantAsync(caller, 0, tag, seconds);
         await ApiResponse.WriteJsonAsync(http, new LeaseJson(LeaseText.Of(id), ttl), ApiJson.Readable.LeaseJson);
     }
 
     public async Task RenewAsync(HttpContext http, string id)
     {
         LeaseName lease = NameOf(http, id);
-        using CancellationTokenSource timeout = new(KvParameters.ReadTimeoutMillis(http.Request.Headers, door.Limits));
+        Caller caller = http.Caller(limits);
+        using CancellationTokenSource timeout = new(caller.TimeoutMillis);
         try
         {
-            long ttl = await renewals.RenewAsync(lease, timeout.Token);
+            long ttl = await renewals.RenewAsync(caller, lease, timeout.Token);
             if (ttl == 0) throw new ApiException(ErrorCode.LeaseNotFound, $"lease {id} has ended, or a split has parted it from its keys");
             await ApiResponse.WriteJsonAsync(http, new LeaseJson(LeaseText.Of(lease.Id), ttl), ApiJson.Readable.LeaseJson);
         }
@@ -39,15 +42,15 @@ internal sealed class LeaseEndpoint(Door door, BodyReader bodies, Leases leases,
 
     public async Task RevokeAsync(HttpContext http, string id)
     {
-        KvResponse answer = await leases.RevokeAsync(NameOf(http, id), LeaseText.ReadFence(http.Request.Headers), door.DeadlineOf(http));
+        KvResponse answer = await leases.RevokeAsync(lease: NameOf(http, id), fence: LeaseText.ReadFence(http.Request.Headers), caller: http.Caller(limits));
         await ApiResponse.WriteJsonAsync(http, new DeleteJson(true, answer.Revision), ApiJson.Readable.DeleteJson);
     }
 
     public async Task ReadAsync(HttpContext http, RequestTarget target, string id)
     {
         bool wantsKeys = ListParameters.ReadFlag(target.EncodedParameters(["keys"]), "keys");
-        using PendingCall read = leases.BeginRead(NameOf(http, id), wantsKeys, door.DeadlineOf(http), http.AnswerShare());
-        LeaseAnswer found = LeaseAnswer.Decode(Door.Checked(await read.Completion).Value);
+        LeaseName lease = NameOf(http, id);
+        LeaseAnswer found = LeaseAnswer.Decode(ApiException.ThrowIfFailed(await leases.ReadAsync(http.Caller(limits), lease, wantsKeys)).Value);
         using JsonBody body = new(http, "application/json");
         Begin(body, found.Leases[0]);
         if (wantsKeys) body.Json.WriteStartArray("keys");
@@ -64,10 +67,10 @@ internal sealed class LeaseEndpoint(Door door, BodyReader bodies, Leases leases,
         await body.FlushAsync();
     }
 
-    /// <summary>It is sent while it is read. An error behind the first leases breaks the connection.</summary>
+    /// <summary>It is sent while it is read. An error after the first leases breaks the connection.</summary>
     public async Task ListAsync(HttpContext http)
     {
-        await using var pages = leases.ListAsync(() => door.DeadlineOf(http)).GetAsyncEnumerator();
+        await using var pages = leases.ListAsync(http.Caller(limits).WithoutExpiry).GetAsyncEnumerator();
         bool hasMore = await pages.MoveNextAsync();
         using JsonBody body = new(http, "application/json");
         body.Json.WriteStartObject();

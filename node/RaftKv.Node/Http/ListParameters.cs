@@ -1,6 +1,8 @@
 using System.Buffers.Text;
 using RaftKv.Contracts;
 using RaftKv.Kv;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Http;
 
@@ -25,14 +27,14 @@ internal sealed record ListParameters(KvListQuery Query, long Limit)
     public static byte[] ReadKey(Dictionary<string, string> parameters, string name, Limits limits)
     {
         byte[] key = RequestTarget.DecodePercent(parameters.GetValueOrDefault(name, ""));
-        if (key.Length > limits.MaxKeyBytes) throw new ApiException(ErrorCode.KeyTooLong, $"{name} has {key.Length} bytes, the limit is {limits.MaxKeyBytes}", limits.MaxKeyBytes, key.Length);
+        ApiException.ThrowIf(KeyRefusal.OfLength(key.Length, limits, name));
         return key;
     }
 
     private static byte[]? ReadCursor(Dictionary<string, string> parameters, Limits limits)
     {
         if (!parameters.TryGetValue("cursor", out string? text)) return null;
-        if (Base64Url.IsValid(text) && Base64Url.DecodeFromChars(text) is { Length: > 0 } key && key.Length <= limits.MaxKeyBytes) return key;
+        if (Base64Url.IsValid(text) && Base64Url.DecodeFromChars(text) is var key && KeyRefusal.Of(key, limits) is null) return key;
         throw new ApiException(ErrorCode.BadCursor, $"cursor '{text}' is none that an answer gave");
     }
 

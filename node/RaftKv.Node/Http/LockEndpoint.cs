@@ -4,12 +4,14 @@ using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
-using RaftKv.Node.Coordination;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Services;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Http;
 
 /// <summary>/v1/locks/{name} and /v1/elections/{name}. Every method throws <see cref="ApiException"/>.</summary>
-internal sealed class LockEndpoint(Door door, BodyReader bodies, Locks locks, CancellationToken stopping)
+internal sealed class LockEndpoint(Locks locks, BodyReader bodies, Limits limits, string nodeName, CancellationToken stopping)
 {
     private const int MaxWaitSeconds = 86_400;
 
@@ -17,41 +19,32 @@ internal sealed class LockEndpoint(Door door, BodyReader bodies, Locks locks, Ca
     {
         IReadOnlyDictionary<string, string> parameters = target.Parameters(["lease", "wait"]);
         (LockQueue queue, long lease, TimeSpan wait) = (QueueOf(name), ReadLease(parameters), ReadWait(parameters));
-        long deadline = door.DeadlineOf(http);
-        ByteString value = await ReadValueAsync(http, deadline);
-        Contender contender = new(queue, lease, value, LeaseText.ReadFence(http.Request.Headers));
-        await AnswerAsync(http, await locks.AcquireAsync(contender, wait, deadline, http.RequestAborted));
+        Caller caller = http.Caller(limits);
+        await AnswerAsync(http, await locks.AcquireAsync(caller, await ReadContenderAsync(http, caller, queue, lease), wait));
     }
 
     public async Task ReadAsync(HttpContext http, RequestTarget target, string name)
     {
         bool observes = ListParameters.ReadFlag(target.EncodedParameters(["observe"]), "observe") && http.Request.Method != HttpMethods.Head;
         LockQueue queue = QueueOf(name);
-        await (observes ? ObserveAsync(http, queue) : AnswerAsync(http, await locks.HoldingAsync(queue, door.DeadlineOf(http))));
+        await (observes ? ObserveAsync(http, queue) : AnswerAsync(http, await locks.HoldingAsync(http.Caller(limits), queue)));
     }
 
-    /// <summary>With the token it may be repeated: it then never releases a later hold of the same lease.</summary>
     public async Task ReleaseAsync(HttpContext http, RequestTarget target, string name)
     {
         IReadOnlyDictionary<string, string> parameters = target.Parameters(["lease", "token"]);
-        ByteString key = QueueOf(name).KeyOf(ReadLease(parameters));
-        TxnRequest leave = parameters.ContainsKey("token")
-            ? LockQueue.Leave(new Fence(key.Memory, ReadToken(parameters)))
-            : EtcdTxn.Of(new RequestOp { RequestDeleteRange = new DeleteRangeRequest { Key = key } });
-        TxnResponse done = await locks.RunAsync(leave, KeyHash.Of(key.Span), door.DeadlineOf(http), LeaseText.ReadFence(http.Request.Headers));
-        bool isDeleted = done.Succeeded && done.Responses[0].ResponseDeleteRange.Deleted > 0;
-        await ApiResponse.WriteJsonAsync(http, new DeleteJson(isDeleted, (ulong)done.Header.Revision), ApiJson.Readable.DeleteJson);
+        (LockQueue queue, long lease) = (QueueOf(name), ReadLease(parameters));
+        ulong? token = parameters.ContainsKey("token") ? ReadToken(parameters) : null;
+        var (isDeleted, revision) = await locks.ReleaseAsync(http.Caller(limits), queue, lease, token, LeaseText.ReadFence(http.Request.Headers));
+        await ApiResponse.WriteJsonAsync(http, new DeleteJson(isDeleted, revision), ApiJson.Readable.DeleteJson);
     }
 
     public async Task ProclaimAsync(HttpContext http, RequestTarget target, string name)
     {
         IReadOnlyDictionary<string, string> parameters = target.Parameters(["lease", "token"]);
-        Fence place = new(QueueOf(name).KeyOf(ReadLease(parameters)).Memory, ReadToken(parameters));
-        long deadline = door.DeadlineOf(http);
-        TxnRequest proclaim = LockQueue.Proclaim(place, await ReadValueAsync(http, deadline));
-        TxnResponse done = await locks.RunAsync(proclaim, KeyHash.Of(place.Key.Span), deadline, LeaseText.ReadFence(http.Request.Headers));
-        if (!done.Succeeded) throw new ApiException(ErrorCode.Fenced, $"the lease does not lead with token {place.Token}");
-        await ApiResponse.WriteJsonAsync(http, new ProclaimJson(done.Header.Revision), ApiJson.Readable.ProclaimJson);
+        (LockQueue queue, long lease, ulong token, Caller caller) = (QueueOf(name), ReadLease(parameters), ReadToken(parameters), http.Caller(limits));
+        long revision = await locks.ProclaimAsync(caller, await ReadContenderAsync(http, caller, queue, lease), token);
+        await ApiResponse.WriteJsonAsync(http, new ProclaimJson(revision), ApiJson.Readable.ProclaimJson);
     }
 
     private async Task ObserveAsync(HttpContext http, LockQueue queue)
@@ -61,7 +54,7 @@ internal sealed class LockEndpoint(Door door, BodyReader bodies, Locks locks, Ca
         ulong revision = 0;
         try
         {
-            await foreach (Holding holding in locks.ObserveAsync(queue, end.Token))
+            await foreach (Holding holding in locks.ObserveAsync(http.UntimedCaller(limits), queue, end.Token))
             {
                 stream.Begin(holding.Holder is null ? "vacant" : "held", revision = (ulong)holding.At.Revision);
                 if (holding.Holder is { } holder) Write(stream.Body, holder);
@@ -71,7 +64,7 @@ internal sealed class LockEndpoint(Door door, BodyReader bodies, Locks locks, Ca
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
         {
-            stream.Cancel(revision, ErrorCode.ShuttingDown, $"node {door.NodeName} is stopping: go on at another");
+            stream.Cancel(revision, ErrorCode.ShuttingDown, $"node {nodeName} is stopping: go on at another");
         }
         catch (ApiException problem) when (http.Response.HasStarted)
         {
@@ -102,11 +95,11 @@ internal sealed class LockEndpoint(Door door, BodyReader bodies, Locks locks, Ca
     private LockQueue QueueOf(string name) =>
         name.Length == 0 ? throw new ApiException(ErrorCode.KeyEmpty, "the name is empty") : locks.QueueOf(RequestTarget.DecodePercent(name));
 
-    /// <summary>It is read as the value of a put, with the same limit.</summary>
-    private async Task<ByteString> ReadValueAsync(HttpContext http, long deadline)
+    /// <summary>The body is read as the value of a put, with the same limit.</summary>
+    private async Task<Contender> ReadContenderAsync(HttpContext http, Caller caller, LockQueue queue, long lease)
     {
-        byte[] put = await bodies.ReadPutAsync(http.Request, new KvRequest(KvOperation.Put, "/"u8.ToArray()), deadline);
-        return UnsafeByteOperations.UnsafeWrap(KvRequest.Decode(put).Value);
+        byte[] put = await bodies.ReadPutAsync(http.Request, new KvRequest(KvOperation.Put, "/"u8.ToArray()), caller.Deadline);
+        return new(queue, lease, UnsafeByteOperations.UnsafeWrap(KvRequest.Decode(put).Value), LeaseText.ReadFence(http.Request.Headers));
     }
 
     private static long ReadLease(IReadOnlyDictionary<string, string> parameters) => parameters.TryGetValue("lease", out string? text)

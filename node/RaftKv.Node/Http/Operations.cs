@@ -3,7 +3,8 @@ using System.Collections.Immutable;
 using System.Text;
 using RaftKv.Contracts;
 using RaftKv.Kv;
-using RaftKv.Node.Coordination;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Http;
 
@@ -32,7 +33,7 @@ internal static class Operations
     private static ImmutableArray<KvRequest> ReadBranch(OperationJson[]? operations, string name, Limits limits)
     {
         ImmutableArray<KvRequest> branch = [.. (operations ?? []).Select((operation, i) => ReadPlain(operation, new Place(name, i), limits))];
-        if (KvTxn.FindWrittenTwice(branch) is { } key) throw new ApiException(ErrorCode.BadArgument, $"{name} writes the key {ApiResponse.Show(key.Span)} twice");
+        if (KvTxn.FindWrittenTwice(branch) is { } key) throw new ApiException(ErrorCode.BadArgument, $"{name} writes the key {ApiException.Show(key.Span)} twice");
         return branch;
     }
 
@@ -113,8 +114,7 @@ internal static class Operations
     private static byte[] ReadKey(string? text, string? base64, Place place, Limits limits)
     {
         byte[] key = ReadBytes(text, base64, "key", place);
-        if (key.Length == 0) throw new ApiException(ErrorCode.KeyEmpty, $"{place}: the key is empty");
-        if (key.Length > limits.MaxKeyBytes) throw new ApiException(ErrorCode.KeyTooLong, $"{place}: the key has {key.Length} bytes, the limit is {limits.MaxKeyBytes}", limits.MaxKeyBytes, key.Length);
+        if (KeyRefusal.Of(key, limits) is { } refusal) ApiException.ThrowIf(refusal, $"{place}: ");
         return key;
     }
 

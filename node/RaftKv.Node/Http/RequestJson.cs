@@ -5,6 +5,7 @@ using System.Text.Json.Serialization.Metadata;
 using System.Text.Unicode;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Admin;
+using RaftKv.Node.Calls;
 
 namespace RaftKv.Node.Http;
 

@@ -1,4 +1,6 @@
 using System.Collections.Immutable;
+using RaftKv.Node.Telemetry;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Http;
 

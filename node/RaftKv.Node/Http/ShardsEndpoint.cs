@@ -2,7 +2,10 @@ using System.Globalization;
 using System.Text.Json;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
+using RaftKv.Node.Calls;
 using RaftKv.Node.Native;
+using RaftKv.Node.Services;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Http;
 
@@ -23,9 +26,9 @@ internal sealed class ShardsEndpoint(NodeView view, Limits limits)
     /// <summary>Throws <see cref="ApiException"/>.</summary>
     public async Task HandleAsync(HttpContext http, RequestTarget target)
     {
-        long until = Door.DeadlineIn(1000 * WaitSecondsOf(target));
+        long until = BootClock.DeadlineIn(1000 * WaitSecondsOf(target));
         Preconditions asked = Preconditions.Read(http.Request.Headers);
-        Document document = await LookAsync(KvParameters.ReadTimeoutMillis(http.Request.Headers, limits));
+        Document document = await LookAsync(http.Caller(limits));
         while (asked.StatusOfRead(document.ETag) == StatusCodes.Status304NotModified && BootClock.NowMicros < until && !_isStopping)
             document = await NextLookAsync().WaitAsync(http.RequestAborted);
 
@@ -54,12 +57,12 @@ internal sealed class ShardsEndpoint(NodeView view, Limits limits)
     {
         await Task.Delay(LookInterval);
         lock (_lock) _nextLook = null; // Before the look: a request that comes later may have seen something newer.
-        return await LookAsync(limits.DefaultDeadlineMillis);
+        return await LookAsync(new Caller(Identity.Node, limits.DefaultDeadlineMillis));
     }
 
-    private async Task<Document> LookAsync(int timeoutMillis)
+    private async Task<Document> LookAsync(Caller caller)
     {
-        byte[] json = JsonSerializer.SerializeToUtf8Bytes(await view.ShardsAsync(timeoutMillis), ApiJson.Readable.ShardsJson);
+        byte[] json = JsonSerializer.SerializeToUtf8Bytes(await view.ShardsAsync(caller), ApiJson.Readable.ShardsJson);
         return new Document(json, $"\"{NodeIdentity.FormatId(XxHash64.Hash(json))}\"");
     }
 

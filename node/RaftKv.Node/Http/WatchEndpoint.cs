@@ -2,25 +2,28 @@ using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
-using RaftKv.Node.Coordination;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Services;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Http;
 
 /// <summary>GET /v1/watch: a server-sent event for each revision. Its id is the revision up to which the client has everything.</summary>
-internal sealed class WatchEndpoint(Door door, Watches watches, CancellationToken stopping)
+internal sealed class WatchEndpoint(Watches watches, Limits limits, string nodeName, CancellationToken stopping)
 {
     /// <summary>Throws <see cref="ApiException"/> before the first event.</summary>
     public async Task HandleAsync(HttpContext http, RequestTarget target)
     {
-        var (query, start, progress) = WatchParameters.Read(target, http.Request.Headers, door.Limits);
-        var (head, _) = await watches.HeadAsync(query.Keys, door.DeadlineOf(http), http.RequestAborted);
+        var (query, start, progress) = WatchParameters.Read(target, http.Request.Headers, limits);
+        Caller caller = http.Caller(limits);
+        var (head, _) = await watches.HeadAsync(caller, query.Keys);
         ulong next = head.Newest + 1;
         if (start == 0) start = next;
         if (start > next) throw new ApiException(ErrorCode.BadRevision, $"revision {start} is above {next}, the next one", (long)next, (long)start);
         if (start < head.Oldest)
             throw new ApiException(ErrorCode.RevisionCompacted, WatchEnd.Compacted(start, head.Oldest).Detail, (long)head.Oldest, (long)start);
 
-        using Subscription subscription = watches.Subscribe();
+        using Subscription subscription = watches.Subscribe(caller);
         subscription.Add(0, query, start, head);
         subscription.TellProgressEvery(progress);
         using EventStream stream = new(http);
@@ -54,7 +57,7 @@ internal sealed class WatchEndpoint(Door door, Watches watches, CancellationToke
         catch (OperationCanceledException) when (!gone.IsCancellationRequested)
         {
             if (subscription.With(static watch => watch.LastProgress()) is [{ } progress]) sent = progress.Revision;
-            stream.Cancel(sent, ErrorCode.ShuttingDown, $"node {door.NodeName} is stopping: go on at another", sent + 1);
+            stream.Cancel(sent, ErrorCode.ShuttingDown, $"node {nodeName} is stopping: go on at another", sent + 1);
         }
     }
 

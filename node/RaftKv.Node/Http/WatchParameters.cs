@@ -2,6 +2,8 @@ using System.Globalization;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
 using RaftKv.Kv;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Http;
 

@@ -27,6 +27,9 @@ internal static unsafe class BootClock
         }
     }
 
+    /// <summary>The moment at which a timeout that begins now ends.</summary>
+    public static long DeadlineIn(int timeoutMillis) => NowMicros + timeoutMillis * 1000L;
+
     /// <summary><c>struct timespec</c> of 64-bit Linux.</summary>
     private struct TimeSpec
     {

@@ -1,6 +1,7 @@
 using System.Net;
 using RaftKv.Contracts;
 using RaftKv.Controller;
+using RaftKv.Transport;
 
 namespace RaftKv.Node.Options;
 
@@ -101,7 +102,27 @@ internal sealed record NodeOptions
 
     /// <summary>One of the times of consensus, scaled by --time-scale-percent.</summary>
     public long ScaledMicros(int millis) => millis * 1000L * TimeScalePercent / 100;
+
+    /// <summary>
+    /// When nodes may be slow for longer before they count as gone, their connections must last as long. Shorter elections do not shorten
+    /// these times, because TCP's retransmissions take as long as ever. Dialling does not depend on the cluster's speed.
+    /// </summary>
+    public TransportOptions ToTransportOptions()
+    {
+        TransportOptions defaults = new();
+        double slower = Math.Max(1, TimeScalePercent / 100.0);
+        return defaults with
+        {
+            UserTimeout = defaults.UserTimeout * slower,
+            HelloTimeout = defaults.HelloTimeout * slower,
+            // A full queue drops frames. So it holds everything that one shard may have in flight, and as much for others.
+            MaxQueuedBytes = Math.Max(defaults.MaxQueuedBytes, 2L * MaxInflightBytes),
+        };
+    }
 }
 
 /// <summary>An option is wrong. The message is one line that names it. The process ends with exit code 2 and has created nothing.</summary>
 internal sealed class OptionException(string message) : Exception(message);
+
+/// <summary>The data directory or the cluster forbids the start. The message is one line. Exit code 1.</summary>
+internal sealed class StartRefusedException(string message) : Exception(message);

@@ -1,5 +1,3 @@
-using RaftKv.Node.Http;
-
 namespace RaftKv.Node.Telemetry;
 
 /// <summary>

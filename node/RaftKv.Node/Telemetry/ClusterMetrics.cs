@@ -8,7 +8,7 @@ namespace RaftKv.Node.Telemetry;
 /// <summary>
 /// The controller's view as gauges. Only the controller's leader has them, so no series comes twice and a scrape asks no other node.
 /// </summary>
-internal sealed class ClusterMetrics(ControllerDoor controller)
+internal sealed class ClusterMetrics(ControllerClient controller)
 {
     /// <summary>One summary serves all gauges of a scrape.</summary>
     private volatile Summarized? _last;

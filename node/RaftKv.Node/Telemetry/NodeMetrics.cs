@@ -2,8 +2,6 @@ using System.Diagnostics.Metrics;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Node.Cluster;
-using RaftKv.Node.Coordination;
-using RaftKv.Node.Http;
 using RaftKv.Node.Sockets;
 using RaftKv.Node.Storage;
 using RaftKv.Raft;
@@ -114,11 +112,11 @@ internal sealed class NodeMetrics : IDisposable
         static long InUseOf(StoreSize size) => size.LiveBytes + size.MemoryBytes;
     }
 
-    public void Watch(ControllerDoor controller, NodeView view)
+    public void Watch(ControllerClient controller, Func<long> peersOfOtherRelease)
     {
         Gauge(MetricTable.ControllerMajority, () => controller.Vitals.HearsControllerMajority ? 1 : 0);
         Gauge(MetricTable.EtcdHasLeader, () => controller.Vitals.KnowsLeaders ? 1 : 0);
-        Gauge(MetricTable.OtherReleases, () => view.PeersOfOtherRelease);
+        Gauge(MetricTable.OtherReleases, peersOfOtherRelease);
         new ClusterMetrics(controller).AddTo(_meter);
     }
 
@@ -129,10 +127,10 @@ internal sealed class NodeMetrics : IDisposable
         Counter(MetricTable.SlowClients, () => clients.Answers.Ended + clients.Uploads.Ended);
     }
 
-    public void Watch(Watches watches)
+    public void Watch(Func<long> watchers, Func<long> historyReads)
     {
-        Gauge(MetricTable.Watchers, () => watches.Count);
-        Counter(MetricTable.WatchHistoryReads, () => watches.HistoryReads);
+        Gauge(MetricTable.Watchers, watchers);
+        Counter(MetricTable.WatchHistoryReads, historyReads);
     }
 
     /// <param name="status">499 when the client went away before the answer.</param>

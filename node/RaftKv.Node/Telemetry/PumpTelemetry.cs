@@ -1,7 +1,6 @@
 using System.Threading.Channels;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
-using RaftKv.Node.Http;
 using RaftKv.Node.Native;
 using RaftKv.Raft;
 

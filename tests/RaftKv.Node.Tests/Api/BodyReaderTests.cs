@@ -4,8 +4,10 @@ using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using RaftKv.Contracts;
 using RaftKv.Kv;
-using RaftKv.Node.Http;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Native;
 using RaftKv.Node.Sockets;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Tests.Api;
 
@@ -92,10 +94,10 @@ public sealed class BodyReaderTests
     public async Task A_document_is_read_alike()
     {
         Arriving body = new(2);
-        Task<ReadOnlyMemory<byte>> reading = _reader.ReadDocumentAsync(body.Write("{"u8).Request, Door.DeadlineIn(10_000)).AsTask();
+        Task<ReadOnlyMemory<byte>> reading = _reader.ReadDocumentAsync(body.Write("{"u8).Request, BootClock.DeadlineIn(10_000)).AsTask();
         body.Write("}"u8);
         Assert.Equal("{}", Encoding.ASCII.GetString((await reading).Span));
-        Assert.Equal("{}", Encoding.ASCII.GetString((await _reader.ReadDocumentAsync(new Arriving(2).Write("{}"u8).Request, Door.DeadlineIn(10_000))).Span));
+        Assert.Equal("{}", Encoding.ASCII.GetString((await _reader.ReadDocumentAsync(new Arriving(2).Write("{}"u8).Request, BootClock.DeadlineIn(10_000))).Span));
     }
 
     [Fact]
@@ -113,7 +115,7 @@ public sealed class BodyReaderTests
 
     /// <summary>The value that the put would store.</summary>
     private static async Task<string> ReadAsync(BodyReader reader, Arriving body) =>
-        Encoding.ASCII.GetString(KvRequest.Decode(await reader.ReadPutAsync(body.Request, s_put, Door.DeadlineIn(10_000))).Value.Span);
+        Encoding.ASCII.GetString(KvRequest.Decode(await reader.ReadPutAsync(body.Request, s_put, BootClock.DeadlineIn(10_000))).Value.Span);
 
     /// <summary>A request whose body comes piece by piece.</summary>
     private sealed class Arriving : IRequestBodyPipeFeature, IHttpRequestLifetimeFeature

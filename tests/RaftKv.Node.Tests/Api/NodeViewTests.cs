@@ -1,5 +1,5 @@
 using System.Text.Json;
-using RaftKv.Node.Http;
+using RaftKv.Node.Services;
 using RaftKv.Node.Tests.Support;
 using RaftKv.Raft;
 

@@ -1,4 +1,5 @@
 using System.Text;
+using RaftKv.Node.Calls;
 using RaftKv.Node.Http;
 
 namespace RaftKv.Node.Tests.Api;

@@ -38,6 +38,39 @@ public sealed class DirectRangeTests(DirectNode node) : IClassFixture<DirectNode
         Assert.Empty(stalled.Body);
     }
 
+    [Fact]
+    public async Task A_range_that_waits_for_a_window_is_reset_at_its_clients_deadline()
+    {
+        await PutAsync("one", keys: 1);
+        using RawHttp2 client = new(node.Port, streamWindow: 0);
+        Exchange paused = AskRange(client, "one", headers: ("grpc-timeout", "500m"));
+        client.ReadUntil(() => paused.HasEnded);
+        Assert.True(paused.ResetError == 2 || paused.Headers["grpc-status"] == "4");
+    }
+
+    /// <summary>Its first piece is empty, so nothing but the pieces that can no longer be refused would take memory.</summary>
+    [Fact]
+    public async Task A_range_that_begins_with_newer_keys_is_refused_too_when_memory_is_used_up()
+    {
+        long revision = await PutAsync("late", keys: 1);
+        for (int batch = 0; batch < 3; batch++)
+        {
+            IEnumerable<string> puts = Enumerable.Range(700 * batch, 700).Select(i => $$"""{"op":"put","key":"late-+{{i}}","value":""}""");
+            byte[] body = System.Text.Encoding.ASCII.GetBytes($$"""{"operations":[{{string.Join(',', puts)}}]}""");
+            Assert.Equal(200, (await RawHttp.OnceAsync(node.Port, "POST", "/v1/batch", body)).Status);
+        }
+
+        using RawHttp2 client = new(node.Port, streamWindow: 0);
+        RangeRequest late = new() { Key = ByteString.CopyFromUtf8("late-"), RangeEnd = ByteString.CopyFromUtf8("late."), Revision = revision };
+        for (int asked = 1; ; asked++)
+        {
+            Exchange range = client.Ask("POST /etcdserverpb.KV/Range", Framed(late), AsGrpc);
+            client.ReadUntil(() => range.Status != 0);
+            if (range.Headers.GetValueOrDefault("grpc-message") == "etcdserver: too many requests") break;
+            Assert.InRange(asked * 500L * Limits.Kibi, 0, Limits.Default.MaxUntakenAnswerBytes);
+        }
+    }
+
     /// <summary>Some are reset before their first piece is read, and some while it waits for a window.</summary>
     [Theory]
     [InlineData(true)]

@@ -1,8 +1,9 @@
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
+using RaftKv.Node.Calls;
 using RaftKv.Node.Etcd;
-using RaftKv.Node.Http;
 using RaftKv.Node.Native;
+using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Tests.Etcd;
 
@@ -12,15 +13,22 @@ public sealed class EtcdCallTests
     [Fact]
     public void Each_question_of_a_long_answer_has_its_own_time_unless_the_client_has_named_an_end()
     {
-        EtcdCall patient = EtcdCall.Of(new DefaultHttpContext(), DateTime.MaxValue, Limits.Default);
-        EtcdCall hurried = EtcdCall.Of(new DefaultHttpContext(), DateTime.UtcNow.AddSeconds(1), Limits.Default);
-        EtcdCall absurd = EtcdCall.Of(new DefaultHttpContext(), DateTime.MaxValue.AddDays(-1), Limits.Default);
+        Caller patient = CallerOf(DateTime.MaxValue);
+        Caller hurried = CallerOf(DateTime.UtcNow.AddSeconds(1));
+        Caller absurd = CallerOf(DateTime.MaxValue.AddDays(-1));
         long first = hurried.Deadline;
         long made = BootClock.NowMicros;
         SpinWait.SpinUntil(() => BootClock.NowMicros > made);
 
         Assert.True(patient.Deadline > made + (Limits.Default.DefaultDeadlineMillis * 1_000L));
         Assert.Equal(first, hurried.Deadline);
-        Assert.InRange(absurd.Deadline, made, Door.DeadlineIn(Limits.Default.MaxDeadlineMillis));
+        Assert.InRange(absurd.Deadline, made, BootClock.DeadlineIn(Limits.Default.MaxDeadlineMillis));
+    }
+
+    private static Caller CallerOf(DateTime deadline)
+    {
+        DefaultHttpContext http = new();
+        http.Features.Set(new ClientBudgets(Limits.Default).NewShares());
+        return EtcdCall.Of(http, deadline, Limits.Default).Caller;
     }
 }

@@ -3,9 +3,8 @@ using Microsoft.Extensions.Logging.Abstractions;
 using RaftKv.Contracts;
 using RaftKv.Controller;
 using RaftKv.Node.Cluster;
-using RaftKv.Node.Http;
 using RaftKv.Node.Options;
-using RaftKv.Node.Storage;
+using RaftKv.Node.Services;
 using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Starting;

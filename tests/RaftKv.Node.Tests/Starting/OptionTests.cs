@@ -3,6 +3,7 @@ using Microsoft.Extensions.Logging;
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.Node.Host;
 using RaftKv.Node.Options;
 using RaftKv.Raft;
 using RaftKv.Transport;
@@ -63,9 +64,9 @@ public sealed class OptionTests : IDisposable
     {
         TransportOptions defaults = new();
         NodeOptions options = Parse(s_least)!;
-        TransportOptions slow = NodeProcess.TransportOptionsOf(options with { TimeScalePercent = 400 });
+        TransportOptions slow = (options with { TimeScalePercent = 400 }).ToTransportOptions();
         Assert.Equal((defaults.UserTimeout * 4, defaults.HelloTimeout * 4), (slow.UserTimeout, slow.HelloTimeout));
-        TransportOptions fast = NodeProcess.TransportOptionsOf(options with { TimeScalePercent = 10 });
+        TransportOptions fast = (options with { TimeScalePercent = 10 }).ToTransportOptions();
         Assert.Equal((defaults.UserTimeout, defaults.HelloTimeout), (fast.UserTimeout, fast.HelloTimeout));
     }
 
@@ -77,7 +78,7 @@ public sealed class OptionTests : IDisposable
     {
         NodeOptions options = Parse([.. s_least, "--max-inflight-bytes", inFlight])!;
         HostOptions host = NodeProcess.HostOptionsOf(options, new DiskIdentity(1, new NodeId(2), 3, "n1", default), 4);
-        Assert.InRange(NodeProcess.TransportOptionsOf(options).MaxQueuedBytes, 2L * host.MaxInFlightBytes, int.MaxValue);
+        Assert.InRange(options.ToTransportOptions().MaxQueuedBytes, 2L * host.MaxInFlightBytes, int.MaxValue);
         Assert.InRange(host.MaxInFlightBytes, 0, Math.Min(host.MaxPersistQueueBytes, host.MaxInboxBytes));
     }
 

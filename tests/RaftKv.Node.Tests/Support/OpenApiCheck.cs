@@ -1,7 +1,7 @@
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using RaftKv.Node.Http;
-using RaftKv.Node.OpenApi;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Tests.Support;
 

@@ -1,5 +1,6 @@
 using System.Text.Json;
 using Microsoft.Extensions.Logging;
+using RaftKv.Node.Options;
 
 namespace RaftKv.Node.Tests.Telemetry;
 

@@ -2,6 +2,7 @@ using System.Text;
 using Grpc.Core;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
+using RaftKv.Node.Options;
 using RaftKv.Node.Telemetry;
 using RaftKv.Node.Tests.Api;
 using RaftKv.Node.Tests.Etcd;

@@ -1,0 +1,49 @@
+using RaftKv.Contracts;
+using RaftKv.Node.Native;
+
+namespace RaftKv.Node.Calls;
+
+/// <summary>Who makes a call. No client has a name yet.</summary>
+internal sealed record Identity(string Name)
+{
+    public static Identity Anonymous { get; } = new("");
+
+    /// <summary>This node: for its probes, and for the steps of a call that <see cref="Access"/> has allowed as a whole.</summary>
+    public static Identity Node { get; } = new("raftkv:node");
+}
+
+/// <summary>Who waits for the answer to a call and for how long, whichever way the call came in.</summary>
+/// <param name="TimeoutMillis">For each question to a shard. A long answer takes many questions.</param>
+/// <param name="Expiry">The end of the whole call, in µs of <see cref="BootClock"/>.</param>
+/// <param name="Memory">Counts the values of the answers. Null if they have another bound.</param>
+/// <param name="Gone">Fires when the client has gone or cancelled.</param>
+internal readonly record struct Caller(
+    Identity Identity, int TimeoutMillis, long Expiry = long.MaxValue, AnswerMemory? Memory = null, CancellationToken Gone = default)
+{
+    /// <summary>A question fails early while its shard has no leader, so that the client can try another node.</summary>
+    public bool EndsWithoutLeader { get; init; }
+
+    /// <summary>
+    /// A question ends when <see cref="Gone"/> fires, though a write that has begun continues. HTTP/2 counts a cancelled call until it ends,
+    /// and closes connections that have too many of them.
+    /// </summary>
+    public bool AbandonsWhenGone { get; init; }
+
+    /// <summary>When a question that is asked now must be answered.</summary>
+    public long Deadline => Math.Min(Expiry, BootClock.DeadlineIn(TimeoutMillis));
+
+    public int RemainingMillis => (int)Math.Max(1, (Deadline - BootClock.NowMicros) / 1000);
+
+    /// <summary>For an answer that may take as long as the client reads.</summary>
+    public Caller WithoutExpiry => this with { Expiry = long.MaxValue };
+
+    public static Caller OfNode(long deadline) => new(Identity.Node, int.MaxValue, deadline);
+
+    /// <param name="deadline">Null if the client has named none.</param>
+    public static Caller OfEtcd(long? deadline, Limits limits, AnswerMemory? memory = null, CancellationToken gone = default) =>
+        new(Identity.Anonymous, deadline is null ? limits.DefaultDeadlineMillis : limits.MaxDeadlineMillis, deadline ?? long.MaxValue, memory, gone)
+        {
+            EndsWithoutLeader = true,
+            AbandonsWhenGone = true,
+        };
+}

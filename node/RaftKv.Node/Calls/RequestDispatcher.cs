@@ -1,0 +1,51 @@
+using RaftKv.Contracts;
+using RaftKv.Kv;
+using RaftKv.MultiRaft;
+using RaftKv.Node.Native;
+using RaftKv.Node.Telemetry;
+
+namespace RaftKv.Node.Calls;
+
+/// <summary>Brings a request to the STEP thread, and its answer back. Only services use it, after <see cref="Access"/> has agreed.</summary>
+internal sealed class RequestDispatcher(string nodeName, Limits limits, GroupWorker worker, NodeMetrics metrics)
+{
+    public string NodeName => nodeName;
+
+    public Limits Limits => limits;
+
+    /// <summary>The call ends with an answer or at its deadline. A read is refused when the caller's share of memory is used up.</summary>
+    public PendingCall Begin(in Caller caller, byte[] request, KvOperation operation, ulong hash, bool isAdmitted = false) =>
+        Post(new PendingCall(caller, request, operation, hash) { IsAdmitted = isAdmitted });
+
+    /// <summary>A call of the node's own. Its answer has no values, or values with another bound.</summary>
+    public ValueTask<KvResponse> CallAsync(byte[] request, KvOperation operation, ulong hash, long deadline) =>
+        Begin(Caller.OfNode(deadline), request, operation, hash).Completion;
+
+    /// <summary>For a caller to which every error is the end. Throws <see cref="ApiException"/>.</summary>
+    /// <param name="onMisrouted">May throw a better error when the shard does not own the keys.</param>
+    public async Task<KvResponse> AskAsync(Caller caller, KvRequest request, ulong hash, Action? onMisrouted = null)
+    {
+        PendingCall call = Begin(caller, request.Encode(), request.Operation, hash);
+        KvResponse answer = await call.Completion;
+        if (answer.IsMisrouted) onMisrouted?.Invoke();
+        ApiException.ThrowIfFailed(answer);
+        if (call.IsWrite && caller.Identity != Identity.Node) OnAnswered(call, answer);
+        return answer;
+    }
+
+    /// <summary>Measures a write whose answer has been written.</summary>
+    public void OnAnswered(DispatchedCall call, KvResponse written)
+    {
+        if (written.Index.Value == 0) return; // It was not applied, or nobody knows.
+        long now = BootClock.NowMicros;
+        metrics.Written(now - call.StartedAt);
+        if (written.Node == nodeName) metrics.Replied(now - call.CompletedAt);
+    }
+
+    public T Post<T>(T call)
+        where T : DispatchedCall
+    {
+        if (!worker.TryPost(call, call.Request.Length)) call.Refuse(KvResponse.Fail(ErrorCode.Overloaded, "this node has too much waiting", nodeName));
+        return call;
+    }
+}

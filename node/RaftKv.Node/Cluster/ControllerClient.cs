@@ -1,0 +1,84 @@
+using RaftKv.Contracts;
+using RaftKv.Controller;
+using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.Node.Native;
+using RaftKv.Raft;
+
+namespace RaftKv.Node.Cluster;
+
+/// <summary>Brings a command to the controller, and its answer back. From any thread.</summary>
+internal sealed class ControllerClient(ClusterAgent agent, GroupWorker worker)
+{
+    /// <summary>The newest state that this node has seen.</summary>
+    public ClusterState State => agent.State;
+
+    /// <inheritdoc cref="ClusterAgent.Vitals"/>
+    public Vitals Vitals => agent.Vitals;
+
+    /// <inheritdoc cref="ClusterAgent.Census"/>
+    public Census? Census => agent.Census;
+
+    /// <summary>Hands over a state that was fetched from another node. An older one changes nothing.</summary>
+    public void Offer(ClusterState state) => worker.PostCompletion(state);
+
+    /// <summary>Ends by the timeout. Every failure is a result with an error; <see cref="State"/> shows the effect of a success.</summary>
+    public Task<CommandResult> AskAsync(Command command, int timeoutMillis)
+    {
+        long deadline = BootClock.DeadlineIn(timeoutMillis);
+        TaskCompletionSource<CommandResult> answer = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        if (!worker.TryPost((Action<long>)(now => agent.Ask(now, command, deadline, answer.SetResult)), bytes: 256))
+            answer.SetResult(new CommandResult(ErrorCode.Overloaded, "this node has too much waiting"));
+        return answer.Task;
+    }
+
+    /// <summary>
+    /// Makes <see cref="State"/> show all that was decided before. A replica of shard 0 here does it by a linearizable read. That is quicker
+    /// than a command, for which a new leader first waits for every node's report. Returns the result of that command, if it took one.
+    /// </summary>
+    public async Task<CommandResult?> RefreshAsync(int timeoutMillis)
+    {
+        StateRead read = new(this);
+        bool isPosted = worker.TryPost((Action<long>)(now => read.Begin(now, worker)), bytes: 64);
+        return isPosted && await read.IsServedAsync(timeoutMillis / 5) ? null : await AskAsync(new Command(CommandKind.Look), timeoutMillis);
+    }
+
+    /// <summary>Waits until the other nodes that are alive have <see cref="State"/> too, or until the timeout.</summary>
+    public async Task SpreadAsync(int timeoutMillis)
+    {
+        (ulong number, long end) = (State.Number, BootClock.DeadlineIn(timeoutMillis));
+        while (!await OnStepAsync(now => now >= end || agent.HasSpread(now, number))) await Task.Delay(20);
+    }
+
+    private Task<bool> OnStepAsync(Predicate<long> question)
+    {
+        TaskCompletionSource<bool> answer = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        worker.PostCompletion((Action<long>)(now => answer.SetResult(question(now))));
+        return answer.Task;
+    }
+
+    private sealed class StateRead(ControllerClient client) : IReadOwner
+    {
+        private readonly TaskCompletionSource<ClusterState?> _state = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        public bool IsWanted => !_state.Task.IsCompleted;
+
+        public void Begin(long now, GroupWorker worker)
+        {
+            if (!worker.TryRead(now, GroupId.Controller, this)) OnDropped();
+        }
+
+        public void Serve(IStateMachine machine, GroupId group, Term term, bool isByLease) => _state.TrySetResult((machine as ControllerMachine)?.State);
+
+        public void OnDropped() => _state.TrySetResult(null);
+
+        public async Task<bool> IsServedAsync(int timeoutMillis)
+        {
+            using CancellationTokenSource limit = new(timeoutMillis);
+            await using CancellationTokenRegistration end = limit.Token.Register(OnDropped);
+            if (await _state.Task is not { } state) return false;
+            client.Offer(state);
+            return await client.OnStepAsync(static _ => true); // STEP has adopted it by then.
+        }
+    }
+}

@@ -1,0 +1,189 @@
+using System.Buffers.Binary;
+using System.Security.Cryptography;
+using System.Text;
+using RaftKv.Contracts;
+using RaftKv.Controller;
+using RaftKv.Kv;
+using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.Node.Options;
+using RaftKv.Node.Sockets;
+using RaftKv.Node.Storage;
+using RaftKv.Raft;
+using RaftKv.RaftLog;
+using RaftKv.RaftLog.Posix;
+
+namespace RaftKv.Node.Cluster;
+
+/// <summary>What the directory says: who this node is, what it holds, and whom it knows.</summary>
+/// <param name="LogDisk">Of the disk under the log.</param>
+/// <param name="Map">Of the cluster's first start.</param>
+/// <param name="Hints">Where peers may be reached.</param>
+/// <param name="Initial">Null on a disk that has joined.</param>
+internal sealed record BootedNode(
+    SegmentedRaftLog Log, DiskCounters LogDisk, RecoveredLog Recovered, DiskIdentity Identity, ShardMap Map, NodeFacts Own,
+    IReadOnlyList<ClusterMember> Hints, ClusterState? Initial, ClusterState State);
+
+/// <summary>The way from a locked directory to a recovered log: the first start makes an identity, every other one must match it.</summary>
+internal static class NodeBoot
+{
+    /// <summary>
+    /// Throws <see cref="StartRefusedException"/>, LogCorruptException, DiskFailedException, StoreFailedException,
+    /// InvariantViolatedException, and what <see cref="Joiner"/> and <see cref="FounderMeeting"/> throw.
+    /// </summary>
+    public static async Task<BootedNode> RunAsync(
+        NodeOptions options, BoundPorts ports, DataDirectory directory, RocksShardStores stores, Joiner? joiner)
+    {
+        directory.MoveIn();
+        stores.DeleteCheckpoints();
+        PosixDisk disk = PosixDisk.OpenDirectory(directory.Log);
+        // A first start makes a segment before it makes a store, so stores without any segment are no leftovers of one.
+        if (disk.List().Count == 0 && stores.List() is { Count: > 0 } orphans)
+            throw new StartRefusedException($"{directory.Shards} holds {orphans.Count} stores, but {directory.Log} holds no segment: the raft log was lost");
+
+        SegmentedRaftLog log = SegmentedRaftLog.Open(disk, RaftLogOptions.ForSegmentsOf(options.SegmentBytes), RandomId(), out RecoveredLog recovered);
+        try
+        {
+            if (recovered.Identity is null)
+            {
+                recovered = joiner is null
+                    ? await FoundAsync(options, ports, directory, log, stores)
+                    : BeginJoined(options, await joiner.DescribeAsync(), directory, log, stores);
+            }
+
+            directory.ForgetFoundingDisk();
+            return await ResumeAsync(options, ports, directory, log, disk.Counters, recovered, joiner);
+        }
+        catch
+        {
+            log.Dispose();
+            throw;
+        }
+        finally
+        {
+            await ports.Wait.EndAsync();
+        }
+    }
+
+    /// <summary>XXH64 of the token and the sorted names, so that every member comes to the same; never 0.</summary>
+    public static ulong ClusterIdOf(string token, IEnumerable<string> names)
+    {
+        ulong id = XxHash64.Hash(Encoding.UTF8.GetBytes(token + "\n" + string.Join('\n', names.Order(StringComparer.Ordinal))));
+        return id == 0 ? 1 : id;
+    }
+
+    /// <summary>Random, never 0.</summary>
+    public static ulong RandomId()
+    {
+        Span<byte> bytes = stackalloc byte[8];
+        ulong id;
+        do
+        {
+            RandomNumberGenerator.Fill(bytes);
+            id = BinaryPrimitives.ReadUInt64LittleEndian(bytes);
+        }
+        while (id == 0);
+        return id;
+    }
+
+    /// <summary>Why this node's times do not suit the cluster; null if they do. Leases were promised by the cluster's timeout.</summary>
+    public static string? LeaseComplaint(NodeOptions options, ShardMap map)
+    {
+        long election = options.ScaledMicros(options.ElectionTimeoutMillis);
+        long reliedOn = map.LeaseElectionMicros ?? ShardMap.DefaultLeaseElectionMicros;
+        if (!map.LeaseReads || reliedOn == election) return null;
+        return $"belongs to a cluster with lease reads, which rely on an election timeout of {reliedOn / 1000} ms; "
+            + $"--election-timeout-ms and --time-scale-percent make it {election / 1000} ms";
+    }
+
+    private static async Task<RecoveredLog> FoundAsync(
+        NodeOptions options, BoundPorts ports, DataDirectory directory, SegmentedRaftLog log, RocksShardStores stores)
+    {
+        IReadOnlyList<ClusterMember> members = options.InitialCluster ?? [];
+        string[] names = [.. members.Select(member => member.Name)];
+        if (!names.Contains(options.Name))
+            throw new StartRefusedException(
+                $"{directory.Path} holds no node yet: the first start needs --initial-cluster with it, or --join");
+        if (options.Replicas > names.Length)
+            throw new OptionException($"--replicas: '{options.Replicas}' is not a number from 1 to {names.Length}");
+        ShardMap initial = ShardMap.Initial(names, options.InitialShards, options.Replicas ?? Math.Min(3, names.Length), options.LeaseReads, options.LeaseReads ? options.ScaledMicros(options.ElectionTimeoutMillis) : null);
+        ShardMap map = new(initial.Shards, initial.LeaseReads, initial.LeaseElectionMicros) { FirstRevision = 1 };
+        ulong diskId = directory.ReadFoundingDisk() ?? RandomId();
+        DiskIdentity identity = new(ClusterIdOf(options.ClusterToken, names), IdOf(options.Name), diskId, options.Name, map.ToFile());
+        if (options.WaitForFounders)
+        {
+            directory.WriteFoundingDisk(diskId);
+            FounderState own = new(identity.ClusterId, map.Digest(), IsEmpty: true, new Dictionary<string, ulong> { [options.Name] = diskId });
+            IReadOnlyDictionary<string, ulong> disks = await FounderMeeting.AwaitAsync(options, ports, own);
+            PeerDisks.Replace(
+                PosixDisk.OpenDirectory(directory.Path),
+                disks.Where(disk => disk.Key != options.Name).Select(disk => (IdOf(disk.Key), disk.Value)));
+        }
+
+        directory.BeginDisk(isJoined: false);
+        directory.WritePeers(members);
+        return NodeBirth.Run(identity, map, log, stores);
+    }
+
+    private static NodeId IdOf(string name) => new(NodeIdentity.IdOf(name));
+
+    /// <summary>It makes no store, also if the initial map names this node: those replicas have voted on another disk.</summary>
+    private static RecoveredLog BeginJoined(
+        NodeOptions options, Description cluster, DataDirectory directory, SegmentedRaftLog log, RocksShardStores stores)
+    {
+        foreach (var (group, generation) in stores.List()) stores.Delete(group, generation);
+        stores.SyncDirectories();
+        directory.BeginDisk(isJoined: true);
+        DiskIdentity identity = new(cluster.ClusterId, IdOf(options.Name), RandomId(), options.Name, cluster.Map.ToFile());
+        log.AddInitialised(identity);
+        log.Commit();
+        return new RecoveredLog(identity, []);
+    }
+
+    private static async Task<BootedNode> ResumeAsync(
+        NodeOptions options, BoundPorts ports, DataDirectory directory, SegmentedRaftLog log, DiskCounters logDisk, RecoveredLog recovered,
+        Joiner? joiner)
+    {
+        DiskIdentity identity = recovered.Identity!;
+        if (identity.Name != options.Name) throw new StartRefusedException($"{directory.Path} belongs to node {identity.Name}, this is {options.Name}");
+        if (directory.ReadDenial() is { } denial) throw new StartRefusedException(denial);
+        ShardMap map = ShardMap.FromFile(identity.InitialMap.Span);
+        if (LeaseComplaint(options, map) is { } complaint) throw new StartRefusedException($"{directory.Path} {complaint}");
+
+        ClusterState? state = directory.ReadState(identity.DiskId);
+        bool isJoined = directory.IsJoined || state?.Nodes.GetValueOrDefault(identity.Node) is { JoinedAt: > 0 };
+        IReadOnlyList<ClusterMember> founders = isJoined ? [] : Founders.Read(options, directory, identity);
+        ClusterState? initial = isJoined ? null : ClusterState.Initial(map, founders.Select(founder => founder.Name));
+        state ??= initial;
+        if (state is not null)
+        {
+            RefuseIfRemoved(state, identity);
+            Founders.CheckHints(options, directory, identity, state);
+        }
+
+        ClusterMember[] hints = [.. (options.InitialCluster ?? []).UnionBy(founders, member => member.Name)];
+        if (OptionParser.SwappedPortsIn(hints, options) is { } swap) throw new StartRefusedException(swap);
+        // Who the founders are is settled; where they are reached may have changed.
+        ClusterMember[] peers = [.. hints.Where(hint => founders.Any(founder => founder.Name == hint.Name))];
+        if (!isJoined && !directory.ReadPeers().SequenceEqual(peers.Select(peer => peer.ToString()))) directory.WritePeers(peers);
+        NodeFacts own = OwnFacts.Of(options, ports, directory, hints, identity.DiskId);
+        Directory.CreateDirectory(directory.Shards); // Room for snapshots is measured there, also before the first store.
+        if (state is null)
+        {
+            if (joiner is null)
+                throw new StartRefusedException($"{directory.Path} has not finished joining its cluster: start with --join");
+            state = await joiner.JoinAsync(identity.ClusterId, own, wasMember: recovered.Groups.Count + recovered.Tombstones.Count > 0);
+            directory.WriteState(state, identity.DiskId);
+            RefuseIfRemoved(state, identity);
+        }
+
+        if (isJoined) Founders.CheckToken(options, directory, identity, map, state);
+        return new BootedNode(log, logDisk, recovered, identity, map, own, hints, initial, state);
+    }
+
+    private static void RefuseIfRemoved(ClusterState state, DiskIdentity identity)
+    {
+        if (Admission.HasRemoved(state, new NodeFacts(identity.Name, identity.DiskId)))
+            throw new StartRefusedException(PeerMembership.RemovalOf(identity.Name));
+    }
+}

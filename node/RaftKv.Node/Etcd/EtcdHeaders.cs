@@ -1,0 +1,21 @@
+using RaftKv.Contracts.Etcd;
+using RaftKv.Kv;
+using RaftKv.MultiRaft.Ports;
+
+namespace RaftKv.Node.Etcd;
+
+/// <summary>Makes the headers of the answers of etcd's API.</summary>
+internal sealed class EtcdHeaders(DiskIdentity identity, LiveMap map)
+{
+    /// <summary>Calls that do not touch keys have no revision, and often no term.</summary>
+    public ResponseHeader Of(ulong term = 0, ulong revision = 0) =>
+        new() { ClusterId = identity.ClusterId, MemberId = identity.Node.Value, Revision = (long)revision, RaftTerm = term };
+
+    public ResponseHeader Of(KvResponse answer) => Of(answer.Term.Value, answer.Revision);
+
+    /// <param name="position">A service's header, which has only term and revision.</param>
+    public ResponseHeader Of(ResponseHeader position) => Of(position.RaftTerm, (ulong)position.Revision);
+
+    /// <summary>For an answer about all shards. Only a cluster of one shard has a revision.</summary>
+    public ResponseHeader OfCluster(ulong term, ulong revision) => Of(term, map.Current.Shards.Length == 1 ? revision : 0);
+}

@@ -1,0 +1,26 @@
+using RaftKv.Node.Telemetry;
+using RaftKv.Node.Web;
+
+namespace RaftKv.Node.Host;
+
+internal static class CallExtensions
+{
+    /// <summary>
+    /// Machines send these calls again and again. A node answers them until its process ends, and makes no spans of them.
+    /// </summary>
+    public static bool IsProbe(this Call call) => call is Call.Live or Call.Ready or Call.Health or Call.Metrics;
+
+    public static bool SendsEvents(this Call call, in RequestTarget target) =>
+        call == Call.Watch || (call == Call.Holder && target.Has("observe"));
+
+    /// <summary>The call may wait beyond any deadline, and send nothing for a long time. gRPC is left out, because it needs HTTP/2.</summary>
+    public static bool MayWaitForEver(this Call call, in RequestTarget target) =>
+        call == Call.Acquire || call.SendsEvents(target) || (call == Call.Shards && target.Has("wait"))
+        || (call == Call.EtcdJson && target.Path.AsSpan(target.Path.LastIndexOf('/')) is "/watch" or "/lock" or "/campaign" or "/observe");
+
+    /// <summary>Whether the call's endpoint reads the query itself. All other calls have no query parameters.</summary>
+    public static bool HasParameters(this Call call) =>
+        call is Call.Put or Call.Get or Call.Delete or Call.List or Call.Shards or Call.TopKeys or Call.Operations
+            or Call.Watch or Call.Lease or Call.Acquire or Call.Holder or Call.Proclaim or Call.Release
+            or Call.Live or Call.Ready or Call.Health or Call.Version;
+}

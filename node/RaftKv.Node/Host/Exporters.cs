@@ -1,0 +1,63 @@
+using OpenTelemetry;
+using OpenTelemetry.Exporter;
+using OpenTelemetry.Metrics;
+using OpenTelemetry.Resources;
+using OpenTelemetry.Trace;
+using RaftKv.Node.Options;
+using RaftKv.Node.Telemetry;
+
+namespace RaftKv.Node.Host;
+
+/// <summary>
+/// Serves metrics at /metrics. If a collector is named, it also gets metrics and spans by OTLP over HTTP. Without a collector no spans are
+/// made.
+/// </summary>
+/// <remarks>
+/// OpenTelemetry's own variables set how often they are sent, and which spans: OTEL_METRIC_EXPORT_INTERVAL, OTEL_BSP_SCHEDULE_DELAY,
+/// OTEL_TRACES_SAMPLER.
+/// </remarks>
+internal sealed class Exporters : IDisposable
+{
+    private const string TransportMeter = "RaftKv.Transport";
+    private const string RuntimeMeter = "System.Runtime";
+    private const int FlushMillis = 1_000;
+    private readonly PrometheusText _prometheus;
+    private readonly MeterProvider _metrics;
+    private readonly TracerProvider? _spans;
+
+    /// <param name="otlp">The collector's base URL, to which <c>/v1/metrics</c> and <c>/v1/traces</c> are added; null for none.</param>
+    public Exporters(string node, string cluster, Uri? otlp, GrpcMetrics grpc)
+    {
+        _prometheus = new PrometheusText(grpc.WriteTo);
+        // OTEL_SERVICE_NAME and OTEL_RESOURCE_ATTRIBUTES come last: what the operator says replaces what the node says of itself.
+        ResourceBuilder resource = ResourceBuilder.CreateEmpty().AddTelemetrySdk().AddService("raftkv", serviceVersion: Release.Own, serviceInstanceId: node)
+            .AddAttributes([new("raftkv.cluster", cluster)]).AddEnvironmentVariableDetector();
+        MeterProviderBuilder metrics = Sdk.CreateMeterProviderBuilder().SetResourceBuilder(resource).AddMeter(NodeMetrics.MeterName, TransportMeter, RuntimeMeter)
+            .AddReader(new BaseExportingMetricReader(_prometheus));
+        if (otlp is not null)
+        {
+            metrics.AddOtlpExporter(options => Configure(options, otlp, "/v1/metrics"));
+            _spans = Sdk.CreateTracerProviderBuilder().SetResourceBuilder(resource).AddSource(RequestSpan.SourceName).AddOtlpExporter(options => Configure(options, otlp, "/v1/traces")).Build();
+        }
+
+        _metrics = metrics.Build();
+    }
+
+    /// <summary>All metrics as they are now, in Prometheus' text format.</summary>
+    public byte[] Scrape() => _prometheus.Scrape();
+
+    /// <summary>Sends what has not been sent yet, if the collector takes it quickly.</summary>
+    public void Dispose()
+    {
+        _spans?.Shutdown(FlushMillis);
+        _metrics.Shutdown(FlushMillis);
+        _spans?.Dispose();
+        _metrics.Dispose();
+    }
+
+    private static void Configure(OtlpExporterOptions options, Uri collector, string path)
+    {
+        options.Protocol = OtlpExportProtocol.HttpProtobuf;
+        options.Endpoint = new Uri(collector.ToString().TrimEnd('/') + path);
+    }
+}

@@ -1,0 +1,159 @@
+using System.Diagnostics;
+using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Connections.Features;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
+using RaftKv.Contracts;
+using RaftKv.Kv;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Etcd;
+using RaftKv.Node.Http;
+using RaftKv.Node.Sockets;
+using RaftKv.Node.Telemetry;
+using RaftKv.Node.Web;
+
+namespace RaftKv.Node.Host;
+
+/// <summary>
+/// The client port. It finds the endpoint of each request by <see cref="Route"/>, and turns exceptions into problem documents.
+/// </summary>
+/// <remarks>
+/// It goes by the path as the client sent it. The framework's own routing sees the decoded path, in which two different keys may look the
+/// same.
+/// </remarks>
+internal sealed partial class HttpApi(
+    KvEndpoint kv, BatchEndpoint batch, TxnEndpoint txn, ListEndpoint list, WatchEndpoint watch, LeaseEndpoint leases, LockEndpoint locks,
+    ShardsEndpoint shards, TransferEndpoint transfer, AdminEndpoint admin, NodeEndpoint node, ProbeEndpoint probes, GrpcApi grpc,
+    JsonGateway etcdJson, RequestTelemetry telemetry, string nodeName, ILogger<HttpApi> logger)
+{
+    private static readonly TimeSpan LongestDrain = TimeSpan.FromSeconds(1);
+    private static readonly TimeSpan Quiet = TimeSpan.FromMilliseconds(100);
+    private volatile bool _isDraining;
+    private volatile bool _isStopping;
+    private long _drained;
+
+    /// <summary>Every request must come here: to be closed after its answer, to get a span, or to be logged.</summary>
+    public bool WantsAll => _isDraining || telemetry.IsDetailed;
+
+    /// <summary>
+    /// This node is stopping. It goes on serving for a moment and closes each connection with its next answer. So clients move to other
+    /// nodes one by one, and no request is cut off. When no request has come for <see cref="Quiet"/>, or after <see cref="LongestDrain"/>,
+    /// it refuses further requests with a definite "not applied".
+    /// </summary>
+    public async Task DrainAsync()
+    {
+        _isDraining = true;
+        shards.EndWaits();
+        Stopwatch watch = Stopwatch.StartNew();
+        long before;
+        do
+        {
+            before = Interlocked.Read(ref _drained);
+            await Task.Delay(Quiet);
+        }
+        while (Interlocked.Read(ref _drained) != before && watch.Elapsed < LongestDrain);
+        _isStopping = true;
+        if (Interlocked.Read(ref _drained) != before) await Task.Delay(Quiet);
+    }
+
+    public async Task HandleAsync(HttpContext http)
+    {
+        if (_isDraining) CloseAfterAnswer(http);
+        http.Response.Headers["RaftKv-Node"] = nodeName;
+        http.Response.Headers.CacheControl = ApiResponse.NoStore;
+        RequestTarget target = RequestTarget.Parse(http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget);
+        Route? route = Route.Find(target.Path);
+        Call call = route?.CallOf(http.Request.Method, target) ?? Call.None;
+        RequestTelemetry.Request request = RequestTelemetry.Begin(http, target, route, call);
+        bool isClientGone = false;
+        try
+        {
+            using IDisposable? attention = call.MayWaitForEver(target) ? http.Features.Get<LoopConnection>()?.ForbidHalfClose() : null;
+            await AnswerAsync(http, target, route, call);
+            await http.FlushRestAsync();
+        }
+        catch (ApiException) when (http.Response.HasStarted)
+        {
+            http.Abort();
+        }
+        catch (ApiException problem) when (problem.Error.Retryable && call.SendsEvents(target) && Negotiation.WantsEvents(http.Request))
+        {
+            EventStream.Postpone(http, problem);
+        }
+        catch (ApiException problem)
+        {
+            await (GrpcApi.IsGrpc(http) ? GrpcApi.AnswerAsync(http, EtcdError.Of(problem.Error, problem.Message)) : ApiResponse.WriteProblemAsync(http, problem));
+        }
+        catch (BadHttpRequestException exception) when (!http.Response.HasStarted)
+        {
+            // The body arrived more slowly than Kestrel allows, ended early, or contradicts its framing.
+            await ApiResponse.WriteProblemAsync(http, exception.StatusCode == StatusCodes.Status408RequestTimeout ? ErrorCode.Deadline : ErrorCode.BadArgument, exception.Message);
+        }
+        catch (Exception exception) when (exception is OperationCanceledException or ConnectionAbortedException or ConnectionResetException or IOException)
+        {
+            isClientGone = true; // Nobody waits for the answer any more.
+        }
+        catch (Exception exception)
+        {
+            HandlerFailed(exception, http.Request.Method);
+            if (http.Response.HasStarted) http.Abort(); // The client must not take a part of the answer for the whole.
+            else await ApiResponse.WriteProblemAsync(http, ErrorCode.Internal, "an unexpected fault; the node's log says more");
+        }
+        finally
+        {
+            telemetry.End(request, http, isClientGone); // In finally, because the client may go while a problem is written.
+        }
+    }
+
+    private void CloseAfterAnswer(HttpContext http)
+    {
+        Interlocked.Increment(ref _drained);
+        // HTTP/2 has a frame for this, GOAWAY. The connection's other streams are still answered.
+        if (HttpProtocol.IsHttp2(http.Request.Protocol)) http.Features.GetRequiredFeature<IConnectionLifetimeNotificationFeature>().RequestClose();
+        else http.Response.Headers.Connection = "close";
+    }
+
+#pragma warning disable CS8524 // Without a default arm a case that is missing does not compile (CS8509). This warning is about numbers outside the enum.
+    private ValueTask AnswerAsync(HttpContext http, RequestTarget target, Route? route, Call call)
+    {
+        if (_isStopping && !call.IsProbe()) throw new ApiException(ErrorCode.ShuttingDown, $"node {nodeName} is stopping");
+        if (call != Call.None && !call.HasParameters()) target.Parameters([]);
+        return call switch
+        {
+            Call.Put => kv.HandleAsync(http, target, KvOperation.Put),
+            Call.Get => kv.HandleAsync(http, target, KvOperation.Get),
+            Call.Delete => kv.HandleAsync(http, target, KvOperation.Delete),
+            Call.List => new(list.HandleAsync(http, target)),
+            Call.Batch => new(batch.HandleAsync(http)),
+            Call.Txn => new(txn.HandleAsync(http)),
+            Call.Watch => new(watch.HandleAsync(http, target)),
+            Call.Grant => new(leases.GrantAsync(http)),
+            Call.Leases => new(leases.ListAsync(http)),
+            Call.Lease => new(leases.ReadAsync(http, target, route!.ParameterOf(target.Path))),
+            Call.Renew => new(leases.RenewAsync(http, route!.ParameterOf(target.Path))),
+            Call.Revoke => new(leases.RevokeAsync(http, route!.ParameterOf(target.Path))),
+            Call.Acquire => new(locks.AcquireAsync(http, target, route!.ParameterOf(target.Path))),
+            Call.Holder => new(locks.ReadAsync(http, target, route!.ParameterOf(target.Path))),
+            Call.Proclaim => new(locks.ProclaimAsync(http, target, route!.ParameterOf(target.Path))),
+            Call.Release => new(locks.ReleaseAsync(http, target, route!.ParameterOf(target.Path))),
+            Call.EtcdJson => new(etcdJson.HandleAsync(http, target.Path)),
+            Call.EtcdKv or Call.Grpc => new(grpc.HandleAsync(http, target.Path)),
+            Call.Shards => new(shards.HandleAsync(http, target)),
+            Call.Nodes or Call.Status or Call.Limits or Call.OpenApi or Call.Metrics or Call.DebugGroups or Call.DebugGroup or Call.LogLevel
+                or Call.SetLogLevel => new(node.HandleAsync(http, call, route!.ParameterOf(target.Path))),
+            Call.TransferLeader => new(transfer.HandleAsync(http, route!.ParameterOf(target.Path))),
+            >= Call.AdminNodes and <= Call.Cancel => new(admin.HandleAsync(http, target, route!, call)),
+            Call.Live => new(ProbeEndpoint.AnswerLiveAsync(http)),
+            Call.Ready => new(probes.AnswerReadyAsync(http, _isDraining)),
+            Call.Health => new(probes.AnswerHealthAsync(http, _isDraining)),
+            Call.Version => new(ProbeEndpoint.AnswerVersionAsync(http)),
+            Call.None when route is null && GrpcApi.IsGrpc(http) => new(grpc.HandleAsync(http, target.Path)),
+            Call.None when route is null => throw new ApiException(ErrorCode.NoSuchRoute, $"there is nothing at {target.Path}"),
+            Call.None => throw new ApiException(ErrorCode.MethodNotAllowed, $"{http.Request.Method} is not one of {route.Allow}; methods are case-sensitive") { Allow = route.Allow },
+        };
+    }
+#pragma warning restore CS8524
+
+    [LoggerMessage(1, LogLevel.Error, "A {Method} request failed")]
+    private partial void HandlerFailed(Exception exception, string method);
+}

@@ -1,0 +1,323 @@
+using Microsoft.AspNetCore.Builder;
+using Microsoft.Extensions.DependencyInjection;
+using RaftKv.Contracts;
+using RaftKv.Controller;
+using RaftKv.Kv;
+using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Cluster;
+using RaftKv.Node.Direct;
+using RaftKv.Node.Etcd;
+using RaftKv.Node.Http;
+using RaftKv.Node.Native;
+using RaftKv.Node.Options;
+using RaftKv.Node.Services;
+using RaftKv.Node.Sockets;
+using RaftKv.Node.Storage;
+using RaftKv.Node.Telemetry;
+using RaftKv.Node.Web;
+using RaftKv.Raft;
+using RaftKv.RaftLog.Posix;
+using RaftKv.Storage;
+using RaftKv.Transport;
+
+namespace RaftKv.Node.Host;
+
+/// <summary>
+/// A running node. It makes all parts in the order in which they depend on each other, and stops them in the reverse order.
+/// </summary>
+internal sealed partial class NodeProcess : IAsyncDisposable
+{
+    private const long BlockCacheBytes = 64L * Limits.Mebi;
+
+    // These times have no options, but --time-scale-percent scales them too.
+    private const int HibernateAfterMillis = 5_000;
+    private const int DiskStallExitMillis = 20_000;
+    private const int RetryMillis = 500;
+    private const int LeaderlessMillis = 1_000;
+
+    /// <summary>How long a hand-over may wait until STEP begins it. The hand-over itself takes its own time.</summary>
+    private static readonly TimeSpan HandOverMargin = TimeSpan.FromSeconds(2);
+
+    /// <summary>Memory for all shards together, in equal shares. It holds a million short keys.</summary>
+    private const long VersionCacheBytes = 64L * Limits.Mebi;
+
+    /// <summary>Per shard. This holds some hundred small rows, and fits into the nearest caches of a processor.</summary>
+    private const int HeldRowBytes = 64 * 1024;
+    private static readonly TimeSpan HttpStopTimeout = TimeSpan.FromSeconds(3);
+
+    private readonly DataDirectory _directory;
+    private readonly RocksEnvironment _rocks;
+    private readonly TimeSpan _handOverTimeout;
+    private readonly KvStateMachines _shardMachines;
+    private readonly MultiRaftHost _host;
+    private readonly PumpThreads _pumps;
+    private readonly DiskSpaceWatch _space;
+    private readonly TcpPeerLinks _links;
+    private readonly PeerMembership _membership;
+    private readonly StateKeeper _keeper;
+    private readonly DescriptorPlan _files;
+    private readonly HttpApi _api;
+    private readonly WebApplication _web;
+    private readonly NodeMetrics _metrics = new();
+    private readonly PumpTelemetry _pumpTelemetry;
+    private readonly Exporters _exporters;
+    private readonly ILogger _logger;
+    private readonly Locks _locks;
+
+    /// <summary>Ends streams that would otherwise hold up the stop.</summary>
+    private readonly CancellationTokenSource _stopping = new();
+    private bool _hasOutgrownFiles;
+
+    private NodeProcess(
+        NodeOptions options, DescriptorPlan files, BoundPorts ports, DataDirectory directory, RocksEnvironment rocks, BootedNode node,
+        RocksShardStores stores, Access access, ILoggerFactory loggers, LogSwitch levels)
+    {
+        _directory = directory;
+        _rocks = rocks;
+        _files = files;
+        _logger = loggers.CreateLogger<NodeProcess>();
+        DiskIdentity identity = node.Identity;
+        ulong bootId = NodeBoot.RandomId();
+        LateReceiver receiver = new();
+        string clientUrl = options.AdvertiseClient ?? $"http://{ports.Client}";
+        Hello hello = new(
+            Hello.OldestProtocol, Hello.NewestProtocol, identity.ClusterId, node.Map.Digest(), identity.Node, identity.DiskId, bootId, default,
+            identity.Name, node.Own.ClientUrl)
+        {
+            PeerAddress = node.Own.PeerAddress,
+            Release = Release.Own,
+        };
+        AddressBook addresses = new(node.Hints);
+        TransportOptions transport = options.ToTransportOptions();
+        _membership = new PeerMembership(node, directory, PeerDisks.Open(PosixDisk.OpenDirectory(directory.Path)), addresses);
+        _keeper = new StateKeeper(node.State, state => directory.WriteState(state, identity.DiskId), loggers.CreateLogger<StateKeeper>());
+        _links = new TcpPeerLinks(hello, [], receiver, loggers.CreateLogger<TcpPeerLinks>(), transport, membership: _membership);
+        _pumpTelemetry = new PumpTelemetry(_metrics, loggers.CreateLogger<PumpTelemetry>());
+        _exporters = new Exporters(identity.Name, NodeIdentity.FormatId(identity.ClusterId), options.OtlpEndpoint, _metrics.Grpc);
+        HostOptions hostOptions = HostOptionsOf(options, identity, bootId) with { Observer = _pumpTelemetry, HasLeases = node.Map.LeaseReads };
+        _handOverTimeout = HandOverTimeoutOf(hostOptions);
+        long cacheBytes = VersionCacheShare(node.Recovered.Groups.Count(group => !group.Group.IsController));
+        _shardMachines = new KvStateMachines(stores, Limits.Default, cacheBytes, HeldRowBytes);
+        NodeMachines machines = new(stores, _shardMachines);
+        _host = MultiRaftHost.Start(hostOptions, node.Recovered, node.Log, machines, _links, BootClock.NowMicros);
+        Front front = new(FrontOptionsOf(options, identity, bootId), node.Map, _host.Worker, _links);
+        AgentOptions agentOptions = new(node.Own, bootId)
+        {
+            Pace = options.Pace,
+            WallClock = TimeProvider.System,
+            Initial = node.Initial,
+            OnState = OnState,
+        };
+        ClusterAgent agent = new(agentOptions, node.State, front, _host.Worker, machines, _links);
+        ControllerClient controller = new(agent, _host.Worker);
+        _host.Connect(agent, agent);
+        _membership.Connect(_links, new StateExchange(node, controller, transport));
+        receiver.Target = _host.Worker;
+        _pumps = new PumpThreads(_host);
+        _space = new DiskSpaceWatch(directory.Path, options.Limits, _host.Worker, loggers.CreateLogger<DiskSpaceWatch>());
+        ConnectionGate gate = new(files.Connections);
+        _metrics.Watch(_host, node.Log, node.LogDisk, _pumpTelemetry, rocks, _space, gate);
+
+        // The services.
+        (Limits limits, string name, CancellationToken stopping) = (options.Limits with { MaxConnections = files.Connections }, identity.Name, _stopping.Token);
+        RequestDispatcher dispatcher = new(name, limits, _host.Worker, _metrics);
+        ShardResolver shards = new(front.Map);
+        NodeView view = new(
+            identity, bootId, controller, addresses, clientUrl, node.Own.PeerAddress, _host, front, _links, node.LogDisk, node.Log, _space, access, limits);
+        (Keys keys, Transactions transactions, Lists lists) = (new(dispatcher, access, front.Map), new(dispatcher, access, shards), new(dispatcher, access, shards));
+        (Leases leases, Renewals renewals) = (new(dispatcher, access, shards), new(dispatcher, access, front.Map));
+        Watches watches = new(dispatcher, access, front.Map, WatchOptionsOf(options));
+        _locks = new Locks(transactions, watches, access, shards, limits, name, stopping);
+        Administration administration = new(controller, dispatcher, access, front.Map);
+        Maintenance maintenance = new(dispatcher, access, shards, view, rocks, stopping);
+        Diagnostics diagnostics = new(view, _host.Worker, access, levels, _exporters.Scrape, loggers.CreateLogger<Diagnostics>());
+        ClientBudgets clients = new(limits);
+        _metrics.Watch(controller, () => view.PeersOfOtherRelease);
+        _metrics.Watch(() => watches.Count, () => watches.HistoryReads);
+        _metrics.Watch(clients);
+
+        // The ways in.
+        (BodyReader bodies, KvAnswers answers, EtcdHeaders headers) = (new(limits), new(name, front.Map), new(identity, front.Map));
+        KvCalls etcdKv = new(keys, transactions, lists, leases, headers, limits);
+        EtcdMethods methods = new(
+            limits, etcdKv, new(headers, view, administration), new(headers, view, maintenance, administration), new(headers, access),
+            WatchCall.Of(headers, watches), new(headers, leases, renewals), new(headers, _locks, leases, etcdKv), front);
+        GrpcApi grpc = new(methods, new HealthCalls(view, limits, stopping), access);
+        _api = new HttpApi(
+            kv: new(keys, bodies, answers, limits), batch: new(keys, bodies, limits), txn: new(transactions, bodies, answers, limits),
+            list: new(lists, answers, limits), watch: new(watches, limits, name, stopping), leases: new(leases, renewals, bodies, limits),
+            locks: new(_locks, bodies, limits, name, stopping), shards: new(view, limits), transfer: new(administration, bodies, answers, limits),
+            admin: new(administration, bodies, limits), node: new(view, diagnostics, access, bodies, limits), probes: new(view, limits), grpc,
+            new JsonGateway(methods, bodies), new(_metrics, loggers.CreateLogger<RequestTelemetry>()), name, loggers.CreateLogger<HttpApi>());
+        DirectApi? direct = options.DirectPath ? new(keys, answers, etcdKv, _metrics, limits, name, () => !_api.WantsAll && !front.HasNoLeader) : null;
+        _web = WebHost.Build(ports, limits, clients, _api, grpc, direct, new PeerConnectionHandler(_links), gate, loggers);
+        if (files.Connections < options.Limits.MaxConnections) FewConnections(files.Connections, options.Limits.MaxConnections, files.Limit);
+        Starts(identity.Name, NodeIdentity.FormatId(identity.ClusterId), Release.Own, _host.Machines.OfType<KvStateMachine>().Count(), ports.Client.ToString(), ports.Peer.ToString());
+    }
+
+    /// <summary>Completes when this node learns that it was removed from its cluster.</summary>
+    public Task Removed => _membership.Removed;
+
+    /// <summary>
+    /// Recovers what the directory holds, and starts. Throws what <see cref="NodeBoot.RunAsync"/> throws; then everything is closed again
+    /// except the ports.
+    /// </summary>
+    public static async Task<NodeProcess> StartAsync(
+        NodeOptions options, DescriptorPlan files, BoundPorts ports, DataDirectory directory, Joiner? joiner,
+        Access access, ILoggerFactory loggers, LogSwitch levels)
+    {
+        RocksEnvironment rocks = new(BlockCacheBytes);
+        RocksShardStores stores = new(directory.Shards, rocks, RocksStoreOptions.Default with { MaxOpenFiles = files.TableFilesPerStore }, options.Limits);
+        BootedNode node = await NodeBoot.RunAsync(options, ports, directory, stores, joiner);
+        NodeProcess process = new(options, files, ports, directory, rocks, node, stores, access, loggers, levels);
+        process._pumps.Start();
+        process._links.Start();
+        await process._web.StartAsync();
+        return process;
+    }
+
+    /// <summary>
+    /// First gives its leaderships away, while it still serves and forwards. Then stops the parts in the order of the write path, so that
+    /// requests under way are finished. At last flushes the stores.
+    /// </summary>
+    public async ValueTask DisposeAsync()
+    {
+        await HandOverAsync();
+        await _api.DrainAsync();
+        await _stopping.CancelAsync();
+        await _locks.AwaitWithdrawalsAsync();
+        using (CancellationTokenSource deadline = new(HttpStopTimeout)) await _web.StopAsync(deadline.Token);
+        await _links.DisposeAsync();
+        _pumps.Stop();
+        _web.Services.GetRequiredService<LoopTransport>().Dispose();
+        await _keeper.DisposeAsync();
+        foreach (KvStateMachine machine in _host.Machines.OfType<KvStateMachine>()) FlushUnlessDamaged(machine);
+        _exporters.Dispose();
+        _metrics.Dispose();
+        await _space.DisposeAsync();
+        await _pumpTelemetry.DisposeAsync();
+        _host.Dispose();
+        _rocks.Dispose();
+        _directory.MoveOut();
+        _stopping.Dispose();
+        Stopped();
+    }
+
+    private static long VersionCacheShare(int shards) => VersionCacheBytes / Math.Max(1, shards);
+
+    /// <summary>On the STEP thread. Each move and split ends with a new state, so this also sees replicas come and go.</summary>
+    private void OnState(ClusterState state)
+    {
+        _keeper.OnState(state);
+        _membership.OnState(state);
+        KvStateMachine[] shards = [.. _host.Machines.OfType<KvStateMachine>()];
+        long share = VersionCacheShare(shards.Length);
+        _shardMachines.VersionCacheBytes = share; // A snapshot opens a new machine, and changes no state of the cluster.
+        foreach (KvStateMachine shard in shards) shard.ResizeVersionCache(share);
+        if (shards.Length <= _files.Stores || _hasOutgrownFiles) return;
+        _hasOutgrownFiles = true;
+        _ = Task.Run(() => FewFiles(shards.Length, _files.Limit, _files.Stores));
+    }
+
+    /// <summary>A damaged store does not keep the others from being flushed. The next start stops its replica.</summary>
+    private void FlushUnlessDamaged(KvStateMachine machine)
+    {
+        try
+        {
+            machine.Flush();
+        }
+        catch (StoreDamagedException damage)
+        {
+            NotFlushed(machine.Group.Value, damage.Message);
+        }
+    }
+
+    private async Task HandOverAsync()
+    {
+        TaskCompletionSource done = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        _host.Worker.PostCompletion((Action<long>)(now => _host.Worker.BeginHandOver(now, done.SetResult)));
+        try
+        {
+            await done.Task.WaitAsync(_handOverTimeout);
+        }
+        catch (TimeoutException)
+        {
+            HandOverLate(); // STEP hangs. The process must end all the same.
+        }
+    }
+
+    internal static TimeSpan HandOverTimeoutOf(HostOptions host) => HandOverMargin + TimeSpan.FromMicroseconds(host.HandOverMicros);
+
+    internal static HostOptions HostOptionsOf(NodeOptions options, DiskIdentity identity, ulong bootId) => new()
+    {
+        Node = identity.Node,
+        BootId = bootId,
+        Seed = NodeBoot.RandomId(),
+        TickMicros = options.ScaledMicros(options.TickMillis),
+        HeartbeatIntervalMicros = options.ScaledMicros(options.HeartbeatMillis),
+        ElectionTimeoutMicros = options.ScaledMicros(options.ElectionTimeoutMillis),
+        ElectionDelayMicros = (OptionTable.ElectionPriority.Bounds.Max - options.ElectionPriority) * options.ScaledMicros(options.ElectionTimeoutMillis),
+        Clock = static () => BootClock.NowMicros,
+        HibernateAfterMicros = options.ScaledMicros(HibernateAfterMillis),
+        DiskStallMicros = options.ScaledMicros(options.DiskStallTimeoutMillis),
+        DiskStallExitMicros = options.ScaledMicros(Math.Max(DiskStallExitMillis, 2 * options.DiskStallTimeoutMillis)),
+        MaxInFlightBytes = options.MaxInflightBytes,
+        MaxPersistQueueBytes = Math.Max(32L * Limits.Mebi, options.MaxInflightBytes),
+        SnapshotEntries = (ulong)options.SnapshotEntries,
+        SnapshotBytes = options.SnapshotBytes,
+        CatchUpEntries = (ulong)options.CatchUpEntries,
+        // A few of the largest values must always fit. Otherwise they could never be proposed.
+        MaxUncommittedBytes = Math.Max(16 * Limits.Mebi, 4 * options.Limits.MaxValueBytes),
+    };
+
+    /// <summary>Where elections take longer, a shard may be silent for longer before it counts as cut off.</summary>
+    private static WatchOptions WatchOptionsOf(NodeOptions options) =>
+        new() { ConfirmMicros = Math.Max(new WatchOptions().ConfirmMicros, 6 * options.ScaledMicros(options.ElectionTimeoutMillis)) };
+
+    internal static FrontOptions FrontOptionsOf(NodeOptions options, DiskIdentity identity, ulong bootId) => new(identity.Name, bootId)
+    {
+        WallClock = TimeProvider.System,
+        MaxKeyAheadMillis = options.Limits.MaxIdempotencyKeyAheadMillis,
+        MaxCalls = options.Limits.MaxCallsAtOnce,
+        MaxCallBytes = options.Limits.MaxCallBytes,
+        RetryMicros = options.ScaledMicros(RetryMillis),
+        LeaderlessMicros = options.ScaledMicros(LeaderlessMillis),
+    };
+
+    [LoggerMessage(1, LogLevel.Information, "Node {Name} of cluster {Cluster}, release {Release}, starts with {Shards} shards; clients at {Client}, peers at {Peer}")]
+    private partial void Starts(string name, string cluster, string release, int shards, string client, string peer);
+
+    [LoggerMessage(2, LogLevel.Information, "Stopped; the stores are flushed")]
+    private partial void Stopped();
+
+    [LoggerMessage(3, LogLevel.Warning, "Leaderships were not handed over in time")]
+    private partial void HandOverLate();
+
+    [LoggerMessage(4, LogLevel.Warning, "Clients may have {Connections} connections at once, not {Asked}: this process may open {Limit} files only")]
+    private partial void FewConnections(int connections, int asked, long limit);
+
+    [LoggerMessage(5, LogLevel.Error, "Shard {Shard}: not flushed, for its store is damaged: {Reason}")]
+    private partial void NotFlushed(ulong shard, string reason);
+
+    [LoggerMessage(
+        6, LogLevel.Warning, "This node has {Shards} shards; its {Limit} files were planned for {Planned}: raise ulimit -n, and restart")]
+    private partial void FewFiles(int shards, long limit, int planned);
+
+    /// <summary>
+    /// The links are made before the pumps that receive their frames. <see cref="Target"/> is set before the peer port is served, so no
+    /// frame comes too early.
+    /// </summary>
+    private sealed class LateReceiver : IPeerReceiver
+    {
+        public GroupWorker? Target { get; set; }
+
+        /// <inheritdoc/>
+        public void OnFrame(NodeId from, FrameKind kind, byte[] body) => Target!.OnFrame(from, kind, body);
+
+        /// <inheritdoc/>
+        public void OnConnection(NodeId peer, ulong bootId) => Target!.OnConnection(peer, bootId);
+    }
+}

@@ -1,0 +1,125 @@
+using System.Runtime.InteropServices;
+using System.Security.Cryptography;
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Cluster;
+using RaftKv.Node.Native;
+using RaftKv.Node.Options;
+using RaftKv.Node.Sockets;
+using RaftKv.Node.Storage;
+using RaftKv.Node.Web;
+using RaftKv.Raft;
+using RaftKv.RaftLog;
+using RaftKv.Storage.Native;
+
+namespace RaftKv.Node.Host;
+
+/// <summary>
+/// raftkv-node. Its exit codes are in docs/reference/exit-codes.md: 0 after SIGTERM, SIGINT or its removal, 1 when the data directory
+/// forbids to start or to continue, 2 when an option or the environment is wrong and nothing was created, 86 when a disk or an
+/// invariant failed.
+/// </summary>
+internal static class Program
+{
+    private const int Stopped = 0;
+    private const int Refused = 1;
+    private const int Usage = 2;
+    private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(9);
+
+    public static async Task<int> Main(string[] arguments)
+    {
+#if MUTANTS
+        // A deliberate fault in a real process. The harness must find it: see tests/mutants.
+        if (Environment.GetEnvironmentVariable("RAFTKV_MUTANT") is { } name) Mutants.Active = Enum.Parse<Mutant>(name);
+#endif
+        try
+        {
+            return OptionParser.Parse(arguments, Environment.GetEnvironmentVariable) is { } options ? await RunAsync(options) : Stopped;
+        }
+        catch (OperationCanceledException)
+        {
+            return Stopped; // A signal came while the start waited.
+        }
+        catch (Exception exception) when (exception is OptionException or RocksDbUnavailableException)
+        {
+            return Complain(exception.Message, Usage);
+        }
+        catch (Exception exception) when (exception is StartRefusedException or LogCorruptException or DiskFailedException or StoreFailedException or InvariantViolatedException)
+        {
+            return Complain(exception.Message, Refused);
+        }
+        catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)
+        {
+            return Complain($"cannot start: {exception.Message}", Refused); // The message names the path.
+        }
+        catch (Exception exception)
+        {
+            return Complain($"cannot start: {exception}", Refused); // Nobody expected this one, so the line has its stack trace.
+        }
+    }
+
+    private static async Task<int> RunAsync(NodeOptions options)
+    {
+        using CancellationTokenSource stop = new();
+        using Timer deadline = new(_ => Libc.ExitNow(Stopped)); // Every acknowledged write is in the raft log already.
+        using PosixSignalRegistration terminate = OnSignal(PosixSignal.SIGTERM, stop, deadline);
+        using PosixSignalRegistration interrupt = OnSignal(PosixSignal.SIGINT, stop, deadline);
+
+        ProgramFiles.OpenAll();
+        await ServeAsync(options, new Access(), () => deadline.Change(StopTimeout, Timeout.InfiniteTimeSpan), stop.Token);
+        return Stopped;
+    }
+
+    /// <summary>Runs a node until <paramref name="stop"/>, or until it is removed from its cluster.</summary>
+    internal static async Task ServeAsync(NodeOptions options, Access access, Action onRemoved, CancellationToken stop)
+    {
+        // Everything that can refuse the start without leaving a trace comes first.
+        RocksDbLibrary.Probe();
+        RequireOpenSsl();
+        bool isNew = !DataDirectory.IsInhabited(options.DataDirectory);
+        if (isNew && options.InitialCluster is null && options.Join is null)
+            throw new OptionException($"--data-dir {options.DataDirectory} holds no node yet: the first start needs --initial-cluster or --join");
+        DescriptorPlan files = DescriptorPlan.Make(options);
+        LogSwitch levels = new(options.LogLevel);
+        using ILoggerFactory loggers = ConsoleLog.Create(levels, options.LogFormat);
+        StartWait wait = new(options, static why => ApiResponse.ProblemOf(ErrorCode.NoLeader, why), loggers.CreateLogger<StartWait>(), stop);
+        using BoundPorts ports = await BoundPorts.BindAsync(options, wait);
+        Joiner? joiner = options.Join is { } members ? new(options, members, wait) : null;
+        if (isNew && joiner is not null)
+            await joiner.CheckAsync(OwnFacts.PeerAddressOf(options, ports.Peer, options.InitialCluster ?? [], listenedAt: null));
+
+        using DataDirectory directory = DataDirectory.Open(options.DataDirectory);
+        NodeProcess node = await NodeProcess.StartAsync(options, files, ports, directory, joiner, access, loggers, levels);
+        await Task.WhenAny(node.Removed, Task.Delay(Timeout.Infinite, stop));
+        if (!stop.IsCancellationRequested) onRemoved();
+        if (node.Removed.IsCompleted) Complain(PeerMembership.RemovalOf(options.Name), Stopped);
+        await node.DisposeAsync();
+    }
+
+    /// <summary>
+    /// .NET takes random numbers and TLS from the system's OpenSSL. Where there is none it would abort the process at the first use, without
+    /// a word on what to do.
+    /// </summary>
+    private static void RequireOpenSsl()
+    {
+        // On Linux this is how .NET tells whether it has found OpenSSL.
+        if (!AesGcm.IsSupported) throw new OptionException("libssl is missing: install the system's package openssl");
+    }
+
+    /// <summary>The deadline runs from the signal on. A start that hangs on its disk would otherwise never end.</summary>
+    private static PosixSignalRegistration OnSignal(PosixSignal signal, CancellationTokenSource stop, Timer deadline) =>
+        PosixSignalRegistration.Create(signal, context =>
+        {
+            context.Cancel = true;
+            if (stop.IsCancellationRequested) return;
+            deadline.Change(StopTimeout, Timeout.InfiniteTimeSpan);
+            _ = stop.CancelAsync();
+        });
+
+    private static int Complain(string why, int exitCode)
+    {
+        Console.Error.WriteLine($"raftkv-node: {why.ReplaceLineEndings(" ")}");
+        return exitCode;
+    }
+}

@@ -1,0 +1,96 @@
+using Microsoft.AspNetCore.Builder;
+using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Hosting;
+using Microsoft.AspNetCore.Server.Kestrel.Core;
+using Microsoft.Extensions.DependencyInjection;
+using Microsoft.Extensions.Hosting;
+using RaftKv.Contracts;
+using RaftKv.Node.Direct;
+using RaftKv.Node.Etcd;
+using RaftKv.Node.Sockets;
+using RaftKv.Node.Web;
+using RaftKv.Transport;
+
+namespace RaftKv.Node.Host;
+
+/// <summary>Kestrel with its two ports: one for clients, which speaks both versions of HTTP, and one for peers.</summary>
+internal static class WebHost
+{
+    public static WebApplication Build(
+        BoundPorts ports, Limits limits, ClientBudgets clients, HttpApi api, GrpcApi grpc, DirectApi? direct,
+        PeerConnectionHandler peers, ConnectionGate gate, ILoggerFactory loggers)
+    {
+        WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
+        builder.Services.AddSingleton(loggers);
+        builder.Services.AddSingleton<IHostLifetime, NoSignals>();
+        builder.Services.AddSingleton(peers);
+        builder.Services.AddSingleton(gate);
+        builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel =>
+        {
+            Limit(kestrel.Limits, limits);
+            kestrel.AddServerHeader = false;
+            kestrel.AllowAlternateSchemes = true; // A proxy that ends TLS passes "https" on.
+            kestrel.RequestHeaderEncodingSelector = IgnoredAuthority.EncodingOf;
+            kestrel.Listen(new SharedPortEndPoint(ports.Client, isHttp2: false), listen => Serve(listen, HttpProtocols.Http1, gate));
+            kestrel.Listen(new SharedPortEndPoint(ports.Client, isHttp2: true), listen => Serve(listen, HttpProtocols.Http2, gate));
+            kestrel.Listen(ports.Peer, listen => listen.UseConnectionHandler<PeerConnectionHandler>());
+        });
+        builder.Services.AddSingleton(services => new LoopTransport(
+            ports.SocketOf, services.GetRequiredService<IMemoryPoolFactory<byte>>().Create(), loggers.CreateLogger<SocketLoop>()));
+        // Kestrel asks the transport that was added last first.
+        builder.Services.AddSingleton<IConnectionListenerFactory>(services => services.GetRequiredService<LoopTransport>());
+        builder.Services.AddSingleton<IConnectionListenerFactory>(services => new SharedPortTransport(
+            address => services.GetRequiredService<LoopTransport>().Bind(address, socket => DirectFilter.Of(socket, direct), clients),
+            gate));
+        grpc.AddTo(builder.Services);
+        WebApplication app = builder.Build();
+        grpc.FindMethods(app.Services);
+        app.Run(http =>
+        {
+            Http1Filter.Follow(http);
+            return http.TryAdmit() ? api.HandleAsync(http) : Task.CompletedTask;
+        });
+        return app;
+    }
+
+    private static void Serve(ListenOptions listen, HttpProtocols protocol, ConnectionGate gate)
+    {
+        listen.Protocols = protocol;
+        listen.Use(next => async connection =>
+        {
+            if (protocol == HttpProtocols.Http1) connection.Transport = new HalfClosedInput(connection.Transport);
+            try
+            {
+                await next(connection);
+            }
+            finally
+            {
+                await connection.DisposeAsync(); // The gate counts sockets, and this one may outlive Kestrel's work.
+                gate.Leave();
+            }
+        });
+    }
+
+    private static void Limit(KestrelServerLimits kestrel, Limits limits)
+    {
+        kestrel.MaxRequestLineSize = limits.MaxRequestLineBytes;
+        kestrel.MaxRequestHeadersTotalSize = limits.MaxHeaderBytes;
+        kestrel.MaxRequestHeaderCount = limits.MaxHeaders;
+        kestrel.MaxRequestBodySize = null; // BodyReader checks the limit, so that the connection stays usable after the answer.
+        // For small answers, which no budget sees. By default a client that is paused for some seconds could lose its connection.
+        kestrel.MinResponseDataRate = new MinDataRate(bytesPerSecond: 240, TimeSpan.FromSeconds(ClientBudget.MaxIdleSeconds));
+        kestrel.Http2.MaxStreamsPerConnection = ClientBudgets.MaxStreamsPerConnection;
+        kestrel.Http2.InitialStreamWindowSize = Limits.Mebi;
+        kestrel.Http2.InitialConnectionWindowSize = 4 * Limits.Mebi;
+        kestrel.Http2.KeepAlivePingDelay = TimeSpan.FromSeconds(20);
+        kestrel.Http2.KeepAlivePingTimeout = TimeSpan.FromMinutes(10); // A debugger or a moving machine may pause a client.
+    }
+
+    /// <summary>The node handles SIGTERM itself, because HTTP is only the first of the parts that it stops.</summary>
+    private sealed class NoSignals : IHostLifetime
+    {
+        public Task WaitForStartAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+
+        public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+    }
+}

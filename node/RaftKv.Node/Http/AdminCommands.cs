@@ -1,0 +1,92 @@
+using System.Globalization;
+using System.Text.Json.Serialization.Metadata;
+using RaftKv.Contracts;
+using RaftKv.Contracts.Admin;
+using RaftKv.Controller;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Telemetry;
+using RaftKv.Raft;
+
+namespace RaftKv.Node.Http;
+
+/// <summary>Reads the controller's commands from requests. Throws <see cref="ApiException"/> for a malformed one.</summary>
+internal static class AdminCommands
+{
+    /// <param name="subject">The node, shard or operation that the path names.</param>
+    public static (Command Command, bool IsDryRun) Read(Call call, string subject, ReadOnlySpan<byte> body)
+    {
+        RequestJson json = RequestJson.Default;
+        return call switch
+        {
+            Call.Drain => Read(body, json.ChangeRequest, _ => new(CommandKind.Drain) { Node = NodeName(subject) }),
+            Call.Undrain => Read(body, json.ChangeRequest, _ => new(CommandKind.Undrain) { Node = NodeName(subject) }),
+            Call.Remove => Read(body, json.ChangeRequest, _ => new(CommandKind.Remove) { Node = NodeName(subject) }),
+            Call.Split => Read(body, json.SplitRequest, split => Split(ShardId(subject), split)),
+            Call.Move => Read(body, json.MoveRequest, move => Move(ShardId(subject), move)),
+            Call.Configure => Read(body, json.ConfigRequest, Configure),
+            Call.Cancel => Read(body, json.ChangeRequest, _ => new(CommandKind.Cancel) { OperationId = OperationId(subject) }),
+            _ => throw new ArgumentOutOfRangeException(nameof(call), call, "not a change of the cluster"),
+        };
+    }
+
+    public static GroupId ShardId(string text) => new(Number(text, "a shard"));
+
+    public static ulong OperationId(string text) => Number(text, "an operation");
+
+    /// <summary>A text that no node can have as its name never travels to the controller.</summary>
+    public static string NodeName(string text)
+    {
+        const int Most = NodeIdentity.MaxNameChars;
+        if (NodeIdentity.IsValidName(text)) return text;
+        throw new ApiException(ErrorCode.NoSuchNode, $"there is no node '{Shown(text)}'; a name is 1 to {Most} of A-Z a-z 0-9 . _ -");
+    }
+
+    private static (Command, bool) Read<T>(ReadOnlySpan<byte> body, JsonTypeInfo<T> type, Func<T, Command> make)
+        where T : ChangeRequest
+    {
+        T request = RequestJson.Parse(body.IsEmpty ? "{}"u8 : body, type);
+        return (make(request), request.DryRun);
+    }
+
+    private static Command Split(GroupId shard, SplitRequest split)
+    {
+        Command command = new(CommandKind.Split) { Shard = shard, ByLoad = split.ByLoad, IsConfirmed = split.Confirm };
+        if (split.At is null) return command;
+        if (split.ByLoad) throw Bad("at and byLoad both say where to cut; give one of them");
+        return HashRange.TryParseBound(split.At, out ulong at)
+            ? command with { At = at }
+            : throw Bad($"at '{Shown(split.At)}' is not a hash of 16 hex digits");
+    }
+
+    private static Command Move(GroupId shard, MoveRequest move) => new(CommandKind.Move)
+    {
+        Shard = shard,
+        Node = NodeName(move.From ?? throw Bad("from is missing: the node that gives up its replica")),
+        To = NodeName(move.To ?? throw Bad("to is missing: the node that gets a replica")),
+    };
+
+    private static Command Configure(ConfigRequest config)
+    {
+        List<(Setting, long)> settings = [];
+        if (config.Replicas is { } replicas) settings.Add((Setting.Replicas, replicas));
+        if (config.MaxShardBytes is { } bytes) settings.Add((Setting.MaxShardBytes, bytes));
+        if (config.SplitLoad is { } load) settings.Add((Setting.SplitLoad, load));
+        if (config.DownAfterMillis is { } millis) settings.Add((Setting.DownAfterMillis, millis));
+        if (config.Balance is { } balance) settings.Add((Setting.Balance, balance ? 1 : 0));
+        if (config.HistoryMillis is { } history) settings.Add((Setting.HistoryMillis, history));
+        if (config.HistoryRevisions is { } revisions) settings.Add((Setting.HistoryRevisions, revisions));
+        if (config.MaxHistoryBytes is { } historyBytes) settings.Add((Setting.HistoryBytes, historyBytes));
+        return settings.Count > 0
+            ? new Command(CommandKind.Configure) { Settings = settings }
+            : throw Bad("the body names none of replicas, maxShardBytes, splitLoad, downAfterMillis, balance, historyMillis, historyRevisions, maxHistoryBytes");
+    }
+
+    private static ulong Number(string text, string what) =>
+        ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong id)
+            ? id
+            : throw Bad($"'{Shown(text)}' is not the number of {what}");
+
+    private static string Shown(string text) => text.Length <= 80 ? text : text[..80] + "…";
+
+    private static ApiException Bad(string why) => new(ErrorCode.BadArgument, why);
+}

@@ -1,0 +1,49 @@
+using System.ComponentModel.DataAnnotations;
+using RaftKv.Node.Services;
+
+namespace RaftKv.Node.Http;
+
+// Endpoints write these answers member by member, so the records only describe them. Tests hold real answers against them.
+
+internal sealed record PutAnswer(string? Key, string? KeyBase64, ulong Revision, ulong Created, ulong Version);
+
+internal sealed record ListPage(ListItem[]? Items, long Count, bool? More, string? Cursor);
+
+internal sealed record ListItem(
+    string? Key, string? KeyBase64, string? Value, string? ValueBase64, string? Node, ulong Shard, string Epoch, ulong Term, ulong Index,
+    int Item, ulong Revision, ulong Created, ulong Version, ulong? Ttl);
+
+internal sealed record ListEnd(long Count, bool? More, string? Cursor, ulong? Shard, ProblemJson? Error);
+
+internal sealed record BatchAnswer(OperationResult[] Results);
+
+internal sealed record TxnAnswer(bool Succeeded, ulong Revision, OperationResult[] Results);
+
+internal sealed record OperationResult(
+    [property: AllowedValues("put", "get", "delete")] string Op, string? Key, string? KeyBase64, int? Status, string? Node, ulong Shard,
+    string Epoch, ulong? Term, ulong? Index, int? Item, bool? Found, bool? Deleted, string? Value, string? ValueBase64, ulong? Revision,
+    ulong? PrevRevision, ulong? Created, ulong? Version, ulong? Ttl, string? Lease, bool? Replayed, ProblemJson? Error);
+
+/// <summary>The events created and progress.</summary>
+internal sealed record RevisionEvent(ulong Revision);
+
+internal sealed record ChangeEvent(ulong Revision, KeyChange[] Events);
+
+internal sealed record KeyChange(
+    [property: AllowedValues("put", "delete")] string Op, string? Key, string? KeyBase64, string? Value, string? ValueBase64,
+    ulong Revision, ulong? Created, ulong? Version, string? Lease, PreviousValue? Prev);
+
+internal sealed record PreviousValue(string? Value, string? ValueBase64, ulong Revision, ulong Created, ulong Version, string? Lease);
+
+internal sealed record CanceledEvent(ProblemJson Error, ulong? ResumeAt);
+
+internal sealed record LeaseList(LeaseInfo[] Leases);
+
+internal sealed record LeaseInfo(string Id, long Ttl, long RemainingMillis, LeasedKey[]? Keys);
+
+internal sealed record LeasedKey(string? Key, string? KeyBase64);
+
+internal sealed record Holder(
+    string? Key, string? KeyBase64, string? Value, string? ValueBase64, string? Lease, ulong Token, string Fence, long? Waiting);
+
+internal sealed record VacantEvent;

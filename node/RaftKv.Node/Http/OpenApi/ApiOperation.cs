@@ -1,0 +1,32 @@
+namespace RaftKv.Node.Http;
+
+/// <summary>One method of one path, as the OpenAPI document describes it.</summary>
+/// <param name="Line">The method, a space, and the template of the route.</param>
+/// <param name="Id">Generated clients name their method after it.</param>
+/// <param name="Answers">The forms that the body of a 200 can have.</param>
+internal sealed record ApiOperation(string Line, string Id, string Summary, params ApiBody[] Answers)
+{
+    public ApiParameter[] Parameters { get; init; } = [];
+
+    public ApiBody? Request { get; init; }
+
+    public ApiParameter[] AnswerHeaders { get; init; } = [];
+}
+
+/// <param name="Shapes">None: any bytes. One: a document. Several: a stream, and each line or event has one of them.</param>
+internal sealed record ApiBody(string MediaType, params Type[] Shapes)
+{
+    public const string JsonType = "application/json";
+
+    public static readonly ApiBody Bytes = new("application/octet-stream");
+
+    public bool IsOptional { get; init; }
+
+    public static ApiBody Json<T>() => new(JsonType, typeof(T));
+
+    public static ApiBody OptionalJson<T>() => Json<T>() with { IsOptional = true };
+}
+
+/// <param name="Place">path, query or header.</param>
+/// <param name="Schema">A JSON Schema.</param>
+internal sealed record ApiParameter(string Place, string Name, string Schema, string Description, bool IsRequired = false);

@@ -1,0 +1,107 @@
+using System.Text;
+using System.Text.Json.Nodes;
+using RaftKv.Node.Services;
+
+namespace RaftKv.Node.Http;
+
+/// <summary>GET /openapi/v1.json: <see cref="ApiOperations"/> as OpenAPI 3.1. It is made when it is first asked for.</summary>
+internal sealed class OpenApiDocument
+{
+    private const string About =
+        "Every node answers every call. HEAD works wherever GET does. In JSON a key stands in `key`, or in `keyBase64` if it is not UTF-8; "
+        + "values likewise. A `ttl` is in seconds. Answers may gain members. "
+        + "Of a stream, `x-itemSchema` describes each line or event's data.";
+
+    private static readonly Lazy<byte[]> s_json = new(() => Encoding.UTF8.GetBytes(new OpenApiDocument().Make() + "\n"));
+
+    private readonly SchemaSet _schemas = new();
+
+    public static byte[] Json => s_json.Value;
+
+    private string Make()
+    {
+        JsonObject paths = [];
+        foreach (var (topic, operations) in ApiOperations.ByTopic())
+        {
+            foreach (ApiOperation operation in operations)
+            {
+                string[] words = operation.Line.Split(' ');
+                (paths[words[1]] ??= new JsonObject())[words[0].ToLowerInvariant()] = Describe(operation, topic);
+            }
+        }
+
+        JsonObject problem = new()
+        {
+            ["description"] = "An error (RFC 9457). Decide by `code`, `outcome` and `retryable`.",
+            ["content"] = ContentOf([new("application/problem+json", typeof(ProblemJson))], isRequest: false),
+        };
+        return new JsonObject
+        {
+            ["openapi"] = "3.1.0",
+            ["info"] = new JsonObject { ["title"] = "RaftKv", ["version"] = "1", ["description"] = About },
+            ["paths"] = paths,
+            ["components"] = new JsonObject { ["responses"] = new JsonObject { ["Problem"] = problem }, ["schemas"] = _schemas.Named },
+        }.ToJsonString(new(ApiJson.Readable.Options) { WriteIndented = true });
+    }
+
+    private JsonObject Describe(ApiOperation operation, string topic)
+    {
+        JsonObject described = new()
+        {
+            ["operationId"] = operation.Id,
+            ["summary"] = operation.Summary,
+            ["tags"] = new JsonArray(topic),
+            ["parameters"] = new JsonArray([.. operation.Parameters.Append(ApiParameters.Deadline).Select(Describe)]),
+        };
+        if (operation.Request is { } body)
+            described["requestBody"] = new JsonObject { ["required"] = !body.IsOptional, ["content"] = ContentOf([body], isRequest: true) };
+        described["responses"] = ResponsesOf(operation);
+        return described;
+    }
+
+    private static JsonObject Describe(ApiParameter parameter) => new()
+    {
+        ["name"] = parameter.Name,
+        ["in"] = parameter.Place,
+        ["required"] = parameter.IsRequired,
+        ["description"] = parameter.Description,
+        ["schema"] = JsonNode.Parse(parameter.Schema),
+    };
+
+    private JsonObject ResponsesOf(ApiOperation operation)
+    {
+        JsonObject success = new() { ["description"] = "Success.", ["content"] = ContentOf(operation.Answers, isRequest: false) };
+        foreach (ApiParameter header in operation.AnswerHeaders)
+        {
+            JsonNode headers = success["headers"] ??= new JsonObject();
+            headers[header.Name] = new JsonObject { ["description"] = header.Description, ["schema"] = JsonNode.Parse(header.Schema) };
+        }
+
+        JsonObject responses = new() { ["200"] = success };
+        if (operation.Line.StartsWith("GET ", StringComparison.Ordinal) && operation.Parameters.Contains(ApiParameters.IfNoneMatch))
+            responses["304"] = new JsonObject { ["description"] = "If-None-Match matches." };
+        responses["default"] = new JsonObject { ["$ref"] = "#/components/responses/Problem" };
+        return responses;
+    }
+
+    private JsonObject ContentOf(ApiBody[] bodies, bool isRequest)
+    {
+        JsonObject content = [];
+        foreach (ApiBody body in bodies)
+        {
+            content[body.MediaType] = body.Shapes switch
+            {
+                [] => new JsonObject { ["schema"] = new JsonObject { ["type"] = "string", ["format"] = "binary" } },
+                [var only] => new JsonObject { ["schema"] = _schemas.Of(only, isRequest) },
+                var items => new JsonObject
+                {
+                    ["schema"] = new JsonObject { ["type"] = "string" },
+                    ["x-itemSchema"] =
+                        new JsonObject { ["anyOf"] = new JsonArray([.. items.Select(item => _schemas.Of(item, isRequest))]) },
+                },
+            };
+        }
+
+        return content;
+    }
+}

@@ -1,0 +1,69 @@
+using System.ComponentModel.DataAnnotations;
+using System.Reflection;
+using System.Text.Json;
+using System.Text.Json.Nodes;
+using System.Text.Json.Serialization;
+
+namespace RaftKv.Node.Http;
+
+/// <summary>
+/// Makes JSON Schemas of the records that the API reads and writes. Unlike the framework's exporter it names each record once and refers
+/// to it, so that generated clients get one class for it.
+/// </summary>
+internal sealed class SchemaSet
+{
+    private readonly NullabilityInfoContext _nullability = new();
+
+    /// <summary>Every record that <see cref="Of"/> has referred to.</summary>
+    public JsonObject Named { get; } = [];
+
+    /// <param name="isRequest">A node refuses unknown members, and takes a flag that is left out as false.</param>
+    public JsonObject Of(Type type, bool isRequest)
+    {
+        type = Nullable.GetUnderlyingType(type) ?? type;
+        if (type == typeof(string)) return new() { ["type"] = "string" };
+        if (type == typeof(bool)) return new() { ["type"] = "boolean" };
+        if (type == typeof(int)) return new() { ["type"] = "integer", ["format"] = "int32" };
+        if (type == typeof(long)) return new() { ["type"] = "integer", ["format"] = "int64" };
+        if (type == typeof(ulong) || type == typeof(uint)) return new() { ["type"] = "integer", ["format"] = "int64", ["minimum"] = 0 };
+        if (type == typeof(DateTimeOffset)) return new() { ["type"] = "string", ["format"] = "date-time" };
+        if (type.IsValueType) throw new NotSupportedException($"there is no schema for {type}");
+        if ((type.GetElementType() ?? type.GenericTypeArguments.SingleOrDefault()) is { } item)
+            return new() { ["type"] = "array", ["items"] = Of(item, isRequest) };
+
+        string name = type.Name.Replace("Json", "", StringComparison.Ordinal);
+        Named[name] ??= OfRecord(type, isRequest);
+        return new() { ["$ref"] = "#/components/schemas/" + name };
+    }
+
+    private JsonObject OfRecord(Type type, bool isRequest)
+    {
+        JsonObject members = [];
+        JsonArray required = [];
+        foreach (PropertyInfo property in type.GetProperties(BindingFlags.Public | BindingFlags.Instance))
+        {
+            if (property.GetCustomAttribute<JsonIgnoreAttribute>()?.Condition == JsonIgnoreCondition.Always) continue;
+            string name = JsonNamingPolicy.CamelCase.ConvertName(property.Name);
+            bool isOptional =
+                _nullability.Create(property).ReadState == NullabilityState.Nullable && !property.IsDefined(typeof(RequiredAttribute));
+            members[name] = OfMember(property, isOptional, isRequest);
+            if (!isOptional && !(isRequest && property.PropertyType == typeof(bool))) required.Add((JsonNode)name);
+        }
+
+        JsonObject schema = new() { ["type"] = "object", ["properties"] = members };
+        if (required.Count > 0) schema["required"] = required;
+        if (isRequest) schema["additionalProperties"] = false;
+        return schema;
+    }
+
+    private JsonObject OfMember(PropertyInfo property, bool isOptional, bool isRequest)
+    {
+        JsonObject schema = Of(property.PropertyType, isRequest);
+        if (property.Name.EndsWith("Base64", StringComparison.Ordinal)) schema["contentEncoding"] = "base64";
+        if (property.GetCustomAttribute<AllowedValuesAttribute>() is { } allowed)
+            schema["enum"] = new JsonArray([.. allowed.Values.Select(word => (JsonNode?)(string?)word)]);
+        else if (isOptional && (string?)schema["type"] is { } kind)
+            schema["type"] = new JsonArray(kind, "null");
+        return schema;
+    }
+}

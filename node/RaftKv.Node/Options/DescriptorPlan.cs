@@ -1,0 +1,117 @@
+using System.ComponentModel;
+using RaftKv.Contracts;
+using RaftKv.Node.Native;
+using RaftKv.RaftLog;
+using RaftKv.Storage;
+
+namespace RaftKv.Node.Options;
+
+/// <summary>
+/// How the process's file descriptors are shared out. The raft log, the stores and the peers always have enough of them, however many
+/// clients connect: each gets the least that will do. Half of the rest goes to table files, as far as it helps to keep them open, and the
+/// other half to clients.
+/// </summary>
+/// <param name="Limit">How many files the process may have open.</param>
+/// <param name="TableFilesPerStore">How many table files RocksDB may keep open for each store.</param>
+/// <param name="Connections">How many connections all clients together may have.</param>
+internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Connections)
+{
+    /// <summary>
+    /// The runtime keeps the files of all assemblies open, about 180 (measured). Pipes, listening sockets and the connection to a collector
+    /// come on top.
+    /// </summary>
+    private const int OfProcess = 300;
+
+    /// <summary>Files that flushes and compactions write, snapshots that are read or received, and the small store of shard 0.</summary>
+    private const int OfStoresTogether = 64;
+
+    /// <summary>
+    /// What each store has open besides its tables: MANIFEST, LOG, LOCK, a write-ahead log that is never written, and the directory.
+    /// </summary>
+    private const int OfStore = 8;
+
+    /// <summary>The smallest number of table files that RocksDB accepts.</summary>
+    private const int LeastTableFiles = 20;
+
+    /// <summary>Connections to the peer port that have not said hello yet: TransportOptions.MaxHandshaking.</summary>
+    private const int OfStrangers = 64;
+
+    /// <summary>
+    /// For each peer: two channels, each with a dialled and an accepted connection, and an accepted one that is about to replace another.
+    /// </summary>
+    private const int OfPeer = 6;
+    private const int LeastConnections = 64;
+
+    /// <summary>How many stores the plan has room for, those that moves and splits may bring included.</summary>
+    public int Stores { get; init; }
+
+    /// <summary>
+    /// Raises the process's limit as far as it may, and shares it out. Throws <see cref="OptionException"/> if the limit is too low for the
+    /// stores that exist, or that a first start will create.
+    /// </summary>
+    public static DescriptorPlan Make(NodeOptions options)
+    {
+        NodeLayout layout = new(options.DataDirectory);
+        int members = options.InitialCluster?.Count ?? (File.Exists(layout.Peers) ? File.ReadLines(layout.Peers).Count() : 1);
+        return WithRoomToGrow(RaiseLimit(), StoresOf(options, layout), members, options.SegmentBytes, options.Limits.MaxConnections);
+    }
+
+    /// <summary>
+    /// Also keeps files for stores that come later, each with all its table files and one more peer: what the clients do not need, and at
+    /// least a quarter of what is spare.
+    /// </summary>
+    public static DescriptorPlan WithRoomToGrow(long limit, int stores, int members, long segmentBytes, int maxConnections)
+    {
+        DescriptorPlan now = Share(limit, stores, members, segmentBytes, maxConnections, out long unused);
+        int each = OfStore + now.TableFilesPerStore + OfPeer;
+        int later = (int)(Math.Max(unused / 4, unused - Math.Max(0, now.Connections - LeastConnections)) / each);
+        long connections = Math.Min(now.Connections, LeastConnections + unused - ((long)later * each));
+        return now with { Connections = (int)connections, Stores = stores + later };
+    }
+
+    /// <param name="members">The number of members of the cluster, this node included.</param>
+    /// <param name="maxConnections">No more connections than this are planned for clients.</param>
+    public static DescriptorPlan Share(long limit, int stores, int members, long segmentBytes, int maxConnections) =>
+        Share(limit, stores, members, segmentBytes, maxConnections, out _);
+
+    /// <param name="unused">What is left when the clients have only their least.</param>
+    private static DescriptorPlan Share(long limit, int stores, int members, long segmentBytes, int maxConnections, out long unused)
+    {
+        int open = stores + 1; // While a snapshot replaces a store, both are open.
+        long ofLog = OfLog(segmentBytes);
+        long ofStores = OfStoresTogether + (long)open * (OfStore + LeastTableFiles);
+        long ofPeers = OfStrangers + OfPeer * (members - 1);
+        int clients = Math.Min(LeastConnections, maxConnections);
+        long least = OfProcess + ofLog + ofStores + ofPeers + clients;
+        if (limit < least)
+            throw new OptionException($"this process may open {limit} files and needs {least}: {OfProcess} for itself, {ofLog} for the raft log, {ofStores} for {stores} stores, {ofPeers} for peers, {clients} for clients; raise its limit (ulimit -n)");
+
+        long spare = Math.Max(0, limit - least - MoreOfLog(segmentBytes));
+        int more = (int)Math.Min(RocksStoreOptions.Default.MaxOpenFiles - LeastTableFiles, spare / 2 / open);
+        unused = spare - ((long)more * open);
+        return new DescriptorPlan(limit, LeastTableFiles + more, (int)Math.Min(maxConnections, clients + unused));
+    }
+
+    /// <summary>Twice its budget, for it grows on beyond that rather than refuse a write; and spare files.</summary>
+    private static long OfLog(long segmentBytes) => 2 * (RaftLogOptions.ForSegmentsOf(segmentBytes).BudgetBytes / segmentBytes) + 8;
+
+    /// <summary>While followers need what is in it, the log may take four times its budget.</summary>
+    private static long MoreOfLog(long segmentBytes) => 2 * (RaftLogOptions.ForSegmentsOf(segmentBytes).BudgetBytes / segmentBytes);
+
+    private static int StoresOf(NodeOptions options, NodeLayout layout)
+    {
+        if (layout.IsInhabited || options.Join is not null || options.InitialCluster is not { } members)
+            return new StoreDirectories(layout.Shards).List().Select(store => store.Group).Distinct().Count(group => !group.IsController);
+        string[] names = [.. members.Select(member => member.Name)];
+        return ShardMap.Initial(names, options.InitialShards, options.Replicas ?? Math.Min(3, names.Length)).Shards.Count(shard => shard.Replicas.Any(replica => replica.Node == options.Name));
+    }
+
+    private static long RaiseLimit()
+    {
+        if (Libc.GetLimit(Libc.OpenFiles, out ResourceLimit limit) != 0) throw new Win32Exception("getrlimit(RLIMIT_NOFILE) failed");
+        ResourceLimit raised = new() { Soft = limit.Hard, Hard = limit.Hard };
+        // .NET raises the limit too, but nothing says that it always will.
+        if (limit.Soft < limit.Hard && Libc.SetLimit(Libc.OpenFiles, raised) == 0) limit = raised;
+        return (long)Math.Min(limit.Soft, int.MaxValue);
+    }
+}

@@ -1,0 +1,40 @@
+namespace RaftKv.Node.Options;
+
+/// <summary>Decides which events are logged. Any thread may change it while the node runs.</summary>
+internal sealed class LogSwitch(LogLevel level)
+{
+    /// <summary>
+    /// If this category is on at any level, the framework allocates memory for each request. RequestTelemetry logs the same facts, so the
+    /// category stays off.
+    /// </summary>
+    private const string RequestAccounts = "Microsoft.AspNetCore.Hosting.Diagnostics";
+
+    private volatile LogLevel _level = level;
+
+    /// <summary>Never <see cref="LogLevel.None"/>.</summary>
+    public LogLevel Level
+    {
+        get => _level;
+        set => _level = value;
+    }
+
+    /// <summary>The names of all levels, for messages about a wrong one.</summary>
+    public static string Allowed => "trace, debug, information, warning, error, critical";
+
+    /// <summary>The level of that name, in upper or lower case; null if there is none.</summary>
+    public static LogLevel? Parse(string text) =>
+        Enum.TryParse(text, ignoreCase: true, out LogLevel level) && level != LogLevel.None && text.Length > 0 && char.IsAsciiLetter(text[0]) && !text.Contains(',', StringComparison.Ordinal) ? level : null;
+
+    public static string NameOf(LogLevel level) => level.ToString().ToLowerInvariant();
+
+    public bool IsEnabled(string category, LogLevel level)
+    {
+        LogLevel least = _level;
+        if (level == LogLevel.None || level < least) return false;
+        // Below warnings, the frameworks log several lines for each connection, and one for each error that a gRPC client gets. They would
+        // hide our own.
+        bool isOurs = !category.StartsWith("Microsoft", StringComparison.Ordinal) && !category.StartsWith("Grpc", StringComparison.Ordinal);
+        if (least == LogLevel.Trace || isOurs) return true;
+        return level >= LogLevel.Warning && category != RequestAccounts;
+    }
+}

@@ -1,0 +1,28 @@
+using System.Text.Encodings.Web;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using RaftKv.Contracts.Admin;
+
+namespace RaftKv.Node.Services;
+
+[JsonSerializable(typeof(NodeInfos))]
+[JsonSerializable(typeof(ShardInfos))]
+[JsonSerializable(typeof(HotKeys))]
+[JsonSerializable(typeof(ClusterConfig))]
+[JsonSerializable(typeof(OperationInfos))]
+[JsonSourceGenerationOptions(GenerationMode = JsonSourceGenerationMode.Metadata)]
+internal sealed partial class AdminJson : JsonSerializerContext
+{
+    /// <summary>Members that are null are written too, and text outside ASCII is not escaped.</summary>
+    public static readonly AdminJson Readable = new(new JsonSerializerOptions
+    {
+        PropertyNamingPolicy = JsonNamingPolicy.CamelCase,
+        Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
+    });
+
+    /// <summary>The API's word for a value, such as <c>too-few-replicas</c>.</summary>
+    public static string WordOf(Enum value) => JsonNamingPolicy.KebabCaseLower.ConvertName(value.ToString());
+
+    /// <summary>The controller says "none" with an empty text, and the API with null.</summary>
+    public static string? OrNull(string? text) => string.IsNullOrEmpty(text) ? null : text;
+}

@@ -1,0 +1,140 @@
+using RaftKv.Contracts;
+using RaftKv.Contracts.Admin;
+using RaftKv.Controller;
+using RaftKv.Kv;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Cluster;
+using RaftKv.Node.Native;
+using RaftKv.Raft;
+
+namespace RaftKv.Node.Services;
+
+/// <summary>Shows what the controller knows, and changes the cluster. Every method throws <see cref="ApiException"/>.</summary>
+internal sealed class Administration(ControllerClient controller, RequestDispatcher dispatcher, Access access, LiveMap map)
+{
+    /// <summary>A hand-over must work without a controller, so its answer waits no longer than this for one.</summary>
+    private const int RecordMillis = 2_000;
+    private const int LookAgainMillis = 100;
+    private static readonly Command s_look = new(CommandKind.Look);
+
+    /// <summary>What this node knows without asking the controller.</summary>
+    public ClusterState StateFor(in Caller caller)
+    {
+        access.Check(caller, AccessAction.Monitor);
+        return controller.State;
+    }
+
+    /// <summary>Afterwards this node knows all members that had joined before. Until the controller has begun, they are the founders.</summary>
+    public async Task RefreshAsync(Caller caller)
+    {
+        access.Check(caller, AccessAction.Describe);
+        if (controller.State.Version >= ClusterState.ControlledVersion && await controller.RefreshAsync(caller.TimeoutMillis) is { } look)
+            Accepted(look);
+    }
+
+    public async Task<ClusterView> LookAsync(Caller caller, AccessAction action = AccessAction.Monitor)
+    {
+        access.Check(caller, action);
+        return Accepted(await controller.AskAsync(s_look, caller.TimeoutMillis)).Census!.ToView();
+    }
+
+    /// <summary>A dry run is the controller's own decision, made here on a copy of its view.</summary>
+    public async Task<OperationInfo> ChangeAsync(Caller caller, Command command, bool isDryRun)
+    {
+        access.Check(caller, AccessAction.Operate);
+        int leftMillis = caller.RemainingMillis;
+        if (command.Settings.Any(one => one.Setting >= Setting.HistoryMillis) && !await IsUpgradedAsync(leftMillis, needsAnswer: true))
+            throw new ApiException(ErrorCode.UpgradeUnfinished, "not every node is known to run a release with the settings of history");
+        CommandResult result = Accepted(await controller.AskAsync(isDryRun ? s_look : command, leftMillis));
+        ClusterView view = result.Census!.ToView();
+        OperationInfo operation = isDryRun
+            ? OperationDocuments.Planned(view, Accepted(new Decision(view, command).Result).Operation!)
+            : OperationDocuments.Find(result.Operation!.Id, view); // The answer to a repetition is older than its census.
+        return Risks.Of(view, command) is { Count: > 0 } risks ? operation with { Warnings = risks } : operation;
+    }
+
+    /// <summary>Raises or disarms an alarm. All nodes that are alive go by that afterwards. False: there was none to disarm.</summary>
+    public async Task<bool> SetAlarmAsync(Caller caller, Alarm alarm, bool isRaised)
+    {
+        access.Check(caller, AccessAction.Operate);
+        if (!await IsUpgradedAsync(caller.TimeoutMillis, needsAnswer: false))
+            return isRaised ? throw new ApiException(ErrorCode.UpgradeUnfinished, "not every node is known to run a release with alarms") : false;
+        Command command = new(isRaised ? CommandKind.RaiseAlarm : CommandKind.DisarmAlarm) { Alarm = alarm };
+        CommandResult result = Accepted(await controller.AskAsync(command, caller.TimeoutMillis));
+        await controller.SpreadAsync(caller.TimeoutMillis / 2);
+        return isRaised || result.Operation is not null;
+    }
+
+    /// <summary>Hands a shard's leadership over. If the shard's answer is an error, there is no document.</summary>
+    /// <param name="to">Null: the node that can take over soonest.</param>
+    public async Task<(KvResponse Answer, TransferJson? Done)> TransferAsync(Caller caller, ShardDescription shard, string? to)
+    {
+        access.Check(caller, AccessAction.Operate);
+        KvRequest transfer = KvRequest.TransferTo(NodeOf(to));
+        KvResponse answer = await dispatcher.CallAsync(transfer.Encode(), transfer.Operation, shard.Range.Start, caller.Deadline);
+        if (answer.Error is not null) return (answer, null);
+        string leader = controller.State.NameOf(answer.LeaderHint);
+        return (answer, new TransferJson(shard.Id, leader, answer.Term.Value, await RecordAsync(new GroupId(shard.Id), leader, caller.Deadline)));
+    }
+
+    /// <summary>The dry run of a transfer. It judges by the controller's reports, and answers with the leadership as it is.</summary>
+    public async Task<TransferJson> PlanTransferAsync(Caller caller, GroupId id, string? to)
+    {
+        access.Check(caller, AccessAction.Operate);
+        _ = NodeOf(to);
+        ClusterView view = await LookAsync(caller);
+        // Just after a hand-over the old leader may have reported, and the new one not yet.
+        long until = (BootClock.NowMicros + caller.Deadline) / 2;
+        while (ClusterDocuments.Shard(id, view).Leader is null && BootClock.NowMicros < until)
+        {
+            await Task.Delay(LookAgainMillis, caller.Gone);
+            view = await LookAsync(caller);
+        }
+
+        ShardInfo shard = ClusterDocuments.Shard(id, view);
+        if (shard.RefusalOfTransfer(to) is var (error, detail)) throw new ApiException(error, detail);
+        return new TransferJson(shard.Id, shard.Leader!, view.Shards[id].Report!.Term.Value, DryRun: true);
+    }
+
+    /// <summary>Hands all shards to one node. False: it is no member.</summary>
+    public async Task<bool> TryTransferAllAsync(Caller caller, NodeId to)
+    {
+        access.Check(caller, AccessAction.Operate);
+        if (controller.State.Members.All(node => node.Id != to)) return false;
+        foreach (ShardDescription shard in map.Current.Shards) await dispatcher.AskAsync(caller, KvRequest.TransferTo(to), shard.Range.Start);
+        return true;
+    }
+
+    private static CommandResult Accepted(CommandResult result) =>
+        result.Error is { } error ? throw new ApiException(error, result.Detail) { Operation = result.Operation?.Id } : result;
+
+    /// <summary>
+    /// A controller of release 1.1 drops a command that it does not know, and would seem to be down. A cluster that has just started may only
+    /// be about to raise its version, so this asks the controller first.
+    /// </summary>
+    private async Task<bool> IsUpgradedAsync(int timeoutMillis, bool needsAnswer)
+    {
+        if (controller.State.Version < ClusterState.BudgetVersion && await controller.AskAsync(s_look, timeoutMillis) is var look && needsAnswer)
+            Accepted(look);
+        return controller.State.Version >= ClusterState.BudgetVersion;
+    }
+
+    /// <summary>The operation's id; null if the controller does not answer in time. Half of the time left is for the answer.</summary>
+    private async Task<ulong?> RecordAsync(GroupId shard, string leader, long deadline)
+    {
+        int millis = (int)Math.Min(RecordMillis, (deadline - BootClock.NowMicros) / 2_000);
+        if (millis <= 0 || controller.State.Version < ClusterState.ControlledVersion) return null;
+        Task<CommandResult> asked = controller.AskAsync(new Command(CommandKind.NoteTransfer) { Shard = shard, To = leader }, millis);
+        // The command itself ends only at a tick, which may come after the deadline.
+        return await Task.WhenAny(asked, Task.Delay(millis)) == asked ? (await asked).Operation?.Id : null;
+    }
+
+    private NodeId NodeOf(string? name)
+    {
+        if (name is null) return default;
+        string[] names = [.. controller.State.Members.Select(node => node.Name).Order(StringComparer.Ordinal)];
+        return names.Contains(name)
+            ? new NodeId(NodeIdentity.IdOf(name))
+            : throw new ApiException(ErrorCode.NoSuchNode, $"there is no node '{name}'; there are {string.Join(", ", names)}");
+    }
+}

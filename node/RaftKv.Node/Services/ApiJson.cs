@@ -1,0 +1,116 @@
+using System.Text.Encodings.Web;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using RaftKv.Contracts;
+
+namespace RaftKv.Node.Services;
+
+/// <summary>A problem document (RFC 9457) with the members of this API. <c>type</c> is absent, which means about:blank.</summary>
+internal sealed record ProblemJson(
+    string Title, int Status, string Detail, string Code, string? Outcome, bool Retryable, long? Limit = null, long? Actual = null,
+    ulong? Operation = null);
+
+internal sealed record DeleteJson(bool Deleted, ulong Revision);
+
+/// <summary>The answer to a grant or a renewal. <c>ttl</c> is in seconds.</summary>
+internal sealed record LeaseJson(string Id, long Ttl);
+
+internal sealed record ProclaimJson(long Revision);
+
+/// <summary>GET /v1/status. <c>uptimeMillis</c> also counts while the machine is suspended.</summary>
+internal sealed record StatusJson(
+    string Node, string NodeId, string DiskId, string BootId, string ClusterId, string ClientUrl, string PeerAddress, long UptimeMillis, SnapshotsJson Snapshots,
+    GroupJson[] Groups, StoppedReplicaJson[] Stopped, ProcessJson Process, RaftLogJson RaftLog, DiskJson Disk, string Release,
+    ClusterJson Cluster, ApplyStallJson? ApplyStall);
+
+/// <summary>What this node knows of its cluster without asking the controller.</summary>
+/// <param name="StateNumber">Of two nodes, the one with the higher number has the newer knowledge.</param>
+/// <param name="Replicas">How many voters each shard should have.</param>
+/// <param name="Controllers">The nodes with a voter of shard 0. There should be <paramref name="WantedControllers"/>.</param>
+/// <param name="HeardControllers">Those of them that this node hears.</param>
+/// <param name="Alarms">The kinds of alarm that clients of etcd's API have raised.</param>
+internal sealed record ClusterJson(
+    ulong StateNumber, int Replicas, int WantedControllers, string[] Controllers, string[] HeardControllers, string[] Alarms);
+
+/// <summary>Where APPLY stands still, and for how long.</summary>
+internal sealed record ApplyStallJson(ulong Shard, ulong Index, long Millis);
+
+/// <summary>A replica that this node has stopped because its store is damaged. The shard goes on without it.</summary>
+internal sealed record StoppedReplicaJson(ulong Shard, string ReplicaId, string Reason);
+
+/// <summary>What the process has used since its start. A load generator divides these counts by its operations.</summary>
+/// <param name="CpuMillis">User and system time of all threads.</param>
+/// <param name="AllocatedBytes">Everything that was allocated on the managed heap, collected or not.</param>
+/// <param name="Gc">The settings of the garbage collector: <c>workstation</c> or <c>server</c>, <c>concurrent</c> or not.</param>
+/// <param name="GcCollections">For the generations 0, 1 and 2.</param>
+/// <param name="GcPauseMillis">How long the garbage collector has stopped the process, all in all.</param>
+internal sealed record ProcessJson(int Pid, long CpuMillis, long ResidentBytes, long AllocatedBytes, string Gc, int[] GcCollections, long GcPauseMillis);
+
+/// <summary>What the raft log has written since the start. <c>writtenBytes</c> includes padding and zeros that are written ahead.</summary>
+/// <param name="FileBytes">What the log's files take on the disk now.</param>
+internal sealed record RaftLogJson(long Syncs, long WrittenBytes, long FileBytes);
+
+/// <summary>
+/// The disk of the data directory, looked at once a second. Below the floor this node takes no puts for the shards it leads.
+/// </summary>
+internal sealed record DiskJson(long FreeBytes, long FloorBytes, bool TakesPuts, bool IsStalled);
+
+/// <summary>
+/// Counts since the start: snapshots that followers have installed from here, that this node has installed, and that failed.
+/// </summary>
+/// <param name="Waiting">How many snapshots are offered to this node now, and wait for room on its disk.</param>
+internal sealed record SnapshotsJson(long Sent, long Installed, long Failed, int Waiting);
+
+/// <summary>
+/// One group as this node sees it. The log begins behind <c>snapshotIndex</c>. <c>revision</c> is the last one that was assigned here.
+/// </summary>
+/// <param name="Store">Absent while a snapshot replaces the store.</param>
+internal sealed record GroupJson(
+    ulong Shard, string ReplicaId, string Role, ulong Term, string? Leader, ulong Commit, ulong Applied, ulong Last, ulong Durable, ulong SnapshotIndex, ulong Revision, StoreJson? Store);
+
+/// <summary>The size of a replica's store, as stored. RocksDB estimates <c>liveBytes</c> and <c>rows</c>.</summary>
+internal sealed record StoreJson(long FileBytes, long LiveBytes, long MemoryBytes, long Rows);
+
+internal sealed record ShardsJson(ShardJson[] Shards);
+
+/// <summary><c>leader</c> is null while this node knows none.</summary>
+internal sealed record ShardJson(
+    ulong Id, string Start, string End, ulong Version, ulong ConfVersion, [property: JsonIgnore(Condition = JsonIgnoreCondition.Never)] string? Leader,
+    ReplicaJson[] Replicas, uint Keyspace);
+
+internal sealed record ReplicaJson(string Node, string ReplicaId, string Role);
+
+internal sealed record NodesJson(NodeJson[] Nodes);
+
+/// <summary><c>clientUrl</c>, <c>bootId</c> and <c>release</c> are known of this node, and of those it has spoken with.</summary>
+internal sealed record NodeJson(string Name, string Id, string PeerAddress, string? ClientUrl, string? BootId, bool IsSelf, string? Release);
+
+/// <summary>The new leader of a shard, and the term in which it leads; the present one if <c>dryRun</c> is there.</summary>
+/// <param name="Operation">Left out if the controller has not recorded the hand-over in time.</param>
+internal sealed record TransferJson(ulong Shard, string Leader, ulong Term, ulong? Operation = null, bool? DryRun = null);
+
+/// <summary>An error as etcd's JSON gateway shows it.</summary>
+/// <param name="Code">Of gRPC.</param>
+internal sealed record EtcdProblemJson(int Code, string Message, string[] Details);
+
+[JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase, DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull)]
+[JsonSerializable(typeof(ProblemJson))]
+[JsonSerializable(typeof(DeleteJson))]
+[JsonSerializable(typeof(LeaseJson))]
+[JsonSerializable(typeof(ProclaimJson))]
+[JsonSerializable(typeof(StatusJson))]
+[JsonSerializable(typeof(ShardsJson))]
+[JsonSerializable(typeof(NodesJson))]
+[JsonSerializable(typeof(TransferJson))]
+[JsonSerializable(typeof(EtcdProblemJson))]
+[JsonSerializable(typeof(Limits))]
+internal sealed partial class ApiJson : JsonSerializerContext
+{
+    /// <summary>Text outside ASCII is not escaped, because people read these documents with curl. They are never put into HTML.</summary>
+    public static readonly ApiJson Readable = new(new JsonSerializerOptions
+    {
+        PropertyNamingPolicy = JsonNamingPolicy.CamelCase,
+        DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull,
+        Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping,
+    });
+}

@@ -1,0 +1,65 @@
+using RaftKv.Contracts;
+using RaftKv.Kv;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Cluster;
+
+namespace RaftKv.Node.Services;
+
+/// <summary>What both APIs do with leases, apart from <see cref="Renewals"/>. Every method throws <see cref="ApiException"/>.</summary>
+internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardResolver shards)
+{
+    /// <summary>As in etcd. A shorter lease could not outlive an election.</summary>
+    public const long MinTtlSeconds = 2;
+
+    /// <param name="id">0: the node makes one.</param>
+    /// <param name="tagHash">Of the tag that the lease's keys will have.</param>
+    public async Task<(long Id, long TtlSeconds, KvResponse Answer)> GrantAsync(Caller caller, long id, ulong? tagHash, long ttlSeconds)
+    {
+        access.Check(caller, AccessAction.Use);
+        shards.Resolve(tagHash, static count =>
+            $"this cluster has {count} shards, and a lease lives in the shard of its keys. Give them the same {{tag}}, and name it in the "
+            + "grant: as the member \"tag\" over HTTP, as the metadata raftkv-tag in etcd's API");
+        long deadline = caller.Deadline;
+        ttlSeconds = Math.Max(ttlSeconds, MinTtlSeconds);
+        while (true)
+        {
+            LeaseName name = id == 0 ? LeaseName.Make(tagHash ?? NodeBoot.RandomId(), (ulong)Random.Shared.Next()) : LeaseName.Of(id, tagHash);
+            KvRequest grant = new LeaseRequest([name], (ulong)ttlSeconds * 1000).As(KvOperation.Grant);
+            KvResponse answer = await dispatcher.CallAsync(grant.Encode(), grant.Operation, name.Home, deadline);
+            if (id != 0 || answer.Error != ErrorCode.LeaseExists) return (name.Id, ttlSeconds, ApiException.ThrowIfFailed(answer));
+        }
+    }
+
+    public Task<KvResponse> RevokeAsync(in Caller caller, LeaseName lease, Fence? fence)
+    {
+        KvRequest revoke = new LeaseRequest([lease]).As(KvOperation.Revoke) with { Fence = fence };
+        access.Check(caller, AccessAction.Use, Footprint.Of(revoke));
+        return dispatcher.AskAsync(Caller.OfNode(caller.Deadline), revoke, lease.Home);
+    }
+
+    /// <summary>The answer may be an error.</summary>
+    public ValueTask<KvResponse> ReadAsync(in Caller caller, LeaseName lease, bool wantsKeys)
+    {
+        KvRequest read = new LeaseRequest([lease], WantsKeys: wantsKeys).As(KvOperation.ReadLease);
+        access.Check(caller, AccessAction.Use, Footprint.Of(read));
+        return dispatcher.Begin(caller, read.Encode(), read.Operation, lease.Home).Completion;
+    }
+
+    /// <summary>The leases of all shards, some thousands at a time. It is no snapshot.</summary>
+    public async IAsyncEnumerable<(IReadOnlyList<LeaseState> Leases, KvResponse Answer)> ListAsync(Caller caller)
+    {
+        access.Check(caller, AccessAction.Use);
+        foreach (ShardDescription shard in shards.Map.Shards)
+        {
+            for (long? last = 0; last is { } after;)
+            {
+                KvRequest list = new LeaseRequest([new LeaseName(after, shard.Range.Start)]).As(KvOperation.ListLeases);
+                KvResponse answer = await dispatcher.AskAsync(Caller.OfNode(caller.Deadline), list, shard.Range.Start);
+                if (answer.Epoch.Version != shard.Epoch.Version) throw new ApiException(ErrorCode.WrongShard, $"shard {shard.Id} was split meanwhile");
+                IReadOnlyList<LeaseState> leases = LeaseAnswer.Decode(answer.Value).Leases;
+                last = leases.Count == LeaseRequest.MaxLeases ? leases[^1].Id : null;
+                yield return (leases, answer);
+            }
+        }
+    }
+}

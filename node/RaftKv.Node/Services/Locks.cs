@@ -1,0 +1,267 @@
+using System.Collections.Concurrent;
+using System.Runtime.CompilerServices;
+using Google.Protobuf;
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+using RaftKv.Kv;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Native;
+
+namespace RaftKv.Node.Services;
+
+/// <summary>Who holds a lock or leads an election, how many wait after it, and at which revision.</summary>
+internal sealed record Holding(KeyValue? Holder, long Waiting, ResponseHeader At);
+
+/// <param name="Fence">Of another lock. The contender takes a place only while that lock is held.</param>
+internal sealed record Contender(LockQueue Queue, long Lease, ByteString Value, Fence? Fence);
+
+/// <summary>
+/// Locks and elections for both APIs: it runs the transactions of a <see cref="LockQueue"/>, and waits between them. An election is a lock
+/// whose holder has a value. Every method throws <see cref="ApiException"/>.
+/// </summary>
+internal sealed class Locks(
+    Transactions transactions, Watches watches, Access access, ShardResolver shards, Limits limits, string nodeName, CancellationToken stopping)
+{
+    /// <summary>A slash, a sign and 16 digits.</summary>
+    private const int SuffixBytes = 18;
+
+    private static readonly TimeSpan s_withdrawalWait = TimeSpan.FromSeconds(5);
+
+    /// <summary>For so long a withdrawal is tried. After that the place stays until its lease ends or the lock is released.</summary>
+    private const int WithdrawalMillis = 10 * 60 * 1000;
+
+    private readonly ConcurrentDictionary<Task, bool> _contending = [];
+
+    private long Deadline => BootClock.DeadlineIn(limits.DefaultDeadlineMillis);
+
+    public LockQueue QueueOf(ReadOnlyMemory<byte> name)
+    {
+        ApiException.ThrowIf(KeyRefusal.OfLength(name.Length, limits, "the name", SuffixBytes));
+        LockQueue queue = new(name);
+        shards.Resolve(queue.Keys.Hash, count =>
+            $"this cluster has {count} shards, so the name {ApiException.Show(name.Span)} needs a {{tag}}: the same as its "
+            + "lease, and as the keys that it guards (curl drops braces without -g)");
+        return queue;
+    }
+
+    /// <summary>Waits until the lease holds the lock. A call that fails or is cancelled while it waits gives up its place.</summary>
+    /// <param name="caller">Its deadline is for taking a place.</param>
+    /// <param name="wait">For others to let go; may be infinite.</param>
+    public async Task<Holding> AcquireAsync(Caller caller, Contender contender, TimeSpan wait)
+    {
+        Check(caller, contender.Queue, KeyUse.Read | KeyUse.Write, contender.Fence);
+        using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(caller.Gone, stopping);
+        Task<Holding> contending = ContendAsync(contender, wait, caller.Deadline, end.Token);
+        _contending[contending] = true;
+        try
+        {
+            return await contending;
+        }
+        catch (OperationCanceledException) when (stopping.IsCancellationRequested)
+        {
+            throw new ApiException(ErrorCode.ShuttingDown, $"node {nodeName} is stopping: ask another, with the same lease");
+        }
+        finally
+        {
+            _contending.TryRemove(contending, out _);
+        }
+    }
+
+    /// <summary>A node that stops waits for its contenders to give up their places. They need its peers for that.</summary>
+    public async Task AwaitWithdrawalsAsync() =>
+        await Task.WhenAll(_contending.Keys).WaitAsync(s_withdrawalWait).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+
+    public async Task<Holding> HoldingAsync(Caller caller, LockQueue queue)
+    {
+        Check(caller, queue, KeyUse.Read);
+        long deadline = caller.Deadline;
+        while (true)
+        {
+            TxnResponse all = await RunAsync(queue.Holder(), queue.Keys.Hashes.Start, deadline);
+            if (LockQueue.KeyIn(all) is not { } oldest) return new Holding(null, 0, all.Header);
+            TxnResponse one = await RunAsync(EtcdTxn.Of(new() { RequestRange = new() { Key = oldest.Key } }), queue.Keys.Hashes.Start, deadline);
+            if (LockQueue.KeyIn(one) is { } holder && holder.CreateRevision == oldest.CreateRevision)
+                return new Holding(holder, all.Responses[0].ResponseRange.Count - 1, one.Header);
+        }
+    }
+
+    /// <summary>The leader now, or that there is none; then each of its values, and so on with whoever leads after it.</summary>
+    public async IAsyncEnumerable<Holding> ObserveAsync(Caller caller, LockQueue queue, [EnumeratorCancellation] CancellationToken gone)
+    {
+        Check(caller, queue, KeyUse.Read);
+        for (long told = -1; ;)
+        {
+            Holding holding = await HoldingAsync(Caller.OfNode(Deadline), queue);
+            if (told != (holding.Holder?.ModRevision ?? 0)) yield return holding;
+            told = holding.Holder?.ModRevision ?? 0;
+            ByteString? leader = holding.Holder?.Key;
+            await foreach (Event change in EventsAsync([new WatchQuery(queue.Keys) { NeedsLeader = true }], holding.At.Revision, gone))
+            {
+                if (change.Kv.Key != (leader ??= change.Kv.Key)) continue;
+                if (change.Type == Event.Types.EventType.Delete) break;
+                told = change.Kv.ModRevision;
+                yield return new Holding(change.Kv, 0, new ResponseHeader { Revision = told, RaftTerm = holding.At.RaftTerm });
+            }
+        }
+    }
+
+    /// <summary>Returns whether the lease had a place, and the revision.</summary>
+    /// <param name="token">With it the call may be repeated: it then never releases a later hold of the same lease.</param>
+    public async Task<(bool IsDeleted, ulong Revision)> ReleaseAsync(Caller caller, LockQueue queue, long lease, ulong? token, Fence? fence)
+    {
+        Check(caller, queue, KeyUse.Read | KeyUse.Write, fence);
+        ByteString key = queue.KeyOf(lease);
+        TxnRequest leave = token is { } held
+            ? LockQueue.Leave(new Fence(key.Memory, held))
+            : EtcdTxn.Of(new RequestOp { RequestDeleteRange = new DeleteRangeRequest { Key = key } });
+        TxnResponse done = await RunAsync(leave, KeyHash.Of(key.Span), caller.Deadline, fence);
+        return (done.Succeeded && done.Responses[0].ResponseDeleteRange.Deleted > 0, (ulong)done.Header.Revision);
+    }
+
+    /// <summary>Gives the leader another value. Returns the revision.</summary>
+    public async Task<long> ProclaimAsync(Caller caller, Contender leader, ulong token)
+    {
+        Check(caller, leader.Queue, KeyUse.Read | KeyUse.Write, leader.Fence);
+        Fence place = new(leader.Queue.KeyOf(leader.Lease).Memory, token);
+        TxnResponse done = await RunAsync(LockQueue.Proclaim(place, leader.Value), KeyHash.Of(place.Key.Span), caller.Deadline, leader.Fence);
+        return done.Succeeded ? done.Header.Revision : throw new ApiException(ErrorCode.Fenced, $"the lease does not lead with token {token}");
+    }
+
+    private void Check(in Caller caller, LockQueue queue, KeyUse use, Fence? fence = null) =>
+        access.Check(caller, AccessAction.Use, Footprint.Of(queue.Keys, use) with { Fence = fence });
+
+    private Task<TxnResponse> RunAsync(TxnRequest txn, ulong hash, long deadline, Fence? fence = null) =>
+        transactions.RunAsync(Caller.OfNode(deadline), txn, fence, hash);
+
+    private async Task<Holding> ContendAsync(Contender contender, TimeSpan wait, long deadline, CancellationToken gone)
+    {
+        gone.ThrowIfCancellationRequested();
+        LockQueue queue = contender.Queue;
+        KeyValue own = await EnterAsync(contender, deadline, gone);
+        Fence place = LockQueue.PlaceOf(own);
+        using CancellationTokenSource patience = CancellationTokenSource.CreateLinkedTokenSource(gone);
+        patience.CancelAfter(wait);
+        TxnResponse look;
+        try
+        {
+            look = await AwaitTurnAsync(queue, place, patience.Token);
+        }
+        catch (Exception reason) when (reason is OperationCanceledException or ApiException)
+        {
+            Task<TxnResponse> withdrawal = WithdrawAsync(queue, own);
+            await ((Task)withdrawal).WaitAsync(s_withdrawalWait, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+            gone.ThrowIfCancellationRequested();
+            if (!withdrawal.IsCompleted) throw PlaceMayRemain();
+            look = await withdrawal;
+            if (!look.Succeeded && reason is ApiException) throw;
+            if (!look.Succeeded || LockQueue.KeyIn(look) is not null) throw await HeldByOtherAsync(queue);
+        }
+
+        if (look.Succeeded) return new Holding(own, look.Responses[0].ResponseRange.Count - 1, look.Header);
+        throw new ApiException(ErrorCode.PlaceLost, $"the key {ApiException.Show(place.Key.Span)} is gone: its lease has ended, or it was released");
+    }
+
+    private async Task<KeyValue> EnterAsync(Contender contender, long deadline, CancellationToken gone)
+    {
+        var (queue, lease, value, fence) = contender;
+        ulong hash = queue.Keys.Hashes.Start;
+        Backoff backoff = new();
+        for (ApiException? unknown = null; ;)
+        {
+            try
+            {
+                TxnResponse entered = await RunAsync(queue.Enter(lease, value), hash, deadline, fence);
+                KeyValue own = new(LockQueue.KeyIn(entered)) { Value = value };
+                if (!entered.Succeeded) return own;
+
+                // An earlier call has taken the place, and its client has lost the connection. A write keeps that call from withdrawing it.
+                unknown = PlaceMayRemain();
+                Fence place = LockQueue.PlaceOf(own);
+                TxnResponse kept = await RunAsync(queue.Look(place), hash, deadline);
+                if (LockQueue.KeyIn(kept) is not null)
+                {
+                    kept = await RunAsync(LockQueue.Proclaim(place, value), hash, deadline);
+                    own.ModRevision = kept.Header.Revision;
+                }
+
+                if (kept.Succeeded) return own;
+            }
+            catch (ApiException problem) when (problem.Error.Retryable && problem.Error != ErrorCode.OutOfSpace)
+            {
+                if (problem.Error == ErrorCode.OutcomeUnknown) unknown = PlaceMayRemain();
+                if (BootClock.NowMicros >= deadline) throw unknown ?? problem;
+                await backoff.PauseAsync(gone);
+            }
+        }
+    }
+
+    /// <summary>It outlasts a time without a leader. It returns a look from afterwards, because the turn may have come just before.</summary>
+    private async Task<TxnResponse> WithdrawAsync(LockQueue queue, KeyValue own)
+    {
+        (ulong hash, long end, Backoff backoff) = (KeyHash.Of(own.Key.Span), BootClock.DeadlineIn(WithdrawalMillis), new());
+        while (true)
+        {
+            try
+            {
+                await RunAsync(queue.Withdraw(own), hash, Deadline);
+                return await RunAsync(queue.Look(LockQueue.PlaceOf(own)), hash, Deadline);
+            }
+            catch (ApiException problem) when (problem.Error.Retryable)
+            {
+                if (BootClock.NowMicros >= end) throw PlaceMayRemain();
+                await backoff.PauseAsync(CancellationToken.None);
+            }
+            catch (ApiException problem) when (problem.Error == ErrorCode.BatchTooLarge && own.Version == 1)
+            {
+                await RunAsync(LockQueue.Leave(LockQueue.PlaceOf(own)), hash, Deadline); // So many keys have the name that no look can succeed.
+                throw;
+            }
+        }
+    }
+
+    /// <summary>Returns the look that shows the lock held, or the place lost. Each contender watches only the one before it.</summary>
+    private async Task<TxnResponse> AwaitTurnAsync(LockQueue queue, Fence place, CancellationToken patience)
+    {
+        Backoff backoff = new();
+        while (true)
+        {
+            try
+            {
+                TxnResponse look = await RunAsync(queue.Look(place), queue.Keys.Hashes.Start, Deadline);
+                if (LockQueue.KeyIn(look) is not { } before) return look;
+                backoff.Reset();
+                await EventsAsync([DeletesOf(before.Key.Memory), DeletesOf(place.Key)], look.Header.Revision, patience).AnyAsync(patience);
+            }
+            catch (ApiException problem) when (problem.Error.Retryable && problem.Error != ErrorCode.Overloaded)
+            {
+                await backoff.PauseAsync(patience);
+            }
+        }
+
+        static WatchQuery DeletesOf(ReadOnlyMemory<byte> key) => new(new EtcdRange(key, null)) { SkipsPuts = true };
+    }
+
+    /// <summary>The events after a revision, until a watcher is cancelled.</summary>
+    private async IAsyncEnumerable<Event> EventsAsync(WatchQuery[] queries, long revision, [EnumeratorCancellation] CancellationToken gone)
+    {
+        Caller node = new(Identity.Node, limits.DefaultDeadlineMillis, Gone: gone);
+        using Subscription subscription = watches.Subscribe(node);
+        for (int id = 0; id < queries.Length; id++)
+            subscription.Add(id, queries[id], (ulong)revision + 1, (await watches.HeadAsync(node, queries[id].Keys)).Head);
+        while (true)
+        {
+            foreach (WatchNote note in await subscription.NextAsync(gone))
+            {
+                if (note.End is not null) yield break;
+                foreach (WatchEvent change in note.Events) yield return change.Parse(previous: false);
+            }
+        }
+    }
+
+    private async Task<ApiException> HeldByOtherAsync(LockQueue queue) => new(
+        ErrorCode.LockHeld,
+        (await HoldingAsync(Caller.OfNode(Deadline), queue)).Holder is { } holder ? $"the key {ApiException.Show(holder.Key.Span)} holds it" : "it was held");
+
+    private static ApiException PlaceMayRemain() =>
+        new(ErrorCode.OutcomeUnknown, "the lease may have a place in the queue: repeat the call, release the lock, or revoke the lease");
+}

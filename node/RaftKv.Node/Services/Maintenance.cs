@@ -1,0 +1,96 @@
+using System.Buffers.Binary;
+using System.IO.Hashing;
+using Google.Protobuf;
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+using RaftKv.Kv;
+using RaftKv.Node.Calls;
+using RaftKv.Storage;
+
+namespace RaftKv.Node.Services;
+
+/// <summary>Compacts, rewrites and hashes the stores. Every method throws <see cref="ApiException"/>.</summary>
+internal sealed class Maintenance(
+    RequestDispatcher dispatcher, Access access, ShardResolver shards, NodeView view, RocksEnvironment stores, CancellationToken stopping)
+{
+    /// <summary>How often a physical compaction looks whether the sweep is done.</summary>
+    private static readonly TimeSpan s_sweepInterval = TimeSpan.FromMilliseconds(10);
+
+    /// <summary>Gives up the history below a revision. Later entries of the log sweep the rows.</summary>
+    /// <param name="isPhysical">As in etcd, this waits until the rows are swept on this node, for as long as the client does.</param>
+    public async Task<KvResponse> CompactAsync(Caller caller, long revision, bool isPhysical, Fence? fence)
+    {
+        access.Check(caller, AccessAction.Administer);
+        ShardDescription shard = OnlyShard("a compaction");
+        KvRequest compact = KvRequest.CompactTo((ulong)Math.Max(0, revision)) with { Fence = fence };
+        KvResponse answer = await dispatcher.AskAsync(caller, compact, shard.Range.Start);
+        if (isPhysical) await AwaitSweepAsync(shard, (ulong)revision, caller.Gone);
+        return answer;
+    }
+
+    /// <summary>
+    /// Rewrites this node's stores without their deleted rows, while requests continue. It first waits for the sweep of a compaction, which
+    /// operators send just before. Returns the directory of a store that could not be rewritten, or null.
+    /// </summary>
+    public async Task<string?> DefragmentAsync(Caller caller)
+    {
+        access.Check(caller, AccessAction.Operate);
+        if (shards.Map.Shards is [var only] && await HistoryAsync(only, caller.Gone) is { } history)
+            await AwaitSweepAsync(only, history.Compacted, caller.Gone);
+        using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(caller.Gone, stopping);
+        return await stores.DefragmentAsync(end.Token);
+    }
+
+    /// <summary>
+    /// A hash of all keys as this node's replica has them at a revision, so that the members can be compared. It is not the number that an
+    /// etcd with the same keys would answer.
+    /// </summary>
+    public async Task<HashKVResponse> HashAsync(Caller caller, long revision)
+    {
+        access.Check(caller, AccessAction.Operate);
+        ShardDescription shard = OnlyShard("a hash of all keys");
+        ByteString all = ByteString.CopyFrom(0);
+        using RangeReader reader = new(dispatcher, shards, new() { Key = all, RangeEnd = all, Revision = revision, Serializable = true }, caller);
+        XxHash32 hash = new();
+        byte[] numbers = new byte[32];
+        do
+        {
+            foreach (KeyValue row in (await reader.ReadAsync()).ParseRows())
+            {
+                BinaryPrimitives.WriteInt32LittleEndian(numbers, row.Key.Length);
+                BinaryPrimitives.WriteInt64LittleEndian(numbers.AsSpan(4), row.CreateRevision);
+                BinaryPrimitives.WriteInt64LittleEndian(numbers.AsSpan(12), row.ModRevision);
+                BinaryPrimitives.WriteInt64LittleEndian(numbers.AsSpan(20), row.Version);
+                BinaryPrimitives.WriteInt32LittleEndian(numbers.AsSpan(28), row.Value.Length);
+                hash.Append(numbers);
+                hash.Append(row.Key.Span);
+                hash.Append(row.Value.Span);
+            }
+
+            reader.GiveBack();
+        }
+        while (reader.WantsMore);
+        return new HashKVResponse
+        {
+            Header = reader.Header,
+            Hash = hash.GetCurrentHashAsUInt32(),
+            HashRevision = revision > 0 ? revision : reader.Header!.Revision,
+            CompactRevision = await HistoryAsync(shard, caller.Gone) is { Compacted: > 0 } history ? (long)history.Compacted : -1,
+        };
+    }
+
+    private ShardDescription OnlyShard(string call) =>
+        shards.Resolve(hash: null, count => $"{call} needs a cluster of one shard. This one has {count}, each with revisions of its own.");
+
+    private async Task AwaitSweepAsync(ShardDescription shard, ulong revision, CancellationToken gone)
+    {
+        while (await HistoryAsync(shard, gone) is { } history && history.Swept < revision)
+        {
+            if (stopping.IsCancellationRequested) throw new ApiException(ErrorCode.ShuttingDown, $"node {view.NodeName} is stopping");
+            await Task.Delay(s_sweepInterval, gone);
+        }
+    }
+
+    private Task<(ulong Compacted, ulong Swept)?> HistoryAsync(ShardDescription shard, CancellationToken gone) =>
+        view.HistoryAsync(shard.Id, dispatcher.Limits.DefaultDeadlineMillis).WaitAsync(gone);
+}

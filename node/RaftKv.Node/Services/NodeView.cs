@@ -1,0 +1,206 @@
+using RaftKv.Contracts;
+using RaftKv.Controller;
+using RaftKv.Kv;
+using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Cluster;
+using RaftKv.Node.Native;
+using RaftKv.Node.Options;
+using RaftKv.Node.Storage;
+using RaftKv.Node.Telemetry;
+using RaftKv.Raft;
+using RaftKv.RaftLog.Posix;
+using RaftKv.Transport;
+
+namespace RaftKv.Node.Services;
+
+/// <summary>What this node tells about itself and its cluster.</summary>
+/// <remarks>The state of consensus belongs to the STEP thread, so questions about it are asked there, as a part of its next turn.</remarks>
+internal sealed class NodeView(
+    DiskIdentity identity, ulong bootId, ControllerClient controller, AddressBook addresses, string clientUrl, string peerAddress,
+    MultiRaftHost host, Front front, TcpPeerLinks links, DiskCounters logDisk, IRaftLog log, DiskSpaceWatch space, Access access,
+    Limits limits)
+{
+    private readonly long _startedAt = BootClock.NowMicros;
+
+    public async Task<StatusJson> StatusAsync(Caller caller)
+    {
+        access.Check(caller, AccessAction.Describe);
+        // STEP answers only what it alone knows, so that this costs it little time.
+        ((GroupJson Group, KvStateMachine Machine)[] groups, StoppedReplicaJson[] stopped, bool isDiskStalled, ApplyStallJson? stall) = await AskStepAsync(caller.TimeoutMillis, now => (
+            host.Machines.OfType<KvStateMachine>().Select(machine => (GroupOf(host.Worker.Find(machine.Group)!, machine), machine)).ToArray(),
+            host.Worker.Stopped.Select(replica => new StoppedReplicaJson(replica.Group.Value, replica.Replica.ToString(), replica.Reason)).ToArray(),
+            host.Worker.IsDiskStalled, StallAt(now)));
+        DiskSpace disk = space.Latest;
+        return new StatusJson(
+            identity.Name, identity.Node.ToString(), Hex(identity.DiskId), Hex(bootId), Hex(identity.ClusterId), clientUrl, peerAddress, (BootClock.NowMicros - _startedAt) / 1000,
+            new SnapshotsJson(host.Snapshots.Sent, host.Snapshots.Installed, host.Snapshots.Failed, host.Snapshots.WaitForRoom),
+            [.. groups.Select(group => group.Group with { Store = StoreOf(group.Machine) })], stopped,
+            ProcessFacts.Read(), new RaftLogJson(logDisk.Syncs, logDisk.WrittenBytes, log.Usage.Bytes), new DiskJson(disk.FreeBytes, disk.FloorBytes, disk.TakesPuts, isDiskStalled),
+            Release.Own, Cluster(), stall);
+    }
+
+    /// <summary>
+    /// The map that this node routes by, with the members that a replica here has applied if those are newer. The leader of a shard without
+    /// a replica here is the node that last answered a forwarded request, while that node has a replica.
+    /// </summary>
+    public Task<ShardsJson> ShardsAsync(in Caller caller)
+    {
+        access.Check(caller, AccessAction.Describe);
+        return AskStepAsync(caller.TimeoutMillis, _ =>
+        {
+            Dictionary<ulong, AppliedMembers> here = host.Machines.OfType<KvStateMachine>().ToDictionary(one => one.Group.Value, one => one.Members);
+            return new ShardsJson([.. front.Map.Current.Shards.Select(shard => ShardOf(shard, here.GetValueOrDefault(shard.Id)))]);
+        });
+    }
+
+    /// <summary>
+    /// For probes. Why this node is not ready: a shard here knows no leader, or has applied nothing of its leader's term; the disk or APPLY hangs; STEP
+    /// does not answer; it has no voter and hears nobody. An empty list means that it is ready.
+    /// </summary>
+    public async Task<IReadOnlyList<string>> WhyNotReadyAsync(int timeoutMillis)
+    {
+        try
+        {
+            return await AskStepAsync(timeoutMillis, now => host.Worker.Groups.Select(WhyNotReady)
+                .Prepend(host.Worker.IsDiskStalled ? "the raft log's disk stands still" : null)
+                .Prepend(StallAt(now) is { } stall ? $"shard {stall.Shard}: APPLY has stood still at index {stall.Index} for {stall.Millis / 1000} s" : null)
+                .Append(IsCutOff(now) ? "this node has no voter of a shard, and hears no other member" : null)
+                .OfType<string>().ToArray());
+        }
+        catch (ApiException busy)
+        {
+            return [busy.Message];
+        }
+    }
+
+    /// <summary>See <see cref="KvStateMachine.CommittedHistory"/>. Null if the shard has no replica here.</summary>
+    public Task<(ulong Compacted, ulong Swept)?> HistoryAsync(ulong shard, int timeoutMillis) =>
+        AskStepAsync(timeoutMillis, _ => host.Machines.OfType<KvStateMachine>().FirstOrDefault(machine => machine.Group.Value == shard)?.CommittedHistory);
+
+    public NodesJson Nodes(in Caller caller)
+    {
+        access.Check(caller, AccessAction.Describe);
+        return new([.. controller.State.Members.OrderBy(node => node.Name, StringComparer.Ordinal).Select(NodeOf)]);
+    }
+
+    public Limits LimitsFor(in Caller caller)
+    {
+        access.Check(caller, AccessAction.Describe);
+        return limits;
+    }
+
+    /// <summary>Those that clients have raised, and one more while this node's disk is at its floor. It needs no leader.</summary>
+    public IEnumerable<Alarm> AlarmsIn(StatusJson status) =>
+        controller.State.Alarms.Union(status.Disk.TakesPuts ? [] : [new Alarm(AlarmKind.NoSpace, NodeIdentity.IdOf(status.Node))]);
+
+    /// <summary>How many members are known to run another release than this node.</summary>
+    public int PeersOfOtherRelease => controller.State.Members.Count(node => NodeOf(node).Release is { } release && release != Release.Own);
+
+    public string NodeName => identity.Name;
+
+    /// <summary>The name of a node, or its id if this node does not know it as a member.</summary>
+    public string NameOf(NodeId node) => controller.State.NameOf(node);
+
+    /// <summary>
+    /// Asks a question on the STEP thread, which owns the groups, as a part of its next turn. Throws <see cref="ApiException"/> if STEP is
+    /// too busy or does not answer in time.
+    /// </summary>
+    public async Task<T> AskStepAsync<T>(int timeoutMillis, Func<long, T> question)
+    {
+        TaskCompletionSource<T> answer = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        if (!host.Worker.TryPost((Action<long>)(now => answer.SetResult(question(now))), bytes: 64)) throw new ApiException(ErrorCode.Overloaded, "this node has too much waiting");
+        try
+        {
+            return await answer.Task.WaitAsync(TimeSpan.FromMilliseconds(timeoutMillis));
+        }
+        catch (TimeoutException)
+        {
+            throw new ApiException(ErrorCode.Deadline, $"the node did not answer within {timeoutMillis} ms");
+        }
+    }
+
+    private ApplyStallJson? StallAt(long now) =>
+        host.Worker.ApplyStall is { } stall ? new(stall.Group.Value, stall.Index.Value, (now - stall.SinceMicros) / 1000) : null;
+
+    private ClusterJson Cluster()
+    {
+        ClusterState state = controller.State;
+        NodeId[] voters = [.. state.Shards[GroupId.Controller].Voters.Select(voter => voter.Node)];
+        return new ClusterJson(
+            state.Number, state.Settings.Replicas, state.WantedVoters(GroupId.Controller), [.. voters.Select(NameOf)],
+            [.. voters.Intersect(controller.Vitals.HeardControllers).Select(NameOf)], [.. state.Alarms.Select(alarm => alarm.Name).Distinct()]);
+    }
+
+    private GroupJson GroupOf(RaftGroup group, KvStateMachine machine) => new(
+        group.Group.Value, $"{group.Replica.Value}", GroupText.Of(group.Role), group.Term.Value, LeaderOf(group), group.Commit.Value,
+        group.Applied.Value, group.LastIndex.Value, group.DurableIndex.Value, group.SnapshotIndex.Value, machine.CommittedRevision, Store: null);
+
+    private static StoreJson? StoreOf(KvStateMachine machine)
+    {
+        try
+        {
+            StoreSize size = machine.Size;
+            return new StoreJson(size.FileBytes, size.LiveBytes, size.MemoryBytes, size.Rows);
+        }
+        catch (ObjectDisposedException)
+        {
+            return null; // A snapshot has replaced the store since STEP answered.
+        }
+    }
+
+    private ShardJson ShardOf(ShardDescription shard, AppliedMembers? here)
+    {
+        GroupId group = new(shard.Id);
+        if (here?.Epoch.Version != shard.Epoch.Version || here.Epoch.ConfVersion < shard.Epoch.ConfVersion) here = null;
+        ShardEpoch epoch = here?.Epoch ?? shard.Epoch;
+        NodeId? leader = host.Worker.Find(group) is null ? HintWithin(shard, front.LeaderHintOf(group)) : host.Worker.LeaderNodeOf(group);
+        return new ShardJson(
+            shard.Id, HashRange.FormatBound(shard.Range.Start), HashRange.FormatBound(shard.Range.End), epoch.Version, epoch.ConfVersion, leader is { } node ? NameOf(node) : null,
+            here is null ? [.. shard.Replicas.Select(replica => new ReplicaJson(replica.Node, $"{replica.ReplicaId}", RoleText(replica.Role == ReplicaRole.Voter)))] : ReplicasOf(here.Configuration, NameOf),
+            shard.Keyspace);
+    }
+
+    /// <summary>A hint lasts until the next forwarded request, so the shard may have left that node long ago.</summary>
+    internal static NodeId? HintWithin(ShardDescription shard, NodeId? hint) =>
+        shard.Replicas.Any(replica => NodeIdentity.IdOf(replica.Node) == hint?.Value) ? hint : null;
+
+    /// <summary>While members change, this lists those of both configurations. A member that votes in one of them is a voter.</summary>
+    internal static ReplicaJson[] ReplicasOf(Configuration configuration, Func<NodeId, string> nameOf) =>
+        [.. configuration.Members.Select(member => new ReplicaJson(nameOf(member.Node), $"{member.Replica.Value}", RoleText(configuration.IsVoter(member.Replica))))];
+
+    private static string RoleText(bool isVoter) => isVoter ? "voter" : "learner";
+
+    private NodeJson NodeOf(NodeRecord node)
+    {
+        if (node.Id == identity.Node) return new NodeJson(node.Name, node.Id.ToString(), peerAddress, clientUrl, Hex(bootId), IsSelf: true, Release.Own);
+        ulong boot = links.BootIdOf(node.Id);
+        string? url = links.ClientUrlOf(node.Id) ?? (node.Facts.ClientUrl.Length > 0 ? node.Facts.ClientUrl : null);
+        string? release = Release.OfPeer(links.ReleaseOf(node.Id), links.ProtocolOf(node.Id));
+        return new NodeJson(node.Name, node.Id.ToString(), addresses.AddressOf(node), url, boot == 0 ? null : Hex(boot), IsSelf: false, release);
+    }
+
+    private string? LeaderOf(RaftGroup group) =>
+        !group.Leader.IsNone && group.Configuration.NodeOf(group.Leader) is { } node ? NameOf(node) : null;
+
+    /// <summary>Requests need neither shard 0, nor a replica that is still being filled or is on its way out.</summary>
+    private string? WhyNotReady(RaftGroup group)
+    {
+        if (group.Group.IsController || group.Applied == LogIndex.Zero || !group.Configuration.IsVoter(group.Replica)) return null;
+        // The state names the child of a split once it has a leader. Otherwise each split would make all its nodes unready at once.
+        if (controller.State.Shards.GetValueOrDefault(group.Group) is not { } shard || shard.Members.HasRemoved(group.Replica)) return null;
+        if (group.Leader.IsNone) return $"shard {group.Group.Value}: no leader is known in term {group.Term.Value}";
+        return group.TermAt(group.Applied) == group.Term ? null : $"shard {group.Group.Value}: nothing of term {group.Term.Value} is applied yet, index {group.Applied.Value} of {group.LastIndex.Value}";
+    }
+
+    /// <summary>A node without a voter only forwards. It has no shard that would miss its leader.</summary>
+    private bool IsCutOff(long now)
+    {
+        if (host.Worker.Groups.Any(group => !group.Group.IsController && group.Configuration.IsVoter(group.Replica))) return false;
+        NodeRecord[] others = [.. controller.State.Members.Where(member => member.Id != identity.Node)];
+        return others.Length > 0 && !others.Any(other => host.Worker.IsAlive(now, other.Id));
+    }
+
+    private static string Hex(ulong id) => NodeIdentity.FormatId(id);
+}

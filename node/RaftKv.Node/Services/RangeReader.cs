@@ -1,0 +1,113 @@
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+using RaftKv.Kv;
+using RaftKv.Node.Calls;
+
+namespace RaftKv.Node.Services;
+
+/// <summary>
+/// Reads a range of keys piece by piece, all at the revision of the first piece. So no piece keeps the shard busy for long.
+/// </summary>
+/// <remarks>The values of the pieces count until <see cref="GiveBack"/>, or until the reader is disposed of.</remarks>
+internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver shards, RangeRequest asked, Caller caller) : IDisposable
+{
+    /// <summary>With its last row a piece mostly fits an array of 512 KiB.</summary>
+    private const uint MaxPieceBytes = 500 * Limits.Kibi;
+
+    private readonly ulong _hash = shards.HashOf([EtcdRange.Of(asked.Key, asked.RangeEnd)]);
+    private readonly EtcdRange _range = EtcdRange.Of(asked.Key, asked.RangeEnd);
+    private readonly Caller _caller = caller with { Memory = new AnswerMemory(caller.Memory!.Share) };
+    private readonly List<ReadOnlyMemory<byte>> _rented = [];
+
+    /// <summary>How many keys decide the answer; 0: all.</summary>
+    private readonly long _wanted = EtcdRows.IsPlain(asked) ? Math.Max(0, asked.Limit) : EtcdRows.WantedOf(asked);
+    private ReadOnlyMemory<byte>? _next = asked.Key.Memory;
+    private ulong _at = (ulong)Math.Max(0, asked.Revision);
+
+    /// <summary>The keys before <see cref="_next"/>. Those beyond the wanted ones were only counted.</summary>
+    private long _count;
+    private bool _isAdmitted;
+
+    /// <summary>The shard's revision and term at the first answer.</summary>
+    public ResponseHeader? Header { get; private set; }
+
+    public bool WantsMore => _next is not null && !asked.CountOnly && (_wanted == 0 || _count < _wanted);
+
+    /// <summary>The next keys in order, whatever the filters say.</summary>
+    public ValueTask<EtcdPiece> ReadAsync() => AskAsync(NextList());
+
+    /// <summary>Passes the next keys. Returns how many bytes their rows have.</summary>
+    public async ValueTask<long> MeasureAsync()
+    {
+        EtcdPiece piece = await AskAsync(NextList() with { MeasureOnly = true });
+        return piece.Chunk.MeasuredBytes ?? piece.Rows.Length;
+    }
+
+    /// <summary>Another reader that goes on from here, at the same revision. It holds its own pieces.</summary>
+    /// <param name="isAdmitted">It reads what was counted before. See <see cref="DispatchedCall.IsAdmitted"/>.</param>
+    public RangeReader Fork(bool isAdmitted) =>
+        new(dispatcher, shards, asked, _caller) { Header = Header, _next = _next, _at = _at, _count = _count, _isAdmitted = isAdmitted };
+
+    /// <summary>
+    /// Takes the memory of one piece of these rows, until <see cref="GiveBack"/>. An admitted reader is never refused and a measure takes
+    /// no memory, so this is the last chance to refuse. Throws <see cref="ApiException"/>.
+    /// </summary>
+    public void Reserve(long rowBytes)
+    {
+        long bytes = Math.Min(rowBytes, MaxPieceBytes);
+        if (!_caller.Memory!.Share.TryTake(bytes)) throw new ApiException(ErrorCode.Overloaded, "too little memory is free for the answer");
+        _caller.Memory.Keep(bytes);
+    }
+
+    /// <summary>Counts the keys that are left. The answer has everything but keys.</summary>
+    public async ValueTask<RangeResponse> FinishAsync()
+    {
+        while (_next is not null) await AskAsync(NextList() with { MaxRows = uint.MaxValue, CountOnly = true, CountsRest = false });
+        bool hasMore = !asked.CountOnly && _wanted > 0 && _count > _wanted;
+        return new RangeResponse { Header = Header, Count = _count, More = hasMore };
+    }
+
+    /// <summary>Gives back the memory of the pieces so far. They must not be read afterwards.</summary>
+    public void GiveBack()
+    {
+        _caller.Memory!.Dispose();
+        _rented.ForEach(EtcdPiece.Return);
+        _rented.Clear();
+    }
+
+    public void Dispose() => GiveBack();
+
+    public static bool LacksRevision(ErrorCode? error) => error == ErrorCode.BadRevision || error == ErrorCode.RevisionCompacted;
+
+    public static KvConsistency ConsistencyOf(bool isSerializable) => isSerializable ? KvConsistency.Stale : KvConsistency.Linearizable;
+
+    /// <summary>A shard answers for those of the hashes that it owns. Asked for one hash, it refuses after a split, and the call follows.</summary>
+    private KvListRequest NextList()
+    {
+        uint rows = _wanted == 0 ? uint.MaxValue : uint.CreateSaturating(_wanted - _count);
+        return new(_range.Hashes, _next!.Value, _range.End!.Value, _at, rows, MaxPieceBytes, !EtcdRows.NeedsValues(asked)) { CountsRest = !_isAdmitted };
+    }
+
+    private async ValueTask<EtcdPiece> AskAsync(KvListRequest list)
+    {
+        KvResponse answer = await AskAsync(new KvRequest(KvOperation.EtcdList, default, list.Encode(), Consistency: ConsistencyOf(asked.Serializable)));
+        if (answer.Node == dispatcher.NodeName) _rented.Add(answer.Value);
+        EtcdPiece piece = EtcdPiece.Decode(answer.Value);
+        ShardResolver.ExpectAll(list.Range, piece.Chunk.Covered);
+        Header ??= new ResponseHeader { Revision = (long)answer.Revision, RaftTerm = answer.Term.Value };
+        (_at, _next) = (piece.Chunk.Revision, piece.Chunk.Next);
+        if (_next is { } next) _next = next.ToArray();
+        _count += (long)piece.Chunk.Count;
+        return piece;
+    }
+
+    /// <summary>Once the revision is fixed, any replica that has it may answer. Only if the nearest lacks it is a majority asked again.</summary>
+    private async ValueTask<KvResponse> AskAsync(KvRequest list)
+    {
+        KvResponse answer = await CallAsync(Header is null ? list : list with { Consistency = KvConsistency.Stale });
+        bool isBehind = Header is not null && LacksRevision(answer.Error);
+        return ApiException.ThrowIfFailed(isBehind ? await CallAsync(list) : answer);
+    }
+
+    private ValueTask<KvResponse> CallAsync(KvRequest list) => dispatcher.Begin(_caller, list.Encode(), list.Operation, _hash, _isAdmitted).Completion;
+}

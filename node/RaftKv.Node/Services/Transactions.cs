@@ -1,0 +1,66 @@
+using Google.Protobuf;
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+using RaftKv.Kv;
+using RaftKv.Node.Calls;
+
+namespace RaftKv.Node.Services;
+
+/// <summary>The transactions of both APIs, on keys of one shard. Every method throws <see cref="ApiException"/>.</summary>
+internal sealed class Transactions(RequestDispatcher dispatcher, Access access, ShardResolver shards)
+{
+    private const int MaxKeysNamed = 20;
+
+    /// <summary>A transaction of the HTTP API. A shard's refusal is returned, not thrown.</summary>
+    public async Task<KvResponse> RunAsync(Caller caller, KvTxn txn, byte[] idempotencyKey, uint windowMillis, Fence? fence)
+    {
+        access.Check(caller, AccessAction.Use, Footprint.Of(txn) with { Fence = fence });
+
+        // A transaction without writes is a read. It may be repeated at will, so it needs no idempotency key.
+        KvRequest request = new(txn.HasWrites ? KvOperation.Txn : KvOperation.ReadTxn, default, txn.Encode());
+        if (txn.HasWrites) request = request with { IdempotencyKey = idempotencyKey, IdempotencyWindowMillis = windowMillis, Fence = fence };
+        (byte[] encoded, ulong hash, bool wasUnknown) = (request.Encode(), KeyHash.Of(txn.SmallestKey.Span), false);
+        ApiException? spanning = SpanOf(txn);
+        if (spanning is null)
+        {
+            PendingCall call = dispatcher.Begin(caller, encoded, request.Operation, hash);
+            KvResponse answer = await call.Completion;
+            wasUnknown = answer.Error == ErrorCode.OutcomeUnknown && call.IsRepeatable;
+            // The call follows its smallest key through a split. But the split may have parted the keys.
+            if (answer.Error == ErrorCode.WrongShard || wasUnknown) spanning = SpanOf(txn);
+            if (spanning is null) return answer;
+        }
+
+        // It cannot be applied now. But it may have been applied while one shard still held all its keys: its idempotency key tells.
+        KvRequest recall = KvRequest.RecallOf(encoded, txn.SmallestKey);
+        if (recall.IdempotencyKey.IsEmpty) throw spanning;
+        KvResponse first = await dispatcher.Begin(caller, recall.Encode(), recall.Operation, hash).Completion;
+        if (first.Error is null && !first.IsReplay) throw spanning;
+        return wasUnknown ? first.AfterUnknown() : first;
+    }
+
+    /// <summary>A transaction of etcd's API. The header of the answer has only the revision and the term.</summary>
+    /// <param name="hash">Of its keys, if they were resolved before.</param>
+    public async Task<TxnResponse> RunAsync(Caller caller, TxnRequest txn, Fence? fence = null, ulong? hash = null)
+    {
+        Footprint keys = Footprint.Of(txn) with { Fence = fence };
+        access.Check(caller, AccessAction.Use, keys);
+        KvRequest request = EtcdTxn.HasWrites(txn)
+            ? new(KvOperation.EtcdTxn, default, txn.ToByteArray()) { Fence = fence }
+            : new(KvOperation.EtcdRead, default, txn.ToByteArray(), Consistency: RangeReader.ConsistencyOf(EtcdTxn.IsSerializable(txn)));
+        KvResponse answer = hash is { } resolved
+            ? await dispatcher.AskAsync(caller, request, resolved)
+            : await dispatcher.AskAsync(caller, request, shards.HashOf(keys.Ranges()), onMisrouted: () => shards.HashOf(keys.Ranges()));
+        TxnResponse response = TxnResponse.Parser.ParseFrom(answer.Value.Span);
+        response.Header = new ResponseHeader { Revision = (long)answer.Revision, RaftTerm = answer.Term.Value };
+        return response;
+    }
+
+    private ApiException? SpanOf(KvTxn txn) => shards.RefusalOf(txn.Keys.Select(static key => (ulong?)KeyHash.Of(key.Span)), map =>
+    {
+        ILookup<ulong, string> byShard = txn.Keys.ToLookup(key => map.ByKey(key.Span).Id, key => ApiException.Show(key.Span));
+        string[] keys = [.. byShard.SelectMany(shard => shard.Distinct().Select(key => $"{key} in shard {shard.Key}"))];
+        string named = string.Join(", ", keys.Take(MaxKeysNamed)) + (keys.Length > MaxKeysNamed ? $" and {keys.Length - MaxKeysNamed} more" : "");
+        return $"the keys are in {byShard.Count} shards: {named}; keys with the same {{tag}} share a shard";
+    });
+}

@@ -1,0 +1,74 @@
+using RaftKv.Kv;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Native;
+
+namespace RaftKv.Node.Services;
+
+/// <summary>The shell around the node's <see cref="WatchHub"/>: its lock, its reads and its pauses. Thread-safe.</summary>
+internal sealed class Watches
+{
+    /// <summary>Between two tries of something that the cluster could not answer. Watchers that resume gather for as long.</summary>
+    public static readonly TimeSpan RetryPause = TimeSpan.FromMilliseconds(100);
+
+    private readonly RequestDispatcher _dispatcher;
+    private readonly Access _access;
+    private readonly ShardResolver _shards;
+    private readonly WatchHub _hub;
+    private readonly Lock _lock = new();
+
+    public Watches(RequestDispatcher dispatcher, Access access, LiveMap map, WatchOptions options)
+    {
+        (_dispatcher, _access, _shards) = (dispatcher, access, new ShardResolver(map));
+        _hub = new WatchHub(options, map, (request, hash, timeout, then) => _ = ReadAsync(request, hash, timeout, then), then => _ = LaterAsync(then));
+    }
+
+    public int Count => _hub.Watchers;
+
+    public long HistoryReads => _hub.HistoryReads;
+
+    public Subscription Subscribe(Caller caller) =>
+        new(_hub, _lock, _dispatcher.Limits.MaxWatchers, keys => _access.Check(caller, AccessAction.Use, Footprint.Of(keys, KeyUse.Read)));
+
+    /// <summary>Where the shard of these keys stands, by a linearizable read. Throws <see cref="ApiException"/>.</summary>
+    public async Task<(ChangesChunk Head, ulong Term)> HeadAsync(Caller caller, EtcdRange keys)
+    {
+        _access.Check(caller, AccessAction.Use, Footprint.Of(keys, KeyUse.Read));
+        ApiException.ThrowIf(KeyRefusal.Of(keys, _dispatcher.Limits));
+        _shards.Resolve(keys.Hash, count =>
+            $"the keys from {ApiException.Show(keys.Start.Span)} on may be in any of {count} shards. Watch one key, or give the keys the "
+            + "same {tag} and watch a prefix that includes it (curl drops braces without -g), or use a cluster of one shard");
+        Task<KvResponse> read = _dispatcher.AskAsync(Caller.OfNode(caller.Deadline), ChangesRequest.Head(keys).ToRequest(), keys.Hashes.Start);
+        KvResponse answer = await read.WaitAsync(caller.Gone);
+        return (ChangesChunk.Decode(answer.Value), answer.Term.Value);
+    }
+
+    /// <summary>Whether <see cref="HeadAsync"/> would have asked the same shard for these keys.</summary>
+    public bool IsHeadOf(EtcdRange keys, ChangesChunk head) => KeyRefusal.Of(keys, _dispatcher.Limits) is null && head.Shard.Contains(keys.Hashes);
+
+    private async Task ReadAsync(KvRequest request, ulong hash, long timeoutMicros, Action<KvResponse> onAnswer)
+    {
+        try
+        {
+            Task<KvResponse> read = _dispatcher.CallAsync(request.Encode(), request.Operation, hash, BootClock.NowMicros + timeoutMicros).AsTask();
+            KvResponse answer = await read.ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+            lock (_lock) onAnswer(answer);
+        }
+        catch (Exception reason)
+        {
+            FatalError.Exit("WATCH", reason); // Otherwise the watches would be dead, and look alive.
+        }
+    }
+
+    private async Task LaterAsync(Action then)
+    {
+        try
+        {
+            await Task.Delay(RetryPause).ConfigureAwait(ConfigureAwaitOptions.ForceYielding);
+            lock (_lock) then();
+        }
+        catch (Exception reason)
+        {
+            FatalError.Exit("WATCH", reason);
+        }
+    }
+}

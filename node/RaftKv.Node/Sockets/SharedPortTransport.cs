@@ -1,0 +1,150 @@
+using System.Net;
+using System.Threading.Channels;
+using Microsoft.AspNetCore.Connections;
+
+namespace RaftKv.Node.Sockets;
+
+/// <summary>One of the two endpoints that Kestrel sees on the client port: one for each version of HTTP, both on one socket.</summary>
+internal sealed class SharedPortEndPoint(IPEndPoint address, bool isHttp2) : EndPoint
+{
+    public IPEndPoint Address => address;
+
+    public bool IsHttp2 => isHttp2;
+
+    public override string ToString() => $"{address} ({(isHttp2 ? "HTTP/2" : "HTTP/1.1")})";
+}
+
+/// <summary>
+/// Serves HTTP/1.1 and HTTP/2 on one port without TLS. Kestrel alone cannot, because it tells the versions apart by TLS. But an HTTP/2
+/// connection begins with 24 fixed bytes. The accept loop looks at these bytes, leaves them in place, and hands the connection on.
+/// </summary>
+internal sealed class SharedPortTransport(Func<EndPoint, IConnectionListener> bind, ConnectionGate gate)
+    : IConnectionListenerFactory, IConnectionListenerFactorySelector
+{
+    private readonly Dictionary<IPEndPoint, SharedPort> _ports = [];
+
+    public bool CanBind(EndPoint endpoint) => endpoint is SharedPortEndPoint;
+
+    /// <remarks>Kestrel binds the endpoints one after the other, so no lock is needed.</remarks>
+    public ValueTask<IConnectionListener> BindAsync(EndPoint endpoint, CancellationToken cancellationToken = default)
+    {
+        SharedPortEndPoint face = (SharedPortEndPoint)endpoint;
+        if (!_ports.TryGetValue(face.Address, out SharedPort? port))
+        {
+            port = new SharedPort(bind(face.Address), gate);
+            _ports.Add(face.Address, port);
+        }
+
+        return new(port.Open(face));
+    }
+
+    /// <summary>The socket, its accept loop, and a queue of connections for each protocol.</summary>
+    private sealed class SharedPort : IAsyncDisposable
+    {
+        /// <summary>How many connections may have sent too few bytes to decide, and for how long. Further ones are closed.</summary>
+        private const int MaxUndecided = 4096;
+        private static readonly TimeSpan DecideTimeout = TimeSpan.FromSeconds(30);
+
+        private readonly IConnectionListener _listener;
+        private readonly ConnectionGate _gate;
+        private readonly Channel<ConnectionContext> _http1 = Channel.CreateUnbounded<ConnectionContext>();
+        private readonly Channel<ConnectionContext> _http2 = Channel.CreateUnbounded<ConnectionContext>();
+        private readonly CancellationTokenSource _stopping = new();
+        private int _undecided;
+        private int _open;
+
+        public SharedPort(IConnectionListener listener, ConnectionGate gate)
+        {
+            _listener = listener;
+            _gate = gate;
+            _ = AcceptAsync();
+        }
+
+        public IConnectionListener Open(SharedPortEndPoint face)
+        {
+            _open++;
+            return new Face(face, this, (face.IsHttp2 ? _http2 : _http1).Reader);
+        }
+
+        private async Task AcceptAsync()
+        {
+            Exception? failure = null;
+            try
+            {
+                while (await _listener.AcceptAsync() is { } connection)
+                {
+                    if (_gate.TryEnter()) _ = DecideAsync(connection);
+                    else await CloseAsync(connection); // Its loop may be busy, and no bound counts this socket meanwhile.
+                }
+            }
+            catch (Exception exception)
+            {
+                failure = exception; // Kestrel gets it from the queues, and logs it.
+            }
+
+            _http1.Writer.TryComplete(failure);
+            _http2.Writer.TryComplete(failure);
+        }
+
+        private static async Task CloseAsync(ConnectionContext connection)
+        {
+            connection.Abort();
+            await connection.DisposeAsync();
+        }
+
+        /// <summary>
+        /// Finds the version of HTTP and hands the connection on. <c>WebHost</c> lets it leave the gate when it has been served.
+        /// </summary>
+        private async Task DecideAsync(ConnectionContext connection)
+        {
+            bool isTaken = false;
+            try
+            {
+                if (Interlocked.Increment(ref _undecided) > MaxUndecided) return;
+                using CancellationTokenSource deadline = CancellationTokenSource.CreateLinkedTokenSource(connection.ConnectionClosed, _stopping.Token);
+                deadline.CancelAfter(DecideTimeout);
+                Channel<ConnectionContext> queue = await Http2Preface.BeginsAsync(connection.Transport.Input, deadline.Token) ? _http2 : _http1;
+                isTaken = queue.Writer.TryWrite(connection);
+            }
+            catch (Exception exception) when (exception is OperationCanceledException or IOException or ConnectionAbortedException or ConnectionResetException)
+            {
+                // The client has gone, or was silent for too long.
+            }
+            finally
+            {
+                Interlocked.Decrement(ref _undecided);
+                if (!isTaken)
+                {
+                    await CloseAsync(connection);
+                    _gate.Leave();
+                }
+            }
+        }
+
+        private async ValueTask UnbindAsync(CancellationToken cancellationToken)
+        {
+            await _stopping.CancelAsync();
+            await _listener.UnbindAsync(cancellationToken);
+        }
+
+        /// <summary>Called once for each endpoint. The last call closes the socket.</summary>
+        public async ValueTask DisposeAsync()
+        {
+            if (--_open > 0) return;
+            await _listener.DisposeAsync();
+            _stopping.Dispose();
+        }
+
+        private sealed class Face(SharedPortEndPoint endpoint, SharedPort port, ChannelReader<ConnectionContext> queue) : IConnectionListener
+        {
+            public EndPoint EndPoint => endpoint;
+
+            public async ValueTask<ConnectionContext?> AcceptAsync(CancellationToken cancellationToken = default) =>
+                await queue.WaitToReadAsync(cancellationToken) && queue.TryRead(out ConnectionContext? connection) ? connection : null;
+
+            public ValueTask UnbindAsync(CancellationToken cancellationToken = default) => port.UnbindAsync(cancellationToken);
+
+            public ValueTask DisposeAsync() => port.DisposeAsync();
+        }
+    }
+}

@@ -1,0 +1,79 @@
+using System.Net.Sockets;
+using System.Text;
+using RaftKv.Node.Native;
+using RaftKv.Node.Options;
+
+namespace RaftKv.Node.Sockets;
+
+/// <summary>
+/// The pauses of a start that waits: for its address, for the founders, or to join. It logs the reason. From the first pause on it also
+/// answers HTTP/1.1 on the client port, so that a liveness probe does not kill the node.
+/// </summary>
+/// <param name="problemOf">Makes the problem document with this detail that clients get meanwhile.</param>
+internal sealed partial class StartWait(NodeOptions options, Func<string, byte[]> problemOf, ILogger<StartWait> logger, CancellationToken stop)
+{
+    private const long RepeatLogMicros = 30_000_000;
+
+    /// <summary>Enough for a method and the path of a probe.</summary>
+    private const int RequestBytes = 64;
+
+    private static readonly TimeSpan ConnectionLimit = TimeSpan.FromSeconds(3);
+
+    private readonly Dictionary<string, long> _loggedAt = [];
+    private volatile string _reason = "";
+    private InterimServer? _probes;
+
+    /// <summary>Null until it is bound.</summary>
+    public Socket? ClientPort { get; set; }
+
+    /// <summary>Fires at a signal to stop.</summary>
+    public CancellationToken Stop => stop;
+
+    /// <summary>Throws <see cref="OperationCanceledException"/> at a signal to stop.</summary>
+    /// <param name="purpose">Follows the word "waiting".</param>
+    public async Task PauseAsync(string purpose, string reason)
+    {
+        _reason = $"waiting {purpose}: {reason}";
+        if (ClientPort is not null) _probes ??= new InterimServer(ClientPort, ConnectionLimit, AnswerAsync);
+        if (!_loggedAt.TryGetValue(reason, out long last) || BootClock.NowMicros - last >= RepeatLogMicros)
+        {
+            _loggedAt[reason] = BootClock.NowMicros;
+            Waits(purpose, reason);
+        }
+
+        await Task.Delay(TimeSpan.FromMilliseconds(options.Pace.RoundMillis / 2), stop);
+    }
+
+    /// <summary>Call this before the client port is served or closed.</summary>
+    public async Task EndAsync()
+    {
+        if (_probes is not null) await _probes.DisposeAsync();
+        _probes = null;
+    }
+
+    private async Task AnswerAsync(NetworkStream stream, CancellationToken cancel)
+    {
+        byte[] buffer = new byte[RequestBytes];
+        int length = 0;
+        while (length < buffer.Length && !buffer.AsSpan(0, length).Contains((byte)'\n'))
+            length += await stream.ReadAtLeastAsync(buffer.AsMemory(length), 1, cancellationToken: cancel);
+        // A client of HTTP/2 sees its connection end, and tries another node.
+        if (Encoding.ASCII.GetString(buffer, 0, length).Split(' ', '?') is not [not "PRI" and var method, var path, ..]) return;
+
+        var (status, type, body) = path switch
+        {
+            "/livez" => ("200 OK", "text/plain", "ok\n"u8.ToArray()),
+            "/readyz" => ("503 Service Unavailable", "text/plain", Encoding.UTF8.GetBytes($"not ready\n{_reason}\n")),
+            _ => ("503 Service Unavailable", "application/problem+json", problemOf($"node {options.Name} is {_reason}")),
+        };
+        string head = $"HTTP/1.1 {status}\r\nContent-Type: {type}\r\nContent-Length: {body.Length}\r\nRaftKv-Node: {options.Name}\r\n"
+            + "Cache-Control: no-store\r\nConnection: close\r\n\r\n";
+        await stream.WriteAsync((byte[])[.. Encoding.ASCII.GetBytes(head), .. method == "HEAD" ? [] : body], cancel);
+        // Closing with a part of the request unread would send a reset in place of the answer.
+        stream.Socket.Shutdown(SocketShutdown.Send);
+        await stream.CopyToAsync(Stream.Null, cancel);
+    }
+
+    [LoggerMessage(1, LogLevel.Information, "Waiting {Purpose}: {Reason}")]
+    private partial void Waits(string purpose, string reason);
+}

@@ -1,0 +1,68 @@
+namespace RaftKv.Node.Telemetry;
+
+/// <summary>
+/// What a request asks for. Every switch over calls names each of them, so that the compiler finds the places where a new one is missing.
+/// </summary>
+internal enum Call
+{
+    /// <summary>No call has this path, or none of this path has this method.</summary>
+    None,
+    Put,
+    Get,
+    Delete,
+    List,
+    Batch,
+    Txn,
+    Watch,
+    Grant,
+    Renew,
+    Revoke,
+    Lease,
+    Leases,
+    Acquire,
+    Holder,
+    Proclaim,
+    Release,
+    Shards,
+    Nodes,
+    Status,
+    Limits,
+    OpenApi,
+    TransferLeader,
+
+    // The controller's calls. Switches name them as the range from AdminNodes to Cancel.
+    AdminNodes,
+    AdminNode,
+    AdminShards,
+    AdminShard,
+    TopKeys,
+    Config,
+    Operations,
+    Operation,
+    Drain,
+    Undrain,
+    Remove,
+    Split,
+    Move,
+    Configure,
+    Cancel,
+
+    Live,
+    Ready,
+    Health,
+    Version,
+    Metrics,
+    DebugGroups,
+    DebugGroup,
+
+    /// <summary>A call of etcd's KV service.</summary>
+    EtcdKv,
+
+    /// <summary>A call of another gRPC service.</summary>
+    Grpc,
+
+    /// <summary>A call of etcd's API in JSON.</summary>
+    EtcdJson,
+    LogLevel,
+    SetLogLevel,
+}

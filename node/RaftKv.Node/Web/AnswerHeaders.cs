@@ -1,0 +1,25 @@
+using Microsoft.AspNetCore.Http;
+
+namespace RaftKv.Node.Web;
+
+/// <summary>Takes the headers of an answer: for Kestrel, or for a connection that is answered directly. Each name is set once.</summary>
+internal interface IAnswerHeaders
+{
+    void Set(string name, string value);
+
+    void Set(string name, ulong number);
+}
+
+/// <summary>An answer without its headers.</summary>
+/// <param name="ContentType">Null if the status allows no body.</param>
+/// <param name="Body">Valid until this thread makes another answer.</param>
+internal readonly record struct Answer(int Status, string? ContentType, ReadOnlyMemory<byte> Body);
+
+internal sealed class KestrelHeaders(HttpContext http) : IAnswerHeaders
+{
+    private readonly IHeaderDictionary _headers = http.Response.Headers;
+
+    public void Set(string name, string value) => _headers[name] = value;
+
+    public void Set(string name, ulong number) => _headers[name] = ApiResponse.Text(number);
+}

@@ -1,0 +1,89 @@
+using System.Globalization;
+using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
+using Microsoft.AspNetCore.Http;
+using RaftKv.Contracts;
+using RaftKv.Kv;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Services;
+using RaftKv.Node.Sockets;
+using RaftKv.Node.Telemetry;
+
+namespace RaftKv.Node.Web;
+
+/// <summary>Writes answers: JSON documents, and problems.</summary>
+internal static class ApiResponse
+{
+    public const string JsonType = "application/json";
+
+    /// <summary>
+    /// No cache may answer in the node's place. It would serve a value as linearizable after another client has replaced it. A client that
+    /// wants to save a transfer sends If-None-Match.
+    /// </summary>
+    public const string NoStore = "no-store";
+    private const string ProblemType = "application/problem+json";
+
+    public static string ETagOf(ulong revision) => string.Create(CultureInfo.InvariantCulture, $"\"{revision}\"");
+
+    public static async Task WriteJsonAsync<T>(HttpContext http, T document, JsonTypeInfo<T> type, int status = StatusCodes.Status200OK)
+    {
+        http.Response.StatusCode = status;
+        await WriteBytesAsync(http, JsonSerializer.SerializeToUtf8Bytes(document, type), JsonType);
+    }
+
+    public static Task WriteProblemAsync(HttpContext http, ApiException problem)
+    {
+        if (problem.Allow is not null) http.Response.Headers.Allow = problem.Allow;
+        return WriteProblemAsync(http, problem.Error, problem.Message, problem.Limit, problem.Actual, problem.Operation);
+    }
+
+    public static Task WriteProblemAsync(
+        HttpContext http, ErrorCode error, string detail, long? limit = null, long? actual = null, ulong? operation = null) =>
+        WriteAsync(http, Problem(new KestrelHeaders(http), error, detail, limit, actual, operation));
+
+    public static Answer Problem(
+        IAnswerHeaders headers, ErrorCode error, string detail, long? limit = null, long? actual = null, ulong? operation = null)
+    {
+        RequestSpan.OnProblem(error);
+        // A 503 has none: a shard without a leader mostly gets one within milliseconds, and clients would wait for a whole second.
+        if (error.HttpStatus is StatusCodes.Status429TooManyRequests or StatusCodes.Status507InsufficientStorage)
+            headers.Set("Retry-After", 1);
+        return new Answer(error.HttpStatus, ProblemType, ProblemOf(error, detail, limit, actual, operation));
+    }
+
+    public static byte[] ProblemOf(ErrorCode error, string detail, long? limit = null, long? actual = null, ulong? operation = null) =>
+        JsonSerializer.SerializeToUtf8Bytes(
+            new(error.Title, error.HttpStatus, detail, error.Code, error.OutcomeText, error.Retryable, limit, actual, operation),
+            ApiJson.Readable.ProblemJson);
+
+    /// <summary>Kestrel has copied the body when this returns. A large body is a value, which its call has counted.</summary>
+    public static Task WriteAsync(HttpContext http, in Answer answer)
+    {
+        http.Response.StatusCode = answer.Status;
+        return answer.ContentType is null ? Task.CompletedTask : WriteCountedAsync(http, answer.Body, answer.ContentType);
+    }
+
+    /// <summary>The body counts in the connection's share until the client has taken it.</summary>
+    public static async Task WriteBytesAsync(HttpContext http, ReadOnlyMemory<byte> body, string contentType)
+    {
+        using ClientWait? wait = body.Length > DispatchedCall.SmallBytes ? http.AnswerShare().BeginWait(body.Length, http.Abort) : null;
+        await WriteCountedAsync(http, body, contentType);
+    }
+
+    private static Task WriteCountedAsync(HttpContext http, ReadOnlyMemory<byte> body, string contentType)
+    {
+        http.Response.ContentType = contentType;
+        http.Response.ContentLength = body.Length;
+        // Kestrel too compares case-sensitively.
+        return http.Request.Method == HttpMethods.Head ? Task.CompletedTask : http.SendAsync(body);
+    }
+
+    /// <summary>
+    /// The limit that refused a request on one key, and the actual value. For a revision that has not come yet, the limit is the newest
+    /// revision.
+    /// </summary>
+    public static (long Limit, long Actual)? ExceededBy(in KvRequest asked, KvResponse result) =>
+        result.Error == ErrorCode.BadRevision ? ((long)result.Revision, (long)asked.Revision) : result.Exceeded;
+
+    public static string Text(ulong number) => number.ToString(CultureInfo.InvariantCulture);
+}

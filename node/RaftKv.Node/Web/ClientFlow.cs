@@ -1,0 +1,116 @@
+using System.IO.Pipelines;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
+using RaftKv.Contracts;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Native;
+using RaftKv.Node.Sockets;
+
+namespace RaftKv.Node.Web;
+
+/// <summary>
+/// Every wait of an endpoint for its client goes through here, so that it counts in a <see cref="ClientBudget"/> and can be ended.
+/// </summary>
+/// <remarks>An answer that Kestrel takes at once costs no allocation and no lock.</remarks>
+internal static class ClientFlow
+{
+    /// <summary>A large answer is written in pieces, so that the server's buffers never hold a second copy of it.</summary>
+    public const int PieceBytes = 256 * Limits.Kibi;
+
+    private const int RefusedStream = 7;
+
+    public static BudgetShare AnswerShare(this HttpContext http) => http.Features.GetRequiredFeature<ConnectionShares>().Answers;
+
+    /// <summary>The values that are read for a request count until it has ended.</summary>
+    public static AnswerMemory NewAnswerMemory(this HttpContext http)
+    {
+        AnswerMemory memory = new(http.AnswerShare());
+        http.Response.RegisterForDispose(memory);
+        return memory;
+    }
+
+    /// <summary>Its time begins now, and is that of the header RaftKv-Timeout. Throws <see cref="ApiException"/>.</summary>
+    public static Caller Caller(this HttpContext http, Limits limits)
+    {
+        int timeoutMillis = KvParameters.ReadTimeoutMillis(http.Request.Headers, limits);
+        return new(Identity.Anonymous, timeoutMillis, BootClock.DeadlineIn(timeoutMillis), http.NewAnswerMemory(), http.RequestAborted);
+    }
+
+    /// <summary>For a call that does not read RaftKv-Timeout.</summary>
+    public static Caller UntimedCaller(this HttpContext http, Limits limits) =>
+        new(Identity.Anonymous, limits.DefaultDeadlineMillis, Gone: http.RequestAborted);
+
+    /// <summary>False: there are too many HTTP/2 streams, and this one was reset as never begun.</summary>
+    /// <remarks>Without a filter that counts it, a stream counts until its request ends.</remarks>
+    public static bool TryAdmit(this HttpContext http)
+    {
+        if (!HttpProtocol.IsHttp2(http.Request.Protocol)) return true;
+        LoopConnection connection = http.Features.GetRequiredFeature<LoopConnection>();
+        (BudgetShare streams, bool isCounted) = (connection.Shares.Streams, connection.Filter.CountsStreams);
+        if (!streams.TryTake(isCounted ? 0 : 1))
+        {
+            http.Features.GetRequiredFeature<IHttpResetFeature>().Reset(RefusedStream);
+            return false;
+        }
+
+        if (!isCounted) http.Response.OnCompleted(Leave, streams);
+        return true;
+
+        static Task Leave(object share)
+        {
+            ((BudgetShare)share).GiveBack(1);
+            return Task.CompletedTask;
+        }
+    }
+
+    /// <summary>The request has arrived in part. The caller keeps <see cref="ClientWait.Bytes"/> up to date.</summary>
+    public static ClientWait BeginUpload(this HttpContext http) =>
+        http.Features.GetRequiredFeature<ConnectionShares>().Uploads.BeginWait(0, http.Abort);
+
+    /// <summary>The endpoint keeps this document and its parsed form until it has answered. So both count while the answer waits.</summary>
+    public static void KeepDocument(this HttpContext http, int bytes)
+    {
+        if (bytes > DispatchedCall.SmallBytes) http.Features.Set(new KeptDocument(2L * bytes));
+    }
+
+    /// <summary>Waits while the client lags. Throws <see cref="OperationCanceledException"/> if it was too slow.</summary>
+    public static ValueTask<FlushResult> FlushAsync(this HttpContext http, CancellationToken cancel)
+    {
+        PipeWriter writer = http.Response.BodyWriter;
+        long bytes = writer.UnflushedBytes;
+        return Counted(http, writer.FlushAsync(cancel), bytes);
+    }
+
+    /// <summary>Writes and flushes, piece by piece.</summary>
+    public static async Task SendAsync(this HttpContext http, ReadOnlyMemory<byte> body)
+    {
+        do
+        {
+            ReadOnlyMemory<byte> piece = body[..Math.Min(body.Length, PieceBytes)];
+            await Counted(http, http.Response.BodyWriter.WriteAsync(piece, http.RequestAborted), piece.Length);
+            body = body[piece.Length..];
+        }
+        while (!body.IsEmpty);
+    }
+
+    /// <summary>
+    /// Call this at the end of an answer. Kestrel would send the rest by itself, but no longer let it be aborted. A small rest is left to
+    /// Kestrel: it then leaves together with the trailers, which saves a packet.
+    /// </summary>
+    public static ValueTask<FlushResult> FlushRestAsync(this HttpContext http) =>
+        http.Response.BodyWriter.UnflushedBytes > DispatchedCall.SmallBytes && !http.RequestAborted.IsCancellationRequested
+            ? http.FlushAsync(http.RequestAborted)
+            : default;
+
+    private static ValueTask<FlushResult> Counted(HttpContext http, ValueTask<FlushResult> flush, long bytes) =>
+        flush.IsCompleted ? flush : AwaitAsync(http, flush, bytes);
+
+    private static async ValueTask<FlushResult> AwaitAsync(HttpContext http, ValueTask<FlushResult> flush, long bytes)
+    {
+        using ClientWait wait = http.AnswerShare().BeginWait(bytes + (http.Features.Get<KeptDocument>()?.Bytes ?? 0), http.Abort);
+        FlushResult result = await flush;
+        return wait.WasOverdue ? throw new OperationCanceledException() : result;
+    }
+
+    private sealed record KeptDocument(long Bytes);
+}

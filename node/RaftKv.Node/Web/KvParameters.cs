@@ -1,0 +1,148 @@
+using System.Globalization;
+using System.Text;
+using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Primitives;
+using RaftKv.Contracts;
+using RaftKv.Kv;
+using RaftKv.Node.Calls;
+
+namespace RaftKv.Node.Web;
+
+/// <summary>
+/// What a call on one key says beside its body: key, ttl, revision, consistency, idempotency key, deadline. Every complaint names its
+/// parameter.
+/// </summary>
+internal static class KvParameters
+{
+    /// <summary>The path of lists. A key follows it after a slash, or stands in the query under <see cref="Key64"/>.</summary>
+    public const string Path = "/v1/kv";
+    public const string Key64 = "key64";
+    private const int MinIdempotencyWindowMillis = 1_000;
+    private static readonly string[] s_readParameters = [Key64, "consistency", "revision"];
+    private static readonly string[] s_putParameters = [Key64, "ttl", "lease"];
+    private static readonly string[] s_deleteParameters = [Key64];
+
+    /// <summary>
+    /// The request that target and headers make of a key, without a put's value and without a condition. Throws <see cref="ApiException"/>.
+    /// </summary>
+    public static KvRequest ReadRequest(byte[] key, in RequestTarget target, IHeaderDictionary headers, KvOperation operation, Limits limits)
+    {
+        IReadOnlyDictionary<string, string> parameters = ReadQuery(target, operation);
+        if (operation == KvOperation.Get) return new KvRequest(operation, key, Revision: ReadRevision(parameters), Consistency: ReadConsistency(parameters));
+        var (idempotencyKey, window) = ReadIdempotencyKey(headers, limits);
+        return new KvRequest(operation, key, TtlMillis: ReadTtlMillis(parameters, limits), IdempotencyKey: idempotencyKey)
+        {
+            IdempotencyWindowMillis = window,
+            Lease = LeaseText.ReadOfPut(parameters.GetValueOrDefault("lease"), parameters.ContainsKey("ttl")),
+            Fence = LeaseText.ReadFence(headers),
+        };
+    }
+
+    /// <summary>
+    /// The idempotency key, and for how long a repetition must be recognised: 0 if the client does not say. The key is empty if there is
+    /// none. The leader of the shard compares a key's time with its clock, because nodes' clocks differ. Throws <see cref="ApiException"/>.
+    /// </summary>
+    public static (byte[] Key, uint WindowMillis) ReadIdempotencyKey(IHeaderDictionary headers, Limits limits)
+    {
+        StringValues header = headers["Idempotency-Key"];
+        if (header.Count == 0) return ([], 0);
+        string text = header.ToString();
+        if (header.Count > 1) throw new ApiException(ErrorCode.BadIdempotencyKey, $"Idempotency-Key is given {header.Count} times");
+        // Quotes do not belong to the key. The shard takes them off, because records of the first release may have them. These are not longer than a key.
+        if (text.Length > limits.MaxIdempotencyKeyChars && text.Length <= limits.MaxIdempotencyKeyChars + 2 && text[0] == '"' && text[^1] == '"') text = text[1..^1];
+        if (text.Length == 0 || text.Length > limits.MaxIdempotencyKeyChars)
+            throw new ApiException(ErrorCode.BadIdempotencyKey, $"Idempotency-Key has {text.Length} characters; it has 1 to {limits.MaxIdempotencyKeyChars} printable ASCII characters without spaces", limits.MaxIdempotencyKeyChars, text.Length);
+        int odd = text.AsSpan().IndexOfAnyExceptInRange('!', '~');
+        if (odd >= 0) throw new ApiException(ErrorCode.BadIdempotencyKey, $"Idempotency-Key has U+{(int)text[odd]:X4} as its character {odd + 1}; it has printable ASCII characters only, without spaces");
+        return (Encoding.ASCII.GetBytes(text), ReadIdempotencyWindow(headers, limits));
+    }
+
+    private static uint ReadIdempotencyWindow(IHeaderDictionary headers, Limits limits)
+    {
+        StringValues text = headers["RaftKv-Idempotency-Window"];
+        if (text.Count == 0) return 0;
+        if (TryReadNumber(text, limits.IdempotencyWindowMillis, out long millis) && millis >= MinIdempotencyWindowMillis) return (uint)millis;
+        throw new ApiException(ErrorCode.BadIdempotencyKey, $"RaftKv-Idempotency-Window: {text} is not a number of ms from {MinIdempotencyWindowMillis} to {limits.IdempotencyWindowMillis}");
+    }
+
+    private static ulong ReadTtlMillis(IReadOnlyDictionary<string, string> parameters, Limits limits)
+    {
+        if (!parameters.TryGetValue("ttl", out string? text)) return 0;
+        return TryReadNumber(text, limits.MaxTtlSeconds, out long seconds) ? (ulong)seconds * 1000 : throw NotUpTo(limits.MaxTtlSeconds, seconds, ErrorCode.BadTtl, $"ttl '{text}' is not a whole number of seconds");
+    }
+
+    /// <summary>
+    /// Whether the text is a number from 1 to <paramref name="most"/>. <paramref name="number"/> is 0 if it is no number at all.
+    /// </summary>
+    public static bool TryReadNumber(string? text, long most, out long number) =>
+        long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out number) && number >= 1 && number <= most;
+
+    /// <summary>
+    /// The error for a number that is not from 1 to <paramref name="most"/>. It names limit and actual value if the number is too large.
+    /// </summary>
+    /// <param name="why">Names the parameter and says what its value is not; the range is added.</param>
+    public static ApiException NotUpTo(long most, long number, ErrorCode error, string why) =>
+        number > most ? new ApiException(error, $"{why} from 1 to {most}", most, number) : new ApiException(error, $"{why} from 1 to {most}");
+
+    /// <summary>
+    /// Throws <see cref="ApiException"/>. A key in the path is read even if the query is wrong, so that the error can name the shard.
+    /// </summary>
+    public static byte[] ReadKey(in RequestTarget target, KvOperation operation, Limits limits)
+    {
+        byte[] key;
+        if (IsKeyInPath(target)) key = RequestTarget.DecodePercent(target.Path.AsSpan(Path.Length + 1));
+        else if (ReadQuery(target, operation).TryGetValue(Key64, out string? encoded)) key = RequestTarget.DecodeBase64Url(encoded);
+        else throw new ApiException(ErrorCode.KeyEmpty, $"the key stands after {Path}/ or in ?{Key64}=");
+        ApiException.ThrowIf(KeyRefusal.Of(key, limits));
+        return key;
+    }
+
+    /// <summary>Throws <see cref="ApiException"/>.</summary>
+    public static ulong ReadShard(string text) => ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong id)
+        ? id
+        : throw new ApiException(ErrorCode.BadArgument, $"'{text}' is not the number of a shard");
+
+    /// <summary>In ms. Throws <see cref="ApiException"/>.</summary>
+    public static int ReadTimeoutMillis(IHeaderDictionary headers, Limits limits)
+    {
+        StringValues text = headers["RaftKv-Timeout"];
+        if (text.Count == 0) return limits.DefaultDeadlineMillis;
+        return TryReadNumber(text, limits.MaxDeadlineMillis, out long millis) ? (int)millis : throw NotUpTo(limits.MaxDeadlineMillis, millis, ErrorCode.BadDeadline, $"RaftKv-Timeout: {text} is not a number of ms");
+    }
+
+    private static bool IsKeyInPath(in RequestTarget target) => target.Path.Length > Path.Length;
+
+    private static IReadOnlyDictionary<string, string> ReadQuery(in RequestTarget target, KvOperation operation)
+    {
+        string[] known = operation switch
+        {
+            KvOperation.Put => s_putParameters,
+            KvOperation.Delete => s_deleteParameters,
+            KvOperation.Get => s_readParameters,
+            _ => throw new ArgumentOutOfRangeException(nameof(operation), operation, "not a call on one key"),
+        };
+        IReadOnlyDictionary<string, string> parameters = target.Parameters(known);
+        if (IsKeyInPath(target) && parameters.ContainsKey(Key64)) throw new ApiException(ErrorCode.BadArgument, $"the key stands in the path and in {Key64}");
+        return parameters;
+    }
+
+    /// <summary>
+    /// What the client asks for. The answer says what it got: a leader without a lease confirms with the others that it leads, as for a
+    /// linearizable read.
+    /// </summary>
+    private static KvConsistency ReadConsistency(IReadOnlyDictionary<string, string> parameters) => parameters.GetValueOrDefault("consistency", "linearizable") switch
+    {
+        "linearizable" => KvConsistency.Linearizable,
+        "lease" => KvConsistency.Lease,
+        "stale" => KvConsistency.Stale,
+        var other => throw new ApiException(ErrorCode.BadConsistency, $"consistency '{other}' is none of linearizable, lease, stale"),
+    };
+
+    /// <summary>0 for the newest revision.</summary>
+    public static ulong ReadRevision(IReadOnlyDictionary<string, string> parameters)
+    {
+        if (!parameters.TryGetValue("revision", out string? text)) return 0;
+        if (ulong.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out ulong revision) && revision is > 0 and <= long.MaxValue) return revision;
+        throw new ApiException(ErrorCode.BadRevision, $"revision '{text}' is not a number from 1 to {long.MaxValue}");
+    }
+}

@@ -1,0 +1,59 @@
+using System.Globalization;
+using System.Text;
+using Microsoft.AspNetCore.Http;
+using Microsoft.Extensions.Primitives;
+using RaftKv.Contracts;
+using RaftKv.Kv;
+using RaftKv.Node.Calls;
+
+namespace RaftKv.Node.Web;
+
+/// <summary>Lease ids, tags and fences as they stand in headers and paths. What reads them throws <see cref="ApiException"/>.</summary>
+internal static class LeaseText
+{
+    public const string FenceHeader = "RaftKv-Fence";
+    private const string TagHeader = "RaftKv-Tag";
+
+    /// <summary>As etcdctl shows it. A JSON number would lose digits in JavaScript.</summary>
+    public static string Of(long lease) => lease.ToString("x16", CultureInfo.InvariantCulture);
+
+    /// <summary>The token, a colon, and the holder's key, percent-encoded.</summary>
+    public static string Of(Fence fence)
+    {
+        StringBuilder text = new($"{fence.Token}:");
+        foreach (byte one in fence.Key.Span)
+        {
+            if (char.IsAsciiLetterOrDigit((char)one) || "-._~/"u8.Contains(one)) text.Append((char)one);
+            else text.Append($"%{one:X2}");
+        }
+
+        return text.ToString();
+    }
+
+    public static long ReadId(string text, string name = "lease") =>
+        text.Length <= 16 && long.TryParse(text, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out long id) && id != 0
+            ? id
+            : throw new ApiException(ErrorCode.BadArgument, $"{name} '{text}' is no id of a lease: 1 to 16 hex digits, not all 0");
+
+    /// <summary>The lease of a put; 0 if it names none.</summary>
+    public static long ReadOfPut(string? text, bool hasTtl, string name = "lease")
+    {
+        if (text is not null && hasTtl) throw new ApiException(ErrorCode.BadArgument, $"{name} and ttl exclude each other");
+        return text is null ? 0 : ReadId(text, name);
+    }
+
+    /// <summary>The hash of a tag, with or without its braces; null for none.</summary>
+    public static ulong? HashOfTag(ReadOnlySpan<byte> tag) => tag.IsEmpty ? null : KeyHash.Of(tag);
+
+    public static ulong? ReadTag(IHeaderDictionary headers) => HashOfTag(RequestTarget.DecodePercent(headers[TagHeader].ToString()));
+
+    public static Fence? ReadFence(IHeaderDictionary headers)
+    {
+        StringValues header = headers[FenceHeader];
+        if (header.Count == 0) return null;
+        if (header.Count == 1 && header.ToString().Split(':', 2) is [var number, { Length: > 0 } key]
+            && KvParameters.TryReadNumber(number, long.MaxValue, out long token))
+            return new Fence(RequestTarget.DecodePercent(key), (ulong)token);
+        throw new ApiException(ErrorCode.BadArgument, $"{FenceHeader}: '{header}' is not TOKEN:KEY, as a lock gives it");
+    }
+}
