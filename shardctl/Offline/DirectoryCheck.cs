@@ -127,7 +127,7 @@ internal sealed class DirectoryCheck(StoppedNode node, Action<string> progress)
         {
             using IOrderedStore store = node.OpenStore(group.Group, group.CommitPoint.Generation);
             long rows = 1; // Shard 0 has one row, which its machine parses as a whole.
-            if (group.Group.IsController) ShardCheck.AgainstLog(store, new ControllerMachine(store), group, OnStoreProblem);
+            if (group.Group.IsController) ShardCheck.AgainstLog(new ControllerMachine(store), group, OnStoreProblem);
             else rows = ShardCheck.Run(store, group, OnStoreProblem);
             (_stores, _rows) = (_stores + 1, _rows + rows);
             progress($"{place}: {rows} rows");

@@ -29,9 +29,9 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
     {
 #if MUTANTS
         if (Mutants.On(Mutant.DedupNotInSnapshot) && generation > 1)
-            KvStateMachine.Forget(store, RowLayout.DedupTag, RowLayout.DedupDeadlineTag,
+            Forget(store, RowLayout.DedupTag, RowLayout.DedupDeadlineTag,
                 RowLayout.OpenDeadlineTag, RowLayout.RecordTag, RowLayout.RecordDeadlineTag);
-        if (Mutants.On(Mutant.ValuesNotInSnapshot) && generation > 1) KvStateMachine.Forget(store, RowLayout.VersionTag);
+        if (Mutants.On(Mutant.ValuesNotInSnapshot) && generation > 1) Forget(store, RowLayout.VersionTag);
 #endif
         return Over(group, store);
     });
@@ -47,8 +47,8 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
         {
 #if MUTANTS
             if (Mutants.On(Mutant.DedupLostOnSplit))
-                KvStateMachine.Forget(store, RowLayout.OpenDeadlineTag, RowLayout.RecordTag, RowLayout.RecordDeadlineTag);
-            if (Mutants.On(Mutant.TtlLostOnSplit)) KvStateMachine.Forget(store, RowLayout.TtlDeadlineTag);
+                Forget(store, RowLayout.OpenDeadlineTag, RowLayout.RecordTag, RowLayout.RecordDeadlineTag);
+            if (Mutants.On(Mutant.TtlLostOnSplit)) Forget(store, RowLayout.TtlDeadlineTag);
 #endif
             KvStateMachine child = Over(group, store);
             child.BecomeChild((KvStateMachine)parent, entry);
@@ -92,4 +92,19 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
 
     private KvStateMachine Over(GroupId group, IOrderedStore store) =>
         new(group, store, limits, VersionCacheBytes, heldBytes, ShortcutKeys) { Placement = Placement };
+#if MUTANTS
+
+    private static void Forget(IOrderedStore store, params ReadOnlySpan<byte> tags)
+    {
+        WriteBatch batch = new();
+        using (IOrderedCursor cursor = store.OpenCursor())
+        {
+            foreach (byte tag in tags)
+                for (cursor.Seek([tag]); cursor.IsValid && cursor.Key[0] == tag; cursor.Next()) batch.Delete(cursor.Key);
+        }
+
+        store.Write(batch);
+        store.Flush();
+    }
+#endif
 }

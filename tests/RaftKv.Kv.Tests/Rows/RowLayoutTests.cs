@@ -103,7 +103,7 @@ public sealed class RowLayoutTests
     public static byte[] Row((byte[] Key, ulong Revision) row)
     {
         ByteWriter writer = new();
-        RowLayout.WriteKeyPrefix(writer, row.Key);
+        RowLayout.KeyPrefix(writer, row.Key);
         RowLayout.WriteRevisionDescending(writer, row.Revision);
         return writer.ToArray();
     }
@@ -118,7 +118,7 @@ public sealed class RowLayoutTests
     private static byte[] Prefix(byte[] key)
     {
         ByteWriter writer = new();
-        RowLayout.WriteKeyPrefix(writer, key);
+        RowLayout.KeyPrefix(writer, key);
         return writer.ToArray();
     }
 

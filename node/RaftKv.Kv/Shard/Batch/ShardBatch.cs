@@ -1,0 +1,127 @@
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>A shard's store, and the rows that are held back from it. All parts of a shard write through it. Owned by APPLY.</summary>
+/// <remarks>
+/// Rows gather over several small commits: a write to the store costs as much as a few rows, and the raft log is the write-ahead log.
+/// <para>Invariant: rows reach the store in one write with the meta row that covers them. Store and held rows make up Meta's state.</para>
+/// </remarks>
+internal sealed class ShardBatch
+{
+    public ShardMeta Meta;
+
+    private readonly ByteWriter _value = new();
+    private LogIndex _writtenApplied;
+
+    public ShardBatch(GroupId group, IOrderedStore store, Limits limits)
+    {
+        (Group, Store, Limits) = (group, store, limits);
+        Meta = ShardMeta.ReadFrom(store, group);
+        Work = new EntryWork(Rows, limits.MaxEntryBytes);
+        Revisions = new EntryRevisions(this);
+        _writtenApplied = Meta.Applied;
+    }
+
+    /// <summary>The held rows are about to be written. A part adds what it has put off, and forgets its index of them.</summary>
+    public event Action? Writing;
+
+    public GroupId Group { get; }
+
+    public IOrderedStore Store { get; }
+
+    public Limits Limits { get; }
+
+    public WriteBatch Rows { get; } = new();
+
+    public EntryWork Work { get; }
+
+    public EntryRevisions Revisions { get; }
+
+    /// <summary>False between batches of entries, when reads are served.</summary>
+    public bool IsApplying { get; set; }
+
+    /// <summary>Expiry, sweep and purge leave the rest to the next entry.</summary>
+    public bool MustPause =>
+#if MUTANTS
+        !Mutants.On(Mutant.SweepOutsideBudget) &&
+#endif
+        Meta.HasBudget && Work.IsHalfSpent;
+
+    public bool Owns(ReadOnlySpan<byte> key) => Meta.Range.IsFull || Meta.Range.Contains(KeyHash.Of(key));
+
+    /// <summary>Without the bound, a seek past the tag's last row would step over every deleted row of the next tag.</summary>
+    public IOrderedCursor OpenCursor(byte tag) => Store.OpenCursor([(byte)(tag + 1)]);
+
+    public void BeginEntry(in Entry entry)
+    {
+        Work.Begin();
+        Revisions.Begin(entry);
+        (Meta.Applied, Meta.AppliedTerm) = (entry.Index, entry.Term);
+        Meta.ShardTimeMillis = Math.Max(Meta.ShardTimeMillis, entry.StampMillis);
+        if (entry.FeatureLevel <= Meta.FeatureLevel) return;
+
+        Invariant.Holds(entry.FeatureLevel <= FeatureLevel.Newest,
+            $"{Group}: {entry.Index} is of feature level {entry.FeatureLevel}, this build knows {FeatureLevel.Newest} and older ones");
+        if (Meta.IsFirstLevel)
+            (Meta.OldRecords, Meta.ShortWindows) = (Meta.DedupRecords, new IdempotencyTally(Meta.DedupFloorMillis, 0, 0));
+        Meta.FeatureLevel = entry.FeatureLevel;
+        if (entry.FeatureLevel == FeatureLevel.WithBudget) Meta.Sweep = new SweepState(Meta.CompactRevision, 0, 0, 0);
+    }
+
+    /// <summary>Chains the hash over what the entry wrote and over the meta row, which holds the hash before the entry.</summary>
+    public void EndEntry(ulong hashOfRows)
+    {
+        Meta.Encode(_value);
+        _value.U64(hashOfRows);
+        Meta.ChainHash = XxHash64.Hash(_value.Written);
+    }
+
+    /// <summary>Call this between batches, before reading more of the store than a key's newest version.</summary>
+    public void WriteHeld()
+    {
+        Invariant.Holds(!IsApplying, $"{Group}: read within a batch");
+        if (_writtenApplied < Meta.Applied) Write(); // Entries without rows count too.
+    }
+
+    public void Write()
+    {
+        Writing?.Invoke();
+#if MUTANTS
+        if (Mutants.On(Mutant.AppliedIndexApartFromRows))
+        {
+            Store.Write(Rows);
+            Rows.Clear();
+        }
+#endif
+        Rows.Put(RowLayout.MetaKey, Meta.Encode(_value));
+        Store.Write(Rows);
+        Rows.Clear();
+        _writtenApplied = Meta.Applied;
+        Store.ThrowIfFailed();
+    }
+
+    public EtcdApplied Answer(ShardRefusal? refusal, TxnResponse? response = null, LeaseAnswer? leases = null) =>
+        new(refusal?.Error, Meta.Revision, Meta.Epoch, response, refusal?.Exceeded) { Leases = leases };
+
+    /// <summary>The entry has a number that only a newer build knows. Going on would let the replicas drift apart.</summary>
+    public InvariantViolatedException Unknown(Enum what) =>
+        new($"{Group}: the entry at {Meta.Applied} has the {what.GetType().Name} {what}, which this build does not know");
+}
+
+/// <summary>Hands out the revisions of the entry that is being applied. They ascend, and none is below the entry's floor.</summary>
+internal sealed class EntryRevisions(ShardBatch shard)
+{
+    private ulong _floor;
+
+    public ulong Next => Math.Max(_floor, shard.Meta.Revision + 1);
+
+    public void Begin(in Entry entry) => _floor = entry.RevisionFloor;
+
+    public ulong Take() => shard.Meta.Revision = Next;
+}

@@ -1,0 +1,34 @@
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>Checks that a lease, its attachments and the newest versions of its keys all name each other.</summary>
+internal sealed class LeaseCheck(CheckedShard shard)
+{
+    private readonly ByteWriter _key = new();
+
+    public string? OfLease(byte[] key, byte[] value)
+    {
+        if (key.Length != RowLayout.LeaseKeyBytes || !LeaseRow.Parses(value)) return "a lease that does not parse";
+        byte[] prefix = [RowLayout.AttachmentTag, .. key.AsSpan(1)];
+        (long found, long said) = (0, LeaseRow.Read(value).Keys);
+        using IOrderedCursor cursor = shard.Store.OpenCursor(EtcdRange.EndOfPrefix(prefix));
+        for (cursor.Seek(prefix); cursor.IsValid; cursor.Next()) found++;
+        return found == said ? null : $"a lease of {said} keys, to which {found} are attached";
+    }
+
+    public string? OfAttachment(byte[] key)
+    {
+        if (key.Length <= RowLayout.LeaseKeyBytes) return "an attachment whose key does not parse";
+        long id = RowLayout.LeaseOf(key);
+        if (shard.Store.Get(RowLayout.LeaseKey(_key, id)) is null) return "an attachment without its lease";
+        ReadOnlySpan<byte> user = key.AsSpan(RowLayout.LeaseKeyBytes);
+        if (shard.IsOfOtherHalf(user)) return null;
+        ReadOnlySpan<byte> prefix = RowLayout.KeyPrefix(_key, user);
+        using IOrderedCursor cursor = shard.Store.OpenCursor();
+        cursor.Seek(prefix);
+        bool isFound = cursor.IsValid && RowLayout.RevisionOf(cursor.Key, prefix) is not null && cursor.Value.Length >= 25;
+        return isFound && RowLayout.ReadVersion(0, cursor.Value).Lease == id ? null : "an attachment without its version";
+    }
+}

@@ -1,0 +1,133 @@
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>Checks that idempotency records parse, and agree with their deadlines and with the meta row's tallies.</summary>
+internal sealed class RecordCheck(CheckedShard shard)
+{
+    private readonly WriteRecords _records = new(shard.Store, new WriteBatch());
+    private readonly ByteWriter _key = new();
+    private ulong _oldRecords;
+    private ulong _newRecords;
+    private IdempotencyTally _long;
+    private IdempotencyTally _short;
+
+    public void CheckTallies()
+    {
+        ulong held = _oldRecords + _newRecords, found = _long.Records + _short.Records;
+        if (held != found) shard.Report($"it holds {held} idempotency records, but deadlines for {found}");
+        if (!shard.Meta.IsFirstLevel && _oldRecords != shard.Meta.OldRecords)
+            shard.Report($"it holds {_oldRecords} idempotency records of feature level 0, its meta row says {shard.Meta.OldRecords}");
+        Check(_long, shard.Meta.LongWindows, "");
+        Check(_short, shard.Meta.ShortWindows, " of short windows");
+
+        void Check(IdempotencyTally tally, IdempotencyTally said, string which)
+        {
+            var (_, records, bytes) = tally;
+            if (records == said.Records && bytes == said.Bytes) return;
+            shard.Report($"it holds {records} idempotency records{which} of {bytes} bytes, its meta row says {said.Records} of {said.Bytes}");
+        }
+    }
+
+    public string? OfDedup(byte[] key, byte[] value)
+    {
+        _oldRecords++;
+        _long = _long with { Records = _long.Records + 1, Bytes = _long.Bytes + (ulong)(key.Length + value.Length) };
+        _key.Clear();
+        if (!RowLayout.TryReadEscaped(key.AsSpan(1), _key, out int length) || 1 + length >= key.Length
+            || key.Length != 1 + length + 1 + key[1 + length] + 4)
+            return "an idempotency record whose key does not parse";
+        if (ReadDedup(value) is not { } record) return "an idempotency record that does not parse";
+        if ((OfEntry(record.Index) ?? shard.OfRange(_key.Written)) is { } complaint) return complaint;
+        bool hasDeadline = shard.Store.Get(RowLayout.DedupDeadlineKey(_key, record.DeadlineMillis, key)) is not null;
+        return hasDeadline ? null : "an idempotency record without its deadline";
+    }
+
+    public string? OfDedupDeadline(byte[] key)
+    {
+        if (RowLayout.DeadlineOf(key, RowLayout.DedupDeadlineTag) is not { } deadline)
+            return "an idempotency deadline whose key does not parse";
+        if (shard.Store.Get(RowLayout.DedupKeyOf(key)) is not { } value) return "an idempotency deadline without its record";
+        return ReadDedup(value) is { } record && record.DeadlineMillis != deadline
+            ? $"an idempotency deadline at {deadline}, its record says {record.DeadlineMillis}" : null;
+    }
+
+    public string? OfRecord(byte[] key, byte[] value)
+    {
+        bool hasId = key.Length == 1 + WriteId.Bytes;
+        ByteReader id = new(key.AsMemory(1));
+        List<byte[]>? records = hasId && WriteRecords.IsPack(WriteId.Read(ref id)) ? WriteRecords.Unpack(value) : [value];
+        _newRecords += (ulong)(records?.Count ?? 0);
+        if (!hasId) return "an idempotency record whose key does not parse";
+        if (records is null) return "a pack of idempotency records that does not parse";
+        return records.Select(OfRecord).OfType<string>().FirstOrDefault();
+    }
+
+    private string? OfRecord(byte[] value)
+    {
+        try
+        {
+            WriteRecord record = WriteRecord.Read(value);
+            if (record.IsTxn) record.ReplayTxn(default);
+            else record.ReplayWrite(default);
+            return OfEntry(record.Index);
+        }
+        catch (MalformedException)
+        {
+            return "an idempotency record that does not parse";
+        }
+    }
+
+    private string? OfEntry(LogIndex index) =>
+        index > shard.Meta.Applied ? $"an idempotency record of entry {index}, but only {shard.Meta.Applied} are applied" : null;
+
+    public string? OfOpenDeadline(byte[] value) => value is [RowLayout.RecordDeadlineTag, ..] && shard.Store.Get(value) is not null
+        ? null : "an open idempotency deadline that is not there";
+
+    /// <summary>That every record has a deadline is seen by their numbers: <see cref="CheckTallies"/>.</summary>
+    public string? OfRecordDeadline(byte[] key, byte[] value)
+    {
+        if (key.Length != RowLayout.DeadlineBytes + WriteId.Bytes) return "an idempotency deadline whose key does not parse";
+        try
+        {
+            return ExpiringRecord.AllOf(key, value).ConvertAll(OfExpiring).Find(complaint => complaint is not null);
+        }
+        catch (MalformedException)
+        {
+            return "an idempotency deadline that does not parse";
+        }
+    }
+
+    private string? OfExpiring(ExpiringRecord expiring)
+    {
+        ref IdempotencyTally tally = ref expiring.IsShort ? ref _short : ref _long;
+        tally = tally with { Records = tally.Records + 1, Bytes = tally.Bytes + expiring.Bytes };
+        if (_records.Find(expiring.Id) is not { } record) return "an idempotency deadline without its record";
+        ulong bytes = 1 + WriteId.Bytes + (ulong)record.Length;
+        return bytes != expiring.Bytes ? $"an idempotency deadline of a record of {expiring.Bytes} bytes, which has {bytes}" : null;
+    }
+
+    /// <summary>Null when neither a write's nor a transaction's result can be read from it.</summary>
+    private static DedupRecord? ReadDedup(byte[] value) =>
+        IsWhole(value, record => KvApplied.Replay(record, default)) || IsWhole(value, record => KvTxnApplied.Replay(record, default))
+            ? DedupRecord.Read(value)
+            : null;
+
+    /// <summary>Whether the record parses as this kind of result, and encodes to the same bytes again.</summary>
+    private static bool IsWhole(byte[] value, Func<DedupRecord, IRecordedResult> read)
+    {
+        try
+        {
+            ByteWriter again = new();
+            DedupRecord record = DedupRecord.Read(value);
+            read(record).Write(again);
+            return again.Written.SequenceEqual(record.Result.Span);
+        }
+        catch (MalformedException)
+        {
+            return false;
+        }
+    }
+}

@@ -1,0 +1,111 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>A row, or with no key the store as a whole, that is not as it must be.</summary>
+public sealed record StoreProblem(byte[]? Key, string What);
+
+/// <summary>What a store says of itself, without its rows.</summary>
+/// <param name="Flushed">The applied index that a crash would leave; of a stopped node the same as <c>Meta.Applied</c>.</param>
+public sealed record ShardSummary(ShardMeta Meta, LogIndex Flushed, Configuration Configuration);
+
+/// <summary>
+/// Checks a store that nobody writes against itself and against what the raft log says of it: every row, each by what its kind promises.
+/// </summary>
+/// <remarks>Reads every row once, and those that others point to, or that must point to others, once more. Errors of the engine come
+/// through as <see cref="StoreFailedException"/>.</remarks>
+public static class ShardCheck
+{
+    public static ShardSummary Summarise(IOrderedStore store, GroupId group) =>
+        new(ShardMeta.ReadFrom(store, group), ShardMeta.ReadFlushed(store, group).Applied, AppliedMembers.ReadConfiguration(store, group));
+
+    /// <summary>Only the comparison with the raft log, for a store that holds no keys: shard 0's.</summary>
+    public static void AgainstLog(IStateMachine machine, RecoveredGroup group, Action<StoreProblem> report)
+    {
+        ShardEpoch epoch = new(machine.EpochNumbers.Version, machine.EpochNumbers.ConfVersion);
+        foreach (string what in AgainstLog(group, machine.Applied, machine.AppliedTerm, epoch)) report(new StoreProblem(null, what));
+    }
+
+    /// <summary>Returns the row count. Throws <see cref="StoreFailedException"/> if the meta or configuration row is damaged.</summary>
+    public static long Run(IOrderedStore store, RecoveredGroup group, Action<StoreProblem> report)
+    {
+        CheckedShard shard = new(store, Summarise(store, group.Group).Meta, report);
+        var (versions, records, leases) = (new VersionCheck(shard), new RecordCheck(shard), new LeaseCheck(shard));
+        foreach (string what in AgainstLog(group, shard.Meta.Applied, shard.Meta.AppliedTerm, shard.Meta.Epoch)) shard.Report(what);
+        long rows = 0;
+        using IOrderedCursor cursor = store.OpenCursor();
+        for (cursor.Seek([]); cursor.IsValid; cursor.Next(), rows++)
+        {
+            byte[] key = cursor.Key.ToArray();
+            if (ComplaintAbout(key, cursor.Value.ToArray()) is { } complaint) shard.Report(complaint, key);
+        }
+
+        versions.CheckCounts();
+        records.CheckTallies();
+        return rows;
+
+        string? ComplaintAbout(byte[] key, byte[] value) => key[0] switch
+        {
+            RowLayout.MetaTag when key.Length == 1 => null,
+            RowLayout.ConfigurationTag when key.Length == 1 => null,
+            RowLayout.HistoryTag when key.Length == 1 => History.ComplaintAbout(value, shard.Meta),
+            RowLayout.PurgeTag when key.Length == 1 => versions.OfPurge(value),
+            RowLayout.VersionTag => versions.OfVersion(key, value),
+            RowLayout.ChangeTag => versions.OfChange(new ChangeRow(key, value)),
+            RowLayout.DedupTag => records.OfDedup(key, value),
+            RowLayout.DedupDeadlineTag => records.OfDedupDeadline(key),
+            RowLayout.TtlDeadlineTag => versions.OfTtlDeadline(key),
+            RowLayout.OpenDeadlineTag when key.Length == 1 => records.OfOpenDeadline(value),
+            RowLayout.RecordTag => records.OfRecord(key, value),
+            RowLayout.RecordDeadlineTag => records.OfRecordDeadline(key, value),
+            RowLayout.LeasePauseTag when key.Length == 1 =>
+                value.Length == LeaseTable.PauseRowBytes ? null : "a lease pause that does not parse",
+            RowLayout.LeaseTag => leases.OfLease(key, value),
+            RowLayout.AttachmentTag => leases.OfAttachment(key),
+            _ => "a row of no kind that this build knows",
+        };
+    }
+
+    /// <summary>A store may lag behind the log, and is then brought up by it; never the other way round.</summary>
+    private static IEnumerable<string> AgainstLog(RecoveredGroup group, LogIndex applied, Term appliedTerm, ShardEpoch epoch)
+    {
+        CommitPoint point = group.CommitPoint;
+        if (applied < point.Index)
+            yield return $"it has applied {applied}, the raft log begins behind {point.Index}: it is not the one the log knows";
+        if (applied > group.LastIndex)
+            yield return $"it has applied {applied}, the raft log ends at {group.LastIndex}: synced log was lost";
+        if (TermAt(group, applied) is { } term && term != appliedTerm)
+            yield return $"it has applied {applied}/{appliedTerm}, the raft log holds {applied}/{term}";
+        HardState hard = group.HardState;
+        if (group.TermRuns is [.., var last] && hard.Term < last.Term)
+            yield return $"the raft log's hard state is of {hard.Term}, its last entry of {last.Term}: synced log was lost";
+        if (hard.Commit > group.LastIndex)
+            yield return $"the raft log's hard state has committed {hard.Commit}, the log ends at {group.LastIndex}: synced log was lost";
+        if (epoch.Version < point.EpochVersion)
+            yield return $"its epoch is {epoch}, the raft log's {point.EpochVersion}.{point.EpochConfVersion}";
+    }
+
+    private static Term? TermAt(RecoveredGroup group, LogIndex index)
+    {
+        if (index == group.CommitPoint.Index) return group.CommitPoint.Term;
+        if (index < group.CommitPoint.Index || index > group.LastIndex) return null;
+        return group.TermRuns.Last(run => run.First <= index).Term;
+    }
+}
+
+/// <summary>The store that is being checked, and where its problems go.</summary>
+internal sealed record CheckedShard(IOrderedStore Store, ShardMeta Meta, Action<StoreProblem> OnProblem)
+{
+    public void Report(string what, byte[]? key = null) => OnProblem(new StoreProblem(key, what));
+
+    public bool HasSplit => Meta.Epoch.Version > ShardEpoch.Initial.Version;
+
+    /// <summary>A split has left this key's rows behind. Its versions may be purged while its other rows still point to them.</summary>
+    public bool IsOfOtherHalf(ReadOnlySpan<byte> key) => HasSplit && !Meta.Range.Contains(KeyHash.Of(key));
+
+    public string? OfRange(ReadOnlySpan<byte> key) =>
+        KeyHash.Of(key) is var hash && (HasSplit || Meta.Range.Contains(hash))
+            ? null : $"its key's hash {hash:x16} is outside of the shard's range {Meta.Range}";
+}

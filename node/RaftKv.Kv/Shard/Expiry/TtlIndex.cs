@@ -1,0 +1,19 @@
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>The keys with a ttl, by deadline. Invariant: one deadline row for each live key with a ttl. Owned by APPLY.</summary>
+internal sealed class TtlIndex(ShardBatch shard)
+{
+    private readonly ByteWriter _key = new();
+
+    public DeadlineRows Deadlines { get; } = new(shard, RowLayout.TtlDeadlineTag);
+
+    public void Replace(ReadOnlySpan<byte> key, in KeyVersion replaced, in KeyVersion version)
+    {
+        if (replaced.HasValue && replaced.DeadlineMillis != 0) shard.Rows.Delete(RowLayout.TtlDeadlineKey(_key, key, replaced));
+        if (version.DeadlineMillis == 0) return;
+        shard.Rows.Put(RowLayout.TtlDeadlineKey(_key, key, version), default);
+        Deadlines.Note(version.DeadlineMillis);
+    }
+}

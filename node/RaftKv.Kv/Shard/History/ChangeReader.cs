@@ -1,0 +1,104 @@
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>Reads the change index and its versions for watches, between batches. It never skips a change. Owned by APPLY.</summary>
+internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
+{
+    /// <summary>Values of keys that are not asked for, which one chunk steps over at most.</summary>
+    private const int MaxPassedBytes = 4 * Limits.Mebi;
+
+    /// <summary>Requests for a revision that has not come. A node has one for each shard, so its next one replaces its last.</summary>
+    private readonly List<(NodeId Node, HashRange Hashes, Action Serve)> _awaiting = [];
+    private readonly ByteWriter _row = new();
+
+    public FeedReserve Reserve => field ??= new FeedReserve(ReadChanges);
+
+    /// <summary>The field <c>type</c> of an encoded <see cref="Event"/>, with the value DELETE.</summary>
+    private static ReadOnlySpan<byte> DeleteType => [0x08, 0x01];
+
+    /// <summary>Calls back once, when the revision or the epoch has changed. It never does if a snapshot replaces this state.</summary>
+    public void AwaitChange(NodeId node, HashRange hashes, Action serve)
+    {
+        _awaiting.RemoveAll(earlier => earlier.Node == node && earlier.Hashes == hashes);
+        _awaiting.Add((node, hashes, serve));
+    }
+
+    public void ServeAwaiting()
+    {
+        var awaiting = _awaiting.ToArray();
+        _awaiting.Clear();
+        foreach (var request in awaiting) request.Serve();
+    }
+
+    public ChangesChunk Read(ChangesRequest asked)
+    {
+        shard.WriteHeld();
+        ChangesChunk chunk = ReadChanges(asked);
+        return chunk.Next == 0 ? Reserve.Find(asked, chunk) ?? chunk : chunk;
+    }
+
+    private ChangesChunk ReadChanges(ChangesRequest asked)
+    {
+        using IOrderedCursor cursor = shard.OpenCursor(RowLayout.ChangeTag);
+        ulong kept = FirstKeptChange(cursor);
+        ChangesChunk chunk = new(shard.Meta.Range, Math.Max(kept, shard.Meta.CompactRevision), shard.Meta.Revision, 0, 0, []);
+#if MUTANTS
+        if (Mutants.On(Mutant.WatchSkipsCompacted)) kept = 1;
+#endif
+        if (asked.Revision < kept) return chunk;
+
+        cursor.Seek(ChangeRow.StartKey(_row, asked.Revision, asked.Item));
+        for (long steps = 0, bytes = 0, passed = 0; cursor.IsValid; steps++, cursor.Next())
+        {
+            ChangeRow row = new(cursor.Key, cursor.Value);
+            int factor = row.Item == 0 ? 1 : 2;
+            bool isEnough = steps >= factor * KeyReader.MaxListSteps || bytes > factor * asked.MaxBytes || passed >= MaxPassedBytes;
+            if (isEnough || (row.Item == 0 && asked.Item > 0)) return chunk with { Next = row.Revision, NextItem = row.Item };
+            if (!asked.Keys.Contains(row.Key) || asked.Only?.Contains(row.Key) == false || !shard.Owns(row.Key))
+            {
+                if (row.HasVersion) passed += row.Version.Length;
+                continue;
+            }
+
+            chunk.Events.Add(EventOf(row, asked.WantsPrevious ? versions.ChangeOf(row) : default));
+            bytes += chunk.Events[^1].Bytes;
+        }
+
+        return chunk with { Next = Math.Max(asked.Revision, shard.Meta.Revision + 1) };
+    }
+
+    /// <summary>The changes of the last swept revision may still be there: see <see cref="HistorySweep"/>.</summary>
+    private ulong FirstKeptChange(IOrderedCursor cursor)
+    {
+        ulong swept = shard.Meta.SweptRevision;
+        if (swept == 0 || swept < shard.Meta.CompactRevision) return swept + 1;
+        cursor.Seek(ChangeRow.StartKey(_row, swept));
+        return cursor.IsValid && new ChangeRow(cursor.Key, cursor.Value).Revision == swept ? swept : swept + 1;
+    }
+
+    /// <param name="previous">What the change superseded, if that is wanted.</param>
+    private WatchEvent EventOf(ChangeRow change, in Change previous)
+    {
+        ReadOnlySpan<byte> key = change.Key;
+        ulong revision = change.Revision;
+        ReadOnlySpan<byte> row = change.HasVersion ? change.Version : versions.RowAt(key, revision, isInRun: false);
+        KeyVersion version = RowLayout.ReadVersion(revision, row);
+        _row.Clear();
+        if (version.IsDelete) _row.Raw(DeleteType);
+        EtcdWire.WriteRow(_row, Event.KvFieldNumber, key, version, RowLayout.ValueOf(row));
+        int previousAt = _row.Length;
+        if (previous.Superseded != 0 && revision > shard.Meta.SweptRevision)
+        {
+            row = versions.RowAt(key, previous.Superseded, isInRun: previous.SupersededRun != 0);
+            KeyVersion superseded = RowLayout.ReadVersion(previous.Superseded, row);
+            EtcdWire.WriteRow(_row, Event.PrevKvFieldNumber, key, superseded, RowLayout.ValueOf(row));
+        }
+
+        return new WatchEvent(revision, version.IsDelete, key.ToArray(), _row.ToArray(), previousAt);
+    }
+}

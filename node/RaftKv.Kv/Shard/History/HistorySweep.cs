@@ -1,0 +1,136 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Compacts and sweeps. An entry says up to which revision superseded versions are given up, and reads below it are refused from then on.
+/// Later entries delete the rows in steps, so that none takes long. Invariant: swept ≤ compacted ≤ revision. Owned by APPLY.
+/// </summary>
+internal sealed class HistorySweep(ShardBatch shard, VersionStore versions)
+{
+    /// <summary>Rows of the change index that one entry sweeps at most. Before feature level 2 it takes whole revisions.</summary>
+    private const int MaxSweptPerEntry = 1_000;
+
+    /// <summary>Bytes of values that one entry sweeps at most. A leader takes no more in one round, so the sweep can keep up.</summary>
+    private const int MaxSweptBytesPerEntry = 16 * Limits.Mebi;
+
+    /// <summary>The feeds of running watches get so long to read the changes that a compaction has given up.</summary>
+    private const ulong SweepDelayMillis = 2_000;
+
+    private readonly History _history = History.ReadFrom(shard.Store.Get(RowLayout.HistoryKey), shard.Limits, shard.Group.ToString());
+    private readonly SweepPace _pace = new(shard.Meta);
+    private readonly ByteWriter _row = new();
+
+    /// <summary>When <see cref="Step"/> has something to do, in shard time.</summary>
+    public ulong? NextMillis =>
+        Meta.IsSweeping ? _pace.DueMillis(Meta) : DeadlineRows.Earlier(_history.DueMillis(Meta), IsPlanned ? Meta.Sweep.NextMillis : null);
+
+    /// <summary>From any thread.</summary>
+    public HistoryRule Rule => _history.Rule;
+
+    private ref ShardMeta Meta => ref shard.Meta;
+
+    private bool IsPlanned => Meta.Sweep.NextLimit > Meta.Sweep.Limit;
+
+    public void SetRule(HistoryRule rule)
+    {
+        if (rule.Number >= _history.Rule.Number) _history.Rule = rule;
+        PutHistory();
+    }
+
+    public void OnApplied()
+    {
+        if (_history.TryNote(Meta)) PutHistory();
+    }
+
+    /// <summary>Gives up the history below a revision, which then is the oldest that can be read.</summary>
+    public ShardRefusal? CompactTo(ulong revision)
+    {
+        if (revision > Meta.Revision) return new(ErrorCode.BadRevision);
+        if (revision <= Meta.CompactRevision) return new(ErrorCode.RevisionCompacted);
+        GiveUp(revision);
+        return null;
+    }
+
+    /// <summary>Compacts as far as the rule allows, and sweeps what is due. No rows of earlier entries may be held.</summary>
+    public void Step()
+    {
+        if (shard.MustPause) return;
+        if (_history.Target(Meta) is { } target) GiveUp(target);
+        if (!Meta.IsSweeping && IsPlanned && Meta.Sweep.NextMillis <= Meta.ShardTimeMillis)
+        {
+            Meta.Sweep = Meta.Sweep with { Limit = Meta.Sweep.NextLimit };
+            PlanSweep();
+        }
+
+        if (Meta.IsSweeping) Sweep();
+    }
+
+    private void PutHistory()
+    {
+        _row.Clear();
+        _history.Write(_row);
+        shard.Rows.Put(RowLayout.HistoryKey, _row.Written);
+    }
+
+    private void GiveUp(ulong revision)
+    {
+        Meta.CompactRevision = revision;
+        _history.Forget(revision);
+        PutHistory();
+        PlanSweep();
+    }
+
+    /// <summary>A sweep that is planned keeps its time, so frequent compactions do not put it off for ever.</summary>
+    private void PlanSweep()
+    {
+        if (!Meta.HasBudget || IsPlanned) return;
+        Meta.Sweep = Meta.Sweep with { NextLimit = Meta.CompactRevision, NextMillis = Meta.ShardTimeMillis + SweepDelayMillis };
+    }
+
+    /// <summary>
+    /// For each of the next changes, deletes the version that it superseded, its own version if that is a delete, and its row unless that
+    /// holds a version of this shard. Little else is read, so a step costs what its rows take.
+    /// </summary>
+    /// <remarks>
+    /// As in etcd, a watch may begin at the revision of the compaction. So from feature level 1 on, the changes and deletes of that
+    /// revision stay until the next one.
+    /// </remarks>
+    private void Sweep()
+    {
+        using IOrderedCursor cursor = shard.OpenCursor(RowLayout.ChangeTag);
+        (ulong swept, ulong limit) = (Meta.SweptRevision, Meta.SweepLimit);
+        (int rows, long bytes, uint nextItem) = (0, 0, 0);
+        for (cursor.Seek(ChangeRow.StartKey(_row, swept, Meta.Sweep.Item)); cursor.IsValid; cursor.Next(), rows++)
+        {
+            ChangeRow row = new(cursor.Key, cursor.Value);
+            if (row.Revision > limit || (IsEnough() && row.Revision != swept)) break;
+            if (IsEnough() && Meta.HasBudget)
+            {
+                nextItem = row.Item;
+                break;
+            }
+
+            shard.Work.OnRead(cursor.Key.Length + cursor.Value.Length);
+            if (row.Revision != swept) bytes += row.HasVersion ? row.Version.Length : 0;
+            swept = row.Revision;
+            Change change = versions.ChangeOf(row);
+#if MUTANTS
+            if (Mutants.On(Mutant.CompactionRemovesLiveVersion)) change = change with { IsDelete = true };
+            if (Mutants.On(Mutant.SweepTakesLiveValue) && row.HasVersion) shard.Rows.Delete(cursor.Key);
+#endif
+            if (change.Superseded != 0) versions.DeleteSuperseded(row.Key, change);
+            if (swept == limit && !Meta.IsFirstLevel) continue;
+            if (change.IsDelete) shard.Rows.Delete(RowLayout.VersionKey(_row, row.Key, swept));
+            if (row.HasVersion && shard.Owns(row.Key)) continue;
+            shard.Rows.Delete(cursor.Key);
+        }
+
+        (Meta.SweptRevision, Meta.Sweep) = (IsEnough() ? swept : limit, Meta.Sweep with { Item = nextItem });
+        _pace.OnSwept(rows, bytes, Meta);
+
+        bool IsEnough() => rows >= MaxSweptPerEntry || bytes >= MaxSweptBytesPerEntry || shard.MustPause;
+    }
+}

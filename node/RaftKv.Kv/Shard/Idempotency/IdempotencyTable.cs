@@ -1,0 +1,182 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>Idempotency records and floors. Invariant: a repeated write is replayed or refused, never applied. Owned by APPLY.</summary>
+/// <remarks>
+/// A record is kept for the window that its request asks for, and then deleted. A repetition that comes even later must not be applied. So
+/// the time in the key of each record that expires raises a floor, and a key at or below the floor that has no record is refused.
+/// <para>
+/// No client may lock out others by that. Short and long windows each have a floor. Records of a kind stay for a least time, whatever their
+/// request asks for, and longer if their key's time was ahead of the leader's clock. So a floor is always that much older than now, and a
+/// new write with a right clock is above it. Each kind also has its own bounds of number and size.
+/// </para>
+/// </remarks>
+internal sealed class IdempotencyTable
+{
+    /// <summary>A record with so many before it in its deadline row may be packed: its shard is busy in that millisecond.</summary>
+    private const int PackedFrom = 2;
+
+    private readonly ShardBatch _shard;
+    private readonly Limits _limits;
+    private readonly DeadlineRows _deadlines;
+    private readonly WriteRecords _records;
+    private readonly RecentWrites _recent;
+    private readonly OpenDeadlineRow _openDeadline;
+    private readonly Level0Records _old;
+    private readonly ByteWriter _row = new();
+
+    public IdempotencyTable(ShardBatch shard, long cacheBytes)
+    {
+        (_shard, _limits) = (shard, shard.Limits);
+        ulong latestKeyMillis = LatestStoredKeyMillis();
+        _deadlines = new DeadlineRows(shard, RowLayout.RecordDeadlineTag);
+        _records = new WriteRecords(shard.Store, shard.Rows, latestKeyMillis);
+        _recent = new RecentWrites(FilterWordsFor(cacheBytes), latestKeyMillis);
+        _openDeadline = new OpenDeadlineRow(shard.Store, shard.Rows);
+        _old = new Level0Records(shard);
+        shard.Writing += _records.Save;
+        shard.Writing += _openDeadline.Save;
+    }
+
+    public ulong? NextMillis => DeadlineRows.Earlier(_deadlines.NextMillis, _old.Deadlines.NextMillis);
+
+    private ref ShardMeta Meta => ref _shard.Meta;
+
+    /// <summary>From any thread.</summary>
+    public void Resize(long cacheBytes) => _recent.Resize(FilterWordsFor(cacheBytes));
+
+    /// <inheritdoc cref="WriteRecords.TakeHashOfPacked"/>
+    public ulong TakeHashOfPacked() => _records.TakeHashOfPacked();
+
+    /// <summary>Names the single write or transaction that an entry holds.</summary>
+    public WriteName NameOf(ReadOnlyMemory<byte> key, in Entry entry, in KvRequest request)
+    {
+        if (request.IdempotencyKey.IsEmpty) return default;
+        if (Meta.IsFirstLevel) return NameOf(key, entry.FeatureLevel, request, 0, XxHash64.Hash(entry.Payload.Span));
+        return NameOf(key, entry.FeatureLevel, request, 0, KvRequest.FingerprintOf(entry.Payload)) with { Request = entry.Payload };
+    }
+
+    /// <summary>Names a write whose fingerprint does not depend on its idempotency key.</summary>
+    /// <param name="level">The entry's feature level.</param>
+    public WriteName NameOf(ReadOnlyMemory<byte> key, byte level, in KvRequest request, uint item, ulong fingerprint)
+    {
+        var (spelled, millis) = (request.IdempotencyKey, request.IdempotencyWindowMillis);
+        if (spelled.IsEmpty) return default;
+        bool isShort = millis > 0 && millis <= _limits.ShortIdempotencyWindowMillis;
+        ReadOnlyMemory<byte> plain = Meta.IsFirstLevel ? spelled : IdempotencyKey.Unquote(spelled);
+        WindowKind window = Meta.IsFirstLevel ? WindowKind.Long
+            : level == MultiRaft.FeatureLevel.First ? WindowKind.Unknown : isShort ? WindowKind.Short : WindowKind.Long;
+        WriteId id = WriteId.Of(key.Span, plain.Span, item, _row);
+        return new WriteName(id, key, plain, item, fingerprint, spelled, window, millis, Meta.IsFirstLevel ? 0 : request.KeyAheadMillis);
+    }
+
+    /// <summary>The write's first result, or why it must not be applied; null for a new write.</summary>
+    public Recollection? Recall(in WriteName name)
+    {
+        if (name.Spelled.IsEmpty) return null;
+        if (!Meta.IsFirstLevel && !_recent.IsSurelyNew(name.Id) && _records.Find(name.Id) is { } row)
+            return WriteRecord.Read(row) is var record && record.Fingerprint == name.Fingerprint ? new(First: record) : Recollection.Reused;
+        if (_old.Recall(name) is { } old) return old;
+        if (name.KeyAheadMillis > _limits.MaxIdempotencyKeyAheadMillis)
+            return Over(ErrorCode.IdempotencyKeyAhead, LimitKind.KeyAheadMillis, _limits.MaxIdempotencyKeyAheadMillis, name.KeyAheadMillis);
+
+        ulong floor = Meta.TallyOf(isShort: name.Window != WindowKind.Long).FloorMillis;
+#if MUTANTS
+        if (Mutants.On(Mutant.DedupFloorIgnored)) floor = 0;
+#endif
+        bool hasPassed = name.Id.KeyMillis <= floor && IdempotencyKey.TimestampMillis(name.IdempotencyKey.Span) is not null;
+        return hasPassed ? new(new ShardRefusal(ErrorCode.IdempotencyWindowPassed)) : null;
+    }
+
+    /// <summary>Like <see cref="Recall"/>, and refuses a new write whose record would not fit. Null: apply and record it.</summary>
+    public Recollection? Admit(in WriteName name)
+    {
+        if (name.Spelled.IsEmpty) return null;
+        if (Recall(name) is { } known) return known;
+        var (_, records, bytes) = Meta.TallyOf(name.IsShort);
+        (long maxRecords, long maxBytes) = (_limits.MaxIdempotencyRecordsPerShard, _limits.MaxIdempotencyBytesPerShard);
+        if (records >= (ulong)maxRecords) return Over(ErrorCode.IdempotencyRecordsFull, LimitKind.IdempotencyRecords, maxRecords, records);
+        return bytes >= (ulong)maxBytes ? Over(ErrorCode.IdempotencyRecordsFull, LimitKind.IdempotencyBytes, maxBytes, bytes) : null;
+    }
+
+    /// <summary>Records and returns the result of an admitted write. Of refusals, only a failed condition is recorded.</summary>
+    public T Record<T>(in WriteName name, in Entry entry, T result)
+        where T : IRecordedResult
+    {
+        if (name.Spelled.IsEmpty || (result.Error is { } error && error != ErrorCode.PreconditionFailed)) return result;
+        if (Meta.IsFirstLevel) return _old.Record(name, entry, result);
+        _row.Clear();
+        result.WriteAsRecord(_row, name.Fingerprint, entry);
+        _recent.Add(name.Id);
+        ExpiringRecord expiring = new(name.IsShort, (ulong)(1 + WriteId.Bytes + _row.Length), name.Id);
+        ulong deadline = Meta.ShardTimeMillis + KeptMillis(name) + name.KeyAheadMillis;
+        _records.Add(name.Id, _row.Written, mayPack: _openDeadline.Add(deadline, expiring) >= PackedFrom);
+        _deadlines.Note(deadline);
+        Meta.OnRecorded(name.IsShort, expiring.Bytes);
+        return result;
+    }
+
+    /// <summary>Deletes the records that are due. A deadline row goes whole, so the last may pass the bound by a few records.</summary>
+    public void Expire()
+    {
+        int count = 0;
+        foreach (var (row, value) in _deadlines.Passed())
+        {
+            _shard.Rows.Delete(row);
+            _openDeadline.OnPassed(row);
+            int place = 0;
+            foreach (var (isShort, bytes, id) in ExpiringRecord.AllOf(row, value))
+            {
+                _records.Delete(id, mayBePacked: place++ >= PackedFrom);
+                Meta.OnRecordExpired(isShort, bytes, id.KeyMillis);
+            }
+
+            if ((count += place) >= DeadlineRows.MaxPerEntry) break;
+        }
+
+        _old.Expire();
+    }
+
+    public void FindNextDeadline()
+    {
+        _deadlines.FindNext();
+        _old.Deadlines.FindNext();
+    }
+
+    private static Recollection Over(ErrorCode error, LimitKind kind, long limit, ulong actual) =>
+        new(new ShardRefusal(error, new(kind, limit, (long)actual)));
+
+    private static int FilterWordsFor(long cacheBytes) => (int)Math.Max(1, cacheBytes / 2048);
+
+    /// <summary>
+    /// A short window is kept as asked for, but at least half of the longest short one. Every other one is kept whole: a client that asks
+    /// for less than the whole must not raise the floor for those that rely on it.
+    /// </summary>
+    private ulong KeptMillis(in WriteName name) =>
+        (ulong)(name.IsShort ? Math.Max(name.WindowMillis, _limits.ShortIdempotencyWindowMillis / 2) : _limits.IdempotencyWindowMillis);
+
+    /// <summary>
+    /// No stored record has a key of a later time. A cursor cannot step back, so this bisects. It begins at the higher floor, above which
+    /// the store has no traces of deleted records to walk over.
+    /// </summary>
+    private ulong LatestStoredKeyMillis()
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.RecordsBeforeRestartCountAsNew)) return 0;
+#endif
+        ulong latest = Meta.ShortWindows.FloorMillis;
+        if (Meta.ShortWindows.Records + Meta.LongWindows.Records == 0) return latest;
+        using IOrderedCursor cursor = _shard.OpenCursor(RowLayout.RecordTag);
+        for (ulong step = 1UL << (IdempotencyKey.TimestampBits - 1); step > 0; step >>= 1)
+        {
+            cursor.Seek(RowLayout.RecordKey(_row, new WriteId(latest + step, 0)));
+            if (cursor.IsValid) latest += step;
+        }
+
+        return latest;
+    }
+}

@@ -1,0 +1,77 @@
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Idempotency records of feature level 0, behind <see cref="IdempotencyTable"/>. Their bytes and their expiry must stay as in the first
+/// release, whose log entries may still have to be applied. From level 1 on none is made; the rest are still found, and expire.
+/// </summary>
+internal sealed class Level0Records
+{
+    private readonly ShardBatch _shard;
+    private readonly Dictionary<byte[], byte[]> _held = new(ByteArrayComparer.Instance);
+    private readonly ByteWriter _row = new();
+
+    public Level0Records(ShardBatch shard)
+    {
+        (_shard, Deadlines) = (shard, new DeadlineRows(shard, RowLayout.DedupDeadlineTag));
+        shard.Writing += _held.Clear;
+    }
+
+    public DeadlineRows Deadlines { get; }
+
+    /// <summary>In release 1.0 a quoted and an unquoted key each had a record. The request's own spelling goes first.</summary>
+    public Recollection? Recall(in WriteName name)
+    {
+        if (_shard.Meta is { IsFirstLevel: false, OldRecords: 0 }) return null;
+        Recollection? own = Find(name, name.Spelled);
+        if (_shard.Meta.IsFirstLevel || own?.OldFirst is not null) return own;
+
+        bool isQuoted = name.Spelled.Length != name.IdempotencyKey.Length;
+        return Find(name, isQuoted ? name.IdempotencyKey : IdempotencyKey.Quoted(name.IdempotencyKey.Span)) ?? own;
+    }
+
+    public T Record<T>(in WriteName name, in Entry entry, T result)
+        where T : IRecordedResult
+    {
+        byte[] recordKey = RowLayout.DedupKey(_row, name.Key.Span, name.IdempotencyKey.Span, name.Item);
+        ulong deadline = _shard.Meta.ShardTimeMillis + (ulong)_shard.Limits.IdempotencyWindowMillis;
+        _row.Clear();
+        DedupRecord.WriteHeader(_row, name.Fingerprint, deadline, entry.Index, entry.Term);
+        result.Write(_row);
+        _shard.Rows.Put(recordKey, _held[recordKey] = _row.ToArray());
+        _shard.Meta.OnRecorded(isShort: false, (ulong)(recordKey.Length + _row.Length));
+        _shard.Rows.Put(RowLayout.DedupDeadlineKey(_row, deadline, recordKey), default);
+        Deadlines.Note(deadline);
+        return result;
+    }
+
+    public void Expire()
+    {
+        foreach (var (row, _) in Deadlines.Passed().Take(DeadlineRows.MaxPerEntry))
+        {
+            byte[] recordKey = RowLayout.DedupKeyOf(row);
+            byte[] record = _shard.Store.Get(recordKey)
+                ?? throw new StoreDamagedException($"{_shard.Group}: an idempotency deadline without its record");
+            _shard.Rows.Delete(row);
+            _shard.Rows.Delete(recordKey);
+            if (!_shard.Meta.IsFirstLevel) _shard.Meta.OldRecords--;
+            ulong keyMillis = IdempotencyKey.TimestampMillis(RowLayout.IdempotencyKeyOf(recordKey)) ?? 0;
+            _shard.Meta.OnRecordExpired(isShort: false, (ulong)(recordKey.Length + record.Length), keyMillis);
+        }
+    }
+
+    /// <param name="spelled">The idempotency key as the record may have it.</param>
+    private Recollection? Find(in WriteName name, ReadOnlyMemory<byte> spelled)
+    {
+        if (spelled.Length > KvRequest.MaxIdempotencyKeyBytes) return null;
+        byte[] recordKey = RowLayout.DedupKey(_row, name.Key.Span, spelled.Span, name.Item);
+        if ((_held.GetValueOrDefault(recordKey) ?? _shard.Store.Get(recordKey)) is not { } known) return null;
+        DedupRecord record = DedupRecord.Read(known);
+        bool hasOwnFingerprint = spelled.Length != name.IdempotencyKey.Length && !name.Request.IsEmpty;
+        ulong fingerprint = hasOwnFingerprint ? KvRequest.FingerprintOf(name.Request, spelled) : name.Fingerprint;
+        return record.Fingerprint == fingerprint ? new(OldFirst: record) : Recollection.Reused;
+    }
+}

@@ -1,0 +1,132 @@
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// A shard's leases, and when they end. All are in memory, and each change goes to the batch as well: so a renewal costs one row and no
+/// read. Owned by APPLY.
+/// </summary>
+/// <remarks><code>pause row: no lease ends before ms u64 | is grace u8 | term u64</code></remarks>
+internal sealed class LeaseTable
+{
+    public const int PauseRowBytes = 17;
+
+    /// <summary>An expiry that comes so late shows that the shard took no entries meanwhile, so nobody could renew.</summary>
+    private const ulong StallMillis = 500;
+
+    /// <summary>After that, and after a change of leader, holders get this time to renew. It is not extended for one that is due.</summary>
+    private const ulong GraceMillis = 3_000;
+
+    // One entry ends this many leases, or fewer with this many keys, and the next one follows after the pause.
+    private const int MaxEndedLeases = 250;
+    private const int MaxEndedKeys = 2_500;
+    private const ulong PauseMillis = 100;
+
+    private readonly Dictionary<long, LeaseRow> _leases = [];
+    private readonly SortedSet<(ulong DeadlineMillis, long Id)> _byDeadline = [];
+    private readonly WriteBatch _batch;
+    private readonly ByteWriter _key = new();
+    private readonly ByteWriter _value = new();
+    private (ulong UntilMillis, bool IsGrace, Term Term) _pause;
+
+    /// <summary>Throws <see cref="StoreDamagedException"/> for a row that does not parse.</summary>
+    public LeaseTable(IOrderedStore store, WriteBatch batch)
+    {
+        _batch = batch;
+        if (store.Get(RowLayout.LeasePauseKey) is { } pause)
+        {
+            ByteReader reader = new(Whole(pause, PauseRowBytes));
+            _pause = (reader.U64(), reader.U8() != 0, new Term(reader.U64()));
+        }
+
+        using IOrderedCursor cursor = store.OpenCursor([RowLayout.LeaseTag + 1]);
+        for (cursor.Seek([RowLayout.LeaseTag]); cursor.IsValid; cursor.Next())
+            Keep(RowLayout.LeaseOf(Whole(cursor.Key, RowLayout.LeaseKeyBytes)), LeaseRow.Read(cursor.Value.ToArray()));
+    }
+
+    public int Count => _leases.Count;
+
+    /// <summary>When <see cref="TakeDue"/> has something to do, in shard time.</summary>
+    public ulong? NextMillis(in ShardMeta meta) =>
+        _leases.Count == 0 ? null : _pause.Term != meta.AppliedTerm ? meta.ShardTimeMillis : DueMillis;
+
+    private ulong DueMillis => Math.Max(_byDeadline.Min.DeadlineMillis, _pause.UntilMillis);
+
+    public LeaseRow? Find(long id) => _leases.TryGetValue(id, out LeaseRow lease) ? lease : null;
+
+    public void Add(long id, in LeaseRow lease, Term term)
+    {
+        if (_leases.Count == 0) Pause(0, isGrace: false, term);
+        Set(id, lease);
+    }
+
+    public void Set(long id, in LeaseRow lease)
+    {
+#if MUTANTS
+        bool isRenewal = Find(id)?.DeadlineMillis < lease.DeadlineMillis;
+#endif
+        Keep(id, lease);
+#if MUTANTS
+        if (isRenewal && Mutants.On(Mutant.RenewalNotStored)) return;
+#endif
+        _value.Clear();
+        lease.Write(_value);
+        _batch.Put(RowLayout.LeaseKey(_key, id), _value.Written);
+    }
+
+    public void Remove(long id)
+    {
+        _leases.Remove(id, out LeaseRow lease);
+        _byDeadline.Remove((lease.DeadlineMillis, id));
+        _batch.Delete(RowLayout.LeaseKey(_key, id));
+    }
+
+    /// <summary>The leases that the entry with this stamp ends. The caller removes them.</summary>
+    /// <param name="maxBytes">What their ends may read and write together. The first lease is taken in any case.</param>
+    public List<long> TakeDue(ulong nowMillis, Term term, long maxBytes)
+    {
+        List<long> due = [];
+        if (_leases.Count == 0) return due;
+        bool hadGrace = _pause.IsGrace && DueMillis == _pause.UntilMillis;
+        if (!hadGrace && (term != _pause.Term || DueMillis + StallMillis <= nowMillis)) Pause(nowMillis + GraceMillis, isGrace: true, term);
+        else if (term != _pause.Term) Pause(_pause.UntilMillis, isGrace: true, term);
+        if (DueMillis > nowMillis) return due;
+
+        // A lease that has become due since the last grace may get its own, if this entry is late.
+        ulong last = hadGrace ? _pause.UntilMillis : nowMillis;
+        (long keys, long bytes) = (0, 0);
+        foreach (var (deadline, id) in _byDeadline)
+        {
+            if (deadline > last || due.Count == MaxEndedLeases || keys >= MaxEndedKeys) break;
+            if ((bytes += _leases[id].EndBytes) > maxBytes && due.Count > 0) break;
+            due.Add(id);
+            keys += _leases[id].Keys;
+        }
+
+        bool isLate = last + StallMillis <= nowMillis;
+        Pause(nowMillis + (isLate ? GraceMillis : PauseMillis), isLate, term);
+        return due;
+    }
+
+    private void Keep(long id, in LeaseRow lease)
+    {
+        if (_leases.TryGetValue(id, out LeaseRow old)) _byDeadline.Remove((old.DeadlineMillis, id));
+        _leases[id] = lease;
+        _byDeadline.Add((lease.DeadlineMillis, id));
+    }
+
+    private void Pause(ulong untilMillis, bool isGrace, Term term)
+    {
+        _pause = (untilMillis, isGrace, term);
+        _value.Clear();
+        _value.U64(untilMillis);
+        _value.U8(isGrace ? (byte)1 : (byte)0);
+        _value.U64(term.Value);
+        _batch.Put(RowLayout.LeasePauseKey, _value.Written);
+    }
+
+    private static byte[] Whole(ReadOnlySpan<byte> bytes, int length) =>
+        bytes.Length == length ? bytes.ToArray() : throw new StoreDamagedException($"a lease row has {bytes.Length} bytes in place of {length}");
+}

@@ -1,0 +1,104 @@
+using System.Buffers.Binary;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>A row of the change index. It is valid as long as the bytes that it reads.</summary>
+/// <remarks>
+/// <code>
+/// key                                                        value
+/// 20 | revision (u64 BE) | item (u32 BE) | change            key
+/// 20 | revision (u64 BE) | item (u32 BE)                     key; written under meta formats 1 and 2
+/// 20 | revision (u64 BE)                                     change | key length u32 LE | key | version, as in a version's row
+///
+/// change: superseded (u64 BE) | flags u8 | if the superseded version is in a run: that run's start (u64 BE)
+/// flags:  1 a delete | 2 the superseded version is in a run | 4 this version goes on with that run
+/// </code>
+/// The third form holds a version of a run: see <see cref="ValuePlacement"/>. It is the only change of its revision, and stays as long as
+/// its version does, also below the swept revision.
+/// </remarks>
+internal readonly ref struct ChangeRow(ReadOnlySpan<byte> rowKey, ReadOnlySpan<byte> rowValue)
+{
+    private const int RevisionEnd = 9;
+    private const int ItemEnd = 13;
+    private const int FlagsAt = 8;
+    private const byte DeleteFlag = 1;
+    private const byte RunFlag = 2;
+    private const byte ContinuesFlag = 4;
+
+    private readonly ReadOnlySpan<byte> _rowKey = rowKey;
+    private readonly ReadOnlySpan<byte> _rowValue = rowValue;
+
+    public ulong Revision => BinaryPrimitives.ReadUInt64BigEndian(_rowKey[1..]);
+
+    /// <summary>The changes of a revision count from 0.</summary>
+    public uint Item => HasVersion ? 0 : BinaryPrimitives.ReadUInt32BigEndian(_rowKey[RevisionEnd..]);
+
+    public bool HasVersion => _rowKey.Length == RevisionEnd;
+
+    public ReadOnlySpan<byte> Key => HasVersion ? KeyBlock.Slice(4, KeyLength) : _rowValue;
+
+    /// <summary>Only if <see cref="HasVersion"/>.</summary>
+    public ReadOnlySpan<byte> Version => KeyBlock[(4 + KeyLength)..];
+
+    /// <summary>Null in a row of an old format.</summary>
+    public Change? Change => _rowKey.Length == ItemEnd ? null : Read(HasVersion ? _rowValue : _rowKey[ItemEnd..]);
+
+    public bool Parses => _rowKey.Length switch
+    {
+        RevisionEnd => _rowValue.Length > FlagsAt && _rowValue[FlagsAt] is 0 or RunFlag or RunFlag + ContinuesFlag
+            && _rowValue.Length >= LengthOf(_rowValue) + 4 && (uint)KeyLength <= KeyBlock.Length - 4
+            && RowLayout.IsVersionValue(Version) && RowLayout.ReadVersion(1, Version) is { IsDelete: false, IsInRun: false },
+        ItemEnd => true,
+        > ItemEnd + FlagsAt => _rowKey[ItemEnd + FlagsAt] < ContinuesFlag && _rowKey.Length == ItemEnd + LengthOf(_rowKey[ItemEnd..]),
+        _ => false,
+    };
+
+    private ReadOnlySpan<byte> KeyBlock => _rowValue[LengthOf(_rowValue)..];
+
+    private int KeyLength => BinaryPrimitives.ReadInt32LittleEndian(KeyBlock);
+
+    /// <summary>Where the changes from a revision and item on begin. For item 0 it is the key of the third form.</summary>
+    public static ReadOnlySpan<byte> StartKey(ByteWriter scratch, ulong revision, uint item = 0)
+    {
+        RowLayout.NumberedKey(scratch, RowLayout.ChangeTag, revision);
+        if (item > 0) BinaryPrimitives.WriteUInt32BigEndian(scratch.Take(4), item);
+        return scratch.Written;
+    }
+
+    /// <summary>Clears the writer, and writes the key of a change that holds no version.</summary>
+    public static void WriteKey(ByteWriter writer, ulong revision, uint item, in Change change)
+    {
+        StartKey(writer, revision);
+        BinaryPrimitives.WriteUInt32BigEndian(writer.Take(4), item);
+        Write(writer, change);
+    }
+
+    /// <summary>Writes what comes before the version in a change that holds one. It ends with the key.</summary>
+    public static void WriteHead(ByteWriter writer, in Change change, ReadOnlySpan<byte> key)
+    {
+        Write(writer, change);
+        writer.Block(key);
+    }
+
+    private static void Write(ByteWriter writer, in Change change)
+    {
+        BinaryPrimitives.WriteUInt64BigEndian(writer.Take(8), change.Superseded);
+        bool isInRun = change.SupersededRun != 0;
+        writer.U8((byte)((change.IsDelete ? DeleteFlag : 0) | (isInRun ? RunFlag : 0) | (change.ContinuesRun ? ContinuesFlag : 0)));
+        if (isInRun) BinaryPrimitives.WriteUInt64BigEndian(writer.Take(8), change.SupersededRun);
+    }
+
+    private static int LengthOf(ReadOnlySpan<byte> change) => FlagsAt + 1 + ((change[FlagsAt] & RunFlag) != 0 ? 8 : 0);
+
+    private static Change Read(ReadOnlySpan<byte> bytes) => new(
+        BinaryPrimitives.ReadUInt64BigEndian(bytes), (bytes[FlagsAt] & DeleteFlag) != 0,
+        (bytes[FlagsAt] & RunFlag) != 0 ? BinaryPrimitives.ReadUInt64BigEndian(bytes[(FlagsAt + 1)..]) : 0,
+        (bytes[FlagsAt] & ContinuesFlag) != 0);
+}
+
+/// <summary>What a change did to its key, as far as it matters to what the history can give up.</summary>
+/// <param name="Superseded">The revision of the value before; 0 if there was none.</param>
+/// <param name="SupersededRun">The start of the run that this value is in; 0 if in none.</param>
+/// <param name="ContinuesRun">The new version is in the same run.</param>
+internal readonly record struct Change(ulong Superseded, bool IsDelete, ulong SupersededRun = 0, bool ContinuesRun = false);

@@ -1,0 +1,288 @@
+using System.Buffers.Binary;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>How a shard's state lies in its ordered store.</summary>
+/// <remarks>
+/// <code>
+/// row               key                                              value
+/// meta              01                                               see <see cref="ShardMeta"/>
+/// configuration     02                                               the group's members
+/// history           03                                               see <see cref="History"/>
+/// purge             04                                               after a split: the version row at which the purge goes on
+/// lease pause       05                                               see <see cref="LeaseTable"/>
+/// open deadline     06                                               the key of the <see cref="OpenDeadlineRow"/>
+/// write record      08 | <see cref="WriteId"/>                       see <see cref="WriteRecord"/>, or several: <see cref="WriteRecords"/>
+/// record deadline   09 | deadline ms (u64 BE) | <see cref="WriteId"/>                    see <see cref="ExpiringRecord"/>
+/// version           10 | escaped key | ~revision (u64 BE)            kind u8 (0 put, 1 delete) | created u64 LE | version u64 LE | deadline ms u64 LE | value
+///                   (kind 2 is a put with a lease, whose id stands in the place of the deadline)
+///                   (with 4 added to the kind it is a run's row, whose key has the run's first revision: see <see cref="ValuePlacement"/>.
+///                   It tells of the last version. In the value's place stand its length u32 LE | its revision u64 LE)
+/// change index      20 | revision (u64 BE) | …                       see <see cref="ChangeRow"/>
+/// dedup record      30 | escaped key | length u8 | idempotency key | item (u32 BE)      see <see cref="DedupRecord"/>; made at feature level 0 only
+/// dedup deadline    31 | deadline ms (u64 BE) | dedup record's key without its tag      empty
+/// ttl deadline      32 | deadline ms (u64 BE) | revision (u64 BE) | key                  empty
+/// lease             40 | id (u64 BE)                                 see <see cref="LeaseRow"/>
+/// attachment        41 | id (u64 BE) | key                           empty
+///
+/// escaped key: every 00 becomes 00 FF, and 00 01 ends it; so byte order is key order, and no key is a prefix of another
+/// ~revision:   descending, so that the newest version of a key is the first at or after its prefix
+/// </code>
+/// A point read and a read of the past find their row by one seek: to (key, ~revision), the newest at or below it.
+/// </remarks>
+internal static class RowLayout
+{
+    public const byte MetaTag = 0x01;
+    public const byte ConfigurationTag = 0x02;
+    public const byte HistoryTag = 0x03;
+    public const byte PurgeTag = 0x04;
+    public const byte LeasePauseTag = 0x05;
+    public const byte OpenDeadlineTag = 0x06;
+
+    /// <summary>Below the change index, which a store can keep out of its compactions while no other rows follow it.</summary>
+    public const byte RecordTag = 0x08;
+    public const byte RecordDeadlineTag = 0x09;
+    public const byte VersionTag = 0x10;
+    public const byte ChangeTag = 0x20;
+    public const byte DedupTag = 0x30;
+    public const byte DedupDeadlineTag = 0x31;
+    public const byte TtlDeadlineTag = 0x32;
+    public const byte LeaseTag = 0x40;
+    public const byte AttachmentTag = 0x41;
+    public const int LeaseKeyBytes = 9;
+    public const int DeadlineBytes = 9;
+    public const int VersionHeaderBytes = 25;
+    private const byte DeleteKind = 1;
+    private const byte LeasedKind = 2;
+    private const byte RunKind = 4;
+    private const byte EscapeByte = 0x00;
+    private const byte EscapedZero = 0xFF;
+    private const byte EndOfKey = 0x01;
+    private const int RevisionBytes = 8;
+
+    public static ReadOnlySpan<byte> MetaKey => [MetaTag];
+
+    /// <summary>The group's members: <see cref="RaftKv.Raft.Configuration.ToBytes"/>.</summary>
+    public static ReadOnlySpan<byte> ConfigurationKey => [ConfigurationTag];
+
+    public static ReadOnlySpan<byte> HistoryKey => [HistoryTag];
+
+    public static ReadOnlySpan<byte> PurgeKey => [PurgeTag];
+
+    public static ReadOnlySpan<byte> LeasePauseKey => [LeasePauseTag];
+
+    public static ReadOnlySpan<byte> OpenDeadlineKey => [OpenDeadlineTag];
+
+    /// <summary>A tag, a number (u64 BE) and the rest. Like every method that takes a scratch, it overwrites that and returns its bytes.</summary>
+    public static ReadOnlySpan<byte> NumberedKey(ByteWriter scratch, byte tag, ulong number, scoped ReadOnlySpan<byte> rest = default)
+    {
+        scratch.Clear();
+        scratch.U8(tag);
+        BinaryPrimitives.WriteUInt64BigEndian(scratch.Take(8), number);
+        scratch.Raw(rest);
+        return scratch.Written;
+    }
+
+    public static ReadOnlySpan<byte> LeaseKey(ByteWriter scratch, long id) => NumberedKey(scratch, LeaseTag, (ulong)id);
+
+    public static ReadOnlySpan<byte> AttachmentKey(ByteWriter scratch, long id, scoped ReadOnlySpan<byte> key) =>
+        NumberedKey(scratch, AttachmentTag, (ulong)id, key);
+
+    public static long LeaseOf(ReadOnlySpan<byte> rowKey) => BinaryPrimitives.ReadInt64BigEndian(rowKey[1..]);
+
+    /// <summary>The prefix that all versions of <paramref name="key"/> share.</summary>
+    public static ReadOnlySpan<byte> KeyPrefix(ByteWriter scratch, scoped ReadOnlySpan<byte> key) => Escaped(scratch, VersionTag, key);
+
+    public static ReadOnlySpan<byte> VersionKey(ByteWriter scratch, scoped ReadOnlySpan<byte> key, ulong revision)
+    {
+        KeyPrefix(scratch, key);
+        WriteRevisionDescending(scratch, revision);
+        return scratch.Written;
+    }
+
+    /// <summary>The key of a dedup record. Its idempotency key has at most 255 bytes.</summary>
+    public static byte[] DedupKey(ByteWriter scratch, ReadOnlySpan<byte> key, ReadOnlySpan<byte> idempotencyKey, uint item)
+    {
+        Escaped(scratch, DedupTag, key);
+        scratch.U8(checked((byte)idempotencyKey.Length));
+        scratch.Raw(idempotencyKey);
+        BinaryPrimitives.WriteUInt32BigEndian(scratch.Take(4), item);
+        return scratch.ToArray();
+    }
+
+    /// <summary>The idempotency key in a dedup record's key.</summary>
+    public static ReadOnlySpan<byte> IdempotencyKeyOf(ReadOnlySpan<byte> dedupKey)
+    {
+        int end = 1;
+        while (dedupKey[end] != EscapeByte || dedupKey[end + 1] != EndOfKey) end += dedupKey[end] == EscapeByte ? 2 : 1;
+        return dedupKey.Slice(end + 3, dedupKey[end + 2]);
+    }
+
+    public static ReadOnlySpan<byte> DedupDeadlineKey(ByteWriter scratch, ulong deadlineMillis, byte[] dedupKey) =>
+        NumberedKey(scratch, DedupDeadlineTag, deadlineMillis, dedupKey.AsSpan(1));
+
+    /// <summary>The key of the dedup record that a deadline row points to.</summary>
+    public static byte[] DedupKeyOf(ReadOnlySpan<byte> deadlineKey) => [DedupTag, .. deadlineKey[DeadlineBytes..]];
+
+    public static ReadOnlySpan<byte> RecordKey(ByteWriter scratch, scoped in WriteId id)
+    {
+        scratch.Clear();
+        scratch.U8(RecordTag);
+        id.Write(scratch);
+        return scratch.Written;
+    }
+
+    /// <summary>The key of a version's deadline row. It holds the user's key too, because a transaction's writes share a revision.</summary>
+    public static ReadOnlySpan<byte> TtlDeadlineKey(ByteWriter scratch, scoped ReadOnlySpan<byte> key, scoped in KeyVersion version)
+    {
+        NumberedKey(scratch, TtlDeadlineTag, version.DeadlineMillis);
+        BinaryPrimitives.WriteUInt64BigEndian(scratch.Take(8), version.Revision);
+        scratch.Raw(key);
+        return scratch.Written;
+    }
+
+    public static ulong TtlRevisionOf(ReadOnlySpan<byte> deadlineKey) => BinaryPrimitives.ReadUInt64BigEndian(deadlineKey[DeadlineBytes..]);
+
+    /// <summary>The key whose version a ttl deadline row is of.</summary>
+    public static ReadOnlySpan<byte> TtlKeyOf(ReadOnlySpan<byte> deadlineKey) => deadlineKey[17..];
+
+    /// <summary>The deadline of a row of <paramref name="tag"/>, or null when the row is another kind's.</summary>
+    public static ulong? DeadlineOf(ReadOnlySpan<byte> rowKey, byte tag) => rowKey.Length > 9 && rowKey[0] == tag ? BinaryPrimitives.ReadUInt64BigEndian(rowKey[1..]) : null;
+
+    private static ReadOnlySpan<byte> Escaped(ByteWriter scratch, byte tag, scoped ReadOnlySpan<byte> key)
+    {
+        scratch.Clear();
+        scratch.U8(tag);
+        for (int zero; (zero = key.IndexOf(EscapeByte)) >= 0; key = key[(zero + 1)..])
+        {
+            scratch.Raw(key[..(zero + 1)]);
+            scratch.U8(EscapedZero);
+        }
+
+        scratch.Raw(key);
+        scratch.U8(EscapeByte);
+        scratch.U8(EndOfKey);
+        return scratch.Written;
+    }
+
+    public static void WriteRevisionDescending(ByteWriter writer, ulong revision) => BinaryPrimitives.WriteUInt64BigEndian(writer.Take(RevisionBytes), ~revision);
+
+    /// <summary>
+    /// The revision of a version row whose key prefix is <paramref name="prefix"/>, or null when the row is another key's.
+    /// </summary>
+    public static ulong? RevisionOf(ReadOnlySpan<byte> rowKey, ReadOnlySpan<byte> prefix) =>
+        rowKey.Length == prefix.Length + RevisionBytes && rowKey.StartsWith(prefix) ? ~BinaryPrimitives.ReadUInt64BigEndian(rowKey[prefix.Length..]) : null;
+
+    /// <summary>The revision in a version row's key: of a run, its first.</summary>
+    public static ulong RevisionOf(ReadOnlySpan<byte> rowKey) => ~BinaryPrimitives.ReadUInt64BigEndian(rowKey[^RevisionBytes..]);
+
+    /// <summary>The prefix that a version row's key shares with all versions of its key.</summary>
+    public static ReadOnlySpan<byte> PrefixOf(ReadOnlySpan<byte> rowKey) => rowKey[..^RevisionBytes];
+
+    /// <summary>Undoes <see cref="KeyPrefix"/> on a whole version row key.</summary>
+    public static void WriteKeyOf(ByteWriter key, ReadOnlySpan<byte> rowKey)
+    {
+        ReadOnlySpan<byte> escaped = rowKey[1..^(RevisionBytes + 2)];
+        for (int zero; (zero = escaped.IndexOf(EscapeByte)) >= 0; escaped = escaped[(zero + 2)..]) key.Raw(escaped[..(zero + 1)]);
+        key.Raw(escaped);
+    }
+
+    /// <summary>
+    /// Undoes the escaping at the front of <paramref name="escaped"/>: the key, and how many bytes it took with its end. False: it is not
+    /// escaped so.
+    /// </summary>
+    public static bool TryReadEscaped(ReadOnlySpan<byte> escaped, ByteWriter key, out int length)
+    {
+        for (length = 0; length + 1 < escaped.Length;)
+        {
+            byte next = escaped[length++];
+            if (next == EscapeByte && escaped[length++] != EscapedZero) return escaped[length - 1] == EndOfKey;
+            key.U8(next);
+        }
+
+        return false;
+    }
+
+    public static void WriteVersionValue(ByteWriter writer, in KeyVersion version, ReadOnlySpan<byte> value)
+    {
+        WriteVersionHeader(writer, version, addedToKind: 0);
+        writer.Raw(value);
+    }
+
+    public static void WriteRunValue(ByteWriter writer, in KeyVersion last, int valueBytes)
+    {
+        WriteVersionHeader(writer, last, RunKind);
+        writer.U32((uint)valueBytes);
+        writer.U64(last.Revision);
+    }
+
+    private static void WriteVersionHeader(ByteWriter writer, in KeyVersion version, byte addedToKind)
+    {
+        writer.U8((byte)((version.IsDelete ? DeleteKind : version.Lease != 0 ? LeasedKind : 0) + addedToKind));
+        writer.U64(version.Created);
+        writer.U64(version.Version);
+        writer.U64(version.Lease != 0 ? (ulong)version.Lease : version.DeadlineMillis);
+    }
+
+    public static bool IsVersionValue(ReadOnlySpan<byte> value) => value switch
+    {
+        [<= LeasedKind, ..] => value.Length >= VersionHeaderBytes,
+        [RunKind or RunKind + LeasedKind, ..] => value.Length == VersionHeaderBytes + 4 + RevisionBytes,
+        _ => false,
+    };
+
+    public static bool IsDeleteValue(ReadOnlySpan<byte> versionValue) => versionValue[0] == DeleteKind;
+
+    public static bool IsRunValue(ReadOnlySpan<byte> versionValue) => versionValue[0] >= RunKind;
+
+    public static KeyVersion ReadVersion(ReadOnlySpan<byte> rowKey, ReadOnlySpan<byte> value) => ReadVersion(RevisionOf(rowKey), value);
+
+    /// <summary>Of a run's row, the last version.</summary>
+    /// <param name="revision">In the row's key.</param>
+    public static KeyVersion ReadVersion(ulong revision, ReadOnlySpan<byte> value)
+    {
+        ulong created = BinaryPrimitives.ReadUInt64LittleEndian(value[1..]);
+        ulong version = BinaryPrimitives.ReadUInt64LittleEndian(value[9..]);
+        ulong end = BinaryPrimitives.ReadUInt64LittleEndian(value[17..]);
+        bool isLeased = (value[0] & LeasedKind) != 0;
+        KeyVersion read = new(revision, value[0] == DeleteKind, created, version, isLeased ? 0 : end, isLeased ? (long)end : 0);
+        if (value[0] < RunKind) return read;
+        return read with { Revision = BinaryPrimitives.ReadUInt64LittleEndian(value[^RevisionBytes..]), RunStart = revision };
+    }
+
+    /// <summary>Not of a run's row.</summary>
+    public static ReadOnlySpan<byte> ValueOf(ReadOnlySpan<byte> versionValue) => versionValue[VersionHeaderBytes..];
+
+    /// <summary>The length of the value, wherever it is.</summary>
+    public static int ValueBytesOf(ReadOnlySpan<byte> versionValue) =>
+        IsRunValue(versionValue) ? BinaryPrimitives.ReadInt32LittleEndian(ValueOf(versionValue)) : ValueOf(versionValue).Length;
+}
+
+/// <summary>One version of a key, without its value. A delete is a version too, so that revisions go on.</summary>
+/// <param name="DeadlineMillis">The shard time at which it expires; 0 is never.</param>
+/// <param name="Lease">The lease that it ends with; 0 is none. No version has a deadline as well.</param>
+internal readonly record struct KeyVersion(ulong Revision, bool IsDelete, ulong Created, ulong Version, ulong DeadlineMillis, long Lease = 0)
+{
+    public bool HasValue => Revision != 0 && !IsDelete;
+
+    /// <summary>The first revision of the run that it is in; 0 if in none. See <see cref="ValuePlacement"/>.</summary>
+    public ulong RunStart { get; init; }
+
+    public bool IsInRun => RunStart != 0;
+
+    /// <summary>The revision of the value; 0 if there is none.</summary>
+    public ulong LiveRevision => IsDelete ? 0 : Revision;
+
+    public static KeyVersion Deleted(ulong revision) => new(revision, true, 0, 0, 0);
+
+    /// <summary>The version that a put makes of this one.</summary>
+    public KeyVersion Next(ulong revision, ulong nowMillis, ulong ttlMillis, long lease)
+    {
+        ulong deadline = ttlMillis == 0 ? 0 : nowMillis + Math.Min(ttlMillis, ulong.MaxValue - nowMillis);
+        return new KeyVersion(revision, false, HasValue ? Created : revision, HasValue ? Version + 1 : 1, deadline, lease);
+    }
+
+    /// <summary>0 is for ever. A version is visible until its expiry is applied, so at least a millisecond is left.</summary>
+    public ulong TtlLeft(ulong nowMillis) => DeadlineMillis == 0 ? 0 : Math.Max(1, DeadlineMillis - Math.Min(DeadlineMillis, nowMillis));
+}

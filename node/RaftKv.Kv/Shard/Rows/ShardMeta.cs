@@ -1,0 +1,203 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>What a shard remembers of idempotency keys, of one kind of window.</summary>
+/// <param name="FloorMillis">The newest timestamp of a UUIDv7 whose record has expired. A key at or below it that has no record is
+/// refused.</param>
+/// <param name="Records">How many records there are, and <paramref name="Bytes"/> their size.</param>
+public readonly record struct IdempotencyTally(ulong FloorMillis, ulong Records, ulong Bytes);
+
+/// <summary>From feature level 2 on the sweep follows a compaction after a while, and divides large revisions.</summary>
+/// <param name="Limit">The revision that it sweeps up to now; ≤ <see cref="ShardMeta.CompactRevision"/>.</param>
+/// <param name="NextLimit">If it is above <paramref name="Limit"/>, it becomes the limit from the shard time <paramref name="NextMillis"/> on.</param>
+/// <param name="Item">Unless 0, <see cref="ShardMeta.SweptRevision"/> is swept only before this one of its changes.</param>
+public readonly record struct SweepState(ulong Limit, ulong NextLimit, ulong NextMillis, uint Item);
+
+/// <summary>A shard's own state beside its rows; written in the same batch as what it covers.</summary>
+/// <param name="Applied">The last entry applied, and <paramref name="AppliedTerm"/> its term.</param>
+/// <param name="Revision">The last revision assigned.</param>
+/// <param name="ShardTimeMillis">The largest stamp applied.</param>
+/// <param name="ChainHash">XXH64 chained over (this, canonical batch) of everything applied; equal on all replicas at equal index.</param>
+/// <param name="DedupFloorMillis">This and the next two are the <see cref="IdempotencyTally"/> of long windows; at feature level 0 there
+/// are no others.</param>
+/// <param name="CompactRevision">Versions superseded at or before this revision are given up: reads below it are refused.</param>
+/// <param name="SweptRevision">Up to here their rows are gone; ≤ <paramref name="CompactRevision"/>.</param>
+/// <param name="WrittenBytes">Keys and values of all versions ever written.</param>
+/// <remarks>
+/// <code>
+/// format u8 (5) | applied u64 | applied term u64 | revision u64 | shard time u64 | chain hash u64 | range start u64 | range end u64
+/// | epoch version u64 | epoch conf version u64 | dedup floor ms u64 | dedup records u64 | dedup bytes u64
+/// | compact revision u64 | swept revision u64 | written bytes u64        (not in format 1: all 0)
+/// | feature level u8 | old records u64 | short floor ms u64 | short records u64 | short bytes u64        (from format 4 on)
+/// | sweep limit u64 | next limit u64 | next ms u64 | item u32        (only in format 5)
+///
+/// Feature levels 0, 1 and 2 write formats 3, 4 and 5. Formats 1 and 2 are still read; of 2 only rows of the change index differ.
+/// </code>
+/// </remarks>
+public record struct ShardMeta(
+    LogIndex Applied,
+    Term AppliedTerm,
+    ulong Revision,
+    ulong ShardTimeMillis,
+    ulong ChainHash,
+    HashRange Range,
+    ShardEpoch Epoch,
+    ulong DedupFloorMillis,
+    ulong DedupRecords,
+    ulong DedupBytes,
+    ulong CompactRevision = 0,
+    ulong SweptRevision = 0,
+    ulong WrittenBytes = 0)
+{
+    private const byte FormatVersion = 5;
+    private const byte WithoutSweepState = 4;
+    private const byte WithoutFeatureLevel = 3;
+    private const byte WithoutHistory = 1;
+
+    /// <summary>The newest level of an entry applied: see <see cref="MultiRaft.FeatureLevel"/>.</summary>
+    public byte FeatureLevel { get; set; }
+
+    /// <summary>
+    /// How many of the records of long windows were made at feature level 0, in rows of their own. None is added at level 1.
+    /// </summary>
+    public ulong OldRecords { get; set; }
+
+    /// <summary>Of short windows. Its floor is never below that of long ones.</summary>
+    public IdempotencyTally ShortWindows { get; set; }
+
+    public SweepState Sweep { get; set; }
+
+    public readonly bool IsFirstLevel => FeatureLevel == MultiRaft.FeatureLevel.First;
+
+    /// <summary>Whether the rules of <see cref="MultiRaft.FeatureLevel.WithBudget"/> hold.</summary>
+    public readonly bool HasBudget => FeatureLevel >= MultiRaft.FeatureLevel.WithBudget;
+
+    /// <summary>The revision up to which rows may be swept now.</summary>
+    public readonly ulong SweepLimit => HasBudget ? Sweep.Limit : CompactRevision;
+
+    public readonly bool IsSweeping => SweptRevision < SweepLimit || Sweep.Item != 0;
+
+    /// <summary>Up to here nothing is left to sweep.</summary>
+    public readonly ulong WhollySweptRevision => Sweep.Item == 0 ? SweptRevision : SweptRevision - 1;
+
+    public IdempotencyTally LongWindows
+    {
+        readonly get => new(DedupFloorMillis, DedupRecords, DedupBytes);
+        set => (DedupFloorMillis, DedupRecords, DedupBytes) = value;
+    }
+
+    /// <summary>Where the log of an initial shard begins: after a snapshot at index 10 of term 5.</summary>
+    public static readonly LogIndex BirthIndex = new(10);
+
+    public static readonly Term BirthTerm = new(5);
+
+    /// <param name="firstRevision">See <see cref="ShardMap.FirstRevision"/>. Only builds that know feature level 1 make clusters that begin
+    /// above 0, and no older build can join one. So such a shard begins at that level.</param>
+    public static ShardMeta AtBirth(ShardDescription shard, ulong firstRevision = 0) =>
+        new(BirthIndex, BirthTerm, firstRevision, 0, 0, shard.Range, shard.Epoch, 0, 0, 0) { FeatureLevel = firstRevision == 0 ? MultiRaft.FeatureLevel.First : MultiRaft.FeatureLevel.WithEtcd };
+
+    /// <summary>Reads a store's meta row. Throws <see cref="StoreDamagedException"/> when it is missing or malformed.</summary>
+    public static ShardMeta ReadFrom(IOrderedStore store, GroupId group) => Parse(store.Get(RowLayout.MetaKey), group);
+
+    /// <summary>Reads the meta row as a crash right now would leave it.</summary>
+    public static ShardMeta ReadFlushed(IOrderedStore store, GroupId group) => Parse(store.GetPersisted(RowLayout.MetaKey), group);
+
+    private static ShardMeta Parse(byte[]? row, GroupId group)
+    {
+        byte[] bytes = row ?? throw new StoreDamagedException($"{group}: the store has no meta row");
+        try
+        {
+            ByteReader reader = new(bytes);
+            byte format = reader.U8();
+            if (format is < WithoutHistory or > FormatVersion) throw new MalformedException($"meta format {format}, this build knows {WithoutHistory} to {FormatVersion}");
+            ShardMeta meta = new(new LogIndex(reader.U64()), new Term(reader.U64()), reader.U64(), reader.U64(), reader.U64(),
+                ReadRange(ref reader), new ShardEpoch(reader.U64(), reader.U64()), reader.U64(), reader.U64(), reader.U64());
+            if (format != WithoutHistory) meta = meta with { CompactRevision = reader.U64(), SweptRevision = reader.U64(), WrittenBytes = reader.U64() };
+            if (format >= WithoutSweepState) meta = meta with { FeatureLevel = reader.U8(), OldRecords = reader.U64(), ShortWindows = new IdempotencyTally(reader.U64(), reader.U64(), reader.U64()) };
+            if (format == FormatVersion) meta = meta with { Sweep = new SweepState(reader.U64(), reader.U64(), reader.U64(), reader.U32()) };
+            reader.ExpectEnd();
+            return meta;
+        }
+        catch (MalformedException malformed)
+        {
+            throw new StoreDamagedException($"{group}: meta row: {malformed.Message}", malformed);
+        }
+    }
+
+    /// <summary>Reads start and end, u64 each. Throws <see cref="MalformedException"/>.</summary>
+    public static HashRange ReadRange(ref ByteReader reader)
+    {
+        ulong start = reader.U64();
+        ulong end = reader.U64();
+        if (end != 0 && start >= end) throw new MalformedException($"range from {start:x16} to {end:x16}");
+        return new HashRange(start, end);
+    }
+
+    internal readonly IdempotencyTally TallyOf(bool isShort) => isShort ? ShortWindows : LongWindows;
+
+    internal void OnRecorded(bool isShort, ulong bytes)
+    {
+        IdempotencyTally tally = TallyOf(isShort);
+        SetTally(isShort, tally with { Records = tally.Records + 1, Bytes = tally.Bytes + bytes });
+    }
+
+    internal void OnRecordExpired(bool isShort, ulong bytes, ulong keyMillis)
+    {
+        IdempotencyTally tally = TallyOf(isShort);
+        SetTally(isShort, new IdempotencyTally(Math.Max(tally.FloorMillis, keyMillis), tally.Records - 1, tally.Bytes - bytes));
+    }
+
+    /// <summary>
+    /// The floor of long windows raises that of short ones too. So a repetition is refused also if it asks for a shorter window than the
+    /// first attempt, or if nobody knows what it asks for.
+    /// </summary>
+    private void SetTally(bool isShort, in IdempotencyTally tally)
+    {
+        if (isShort) ShortWindows = tally;
+        else LongWindows = tally;
+        if (!IsFirstLevel) ShortWindows = ShortWindows with { FloorMillis = Math.Max(ShortWindows.FloorMillis, tally.FloorMillis) };
+    }
+
+    /// <summary>Overwrites the scratch with the meta row.</summary>
+    internal readonly ReadOnlySpan<byte> Encode(ByteWriter scratch)
+    {
+        scratch.Clear();
+        Write(scratch);
+        return scratch.Written;
+    }
+
+    public readonly void Write(ByteWriter writer)
+    {
+        writer.U8(HasBudget ? FormatVersion : IsFirstLevel ? WithoutFeatureLevel : WithoutSweepState);
+        writer.U64(Applied.Value);
+        writer.U64(AppliedTerm.Value);
+        writer.U64(Revision);
+        writer.U64(ShardTimeMillis);
+        writer.U64(ChainHash);
+        writer.U64(Range.Start);
+        writer.U64(Range.End);
+        writer.U64(Epoch.Version);
+        writer.U64(Epoch.ConfVersion);
+        writer.U64(DedupFloorMillis);
+        writer.U64(DedupRecords);
+        writer.U64(DedupBytes);
+        writer.U64(CompactRevision);
+        writer.U64(SweptRevision);
+        writer.U64(WrittenBytes);
+        if (IsFirstLevel) return;
+        writer.U8(FeatureLevel);
+        writer.U64(OldRecords);
+        writer.U64(ShortWindows.FloorMillis);
+        writer.U64(ShortWindows.Records);
+        writer.U64(ShortWindows.Bytes);
+        if (!HasBudget) return;
+        writer.U64(Sweep.Limit);
+        writer.U64(Sweep.NextLimit);
+        writer.U64(Sweep.NextMillis);
+        writer.U32(Sweep.Item);
+    }
+}

@@ -1,0 +1,55 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// A walk over a shard that adds up its live keys and values, by hash. The store's own size will not do: it holds history, and after a
+/// split the other half. Writes go on meanwhile, so the sum is an estimate. Used by one thread at a time.
+/// </summary>
+public sealed class LiveBytesCount(HashRange range)
+{
+    private const int Buckets = 1024;
+
+    private readonly ulong _width = ((range.Last - range.Start) / Buckets) + 1;
+    private readonly long[] _bytes = new long[Buckets];
+    private readonly ByteWriter _lastKey = new();
+
+    /// <summary>The row at which the walk resumes.</summary>
+    private byte[]? _next = [RowLayout.VersionTag];
+
+    public long Bytes { get; private set; }
+
+    public bool IsDone => _next is null;
+
+    /// <summary>The hash that divides the bytes most evenly; 0 if one side would get less than a tenth.</summary>
+    public ulong Middle()
+    {
+        (long Smaller, ulong At) best = default;
+        long below = 0;
+        for (int i = 0; i < Buckets; below += _bytes[i++])
+        {
+            long smaller = Math.Min(below, Bytes - below);
+            if (smaller > best.Smaller) best = (smaller, range.Start + ((ulong)i * _width));
+        }
+
+        return best.Smaller >= Bytes / 10 ? best.At : 0;
+    }
+
+    /// <summary>Counts the next rows, between batches.</summary>
+    internal void Step(ShardBatch shard)
+    {
+        shard.WriteHeld();
+        _next = VersionWalk.Step(shard, _next!, isEntry: false, (key, row) =>
+        {
+            if (key.SequenceEqual(_lastKey.Written)) return; // An older version.
+            _lastKey.Clear();
+            _lastKey.Raw(key);
+            ulong hash = KeyHash.Of(key);
+            if (RowLayout.IsDeleteValue(row.Value) || !range.Contains(hash)) return;
+            int bytes = key.Length + RowLayout.ValueBytesOf(row.Value);
+            _bytes[(hash - range.Start) / _width] += bytes;
+            Bytes += bytes;
+        });
+    }
+}

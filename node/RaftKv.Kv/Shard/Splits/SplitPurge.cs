@@ -1,0 +1,72 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>Applies splits, and purges the other half. Invariant: it deletes only rows of keys that the shard does not own.</summary>
+/// <remarks>
+/// The child begins as a copy of the whole store, and both apply the split's entry, each keeping its half. So log index, revision, shard
+/// time, history, deadlines and idempotency records continue in both. Entries purge the other half's version rows step by step; its other
+/// rows go when they expire or their history does. Owned by APPLY.
+/// </remarks>
+internal sealed class SplitPurge(ShardBatch shard, VersionStore versions)
+{
+    private const ulong PauseMillis = 100;
+
+    private readonly ByteWriter _key = new();
+
+    /// <summary>The version row at which the purge resumes; null when none is under way.</summary>
+    private byte[]? _from = shard.Store.Get(RowLayout.PurgeKey);
+    private ulong _steppedAtMillis;
+
+    /// <summary>When the next step is due, in shard time; null when no purge is under way.</summary>
+    public ulong? NextMillis => _from is null ? null : _steppedAtMillis + PauseMillis;
+
+    public bool IsDue(in ShardSplit split) =>
+#if MUTANTS
+        Mutants.On(Mutant.SplitAppliedAtAnyEpoch) ||
+#endif
+        split.Epoch == shard.Meta.Epoch;
+
+    public void Split(in ShardSplit split)
+    {
+        if (!IsDue(split)) return;
+        ref ShardMeta meta = ref shard.Meta;
+        HashRange whole = meta.Range;
+        Invariant.Holds(split.At != whole.Start && whole.Contains(split.At), $"{shard.Group}: a cut at {split.At:x16} of {whole}");
+        meta.Range = shard.Group == split.Child ? new HashRange(split.At, whole.End) : new HashRange(whole.Start, split.At);
+        meta.Epoch = meta.Epoch with { Version = meta.Epoch.Version + 1 };
+#if MUTANTS
+        if (Mutants.On(Mutant.ChildCountsRevisionsAnew) && shard.Group == split.Child) meta.Revision = meta.CompactRevision;
+#endif
+        versions.AgeIndexes.Clear();
+        ResumeAt([RowLayout.VersionTag]);
+    }
+
+    /// <summary>Purges the next rows. No rows of earlier entries may be held.</summary>
+    public void Step()
+    {
+        if (_from is null || shard.MustPause) return;
+        ResumeAt(VersionWalk.Step(shard, _from, isEntry: true, (key, row) =>
+        {
+            shard.Work.OnRead(row.Key.Length + row.Value.Length);
+#if MUTANTS
+            if (Mutants.On(Mutant.PurgeTakesOwnKeys)) shard.Rows.Delete(row.Key);
+#endif
+            if (shard.Owns(key)) return;
+            shard.Rows.Delete(row.Key);
+            // The sweep takes the versions of a longer run as it passes them, and the change that it stands at, where a watch may begin.
+            if (RowLayout.ReadVersion(row.Key, row.Value) is not { IsInRun: true, Revision: var last } run) return;
+            ulong swept = shard.Meta.SweptRevision;
+            if (last < swept || (last > swept && last == run.RunStart)) shard.Rows.Delete(ChangeRow.StartKey(_key, last));
+        }));
+    }
+
+    private void ResumeAt(byte[]? from)
+    {
+        (_from, _steppedAtMillis) = (from, shard.Meta.ShardTimeMillis);
+        if (from is null) shard.Rows.Delete(RowLayout.PurgeKey);
+        else shard.Rows.Put(RowLayout.PurgeKey, from);
+    }
+}

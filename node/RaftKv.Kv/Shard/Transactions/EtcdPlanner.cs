@@ -1,0 +1,325 @@
+using Google.Protobuf;
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+using static RaftKv.Contracts.Etcd.Compare.Types;
+using static RaftKv.Contracts.Etcd.RangeRequest.Types;
+using static RaftKv.Contracts.Etcd.RequestOp;
+
+namespace RaftKv.Kv;
+
+/// <summary>Plans a transaction of etcd's API: comparisons and operations on ranges of keys, and nested transactions.</summary>
+/// <param name="maxRowsBytes">The most that the rows of one entry can have before feature level 2: they are one array.</param>
+internal sealed class EtcdPlanner(
+    ShardBatch shard, VersionStore versions, ShardLeases leases, TxnRequest request, bool wantsResult, long maxRowsBytes)
+    : TxnPlanner(shard, versions, leases)
+{
+    /// <summary>
+    /// The most keys that a transaction's ranges look at. They are all in memory until it ends, and everything else in the shard waits.
+    /// Before feature level 2 deleted keys count too.
+    /// </summary>
+    public const int MaxKeysOfRanges = 250_000;
+
+    /// <summary>A transaction that has more writes does not ask an <see cref="AgeIndex"/>.</summary>
+    private const int MaxWritesByAge = 100;
+
+    private static readonly Comparer<ReadOnlyMemory<byte>> s_byBytes =
+        Comparer<ReadOnlyMemory<byte>>.Create(static (left, right) => left.Span.SequenceCompareTo(right.Span));
+
+    private List<bool> _path = [];
+    private int _steps;
+    private ulong _revision;
+    private ErrorCode? _rangeError;
+    private long _keys;
+    private long _bytes;
+
+    public TxnResponse? Response { get; private set; }
+
+    /// <summary>The revision before the transaction, and its own once it has written something.</summary>
+    private long Now => (long)(Writes.Count > 0 ? _revision : Shard.Meta.Revision);
+
+    /// <summary>All comparisons see the state before the transaction, also those of nested ones.</summary>
+    public override List<bool> Judge()
+    {
+        Judge(request);
+        if (_rangeError is not null) Refusal ??= new(_rangeError);
+        return _path;
+    }
+
+    public override void Plan(List<bool> path, ulong revision)
+    {
+        (_path, _revision) = (path, revision);
+        Response = Run(request);
+
+        // Release 1.1 ends at such an entry, each time it starts. So no replica has applied it, and refusing it lets none differ.
+        if (Writes.Bytes > maxRowsBytes) Refusal ??= new(ErrorCode.BatchTooLarge, new(LimitKind.StoreBytes, maxRowsBytes, Writes.Bytes));
+    }
+
+    private void Judge(TxnRequest txn)
+    {
+        bool holds = txn.Compare.All(Holds);
+        _path.Add(holds);
+        foreach (RequestOp operation in holds ? txn.Success : txn.Failure)
+        {
+            if (operation.RequestTxn is { } nested) Judge(nested);
+            else if (operation.RequestPut is { } put) CheckPut(put);
+            else if (operation.RequestRange is { } range) CheckRevision(range);
+        }
+    }
+
+    private void CheckPut(PutRequest put)
+    {
+        if ((put.IgnoreValue || put.IgnoreLease) && !Versions.Find(put.Key.Span).HasValue) Refusal ??= new(ErrorCode.KeyNotFound);
+        Refusal ??= Leases.RefusalOfPut(put.Key.Span, put.Lease);
+    }
+
+    private void CheckRevision(RangeRequest range)
+    {
+        if (range.Revision <= 0) return;
+#if MUTANTS
+        if (Mutants.On(Mutant.CompactedRangeAnswered) && (ulong)range.Revision < Shard.Meta.CompactRevision) return;
+#endif
+        if ((ulong)range.Revision > Shard.Meta.Revision) _rangeError ??= ErrorCode.BadRevision;
+        else if ((ulong)range.Revision < Shard.Meta.CompactRevision) _rangeError ??= ErrorCode.RevisionCompacted;
+    }
+
+    private bool Holds(Compare compare)
+    {
+        // If the oldest and the youngest key are both above, below or equal to a revision, all keys are.
+        bool isByAge = compare is { Target: CompareTarget.Create, Result: not CompareResult.NotEqual };
+        var (rows, _) = RowsOf(EtcdRange.Of(compare.Key, compare.RangeEnd), pick: isByAge ? static index => index.Ends() : null);
+        // An absent key has no value that could be compared, and 0 in everything else.
+        if (rows.Count == 0) return compare.Target != CompareTarget.Value && IsMet(compare, Difference(compare, default));
+        return rows.All(row => Refusal is null && IsMet(compare, Difference(compare, row)));
+    }
+
+    private int Difference(Compare compare, in FoundKey row) => compare.Target switch
+    {
+        CompareTarget.Version => ((long)row.Version.Version).CompareTo(compare.Version),
+        CompareTarget.Create => ((long)row.Version.Created).CompareTo(compare.CreateRevision),
+        CompareTarget.Mod => ((long)row.Version.Revision).CompareTo(compare.ModRevision),
+        CompareTarget.Value => ValueOf(row).SequenceCompareTo(compare.Value.Span),
+        CompareTarget.Lease => row.Version.Lease.CompareTo(compare.Lease),
+        _ => throw Shard.Unknown(compare.Target),
+    };
+
+    private bool IsMet(Compare compare, int difference) => compare.Result switch
+    {
+        CompareResult.Equal => difference == 0,
+        CompareResult.NotEqual => difference != 0,
+        CompareResult.Less => difference < 0,
+        CompareResult.Greater => difference > 0,
+        _ => throw Shard.Unknown(compare.Result),
+    };
+
+    private TxnResponse Run(TxnRequest txn)
+    {
+        TxnResponse response = new() { Succeeded = _path[_steps++] };
+        foreach (RequestOp operation in response.Succeeded ? txn.Success : txn.Failure)
+        {
+            if (Refusal is not null) return response;
+            response.Responses.Add(operation.RequestCase switch
+            {
+                RequestOneofCase.RequestRange => new ResponseOp { ResponseRange = Range(operation.RequestRange) },
+                RequestOneofCase.RequestPut => new() { ResponsePut = Put(operation.RequestPut) },
+                RequestOneofCase.RequestDeleteRange => new() { ResponseDeleteRange = Delete(operation.RequestDeleteRange) },
+                RequestOneofCase.RequestTxn => new() { ResponseTxn = Run(operation.RequestTxn) },
+                _ => throw Shard.Unknown(operation.RequestCase),
+            });
+        }
+
+        response.Header = new ResponseHeader();
+        return response;
+    }
+
+    private RangeResponse Range(RangeRequest asked)
+    {
+        EtcdRange range = EtcdRange.Of(asked.Key, asked.RangeEnd);
+        var (rows, count) = RowsOf(range, (ulong)Math.Max(0, asked.Revision), EtcdRows.WantedOf(asked), PickOf(asked));
+        rows.RemoveAll(row => asked.CountOnly || !EtcdRows.Passes(asked, row.Version.Created, row.Version.Revision));
+        List<KeyValue> found = [];
+        bool needsValues = EtcdRows.NeedsValues(asked);
+        foreach (FoundKey row in IsBudgeted ? Leading(asked, rows) : rows)
+        {
+            if (Show(row, needsValues) is { } shown) found.Add(shown);
+            if (Refusal is not null) break;
+        }
+
+        RangeResponse answer = EtcdRows.Answer(asked, found, count);
+        answer.Header = new ResponseHeader { Revision = Now };
+        return answer;
+    }
+
+    /// <summary>How an index finds the keys that decide the answer; null if it cannot. Each own write may displace one of them.</summary>
+    private Func<AgeIndex, List<FoundKey>>? PickOf(RangeRequest asked)
+    {
+        if (!EtcdRows.IsByAge(asked) || Writes.Count > MaxWritesByAge) return null;
+        long last = asked.MaxCreateRevision == 0 ? long.MaxValue : asked.MaxCreateRevision;
+        bool isYoungest = asked.SortOrder == SortOrder.Descend;
+        return index => index.Take(asked.Limit + 1 + Writes.Count, asked.MinCreateRevision, last, isYoungest);
+    }
+
+    /// <summary>The rows that the sort puts within the limit, and one more, in key order. Only their values are read.</summary>
+    private static IEnumerable<FoundKey> Leading(RangeRequest asked, List<FoundKey> rows)
+    {
+        if (asked.Limit <= 0 || asked.Limit >= rows.Count || asked.SortTarget == SortTarget.Value) return rows;
+        Func<int, ulong> by = asked.SortTarget switch
+        {
+            SortTarget.Version => i => rows[i].Version.Version,
+            SortTarget.Create => i => rows[i].Version.Created,
+            SortTarget.Mod => i => rows[i].Version.Revision,
+            _ => static i => (ulong)i,
+        };
+        IEnumerable<int> all = Enumerable.Range(0, rows.Count);
+        IEnumerable<int> sorted = asked.SortOrder == SortOrder.Descend ? all.OrderByDescending(by) : all.OrderBy(by);
+        return sorted.Take((int)asked.Limit + 1).Order().Select(i => rows[i]);
+    }
+
+    private PutResponse Put(PutRequest put)
+    {
+        PutResponse response = new() { Header = new ResponseHeader { Revision = (long)_revision } };
+        KeyVersion current = VersionOf(put.Key.Span);
+        if ((put.IgnoreValue || put.IgnoreLease) && !current.HasValue)
+        {
+            Refusal ??= new(ErrorCode.KeyNotFound); // The transaction itself has deleted it.
+            return response;
+        }
+
+        if (put.PrevKv && current.HasValue) response.PrevKv = Show(new FoundKey(put.Key.Memory, current), hasValue: true);
+        ReadOnlyMemory<byte> value = put.IgnoreValue ? ValueOf(new FoundKey(put.Key.Memory, current)).ToArray() : put.Value.Memory;
+        KeyVersion next = current.Next(_revision, 0, ttlMillis: 0, put.Lease);
+        // The key keeps its lease, or its ttl.
+        if (put.IgnoreLease) next = next with { DeadlineMillis = current.DeadlineMillis, Lease = current.Lease };
+        Add(new TxnWrite(put.Key.Memory, current, next, value));
+        return response;
+    }
+
+    private DeleteRangeResponse Delete(DeleteRangeRequest delete)
+    {
+        var (rows, _) = RowsOf(EtcdRange.Of(delete.Key, delete.RangeEnd));
+        DeleteRangeResponse response = new() { Deleted = rows.Count };
+        foreach (FoundKey row in rows)
+        {
+            if (Refusal is not null) break;
+            if (delete.PrevKv && Show(row, hasValue: true) is { } previous) response.PrevKvs.Add(previous);
+            Add(new TxnWrite(row.Key, row.Version, KeyVersion.Deleted(_revision), default));
+        }
+
+        response.Header = new ResponseHeader { Revision = Now };
+        return response;
+    }
+
+    /// <summary>Counts a key's bytes in the answer. Returns null if nobody waits for the answer.</summary>
+    private KeyValue? Show(in FoundKey row, bool hasValue)
+    {
+        ReadOnlySpan<byte> value = hasValue ? ValueOf(row) : default;
+        Refusal ??= ShardRefusal.OfAnswer(_bytes += row.Key.Length + value.Length, Shard.Limits);
+        if (!wantsResult || Refusal is not null) return null;
+        var (modified, _, created, version, _, lease) = row.Version;
+        return EtcdRows.Row(ByteString.CopyFrom(row.Key.Span), ByteString.CopyFrom(value), created, modified, version, lease);
+    }
+
+    /// <summary>The newest version of a key, the transaction's own included.</summary>
+    private KeyVersion VersionOf(ReadOnlySpan<byte> key) => Writes.Find(key)?.Version ?? Versions.Find(key);
+
+    private ReadOnlySpan<byte> ValueOf(in FoundKey row)
+    {
+        if (Writes.Find(row.Key.Span) is { } own && own.Version.Revision == row.Version.Revision) return own.Value.Span;
+        ReadOnlySpan<byte> value = CountedValue(row.Key.Span, row.Version);
+        CheckBudget();
+        return value;
+    }
+
+    private void Add(TxnWrite write)
+    {
+        Writes.Add(write);
+#if MUTANTS
+        if (Mutants.On(Mutant.WritesOutsideBudget)) return;
+#endif
+        CheckBudget();
+    }
+
+    private void CheckBudget() => Refusal ??= RefusalOfWork();
+
+    /// <summary>Counts keys of a range, and the bytes of their rows.</summary>
+    private void Count(int keys, long bytes)
+    {
+        Shard.Work.OnRead(bytes);
+        if ((_keys += keys) > MaxKeysOfRanges) Refusal ??= new(ErrorCode.BatchTooLarge, new(LimitKind.RangeKeys, MaxKeysOfRanges, _keys));
+        CheckBudget();
+    }
+
+    /// <summary>The keys of the range that have a value, in order, and how many there are.</summary>
+    /// <param name="at">The revision to read at. 0: now, with what the transaction has written.</param>
+    /// <param name="wanted">How many are wanted at least; 0: all.</param>
+    /// <param name="pick">Takes those that matter from an index of the range. If there is one, only they come back.</param>
+    private (List<FoundKey> Rows, long Count) RowsOf(
+        in EtcdRange range, ulong at = 0, long wanted = 0, Func<AgeIndex, List<FoundKey>>? pick = null)
+    {
+        if (range.IsOneKey)
+        {
+            KeyVersion found = at == 0 ? VersionOf(range.Start.Span) : Versions.Find(range.Start.Span, at);
+            return found.HasValue ? ([new FoundKey(range.Start, found)], 1) : ([], 0);
+        }
+
+        bool hasOwn = at == 0 && Writes.Count > 0;
+        var (rows, count) = at == 0 && pick is not null && IsBudgeted
+            ? Pick(range, pick)
+            : Scan(range, at == 0 ? Shard.Meta.Revision : at, hasOwn ? 0 : wanted);
+        return hasOwn && Refusal is null ? WithOwn(range, rows, count) : (rows, count);
+    }
+
+    /// <summary>Reads from an index, but counts the work of a scan, because another replica may have no index.</summary>
+    private (List<FoundKey> Rows, long Count) Pick(in EtcdRange range, Func<AgeIndex, List<FoundKey>> pick)
+    {
+        if (Versions.AgeIndexes.Find(range) is { } index)
+        {
+            Count(index.Count, index.RowBytes);
+            return (pick(index), index.Count);
+        }
+
+        var (rows, count) = Scan(range, Shard.Meta.Revision, wanted: 0);
+        if (Refusal is null) Versions.AgeIndexes.Offer(range, rows);
+        return (rows, count);
+    }
+
+    /// <summary>Reads a range without the transaction's own writes. No rows may be held.</summary>
+    private (List<FoundKey> Rows, long Count) Scan(in EtcdRange range, ulong at, long wanted)
+    {
+        List<FoundKey> rows = [];
+        long count = 0;
+        if (range.IsEmpty) return (rows, count);
+        bool countsDeleted = !IsBudgeted;
+        using KeyScan scan = Versions.Scan.Open(range.Start.Span, range.End!.Value, at, jumps: !countsDeleted);
+        while (Refusal is null && scan.MoveNext())
+        {
+            bool isWanted = wanted == 0 || count < wanted;
+            KeyVersion version = scan.Find(isCounted: !isWanted);
+
+            // No scan can jump over a key that was written after the revision, so such a key counts too.
+            if (version.HasValue || countsDeleted || scan.IsNewer) Count(1, version.HasValue ? scan.RowBytes : 0);
+            if (!version.HasValue) continue;
+            if (isWanted) rows.Add(new FoundKey(scan.Key.ToArray(), version, scan.RowBytes));
+            count++;
+        }
+
+        return (rows, count);
+    }
+
+    /// <summary>The rows and their count as the transaction's own writes leave them.</summary>
+    private (List<FoundKey> Rows, long Count) WithOwn(in EtcdRange range, List<FoundKey> rows, long count)
+    {
+        SortedDictionary<ReadOnlyMemory<byte>, KeyVersion> merged = new(s_byBytes);
+        foreach (FoundKey row in rows) merged[row.Key] = row.Version;
+        for (int i = 0; i < Writes.Count; i++)
+        {
+            var (key, replaced, version, _) = Writes[i];
+            Shard.Work.OnRead(key.Length);
+            if (!range.Contains(key.Span)) continue;
+            merged[key] = version;
+            count += (version.HasValue ? 1 : 0) - (replaced.HasValue ? 1 : 0);
+        }
+
+        CheckBudget();
+        return ([.. merged.Where(row => row.Value.HasValue).Select(row => new FoundKey(row.Key, row.Value))], count);
+    }
+}

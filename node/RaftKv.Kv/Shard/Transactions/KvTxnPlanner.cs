@@ -1,0 +1,81 @@
+using System.Collections.Immutable;
+
+namespace RaftKv.Kv;
+
+/// <summary>Plans a transaction of the HTTP API: comparisons and operations on single keys.</summary>
+internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, ShardLeases leases, KvTxn txn)
+    : TxnPlanner(shard, versions, leases)
+{
+    public bool Succeeded { get; private set; }
+
+    public KvTxnItem[] Items { get; private set; } = [];
+
+    private ulong Now => Shard.Meta.ShardTimeMillis;
+
+    public override List<bool> Judge() => [txn.Compare.All(compare => RefusalOfWork() is null && Holds(compare))];
+
+    public override void Plan(List<bool> path, ulong revision)
+    {
+        Succeeded = path[0];
+        ImmutableArray<KvRequest> operations = Succeeded ? txn.Then : txn.Else;
+        Items = new KvTxnItem[operations.Length];
+        long valueBytes = 0;
+        for (int i = 0; i < Items.Length && Refusal is null; i++)
+        {
+            KvRequest operation = operations[i];
+            if ((Refusal = Leases.RefusalOfPut(operation.Key.Span, operation.Lease)) is not null) return;
+            Items[i] = operation.Operation == KvOperation.Get ? Get(operation.Key.Span) : PlanWrite(operation, revision);
+            Refusal = ShardRefusal.OfAnswer(valueBytes += Items[i].Value.Length, Shard.Limits);
+        }
+
+        Refusal ??= RefusalOfWork();
+    }
+
+    private bool Holds(KvCompare compare)
+    {
+        ReadOnlySpan<byte> key = compare.Key.Span;
+        KeyVersion current = Versions.Find(key);
+        if (compare.Target == KvTarget.Value)
+            return current.HasValue && IsMet(compare.Relation, CountedValue(key, current).SequenceCompareTo(compare.Value.Span));
+        ulong actual = !current.HasValue ? 0 : compare.Target switch
+        {
+            KvTarget.Revision => current.Revision,
+            KvTarget.Version => current.Version,
+            KvTarget.Created => current.Created,
+            KvTarget.Exists => 1,
+            _ => throw Shard.Unknown(compare.Target),
+        };
+        return IsMet(compare.Relation, actual.CompareTo(compare.Number));
+    }
+
+    /// <param name="comparison">Of what the key has with the operand; its sign counts.</param>
+    private bool IsMet(KvRelation relation, int comparison) => relation switch
+    {
+        KvRelation.Equal => comparison == 0,
+        KvRelation.NotEqual => comparison != 0,
+        KvRelation.Less => comparison < 0,
+        KvRelation.Greater => comparison > 0,
+        _ => throw Shard.Unknown(relation),
+    };
+
+    /// <summary>A get sees the transaction's own writes before it.</summary>
+    private KvTxnItem Get(ReadOnlySpan<byte> key)
+    {
+        TxnWrite? own = Writes.Find(key);
+        KeyVersion found = own?.Version ?? Versions.Find(key);
+        if (!found.HasValue) return default;
+        ReadOnlyMemory<byte> value = own?.Value ?? CountedValue(key, found).ToArray();
+        return new KvTxnItem(found.Revision, 0, found.Created, found.Version, true, found.TtlLeft(Now), value);
+    }
+
+    /// <param name="write">A put or a delete: <see cref="KvTxn.Decode"/> accepts no other write.</param>
+    private KvTxnItem PlanWrite(in KvRequest write, ulong revision)
+    {
+        KeyVersion current = Versions.Find(write.Key.Span);
+        bool isPut = write.Operation == KvOperation.Put;
+        if (!isPut && !current.HasValue) return default;
+        KeyVersion next = isPut ? current.Next(revision, Now, write.TtlMillis, write.Lease) : KeyVersion.Deleted(revision);
+        Writes.Add(new TxnWrite(write.Key, current, next, isPut ? write.Value : default));
+        return new KvTxnItem(revision, current.LiveRevision, next.Created, next.Version, current.HasValue);
+    }
+}

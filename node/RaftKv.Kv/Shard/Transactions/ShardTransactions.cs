@@ -1,0 +1,113 @@
+using System.Buffers.Binary;
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>Runs both kinds of transaction through the stages judge, plan and write. Owned by APPLY.</summary>
+/// <remarks>Invariant: a transaction writes all its keys at one revision, or nothing. Reads and recalls run between batches.</remarks>
+internal sealed class ShardTransactions(
+    ShardBatch shard, VersionStore versions, ShardLeases leases, KeyWriter writer, IdempotencyTable idempotency)
+{
+    /// <summary>See <see cref="EtcdPlanner"/>.</summary>
+    public long MaxRowsBytes { get; set; } = Array.MaxLength;
+
+    public KvTxnApplied Apply(in Entry entry, in KvRequest request, bool wantsResult)
+    {
+        KvTxn txn = KvTxn.Decode(request.Value);
+        if (RefusalOf(txn) is { } elsewhere) return elsewhere;
+        WriteName name = request.IdempotencyKey.IsEmpty ? default : idempotency.NameOf(txn.SmallestKey, entry, request);
+        if (idempotency.Admit(name)?.ToTxn(shard.Meta.Epoch) is { } known) return wantsResult ? WithValues(known, txn) : known;
+        return idempotency.Record(name, entry, Run(txn, request.Fence));
+    }
+
+    public EtcdApplied Apply(TxnRequest txn, Fence? fence, bool wantsResult)
+    {
+        if (!shard.Meta.Range.IsFull && Footprint.Of(txn).RefusalBy(shard.Meta.Range) is { } elsewhere) return shard.Answer(new(elsewhere));
+        EtcdPlanner planner = new(shard, versions, leases, txn, wantsResult, MaxRowsBytes);
+        return Run(planner, fence) is { } refusal ? shard.Answer(refusal) : shard.Answer(null, wantsResult ? planner.Response : null);
+    }
+
+    /// <summary>Runs a transaction that has no writes.</summary>
+    public KvTxnApplied Read(KvTxn txn)
+    {
+        shard.Work.Begin();
+        KvTxnApplied result = RefusalOf(txn) ?? Run(txn, null);
+        versions.Rest();
+        return result;
+    }
+
+    /// <inheritdoc cref="Read(KvTxn)"/>
+    public EtcdApplied Read(TxnRequest txn)
+    {
+        bool readsStore = EtcdTxn.ReadsStore(txn);
+#if MUTANTS
+        if (Mutants.On(Mutant.RangeMissesHeldRows)) readsStore = false;
+#endif
+        if (readsStore) shard.WriteHeld();
+        shard.Work.Begin();
+        EtcdApplied result = Apply(txn, null, wantsResult: true);
+        versions.Rest();
+        return result;
+    }
+
+    /// <summary>A transaction's first result, or why it must not be applied any more; null if there is no trace of it.</summary>
+    public KvTxnApplied? Recall(in KvRequest request)
+    {
+        if (!shard.Owns(request.Key.Span)) return new ShardRefusal(ErrorCode.WrongShard).ToTxn(shard.Meta.Epoch);
+        ulong fingerprint = BinaryPrimitives.ReadUInt64LittleEndian(request.Value.Span);
+        WriteName name = idempotency.NameOf(request.Key, shard.Meta.FeatureLevel, request, 0, fingerprint);
+        return idempotency.Recall(name)?.ToTxn(shard.Meta.Epoch);
+    }
+
+    /// <summary>The third stage. The versions carry the revision that they were planned for; the caller takes it.</summary>
+    public void Write(TxnWrites writes)
+    {
+        int count = writes.Count;
+#if MUTANTS
+        if (Mutants.On(Mutant.HalfATransaction)) count = Math.Min(1, count);
+        while (Mutants.On(Mutant.RevisionForEachWrite) && count > 1 && writes[--count] is var last)
+            writer.WriteAlone(last.Key.Span, last.Replaced, last.Version with { Revision = shard.Revisions.Take() }, last.Value.Span);
+#endif
+        for (int i = 0; i < count; i++)
+        {
+            var (key, replaced, version, value) = writes[i];
+            if (count == 1) writer.WriteAlone(key.Span, replaced, version, value.Span);
+            else writer.Write(key.Span, replaced, version, value.Span, (uint)i);
+        }
+    }
+
+    /// <summary>Runs all three stages in one entry.</summary>
+    private ShardRefusal? Run(TxnPlanner planner, Fence? fence)
+    {
+        if (writer.RefusalOf(fence) is { } fenced) return fenced;
+        planner.Plan(planner.Judge(), shard.Revisions.Next);
+        if ((planner.Refusal ?? (shard.Meta.HasBudget ? planner.Writes.RefusalBy(leases) : null)) is { } refusal) return refusal;
+        if (planner.Writes.Count > 0) shard.Revisions.Take();
+        Write(planner.Writes);
+        return null;
+    }
+
+    private KvTxnApplied Run(KvTxn txn, Fence? fence)
+    {
+        KvTxnPlanner planner = new(shard, versions, leases, txn);
+        return Run(planner, fence)?.ToTxn(shard.Meta.Epoch)
+            ?? new KvTxnApplied(null, planner.Succeeded, shard.Meta.Revision, [.. planner.Items], shard.Meta.Epoch);
+    }
+
+    private KvTxnApplied? RefusalOf(KvTxn txn) => !shard.Meta.Range.IsFull && Footprint.Of(txn).RefusalBy(shard.Meta.Range) is { } error
+        ? new ShardRefusal(error).ToTxn(shard.Meta.Epoch)
+        : null;
+
+    /// <summary>Adds to a replay the values that its gets had found, as far as history still has them.</summary>
+    private KvTxnApplied WithValues(KvTxnApplied replay, KvTxn txn)
+    {
+        KvTxnItem[] items = [.. replay.Items];
+        var operations = replay.Succeeded ? txn.Then : txn.Else;
+        for (int i = 0; i < items.Length; i++)
+            if (items[i].IsValueGone && versions.PastValue(operations[i].Key.Span, items[i].Revision) is { } value)
+                items[i] = items[i] with { Value = value, IsValueGone = false };
+        return replay with { Items = [.. items] };
+    }
+}

@@ -1,0 +1,40 @@
+using RaftKv.Contracts;
+
+namespace RaftKv.Kv;
+
+/// <summary>The first two stages of one transaction: judge, and plan. <see cref="ShardTransactions"/> has the third: write.</summary>
+/// <remarks>Invariant: a planner writes nothing, so a refusal leaves no trace. The path may come from another planner.</remarks>
+internal abstract class TxnPlanner(ShardBatch shard, VersionStore versions, ShardLeases leases)
+{
+    public TxnWrites Writes { get; } = new();
+
+    /// <summary>The first refusal that a stage has met.</summary>
+    public ShardRefusal? Refusal { get; protected set; }
+
+    protected ShardBatch Shard => shard;
+
+    protected VersionStore Versions => versions;
+
+    protected ShardLeases Leases => leases;
+
+    /// <summary>The rules of feature level 2 hold. They always do for a read, because no other replica must reach its result.</summary>
+    protected bool IsBudgeted => shard.Meta.HasBudget || !shard.IsApplying;
+
+    /// <summary>Returns the path: whether the comparisons hold, for the transaction and each nested one reached, in order.</summary>
+    public abstract List<bool> Judge();
+
+    /// <summary>Follows a path, and makes the answer and the writes for this revision.</summary>
+    public abstract void Plan(List<bool> path, ulong revision);
+
+    /// <summary>Null if the budget covers what was read so far, and the planned writes.</summary>
+    protected ShardRefusal? RefusalOfWork() =>
+        IsBudgeted && shard.Work.ExceededBy(Writes.Bytes) is { } exceeded ? new(ErrorCode.BatchTooLarge, exceeded) : null;
+
+    /// <summary>Reads a value, and counts it against the budget.</summary>
+    protected ReadOnlySpan<byte> CountedValue(ReadOnlySpan<byte> key, scoped in KeyVersion version)
+    {
+        ReadOnlySpan<byte> value = versions.ValueOf(key, version);
+        shard.Work.OnRead(value.Length);
+        return value;
+    }
+}

@@ -1,0 +1,55 @@
+namespace RaftKv.Kv;
+
+/// <summary>A version that a transaction will write.</summary>
+internal sealed record TxnWrite(ReadOnlyMemory<byte> Key, KeyVersion Replaced, KeyVersion Version, ReadOnlyMemory<byte> Value)
+{
+    public long Bytes => EntryWork.OfWrite(Key.Span, Value.Length, Replaced, Version);
+}
+
+/// <summary>What a transaction will write, one version a key.</summary>
+internal sealed class TxnWrites
+{
+    private readonly List<TxnWrite> _inOrder = [];
+    private readonly Dictionary<byte[], int>.AlternateLookup<ReadOnlySpan<byte>> _positions =
+        new Dictionary<byte[], int>(ByteArrayComparer.Instance).GetAlternateLookup<ReadOnlySpan<byte>>();
+
+    public int Count => _inOrder.Count;
+
+    /// <summary>The size of the rows that the writes make.</summary>
+    public long Bytes { get; private set; }
+
+    public TxnWrite this[int i] => _inOrder[i];
+
+    /// <summary>Of two writes of one key the later one counts. It replaces what stood there before both.</summary>
+    public void Add(TxnWrite write)
+    {
+        if (_positions.TryGetValue(write.Key.Span, out int position))
+        {
+            Bytes -= _inOrder[position].Bytes;
+            _inOrder[position] = write with { Replaced = _inOrder[position].Replaced };
+            Bytes += _inOrder[position].Bytes;
+            return;
+        }
+
+        _positions[write.Key.Span] = _inOrder.Count;
+        _inOrder.Add(write);
+        Bytes += write.Bytes;
+    }
+
+    public TxnWrite? Find(ReadOnlySpan<byte> key) => _positions.TryGetValue(key, out int position) ? _inOrder[position] : null;
+
+    /// <summary>The limit that a lease would pass with all these writes; null if none would.</summary>
+    public ShardRefusal? RefusalBy(ShardLeases leases)
+    {
+        Dictionary<long, (int Keys, long Bytes)>? added = null;
+        foreach (TxnWrite write in _inOrder)
+        {
+            if (write.Version.Lease is var id && (id == 0 || id == write.Replaced.Lease)) continue;
+            var (keys, bytes) = (added ??= []).GetValueOrDefault(id);
+            added[id] = (++keys, bytes += EntryWork.OfLeasedKey(write.Key.Span));
+            if (leases.RefusalOfMore(id, keys, bytes) is { } full) return full;
+        }
+
+        return null;
+    }
+}

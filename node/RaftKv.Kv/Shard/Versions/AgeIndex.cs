@@ -1,0 +1,71 @@
+namespace RaftKv.Kv;
+
+/// <summary>A key that has a value, and the version of it that was found.</summary>
+/// <param name="RowBytes">See <see cref="KeyScan.RowBytes"/>; 0 unless a scan has found it.</param>
+internal readonly record struct FoundKey(ReadOnlyMemory<byte> Key, KeyVersion Version, int RowBytes = 0);
+
+/// <summary>All keys with a value that begin with one prefix, in the order of their creation. The waiters of a lock are such keys.</summary>
+internal sealed class AgeIndex
+{
+    /// <summary>What a key takes here beside its bytes.</summary>
+    private const int KeyOverheadBytes = 240;
+
+    private static readonly Comparer<FoundKey> s_byAge = Comparer<FoundKey>.Create(static (left, right) =>
+        left.Version.Created.CompareTo(right.Version.Created) is not 0 and var order ? order : left.Key.Span.SequenceCompareTo(right.Key.Span));
+
+    private readonly SortedSet<FoundKey> _byAge = new(s_byAge);
+    private readonly Dictionary<byte[], FoundKey> _byKey = new(ByteArrayComparer.Instance);
+
+    public int Count => _byKey.Count;
+
+    /// <summary>What a scan of all its keys would count as read.</summary>
+    public long RowBytes { get; private set; }
+
+    public long MemoryBytes { get; private set; }
+
+    public static long MemoryOf(ReadOnlyMemory<byte> key) => key.Length + KeyOverheadBytes;
+
+    /// <summary>A version without a value takes the key out.</summary>
+    public void Set(ReadOnlySpan<byte> key, in KeyVersion version, int rowBytes)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.AgeIndexKeepsDeletedKey) && !version.HasValue) return;
+#endif
+        if (_byKey.GetAlternateLookup<ReadOnlySpan<byte>>().Remove(key, out byte[]? bytes, out FoundKey old))
+        {
+            _byAge.Remove(old);
+            (RowBytes, MemoryBytes) = (RowBytes - old.RowBytes, MemoryBytes - MemoryOf(old.Key));
+        }
+
+        if (!version.HasValue) return;
+        FoundKey found = new(bytes ??= key.ToArray(), version, rowBytes);
+        _byKey.Add(bytes, found);
+        _byAge.Add(found);
+        (RowBytes, MemoryBytes) = (RowBytes + rowBytes, MemoryBytes + MemoryOf(bytes));
+    }
+
+    /// <summary>The oldest and the youngest key.</summary>
+    public List<FoundKey> Ends() => Count == 0 ? [] : [_byAge.Min, _byAge.Max];
+
+    /// <summary>
+    /// The oldest or youngest keys that were created from <paramref name="first"/> to <paramref name="last"/>, in the order of their
+    /// bytes. Keys of one revision come all or not at all, so there may be more than <paramref name="count"/>.
+    /// </summary>
+    public List<FoundKey> Take(long count, long first, long last, bool isYoungest)
+    {
+        List<FoundKey> taken = [];
+        if (last < Math.Max(first, 0)) return taken;
+        SortedSet<FoundKey> within = _byAge.GetViewBetween(Before((ulong)Math.Max(first, 0)), Before((ulong)last + 1));
+        foreach (FoundKey key in isYoungest ? within.Reverse() : within)
+        {
+            if (taken.Count >= count && key.Version.Created != taken[^1].Version.Created) break;
+            taken.Add(key);
+        }
+
+        taken.Sort(static (left, right) => left.Key.Span.SequenceCompareTo(right.Key.Span));
+        return taken;
+
+        // No key is empty, so this is below all that were created then.
+        static FoundKey Before(ulong created) => new(default, new KeyVersion(0, false, created, 0, 0));
+    }
+}

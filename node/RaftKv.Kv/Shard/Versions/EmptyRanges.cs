@@ -1,0 +1,74 @@
+namespace RaftKv.Kv;
+
+/// <summary>No key from <paramref name="Start"/> up to <paramref name="End"/> has a value, at any revision from <paramref name="Since"/> on.</summary>
+/// <param name="Cuts">How often new keys have cut it since a scan last saw it.</param>
+internal sealed record EmptyRange(byte[] Start, byte[] End, ulong Since, int Cuts = 0);
+
+/// <summary>
+/// The ranges in which scans have found only deleted keys, so that later scans can jump over them. A queue or a lock leaves one such key
+/// for each item or holder until the history has passed. This is a cache: it changes no result, and each replica has its own.
+/// </summary>
+/// <remarks>Invariant: the ranges ascend, and neither overlap nor touch. Owned by APPLY.</remarks>
+/// <param name="minKeys">Fewer deleted keys in a row are not worth a range.</param>
+internal sealed class EmptyRanges(int minKeys)
+{
+    private const int MaxRanges = 512;
+
+    /// <summary>A range that is being filled again is forgotten, so that puts do not go on paying for it.</summary>
+    private const int MaxCuts = 12;
+
+    private readonly List<EmptyRange> _ranges = [];
+    private int _evicted;
+
+    /// <summary>The first range that ends after the key; null if there is none.</summary>
+    public EmptyRange? From(ReadOnlySpan<byte> key) => IndexFrom(key) is var at && at < _ranges.Count ? _ranges[at] : null;
+
+    /// <summary>A scan has found no value from <paramref name="start"/> up to <paramref name="end"/>.</summary>
+    /// <param name="keys">How many deleted keys it has stepped over, and <paramref name="since"/> the revision of the newest delete.</param>
+    public void Add(ReadOnlySpan<byte> start, ReadOnlySpan<byte> end, int keys, ulong since)
+    {
+        int first = IndexFrom(start);
+        if (first > 0 && start.SequenceEqual(_ranges[first - 1].End)) first--;
+        int last = first;
+        for (; last < _ranges.Count && end.SequenceCompareTo(_ranges[last].Start) >= 0; last++)
+        {
+            since = Math.Max(since, _ranges[last].Since);
+            if (start.SequenceCompareTo(_ranges[last].Start) > 0) start = _ranges[last].Start;
+            if (end.SequenceCompareTo(_ranges[last].End) < 0) end = _ranges[last].End;
+        }
+
+        if (last == first && keys < minKeys) return;
+        _ranges.RemoveRange(first, last - first);
+        _ranges.Insert(first, new EmptyRange(start.ToArray(), end.ToArray(), since));
+        if (_ranges.Count > MaxRanges) _ranges.RemoveAt(_evicted = (_evicted + 1) % MaxRanges);
+    }
+
+    /// <summary>A key that had no value gets one. Hot path.</summary>
+    public void OnCreated(ReadOnlySpan<byte> key)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.EmptyRangeHidesNewKey)) return;
+#endif
+        int at = IndexFrom(key);
+        if (at == _ranges.Count || key.SequenceCompareTo(_ranges[at].Start) < 0) return;
+        EmptyRange cut = _ranges[at] with { Cuts = _ranges[at].Cuts + 1 };
+        _ranges.RemoveAt(at);
+        if (cut.Cuts > MaxCuts) return;
+        byte[] after = [.. key, 0];
+        if (!key.SequenceEqual(cut.Start)) _ranges.Insert(at++, cut with { End = key.ToArray() });
+        if (after.AsSpan().SequenceCompareTo(cut.End) < 0 && _ranges.Count < MaxRanges) _ranges.Insert(at, cut with { Start = after });
+    }
+
+    private int IndexFrom(ReadOnlySpan<byte> key)
+    {
+        int start = 0;
+        for (int end = _ranges.Count; start < end;)
+        {
+            int middle = (start + end) >>> 1;
+            if (key.SequenceCompareTo(_ranges[middle].End) >= 0) start = middle + 1;
+            else end = middle;
+        }
+
+        return start;
+    }
+}

@@ -1,0 +1,107 @@
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>What a read found, and the state it was read from.</summary>
+/// <param name="ShardRevision">The last revision assigned in that state.</param>
+/// <param name="TtlMillis">How much longer the newest version lives, 0 for ever; of the past 0.</param>
+/// <param name="CompactRevision">Of the past there is nothing below this revision.</param>
+public readonly record struct KvRead(
+    LogIndex Applied, ShardEpoch Epoch, bool IsInRange, ulong ShardRevision, ulong CompactRevision,
+    ulong Revision = 0, ulong Created = 0, ulong Version = 0, ulong TtlMillis = 0, byte[]? Value = null, long Lease = 0);
+
+/// <summary>Serves gets and lists, between batches. They see every applied entry, and only the shard's own keys. Owned by APPLY.</summary>
+internal sealed class KeyReader(ShardBatch shard, VersionStore versions)
+{
+    /// <summary>The most keys that one chunk looks at. Deleted and foreign keys cost time too, while other requests wait.</summary>
+    public const int MaxListSteps = 2_000;
+
+    /// <summary>The most keys that one chunk counts. A key costs half as much, and fewer chunks end a count sooner.</summary>
+    private const int MaxCountSteps = 5_000;
+
+    /// <summary>A chunk that only measures ends at so many times its bytes. At a past revision it may have to read the values.</summary>
+    private const int MeasuredChunks = 8;
+
+    /// <summary>The key's newest version, or unless <paramref name="revision"/> is 0 the newest at or below that.</summary>
+    public KvRead Get(ReadOnlySpan<byte> key, ulong revision)
+    {
+        ref readonly ShardMeta meta = ref shard.Meta;
+        KvRead read = new(meta.Applied, meta.Epoch, shard.Owns(key), meta.Revision, meta.CompactRevision);
+#if MUTANTS
+        if (Mutants.On(Mutant.StaleRangeServed)) read = read with { IsInRange = true };
+#endif
+        if (!read.IsInRange || revision > meta.Revision || (revision > 0 && revision < meta.CompactRevision)) return read;
+        if (revision > 0) shard.WriteHeld();
+#if MUTANTS
+        if (Mutants.On(Mutant.ReadMissesHeldRows) && revision == 0) revision = meta.Revision;
+#endif
+        if (versions.Read(key, revision, out KeyVersion found) is not { } value) return read;
+        var (modified, _, created, version, _, lease) = found;
+        ulong ttl = revision == 0 ? found.TtlLeft(meta.ShardTimeMillis) : 0;
+        return read with { Revision = modified, Created = created, Version = version, TtlMillis = ttl, Value = value, Lease = lease };
+    }
+
+    /// <summary>A chunk of what is asked for, or null when the shard owns none of the hashes wanted.</summary>
+    /// <param name="etcdRows">Takes the rows in place of the chunk, as <see cref="EtcdPiece.Rows"/>.</param>
+    public KvListChunk? List(KvListRequest asked, ByteWriter? etcdRows = null)
+    {
+        if (shard.Meta.Range.Intersect(asked.Range) is not { } covered) return null;
+        ulong revision = asked.Revision == 0 ? shard.Meta.Revision : asked.Revision;
+#if MUTANTS
+        if (Mutants.On(Mutant.ListChunksOfDifferentStates)) revision = shard.Meta.Revision;
+#endif
+        shard.WriteHeld();
+        List<KvRow> rows = [];
+        ulong count = 0;
+        long bytes = 0;
+        int maxSteps = asked.CountOnly ? MaxCountSteps : MaxListSteps;
+        using KeyScan scan = versions.Scan.Open(asked.Start.Span, asked.End, revision);
+        for (int steps = 0; scan.MoveNext(); steps++)
+        {
+            bool isRest = count >= asked.MaxRows;
+            bool isFull = asked.MeasureOnly ? bytes > (long)MeasuredChunks * asked.MaxBytes : etcdRows?.Length > asked.MaxBytes;
+            if (steps >= maxSteps || (isRest ? !asked.CountsRest : isFull)) return Chunk(scan.AfterLast.ToArray());
+
+            // First the hash: of a key of the other half of a split, some rows may be gone.
+            bool isCovered = covered.IsFull || covered.Contains(KeyHash.Of(scan.Key));
+            bool isCounted = asked.CountOnly || isRest;
+            if (!isCovered || scan.Find(isCounted) is not { HasValue: true } version) continue;
+            if (!isCounted && !TryShow(version)) return Chunk(scan.AfterLast.ToArray());
+            count++;
+        }
+
+        return Chunk(default(ReadOnlyMemory<byte>?));
+
+        bool TryShow(in KeyVersion version)
+        {
+            if (asked.MeasureOnly)
+            {
+                bytes += EtcdWire.SizeOfRow(scan.Key.Length, version, asked.KeysOnly ? 0 : scan.ValueBytesOf(version));
+                return true;
+            }
+
+            ReadOnlySpan<byte> value = asked.KeysOnly ? default : scan.ValueOf(version);
+            if (etcdRows is null) return TryAdd(version, value);
+            EtcdWire.WriteRow(etcdRows, RangeResponse.KvsFieldNumber, scan.Key, version, value);
+            return true;
+        }
+
+        bool TryAdd(in KeyVersion version, ReadOnlySpan<byte> value)
+        {
+            bytes += scan.Key.Length + value.Length;
+            bool isTooLarge = bytes > asked.MaxBytes;
+            if (isTooLarge && rows.Count > 0) return false;
+            bool isLeftOut = isTooLarge && !value.IsEmpty;
+            rows.Add(new KvRow(scan.Key.ToArray(), version.Revision, version.Created, version.Version,
+                version.TtlLeft(shard.Meta.ShardTimeMillis), isLeftOut, isLeftOut ? default : value.ToArray()));
+            return true;
+        }
+
+        // The next chunk resumes at a key and a zero. So a page can end there: its cursor is the key after which the next page resumes.
+        KvListChunk Chunk(ReadOnlyMemory<byte>? next) =>
+            new(covered, revision, next, count, [.. rows]) { MeasuredBytes = asked.MeasureOnly ? bytes : null };
+    }
+}

@@ -1,0 +1,77 @@
+using System.Runtime.InteropServices;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// The newest versions of the keys in use, and the small values that were read last. In the store each key's newest version lies beside
+/// old ones, in any level, and no filter tells where. Owned by APPLY.
+/// </summary>
+/// <param name="maxBytes">For the versions. The values take up to half as much again. 0 keeps nothing.</param>
+internal sealed class NewestVersions(long maxBytes)
+{
+    private const int MaxValueBytes = 2048;
+
+    /// <summary>
+    /// Mostly short: revision, created, and in a half each the version and the revisions that its run spans. Else all fields, one by one.
+    /// </summary>
+    private readonly KeyCache _versions = new(maxBytes);
+
+    /// <summary>Revision, value. A write need not touch it: the value counts only at its revision.</summary>
+    private readonly KeyCache _values = new(maxBytes / 2);
+
+    /// <inheritdoc cref="KeyCache.HasForgotten"/>
+    public bool HasForgotten => _versions.HasForgotten;
+
+    /// <summary>From any thread. The cache shrinks as keys come.</summary>
+    public void Resize(long bytes)
+    {
+        _versions.Resize(bytes);
+        _values.Resize(bytes / 2);
+    }
+
+    public bool TryGet(ReadOnlySpan<byte> key, out KeyVersion version)
+    {
+        ReadOnlySpan<ulong> fields = MemoryMarshal.Cast<byte, ulong>(_versions.Get(key));
+        version = fields.Length switch
+        {
+            0 => default,
+            3 => new KeyVersion(fields[0], false, fields[1], (uint)fields[2], 0)
+            {
+                RunStart = fields[2] >> 32 is not 0 and var span ? fields[0] + 1 - span : 0,
+            },
+            _ => new KeyVersion(fields[0], fields[3] != 0, fields[1], fields[2], fields[4], (long)fields[5]) { RunStart = fields[6] },
+        };
+        return !fields.IsEmpty;
+    }
+
+    public void Set(ReadOnlySpan<byte> key, in KeyVersion version)
+    {
+        var (revision, isDelete, created, number, deadline, lease) = version;
+        ulong span = version.IsInRun ? revision + 1 - version.RunStart : 0;
+        ReadOnlySpan<ulong> fields = !isDelete && deadline == 0 && lease == 0 && (number | span) <= uint.MaxValue
+            ? [revision, created, number | (span << 32)]
+            : [revision, created, number, isDelete ? 1UL : 0, deadline, (ulong)lease, version.RunStart];
+        _versions.Set(key, MemoryMarshal.AsBytes(fields));
+    }
+
+    /// <summary>Null if it is not here.</summary>
+    public byte[]? ValueAt(ReadOnlySpan<byte> key, ulong revision)
+    {
+        ReadOnlySpan<byte> data = _values.Get(key);
+#if MUTANTS
+        if (Mutants.On(Mutant.CachedValueOfAnyRevision) && !data.IsEmpty) return data[8..].ToArray();
+#endif
+        return !data.IsEmpty && MemoryMarshal.Read<ulong>(data) == revision ? data[8..].ToArray() : null;
+    }
+
+    /// <summary>Keeps a value that was read, and returns a copy.</summary>
+    public byte[] KeepValue(ReadOnlySpan<byte> key, ulong revision, ReadOnlySpan<byte> value)
+    {
+        if (value.Length > MaxValueBytes) return value.ToArray();
+        Span<byte> data = stackalloc byte[8 + value.Length];
+        MemoryMarshal.Write(data, revision);
+        value.CopyTo(data[8..]);
+        _values.Set(key, data);
+        return value.ToArray();
+    }
+}

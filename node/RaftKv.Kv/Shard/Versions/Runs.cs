@@ -1,0 +1,99 @@
+using System.Numerics;
+using System.Runtime.InteropServices;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Reads the versions that lie in the change index: see <see cref="ValuePlacement"/>. A lookup there costs as much as twenty steps of a
+/// cursor, so it keeps which revision leads to which, and the versions up to 32 KiB that ranges have read. Neither changes a result, because a
+/// revision's change never changes. Owned by APPLY. Hot path.
+/// </summary>
+/// <param name="cacheBytes">The shard's share. Versions take as much again once ranges read so much, and links a sixteenth.</param>
+internal sealed class Runs(IOrderedStore store, GroupId group, long cacheBytes)
+{
+    private readonly KeyCache _versions = new(cacheBytes);
+    private readonly ByteWriter _key = new();
+
+    /// <summary>By the low bits of a revision: its higher bits u32 | how far back the version before it is u32. 0 is free.</summary>
+    private ulong[] _links = [];
+    private volatile int _wantedLinks = LinksFor(cacheBytes);
+
+    /// <summary>The change that was looked up last. A read of the past asks for its header, and then for its value.</summary>
+    private (ulong Revision, ReadOnlyMemory<byte> Row) _last;
+
+    /// <summary>Takes each change that a scan looks up. As arrays of their own they would be as much garbage as the range has bytes.</summary>
+    private ByteWriter? _scanned;
+
+    /// <summary>From any thread.</summary>
+    public void Resize(long bytes)
+    {
+        _versions.Resize(bytes);
+        _wantedLinks = LinksFor(bytes);
+    }
+
+    /// <summary>The version at <paramref name="revision"/> continues the run of the one at <paramref name="superseded"/>.</summary>
+    public void Link(ulong revision, ulong superseded)
+    {
+        if (_links.Length != _wantedLinks) _links = new ulong[_wantedLinks];
+        if (revision - superseded <= uint.MaxValue) _links[SlotOf(revision)] = (TagOf(revision) << 32) | (revision - superseded);
+    }
+
+    /// <summary>Goes back in a run that had begun at the revision, to the version that stood then.</summary>
+    public KeyVersion AsOf(ulong revision, in KeyVersion last, bool keeps = false)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.PastOfRunIsItsLastVersion)) return last;
+#endif
+        if (last.Revision <= revision) return last;
+        ulong at = last.Revision;
+        while (at > revision) at = Before(at, keeps);
+        return RowLayout.ReadVersion(at, VersionAt(at, keeps)) with { RunStart = last.RunStart };
+    }
+
+    /// <summary>Header and value of a version that the store holds; valid until the next call.</summary>
+    /// <param name="keeps">A scan asks, and may ask again soon.</param>
+    public ReadOnlySpan<byte> VersionAt(ulong revision, bool keeps = false)
+    {
+        ReadOnlySpan<byte> name = MemoryMarshal.AsBytes(new ReadOnlySpan<ulong>(in revision));
+        if (_versions.Get(name) is { IsEmpty: false } kept) return kept;
+        ReadOnlySpan<byte> version = ChangeAt(revision, keeps).Version;
+        if (keeps) _versions.Set(name, version);
+        return version;
+    }
+
+    /// <summary>Between batches nothing large is kept.</summary>
+    public void Rest() => (_last, _scanned) = (default, null);
+
+    public StoreDamagedException Lost(ulong revision) => new($"{group}: the store has lost revision {revision} of a key");
+
+    private static int LinksFor(long cacheBytes) => 1 << BitOperations.Log2((ulong)Math.Max(1, cacheBytes / 16 / sizeof(ulong)));
+
+    private int SlotOf(ulong revision) => (int)(revision & (ulong)(_links.Length - 1));
+
+    private ulong TagOf(ulong revision) => (uint)(revision >> BitOperations.Log2((uint)_links.Length));
+
+    private ulong Before(ulong revision, bool isScan)
+    {
+        ulong link = _links.Length == 0 ? 0 : _links[SlotOf(revision)];
+        if (link != 0 && link >> 32 == TagOf(revision)) return revision - (uint)link;
+        ulong superseded = ChangeAt(revision, isScan).Change!.Value.Superseded;
+        Link(revision, superseded);
+        return superseded;
+    }
+
+    private ChangeRow ChangeAt(ulong revision, bool isScan)
+    {
+        ChangeRow.StartKey(_key, revision);
+        if (_last.Row.IsEmpty || _last.Revision != revision) _last = (revision, isScan ? Scan() : store.Get(_key.Written));
+        return _last.Row.IsEmpty ? throw Lost(revision) : new ChangeRow(_key.Written, _last.Row.Span);
+    }
+
+    private ReadOnlyMemory<byte> Scan()
+    {
+        (_scanned ??= new ByteWriter()).Clear();
+        return store.TryGet(_key.Written, _scanned) ? _scanned.WrittenMemory : default;
+    }
+}

@@ -1,0 +1,184 @@
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>Writes, finds and deletes versions and their changes. Some are in runs: see <see cref="ValuePlacement"/>. Hot path.</summary>
+/// <remarks>Invariant: a cache never changes a result. Only a key's newest version is found among the held rows. Owned by APPLY.</remarks>
+internal sealed class VersionStore : IDisposable
+{
+    private readonly ShardBatch _shard;
+    private readonly WriteBatch _rows;
+    private readonly HeldVersions _held;
+    private readonly NewestVersions _newest;
+    private readonly KnownKeys _known;
+    private readonly Runs _runs;
+    private readonly EmptyRanges _emptyRanges;
+    private readonly ByteWriter _key = new();
+    private readonly ByteWriter _value = new();
+    private IOrderedCursor? _cursor;
+
+    public VersionStore(ShardBatch shard, long cacheBytes, int shortcutKeys)
+    {
+        (_shard, _rows) = (shard, shard.Rows);
+        _held = new HeldVersions(_rows);
+        _newest = new NewestVersions(cacheBytes);
+        _known = new KnownKeys(shard, _newest, _held);
+        _runs = new Runs(shard.Store, shard.Group, cacheBytes);
+        _emptyRanges = new EmptyRanges(shortcutKeys);
+        AgeIndexes = new AgeIndexes(cacheBytes, shortcutKeys);
+        Scan = new KeyScan(shard.Store, _emptyRanges, _runs);
+        shard.Writing += Rest;
+        shard.Writing += _held.Clear;
+    }
+
+    public AgeIndexes AgeIndexes { get; }
+
+    public KeyScan Scan { get; }
+
+    public bool WarmUp() => _known.WarmUp();
+
+    public void InheritFrom(VersionStore parent) => _known.Parent = parent._known;
+
+    /// <summary>From any thread.</summary>
+    public void Resize(long cacheBytes)
+    {
+        _newest.Resize(cacheBytes);
+        _runs.Resize(cacheBytes);
+        AgeIndexes.Resize(cacheBytes);
+    }
+
+    /// <summary>Call this after each batch and each transaction that reads: an open cursor keeps files from being deleted.</summary>
+    public void Rest()
+    {
+        _runs.Rest();
+        _cursor?.Dispose();
+        _cursor = null;
+        if (_known.Parent is { IsClosed: true }) _known.Parent = null;
+    }
+
+    public void Dispose()
+    {
+        _known.IsClosed = true;
+        Rest();
+        Scan.Dispose();
+    }
+
+    /// <param name="item">The write's position among those of its revision.</param>
+    public void Write(ReadOnlySpan<byte> key, in KeyVersion replaced, in KeyVersion version, ReadOnlySpan<byte> value, uint item)
+    {
+        bool continuesRun = version.IsInRun && version.RunStart == replaced.RunStart;
+        Change change = new(replaced.LiveRevision, version.IsDelete, replaced.RunStart, continuesRun);
+        var (keyEnd, valueEnd) = version.IsInRun ? PutInRun(key, version, value, change) : PutAlone(key, version, value, change, item);
+        _held.Add((keyEnd - key.Length)..keyEnd, version, (valueEnd - value.Length)..valueEnd);
+        _shard.Meta.WrittenBytes += (ulong)(key.Length + value.Length);
+        if (continuesRun) _runs.Link(version.Revision, replaced.Revision);
+        if (!replaced.HasValue) _emptyRanges.OnCreated(key);
+        AgeIndexes.OnWritten(key, version, value.Length);
+#if MUTANTS
+        if (Mutants.On(Mutant.DeleteLeavesCachedVersion) && version.IsDelete) return;
+#endif
+        _newest.Set(key, version);
+    }
+
+    /// <summary>Deletes the version that a change superseded. A run's row goes with the run's last version.</summary>
+    public void DeleteSuperseded(ReadOnlySpan<byte> key, in Change change)
+    {
+        bool isInRun = change.SupersededRun != 0;
+        if (isInRun) _rows.Delete(ChangeRow.StartKey(_key, change.Superseded));
+        bool staysForRun = change.ContinuesRun;
+#if MUTANTS
+        staysForRun &= !Mutants.On(Mutant.RunGoesWithItsFirstVersion);
+#endif
+        if (!staysForRun) _rows.Delete(RowLayout.VersionKey(_key, key, isInRun ? change.SupersededRun : change.Superseded));
+    }
+
+    /// <summary>The key's newest version, or unless <paramref name="revision"/> is 0 the newest at or below that.</summary>
+    public KeyVersion Find(ReadOnlySpan<byte> key, ulong revision = 0) => revision == 0 && _known.TryGet(key, out KeyVersion newest)
+        ? newest
+        : Seek(_cursor ??= _shard.OpenCursor(RowLayout.VersionTag), key, revision);
+
+    /// <summary>Like <see cref="Find"/>, and returns the value, or null. It leaves no cursor open.</summary>
+    public byte[]? Read(ReadOnlySpan<byte> key, ulong revision, out KeyVersion found)
+    {
+        if (revision == 0 && _known.TryGet(key, out found))
+            return !found.HasValue ? null
+                : _newest.ValueAt(key, found.Revision) ?? _newest.KeepValue(key, found.Revision, ValueOf(key, found));
+        using IOrderedCursor cursor = _shard.OpenCursor(RowLayout.VersionTag);
+        found = Seek(cursor, key, revision);
+        return found.HasValue ? RowLayout.ValueOf(found.IsInRun ? _runs.VersionAt(found.Revision) : cursor.Value).ToArray() : null;
+    }
+
+    /// <summary>The value of a version that was just found; valid until the next write or read.</summary>
+    public ReadOnlySpan<byte> ValueOf(ReadOnlySpan<byte> key, scoped in KeyVersion version) =>
+        _held.TryGet(key, out _, out ReadOnlySpan<byte> held) ? held : RowLayout.ValueOf(RowAt(key, version.Revision, version.IsInRun));
+
+    /// <summary>The value that was put at exactly this revision, held or stored. Null when the sweep has deleted it.</summary>
+    public byte[]? PastValue(ReadOnlySpan<byte> key, ulong revision)
+    {
+        if (FindRow(RowLayout.VersionKey(_key, key, revision)) is { } row && !RowLayout.IsRunValue(row))
+            return RowLayout.ValueOf(row).ToArray();
+        ReadOnlySpan<byte> rowKey = ChangeRow.StartKey(_key, revision);
+        return FindRow(rowKey) is { } change ? RowLayout.ValueOf(new ChangeRow(rowKey, change).Version).ToArray() : null;
+    }
+
+    /// <summary>Header and value of a version that the store holds.</summary>
+    public ReadOnlySpan<byte> RowAt(scoped ReadOnlySpan<byte> key, ulong revision, bool isInRun) => isInRun
+        ? _runs.VersionAt(revision)
+        : _shard.Store.Get(RowLayout.VersionKey(_key, key, revision)) ?? throw _runs.Lost(revision);
+
+    /// <summary>What a change did. Rows of older builds do not say, so then the versions are asked.</summary>
+    public Change ChangeOf(ChangeRow row)
+    {
+        if (row.Change is { } change) return change;
+        using IOrderedCursor cursor = _shard.OpenCursor(RowLayout.VersionTag);
+        ulong superseded = row.Revision > 1 ? Seek(cursor, row.Key, row.Revision - 1).LiveRevision : 0;
+        return new Change(superseded, Seek(cursor, row.Key, row.Revision).IsDelete);
+    }
+
+    /// <summary>Returns where in the batch key and value end.</summary>
+    private (int, int) PutAlone(ReadOnlySpan<byte> key, in KeyVersion version, ReadOnlySpan<byte> value, in Change change, uint item)
+    {
+        _value.Clear();
+        RowLayout.WriteVersionValue(_value, version, value);
+        int valueEnd = _rows.Put(RowLayout.VersionKey(_key, key, version.Revision), _value.Written) + _value.Length;
+        ChangeRow.WriteKey(_key, version.Revision, item, change);
+        return (_rows.Put(_key.Written, key) + key.Length, valueEnd);
+    }
+
+    /// <inheritdoc cref="PutAlone"/>
+    private (int, int) PutInRun(ReadOnlySpan<byte> key, in KeyVersion version, ReadOnlySpan<byte> value, in Change change)
+    {
+        _value.Clear();
+        RowLayout.WriteRunValue(_value, version, value.Length);
+        _rows.Put(RowLayout.VersionKey(_key, key, version.RunStart), _value.Written);
+        _value.Clear();
+        ChangeRow.WriteHead(_value, change, key);
+        int keyEnd = _value.Length;
+        RowLayout.WriteVersionValue(_value, version, value);
+        int at = _rows.Put(ChangeRow.StartKey(_key, version.Revision), _value.Written);
+        return (at + keyEnd, at + _value.Length);
+    }
+
+    /// <summary><see cref="Find"/> in the store. The cursor stays on the version's row.</summary>
+    private KeyVersion Seek(IOrderedCursor cursor, ReadOnlySpan<byte> key, ulong revision)
+    {
+        int prefixLength = RowLayout.KeyPrefix(_key, key).Length;
+        if (revision > 0) RowLayout.WriteRevisionDescending(_key, revision);
+        cursor.Seek(_key.Written);
+        if (!cursor.IsValid || RowLayout.RevisionOf(cursor.Key, _key.Written[..prefixLength]) is not { } first) return default;
+        KeyVersion found = RowLayout.ReadVersion(first, cursor.Value);
+        if (revision > 0) return _runs.AsOf(revision, found);
+        _known.Remember(key, found);
+        return found;
+    }
+
+    /// <summary>Only for rows that never change, because the store is asked before the held rows.</summary>
+    private byte[]? FindRow(ReadOnlySpan<byte> rowKey)
+    {
+        if (_shard.Store.Get(rowKey) is { } row) return row;
+        foreach (WriteBatch.Row held in _rows)
+            if (held.IsPut && held.Key.SequenceEqual(rowKey)) return held.Value.ToArray();
+        return null;
+    }
+}

@@ -1,0 +1,32 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>Visits all version rows of a store in order, in bounded steps: requests wait during a step.</summary>
+internal static class VersionWalk
+{
+    private const int MaxRows = 1_000;
+    private const int MaxBytes = Limits.Mebi;
+
+    /// <summary>Returns the row at which the next step resumes; null after the last.</summary>
+    /// <param name="isEntry">The step is work of the entry that is being applied.</param>
+    /// <param name="visit">Takes the user's key, and the cursor on its row.</param>
+    public static byte[]? Step(ShardBatch shard, byte[] from, bool isEntry, Action<ReadOnlySpan<byte>, IOrderedCursor> visit)
+    {
+        ByteWriter key = new();
+        using IOrderedCursor cursor = shard.OpenCursor(RowLayout.VersionTag);
+        cursor.Seek(from);
+        for (int rows = 0, bytes = 0; cursor.IsValid; rows++, cursor.Next())
+        {
+            if (rows == MaxRows || bytes >= MaxBytes || (isEntry && shard.MustPause)) return cursor.Key.ToArray();
+            bytes += cursor.Value.Length;
+            key.Clear();
+            RowLayout.WriteKeyOf(key, cursor.Key);
+            visit(key.Written, cursor);
+        }
+
+        return null;
+    }
+}

@@ -1,0 +1,119 @@
+using RaftKv.Contracts;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>The only writer of versions. It judges fences and conditions, and ends leases and ttls. Owned by APPLY. Hot path.</summary>
+/// <remarks>Invariant: a version is written together with its ttl deadline and its attachment. A refused write writes nothing.</remarks>
+internal sealed class KeyWriter(ShardBatch shard, VersionStore versions, TtlIndex ttls, ShardLeases leases)
+{
+    public ValuePlacement Placement { get; set; } = ValuePlacement.Default;
+
+    /// <summary>Why a write with this fence must not be applied; null if it may, or if it has none.</summary>
+    public ShardRefusal? RefusalOf(Fence? fence)
+    {
+        if (fence is null) return null;
+        if (!shard.Owns(fence.Key.Span)) return new(ErrorCode.SpansShards);
+        KeyVersion holder = versions.Find(fence.Key.Span);
+#if MUTANTS
+        if (Mutants.On(Mutant.FenceIgnored) || (Mutants.On(Mutant.FenceTakesAnyToken) && holder.HasValue)) return null;
+#endif
+        return holder.HasValue && holder.Created == fence.Token ? null : new(ErrorCode.Fenced);
+    }
+
+    /// <summary>Applies a put or delete of a key that the shard owns.</summary>
+    public KvApplied Apply(in KvRequest request, Fence? fence)
+    {
+        ReadOnlySpan<byte> key = request.Key.Span;
+        ShardEpoch epoch = shard.Meta.Epoch;
+        if ((RefusalOf(fence) ?? leases.RefusalOfPut(key, request.Lease)) is { } refusal) return refusal.ToWrite(epoch);
+        KeyVersion current = versions.Find(key);
+        bool holds = request.Condition switch
+        {
+            KvCondition.None => true,
+            KvCondition.RevisionIs => current.LiveRevision == request.Revision,
+            KvCondition.Absent => !current.HasValue,
+            _ => throw shard.Unknown(request.Condition),
+        };
+        if (!holds)
+            return new(ErrorCode.PreconditionFailed, current.LiveRevision, 0, current.Created, current.Version, current.HasValue, epoch);
+        if (request.Operation == KvOperation.Delete && !current.HasValue) return new(null, shard.Meta.Revision, 0, 0, 0, false, epoch);
+        KeyVersion next = request.Operation switch
+        {
+            KvOperation.Put => current.Next(shard.Revisions.Take(), shard.Meta.ShardTimeMillis, request.TtlMillis, request.Lease),
+            KvOperation.Delete => KeyVersion.Deleted(shard.Revisions.Take()),
+            _ => throw shard.Unknown(request.Operation),
+        };
+        WriteAlone(key, current, next, next.IsDelete ? default : request.Value.Span);
+        return new(null, next.Revision, current.LiveRevision, next.Created, next.Version, current.HasValue, epoch);
+    }
+
+    /// <summary>Applies a grant, renewal or revoke.</summary>
+    public EtcdApplied ApplyLeases(in KvRequest request)
+    {
+        LeaseRequest asked = LeaseRequest.Decode(request);
+        if (new Footprint { Leases = asked.Leases }.RefusalBy(shard.Meta.Range) is { } elsewhere) return shard.Answer(new(elsewhere));
+        if (RefusalOf(request.Fence) is { } fenced) return shard.Answer(fenced);
+        if (request.Operation == KvOperation.Grant) return shard.Answer(leases.Grant(asked.Leases[0], asked.TtlMillis));
+        if (request.Operation == KvOperation.Renew) return shard.Answer(null, leases: new([.. asked.Leases.Select(leases.Renew)], []));
+        if (leases.Find(asked.Leases[0].Id) is null) return shard.Answer(new(ErrorCode.LeaseNotFound));
+        EndLease(asked.Leases[0].Id);
+        return shard.Answer(null);
+    }
+
+    /// <summary>Deletes a lease and its keys, all at one revision. No rows of earlier entries may be held.</summary>
+    public void EndLease(long id)
+    {
+        uint item = 0;
+        foreach (byte[] key in leases.Remove(id))
+        {
+            shard.Work.OnRead(key.Length);
+            if (!shard.Owns(key))
+            {
+                leases.Reattach(key, id, 0);
+                continue;
+            }
+
+            KeyVersion current = versions.Find(key);
+            Invariant.Holds(current.Lease == id, $"{shard.Group}: lease {id:x} has a key whose newest version has lease {current.Lease:x}");
+#if MUTANTS
+            if (Mutants.On(Mutant.LeaseEndsKeyByKey)) item = 0;
+#endif
+            Write(key, current, KeyVersion.Deleted(item == 0 ? shard.Revisions.Take() : shard.Meta.Revision), default, item++);
+        }
+    }
+
+    /// <summary>Deletes keys whose ttl has passed, each at a revision of its own. No rows of earlier entries may be held.</summary>
+    public void ExpireKeys()
+    {
+        foreach (var (row, _) in ttls.Deadlines.Passed().Take(DeadlineRows.MaxPerEntry))
+        {
+            ReadOnlySpan<byte> key = RowLayout.TtlKeyOf(row);
+            if (!shard.Owns(key))
+            {
+                shard.Rows.Delete(row); // The key expires in the other half of a split.
+                continue;
+            }
+
+            KeyVersion current = versions.Find(key);
+            Invariant.Holds(current.LiveRevision == RowLayout.TtlRevisionOf(row),
+                $"{shard.Group}: a ttl deadline for a version that is not the key's newest");
+            Write(key, current, KeyVersion.Deleted(shard.Revisions.Take()), default, item: 0);
+        }
+    }
+
+    /// <summary>Writes the only version of a revision. Only such a version may join a run.</summary>
+    public void WriteAlone(ReadOnlySpan<byte> key, in KeyVersion replaced, in KeyVersion version, ReadOnlySpan<byte> value)
+    {
+        ulong run = version.IsDelete ? 0 : Placement.RunOf(version, value.Length, replaced, shard.Meta);
+        Write(key, replaced, version with { RunStart = run }, value, item: 0);
+    }
+
+    /// <inheritdoc cref="VersionStore.Write"/>
+    public void Write(ReadOnlySpan<byte> key, in KeyVersion replaced, in KeyVersion version, ReadOnlySpan<byte> value, uint item)
+    {
+        versions.Write(key, replaced, version, value, item);
+        ttls.Replace(key, replaced, version);
+        if (replaced.Lease != version.Lease) leases.Reattach(key, replaced.Lease, version.Lease);
+    }
+}
