@@ -24,7 +24,6 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
 
     public int ShortcutKeys { get; init; } = KvStateMachine.ShortcutKeys;
 
-    /// <inheritdoc/>
     public IStateMachine Open(GroupId group, ulong generation) => stores.Open(group, generation).GiveTo(store =>
     {
 #if MUTANTS
@@ -36,7 +35,6 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
         return Over(group, store);
     });
 
-    /// <inheritdoc/>
     public IStateMachine MakeChild(IStateMachine parent, in Entry split, ulong generation)
     {
         Entry entry = split;
@@ -56,7 +54,6 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
         });
     }
 
-    /// <inheritdoc/>
     public void DeleteAllBut(IReadOnlyCollection<(GroupId Group, ulong Generation)> live, IReadOnlyCollection<GroupId> removed)
     {
         bool any = false;
@@ -72,17 +69,14 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
         if (any) stores.SyncDirectories();
     }
 
-    /// <inheritdoc/>
     public long RoomBytes => stores.RoomBytes;
 
-    /// <inheritdoc/>
     public IStagedStore Stage(GroupId group, ulong generation)
     {
         Delete(group, generation);
         return stores.Stage(group, generation);
     }
 
-    /// <inheritdoc/>
     public void Delete(GroupId group, ulong generation)
     {
         if (!stores.List().Contains((group, generation))) return;

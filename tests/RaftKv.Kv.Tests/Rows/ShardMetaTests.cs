@@ -60,7 +60,7 @@ public sealed class ShardMetaTests
     private static byte[] Encode(ShardMeta meta)
     {
         ByteWriter writer = new();
-        meta.Write(writer);
+        meta.Encode(writer);
         return writer.ToArray();
     }
 }

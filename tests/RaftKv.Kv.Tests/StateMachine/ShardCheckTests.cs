@@ -151,7 +151,7 @@ public sealed class ShardCheckTests : IDisposable
     private void Rewrite(Func<ShardMeta, ShardMeta> change)
     {
         ByteWriter value = new();
-        change(ShardMeta.ReadFrom(_store, Shard.Id)).Write(value);
+        change(ShardMeta.ReadFrom(_store, Shard.Id)).Encode(value);
         WriteBatch batch = new();
         batch.Put(RowLayout.MetaKey, value.Written);
         _store.Write(batch);

@@ -162,7 +162,7 @@ public sealed class ShardPartsTests : IDisposable
         Assert.Equal((40UL, 40UL), (Versions.Find("b"u8).Revision, Versions.Find("c"u8).Revision));
 
         TxnPlanner Planner() =>
-            isEtcd ? new EtcdPlanner(_shard, Versions, Leases, etcd, false, int.MaxValue) : new KvTxnPlanner(_shard, Versions, Leases, txn);
+            isEtcd ? new EtcdPlanner(_shard, Versions, Leases, etcd, false) : new KvTxnPlanner(_shard, Versions, Leases, txn);
     }
 
     [Fact]

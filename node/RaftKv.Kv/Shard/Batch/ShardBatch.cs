@@ -39,6 +39,9 @@ internal sealed class ShardBatch
 
     public WriteBatch Rows { get; } = new();
 
+    /// <summary>The most that the rows of one entry can have before feature level 2: they are one array.</summary>
+    public long MaxRowsBytes { get; set; } = Array.MaxLength;
+
     public EntryWork Work { get; }
 
     public EntryRevisions Revisions { get; }

@@ -34,7 +34,7 @@ internal sealed class RecordCheck(CheckedShard shard)
     public string? OfDedup(byte[] key, byte[] value)
     {
         _oldRecords++;
-        _long = _long with { Records = _long.Records + 1, Bytes = _long.Bytes + (ulong)(key.Length + value.Length) };
+        _long = _long.Plus((ulong)(key.Length + value.Length));
         _key.Clear();
         if (!RowLayout.TryReadEscaped(key.AsSpan(1), _key, out int length) || 1 + length >= key.Length
             || key.Length != 1 + length + 1 + key[1 + length] + 4)
@@ -103,7 +103,7 @@ internal sealed class RecordCheck(CheckedShard shard)
     private string? OfExpiring(ExpiringRecord expiring)
     {
         ref IdempotencyTally tally = ref expiring.IsShort ? ref _short : ref _long;
-        tally = tally with { Records = tally.Records + 1, Bytes = tally.Bytes + expiring.Bytes };
+        tally = tally.Plus(expiring.Bytes);
         if (_records.Find(expiring.Id) is not { } record) return "an idempotency deadline without its record";
         ulong bytes = 1 + WriteId.Bytes + (ulong)record.Length;
         return bytes != expiring.Bytes ? $"an idempotency deadline of a record of {expiring.Bytes} bytes, which has {bytes}" : null;

@@ -8,8 +8,8 @@ internal sealed class VersionCheck(CheckedShard shard)
 {
     private readonly byte[]? _purgeFrom = shard.Store.Get(RowLayout.PurgeKey);
     private readonly ByteWriter _key = new();
-    private byte[] _lastPrefix = [];
-    private byte[] _sweptPrefix = [];
+    private byte[]? _lastKey;
+    private byte[]? _sweptKey;
 
     /// <summary>Versions after the swept revision, each of which must have its change, and changes that have their version.</summary>
     private long _versionsToFind;
@@ -33,8 +33,8 @@ internal sealed class VersionCheck(CheckedShard shard)
     {
         if (UserKeyOf(key) is not { } user) return "a version whose key does not parse";
         if (!RowLayout.IsVersionValue(value)) return "a version whose value does not parse";
-        bool isNewest = !RowLayout.PrefixOf(key).SequenceEqual(_lastPrefix);
-        _lastPrefix = RowLayout.PrefixOf(key).ToArray();
+        bool isNewest = _lastKey?.SequenceEqual(user) != true;
+        _lastKey = user;
         ulong revision = RowLayout.RevisionOf(key);
         KeyVersion version = RowLayout.ReadVersion(revision, value);
         if (revision == 0 || version.Revision > shard.Meta.Revision)
@@ -48,7 +48,7 @@ internal sealed class VersionCheck(CheckedShard shard)
 
         if (version.IsInRun && OfRun(user, version, RowLayout.ValueBytesOf(value)) is { } complaint) return complaint;
         if (!version.IsInRun && revision > shard.Meta.SweptRevision) _versionsToFind++;
-        if (revision <= shard.Meta.WhollySweptRevision && IsSwept(key, version))
+        if (revision <= shard.Meta.WhollySweptRevision && IsSwept(user, version))
             return $"revision {revision}, which was superseded or a delete, and history is swept up to {shard.Meta.SweptRevision}";
         if (isNewest && version is { IsDelete: false, DeadlineMillis: > 0 } && !Has(RowLayout.TtlDeadlineKey(_key, user, version)))
             return $"revision {version.Revision} is to expire at {version.DeadlineMillis}, but has no ttl deadline";
@@ -62,9 +62,8 @@ internal sealed class VersionCheck(CheckedShard shard)
     /// <summary>Slow, because changes are found by revision only. So it runs only if the counts show that some are missing.</summary>
     private void NameVersionsWithoutChange()
     {
-        using IOrderedCursor versions = shard.Store.OpenCursor();
-        using IOrderedCursor changes = shard.Store.OpenCursor();
-        for (versions.Seek([RowLayout.VersionTag]); versions.IsValid && versions.Key[0] == RowLayout.VersionTag; versions.Next())
+        using IOrderedCursor versions = shard.Store.OpenCursor([RowLayout.VersionTag + 1]), changes = shard.Store.OpenCursor();
+        for (versions.Seek([RowLayout.VersionTag]); versions.IsValid; versions.Next())
         {
             byte[] key = versions.Key.ToArray();
             if (UserKeyOf(key) is not { } user) continue; // Named before.
@@ -93,10 +92,10 @@ internal sealed class VersionCheck(CheckedShard shard)
     /// <summary>
     /// Rows of a key come newest first: of those up to the swept revision only the first may be there, and only if it is no delete.
     /// </summary>
-    private bool IsSwept(byte[] key, in KeyVersion version)
+    private bool IsSwept(byte[] user, in KeyVersion version)
     {
-        bool isSecond = RowLayout.PrefixOf(key).SequenceEqual(_sweptPrefix);
-        _sweptPrefix = RowLayout.PrefixOf(key).ToArray();
+        bool isSecond = _sweptKey?.SequenceEqual(user) == true;
+        _sweptKey = user;
         return isSecond || (version.IsDelete && !MayStayForWatches(version.Revision));
     }
 

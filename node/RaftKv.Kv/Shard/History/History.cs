@@ -1,5 +1,4 @@
 using RaftKv.Contracts;
-using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
@@ -33,21 +32,9 @@ internal sealed class History(Limits limits)
 
     private ulong StepMillis => (ulong)_rule.Millis / Steps;
 
-    /// <summary>Reads the row, if there is one. Throws <see cref="StoreDamagedException"/> when it is malformed.</summary>
-    public static History ReadFrom(byte[]? row, Limits limits, string group)
-    {
-        History history = new(limits);
-        if (row is null) return history;
-        try
-        {
-            history.Read(row);
-            return history;
-        }
-        catch (MalformedException malformed)
-        {
-            throw new StoreDamagedException($"{group}: history row: {malformed.Message}", malformed);
-        }
-    }
+    public static History ReadFrom(ShardBatch shard) => shard.Store.Get(RowLayout.HistoryKey) is { } row
+        ? RowLayout.Parse($"{shard.Group}: history row", () => new History(shard.Limits).Read(row))
+        : new History(shard.Limits);
 
     /// <summary>What is wrong with the row of a shard that is at <paramref name="meta"/>; null if nothing is.</summary>
     public static string? ComplaintAbout(byte[] row, in ShardMeta meta)
@@ -164,7 +151,7 @@ internal sealed class History(Limits limits)
         for (int i = MaxMarks / 2 - 1; i > 0; i -= 2) _marks.RemoveAt(i);
     }
 
-    private void Read(byte[] row)
+    private History Read(byte[] row)
     {
         ByteReader reader = new(row);
         byte format = reader.U8();
@@ -173,6 +160,7 @@ internal sealed class History(Limits limits)
         for (int i = 0; i < count; i++) _marks.Add(new Mark(reader.U64(), reader.U64(), reader.U64()));
         if (format == WithRule) _rule = HistoryRule.Read(ref reader);
         reader.ExpectEnd();
+        return this;
     }
 
     private readonly record struct Mark(ulong TimeMillis, ulong Revision, ulong WrittenBytes);

@@ -19,7 +19,7 @@ internal sealed class HistorySweep(ShardBatch shard, VersionStore versions)
     /// <summary>The feeds of running watches get so long to read the changes that a compaction has given up.</summary>
     private const ulong SweepDelayMillis = 2_000;
 
-    private readonly History _history = History.ReadFrom(shard.Store.Get(RowLayout.HistoryKey), shard.Limits, shard.Group.ToString());
+    private readonly History _history = History.ReadFrom(shard);
     private readonly SweepPace _pace = new(shard.Meta);
     private readonly ByteWriter _row = new();
 
@@ -36,7 +36,7 @@ internal sealed class HistorySweep(ShardBatch shard, VersionStore versions)
 
     public void SetRule(HistoryRule rule)
     {
-        if (rule.Number >= _history.Rule.Number) _history.Rule = rule;
+        if (rule.Number >= Rule.Number) _history.Rule = rule;
         PutHistory();
     }
 

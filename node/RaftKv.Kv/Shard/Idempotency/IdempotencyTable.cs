@@ -49,7 +49,6 @@ internal sealed class IdempotencyTable
     /// <summary>From any thread.</summary>
     public void Resize(long cacheBytes) => _recent.Resize(FilterWordsFor(cacheBytes));
 
-    /// <inheritdoc cref="WriteRecords.TakeHashOfPacked"/>
     public ulong TakeHashOfPacked() => _records.TakeHashOfPacked();
 
     /// <summary>Names the single write or transaction that an entry holds.</summary>
@@ -66,12 +65,12 @@ internal sealed class IdempotencyTable
     {
         var (spelled, millis) = (request.IdempotencyKey, request.IdempotencyWindowMillis);
         if (spelled.IsEmpty) return default;
-        bool isShort = millis > 0 && millis <= _limits.ShortIdempotencyWindowMillis;
         ReadOnlyMemory<byte> plain = Meta.IsFirstLevel ? spelled : IdempotencyKey.Unquote(spelled);
-        WindowKind window = Meta.IsFirstLevel ? WindowKind.Long
-            : level == MultiRaft.FeatureLevel.First ? WindowKind.Unknown : isShort ? WindowKind.Short : WindowKind.Long;
-        WriteId id = WriteId.Of(key.Span, plain.Span, item, _row);
-        return new WriteName(id, key, plain, item, fingerprint, spelled, window, millis, Meta.IsFirstLevel ? 0 : request.KeyAheadMillis);
+        WriteName name = new(WriteId.Of(key.Span, plain.Span, item, _row), key, plain, item, fingerprint, spelled);
+        if (Meta.IsFirstLevel) return name;
+        bool hasWindow = level != MultiRaft.FeatureLevel.First;
+        bool isShort = hasWindow && millis > 0 && millis <= _limits.ShortIdempotencyWindowMillis;
+        return name with { ShortMillis = isShort ? millis : 0, IsWindowUnknown = !hasWindow, KeyAheadMillis = request.KeyAheadMillis };
     }
 
     /// <summary>The write's first result, or why it must not be applied; null for a new write.</summary>
@@ -84,7 +83,7 @@ internal sealed class IdempotencyTable
         if (name.KeyAheadMillis > _limits.MaxIdempotencyKeyAheadMillis)
             return Over(ErrorCode.IdempotencyKeyAhead, LimitKind.KeyAheadMillis, _limits.MaxIdempotencyKeyAheadMillis, name.KeyAheadMillis);
 
-        ulong floor = Meta.TallyOf(isShort: name.Window != WindowKind.Long).FloorMillis;
+        ulong floor = Meta.TallyOf(name.IsShort || name.IsWindowUnknown).FloorMillis;
 #if MUTANTS
         if (Mutants.On(Mutant.DedupFloorIgnored)) floor = 0;
 #endif
@@ -110,7 +109,8 @@ internal sealed class IdempotencyTable
         if (name.Spelled.IsEmpty || (result.Error is { } error && error != ErrorCode.PreconditionFailed)) return result;
         if (Meta.IsFirstLevel) return _old.Record(name, entry, result);
         _row.Clear();
-        result.WriteAsRecord(_row, name.Fingerprint, entry);
+        WriteRecord.WriteHeader(_row, name.Fingerprint, entry);
+        result.WriteAsRecord(_row);
         _recent.Add(name.Id);
         ExpiringRecord expiring = new(name.IsShort, (ulong)(1 + WriteId.Bytes + _row.Length), name.Id);
         ulong deadline = Meta.ShardTimeMillis + KeptMillis(name) + name.KeyAheadMillis;
@@ -157,7 +157,7 @@ internal sealed class IdempotencyTable
     /// for less than the whole must not raise the floor for those that rely on it.
     /// </summary>
     private ulong KeptMillis(in WriteName name) =>
-        (ulong)(name.IsShort ? Math.Max(name.WindowMillis, _limits.ShortIdempotencyWindowMillis / 2) : _limits.IdempotencyWindowMillis);
+        (ulong)(name.IsShort ? Math.Max(name.ShortMillis, _limits.ShortIdempotencyWindowMillis / 2) : _limits.IdempotencyWindowMillis);
 
     /// <summary>
     /// No stored record has a key of a later time. A cursor cannot step back, so this bisects. It begins at the higher floor, above which

@@ -39,7 +39,7 @@ internal sealed class Level0Records
         byte[] recordKey = RowLayout.DedupKey(_row, name.Key.Span, name.IdempotencyKey.Span, name.Item);
         ulong deadline = _shard.Meta.ShardTimeMillis + (ulong)_shard.Limits.IdempotencyWindowMillis;
         _row.Clear();
-        DedupRecord.WriteHeader(_row, name.Fingerprint, deadline, entry.Index, entry.Term);
+        DedupRecord.WriteHeader(_row, name.Fingerprint, deadline, entry);
         result.Write(_row);
         _shard.Rows.Put(recordKey, _held[recordKey] = _row.ToArray());
         _shard.Meta.OnRecorded(isShort: false, (ulong)(recordKey.Length + _row.Length));

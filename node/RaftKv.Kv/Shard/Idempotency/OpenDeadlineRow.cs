@@ -31,14 +31,7 @@ internal sealed class OpenDeadlineRow
         if (store.Get(RowLayout.OpenDeadlineKey) is not { } key) return;
         _key.Raw(key);
         _value.Raw(store.Get(key) ?? throw new StoreDamagedException("the store has lost its open idempotency deadline"));
-        try
-        {
-            _count = ExpiringRecord.AllOf(key, _value.ToArray()).Count;
-        }
-        catch (MalformedException malformed)
-        {
-            throw new StoreDamagedException($"the open idempotency deadline: {malformed.Message}", malformed);
-        }
+        _count = RowLayout.Parse("the open idempotency deadline", () => ExpiringRecord.AllOf(key, _value.ToArray()).Count);
     }
 
     /// <summary>Returns how many records come before it in its row.</summary>

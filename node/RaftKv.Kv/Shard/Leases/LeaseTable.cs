@@ -26,39 +26,40 @@ internal sealed class LeaseTable
 
     private readonly Dictionary<long, LeaseRow> _leases = [];
     private readonly SortedSet<(ulong DeadlineMillis, long Id)> _byDeadline = [];
-    private readonly WriteBatch _batch;
+    private readonly ShardBatch _shard;
     private readonly ByteWriter _key = new();
     private readonly ByteWriter _value = new();
     private (ulong UntilMillis, bool IsGrace, Term Term) _pause;
 
     /// <summary>Throws <see cref="StoreDamagedException"/> for a row that does not parse.</summary>
-    public LeaseTable(IOrderedStore store, WriteBatch batch)
+    public LeaseTable(ShardBatch shard)
     {
-        _batch = batch;
-        if (store.Get(RowLayout.LeasePauseKey) is { } pause)
+        _shard = shard;
+        if (shard.Store.Get(RowLayout.LeasePauseKey) is { } pause)
         {
-            ByteReader reader = new(Whole(pause, PauseRowBytes));
+            ByteReader reader = new(LeaseRow.Whole(pause, PauseRowBytes));
             _pause = (reader.U64(), reader.U8() != 0, new Term(reader.U64()));
         }
 
-        using IOrderedCursor cursor = store.OpenCursor([RowLayout.LeaseTag + 1]);
+        using IOrderedCursor cursor = shard.OpenCursor(RowLayout.LeaseTag);
         for (cursor.Seek([RowLayout.LeaseTag]); cursor.IsValid; cursor.Next())
-            Keep(RowLayout.LeaseOf(Whole(cursor.Key, RowLayout.LeaseKeyBytes)), LeaseRow.Read(cursor.Value.ToArray()));
+            Keep(RowLayout.LeaseOf(LeaseRow.Whole(cursor.Key, RowLayout.LeaseKeyBytes)), LeaseRow.Read(cursor.Value.ToArray()));
     }
 
     public int Count => _leases.Count;
 
     /// <summary>When <see cref="TakeDue"/> has something to do, in shard time.</summary>
-    public ulong? NextMillis(in ShardMeta meta) =>
-        _leases.Count == 0 ? null : _pause.Term != meta.AppliedTerm ? meta.ShardTimeMillis : DueMillis;
+    public ulong? NextMillis => _leases.Count == 0 ? null : IsNewTerm ? _shard.Meta.ShardTimeMillis : DueMillis;
+
+    private bool IsNewTerm => _pause.Term != _shard.Meta.AppliedTerm;
 
     private ulong DueMillis => Math.Max(_byDeadline.Min.DeadlineMillis, _pause.UntilMillis);
 
     public LeaseRow? Find(long id) => _leases.TryGetValue(id, out LeaseRow lease) ? lease : null;
 
-    public void Add(long id, in LeaseRow lease, Term term)
+    public void Add(long id, in LeaseRow lease)
     {
-        if (_leases.Count == 0) Pause(0, isGrace: false, term);
+        if (_leases.Count == 0) Pause(0, isGrace: false);
         Set(id, lease);
     }
 
@@ -73,25 +74,25 @@ internal sealed class LeaseTable
 #endif
         _value.Clear();
         lease.Write(_value);
-        _batch.Put(RowLayout.LeaseKey(_key, id), _value.Written);
+        _shard.Rows.Put(RowLayout.LeaseKey(_key, id), _value.Written);
     }
 
     public void Remove(long id)
     {
         _leases.Remove(id, out LeaseRow lease);
         _byDeadline.Remove((lease.DeadlineMillis, id));
-        _batch.Delete(RowLayout.LeaseKey(_key, id));
+        _shard.Rows.Delete(RowLayout.LeaseKey(_key, id));
     }
 
-    /// <summary>The leases that the entry with this stamp ends. The caller removes them.</summary>
-    /// <param name="maxBytes">What their ends may read and write together. The first lease is taken in any case.</param>
-    public List<long> TakeDue(ulong nowMillis, Term term, long maxBytes)
+    /// <summary>The leases that this entry ends, within half of its budget but at least one. The caller removes them.</summary>
+    public List<long> TakeDue()
     {
+        ulong nowMillis = _shard.Meta.ShardTimeMillis;
         List<long> due = [];
         if (_leases.Count == 0) return due;
         bool hadGrace = _pause.IsGrace && DueMillis == _pause.UntilMillis;
-        if (!hadGrace && (term != _pause.Term || DueMillis + StallMillis <= nowMillis)) Pause(nowMillis + GraceMillis, isGrace: true, term);
-        else if (term != _pause.Term) Pause(_pause.UntilMillis, isGrace: true, term);
+        if (!hadGrace && (IsNewTerm || DueMillis + StallMillis <= nowMillis)) Pause(nowMillis + GraceMillis, isGrace: true);
+        else if (IsNewTerm) Pause(_pause.UntilMillis, isGrace: true);
         if (DueMillis > nowMillis) return due;
 
         // A lease that has become due since the last grace may get its own, if this entry is late.
@@ -100,13 +101,13 @@ internal sealed class LeaseTable
         foreach (var (deadline, id) in _byDeadline)
         {
             if (deadline > last || due.Count == MaxEndedLeases || keys >= MaxEndedKeys) break;
-            if ((bytes += _leases[id].EndBytes) > maxBytes && due.Count > 0) break;
+            if ((bytes += _leases[id].EndBytes) > _shard.Limits.MaxEntryBytes / 2 && due.Count > 0) break;
             due.Add(id);
             keys += _leases[id].Keys;
         }
 
         bool isLate = last + StallMillis <= nowMillis;
-        Pause(nowMillis + (isLate ? GraceMillis : PauseMillis), isLate, term);
+        Pause(nowMillis + (isLate ? GraceMillis : PauseMillis), isLate);
         return due;
     }
 
@@ -117,16 +118,13 @@ internal sealed class LeaseTable
         _byDeadline.Add((lease.DeadlineMillis, id));
     }
 
-    private void Pause(ulong untilMillis, bool isGrace, Term term)
+    private void Pause(ulong untilMillis, bool isGrace)
     {
-        _pause = (untilMillis, isGrace, term);
+        _pause = (untilMillis, isGrace, _shard.Meta.AppliedTerm);
         _value.Clear();
         _value.U64(untilMillis);
         _value.U8(isGrace ? (byte)1 : (byte)0);
-        _value.U64(term.Value);
-        _batch.Put(RowLayout.LeasePauseKey, _value.Written);
+        _value.U64(_pause.Term.Value);
+        _shard.Rows.Put(RowLayout.LeasePauseKey, _value.Written);
     }
-
-    private static byte[] Whole(ReadOnlySpan<byte> bytes, int length) =>
-        bytes.Length == length ? bytes.ToArray() : throw new StoreDamagedException($"a lease row has {bytes.Length} bytes in place of {length}");
 }

@@ -13,11 +13,11 @@ namespace RaftKv.Kv;
 /// </remarks>
 internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
 {
-    private readonly LeaseTable _table = new(shard.Store, shard.Rows);
+    private readonly LeaseTable _table = new(shard);
     private readonly Limits _limits = shard.Limits;
     private readonly ByteWriter _key = new();
 
-    public ulong? NextMillis => _table.NextMillis(shard.Meta);
+    public ulong? NextMillis => _table.NextMillis;
 
     /// <summary>Null unless this shard is the lease's home.</summary>
     public LeaseRow? Find(long id) => _table.Find(id) is { } lease && shard.Meta.Range.Contains(lease.Home) ? lease : null;
@@ -49,22 +49,22 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
         if (_table.Find(name.Id) is not null) return new(ErrorCode.LeaseExists);
         if (_table.Count >= _limits.MaxLeasesPerShard)
             return new(ErrorCode.TooManyLeases, new(LimitKind.Leases, _limits.MaxLeasesPerShard, _table.Count));
-        _table.Add(name.Id, new LeaseRow(name.Home, ttlMillis, shard.Meta.ShardTimeMillis + ttlMillis, 0, false), shard.Meta.AppliedTerm);
+        _table.Add(name.Id, new LeaseRow(name.Home, ttlMillis, shard.Meta.ShardTimeMillis + ttlMillis, 0, false));
         return null;
     }
 
     public LeaseState Renew(LeaseName name)
     {
         if (Find(name.Id) is not { } lease || IsParted(lease)) return new LeaseState(name.Id, 0, 0);
+        LeaseState renewed = new(name.Id, lease.TtlMillis, lease.TtlMillis);
 #if MUTANTS
-        if (Mutants.On(Mutant.RenewalKeepsDeadline)) return new LeaseState(name.Id, lease.TtlMillis, lease.TtlMillis);
+        if (Mutants.On(Mutant.RenewalKeepsDeadline)) return renewed;
 #endif
         _table.Set(name.Id, lease with { DeadlineMillis = shard.Meta.ShardTimeMillis + lease.TtlMillis });
-        return new LeaseState(name.Id, lease.TtlMillis, lease.TtlMillis);
+        return renewed;
     }
 
-    /// <summary>The leases that this entry ends. The caller removes them.</summary>
-    public List<long> TakeDue() => _table.TakeDue(shard.Meta.ShardTimeMillis, shard.Meta.AppliedTerm, _limits.MaxEntryBytes / 2);
+    public List<long> TakeDue() => _table.TakeDue();
 
     /// <summary>Returns the keys that the caller must delete or detach. No attachments of the lease may be among the held rows.</summary>
     public IEnumerable<byte[]> Remove(long id)

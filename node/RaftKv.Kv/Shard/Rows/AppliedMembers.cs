@@ -15,13 +15,6 @@ public sealed record AppliedMembers(ShardEpoch Epoch, Configuration Configuratio
     internal static Configuration ReadConfiguration(IOrderedStore store, GroupId group)
     {
         byte[] row = store.Get(RowLayout.ConfigurationKey) ?? throw new StoreDamagedException($"{group}: the store has no configuration row");
-        try
-        {
-            return Configuration.Parse(row, out _);
-        }
-        catch (FormatException malformed)
-        {
-            throw new StoreDamagedException($"{group}: configuration row: {malformed.Message}", malformed);
-        }
+        return RowLayout.Parse($"{group}: configuration row", () => Configuration.Parse(row, out _));
     }
 }

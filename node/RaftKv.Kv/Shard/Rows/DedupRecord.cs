@@ -21,12 +21,12 @@ internal sealed record DedupRecord(ulong Fingerprint, ulong DeadlineMillis, LogI
     private const int HeaderBytes = 32;
 
     /// <summary>Writes a record up to its result, which follows.</summary>
-    public static void WriteHeader(ByteWriter writer, ulong fingerprint, ulong deadlineMillis, LogIndex index, Term term)
+    public static void WriteHeader(ByteWriter writer, ulong fingerprint, ulong deadlineMillis, in Entry first)
     {
         writer.U64(fingerprint);
         writer.U64(deadlineMillis);
-        writer.U64(index.Value);
-        writer.U64(term.Value);
+        writer.U64(first.Index.Value);
+        writer.U64(first.Term.Value);
     }
 
     public static DedupRecord Read(byte[] bytes)

@@ -13,8 +13,8 @@ internal interface IRecordedResult
     /// <summary>Writes the result as a <see cref="DedupRecord"/> holds it.</summary>
     void Write(ByteWriter writer);
 
-    /// <summary>Writes a whole <see cref="WriteRecord"/>.</summary>
-    void WriteAsRecord(ByteWriter writer, ulong fingerprint, in Entry first);
+    /// <summary>Writes the result as a <see cref="WriteRecord"/> holds it.</summary>
+    void WriteAsRecord(ByteWriter writer);
 }
 
 /// <summary>What a limit of the state machine counts. Several limits share one error code. Never stored or sent.</summary>
@@ -69,8 +69,7 @@ public readonly record struct KvApplied(
 {
     public bool IsReplay => FirstIndex != LogIndex.Zero;
 
-    void IRecordedResult.WriteAsRecord(ByteWriter writer, ulong fingerprint, in Entry first) =>
-        WriteRecord.Write(writer, fingerprint, first, this);
+    void IRecordedResult.WriteAsRecord(ByteWriter writer) => WriteRecord.Write(writer, this);
 
     void IRecordedResult.Write(ByteWriter writer)
     {
@@ -110,12 +109,10 @@ public sealed record KvTxnApplied(
 
     public bool IsReplay => FirstIndex != LogIndex.Zero;
 
-    void IRecordedResult.WriteAsRecord(ByteWriter writer, ulong fingerprint, in Entry first) =>
-        WriteRecord.Write(writer, fingerprint, first, this);
+    void IRecordedResult.WriteAsRecord(ByteWriter writer) => WriteRecord.Write(writer, this);
 
     void IRecordedResult.Write(ByteWriter writer)
     {
-        Invariant.Holds(Error is null, $"a refused transaction is not recorded: {Error}");
         writer.U8(Succeeded ? (byte)1 : (byte)0);
         writer.U64(Revision);
         writer.U32((uint)Items.Length);

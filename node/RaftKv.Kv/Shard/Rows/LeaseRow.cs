@@ -18,10 +18,12 @@ internal readonly record struct LeaseRow(ulong Home, ulong TtlMillis, ulong Dead
 
     public static LeaseRow Read(byte[] row)
     {
-        if (!Parses(row)) throw new StoreDamagedException($"a lease row has {row.Length} bytes in place of {Bytes}");
-        ByteReader reader = new(row);
+        ByteReader reader = new(Parses(row) ? row : Whole(row, Bytes));
         return new LeaseRow(reader.U64(), reader.U64(), reader.U64(), reader.U32(), reader.U8() != 0, row.Length == Bytes ? (long)reader.U64() : 0);
     }
+
+    public static byte[] Whole(ReadOnlySpan<byte> row, int length) =>
+        row.Length == length ? row.ToArray() : throw new StoreDamagedException($"a lease row has {row.Length} bytes in place of {length}");
 
     public void Write(ByteWriter writer)
     {

@@ -1,4 +1,5 @@
 using System.Buffers.Binary;
+using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
@@ -74,7 +75,20 @@ internal static class RowLayout
 
     public static ReadOnlySpan<byte> OpenDeadlineKey => [OpenDeadlineTag];
 
-    /// <summary>A tag, a number (u64 BE) and the rest. Like every method that takes a scratch, it overwrites that and returns its bytes.</summary>
+    /// <summary>Throws <see cref="StoreDamagedException"/> if the row is malformed.</summary>
+    public static T Parse<T>(string rowName, Func<T> parse)
+    {
+        try
+        {
+            return parse();
+        }
+        catch (Exception malformed) when (malformed is MalformedException or FormatException)
+        {
+            throw new StoreDamagedException($"{rowName}: {malformed.Message}", malformed);
+        }
+    }
+
+    /// <summary>A tag, a number (u64 BE) and the rest. Each method with a scratch overwrites it, and returns its bytes.</summary>
     public static ReadOnlySpan<byte> NumberedKey(ByteWriter scratch, byte tag, ulong number, scoped ReadOnlySpan<byte> rest = default)
     {
         scratch.Clear();
@@ -114,9 +128,8 @@ internal static class RowLayout
     /// <summary>The idempotency key in a dedup record's key.</summary>
     public static ReadOnlySpan<byte> IdempotencyKeyOf(ReadOnlySpan<byte> dedupKey)
     {
-        int end = 1;
-        while (dedupKey[end] != EscapeByte || dedupKey[end + 1] != EndOfKey) end += dedupKey[end] == EscapeByte ? 2 : 1;
-        return dedupKey.Slice(end + 3, dedupKey[end + 2]);
+        TryReadEscaped(dedupKey[1..], new ByteWriter(), out int length);
+        return dedupKey.Slice(length + 2, dedupKey[length + 1]);
     }
 
     public static ReadOnlySpan<byte> DedupDeadlineKey(ByteWriter scratch, ulong deadlineMillis, byte[] dedupKey) =>

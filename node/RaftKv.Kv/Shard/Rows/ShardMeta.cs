@@ -9,7 +9,10 @@ namespace RaftKv.Kv;
 /// <param name="FloorMillis">The newest timestamp of a UUIDv7 whose record has expired. A key at or below it that has no record is
 /// refused.</param>
 /// <param name="Records">How many records there are, and <paramref name="Bytes"/> their size.</param>
-public readonly record struct IdempotencyTally(ulong FloorMillis, ulong Records, ulong Bytes);
+public readonly record struct IdempotencyTally(ulong FloorMillis, ulong Records, ulong Bytes)
+{
+    public IdempotencyTally Plus(ulong recordBytes) => new(FloorMillis, Records + 1, Bytes + recordBytes);
+}
 
 /// <summary>From feature level 2 on the sweep follows a compaction after a while, and divides large revisions.</summary>
 /// <param name="Limit">The revision that it sweeps up to now; ≤ <see cref="ShardMeta.CompactRevision"/>.</param>
@@ -106,27 +109,23 @@ public record struct ShardMeta(
     /// <summary>Reads the meta row as a crash right now would leave it.</summary>
     public static ShardMeta ReadFlushed(IOrderedStore store, GroupId group) => Parse(store.GetPersisted(RowLayout.MetaKey), group);
 
-    private static ShardMeta Parse(byte[]? row, GroupId group)
+    private static ShardMeta Parse(byte[]? row, GroupId group) => RowLayout.Parse($"{group}: meta row", () =>
     {
-        byte[] bytes = row ?? throw new StoreDamagedException($"{group}: the store has no meta row");
-        try
-        {
-            ByteReader reader = new(bytes);
-            byte format = reader.U8();
-            if (format is < WithoutHistory or > FormatVersion) throw new MalformedException($"meta format {format}, this build knows {WithoutHistory} to {FormatVersion}");
-            ShardMeta meta = new(new LogIndex(reader.U64()), new Term(reader.U64()), reader.U64(), reader.U64(), reader.U64(),
-                ReadRange(ref reader), new ShardEpoch(reader.U64(), reader.U64()), reader.U64(), reader.U64(), reader.U64());
-            if (format != WithoutHistory) meta = meta with { CompactRevision = reader.U64(), SweptRevision = reader.U64(), WrittenBytes = reader.U64() };
-            if (format >= WithoutSweepState) meta = meta with { FeatureLevel = reader.U8(), OldRecords = reader.U64(), ShortWindows = new IdempotencyTally(reader.U64(), reader.U64(), reader.U64()) };
-            if (format == FormatVersion) meta = meta with { Sweep = new SweepState(reader.U64(), reader.U64(), reader.U64(), reader.U32()) };
-            reader.ExpectEnd();
-            return meta;
-        }
-        catch (MalformedException malformed)
-        {
-            throw new StoreDamagedException($"{group}: meta row: {malformed.Message}", malformed);
-        }
-    }
+        ByteReader reader = new(row ?? throw new StoreDamagedException($"{group}: the store has no meta row"));
+        byte format = reader.U8();
+        if (format is < WithoutHistory or > FormatVersion)
+            throw new MalformedException($"meta format {format}, this build knows {WithoutHistory} to {FormatVersion}");
+        ShardMeta meta = new(new LogIndex(reader.U64()), new Term(reader.U64()), reader.U64(), reader.U64(), reader.U64(),
+            ReadRange(ref reader), new ShardEpoch(reader.U64(), reader.U64()), reader.U64(), reader.U64(), reader.U64());
+        if (format != WithoutHistory)
+            (meta.CompactRevision, meta.SweptRevision, meta.WrittenBytes) = (reader.U64(), reader.U64(), reader.U64());
+        if (format >= WithoutSweepState)
+            (meta.FeatureLevel, meta.OldRecords, meta.ShortWindows) =
+                (reader.U8(), reader.U64(), new(reader.U64(), reader.U64(), reader.U64()));
+        if (format == FormatVersion) meta.Sweep = new SweepState(reader.U64(), reader.U64(), reader.U64(), reader.U32());
+        reader.ExpectEnd();
+        return meta;
+    });
 
     /// <summary>Reads start and end, u64 each. Throws <see cref="MalformedException"/>.</summary>
     public static HashRange ReadRange(ref ByteReader reader)
@@ -139,11 +138,7 @@ public record struct ShardMeta(
 
     internal readonly IdempotencyTally TallyOf(bool isShort) => isShort ? ShortWindows : LongWindows;
 
-    internal void OnRecorded(bool isShort, ulong bytes)
-    {
-        IdempotencyTally tally = TallyOf(isShort);
-        SetTally(isShort, tally with { Records = tally.Records + 1, Bytes = tally.Bytes + bytes });
-    }
+    internal void OnRecorded(bool isShort, ulong bytes) => SetTally(isShort, TallyOf(isShort).Plus(bytes));
 
     internal void OnRecordExpired(bool isShort, ulong bytes, ulong keyMillis)
     {
@@ -162,16 +157,10 @@ public record struct ShardMeta(
         if (!IsFirstLevel) ShortWindows = ShortWindows with { FloorMillis = Math.Max(ShortWindows.FloorMillis, tally.FloorMillis) };
     }
 
-    /// <summary>Overwrites the scratch with the meta row.</summary>
-    internal readonly ReadOnlySpan<byte> Encode(ByteWriter scratch)
+    /// <summary>Overwrites the writer with the meta row.</summary>
+    internal readonly ReadOnlySpan<byte> Encode(ByteWriter writer)
     {
-        scratch.Clear();
-        Write(scratch);
-        return scratch.Written;
-    }
-
-    public readonly void Write(ByteWriter writer)
-    {
+        writer.Clear();
         writer.U8(HasBudget ? FormatVersion : IsFirstLevel ? WithoutFeatureLevel : WithoutSweepState);
         writer.U64(Applied.Value);
         writer.U64(AppliedTerm.Value);
@@ -188,16 +177,17 @@ public record struct ShardMeta(
         writer.U64(CompactRevision);
         writer.U64(SweptRevision);
         writer.U64(WrittenBytes);
-        if (IsFirstLevel) return;
+        if (IsFirstLevel) return writer.Written;
         writer.U8(FeatureLevel);
         writer.U64(OldRecords);
         writer.U64(ShortWindows.FloorMillis);
         writer.U64(ShortWindows.Records);
         writer.U64(ShortWindows.Bytes);
-        if (!HasBudget) return;
+        if (!HasBudget) return writer.Written;
         writer.U64(Sweep.Limit);
         writer.U64(Sweep.NextLimit);
         writer.U64(Sweep.NextMillis);
         writer.U32(Sweep.Item);
+        return writer.Written;
     }
 }

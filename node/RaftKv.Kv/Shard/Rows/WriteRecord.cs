@@ -41,10 +41,16 @@ internal readonly record struct WriteRecord(ulong Fingerprint, LogIndex Index, T
         return record.Result.IsEmpty ? throw new MalformedException("a record without a result") : record;
     }
 
-    public static void Write(ByteWriter writer, ulong fingerprint, in Entry first, in KvApplied result)
+    /// <summary>Writes a record up to its result, which follows.</summary>
+    public static void WriteHeader(ByteWriter writer, ulong fingerprint, in Entry first)
     {
-        Invariant.Holds(result.Error is null || result.Error == ErrorCode.PreconditionFailed, $"{result.Error} is not recorded");
-        WriteHead(writer, fingerprint, first);
+        writer.U64(fingerprint);
+        VarInt.Write(writer, first.Index.Value);
+        VarInt.Write(writer, first.Term.Value);
+    }
+
+    public static void Write(ByteWriter writer, in KvApplied result)
+    {
         writer.U8((byte)((result.Error is null ? 0 : RefusedFlag) | (result.Existed ? ExistedFlag : 0)));
         VarInt.Write(writer, result.Revision);
         VarInt.Write(writer, result.PrevRevision);
@@ -52,10 +58,8 @@ internal readonly record struct WriteRecord(ulong Fingerprint, LogIndex Index, T
         VarInt.Write(writer, result.Version);
     }
 
-    public static void Write(ByteWriter writer, ulong fingerprint, in Entry first, KvTxnApplied result)
+    public static void Write(ByteWriter writer, KvTxnApplied result)
     {
-        Invariant.Holds(result.Error is null, $"{result.Error} is not recorded");
-        WriteHead(writer, fingerprint, first);
         writer.U8((byte)(TxnFlag | (result.Succeeded ? SucceededFlag : 0)));
         VarInt.Write(writer, result.Revision);
         VarInt.Write(writer, (ulong)result.Items.Length);
@@ -99,13 +103,6 @@ internal readonly record struct WriteRecord(ulong Fingerprint, LogIndex Index, T
 
         reader.ExpectEnd();
         return new KvTxnApplied(null, (flags & SucceededFlag) != 0, revision, ImmutableCollectionsMarshal.AsImmutableArray(items), epoch, Index, Term);
-    }
-
-    private static void WriteHead(ByteWriter writer, ulong fingerprint, in Entry first)
-    {
-        writer.U64(fingerprint);
-        VarInt.Write(writer, first.Index.Value);
-        VarInt.Write(writer, first.Term.Value);
     }
 }
 

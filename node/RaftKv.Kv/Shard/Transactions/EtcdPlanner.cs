@@ -8,9 +8,7 @@ using static RaftKv.Contracts.Etcd.RequestOp;
 namespace RaftKv.Kv;
 
 /// <summary>Plans a transaction of etcd's API: comparisons and operations on ranges of keys, and nested transactions.</summary>
-/// <param name="maxRowsBytes">The most that the rows of one entry can have before feature level 2: they are one array.</param>
-internal sealed class EtcdPlanner(
-    ShardBatch shard, VersionStore versions, ShardLeases leases, TxnRequest request, bool wantsResult, long maxRowsBytes)
+internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, ShardLeases leases, TxnRequest request, bool wantsResult)
     : TxnPlanner(shard, versions, leases)
 {
     /// <summary>
@@ -28,7 +26,7 @@ internal sealed class EtcdPlanner(
     private List<bool> _path = [];
     private int _steps;
     private ulong _revision;
-    private ErrorCode? _rangeError;
+    private ShardRefusal? _badRevision;
     private long _keys;
     private long _bytes;
 
@@ -41,7 +39,7 @@ internal sealed class EtcdPlanner(
     public override List<bool> Judge()
     {
         Judge(request);
-        if (_rangeError is not null) Refusal ??= new(_rangeError);
+        Refusal ??= _badRevision;
         return _path;
     }
 
@@ -51,7 +49,7 @@ internal sealed class EtcdPlanner(
         Response = Run(request);
 
         // Release 1.1 ends at such an entry, each time it starts. So no replica has applied it, and refusing it lets none differ.
-        if (Writes.Bytes > maxRowsBytes) Refusal ??= new(ErrorCode.BatchTooLarge, new(LimitKind.StoreBytes, maxRowsBytes, Writes.Bytes));
+        if (Writes.Bytes > Shard.MaxRowsBytes) Refuse(new(LimitKind.StoreBytes, Shard.MaxRowsBytes, Writes.Bytes));
     }
 
     private void Judge(TxnRequest txn)
@@ -78,8 +76,8 @@ internal sealed class EtcdPlanner(
 #if MUTANTS
         if (Mutants.On(Mutant.CompactedRangeAnswered) && (ulong)range.Revision < Shard.Meta.CompactRevision) return;
 #endif
-        if ((ulong)range.Revision > Shard.Meta.Revision) _rangeError ??= ErrorCode.BadRevision;
-        else if ((ulong)range.Revision < Shard.Meta.CompactRevision) _rangeError ??= ErrorCode.RevisionCompacted;
+        if ((ulong)range.Revision > Shard.Meta.Revision) _badRevision ??= new(ErrorCode.BadRevision);
+        else if ((ulong)range.Revision < Shard.Meta.CompactRevision) _badRevision ??= new(ErrorCode.RevisionCompacted);
     }
 
     private bool Holds(Compare compare)
@@ -225,7 +223,7 @@ internal sealed class EtcdPlanner(
     {
         if (Writes.Find(row.Key.Span) is { } own && own.Version.Revision == row.Version.Revision) return own.Value.Span;
         ReadOnlySpan<byte> value = CountedValue(row.Key.Span, row.Version);
-        CheckBudget();
+        Refuse(ExceededBudget);
         return value;
     }
 
@@ -235,25 +233,22 @@ internal sealed class EtcdPlanner(
 #if MUTANTS
         if (Mutants.On(Mutant.WritesOutsideBudget)) return;
 #endif
-        CheckBudget();
+        Refuse(ExceededBudget);
     }
-
-    private void CheckBudget() => Refusal ??= RefusalOfWork();
 
     /// <summary>Counts keys of a range, and the bytes of their rows.</summary>
     private void Count(int keys, long bytes)
     {
         Shard.Work.OnRead(bytes);
-        if ((_keys += keys) > MaxKeysOfRanges) Refusal ??= new(ErrorCode.BatchTooLarge, new(LimitKind.RangeKeys, MaxKeysOfRanges, _keys));
-        CheckBudget();
+        if ((_keys += keys) > MaxKeysOfRanges) Refuse(new(LimitKind.RangeKeys, MaxKeysOfRanges, _keys));
+        Refuse(ExceededBudget);
     }
 
     /// <summary>The keys of the range that have a value, in order, and how many there are.</summary>
     /// <param name="at">The revision to read at. 0: now, with what the transaction has written.</param>
     /// <param name="wanted">How many are wanted at least; 0: all.</param>
     /// <param name="pick">Takes those that matter from an index of the range. If there is one, only they come back.</param>
-    private (List<FoundKey> Rows, long Count) RowsOf(
-        in EtcdRange range, ulong at = 0, long wanted = 0, Func<AgeIndex, List<FoundKey>>? pick = null)
+    private (List<FoundKey>, long) RowsOf(in EtcdRange range, ulong at = 0, long wanted = 0, Func<AgeIndex, List<FoundKey>>? pick = null)
     {
         if (range.IsOneKey)
         {
@@ -269,7 +264,7 @@ internal sealed class EtcdPlanner(
     }
 
     /// <summary>Reads from an index, but counts the work of a scan, because another replica may have no index.</summary>
-    private (List<FoundKey> Rows, long Count) Pick(in EtcdRange range, Func<AgeIndex, List<FoundKey>> pick)
+    private (List<FoundKey>, long) Pick(in EtcdRange range, Func<AgeIndex, List<FoundKey>> pick)
     {
         if (Versions.AgeIndexes.Find(range) is { } index)
         {
@@ -283,7 +278,7 @@ internal sealed class EtcdPlanner(
     }
 
     /// <summary>Reads a range without the transaction's own writes. No rows may be held.</summary>
-    private (List<FoundKey> Rows, long Count) Scan(in EtcdRange range, ulong at, long wanted)
+    private (List<FoundKey>, long) Scan(in EtcdRange range, ulong at, long wanted)
     {
         List<FoundKey> rows = [];
         long count = 0;
@@ -306,7 +301,7 @@ internal sealed class EtcdPlanner(
     }
 
     /// <summary>The rows and their count as the transaction's own writes leave them.</summary>
-    private (List<FoundKey> Rows, long Count) WithOwn(in EtcdRange range, List<FoundKey> rows, long count)
+    private (List<FoundKey>, long) WithOwn(in EtcdRange range, List<FoundKey> rows, long count)
     {
         SortedDictionary<ReadOnlyMemory<byte>, KeyVersion> merged = new(s_byBytes);
         foreach (FoundKey row in rows) merged[row.Key] = row.Version;
@@ -319,7 +314,7 @@ internal sealed class EtcdPlanner(
             count += (version.HasValue ? 1 : 0) - (replaced.HasValue ? 1 : 0);
         }
 
-        CheckBudget();
+        Refuse(ExceededBudget);
         return ([.. merged.Where(row => row.Value.HasValue).Select(row => new FoundKey(row.Key, row.Value))], count);
     }
 }

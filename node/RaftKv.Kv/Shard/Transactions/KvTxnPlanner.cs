@@ -12,7 +12,7 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
 
     private ulong Now => Shard.Meta.ShardTimeMillis;
 
-    public override List<bool> Judge() => [txn.Compare.All(compare => RefusalOfWork() is null && Holds(compare))];
+    public override List<bool> Judge() => [txn.Compare.All(compare => ExceededBudget is null && Holds(compare))];
 
     public override void Plan(List<bool> path, ulong revision)
     {
@@ -28,7 +28,7 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
             Refusal = ShardRefusal.OfAnswer(valueBytes += Items[i].Value.Length, Shard.Limits);
         }
 
-        Refusal ??= RefusalOfWork();
+        Refuse(ExceededBudget);
     }
 
     private bool Holds(KvCompare compare)

@@ -10,9 +10,6 @@ namespace RaftKv.Kv;
 internal sealed class ShardTransactions(
     ShardBatch shard, VersionStore versions, ShardLeases leases, KeyWriter writer, IdempotencyTable idempotency)
 {
-    /// <summary>See <see cref="EtcdPlanner"/>.</summary>
-    public long MaxRowsBytes { get; set; } = Array.MaxLength;
-
     public KvTxnApplied Apply(in Entry entry, in KvRequest request, bool wantsResult)
     {
         KvTxn txn = KvTxn.Decode(request.Value);
@@ -25,7 +22,7 @@ internal sealed class ShardTransactions(
     public EtcdApplied Apply(TxnRequest txn, Fence? fence, bool wantsResult)
     {
         if (!shard.Meta.Range.IsFull && Footprint.Of(txn).RefusalBy(shard.Meta.Range) is { } elsewhere) return shard.Answer(new(elsewhere));
-        EtcdPlanner planner = new(shard, versions, leases, txn, wantsResult, MaxRowsBytes);
+        EtcdPlanner planner = new(shard, versions, leases, txn, wantsResult);
         return Run(planner, fence) is { } refusal ? shard.Answer(refusal) : shard.Answer(null, wantsResult ? planner.Response : null);
     }
 

@@ -20,15 +20,16 @@ internal abstract class TxnPlanner(ShardBatch shard, VersionStore versions, Shar
     /// <summary>The rules of feature level 2 hold. They always do for a read, because no other replica must reach its result.</summary>
     protected bool IsBudgeted => shard.Meta.HasBudget || !shard.IsApplying;
 
+    /// <summary>Null if the budget covers what was read so far, and the planned writes.</summary>
+    protected LimitExceeded? ExceededBudget => IsBudgeted ? shard.Work.ExceededBy(Writes.Bytes) : null;
+
     /// <summary>Returns the path: whether the comparisons hold, for the transaction and each nested one reached, in order.</summary>
     public abstract List<bool> Judge();
 
     /// <summary>Follows a path, and makes the answer and the writes for this revision.</summary>
     public abstract void Plan(List<bool> path, ulong revision);
 
-    /// <summary>Null if the budget covers what was read so far, and the planned writes.</summary>
-    protected ShardRefusal? RefusalOfWork() =>
-        IsBudgeted && shard.Work.ExceededBy(Writes.Bytes) is { } exceeded ? new(ErrorCode.BatchTooLarge, exceeded) : null;
+    protected void Refuse(LimitExceeded? exceeded) => Refusal ??= exceeded is null ? null : new(ErrorCode.BatchTooLarge, exceeded);
 
     /// <summary>Reads a value, and counts it against the budget.</summary>
     protected ReadOnlySpan<byte> CountedValue(ReadOnlySpan<byte> key, scoped in KeyVersion version)

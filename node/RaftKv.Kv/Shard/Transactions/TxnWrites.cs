@@ -26,13 +26,14 @@ internal sealed class TxnWrites
         if (_positions.TryGetValue(write.Key.Span, out int position))
         {
             Bytes -= _inOrder[position].Bytes;
-            _inOrder[position] = write with { Replaced = _inOrder[position].Replaced };
-            Bytes += _inOrder[position].Bytes;
-            return;
+            _inOrder[position] = write = write with { Replaced = _inOrder[position].Replaced };
+        }
+        else
+        {
+            _positions[write.Key.Span] = _inOrder.Count;
+            _inOrder.Add(write);
         }
 
-        _positions[write.Key.Span] = _inOrder.Count;
-        _inOrder.Add(write);
         Bytes += write.Bytes;
     }
 
