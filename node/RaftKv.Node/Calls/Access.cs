@@ -7,8 +7,14 @@ internal enum AccessAction
     /// <summary>Reads what every client needs to know: shards, nodes, limits, status, the description of the API.</summary>
     Describe,
 
-    /// <summary>Reads or writes the keys and leases of its footprint.</summary>
+    /// <summary>Reads or writes the keys of its footprint.</summary>
     Use,
+
+    /// <summary>Grants a lease, lists leases, or reads the time that one has left.</summary>
+    Lease,
+    Renew,
+    Revoke,
+    ListLeaseKeys,
 
     /// <summary>Reads metrics and the controller's view.</summary>
     Monitor,

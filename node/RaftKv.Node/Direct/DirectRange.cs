@@ -18,6 +18,7 @@ internal sealed class DirectRange(DirectApi api, Http2Output output, BudgetShare
 {
     private readonly CancellationTokenSource _gone = new();
     private TaskCompletionSource? _released;
+    private Timer? _late;
 
     public int Stream { get; set; }
 
@@ -44,14 +45,18 @@ internal sealed class DirectRange(DirectApi api, Http2Output output, BudgetShare
             output.OnRangeEnded();
         }
 
-        if (_gone.IsCancellationRequested) error = new RpcException(Status.DefaultCancelled);
+        if (_gone.IsCancellationRequested) error = new(BootClock.NowMicros >= clientDeadline ? DirectApi.Late : Status.DefaultCancelled);
         else if (error is null) output.End(this, Http2Output.GrpcOk);
         else output.End(this, api.EndOf(error, HasStarted));
         api.MeasureRange(startedAt, error?.StatusCode ?? StatusCode.OK);
         Dispose();
     }
 
-    public void Dispose() => _gone.Dispose();
+    public void Dispose()
+    {
+        _late?.Dispose();
+        _gone.Dispose();
+    }
 
     public void OnCancelled() => _gone.Cancel();
 
@@ -81,16 +86,18 @@ internal sealed class DirectRange(DirectApi api, Http2Output output, BudgetShare
         return SendAsync(body);
     }
 
-    private async Task SendAsync(ReadOnlyMemory<byte> part)
+    private Task SendAsync(ReadOnlyMemory<byte> part)
     {
         _gone.Token.ThrowIfCancellationRequested();
-        if (output.TrySendPart(this, part)) return;
-        _released = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously);
+        if (output.TrySendPart(this, part)) return Task.CompletedTask;
 
-        // A client that is paused sends no reset at its deadline. The budget ends a longer wait anyway.
-        long leftMicros = Math.Clamp(clientDeadline - BootClock.NowMicros ?? long.MaxValue, 0, TimeSpan.MicrosecondsPerDay);
-        await _released.Task.WaitAsync(TimeSpan.FromMicroseconds(leftMicros)).ConfigureAwait(
-            ConfigureAwaitOptions.SuppressThrowing | ConfigureAwaitOptions.ContinueOnCapturedContext);
-        if (!_released.Task.IsCompleted) output.Abort(Stream);
+        // A client that is paused sends no reset at its deadline. The budget ends a wait of more than a day anyway.
+        if (_late is null && clientDeadline - BootClock.NowMicros is < TimeSpan.MicrosecondsPerDay and var leftMicros)
+        {
+            SynchronizationContext loop = SynchronizationContext.Current!;
+            _late = new Timer(_ => loop.Post(_ => output.Cancel(Stream), null), null, Math.Max(0, leftMicros / 1000) + 1, Timeout.Infinite);
+        }
+
+        return (_released = new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
     }
 }

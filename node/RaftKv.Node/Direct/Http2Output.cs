@@ -20,6 +20,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
     private const int InitialWindowSetting = 4;
     private const int MaxFrameSetting = 5;
     private const int FlowControlError = 3;
+    private const int CancelError = 8;
 
     /// <summary>Kestrel aborts a stream with this too. etcd's Go client resumes a watch after it.</summary>
     private const int InternalError = 2;
@@ -147,7 +148,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         return true;
     }
 
-    public void Abort(int stream) => Reset(stream, InternalError);
+    public void Cancel(int stream) => Reset(stream, CancelError);
 
     public void CancelAll()
     {
@@ -300,7 +301,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         return true;
     }
 
-    private ClientWait AwaitClient(int stream, int bytes) => connection.AwaitClient(bytes, () => Abort(stream));
+    private ClientWait AwaitClient(int stream, int bytes) => connection.AwaitClient(bytes, () => Reset(stream, InternalError));
 
     private void Reset(int stream, byte error)
     {

@@ -1,5 +1,4 @@
 using System.Collections.Frozen;
-using Google.Protobuf;
 using Grpc.AspNetCore.Server.Model;
 using Grpc.Core;
 using RaftKv.Contracts;
@@ -14,77 +13,65 @@ internal sealed class EtcdMethods(
     EtcdStream<IAsyncEnumerable<WatchRequest>> watch, LeaseCalls leases, LockCalls locks, Front front) : IServiceMethodProvider<EtcdMethods>
 {
     private const string Package = "etcdserverpb.";
+    private const string Kv = Package + "KV";
     private const string Lease = Package + "Lease";
+    private const string Cluster = Package + "Cluster";
+    private const string Maintenance = Package + "Maintenance";
+    private const string Auth = Package + "Auth";
     private const string Lock = "v3lockpb.Lock";
     private const string Election = "v3electionpb.Election";
 
     public IReadOnlyList<EtcdMethod> All { get; } =
     [
-        .. Service(
-            "KV",
-            service => [
-                new EtcdStreamMethod<RangeRequest, RangeResponse>(service, "Range", "/v3/kv/range", kv.RangeAsync),
-                new EtcdStreamMethod<RangeRequest, RangeStreamResponse>(service, "RangeStream", null, kv.RangeStreamAsync),
-                Unary<PutRequest, PutResponse>(service, "Put", "/v3/kv/put", kv.PutAsync),
-                Unary<DeleteRangeRequest, DeleteRangeResponse>(service, "DeleteRange", "/v3/kv/deleterange", kv.DeleteRangeAsync),
-                Unary<TxnRequest, TxnResponse>(service, "Txn", "/v3/kv/txn", kv.TxnAsync),
-                Unary<CompactionRequest, CompactionResponse>(service, "Compact", "/v3/kv/compaction", maintenance.CompactAsync),
-            ]),
+        new EtcdStreamMethod<RangeRequest, RangeResponse>(Kv, "Range", "/v3/kv/range", kv.RangeAsync),
+        new EtcdStreamMethod<RangeRequest, RangeStreamResponse>(Kv, "RangeStream", null, kv.RangeStreamAsync),
+        new EtcdMethod<PutRequest, PutResponse>(Kv, "Put", "/v3/kv/put", kv.PutAsync),
+        new EtcdMethod<DeleteRangeRequest, DeleteRangeResponse>(Kv, "DeleteRange", "/v3/kv/deleterange", kv.DeleteRangeAsync),
+        new EtcdMethod<TxnRequest, TxnResponse>(Kv, "Txn", "/v3/kv/txn", kv.TxnAsync),
+        new EtcdMethod<CompactionRequest, CompactionResponse>(Kv, "Compact", "/v3/kv/compaction", maintenance.CompactAsync),
         new EtcdDuplexMethod<WatchRequest, WatchResponse>(Package + "Watch", "Watch", "/v3/watch", watch),
-        Unary<LeaseGrantRequest, LeaseGrantResponse>(Lease, "LeaseGrant", "/v3/lease/grant", leases.GrantAsync),
-        Unary<LeaseRevokeRequest, LeaseRevokeResponse>(Lease, "LeaseRevoke", "/v3/lease/revoke", leases.RevokeAsync),
-        Unary<LeaseTimeToLiveRequest, LeaseTimeToLiveResponse>(Lease, "LeaseTimeToLive", "/v3/lease/timetolive", leases.TimeToLiveAsync),
-        Unary<LeaseLeasesRequest, LeaseLeasesResponse>(Lease, "LeaseLeases", "/v3/lease/leases", leases.ListAsync),
+        new EtcdMethod<LeaseGrantRequest, LeaseGrantResponse>(Lease, "LeaseGrant", "/v3/lease/grant", leases.GrantAsync),
+        new EtcdMethod<LeaseRevokeRequest, LeaseRevokeResponse>(Lease, "LeaseRevoke", "/v3/lease/revoke", leases.RevokeAsync),
+        new EtcdMethod<LeaseTimeToLiveRequest, LeaseTimeToLiveResponse>(Lease, "LeaseTimeToLive", "/v3/lease/timetolive", leases.TimeToLiveAsync),
+        new EtcdMethod<LeaseLeasesRequest, LeaseLeasesResponse>(Lease, "LeaseLeases", "/v3/lease/leases", leases.ListAsync),
         new EtcdDuplexMethod<LeaseKeepAliveRequest, LeaseKeepAliveResponse>(Lease, "LeaseKeepAlive", "/v3/lease/keepalive", leases.KeepAliveAsync),
-        Unary<LockRequest, LockResponse>(Lock, "Lock", "/v3/lock/lock", locks.LockAsync),
-        Unary<UnlockRequest, UnlockResponse>(Lock, "Unlock", "/v3/lock/unlock", locks.UnlockAsync),
-        Unary<CampaignRequest, CampaignResponse>(Election, "Campaign", "/v3/election/campaign", locks.CampaignAsync),
-        Unary<ProclaimRequest, ProclaimResponse>(Election, "Proclaim", "/v3/election/proclaim", locks.ProclaimAsync),
-        Unary<LeaderRequest, LeaderResponse>(Election, "Leader", "/v3/election/leader", locks.LeaderAsync),
-        Unary<ResignRequest, ResignResponse>(Election, "Resign", "/v3/election/resign", locks.ResignAsync),
+        new EtcdMethod<LockRequest, LockResponse>(Lock, "Lock", "/v3/lock/lock", locks.LockAsync),
+        new EtcdMethod<UnlockRequest, UnlockResponse>(Lock, "Unlock", "/v3/lock/unlock", locks.UnlockAsync),
+        new EtcdMethod<CampaignRequest, CampaignResponse>(Election, "Campaign", "/v3/election/campaign", locks.CampaignAsync),
+        new EtcdMethod<ProclaimRequest, ProclaimResponse>(Election, "Proclaim", "/v3/election/proclaim", locks.ProclaimAsync),
+        new EtcdMethod<LeaderRequest, LeaderResponse>(Election, "Leader", "/v3/election/leader", locks.LeaderAsync),
+        new EtcdMethod<ResignRequest, ResignResponse>(Election, "Resign", "/v3/election/resign", locks.ResignAsync),
         new EtcdStreamMethod<LeaderRequest, LeaderResponse>(Election, "Observe", "/v3/election/observe", locks.ObserveAsync),
-        .. Service(
-            "Cluster",
-            service => [
-                Unary<MemberListRequest, MemberListResponse>(service, "MemberList", "/v3/cluster/member/list", cluster.ListAsync),
-                Unary<MemberAddRequest, MemberAddResponse>(service, "MemberAdd", "/v3/cluster/member/add", ClusterCalls.AddAsync),
-                Unary<MemberRemoveRequest, MemberRemoveResponse>(service, "MemberRemove", "/v3/cluster/member/remove", cluster.RemoveAsync),
-                Unary<MemberUpdateRequest, MemberUpdateResponse>(service, "MemberUpdate", "/v3/cluster/member/update", ClusterCalls.UpdateAsync),
-                Unary<MemberPromoteRequest, MemberPromoteResponse>(service, "MemberPromote", "/v3/cluster/member/promote", ClusterCalls.PromoteAsync),
-            ]),
-        .. Service(
-            "Maintenance",
-            service => [
-                Unary<AlarmRequest, AlarmResponse>(service, "Alarm", "/v3/maintenance/alarm", maintenance.AlarmAsync),
-                Unary<StatusRequest, StatusResponse>(service, "Status", "/v3/maintenance/status", maintenance.StatusAsync),
-                Unary<DefragmentRequest, DefragmentResponse>(service, "Defragment", "/v3/maintenance/defragment", maintenance.DefragmentAsync),
-                Unary<HashRequest, HashResponse>(service, "Hash", "/v3/maintenance/hash", maintenance.HashAsync),
-                Unary<HashKVRequest, HashKVResponse>(service, "HashKV", "/v3/maintenance/hashkv", maintenance.HashKvAsync),
-                Unary<SnapshotRequest, SnapshotResponse>(service, "Snapshot", "/v3/maintenance/snapshot", MaintenanceCalls.SnapshotAsync),
-                Unary<MoveLeaderRequest, MoveLeaderResponse>(service, "MoveLeader", "/v3/maintenance/transfer-leadership", maintenance.MoveLeaderAsync),
-                Unary<DowngradeRequest, DowngradeResponse>(service, "Downgrade", "/v3/maintenance/downgrade", MaintenanceCalls.DowngradeAsync),
-            ]),
-        .. Service(
-            "Auth",
-            service => [
-                Unary<AuthStatusRequest, AuthStatusResponse>(service, "AuthStatus", "/v3/auth/status", auth.StatusAsync),
-                Unary<AuthEnableRequest, AuthEnableResponse>(service, "AuthEnable", "/v3/auth/enable", (_, _) => throw new RpcException(EtcdError.NoRootUser)),
-                Unary<AuthDisableRequest, AuthDisableResponse>(service, "AuthDisable", "/v3/auth/disable", auth.DisableAsync),
-                Unary<AuthenticateRequest, AuthenticateResponse>(service, "Authenticate", "/v3/auth/authenticate", (_, _) => throw new RpcException(EtcdError.AuthNotEnabled)),
-                Unary<AuthUserListRequest, AuthUserListResponse>(service, "UserList", "/v3/auth/user/list", auth.UsersAsync),
-                Unary<AuthRoleListRequest, AuthRoleListResponse>(service, "RoleList", "/v3/auth/role/list", auth.RolesAsync),
-                Unary<AuthUserAddRequest, AuthUserAddResponse>(service, "UserAdd", "/v3/auth/user/add", (_, _) => throw AuthCalls.NoUsers()),
-                Unary<AuthRoleAddRequest, AuthRoleAddResponse>(service, "RoleAdd", "/v3/auth/role/add", (_, _) => throw AuthCalls.NoUsers()),
-                Unary<AuthUserGetRequest, AuthUserGetResponse>(service, "UserGet", "/v3/auth/user/get", (_, _) => throw new RpcException(EtcdError.UserNotFound)),
-                Unary<AuthUserDeleteRequest, AuthUserDeleteResponse>(service, "UserDelete", "/v3/auth/user/delete", (_, _) => throw new RpcException(EtcdError.UserNotFound)),
-                Unary<AuthUserChangePasswordRequest, AuthUserChangePasswordResponse>(service, "UserChangePassword", "/v3/auth/user/changepw", (_, _) => throw new RpcException(EtcdError.UserNotFound)),
-                Unary<AuthUserGrantRoleRequest, AuthUserGrantRoleResponse>(service, "UserGrantRole", "/v3/auth/user/grant", (_, _) => throw new RpcException(EtcdError.UserNotFound)),
-                Unary<AuthUserRevokeRoleRequest, AuthUserRevokeRoleResponse>(service, "UserRevokeRole", "/v3/auth/user/revoke", (_, _) => throw new RpcException(EtcdError.UserNotFound)),
-                Unary<AuthRoleGetRequest, AuthRoleGetResponse>(service, "RoleGet", "/v3/auth/role/get", (_, _) => throw new RpcException(EtcdError.RoleNotFound)),
-                Unary<AuthRoleDeleteRequest, AuthRoleDeleteResponse>(service, "RoleDelete", "/v3/auth/role/delete", (_, _) => throw new RpcException(EtcdError.RoleNotFound)),
-                Unary<AuthRoleGrantPermissionRequest, AuthRoleGrantPermissionResponse>(service, "RoleGrantPermission", "/v3/auth/role/grant", (_, _) => throw new RpcException(EtcdError.RoleNotFound)),
-                Unary<AuthRoleRevokePermissionRequest, AuthRoleRevokePermissionResponse>(service, "RoleRevokePermission", "/v3/auth/role/revoke", (_, _) => throw new RpcException(EtcdError.RoleNotFound)),
-            ]),
+        new EtcdMethod<MemberListRequest, MemberListResponse>(Cluster, "MemberList", "/v3/cluster/member/list", cluster.ListAsync),
+        new EtcdMethod<MemberAddRequest, MemberAddResponse>(Cluster, "MemberAdd", "/v3/cluster/member/add", ClusterCalls.AddAsync),
+        new EtcdMethod<MemberRemoveRequest, MemberRemoveResponse>(Cluster, "MemberRemove", "/v3/cluster/member/remove", cluster.RemoveAsync),
+        new EtcdMethod<MemberUpdateRequest, MemberUpdateResponse>(Cluster, "MemberUpdate", "/v3/cluster/member/update", ClusterCalls.UpdateAsync),
+        new EtcdMethod<MemberPromoteRequest, MemberPromoteResponse>(Cluster, "MemberPromote", "/v3/cluster/member/promote", ClusterCalls.PromoteAsync),
+        new EtcdMethod<AlarmRequest, AlarmResponse>(Maintenance, "Alarm", "/v3/maintenance/alarm", maintenance.AlarmAsync),
+        new EtcdMethod<StatusRequest, StatusResponse>(Maintenance, "Status", "/v3/maintenance/status", maintenance.StatusAsync),
+        new EtcdMethod<DefragmentRequest, DefragmentResponse>(Maintenance, "Defragment", "/v3/maintenance/defragment", maintenance.DefragmentAsync),
+        new EtcdMethod<HashRequest, HashResponse>(Maintenance, "Hash", "/v3/maintenance/hash", maintenance.HashAsync),
+        new EtcdMethod<HashKVRequest, HashKVResponse>(Maintenance, "HashKV", "/v3/maintenance/hashkv", maintenance.HashKvAsync),
+        new EtcdMethod<SnapshotRequest, SnapshotResponse>(Maintenance, "Snapshot", "/v3/maintenance/snapshot", MaintenanceCalls.SnapshotAsync),
+        new EtcdMethod<MoveLeaderRequest, MoveLeaderResponse>(Maintenance, "MoveLeader", "/v3/maintenance/transfer-leadership", maintenance.MoveLeaderAsync),
+        new EtcdMethod<DowngradeRequest, DowngradeResponse>(Maintenance, "Downgrade", "/v3/maintenance/downgrade", MaintenanceCalls.DowngradeAsync),
+        new EtcdMethod<AuthStatusRequest, AuthStatusResponse>(Auth, "AuthStatus", "/v3/auth/status", auth.StatusAsync),
+        new EtcdMethod<AuthEnableRequest, AuthEnableResponse>(Auth, "AuthEnable", "/v3/auth/enable", (_, _) => throw new RpcException(EtcdError.NoRootUser)),
+        new EtcdMethod<AuthDisableRequest, AuthDisableResponse>(Auth, "AuthDisable", "/v3/auth/disable", auth.DisableAsync),
+        new EtcdMethod<AuthenticateRequest, AuthenticateResponse>(Auth, "Authenticate", "/v3/auth/authenticate", (_, _) => throw new RpcException(EtcdError.AuthNotEnabled)),
+        new EtcdMethod<AuthUserListRequest, AuthUserListResponse>(Auth, "UserList", "/v3/auth/user/list", auth.UsersAsync),
+        new EtcdMethod<AuthRoleListRequest, AuthRoleListResponse>(Auth, "RoleList", "/v3/auth/role/list", auth.RolesAsync),
+        new EtcdMethod<AuthUserAddRequest, AuthUserAddResponse>(Auth, "UserAdd", "/v3/auth/user/add", (_, _) => throw AuthCalls.NoUsers()),
+        new EtcdMethod<AuthRoleAddRequest, AuthRoleAddResponse>(Auth, "RoleAdd", "/v3/auth/role/add", (_, _) => throw AuthCalls.NoUsers()),
+        new EtcdMethod<AuthUserGetRequest, AuthUserGetResponse>(Auth, "UserGet", "/v3/auth/user/get", (_, _) => throw new RpcException(EtcdError.UserNotFound)),
+        new EtcdMethod<AuthUserDeleteRequest, AuthUserDeleteResponse>(Auth, "UserDelete", "/v3/auth/user/delete", (_, _) => throw new RpcException(EtcdError.UserNotFound)),
+        new EtcdMethod<AuthUserChangePasswordRequest, AuthUserChangePasswordResponse>(Auth, "UserChangePassword", "/v3/auth/user/changepw", (_, _) => throw new RpcException(EtcdError.UserNotFound)),
+        new EtcdMethod<AuthUserGrantRoleRequest, AuthUserGrantRoleResponse>(Auth, "UserGrantRole", "/v3/auth/user/grant", (_, _) => throw new RpcException(EtcdError.UserNotFound)),
+        new EtcdMethod<AuthUserRevokeRoleRequest, AuthUserRevokeRoleResponse>(Auth, "UserRevokeRole", "/v3/auth/user/revoke", (_, _) => throw new RpcException(EtcdError.UserNotFound)),
+        new EtcdMethod<AuthRoleGetRequest, AuthRoleGetResponse>(Auth, "RoleGet", "/v3/auth/role/get", (_, _) => throw new RpcException(EtcdError.RoleNotFound)),
+        new EtcdMethod<AuthRoleDeleteRequest, AuthRoleDeleteResponse>(Auth, "RoleDelete", "/v3/auth/role/delete", (_, _) => throw new RpcException(EtcdError.RoleNotFound)),
+        new EtcdMethod<AuthRoleGrantPermissionRequest, AuthRoleGrantPermissionResponse>(Auth, "RoleGrantPermission", "/v3/auth/role/grant", (_, _) => throw new RpcException(EtcdError.RoleNotFound)),
+        new EtcdMethod<AuthRoleRevokePermissionRequest, AuthRoleRevokePermissionResponse>(Auth, "RoleRevokePermission", "/v3/auth/role/revoke", (_, _) => throw new RpcException(EtcdError.RoleNotFound)),
     ];
 
     public Limits Limits => limits;
@@ -102,11 +89,4 @@ internal sealed class EtcdMethods(
 
     /// <summary>The methods of the JSON gateway by their paths.</summary>
     public FrozenDictionary<string, EtcdMethod> ByJsonPath() => All.Where(method => method.JsonPath is not null).ToFrozenDictionary(method => method.JsonPath!, StringComparer.Ordinal);
-
-    private static EtcdMethod[] Service(string name, Func<string, EtcdMethod[]> methods) => methods(Package + name);
-
-    private static EtcdMethod<TRequest, TResponse> Unary<TRequest, TResponse>(
-        string service, string name, string jsonPath, Func<TRequest, EtcdCall, Task<TResponse>> answer)
-        where TRequest : class, IMessage<TRequest>, new()
-        where TResponse : class, IMessage<TResponse>, new() => new(service, name, jsonPath, answer);
 }

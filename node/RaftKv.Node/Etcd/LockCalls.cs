@@ -8,11 +8,8 @@ using RaftKv.Node.Web;
 namespace RaftKv.Node.Etcd;
 
 /// <summary>etcd's Lock and Election services. Their messages have no field for a fence, so it comes as metadata.</summary>
-internal sealed class LockCalls(EtcdHeaders headers, Locks locks, Leases leases, KvCalls kv)
+internal sealed class LockCalls(EtcdHeaders headers, Locks locks, KvCalls kv)
 {
-    /// <summary>As in etcd, a contender without a lease gets one that nobody renews.</summary>
-    private const long DefaultTtlSeconds = 60;
-
     public async Task<LockResponse> LockAsync(LockRequest request, EtcdCall call)
     {
         Holding held = await AcquireAsync(request.Name, request.Lease, ByteString.Empty, call);
@@ -58,9 +55,7 @@ internal sealed class LockCalls(EtcdHeaders headers, Locks locks, Leases leases,
 
     private async Task<Holding> AcquireAsync(ByteString name, long lease, ByteString value, EtcdCall call)
     {
-        LockQueue queue = locks.QueueOf(name.Memory);
-        if (lease == 0) lease = (await leases.GrantAsync(call.Short, 0, queue.Keys.Hash, DefaultTtlSeconds)).Id;
-        Contender contender = new(queue, lease, value, call.ReadFence());
+        Contender contender = new(locks.QueueOf(name.Memory), lease, value, call.ReadFence());
         Holding held = await locks.AcquireAsync(call.Short, contender, Timeout.InfiniteTimeSpan);
         if (!call.Http.Response.HasStarted) call.Http.Response.Headers[LeaseText.FenceHeader] = LeaseText.Of(LockQueue.PlaceOf(held.Holder!));
         return held;

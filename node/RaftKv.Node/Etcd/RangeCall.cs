@@ -68,7 +68,7 @@ internal sealed class RangeCall(RangeReader reader, EtcdHeaders headers, RangeRe
         RangeResponse rest = await measuring.FinishAsync();
         rest.Header = headers.Of(rest.Header);
         measuring.GiveBack();
-        if (reader.WantsMore) reader.Reserve(_bytes);
+        if (reader.WantsMore && _bytes > DispatchedCall.SmallBytes) reader.Reserve(_bytes);
         if (_bytes == 0 || (!reader.WantsMore && _bytes <= ClientFlow.PieceBytes)) await answers.WriteWholeAsync(rest, _kept, caller.Gone);
         else await answers.WriteRowsAsync(rest, _bytes, PiecesAsync(), caller.Gone);
     }

@@ -130,7 +130,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         (Keys keys, Transactions transactions, Lists lists) = (new(dispatcher, access, front.Map), new(dispatcher, access, shards), new(dispatcher, access, shards));
         (Leases leases, Renewals renewals) = (new(dispatcher, access, shards), new(dispatcher, access, front.Map));
         Watches watches = new(dispatcher, access, front.Map, WatchOptionsOf(options));
-        _locks = new Locks(transactions, watches, access, shards, limits, name, stopping);
+        _locks = new Locks(transactions, watches, leases, access, shards, limits, name, stopping);
         Administration administration = new(controller, dispatcher, access, front.Map);
         Maintenance maintenance = new(dispatcher, access, shards, view, rocks, stopping);
         Diagnostics diagnostics = new(view, _host.Worker, access, levels, _exporters.Scrape, loggers.CreateLogger<Diagnostics>());
@@ -144,7 +144,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         KvCalls etcdKv = new(keys, transactions, lists, leases, headers, limits);
         EtcdMethods methods = new(
             limits, etcdKv, new(headers, view, administration), new(headers, view, maintenance, administration), new(headers, access),
-            WatchCall.Of(headers, watches), new(headers, leases, renewals), new(headers, _locks, leases, etcdKv), front);
+            WatchCall.Of(headers, watches), new(headers, leases, renewals), new(headers, _locks, etcdKv), front);
         GrpcApi grpc = new(methods, new HealthCalls(view, limits, stopping), access);
         _api = new HttpApi(
             kv: new(keys, bodies, answers, limits), batch: new(keys, bodies, limits), txn: new(transactions, bodies, answers, limits),

@@ -15,7 +15,7 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
     /// <param name="tagHash">Of the tag that the lease's keys will have.</param>
     public async Task<(long Id, long TtlSeconds, KvResponse Answer)> GrantAsync(Caller caller, long id, ulong? tagHash, long ttlSeconds)
     {
-        access.Check(caller, AccessAction.Use);
+        access.Check(caller, AccessAction.Lease);
         shards.Resolve(tagHash, static count =>
             $"this cluster has {count} shards, and a lease lives in the shard of its keys. Give them the same {{tag}}, and name it in the "
             + "grant: as the member \"tag\" over HTTP, as the metadata raftkv-tag in etcd's API");
@@ -33,7 +33,7 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
     public Task<KvResponse> RevokeAsync(in Caller caller, LeaseName lease, Fence? fence)
     {
         KvRequest revoke = new LeaseRequest([lease]).As(KvOperation.Revoke) with { Fence = fence };
-        access.Check(caller, AccessAction.Use, Footprint.Of(revoke));
+        access.Check(caller, AccessAction.Revoke, Footprint.Of(revoke));
         return dispatcher.AskAsync(Caller.OfNode(caller.Deadline), revoke, lease.Home);
     }
 
@@ -41,14 +41,14 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
     public ValueTask<KvResponse> ReadAsync(in Caller caller, LeaseName lease, bool wantsKeys)
     {
         KvRequest read = new LeaseRequest([lease], WantsKeys: wantsKeys).As(KvOperation.ReadLease);
-        access.Check(caller, AccessAction.Use, Footprint.Of(read));
+        access.Check(caller, wantsKeys ? AccessAction.ListLeaseKeys : AccessAction.Lease, Footprint.Of(read));
         return dispatcher.Begin(caller, read.Encode(), read.Operation, lease.Home).Completion;
     }
 
     /// <summary>The leases of all shards, some thousands at a time. It is no snapshot.</summary>
     public async IAsyncEnumerable<(IReadOnlyList<LeaseState> Leases, KvResponse Answer)> ListAsync(Caller caller)
     {
-        access.Check(caller, AccessAction.Use);
+        access.Check(caller, AccessAction.Lease);
         foreach (ShardDescription shard in shards.Map.Shards)
         {
             for (long? last = 0; last is { } after;)

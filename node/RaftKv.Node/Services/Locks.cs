@@ -20,8 +20,12 @@ internal sealed record Contender(LockQueue Queue, long Lease, ByteString Value, 
 /// whose holder has a value. Every method throws <see cref="ApiException"/>.
 /// </summary>
 internal sealed class Locks(
-    Transactions transactions, Watches watches, Access access, ShardResolver shards, Limits limits, string nodeName, CancellationToken stopping)
+    Transactions transactions, Watches watches, Leases leases, Access access, ShardResolver shards, Limits limits, string nodeName,
+    CancellationToken stopping)
 {
+    /// <summary>As in etcd, a contender without a lease gets one that nobody renews.</summary>
+    private const long DefaultTtlSeconds = 60;
+
     /// <summary>A slash, a sign and 16 digits.</summary>
     private const int SuffixBytes = 18;
 
@@ -50,6 +54,7 @@ internal sealed class Locks(
     public async Task<Holding> AcquireAsync(Caller caller, Contender contender, TimeSpan wait)
     {
         Check(caller, contender.Queue, KeyUse.Read | KeyUse.Write, contender.Fence);
+        if (contender.Lease == 0) contender = contender with { Lease = (await leases.GrantAsync(caller, 0, contender.Queue.Keys.Hash, DefaultTtlSeconds)).Id };
         using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(caller.Gone, stopping);
         Task<Holding> contending = ContendAsync(contender, wait, caller.Deadline, end.Token);
         _contending[contending] = true;

@@ -20,7 +20,7 @@ internal sealed class Maintenance(
     /// <param name="isPhysical">As in etcd, this waits until the rows are swept on this node, for as long as the client does.</param>
     public async Task<KvResponse> CompactAsync(Caller caller, long revision, bool isPhysical, Fence? fence)
     {
-        access.Check(caller, AccessAction.Administer);
+        access.Check(caller, AccessAction.Administer, new Footprint { Fence = fence });
         ShardDescription shard = OnlyShard("a compaction");
         KvRequest compact = KvRequest.CompactTo((ulong)Math.Max(0, revision)) with { Fence = fence };
         KvResponse answer = await dispatcher.AskAsync(caller, compact, shard.Range.Start);
@@ -38,7 +38,10 @@ internal sealed class Maintenance(
         if (shards.Map.Shards is [var only] && await HistoryAsync(only, caller.Gone) is { } history)
             await AwaitSweepAsync(only, history.Compacted, caller.Gone);
         using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(caller.Gone, stopping);
-        return await stores.DefragmentAsync(end.Token);
+        Task<string?> rewriting = stores.DefragmentAsync(end.Token);
+        await ((Task)rewriting).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        if (rewriting.IsCanceled) ThrowIfStopping();
+        return await rewriting;
     }
 
     /// <summary>
@@ -82,11 +85,16 @@ internal sealed class Maintenance(
     private ShardDescription OnlyShard(string call) =>
         shards.Resolve(hash: null, count => $"{call} needs a cluster of one shard. This one has {count}, each with revisions of its own.");
 
+    private void ThrowIfStopping()
+    {
+        if (stopping.IsCancellationRequested) throw new ApiException(ErrorCode.ShuttingDown, $"node {view.NodeName} is stopping");
+    }
+
     private async Task AwaitSweepAsync(ShardDescription shard, ulong revision, CancellationToken gone)
     {
         while (await HistoryAsync(shard, gone) is { } history && history.Swept < revision)
         {
-            if (stopping.IsCancellationRequested) throw new ApiException(ErrorCode.ShuttingDown, $"node {view.NodeName} is stopping");
+            ThrowIfStopping();
             await Task.Delay(s_sweepInterval, gone);
         }
     }

@@ -21,7 +21,7 @@ internal sealed class Renewals(RequestDispatcher dispatcher, Access access, Live
     /// <summary>Throws <see cref="ApiException"/>.</summary>
     public Renewal Begin(in Caller caller, LeaseName lease)
     {
-        access.Check(caller, AccessAction.Use, new Footprint { Leases = [lease] });
+        access.Check(caller, AccessAction.Renew, new Footprint { Leases = [lease] });
         ulong shard = map.Current.ByHash(lease.Home).Id;
         lock (_lock)
         {

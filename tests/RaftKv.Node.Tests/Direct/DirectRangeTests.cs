@@ -45,7 +45,7 @@ public sealed class DirectRangeTests(DirectNode node) : IClassFixture<DirectNode
         using RawHttp2 client = new(node.Port, streamWindow: 0);
         Exchange paused = AskRange(client, "one", headers: ("grpc-timeout", "500m"));
         client.ReadUntil(() => paused.HasEnded);
-        Assert.True(paused.ResetError == 2 || paused.Headers["grpc-status"] == "4");
+        Assert.True(paused.ResetError == 8 || paused.Headers["grpc-status"] == "4");
     }
 
     /// <summary>Its first piece is empty, so nothing but the pieces that can no longer be refused would take memory.</summary>
