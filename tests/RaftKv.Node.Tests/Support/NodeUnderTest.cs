@@ -19,6 +19,12 @@ internal sealed class NodeUnderTest(string name, string directory, string initia
 
     public int PeerPort => peerPort;
 
+    /// <summary>The first nodes of its cluster. Empty for a node that a test has made without a <see cref="TestCluster"/>.</summary>
+    public IReadOnlyList<NodeUnderTest> Founders { get; set; } = [];
+
+    /// <summary>Null before a start, and once its end was awaited. It is strace's process if strace stands before the node.</summary>
+    public Process? Process => _process;
+
     public bool IsRunning => _process is not null;
 
     public Uri Url { get; } = new($"http://127.0.0.1:{clientPort.ToString(CultureInfo.InvariantCulture)}");
@@ -98,12 +104,13 @@ internal sealed class NodeUnderTest(string name, string directory, string initia
     }
 
     /// <summary>The same for a node that may not get so far.</summary>
-    public Task WaitReadyOrEndedAsync() => Wait.UntilAsync($"{name} is ready", async () =>
+    public async Task WaitReadyOrEndedAsync()
     {
-        if (_process!.HasExited) return true;
-        using HttpResponseMessage response = await Client.Http.GetAsync(new Uri(Url, "/readyz"));
-        return response.IsSuccessStatusCode;
-    }, () => Output);
+        if (!await Wait.ComesTrueAsync(IsReadyOrEndedAsync)) Wait.Fail($"{name} is ready", await DiagnoseAsync());
+    }
+
+    /// <summary>The state of this node and of the founders, for the message of a test that fails.</summary>
+    public Task<string> DiagnoseAsync() => NodeDiagnosis.OfAsync(Founders.Prepend(this).Distinct());
 
     public async ValueTask DisposeAsync()
     {
@@ -111,6 +118,14 @@ internal sealed class NodeUnderTest(string name, string directory, string initia
         if (!_process.HasExited) _process.Kill(entireProcessTree: true);
         await _process.WaitForExitAsync();
         _process.Dispose();
+        _process = null;
+    }
+
+    private async Task<bool> IsReadyOrEndedAsync()
+    {
+        if (_process!.HasExited) return true;
+        using HttpResponseMessage response = await Client.Http.GetAsync(new Uri(Url, "/readyz"));
+        return response.IsSuccessStatusCode;
     }
 
     private void Note(object sender, DataReceivedEventArgs line)

@@ -8,7 +8,10 @@ internal static class Steering
 {
     /// <summary>A node with a directory in the cluster's and ports of its own. Start it with <see cref="Joining"/>.</summary>
     public static NodeUnderTest Outsider(this TestCluster cluster, string name, params string[] options) =>
-        new(name, Path.Combine(cluster.DirectoryPath, name), cluster.Nodes[0].Arguments[5], FreePorts.Next(), FreePorts.Next(), options);
+        new(name, Path.Combine(cluster.DirectoryPath, name), cluster.Nodes[0].Arguments[5], FreePorts.Next(), FreePorts.Next(), options)
+        {
+            Founders = cluster.Nodes,
+        };
 
     /// <summary>The node's arguments without --initial-cluster.</summary>
     public static string[] Restarting(this NodeUnderTest node) => [.. node.Arguments[..4], .. node.Arguments[6..]];

@@ -12,6 +12,7 @@ internal sealed class TestCluster : IAsyncDisposable
         (int Client, int Peer)[] ports = [.. Enumerable.Range(0, nodes).Select(_ => (FreePorts.Next(), FreePorts.Next()))];
         string members = string.Join(',', ports.Select((port, i) => $"n{i + 1}=127.0.0.1:{port.Peer}"));
         Nodes = [.. ports.Select((port, i) => new NodeUnderTest($"n{i + 1}", Path.Combine(_directory.FullName, $"n{i + 1}"), members, port.Client, port.Peer, ["--initial-shards", $"{shards}", .. options]))];
+        foreach (NodeUnderTest node in Nodes) node.Founders = Nodes;
     }
 
     public NodeUnderTest[] Nodes { get; }

@@ -16,13 +16,22 @@ internal static class Wait
     /// </summary>
     public static async Task UntilAsync(string what, Func<Task<bool>> condition, Func<string>? explain = null)
     {
+        if (!await ComesTrueAsync(condition)) Fail(what, explain?.Invoke());
+    }
+
+    public static void Fail(string what, string? explanation) =>
+        Assert.Fail($"waited {Limit.TotalSeconds} s for: {what}{(explanation is null ? "" : "\n" + explanation)}");
+
+    /// <summary>False if <paramref name="condition"/> does not come true within <see cref="Limit"/>.</summary>
+    public static async Task<bool> ComesTrueAsync(Func<Task<bool>> condition)
+    {
         Stopwatch watch = Stopwatch.StartNew();
         using PeriodicTimer timer = new(LookEvery);
         do
         {
             try
             {
-                if (await condition()) return;
+                if (await condition()) return true;
             }
             catch (Exception exception) when (exception is HttpRequestException or SocketException or TaskCanceledException or IOException)
             {
@@ -30,6 +39,6 @@ internal static class Wait
             }
         }
         while (watch.Elapsed < Limit && await timer.WaitForNextTickAsync());
-        Assert.Fail($"waited {Limit.TotalSeconds} s for: {what}{(explain is null ? "" : "\n" + explain())}");
+        return false;
     }
 }
