@@ -212,7 +212,7 @@ public enum Mutant
     /// <summary>A range in a transaction of etcd's API misses the rows that are applied and wait to be written to the store.</summary>
     RangeMissesHeldRows,
 
-    /// <summary>Each write of a transaction of etcd's API takes a revision of its own.</summary>
+    /// <summary>Each write of a transaction takes a revision of its own.</summary>
     RevisionForEachWrite,
 
     /// <summary>A transaction of etcd's API reads at a revision that was compacted, from the rows that are left.</summary>

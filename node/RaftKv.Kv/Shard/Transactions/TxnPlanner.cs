@@ -3,7 +3,7 @@ using RaftKv.Contracts;
 namespace RaftKv.Kv;
 
 /// <summary>The first two stages of one transaction: judge, and plan. <see cref="ShardTransactions"/> has the third: write.</summary>
-/// <remarks>Invariant: a planner writes nothing, so a refusal leaves no trace. The path may come from another planner.</remarks>
+/// <remarks>Invariant: a planner writes nothing, so a refusal leaves no trace. Each stage checks only the state that it sees.</remarks>
 internal abstract class TxnPlanner(ShardBatch shard, VersionStore versions, ShardLeases leases)
 {
     public TxnWrites Writes { get; } = new();
