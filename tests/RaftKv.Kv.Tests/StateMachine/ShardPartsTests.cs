@@ -153,11 +153,12 @@ public sealed class ShardPartsTests : IDisposable
         Put("a");
         Assert.Equal((true, false), (Assert.Single(path), Assert.Single(Planner().Judge())));
 
-        NextEntry();
+        NextEntry(floor: 40);
         var (meta, rows) = (_shard.Meta, _shard.Rows.Count);
         TxnPlanner planner = Planner();
         planner.Plan(path, revision: 40);
         Assert.Equal((meta, rows), (_shard.Meta, _shard.Rows.Count));
+        Assert.Equal(40UL, _shard.Revisions.Take());
         Transactions.Write(planner.Writes);
         Assert.Equal((40UL, 40UL), (Versions.Find("b"u8).Revision, Versions.Find("c"u8).Revision));
 
