@@ -3,9 +3,9 @@
 #
 #   tests/run.sh                      dependencies, build, format, every test program without its long tests, simulator, mutants
 #   tests/run.sh SUITE...             builds and runs these test programs only, e.g. RaftKv.Raft.Tests
-#   tests/run.sh --long [STAGE...]    make test-long: clusters, faults, upgrade-test, real-programs and dist-test, or those named
+#   tests/run.sh --long [STAGE...]    make test-long: simulator, clusters, faults, upgrade-test, real-programs and dist-test, or those named
 #
-# Variables: SIM_SEEDS (200) seeds for the simulator; STALL_SECONDS (600, with --long 1800) for which a program may make no progress;
+# Variables: SIM_SEEDS (60) seeds for the simulator; STALL_SECONDS (600, with --long 1800) for which a program may make no progress;
 # CI=true makes a test that could not run a failure; INSTALL_TOOLS=false installs nothing.
 #
 # Prints a line per stage. The closing lines name each test that failed, "failed: <test>: <message>" (its beginning), and each
@@ -14,7 +14,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 readonly results=artifacts/test-results
-readonly long_stages=(clusters faults upgrade-test real-programs dist-test)
+readonly long_stages=(simulator clusters faults upgrade-test real-programs dist-test)
 readonly long_trait=Stage=long
 readonly cores_are_taken=$results/cores-are-taken
 readonly progress_pattern=' \[(STARTING|FINISHED)\]( Time: .*)?$'
@@ -291,7 +291,7 @@ lane() {
   lanes+=("$!")
 }
 
-run_simulator() { record simulator nice -n 19 "$(program_of RaftKv.Simulator)" run --fresh --seeds "${SIM_SEEDS:-200}"; }
+run_simulator() { record simulator nice -n 19 "$(program_of RaftKv.Simulator)" run --fresh --seeds "${SIM_SEEDS:-60}"; }
 
 # run_computing STATUS: of the mutants' build. They come first, because they run on one thread.
 run_computing() {
@@ -340,6 +340,12 @@ long_clusters() {
 long_faults() {
   explicit_tests faults RaftKv.Node.Tests -class- '*.EtcdDiffTests' -class- '*.UpgradeTests' -class- '*.RealPrograms.*'
   explicit_tests faults-of-stores RaftKv.Storage.Tests
+}
+
+long_simulator() {
+  check build-simulator build tests/RaftKv.Simulator || return 0
+  (SIM_SEEDS=${LONG_SIM_SEEDS:-1000} run_simulator)
+  add_computed simulator
 }
 
 long_upgrade_test() { explicit_tests upgrade-test RaftKv.Node.Tests -class '*.UpgradeTests'; }
