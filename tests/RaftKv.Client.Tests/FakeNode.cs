@@ -50,7 +50,7 @@ internal sealed class FakeNode : IAsyncDisposable
     public FakeNode(Func<FakeRequest, FakeReply> answer, TcpListener? listener = null)
     {
         _answer = answer;
-        _listener = listener ?? new TcpListener(IPAddress.Loopback, 0);
+        _listener = listener ?? new TcpListener(IPAddress.Loopback, HeldPort.Next());
         _listener.Start();
         Endpoint = new ClientEndpoint("127.0.0.1", ((IPEndPoint)_listener.LocalEndpoint).Port);
         _accepting = AcceptAsync();
@@ -66,12 +66,7 @@ internal sealed class FakeNode : IAsyncDisposable
     public FakeRequest[] Requests => [.. _requests];
 
     /// <summary>An endpoint on which nobody listens.</summary>
-    public static ClientEndpoint Nobody()
-    {
-        using TcpListener listener = new(IPAddress.Loopback, 0);
-        listener.Start();
-        return new ClientEndpoint("127.0.0.1", ((IPEndPoint)listener.LocalEndpoint).Port);
-    }
+    public static ClientEndpoint Nobody() => new("127.0.0.1", HeldPort.Next());
 
     public async ValueTask DisposeAsync()
     {

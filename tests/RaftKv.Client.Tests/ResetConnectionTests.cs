@@ -15,7 +15,7 @@ public sealed class ResetConnectionTests
     [Fact]
     public async Task A_write_is_rejected_or_unknown_and_never_throws()
     {
-        using TcpListener listener = new(IPAddress.Loopback, 0);
+        using TcpListener listener = new(IPAddress.Loopback, HeldPort.Next());
         listener.Start();
         Task resetting = ResetAllAsync(listener);
         ClientEndpoint node = new("127.0.0.1", ((IPEndPoint)listener.LocalEndpoint).Port);

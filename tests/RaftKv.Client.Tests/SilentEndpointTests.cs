@@ -75,7 +75,7 @@ public sealed class SilentEndpointTests
             while (socket.Poll(0, SelectMode.SelectWrite));
         }
 
-        public TcpListener Listener { get; } = new(IPAddress.Loopback, 0);
+        public TcpListener Listener { get; } = new(IPAddress.Loopback, HeldPort.Next());
 
         public ClientEndpoint Endpoint { get; }
 

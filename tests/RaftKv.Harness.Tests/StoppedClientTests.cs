@@ -15,7 +15,7 @@ namespace RaftKv.Harness.Tests;
 public sealed class StoppedClientTests : IDisposable
 {
     private readonly DirectoryInfo _directory = Directory.CreateTempSubdirectory("client-tests-");
-    private readonly TcpListener _silent = new(IPAddress.Loopback, 0);
+    private readonly TcpListener _silent = new(IPAddress.Loopback, HeldPort.Next());
     private readonly HistoryWriter _history;
     private readonly Recorder _recorder;
 

@@ -100,7 +100,7 @@ internal sealed class RawPeer : IDisposable
 /// <summary>A port that nodes dial, with a test behind it.</summary>
 internal sealed class RawListener : IDisposable
 {
-    private readonly TcpListener _listener = new(IPAddress.Loopback, 0);
+    private readonly TcpListener _listener = new(IPAddress.Loopback, HeldPort.Next());
 
     public RawListener(Hello hello)
     {

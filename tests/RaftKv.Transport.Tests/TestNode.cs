@@ -2,9 +2,6 @@ using System.Net;
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Hosting;
-using Microsoft.AspNetCore.Hosting.Server;
-using Microsoft.AspNetCore.Hosting.Server.Features;
-using Microsoft.Extensions.DependencyInjection;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
@@ -23,7 +20,7 @@ internal sealed class TestNode : IAsyncDisposable
 
     private TestNode(Hello hello, int port)
     {
-        Hello = hello;
+        (Hello, Port) = (hello, port);
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel =>
             kestrel.Listen(IPAddress.Loopback, port, listen => listen.Run(connection => _handler!.OnConnectedAsync(connection))));
@@ -32,7 +29,7 @@ internal sealed class TestNode : IAsyncDisposable
 
     public Hello Hello { get; }
 
-    public int Port { get; private set; }
+    public int Port { get; }
 
     public PeerAddress Address => new(Hello.Node, Hello.Name, "127.0.0.1", Port);
 
@@ -55,10 +52,8 @@ internal sealed class TestNode : IAsyncDisposable
 
     public static async Task<TestNode> ListenAsync(Hello hello, int port = 0)
     {
-        TestNode node = new(hello, port);
+        TestNode node = new(hello, port == 0 ? HeldPort.Next() : port);
         await node._host.StartAsync();
-        string url = node._host.Services.GetRequiredService<IServer>().Features.Get<IServerAddressesFeature>()!.Addresses.Single();
-        node.Port = new Uri(url).Port;
         return node;
     }
 

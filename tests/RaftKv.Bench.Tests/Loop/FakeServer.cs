@@ -23,7 +23,7 @@ internal enum FakeAnswer
 /// <summary>Serves HTTP/1.1 on loopback as a test says, and counts what it sees.</summary>
 internal sealed class FakeServer : IDisposable
 {
-    private readonly TcpListener _listener = new(IPAddress.Loopback, 0);
+    private readonly TcpListener _listener = new(IPAddress.Loopback, HeldPort.Next());
     private readonly Func<string, string, FakeAnswer> _answer;
     private readonly Lock _lock = new();
     private readonly Dictionary<FakeAnswer, int> _given = [];
