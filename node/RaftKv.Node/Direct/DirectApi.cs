@@ -25,9 +25,6 @@ namespace RaftKv.Node.Direct;
 internal sealed class DirectApi(
     Keys keys, KvAnswers answers, KvCalls etcd, NodeMetrics metrics, Limits limits, string nodeName, Func<bool> isOpen)
 {
-    /// <summary>Before each message of gRPC: whether it is compressed (u8), and its length (u32 BE).</summary>
-    public const int GrpcPrefixBytes = 5;
-
     /// <summary>As gRPC's server says it.</summary>
     public static readonly Status Late = new(StatusCode.DeadlineExceeded, "Deadline Exceeded");
 
@@ -178,8 +175,8 @@ internal sealed class DirectApi(
 
     private DirectCall? TryBeginGrpc(DirectFilter owner, in DirectRequest asked, ReadOnlySpan<byte> body, ref RangeRequest? plainRange)
     {
-        if (body.Length < GrpcPrefixBytes || body[0] != 0) return null;
-        ReadOnlySpan<byte> message = body[GrpcPrefixBytes..];
+        if (body.Length < GrpcPrefix.Bytes || body[0] != 0) return null;
+        ReadOnlySpan<byte> message = body[GrpcPrefix.Bytes..];
         if (BinaryPrimitives.ReadInt32BigEndian(body[1..]) != message.Length) return null;
         RangeRequest? range = null;
         KvRequest? single = asked.Request.Operation switch

@@ -1,4 +1,3 @@
-using System.Buffers.Binary;
 using Google.Protobuf;
 using Grpc.Core;
 using RaftKv.Contracts.Etcd;
@@ -78,9 +77,8 @@ internal sealed class DirectRange(DirectApi api, Http2Output output, BudgetShare
     {
         _gone.Token.ThrowIfCancellationRequested();
         int length = message.CalculateSize();
-        byte[] body = new byte[DirectApi.GrpcPrefixBytes + length];
-        BinaryPrimitives.WriteInt32BigEndian(body.AsSpan(1), length + moreBytes);
-        message.WriteTo(body.AsSpan(DirectApi.GrpcPrefixBytes));
+        byte[] body = new byte[GrpcPrefix.Bytes + length];
+        message.WriteTo(GrpcPrefix.Write(body, length + moreBytes));
         output.SendHeaders(Stream, api.BeginGrpc().Bytes, endsStream: false);
         HasStarted = true;
         return SendAsync(body);

@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using Google.Protobuf;
 using RaftKv.Kv;
 using RaftKv.Net;
+using RaftKv.Node.Etcd;
 using RaftKv.Node.Sockets;
 using RaftKv.Node.Telemetry;
 using RaftKv.Node.Web;
@@ -252,10 +253,8 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
     {
         if (message is null) return [];
         int length = message.CalculateSize();
-        Span<byte> body = _message.GetSpan(DirectApi.GrpcPrefixBytes + length)[..(DirectApi.GrpcPrefixBytes + length)];
-        body[0] = 0;
-        BinaryPrimitives.WriteInt32BigEndian(body[1..], length);
-        message.WriteTo(body[DirectApi.GrpcPrefixBytes..]);
+        Span<byte> body = _message.GetSpan(GrpcPrefix.Bytes + length)[..(GrpcPrefix.Bytes + length)];
+        message.WriteTo(GrpcPrefix.Write(body, length));
         return body;
     }
 

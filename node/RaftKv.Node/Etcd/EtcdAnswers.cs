@@ -1,5 +1,4 @@
 using System.Buffers;
-using System.Buffers.Binary;
 using Google.Protobuf;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts.Etcd;
@@ -35,7 +34,6 @@ internal abstract class EtcdAnswers(HttpResponse response) : IRangeAnswer
 /// <remarks><code>compressed u8 (0) | length u32 BE | message</code></remarks>
 internal sealed class GrpcAnswers(HttpResponse response) : EtcdAnswers(response)
 {
-    private const int PrefixBytes = 5;
     private const int FlushBytes = ClientFlow.PieceBytes;
 
     /// <summary>A buffer of the server. Asked for more at once, it would allocate.</summary>
@@ -75,12 +73,11 @@ internal sealed class GrpcAnswers(HttpResponse response) : EtcdAnswers(response)
     private void Begin(IMessage message, int moreBytes)
     {
         int length = message.CalculateSize();
-        bool fits = PrefixBytes + length <= BufferBytes;
-        int bytes = PrefixBytes + (fits ? length : 0);
+        bool fits = GrpcPrefix.Bytes + length <= BufferBytes;
+        int bytes = GrpcPrefix.Bytes + (fits ? length : 0);
         Span<byte> room = Response.BodyWriter.GetSpan(bytes);
-        room[0] = 0;
-        BinaryPrimitives.WriteInt32BigEndian(room[1..], length + moreBytes);
-        if (fits) message.WriteTo(room.Slice(PrefixBytes, length));
+        room = GrpcPrefix.Write(room, length + moreBytes);
+        if (fits) message.WriteTo(room[..length]);
         Response.BodyWriter.Advance(bytes);
         if (!fits) message.WriteTo(Response.BodyWriter);
     }

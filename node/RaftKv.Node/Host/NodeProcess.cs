@@ -129,7 +129,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
             identity, bootId, controller, addresses, clientUrl, node.Own.PeerAddress, _host, front, _links, node.LogDisk, node.Log, _space, access, limits);
         (Keys keys, Transactions transactions, Lists lists) = (new(dispatcher, access, front.Map), new(dispatcher, access, shards), new(dispatcher, access, shards));
         (Leases leases, Renewals renewals) = (new(dispatcher, access, shards), new(dispatcher, access, front.Map));
-        Watches watches = new(dispatcher, access, front.Map, WatchOptionsOf(options));
+        Watches watches = new(dispatcher, access, shards, front.Map, WatchOptionsOf(options));
         _locks = new Locks(transactions, watches, leases, access, shards, limits, name, stopping);
         Administration administration = new(controller, dispatcher, access, front.Map);
         Maintenance maintenance = new(dispatcher, access, shards, view, rocks, stopping);

@@ -25,7 +25,7 @@ internal sealed class KvEndpoint(Keys keys, BodyReader bodies, KvAnswers answers
             if (operation == KvOperation.Get)
             {
                 Preconditions conditions = Preconditions.Read(http.Request.Headers);
-                PendingCall reading = keys.Begin(caller, request.Encode(), hash);
+                PendingCall reading = keys.Begin(caller, request, request.Encode(), hash);
                 KvResponse read = await reading.Completion;
                 await ApiResponse.WriteAsync(http, answers.OfRead(new KestrelHeaders(http), reading, read, conditions));
                 return;
@@ -35,7 +35,8 @@ internal sealed class KvEndpoint(Keys keys, BodyReader bodies, KvAnswers answers
             request = condition.ApplyTo(request);
             if (operation == KvOperation.Put) RefusePart(http.Request.Headers);
             byte[] encoded = operation == KvOperation.Put ? await bodies.ReadPutAsync(http.Request, request, caller.Expiry) : request.Encode();
-            PendingCall call = keys.Begin(caller, condition.IsTxn ? condition.Wrap(encoded) : encoded, hash);
+            if (condition.IsTxn) (request, encoded) = condition.Wrap(encoded);
+            PendingCall call = keys.Begin(caller, request, encoded, hash);
             KvResponse written = await call.Completion;
             KvResponse alone = condition.IsTxn ? condition.Unwrap(written) : written;
             await ApiResponse.WriteAsync(http, answers.OfWrite(new KestrelHeaders(http), operation, key, hash, alone));

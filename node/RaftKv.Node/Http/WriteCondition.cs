@@ -77,7 +77,7 @@ internal sealed class WriteCondition
     /// <summary>
     /// The transaction that writes under this condition. <paramref name="encodedWrite"/> is a put or delete without a condition of its own.
     /// </summary>
-    public byte[] Wrap(byte[] encodedWrite)
+    public (KvRequest Txn, byte[] Encoded) Wrap(byte[] encodedWrite)
     {
         KvRequest write = KvRequest.Decode(encodedWrite);
         ImmutableArray<KvRequest> writes = [write with { IdempotencyKey = default, IdempotencyWindowMillis = 0, Fence = null }];
@@ -86,7 +86,8 @@ internal sealed class WriteCondition
         if (_mustExist && !_isOneOf) compare.Add(new KvCompare(write.Key, KvTarget.Exists, KvRelation.Equal, 1));
         KvTxn txn = _isOneOf ? new KvTxn([.. compare], refusal, writes) : new KvTxn([.. compare], writes, refusal);
         KvRequest whole = new(KvOperation.Txn, default, txn.Encode(), IdempotencyKey: write.IdempotencyKey);
-        return (whole with { IdempotencyWindowMillis = write.IdempotencyWindowMillis, Fence = write.Fence }).Encode();
+        whole = whole with { IdempotencyWindowMillis = write.IdempotencyWindowMillis, Fence = write.Fence };
+        return (whole, whole.Encode());
     }
 
     /// <summary>The transaction's answer as the put or delete alone would have given it.</summary>

@@ -9,10 +9,9 @@ namespace RaftKv.Node.Services;
 internal sealed class Keys(RequestDispatcher dispatcher, Access access, LiveMap map)
 {
     /// <summary>The answer may be an error.</summary>
-    /// <param name="encoded">A request on the key with this hash, or the transaction that stands for its condition.</param>
-    public PendingCall Begin(in Caller caller, byte[] encoded, ulong hash)
+    /// <param name="request">On the key with this hash, or the transaction that stands for its condition. A put's value may be left out.</param>
+    public PendingCall Begin(in Caller caller, in KvRequest request, byte[] encoded, ulong hash)
     {
-        KvRequest request = KvRequest.Decode(encoded);
         access.Check(caller, AccessAction.Use, Footprint.Of(request));
         return dispatcher.Begin(caller, encoded, request.Operation, hash);
     }

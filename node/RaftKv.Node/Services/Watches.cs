@@ -16,9 +16,9 @@ internal sealed class Watches
     private readonly WatchHub _hub;
     private readonly Lock _lock = new();
 
-    public Watches(RequestDispatcher dispatcher, Access access, LiveMap map, WatchOptions options)
+    public Watches(RequestDispatcher dispatcher, Access access, ShardResolver shards, LiveMap map, WatchOptions options)
     {
-        (_dispatcher, _access, _shards) = (dispatcher, access, new ShardResolver(map));
+        (_dispatcher, _access, _shards) = (dispatcher, access, shards);
         _hub = new WatchHub(options, map, (request, hash, timeout, then) => _ = ReadAsync(request, hash, timeout, then), then => _ = LaterAsync(then));
     }
 
