@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Builds and runs the checks; make test and make test-long call it.
 #
-#   tests/run.sh                      dependencies, build, format, every test program without its long tests, simulator, mutants
+#   tests/run.sh                      dependencies, build, format, every test program without its long tests, simulator
 #   tests/run.sh SUITE...             builds and runs these test programs only, e.g. RaftKv.Raft.Tests
-#   tests/run.sh --long [STAGE...]    make test-long: simulator, clusters, faults, upgrade-test, real-programs and dist-test, or those named
+#   tests/run.sh --long [STAGE...]    make test-long: all of long_stages, or those named
 #
-# Variables: SIM_SEEDS (60) seeds for the simulator; STALL_SECONDS (600, with --long 1800) for which a program may make no progress;
+# Variables: SIM_SEEDS (40) seeds for the simulator; STALL_SECONDS (600, with --long 1800) for which a program may make no progress;
 # CI=true makes a test that could not run a failure; INSTALL_TOOLS=false installs nothing.
 #
 # Prints a line per stage. The closing lines name each test that failed, "failed: <test>: <message>" (its beginning), and each
@@ -14,7 +14,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 readonly results=artifacts/test-results
-readonly long_stages=(simulator clusters faults upgrade-test real-programs dist-test)
+readonly long_stages=(searches simulator mutants clusters faults upgrade-test real-programs dist-test)
 readonly long_trait=Stage=long
 readonly cores_are_taken=$results/cores-are-taken
 readonly progress_pattern=' \[(STARTING|FINISHED)\]( Time: .*)?$'
@@ -229,7 +229,7 @@ use_compiled_node() { export RAFTKV_NODE=$PWD/artifacts/release/tests/publish/Ra
 readonly with_processes=(env DOTNET_TieredPGO=0 DOTNET_TC_CallCountThreshold=1000)
 
 # For suites that only compute. They too end before profiling pays, and nobody minds the pause of a collection.
-readonly in_idle_time=(nice -n 19 env DOTNET_TieredPGO=0 DOTNET_gcConcurrent=0)
+readonly in_idle_time=(nice -n 19 env DOTNET_TieredPGO=0 DOTNET_gcConcurrent=0 TEST_EFFORT=quarter)
 
 # By project, not by what lies in artifacts/: so a suite that was not built is seen, and a removed one is not run.
 all_suites() {
@@ -265,20 +265,17 @@ run_all() {
   lane run_simulator
   begin compile-node compile_node
   for name in $(all_suites); do if ! has_processes "$name" && ! only_computes "$name"; then suite "$name"; fi; done
-  if finish compile-node; then use_compiled_node; fi
 
-  # Before the suites that watch their times, because the compiler server does not run at the lowest priority.
-  begin build-DotNextKv build shardctl/Bench/DotNextKv # Not in the solution: only a benchmark needs it.
-  check build-mutants tests/mutants/run.sh --build || status=$?
-  finish build-DotNextKv || true
-  lane run_computing "$status"
+  # Before the suites that start nodes, because the compiler server does not run at the lowest priority.
+  check build-DotNextKv build shardctl/Bench/DotNextKv || true # Not in the solution: only a benchmark needs it.
+  if finish compile-node; then use_compiled_node; fi
+  lane run_computing
   for name in $(all_suites); do if has_processes "$name"; then suite "$name" "${with_processes[@]}"; fi; done
   rm "$cores_are_taken"
   wait "${lanes[@]}"
   lanes=()
   for name in $(all_suites); do if only_computes "$name"; then add_suite "$name"; fi; done
   add_computed simulator
-  [ "$status" -ne 0 ] || add_computed mutants
 }
 
 # lane COMMAND...: in the background, for programs of the lowest priority. There are two, so that a program of one thread leaves no core idle.
@@ -291,12 +288,10 @@ lane() {
   lanes+=("$!")
 }
 
-run_simulator() { record simulator nice -n 19 "$(program_of RaftKv.Simulator)" run --fresh --seeds "${SIM_SEEDS:-60}"; }
+run_simulator() { record simulator nice -n 19 "$(program_of RaftKv.Simulator)" run --fresh --seeds "${SIM_SEEDS:-40}"; }
 
-# run_computing STATUS: of the mutants' build. They come first, because they run on one thread.
 run_computing() {
   local name
-  [ "$1" -ne 0 ] || record mutants nice -n 19 tests/mutants/run.sh --no-build
   for name in $(all_suites); do if only_computes "$name"; then run_suite "$name" "${in_idle_time[@]}"; fi; done
 }
 
@@ -340,6 +335,20 @@ long_clusters() {
 long_faults() {
   explicit_tests faults RaftKv.Node.Tests -class- '*.EtcdDiffTests' -class- '*.UpgradeTests' -class- '*.RealPrograms.*'
   explicit_tests faults-of-stores RaftKv.Storage.Tests
+}
+
+# The suites whose searches make test cuts to a quarter.
+long_searches() {
+  local name
+  for name in $(all_suites); do
+    if grep -rqF 'Effort.Of(' --include '*.cs' "tests/$name"; then run_some "$name"; fi
+  done
+}
+
+long_mutants() {
+  check build-mutants tests/mutants/run.sh --build || return 0
+  (record mutants tests/mutants/run.sh --no-build)
+  add_computed mutants
 }
 
 long_simulator() {

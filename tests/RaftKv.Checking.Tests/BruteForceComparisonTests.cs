@@ -18,11 +18,11 @@ public sealed class BruteForceComparisonTests
 
     [Fact]
     public void Executions_with_lies_are_judged_as_by_brute_force() =>
-        Compare(seeds: 70_000, seed => new HistoryGenerator(seed).MutatedExecution(lies: 1 + seed % 2));
+        Compare(seeds: Effort.Of(70_000), seed => new HistoryGenerator(seed).MutatedExecution(lies: 1 + seed % 2));
 
     [Fact]
     public void Noise_is_judged_as_by_brute_force() =>
-        Compare(seeds: 30_000, seed => new HistoryGenerator(seed).Noise());
+        Compare(seeds: Effort.Of(30_000), seed => new HistoryGenerator(seed).Noise());
 
     /// <summary>
     /// The search must give the same verdict. The replay, where it applies, must not accept a history without a valid order. It may miss

@@ -16,7 +16,7 @@ public sealed class OnlineReplayTests
         long replayed = 0;
         foreach (Conviction.Workload workload in s_workloads)
         {
-            for (int seed = 0; seed < 1_500; seed++)
+            for (int seed = 0; seed < Effort.Of(1_500); seed++)
             {
                 OnlineReplay replay = Replay(workload(seed, Lie.None, out _), new Random(seed));
                 Assert.True(replay.Violation is null, $"{workload.Method.Name}, seed {seed}\n{replay.Violation}");
@@ -24,7 +24,7 @@ public sealed class OnlineReplayTests
             }
         }
 
-        Assert.InRange(replayed, 50_000, long.MaxValue);
+        Assert.InRange(replayed, Effort.Of(50_000), long.MaxValue);
     }
 
     [Fact]
@@ -35,7 +35,7 @@ public sealed class OnlineReplayTests
         {
             foreach (Lie lie in Enum.GetValues<Lie>())
             {
-                for (int seed = 0; seed < 500; seed++)
+                for (int seed = 0; seed < Effort.Of(500); seed++)
                 {
                     ClientCall[] history = [.. workload(seed, lie, out _)];
                     if (history.Any(call => call.IdempotencyKey.Length > 0 || call.Operations.Any(operation => operation.TtlSeconds is not null))) continue;
@@ -48,7 +48,7 @@ public sealed class OnlineReplayTests
             }
         }
 
-        Assert.InRange(convicted, 100, int.MaxValue);
+        Assert.InRange(convicted, Effort.Of(100), int.MaxValue);
     }
 
     [Fact]

@@ -10,7 +10,7 @@ namespace RaftKv.RaftLog.Tests;
 public sealed class CrashEnumerationTests
 {
     private const int Batches = 40;
-    private const int SamplesPerPoint = 12;
+    private static readonly int s_samplesPerPoint = Effort.Of(12);
 
     [Theory]
     [InlineData(1)]
@@ -25,7 +25,7 @@ public sealed class CrashEnumerationTests
         int states = 0;
         disk.OnOperation = () =>
         {
-            for (int sample = 0; sample <= SamplesPerPoint; sample++)
+            for (int sample = 0; sample <= s_samplesPerPoint; sample++)
             {
                 MemoryDisk left = sample == 0 ? disk.AfterKill() : disk.AfterPowerCut(random);
                 CheckRecovered(left, texts, acknowledged);
@@ -41,7 +41,7 @@ public sealed class CrashEnumerationTests
 
         Assert.Equal(Batches, acknowledged);
         Assert.True(disk.List().Count > 2, "the script must cross segments");
-        Assert.True(states > Batches * SamplesPerPoint, $"{states} states");
+        Assert.True(states > Batches * s_samplesPerPoint, $"{states} states");
     }
 
     /// <summary>Recovers, checks, and lives on: what a torn batch left behind must never be taken for something later.</summary>

@@ -18,13 +18,13 @@ public sealed class LogLifeTests
     public void Every_state_that_a_crash_can_leave_recovers_to_what_was_promised(ulong seed, int segmentKibi)
     {
         const int Batches = 160;
-        const int CutsPerPoint = 5;
+        int cutsPerPoint = Effort.Of(5);
         MemoryDisk disk = new();
         SplitMix random = new(seed);
         LogLife life = new(seed, segmentKibi * 1024);
         disk.OnOperation = () =>
         {
-            for (int sample = 0; sample <= CutsPerPoint; sample++)
+            for (int sample = 0; sample <= cutsPerPoint; sample++)
             {
                 MemoryDisk left = sample == 0 ? disk.AfterKill() : disk.AfterPowerCut(random);
                 LogLife next = life.Fork(random.Next());
@@ -45,11 +45,11 @@ public sealed class LogLifeTests
     [InlineData(14, 96)]
     public void A_log_lives_through_crash_after_crash(ulong seed, int segmentKibi)
     {
-        const int Crashes = 250;
+        int crashes = Effort.Of(250);
         MemoryDisk disk = new();
         SplitMix random = new(seed);
         LogLife life = new(seed, segmentKibi * 1024);
-        for (int crash = 0; crash < Crashes; crash++)
+        for (int crash = 0; crash < crashes; crash++)
         {
             long operations = random.Below(random.Below(4) == 0 ? 8 : 80);
             disk.OnOperation = () =>
@@ -72,7 +72,7 @@ public sealed class LogLifeTests
             }
         }
 
-        AssertHasRecycled(disk, atLeast: 10);
+        AssertHasRecycled(disk, atLeast: Effort.Of(10));
     }
 
     /// <summary>The log does not grow without end while its host truncates whoever pins the oldest segment.</summary>

@@ -2,7 +2,7 @@
 # Proves that the checks can see: every deliberate fault of Mutants.cs must be caught by the simulator.
 #
 #   tests/mutants/run.sh            for each, the seed known to kill (seeds.txt), in a world of the theme named there; one that does not any
-#                                   more is looked for again, among SEEDS (200), and said to be stale: quick, part of make test
+#                                   more is looked for again, among SEEDS (200), and said to be stale: quick, part of make test-long
 #   tests/mutants/run.sh --search [NAME...]
 #                                   SEEDS=1000 seeds for each, or for those named: says in how many each is caught, and writes the first
 #                                   one to seeds.txt (make mutants); needed when a change of the product shifts what seeds do

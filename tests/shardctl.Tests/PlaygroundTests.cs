@@ -13,6 +13,7 @@ public sealed class PlaygroundTests : IDisposable
     public void Dispose() => Directory.Delete(_directory, recursive: true);
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task It_starts_survives_a_kill_takes_the_node_back_stops_and_resumes()
     {
         int port = Shardctl.PlaygroundPort();

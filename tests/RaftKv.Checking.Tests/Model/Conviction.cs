@@ -13,7 +13,7 @@ internal static class Conviction
     /// <summary>Asserts that no run is convicted, and that at least half of the runs are found valid.</summary>
     public static void NeverOfTheHonest(int seeds, Workload workload, Func<IReadOnlyList<ClientCall>, CheckVerdict> check)
     {
-        int valid = 0;
+        (seeds, int valid) = (Effort.Of(seeds), 0);
         for (int seed = 0; seed < seeds; seed++)
         {
             CheckVerdict verdict = check(workload(seed, Lie.None, out _));

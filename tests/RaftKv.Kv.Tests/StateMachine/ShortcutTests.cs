@@ -15,7 +15,7 @@ public sealed class ShortcutTests
     public void A_replica_that_takes_every_shortcut_equals_one_that_takes_none()
     {
         HashSet<long?> limitsMet = [];
-        for (int seed = 1; seed <= 40; seed++)
+        for (int seed = 1; seed <= Effort.Of(40); seed++)
         {
             using SimStore store = new(), otherStore = new();
             using KvStateMachine plain = Machine(store, cacheBytes: 0, shortcutKeys: int.MaxValue);

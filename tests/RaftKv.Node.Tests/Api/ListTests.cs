@@ -169,6 +169,7 @@ public sealed class ListTests(SingleNode single)
 
     /// <summary>Deleted keys are looked at too. However many there are in front of the next key, a page is soon there, and the pages together find it.</summary>
     [Fact]
+    [Trait("Stage", "long")]
     public async Task Pages_get_past_many_deleted_keys_each_in_bounded_time()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1, shards: 1);

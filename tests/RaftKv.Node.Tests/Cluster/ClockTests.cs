@@ -9,6 +9,7 @@ public sealed class ClockTests
     private const int Rate = 4;
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task The_clock_of_consensus_runs_faster_under_libfaketime()
     {
         string? library = Directory.Exists("/usr/lib") ? Directory.EnumerateDirectories("/usr/lib").Select(directory => Path.Combine(directory, "faketime", "libfaketimeMT.so.1")).FirstOrDefault(File.Exists) : null;

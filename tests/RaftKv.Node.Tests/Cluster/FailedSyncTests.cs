@@ -150,6 +150,7 @@ public sealed class FailedSyncTests
     [InlineData("pwrite64", "EIO", 1, "shards/1/2/MANIFEST-######", Explicit = true)]
     [InlineData("pwrite64", "ENOSPC", 1, "shards/1/2/######.sst", Explicit = true)]
     [InlineData("fdatasync", "EIO", 2, "shards/1/2/MANIFEST-######", Explicit = true)] // of the store that is opened on what was staged
+    [Trait("Stage", "long")]
     public async Task Whichever_sync_or_write_of_a_snapshot_fails_it_is_not_installed_and_the_next_one_is(string call, string error, int from, string file)
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3, 1, s_busy);

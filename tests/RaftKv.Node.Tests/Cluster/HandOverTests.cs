@@ -68,6 +68,7 @@ public sealed class HandOverTests
     [Theory]
     [InlineData("1.1")]
     [InlineData("2.0")]
+    [Trait("Stage", "long")]
     public async Task A_node_that_stops_serves_on_while_its_clients_go(string version)
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3);

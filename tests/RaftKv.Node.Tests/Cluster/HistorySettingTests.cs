@@ -7,6 +7,7 @@ namespace RaftKv.Node.Tests.Cluster;
 public sealed class HistorySettingTests
 {
     [Fact]
+    [Trait("Stage", "long")]
     public async Task A_disk_at_its_floor_shortens_the_history_and_so_does_a_setting()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1, shards: 1, "--time-scale-percent", "10");

@@ -79,6 +79,7 @@ public sealed class JoinTests
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task The_only_controller_is_found_at_a_new_address_without_a_restart_of_the_other_node()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(2);

@@ -25,6 +25,7 @@ public sealed class LeaseReadTests
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task With_leases_a_node_of_another_election_timeout_takes_no_part()
     {
         await using TestCluster cluster = TestCluster.Make(3, shards: 1, "--lease-reads", "true");

@@ -88,6 +88,7 @@ public sealed class RottenStoreTests
 
     // RocksDB reads what it has flushed once. Damage that shows when a node stops is no reason to stop less cleanly.
     [Fact]
+    [Trait("Stage", "long")]
     public async Task Damage_that_is_met_when_a_node_stops_keeps_no_other_store_from_being_flushed()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1, 2);

@@ -6,6 +6,7 @@ namespace RaftKv.Node.Tests.Cluster;
 public sealed class WipedDiskTests
 {
     [Fact]
+    [Trait("Stage", "long")]
     public async Task A_node_with_another_disk_is_refused_by_all_and_the_others_go_on_and_it_comes_back_by_joining()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3);

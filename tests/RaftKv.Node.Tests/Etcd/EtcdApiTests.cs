@@ -121,6 +121,7 @@ public sealed class EtcdApiTests
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task A_physical_compaction_is_answered_when_the_old_versions_are_swept_and_a_defragmentation_when_their_disk_is_back()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1);

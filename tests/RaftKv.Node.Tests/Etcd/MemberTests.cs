@@ -15,6 +15,7 @@ public sealed class MemberTests
     private static readonly DeleteRangeRequest s_delete = new() { Key = EtcdClient.Bytes("other") };
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task A_follower_shows_its_own_writes_raises_alarms_for_all_and_sends_clients_away_when_it_has_no_leader()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3);

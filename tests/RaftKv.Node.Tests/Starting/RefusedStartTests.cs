@@ -136,6 +136,7 @@ public sealed class RefusedStartTests
 
     // The token is "first start only" like the others, and nobody may have it at hand years later.
     [Fact]
+    [Trait("Stage", "long")]
     public async Task A_restart_need_not_repeat_the_cluster_token_but_must_name_the_same_members()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1, 1, "--cluster-token", "T");
@@ -159,6 +160,7 @@ public sealed class RefusedStartTests
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task A_join_that_cannot_work_is_named_and_nothing_is_created()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1, 1, "--lease-reads", "true");
@@ -200,6 +202,7 @@ public sealed class RefusedStartTests
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task A_file_of_peers_that_does_not_parse_is_refused_until_they_are_named()
     {
         await using TestCluster cluster = await StoppedAfterWritesAsync();

@@ -40,6 +40,7 @@ public sealed class CollectorTests
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task A_collector_that_is_not_there_holds_up_nothing()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1, 1, "--otlp-endpoint", $"http://127.0.0.1:{FreePorts.Next()}");

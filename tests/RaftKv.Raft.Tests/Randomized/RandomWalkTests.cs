@@ -7,9 +7,9 @@ public sealed class RandomWalkTests
 
     // RAFT_SEEDS=100000 walks on for a while.
     [Fact]
-    public void The_properties_of_raft_hold_after_every_event_of_1000_seeds()
+    public void The_properties_of_raft_hold_after_every_event_of_every_seed()
     {
-        ulong seeds = ulong.Parse(Environment.GetEnvironmentVariable("RAFT_SEEDS") ?? "1000");
+        ulong seeds = (ulong)Effort.Of(int.Parse(Environment.GetEnvironmentVariable("RAFT_SEEDS") ?? "1000"));
         long leaderships = 0, committed = 0, reads = 0, restarts = 0, cuts = 0, installed = 0, changes = 0, removed = 0, handOvers = 0, sleeps = 0, leaseReads = 0;
         for (ulong seed = 1; seed <= seeds; seed++)
         {
@@ -29,17 +29,17 @@ public sealed class RandomWalkTests
 
         TestContext.Current.SendDiagnosticMessage($"{seeds} seeds: {leaderships} leaderships, {committed} entries committed, {reads} reads, {restarts} restarts, {cuts} commit points, {installed} snapshots installed, {changes} configurations committed, {removed} replicas removed, {handOvers} hand-overs, {sleeps} sleeps, {leaseReads} reads under leases");
         // A run in which nothing happens proves nothing.
-        Assert.InRange(leaderships, 2_000, long.MaxValue);
-        Assert.InRange(committed, 30_000, long.MaxValue);
-        Assert.InRange(reads, 10_000, long.MaxValue);
-        Assert.InRange(restarts, 5_000, long.MaxValue);
-        Assert.InRange(cuts, 5_000, long.MaxValue);
-        Assert.InRange(installed, 300, long.MaxValue);
-        Assert.InRange(changes, 1_200, long.MaxValue);
-        Assert.InRange(removed, 300, long.MaxValue);
-        Assert.InRange(handOvers, 300, long.MaxValue);
-        Assert.InRange(sleeps, 200, long.MaxValue);
-        Assert.InRange(leaseReads, 200, long.MaxValue);
+        Assert.InRange(leaderships, Effort.Of(2_000), long.MaxValue);
+        Assert.InRange(committed, Effort.Of(30_000), long.MaxValue);
+        Assert.InRange(reads, Effort.Of(10_000), long.MaxValue);
+        Assert.InRange(restarts, Effort.Of(5_000), long.MaxValue);
+        Assert.InRange(cuts, Effort.Of(5_000), long.MaxValue);
+        Assert.InRange(installed, Effort.Of(300), long.MaxValue);
+        Assert.InRange(changes, Effort.Of(1_200), long.MaxValue);
+        Assert.InRange(removed, Effort.Of(300), long.MaxValue);
+        Assert.InRange(handOvers, Effort.Of(300), long.MaxValue);
+        Assert.InRange(sleeps, Effort.Of(200), long.MaxValue);
+        Assert.InRange(leaseReads, Effort.Of(200), long.MaxValue);
     }
 
     // Without this no failing seed could be looked into.

@@ -65,6 +65,7 @@ public sealed class BenchVerbTests : IAsyncDisposable
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task An_etcd_under_load_is_measured_over_gRPC()
     {
         string program = Prerequisites.Program("etcd", "etcd-server");

@@ -13,6 +13,7 @@ public sealed class ComparisonTests : IDisposable
     public void Dispose() => Directory.Delete(_directory, recursive: true);
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task Ctrl_C_ends_every_server_and_deletes_its_data()
     {
         using Process comparison = Start("--allocation-seconds", "600");

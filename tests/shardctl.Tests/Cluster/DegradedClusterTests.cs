@@ -6,6 +6,7 @@ namespace RaftKv.Shardctl.Tests.Cluster;
 public sealed class DegradedClusterTests
 {
     [Fact]
+    [Trait("Stage", "long")]
     public async Task A_full_disk_a_removed_node_and_a_lost_majority_are_each_told()
     {
         await using TestCluster cluster = TestCluster.Make(3, 1, "--time-scale-percent", "50");
