@@ -37,7 +37,7 @@ upgrade-test: ## Upgrade real nodes of the last release one by one under load, a
 	@dotnet build tests/RaftKv.Node.Tests --configuration Release --verbosity quiet
 	@artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -class '*.UpgradeTests' -showLiveOutput
 
-real-programs: ## Run Kubernetes, Patroni, Vault, CoreDNS and Traefik from PATH on real nodes, through a kill of the leader; ONLY=Vault for one, STORE=etcd on etcd
+real-programs: ## Run Kubernetes, Patroni, Vault, CoreDNS and Traefik from PATH on real nodes, through a kill of the leader; ONLY=Vault for one, SHARDS=8, STORE=etcd on etcd
 	@dotnet build tests/RaftKv.Node.Tests --configuration Release --verbosity quiet
 	@artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -class 'RaftKv.Node.Tests.RealPrograms.$(ONLY)*' -failSkips -showLiveOutput
 
@@ -49,7 +49,7 @@ sim-scheduler: ## Run the scheduler on a model of NODES=1000 nodes and SHARDS=10
 	@dotnet build tests/RaftKv.Simulator --configuration Release --verbosity quiet
 	@$(simulator) scheduler $(if $(NODES),--nodes $(NODES)) $(if $(SHARDS),--shards $(SHARDS)) $(if $(SEED),--seed $(SEED))
 
-etcd-diff: ## Send SEEDS=2000 random sequences of 200 calls to a real etcd and to RaftKv, and compare every answer; SEED=n repeats one
+etcd-diff: ## Send SEEDS=2000 random sequences of 200 calls to a real etcd and to RaftKv, and compare every answer; SEED=n repeats one, SHARDS=8 compares revisions by rank
 	@tests/deps.sh test
 	@dotnet build tests/RaftKv.Node.Tests --configuration Release --verbosity quiet
 	@ETCD_DIFF_START=$(or $(SEED),$(START),1) ETCD_DIFF_SEEDS=$(if $(SEED),1,$(if $(filter file,$(origin SEEDS)),2000,$(SEEDS))) \

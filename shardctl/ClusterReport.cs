@@ -74,7 +74,19 @@ internal static class ClusterReport
         ImmutableArray<ShardOutput> shards = [.. newest.Select(shard => ShardOf(shard, statuses))];
         Diagnosis diagnosis = new(answers, statuses, nodes, shards);
         ImmutableArray<string> problems = diagnosis.Problems();
-        return new StatusOutput(statuses.Values.First().ClusterId, problems.IsEmpty, problems, nodes, shards, diagnosis.Warnings());
+        return new StatusOutput(statuses.Values.First().ClusterId, problems.IsEmpty, problems, nodes, shards, diagnosis.Warnings())
+        {
+            Sequence = SequenceOf(statuses, shards),
+        };
+    }
+
+    /// <summary>A node that says of itself that it leads is believed first.</summary>
+    private static SequenceOutput? SequenceOf(Dictionary<string, NodeStatus> statuses, ImmutableArray<ShardOutput> shards)
+    {
+        SequenceStatus[] known = [.. statuses.Values.OrderByDescending(one => one.Sequence?.Sequencer == one.Node).Select(one => one.Sequence).OfType<SequenceStatus>()];
+        if (known.Length == 0) return null;
+        ulong revision = Math.Max(known.Max(one => one.Revision), shards.Max(shard => shard.Revision) ?? 0);
+        return new SequenceOutput(known.Select(one => one.Sequencer).FirstOrDefault(name => name is not null), revision);
     }
 
     private static IEnumerable<NodeMember> MembersIn(IEnumerable<EndpointAnswer> answers) =>

@@ -27,7 +27,7 @@ internal sealed record ListOutput(ImmutableArray<ListItemOutput> Items, int Coun
 /// <param name="NextLine">Where an import that was stopped resumes.</param>
 /// <param name="Cursor">Where an export that was stopped resumes.</param>
 /// <param name="PartialFile">Where such an export has kept its keys.</param>
-internal sealed record CopyOutput(long Keys, long Bytes, double Seconds, long? NextLine, string? Cursor, string? PartialFile = null);
+internal sealed record CopyOutput(long Keys, long Bytes, double Seconds, long? NextLine, string? Cursor, string? PartialFile = null, ulong? Revision = null);
 
 /// <summary>del --prefix: how many keys it has deleted, and whether it has come to the last one.</summary>
 /// <param name="DryRun">True if the keys were only counted; else null.</param>
@@ -51,7 +51,10 @@ internal sealed record DeleteOutput(string? Key, string? KeyBase64, bool Deleted
 /// <param name="Operations">The open ones. Null if the node that was asked does not say.</param>
 internal sealed record StatusOutput(
     string? ClusterId, bool Healthy, ImmutableArray<string> Problems, ImmutableArray<NodeOutput> Nodes, ImmutableArray<ShardOutput> Shards,
-    ImmutableArray<string> Warnings, IReadOnlyList<OperationInfo>? Operations = null);
+    ImmutableArray<string> Warnings, IReadOnlyList<OperationInfo>? Operations = null, SequenceOutput? Sequence = null);
+
+/// <summary>Only of a cluster whose shards share one sequence of revisions.</summary>
+internal sealed record SequenceOutput(string? Sequencer, ulong Revision);
 
 /// <param name="State">up; down: asked without an answer; unknown: no endpoint known to ask.</param>
 /// <param name="FileBytes">What the stores of all its replicas take on its disk.</param>

@@ -67,6 +67,7 @@ internal static class StatusVerb
             ["shard", "range", "epoch", "leader", "term", "commit", "revision", "data", "on disk", "replicas", "lag"],
             [.. status.Shards.Select(ShardRow)],
             "epoch", "on disk", "revision", "term", "data", "replicas");
+        if (status.Sequence is { } sequence) screen.Line($"\nAll shards share one sequence, at revision {sequence.Revision}. Sequencer: {sequence.Sequencer ?? "none"}.");
         if (status.Operations is not { Count: > 0 } open) return;
         screen.Line();
         OperationText.DrawTable(screen, open);

@@ -28,7 +28,7 @@ internal sealed record BatchDocument(ItemDocument[]? Results);
 
 internal sealed record TxnDocument(bool Succeeded, ulong Revision, ItemDocument[]? Results);
 
-internal sealed record ListDocument(ItemDocument[]? Items, bool More, string? Cursor);
+internal sealed record ListDocument(ItemDocument[]? Items, bool More, string? Cursor, ulong? Revision = null);
 
 internal sealed record CountDocument(long Count);
 

@@ -98,6 +98,12 @@ public sealed record ListQuery(ReadOnlyMemory<byte> Prefix = default, ReadOnlyMe
 
     /// <summary>Where an earlier list ended: only keys behind it. Null begins at the front.</summary>
     public string? Cursor { get; init; }
+
+    /// <summary>Show all keys at the newest revision, through all pages. It needs one shard, or <c>revisions=cluster</c>.</summary>
+    public bool IsSnapshot { get; init; }
+
+    /// <summary>The same at an earlier revision, such as the <see cref="ListItem.ListRevision"/> of a list that is resumed.</summary>
+    public ulong? Revision { get; init; }
 }
 
 /// <summary>One key of a list.</summary>
@@ -107,6 +113,9 @@ public sealed record ListItem(byte[] Key, byte[]? Value, ulong Revision, ulong C
 {
     /// <summary>The <see cref="ListQuery.Cursor"/> of a list that goes on behind this key.</summary>
     public string Cursor => Base64Url.EncodeToString(Key);
+
+    /// <summary>At which a snapshot shows all keys. A watch from the next revision on misses no change. Null in any other list.</summary>
+    public ulong? ListRevision { get; init; }
 }
 
 /// <summary>How a count ended.</summary>

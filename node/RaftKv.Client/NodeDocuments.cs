@@ -22,7 +22,20 @@ public sealed record NodeStatus(
 
     /// <summary>Null unless the node has been at one entry or read for seconds. It applies and reads nothing else meanwhile.</summary>
     public ApplyStallStatus? ApplyStall { get; init; }
+
+    /// <summary>Null unless the shards share one sequence of revisions.</summary>
+    public SequenceStatus? Sequence { get; init; }
 }
+
+/// <param name="Sequencer">The node that gives out revisions. Null if this node does not know it.</param>
+/// <param name="Since">Below this revision the shards have counted by themselves.</param>
+/// <param name="Revision">The newest one that the node has heard of.</param>
+/// <param name="WaitedMillis">For how long the sequencer has owed the node an answer.</param>
+/// <param name="Stuck">The oldest transactions over shards that shards led there have held for long.</param>
+public sealed record SequenceStatus(string? Sequencer, ulong Since, ulong Revision, long WaitedMillis, ImmutableArray<StuckTransaction> Stuck);
+
+/// <param name="WaitsFor">For people. Completes "waits for".</param>
+public sealed record StuckTransaction(ulong Shard, string Id, long Millis, string WaitsFor);
 
 /// <param name="Reason">Names the store, and the file if that is known.</param>
 public sealed record StoppedReplicaStatus(ulong Shard, string ReplicaId, string Reason);

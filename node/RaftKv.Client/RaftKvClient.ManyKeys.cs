@@ -48,19 +48,20 @@ public sealed partial class RaftKvClient
 
     /// <summary>
     /// Keys in byte order, page by page, each page a request with its own deadline. A server bounds the work for a page, so a page may be
-    /// short or empty and have more behind it. Linearizable for each key; keys that are written while it runs may be shown or not. Throws
-    /// <see cref="ListFailedException"/> when a page cannot be had.
+    /// short or empty and have more behind it. Linearizable for each key; keys that are written while it runs may be shown or not, unless
+    /// it is a <see cref="ListQuery.IsSnapshot"/>. Throws <see cref="ListFailedException"/> when a page cannot be had.
     /// </summary>
     public async IAsyncEnumerable<ListItem> ListAsync(ListQuery query, [EnumeratorCancellation] CancellationToken cancellation = default)
     {
         string target = $"v1/kv?limit={query.PageKeys.ToString(CultureInfo.InvariantCulture)}{BoundsOf(query)}{(query.KeysOnly ? "&keysOnly" : "")}";
         for (string? cursor = query.Cursor ?? ""; cursor is not null;)
         {
-            string page = cursor.Length == 0 ? target : $"{target}&cursor={Uri.EscapeDataString(cursor)}";
+            string page = target + RevisionOf(query) + (cursor.Length == 0 ? "" : $"&cursor={Uri.EscapeDataString(cursor)}");
             Run run = await RunAsync(RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, page), cancellation);
             if (run.Outcome != RequestOutcome.Applied) throw new ListFailedException(run.Last.Error!);
             if (Read(run.Last, ClientJson.Default.ListDocument) is not { Items: { } items } document) throw new ListFailedException(NotRaftKv(run.Last));
-            foreach (ItemDocument item in items) yield return ItemOf(item, query.KeysOnly);
+            foreach (ItemDocument item in items) yield return ItemOf(item, query.KeysOnly) with { ListRevision = document.Revision };
+            query = query with { Revision = document.Revision };
             cursor = document.More ? document.Cursor : null;
         }
     }
@@ -68,7 +69,7 @@ public sealed partial class RaftKvClient
     /// <summary>How many keys a list would show.</summary>
     public async Task<CountResult> CountAsync(ListQuery query, CancellationToken cancellation = default)
     {
-        Run run = await RunAsync(RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, $"v1/kv?countOnly{BoundsOf(query)}"), cancellation);
+        Run run = await RunAsync(RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, $"v1/kv?countOnly{BoundsOf(query)}{RevisionOf(query)}"), cancellation);
         if (run.Outcome != RequestOutcome.Applied) return new CountResult(run.Outcome, 0, run.Last.Error);
         return Read(run.Last, ClientJson.Default.CountDocument) is { } document ? new CountResult(run.Outcome, document.Count, null) : new CountResult(RequestOutcome.Rejected, 0, NotRaftKv(run.Last));
     }
@@ -140,6 +141,9 @@ public sealed partial class RaftKvClient
 
     private static ListItem ItemOf(ItemDocument item, bool keysOnly) =>
         new(item.KeyBytes, keysOnly ? null : item.ValueBytes, item.Revision, item.Created, item.Version, item.Ttl is { } seconds ? TimeSpan.FromSeconds(seconds) : null, item.Position);
+
+    private static string RevisionOf(ListQuery query) =>
+        query.Revision is { } revision ? $"&revision={revision.ToString(CultureInfo.InvariantCulture)}" : query.IsSnapshot ? "&revision=newest" : "";
 
     private static string BoundsOf(ListQuery query) => $"{BoundOf("prefix", query.Prefix)}{BoundOf("start", query.Start)}{BoundOf("end", query.End)}";
 

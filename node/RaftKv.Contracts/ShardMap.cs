@@ -48,6 +48,12 @@ public sealed class ShardMap
     /// </summary>
     public ulong FirstRevision { get; init; }
 
+    /// <summary>
+    /// What the cluster was first started with. Null in a map of release 1.1: several shards then count by themselves, and a single one
+    /// may choose until it splits.
+    /// </summary>
+    public RevisionScope? Revisions { get; init; }
+
     /// <summary>The shard whose range contains <paramref name="hash"/>. There always is one. O(log shards).</summary>
     public ShardDescription ByHash(ulong hash)
     {

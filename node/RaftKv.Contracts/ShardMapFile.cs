@@ -15,8 +15,9 @@ namespace RaftKv.Contracts;
 ///                 "replicas": [ { "node": "n1", "replicaId": "1", "role": "voter" } ] } ] }
 /// </code>
 /// A cluster with lease reads also has, as the last member, "leaseElectionMicros": the election timeout that they rely on; one that lacks
-/// it was made with 500000. A cluster that began at another revision than 0 has "firstRevision" as the very last member. Every byte is part
-/// of the format, because the digest is taken over them: see the golden file in the tests. Reading is strict: a member that is missing,
+/// it was made with 500000. A cluster that began at another revision than 0 has "firstRevision" after that, and
+/// "revisions" may follow last. Every byte is part of the format,
+/// because the digest is taken over them: see the golden file in the tests. Reading is strict: a member that is missing,
 /// unknown or given twice is an error, for a map half understood would route wrongly.
 /// </summary>
 internal static class ShardMapFile
@@ -25,7 +26,10 @@ internal static class ShardMapFile
 
     public static byte[] Write(ShardMap map)
     {
-        var dto = new ShardMapDto(FormatVersion, map.LeaseReads, [.. map.Shards.Select(ToDto)], map.LeaseElectionMicros, map.FirstRevision);
+        var dto = new ShardMapDto(FormatVersion, map.LeaseReads, [.. map.Shards.Select(ToDto)], map.LeaseElectionMicros, map.FirstRevision)
+        {
+            Revisions = map.Revisions is { } scope ? RevisionScopes.WordOf(scope) : null,
+        };
         return [.. JsonSerializer.SerializeToUtf8Bytes(dto, ShardMapJsonContext.Default.ShardMapDto), (byte)'\n'];
     }
 
@@ -37,7 +41,11 @@ internal static class ShardMapFile
             int version = Present(JsonSerializer.Deserialize(file, FormatVersionJsonContext.Default.FormatVersionDto)).FormatVersion;
             if (version != FormatVersion) throw new InvalidShardMapException($"format version {version}; this program reads {FormatVersion} only");
             ShardMapDto dto = Present(JsonSerializer.Deserialize(file, ShardMapJsonContext.Default.ShardMapDto));
-            return new ShardMap(dto.Shards.Select(FromDto), dto.LeaseReads, dto.LeaseElectionMicros) { FirstRevision = dto.FirstRevision };
+            return new ShardMap(dto.Shards.Select(FromDto), dto.LeaseReads, dto.LeaseElectionMicros)
+            {
+                FirstRevision = dto.FirstRevision,
+                Revisions = Scope(dto.Revisions),
+            };
         }
         catch (Exception e) when (e is JsonException or FormatException or ArgumentException)
         {
@@ -71,6 +79,9 @@ internal static class ShardMapFile
     private static ulong Bound(string text) =>
         HashRange.TryParseBound(text, out ulong bound) ? bound : throw new FormatException($"'{text}' is not a bound of 16 hex digits");
 
+    private static RevisionScope? Scope(string? text) =>
+        text is null ? null : RevisionScopes.TryParse(text) ?? throw new FormatException($"'{text}' is not a scope of revisions: shard or cluster");
+
     private static string RoleText(ReplicaRole role) => role == ReplicaRole.Learner ? "learner" : "voter";
 
     private static ReplicaRole Role(string text) => text switch
@@ -82,7 +93,8 @@ internal static class ShardMapFile
 }
 
 internal sealed record ShardMapDto(int FormatVersion, bool LeaseReads, ShardDto[] Shards, [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] long? LeaseElectionMicros = null,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] ulong FirstRevision = 0);
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] ulong FirstRevision = 0,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Revisions = null);
 
 internal sealed record ShardDto(ulong Id, string Start, string End, ulong Version, ulong ConfVersion, ReplicaDto[] Replicas);
 

@@ -12,7 +12,7 @@ namespace RaftKv.MultiRaft;
 /// <item><term>1</term><description>protocol 2: a client chooses how long an idempotency key is remembered, records hold no values, and a
 /// key means the same with and without quotes; transactions and compactions of etcd's API; leases and fences</description></item>
 /// <item><term>2</term><description>protocol 4: an entry has a budget of bytes, and deleted keys count against no limit; the sweep waits
-/// for watches; the length of the history is a setting</description></item>
+/// for watches; the length of the history is a setting; a shard may take its revisions from the sequencer</description></item>
 /// </list>
 /// <list type="bullet">
 /// <item>An entry names the level that its leader wrote it at. A replica that applies it raises its shard's level to that, and applies

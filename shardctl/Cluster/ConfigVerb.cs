@@ -35,6 +35,9 @@ internal static class ConfigVerb
         new("history-size", "but a shard keeps no more than this", "a size such as 512MiB or 1GiB",
             config => Quantity.Bytes.Format(config.MaxHistoryBytes ?? Limits.Default.MaxHistoryBytes), Quantity.Bytes.TryParse,
             (request, value) => request with { MaxHistoryBytes = value }),
+        new("revisions", "who counts them; with cluster, calls may span shards", "cluster or shard",
+            config => config.Revisions ?? RevisionScopes.WordOf(RevisionScope.Shard), text => (long?)RevisionScopes.TryParse(text),
+            (request, value) => request with { Revisions = RevisionScopes.WordOf((RevisionScope)value) }),
     ];
 
     private static IEnumerable<string> Names => s_settings.Select(setting => setting.Name);
@@ -45,14 +48,15 @@ internal static class ConfigVerb
         Argument<string[]> pairs = new("name=value")
         {
             Description = "Any of replicas=3 max-shard-size=1GiB split-load=20000 down-after=5m balance=on|off "
-                + "history=10m|until-compact history-revisions=10000 history-size=1GiB.",
+                + "history=10m|until-compact history-revisions=10000 history-size=1GiB revisions=cluster|shard.",
             Arity = ArgumentArity.OneOrMore,
         };
+        Option<bool> confirm = new("--confirm") { Description = "Let several shards share one sequence of revisions. It cannot be undone." };
         return new Command("config", "Show and change the cluster's settings.")
         {
             Session.Verb(screen, new("get", "Show the settings.") { name }, session => GetAsync(session, session.Line.GetValue(name))),
-            Change.Verb(screen, new("set", "Change settings, all of them or none.") { pairs }, (session, isDryRun) =>
-                session.Client.SetConfigAsync(Parse(session.Line.GetValue(pairs)!) with { DryRun = isDryRun })),
+            Change.Verb(screen, new("set", "Change settings, all of them or none.") { pairs, confirm }, (session, isDryRun) =>
+                session.Client.SetConfigAsync(Parse(session.Line.GetValue(pairs)!) with { DryRun = isDryRun, Confirm = session.Line.GetValue(confirm) })),
         };
     }
 

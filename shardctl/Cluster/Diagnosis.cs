@@ -14,6 +14,7 @@ internal sealed class Diagnosis(
 {
     private const long LargeOnlyShardBytes = 8L << 30;
     private const int MaxNamedShards = 10;
+    private const long LongWaitMillis = 2_000;
 
     private readonly NodeStatus[] _answering = [.. statuses.Values.OrderBy(status => status.Node, StringComparer.Ordinal)];
 
@@ -46,7 +47,7 @@ internal sealed class Diagnosis(
         ClusterKnowledge[] views = [.. _answering.Select(status => status.Cluster).OfType<ClusterKnowledge>()];
         if (views.Any(view => 2 * Voting(view) > view.Controllers.Length)) yield break;
         yield return $"the controller has no majority ({views.Max(Voting)} of {string.Join(", ", _cluster.Controllers)} can vote), "
-            + "so nothing is repaired, moved or split";
+            + (_answering.Any(status => status.Sequence is not null) ? "so no key can be written, and " : "so ") + "nothing is repaired, moved or split";
 
         int Voting(ClusterKnowledge view) =>
             view.HeardControllers.Count(name => statuses.GetValueOrDefault(name)?.Stopped?.Any(replica => replica.Shard == 0) != true);
@@ -66,6 +67,10 @@ internal sealed class Diagnosis(
             yield return $"{node.Node} has stopped its replica of {Named([.. stopped.Select(one => one.Shard)])}, because the store is damaged";
         if (node.Disk is { IsStalled: true }) yield return $"the disk of {node.Node} stands still";
         if (node.ApplyStall is { } stall) yield return $"APPLY of {node.Node} stands still at index {stall.Index} of shard {stall.Shard}";
+        if (node.Sequence is { WaitedMillis: >= LongWaitMillis and var waited })
+            yield return $"{node.Node} has waited {StatusVerb.Duration(waited)} for the sequencer, so its writes stand still";
+        foreach (StuckTransaction stuck in node.Sequence?.Stuck.DistinctBy(one => one.Shard) ?? [])
+            yield return $"shard {stuck.Shard} has held transaction {stuck.Id} for {StatusVerb.Duration(stuck.Millis)}, which waits for {stuck.WaitsFor}";
         if (node.Disk is { TakesPuts: false } && LedBy(node) is { Length: > 0 } led)
             yield return $"{BelowFloor(node)}, so puts to {Named(led)} are refused";
     }

@@ -23,7 +23,7 @@ internal static class ShardVerb
             CustomParser = Hash,
         };
         Option<bool> byLoad = new("--by-load") { Description = "Cut where the load of the last second is halved." };
-        Option<bool> confirm = new("--confirm") { Description = "Split even the only shard, which ends etcd's calls on several keys." };
+        Option<bool> confirm = new("--confirm") { Description = "Split even the only shard. Without it, you are told what that changes." };
         Command command = new("split", "Cut a shard in two, by default in the middle. It cannot be undone.") { shard, at, byLoad, confirm };
         command.Validators.Add(line =>
         {

@@ -2,6 +2,7 @@ using System.Buffers;
 using System.CommandLine;
 using System.Text;
 using RaftKv.Client;
+using RaftKv.Contracts;
 
 namespace RaftKv.Shardctl.JsonLines;
 
@@ -53,7 +54,7 @@ internal static class ExportVerb
         if (isJson) summary.WriteLine(OutputJson.Write(export.Describe(), OutputJson.OfKey.CopyOutput));
         if (export.Failure is { } failure) throw export.Cursor is null ? failure : Stopped(failure);
         if (replacesContent && export.Progress.Keys == 0) screen.Complain($"warning: no key was found, and what {name} held is replaced");
-        if (!isJson) summary.WriteLine(export.Progress);
+        if (!isJson) summary.WriteLine($"{export.Progress}{(export.Revision is { } revision ? $", all at revision {revision}" : "")}");
         return ExitCode.Ok;
 
         async Task<Export> Work(Action<string> say)
@@ -95,6 +96,9 @@ internal static class ExportVerb
         /// <summary>After the last key that was written; null if none was.</summary>
         public string? Cursor { get; private set; }
 
+        /// <summary>At which all keys were read; null if there is none.</summary>
+        public ulong? Revision { get; private set; }
+
         public CommandException? Failure { get; private set; }
 
         public bool IsAbandoned { get; private set; }
@@ -104,7 +108,7 @@ internal static class ExportVerb
 
         public CopyOutput Describe()
         {
-            CopyOutput output = new(progress.Keys, progress.Bytes, Math.Round(progress.Elapsed.TotalSeconds, 3), null, null);
+            CopyOutput output = new(progress.Keys, progress.Bytes, Math.Round(progress.Elapsed.TotalSeconds, 3), null, null) { Revision = Revision };
             return Failure is null || Cursor is null ? output : output with { Cursor = Cursor, PartialFile = file?.PartialPath };
         }
 
@@ -112,7 +116,7 @@ internal static class ExportVerb
         {
             try
             {
-                Failure = await CopyAsync(client, query, endpoints, stop);
+                Failure = await CopyAsync(client, query with { IsSnapshot = query.Cursor is null }, endpoints, stop);
                 if (IsAbandoned) return;
                 if (Failure is null && hasEndMark) _waiting.Write(EndMark.Line);
                 // An export that has got no key opens nothing, so it leaves the part of an earlier one alone too.
@@ -136,6 +140,7 @@ internal static class ExportVerb
                     // A ttl below a second is 0 here, and 0 would be none.
                     KeyLine line = new(item.Key, item.Value!, item.Ttl is { } ttl ? Math.Max(1, (long)ttl.TotalSeconds) : null);
                     line.Write(_waiting);
+                    Revision = item.ListRevision;
                     (_waitingKeys, _waitingBytes, _waitingCursor) = (_waitingKeys + 1, _waitingBytes + line.Bytes, item.Cursor);
                     if (_waiting.WrittenCount < ChunkBytes) continue;
                     await FlushAsync();
@@ -143,6 +148,12 @@ internal static class ExportVerb
                 }
 
                 return null;
+            }
+            catch (ListFailedException failure) when (query.IsSnapshot && MayGoOnWithoutSnapshot(failure.Error))
+            {
+                if (Revision is not null) screen.Complain($"warning: revision {Revision} was compacted meanwhile, so later keys are as they are now");
+                Revision = null;
+                return await CopyAsync(client, query with { IsSnapshot = false, Cursor = _waitingCursor }, endpoints, stop);
             }
             catch (ListFailedException failure)
             {
@@ -153,6 +164,10 @@ internal static class ExportVerb
                 return new CommandException(ExitCode.Error, "stopped");
             }
         }
+
+        /// <summary>Shards may count by themselves, a node may be of an older release, or the controller may have no leader.</summary>
+        private bool MayGoOnWithoutSnapshot(RequestError error) => error.Code == ErrorCode.RevisionCompacted.Code || (_waitingCursor is null
+            && Array.Exists([ErrorCode.SpansShards, ErrorCode.BadArgument, ErrorCode.UpgradeUnfinished, ErrorCode.NoLeader], known => known.Code == error.Code));
 
         private async Task FlushAsync()
         {

@@ -8,14 +8,12 @@ namespace RaftKv.Simulator;
 
 /// <summary>
 /// A client of etcd's API. It asks the shards what the node's door asks them: transactions, ranges and compactions. All such clients share a
-/// few keys of one tag, which nobody else touches. <see cref="EtcdOracle"/> judges the answers.
+/// few keys of one prefix, which nobody else touches. <see cref="EtcdOracle"/> judges the answers.
 /// </summary>
 internal sealed class EtcdClient(World world, SplitMix random)
 {
-    private const long DeadlineMicros = 2_000_000;
     private const int Keys = 6;
-    private const string Tag = "{etcd}";
-    private static readonly ulong s_hash = KeyHash.Of(Named("").Span);
+    private readonly string _prefix = world.Prefix("etcd");
 
     private EtcdOracle Oracle => world.Etcd;
 
@@ -37,7 +35,7 @@ internal sealed class EtcdClient(World world, SplitMix random)
             case < 9: Write(); break;
             case < 15: Read(); break;
             case < 19: ReadInPieces(); break;
-            case var _ when world.Cluster is not null: Later(); break; // Shards split there, and a compaction needs a cluster of one.
+            case var _ when world.Cluster is not null && !world.Options.IsUntagged: Later(); break; // Shards split there, and count by themselves.
             default: Compact(); break;
         }
     }
@@ -71,8 +69,9 @@ internal sealed class EtcdClient(World world, SplitMix random)
 
         void Ask(ReadOnlyMemory<byte> start, ulong at)
         {
-            KvListRequest piece = new(world.Cluster is null ? world.Map.ByHash(s_hash).Range : new HashRange(s_hash, s_hash + 1), start, range.RangeEnd.Memory, at, 1 + (uint)random.Below(Keys), Limits.Mebi);
-            Send(new KvRequest(KvOperation.EtcdList, default, piece.Encode()), answer =>
+            HashRange hashes = EtcdRange.Of(range.Key, range.RangeEnd).Hashes;
+            KvListRequest piece = new(world.Cluster is null ? world.Map.ByHash(hashes.Start).Range : hashes, start, range.RangeEnd.Memory, at, 1 + (uint)random.Below(Keys), Limits.Mebi);
+            Send(new KvRequest(KvOperation.EtcdList, default, piece.Encode()), hashes.Start, answer =>
             {
                 if (answer.Error is null) Take(answer);
                 else Finish(answer, (long)at);
@@ -104,7 +103,7 @@ internal sealed class EtcdClient(World world, SplitMix random)
         EtcdKnowledge known = Oracle.Known;
         Oracle.OnCompactionAsked(revision);
         world.Trace(() => $"a client of etcd's API compacts at {revision}");
-        Send(KvRequest.CompactTo((ulong)revision), answer =>
+        Send(KvRequest.CompactTo((ulong)revision), KeyHash.Of(Named("").Span), answer =>
         {
             Oracle.OnCompactionAnswered(revision, known, answer);
             Later();
@@ -127,15 +126,15 @@ internal sealed class EtcdClient(World world, SplitMix random)
         EtcdKnowledge known = consistency == KvConsistency.Stale ? default : Oracle.Known;
         KvOperation operation = receipt is null ? KvOperation.EtcdRead : KvOperation.EtcdTxn;
         world.Trace(() => $"a client of etcd's API begins {receipt?.ToStringUtf8() ?? $"a {consistency} read"}: {txn}");
-        Send(new KvRequest(operation, default, txn.ToByteArray(), Consistency: consistency), answer =>
+        Send(new KvRequest(operation, default, txn.ToByteArray(), Consistency: consistency), SimCall.HashOf(txn), answer =>
         {
             Oracle.Record(new EtcdExchange(txn, receipt, known, answer), past);
             onDone(answer);
         });
     }
 
-    private void Send(KvRequest request, Action<KvResponse> onDone) =>
-        SimCall.Send(world, world.AnyNode(random), request.Encode(), s_hash, DeadlineMicros, onDone);
+    private void Send(KvRequest request, ulong hash, Action<KvResponse> onDone) =>
+        SimCall.SendTogether(world, world.AnyNode(random), request.Encode(), hash, onDone);
 
     /// <summary>Each operation writes within its own part of the keys [start, end): a transaction must not write a key twice.</summary>
     private List<RequestOp> DrawOperations(long start, long end)
@@ -188,9 +187,9 @@ internal sealed class EtcdClient(World world, SplitMix random)
     /// <summary>Around the oldest revision that is kept, or from a little ahead of the newest one back into the past.</summary>
     private long DrawRevision() => Math.Max(1, random.Below(4) == 0 ? Oracle.Known.Compacted + 1 - random.Below(3) : Oracle.Known.Revision + 3 - random.Below(30));
 
-    private static ByteString EndOf(long start, long end) => end == start + 1 ? ByteString.Empty : Key(end);
+    private ByteString EndOf(long start, long end) => end == start + 1 ? ByteString.Empty : Key(end);
 
-    private static ByteString Key(long number) => Named($"key{number}");
+    private ByteString Key(long number) => Named($"key{number}");
 
-    private static ByteString Named(string name) => ByteString.CopyFromUtf8(Tag + name);
+    private ByteString Named(string name) => ByteString.CopyFromUtf8(_prefix + name);
 }

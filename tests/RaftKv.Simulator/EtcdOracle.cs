@@ -22,10 +22,10 @@ internal sealed record EtcdExchange(TxnRequest Txn, ByteString? Receipt, EtcdKno
 /// Every transaction that writes also puts a key of its own, its receipt. In the end the receipts tell which transactions took effect and at
 /// which revision, also those whose outcome stayed unknown. <see cref="EtcdModel"/> runs them in that order, and every answer must equal its.
 /// </remarks>
-internal sealed class EtcdOracle(SimOptions options)
+internal sealed class EtcdOracle(World world)
 {
     private readonly List<EtcdExchange> _exchanges = [];
-    private int _clients = options.EtcdClients;
+    private int _clients = world.Options.EtcdClients;
     private long _highestCompactionAsked;
 
     public EtcdKnowledge Known { get; private set; }
@@ -34,7 +34,7 @@ internal sealed class EtcdOracle(SimOptions options)
     public bool MayBeShortened { get; set; }
 
     /// <summary>Whether everything is checked.</summary>
-    public bool IsSettled { get; private set; } = options.EtcdClients == 0;
+    public bool IsSettled { get; private set; } = world.Options.EtcdClients == 0;
 
     /// <summary>How many answers were found equal to the model's.</summary>
     public long Checked { get; private set; }
@@ -60,6 +60,7 @@ internal sealed class EtcdOracle(SimOptions options)
         ErrorCode? error = exchange.Answer.Error;
         long revision = (long)exchange.Answer.Revision;
         if (error is not null && error != ErrorCode.BadRevision && error != ErrorCode.RevisionCompacted) return;
+        if (error == ErrorCode.RevisionCompacted && past > 0 && past < (long)world.Since) return; // No shard was asked.
         Invariant.Holds(revision >= exchange.Known.Revision, $"{exchange}: it began after {exchange.Known}");
         Invariant.Holds((error == ErrorCode.BadRevision) == (past > revision), $"{exchange}: it reads at {past}");
         if (error == ErrorCode.RevisionCompacted) Invariant.Holds(past > 0 && MayBeGone(past, revision), $"{exchange}: {past} must still be kept");
@@ -108,7 +109,7 @@ internal sealed class EtcdOracle(SimOptions options)
     /// <summary>History goes when a client asks for that, when it is far back, or when other clients' values take too much room.</summary>
     private bool MayBeGone(long past, long revision)
     {
-        long mostBytes = (revision - past) * 2 * options.MaxPaddingBytes; // They put two values at a revision at most.
-        return MayBeShortened || past < _highestCompactionAsked || past + World.Limits.HistoryRevisions < revision || mostBytes > World.Limits.MaxHistoryBytes / 2;
+        long mostBytes = (revision - past) * 2 * world.Options.MaxPaddingBytes; // They put two values at a revision at most.
+        return MayBeShortened || past < (long)world.Since || past < _highestCompactionAsked || past + World.Limits.HistoryRevisions < revision || mostBytes > World.Limits.MaxHistoryBytes / 2;
     }
 }

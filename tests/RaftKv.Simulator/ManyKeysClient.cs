@@ -16,11 +16,13 @@ internal sealed class ManyKeysClient(World world, SplitMix random)
 {
     private const long DeadlineMicros = 2_000_000;
     private const int MaxAttempts = 5;
-    private const string Left = "k{pair}left";
-    private const string Right = "k{pair}right";
     private readonly int _process = world.TakeProcessId();
     private readonly SplitMix _naming = random.Fork(21);
     private ulong _pairRevision;
+
+    private string Left { get; } = $"k{world.Prefix("pair")}left";
+
+    private string Right { get; } = $"k{world.Prefix("pair")}right";
 
     public void Start() => world.After(random.Below(200_000), Next);
 
@@ -178,20 +180,20 @@ internal sealed class ManyKeysClient(World world, SplitMix random)
         {
             for (int i = 1; i < items.Count; i++) Invariant.Holds(items[i - 1].Row.Key.Span.SequenceCompareTo(items[i].Row.Key.Span) < 0, "a list out of order");
             Dictionary<string, KvRow> shown = items.ToDictionary(item => Encoding.UTF8.GetString(item.Row.Key.Span), item => item.Row);
-            if (plan.Failure is null) Invariant.Holds(shown.GetValueOrDefault(Left).Revision == shown.GetValueOrDefault(Right).Revision, "a list shows half a transaction");
+            if (plan.Failure is null && !world.Options.IsUntagged) Invariant.Holds(shown.GetValueOrDefault(Left).Revision == shown.GetValueOrDefault(Right).Revision, "a list shows half a transaction");
             for (int i = 0; i < keys.Length; i++)
                 Close(open[i], plan.Failure is not null ? RegisterOutcome.Failed : shown.TryGetValue(keys[i], out KvRow row) ? SimCall.Found(row.Value, row.Revision) : RegisterOutcome.Absent, null); // A list stands at no one index.
             Later();
         }
     }
 
-    private static ulong PairHash { get; } = KeyHash.Of(Bytes(Left));
+    private ulong PairHash => KeyHash.Of(Bytes(Left));
 
-    private static ImmutableArray<KvRequest> Gets { get; } = [new(KvOperation.Get, Bytes(Left)), new(KvOperation.Get, Bytes(Right))];
+    private ImmutableArray<KvRequest> Gets => [new(KvOperation.Get, Bytes(Left)), new(KvOperation.Get, Bytes(Right))];
 
     private static byte[] Bytes(string text) => Encoding.UTF8.GetBytes(text);
 
-    private static void CheckPair(ImmutableArray<KvResponse> items) =>
+    private void CheckPair(ImmutableArray<KvResponse> items) =>
         Invariant.Holds(items[0].Revision == items[1].Revision, $"half a transaction: {Left} is at {items[0].Revision}, {Right} at {items[1].Revision}");
 
     private RegisterRequest Draw() => random.Below(10) switch
@@ -211,13 +213,16 @@ internal sealed class ManyKeysClient(World world, SplitMix random)
     private void Send(byte[] request, ulong hash, bool mayRepeat, Action<KvResponse> onDone, int attempt = 1, bool wasUnknown = false)
     {
         SimNode node = world.AnyNode(random);
-        SimCall.Send(world, node, request, hash, DeadlineMicros, told =>
+        if (KvRequest.Decode(request).Operation is KvOperation.Txn or KvOperation.ReadTxn) SimCall.SendTogether(world, node, request, hash, OnTold);
+        else SimCall.Send(world, node, request, hash, DeadlineMicros, OnTold);
+
+        void OnTold(KvResponse told)
         {
             KvResponse answer = wasUnknown ? told.AfterUnknown() : told;
             bool isUnknown = answer.Error is { Outcome: ErrorOutcome.Unknown };
             if (mayRepeat && isUnknown && attempt < MaxAttempts) world.After(random.Below(500_000), () => Send(request, hash, mayRepeat, onDone, attempt + 1, wasUnknown: true));
             else onDone(answer);
-        });
+        }
     }
 
     /// <summary>A duplicate that turns up late may answer the first result, or be refused, but must never be applied again.</summary>

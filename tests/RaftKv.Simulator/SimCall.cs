@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using System.Collections.Immutable;
 using RaftKv.Checking;
 using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
 using RaftKv.Raft;
 
@@ -52,7 +53,10 @@ internal sealed class SimCall : KvCall
     /// </summary>
     public static void Send(World world, SimNode node, byte[] request, ulong hash, long timeoutMicros, Action<CallEnd, KvResponse> onDone)
     {
-        SimCall call = new(world, node, request, KvRequest.Decode(request).Operation, hash, node.Now + timeoutMicros, onDone);
+        SimCall call = new(world, node, request, KvRequest.Decode(request).Operation, hash, node.Now + timeoutMicros, onDone)
+        {
+            NeedsClusterRevision = world.Options.HasSequence && world.Now % 2 == 0,
+        };
         if (!node.TryCall(call)) call.Answer(CallEnd.NotSent, KvResponse.Fail(ErrorCode.NoLeader, "nobody there"));
     }
 
@@ -72,8 +76,18 @@ internal sealed class SimCall : KvCall
     {
         SimNode node = world.AnyNode(random);
         if (node.IsOfFirstRelease) world.After(10, () => onDone(KvResponse.Fail(ErrorCode.UpgradeUnfinished, "no such call")));
-        else Send(world, node, request.Encode(), hash, 2_000_000, onDone);
+        else SendTogether(world, node, request.Encode(), hash, onDone);
     }
+
+    /// <summary>Sends a request on keys of <see cref="World.Prefix"/>. Without tags, a node refuses it while its shards count by themselves.</summary>
+    public static void SendTogether(World world, SimNode node, byte[] request, ulong hash, Action<KvResponse> onDone)
+    {
+        if (!world.Options.IsUntagged || world.TakesUntagged(node)) Send(world, node, request, hash, 2_000_000, onDone);
+        else world.After(100_000, () => onDone(KvResponse.Fail(ErrorCode.UpgradeUnfinished, "calls cannot span shards yet")));
+    }
+
+    /// <summary>The hash by which a node routes a transaction of etcd's API.</summary>
+    public static ulong HashOf(TxnRequest txn) => Footprint.Of(txn).Ranges().Select(static range => range.Hash).FirstOrDefault() ?? 0;
 
     /// <summary>The node died: whatever it was doing, the client will not hear of it.</summary>
     public void OnConnectionLost() => Answer(CallEnd.Broken, KvResponse.Fail(ErrorCode.OutcomeUnknown, "the connection was lost"));
@@ -108,8 +122,9 @@ internal sealed class SimCall : KvCall
     {
         _world.Trace(() => $"answer to {Operation} of {response.Group}: {response.Error?.Code ?? "ok"}{(response.IsReplay ? " replayed" : "")} revision {response.Revision} at {response.Index}/{response.Term} by {response.Node} {response.Detail}");
         if (_world.Cluster is { } cluster) CheckAcrossChanges(cluster, response);
+        if (IsAtMark || IsSpanning) response = response with { Index = default };
         if (response.IsReplay || response.Items.Any(item => item.IsReplay)) _world.CountReplay();
-        else if (IsStaleRead) CheckAge(response);
+        else if (IsStaleRead && !IsSpanning) CheckAge(response);
         else if (response.Index != LogIndex.Zero) CheckFloor(response);
         CheckOwnWrites(response);
         CheckRoom(response);
@@ -153,7 +168,7 @@ internal sealed class SimCall : KvCall
     /// <summary>A leader whose disk was below the floor all the time cannot have taken a put.</summary>
     private void CheckRoom(KvResponse response)
     {
-        if (response.Error is not null || response.IsReplay || response.Items.Any(item => item.IsReplay) || !KvRequest.HasPut(Request)) return;
+        if (response.Error is not null || IsSpanning || response.IsReplay || response.Items.Any(item => item.IsReplay) || !KvRequest.HasPut(Request)) return;
         SimNode leader = _world.Nodes.First(node => node.Name == response.Node);
         Invariant.Holds(leader.FullSince is not { } since || since > _begunAt, $"{_group}: {leader.Name} took a put although its disk was full");
     }
@@ -178,11 +193,14 @@ internal sealed class SimCall : KvCall
     private void CheckAcrossChanges(ClusterOracle cluster, KvResponse response)
     {
         if (response.Group != _group) (_group, _floor) = (response.Group, _world.FloorOf(response.Group, _begunAt));
-        if (response.Error is null && Operation is not (KvOperation.Batch or KvOperation.GetMany or KvOperation.List))
+        if (response.Error is null && !IsSpanning && Operation is not (KvOperation.Batch or KvOperation.GetMany or KvOperation.List))
             cluster.Splits.OnServed(response.Group, response.Index, Hash);
 
         // A node that is about to be removed sends its clients elsewhere, as one does that stops.
         bool isFailure = response.Error is { HttpStatus: >= 429 } && response.Error != ErrorCode.ShuttingDown;
+
+        // A transaction over shards reads its answer afterwards, and another client's compaction may come first.
+        isFailure &= !(IsSpanning && response.Error == ErrorCode.OutcomeUnknown && response.Detail.Contains(ErrorCode.RevisionCompacted.Code, StringComparison.Ordinal));
         Invariant.Holds(!isFailure || !_world.Options.IsCalm || _begunAt < FirstElectionsMicros, $"a {Operation} without faults ends in {response}");
     }
 

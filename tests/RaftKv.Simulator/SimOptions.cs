@@ -246,7 +246,11 @@ internal sealed partial record SimOptions
         if (theme == SimTheme.Bulk || (theme is null && world.MaxPaddingBytes <= 2_000 && new SplitMix(seed).Fork(43).Below(8) == 0))
             world = world with { HasBulkClient = true, MaxPaddingBytes = Math.Min(world.MaxPaddingBytes, 2_000), SnapshotChunkBytes = 500_000 };
         bool hasController = theme is null ? new SplitMix(seed).Fork(16655).Below(3) == 0 : theme >= SimTheme.Controller;
-        return hasController ? world.WithController(theme, new SplitMix(seed).Fork(18)) : world;
+        if (!hasController) return world;
+        SplitMix sequence = new SplitMix(seed).Fork(45);
+        SimTheme? spanning = theme >= SimTheme.Spanning ? theme : null;
+        world = world.WithController(spanning is null ? theme : null, new SplitMix(seed).Fork(18));
+        return spanning is { } kind ? world.WithSequence(kind, sequence) : world;
     }
 
     public string Describe() =>
@@ -254,6 +258,7 @@ internal sealed partial record SimOptions
         $"network {NetworkBaseMicros}+{NetworkSpreadMicros} µs, drop {DropChance}, duplicate {DuplicateChance}, replay {ReplayChance}, corrupt {CorruptChance} ppm; " +
         $"sync {SyncMicros} µs, slow {SlowDiskChance} ppm, apply {ApplyMicros} µs; append {MaxAppendBytes} B, cache {MaxCachedBytes} B, uncommitted {MaxUncommittedBytes} B, segment {SegmentBytes} B × {LogBudgetSegments}, log {SnapshotEntries} entries and {CatchUpEntries}, chunk {SnapshotChunkBytes} B; " +
         (Watches is null ? "" : $"watches, leases and locks with {Watches}; ") +
+        (HasSequence ? $"one sequence{(FirstScope is null ? " later" : "")}{(IsUntagged ? ", no tags" : "")}; " : "") +
         (Settings is null ? "" : $"a controller with {Settings}, {Spares} spares, {Zones} zones, rounds of {RoundMillis} ms; ") +
         $"clock ±{ClockRateSpreadPerMille} ‰{(HasLeases ? ", leases" : "")}{(IsUpgraded ? ", upgraded" : "")}{(HasRelease11 ? ", upgraded from 1.1" : "")}{(HasBulkClient ? ", long keys" : "")}; assassin {AssassinChance} ppm; a fault every {FaultIntervalMicros / 1000} ms of " +
         string.Join(' ', Enum.GetValues<Fault>().Where(fault => FaultWeights[(int)fault] > 0));

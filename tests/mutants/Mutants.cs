@@ -382,6 +382,102 @@ public enum Mutant
 
     /// <summary>A leader whose disk is below its floor does not hand over.</summary>
     FullLeaderStays,
+
+    /// <summary>A shard applies numbers at or below its revision.</summary>
+    LateNumberAccepted,
+
+    /// <summary>An entry without a number still writes in a shard that takes numbers.</summary>
+    UnnumberedWriteAfterAdopt,
+
+    /// <summary>The sequencer answers without a majority having confirmed it.</summary>
+    SequencerWithoutProof,
+
+    /// <summary>A new sequencer begins below the durable bound.</summary>
+    SequencerStartsBelowBound,
+
+    /// <summary>A write gets a number of a question that left before it came.</summary>
+    LaterWriteTakesNumber,
+
+    /// <summary>A read gets the frame of a question that left before it came.</summary>
+    ReadTakesEarlierQuestion,
+
+    /// <summary>A replica serves a read at a frame before it has reached the mark.</summary>
+    ReadBeforeMark,
+
+    /// <summary>A node takes the base for the mark of a shard that is new in its map.</summary>
+    ChildWithoutMark,
+
+    /// <summary>No leader fills a mark that no write will reach.</summary>
+    NobodyFills,
+
+    /// <summary>History counts the gaps between revisions as writes, and goes too early.</summary>
+    GapsCountAsWrites,
+
+    /// <summary>The shared history begins below revisions that shards have counted by themselves.</summary>
+    SharedHistoryBeginsTooEarly,
+
+    /// <summary>A piece of a range goes beyond the keys that some shard has looked at.</summary>
+    MergePassesSlowestShard,
+
+    /// <summary>A range in a transaction shows the keys that a split has left behind.</summary>
+    RangeShowsOtherHalf,
+
+    /// <summary>A read does not wait for a transaction that has locked its keys.</summary>
+    ReadPassesUndecidedPart,
+
+    /// <summary>Changes are read beyond a transaction that is not decided.</summary>
+    WatchPassesUndecidedPart,
+
+    /// <summary>The feed of all shards does not ask one whose mark is below its own position.</summary>
+    WatchSkipsShardByItsMark,
+
+    /// <summary>A part does not lock the keys that it only reads, such as that of a fence.</summary>
+    ComparedKeysNotLocked,
+
+    /// <summary>The first shard with a key in a compared range decides for all.</summary>
+    FirstVoteDecidesRange,
+
+    /// <summary>A shard that commits a part still takes smaller numbers afterwards.</summary>
+    CommitKeepsRevision,
+
+    /// <summary>A shard gives up an old part, whatever its home says.</summary>
+    PartAbortsAlone,
+
+    /// <summary>The home says that a transaction is aborted, and decides it later all the same.</summary>
+    AbortNotRemembered,
+
+    /// <summary>A node aborts the parts although its Finish may be in a log.</summary>
+    AbortInDoubt,
+
+    /// <summary>The home forgets a decision that some part has not confirmed.</summary>
+    DecisionForgottenEarly,
+
+    /// <summary>The home of a transaction over shards does not look at its idempotency key.</summary>
+    RepeatedTransactionOverShardsApplied,
+
+    /// <summary>A shard splits while it has parts or decisions.</summary>
+    SplitWithUndecidedParts,
+
+    /// <summary>A shard takes a ticket from before the end of its lease.</summary>
+    StaleTicketTaken,
+
+    /// <summary>A key is attached with a ticket whose spread lacks the key's hash.</summary>
+    TicketOfOtherHashesTaken,
+
+    /// <summary>A key that is attached in its lease's own shard does not enter the spread.</summary>
+    KeyAtHomeNotInSpread,
+
+    /// <summary>A lease ends although its spread has grown since the parts were asked.</summary>
+    GrownSpreadIgnored,
+
+    /// <summary>Keys can be attached to a lease whose end is prepared.</summary>
+    EndingLeaseTakesKeys,
+
+    /// <summary>The end of a lease does not lock the keys that are attached to it.</summary>
+    EndOfLeaseLocksNoKeys,
+
+    /// <summary>The row of a lease of another shard runs out, and takes its keys along.</summary>
+    GuestRunsOut,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

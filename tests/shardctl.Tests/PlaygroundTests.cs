@@ -94,7 +94,8 @@ public sealed class PlaygroundTests : IDisposable
         Assert.Equal((RequestOutcome.Applied, true, false), (moved.Outcome, moved.Succeeded, again.Succeeded));
         Assert.Equal("70"u8.ToArray(), again.Items.Single().Value);
         Assert.Equal("100"u8.ToArray(), (await client.GetAsync(from, new GetOptions(Revision: first.Revision))).Value);
-        Assert.Equal((RequestOutcome.Rejected, "spans-shards"), (await client.TxnAsync(new Txn([], [.. keys.Select(key => Operation.Delete(key))], []))) is var spanning ? (spanning.Outcome, spanning.Error?.Code) : default);
+        TxnResult spanning = await client.TxnAsync(new Txn([], [.. keys.Select(key => Operation.Get(key))], []));
+        Assert.Equal((RequestOutcome.Applied, keys.Length), (spanning.Outcome, spanning.Items.Length));
         foreach (ClientEndpoint endpoint in endpoints)
         {
             using RaftKvClient one = new(new RaftKvClientOptions { Endpoints = [endpoint] });

@@ -10,7 +10,7 @@ using RaftKv.Node.Tests.Support;
 namespace RaftKv.Shardctl.Tests;
 
 /// <summary>
-/// The manual's pages on shardctl say what three new nodes with eight shards answer: every example is tried; every verb, exit code and
+/// The manual's pages on shardctl say what three new nodes answer: every example is tried; every verb, exit code and
 /// member of the JSON is in them.
 /// </summary>
 /// <remarks><c>make golden GOLDEN_SUITES=shardctl.Tests</c> writes what the examples print into the pages; read the diff.</remarks>
@@ -24,15 +24,14 @@ public sealed partial class ReadmeTests
     private const string DataDirectory = ".data/";
     private const int FirstClientPort = 2379;
 
-    /// <summary>In the order in which their examples run on one cluster. The offline page stops a node.</summary>
     private static readonly string[] s_pages = [SharedPage, KeysPage, ClusterPage, OfflinePage, BenchPage];
 
+    /// <summary>On one shard, because revisions of several have gaps. The offline page stops a node.</summary>
     [Fact]
-    public async Task Every_example_prints_what_the_document_says()
+    public async Task Every_example_on_keys_prints_what_the_document_says()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 8);
-        await cluster.Nodes[0].ControlledAsync();
-        foreach (string page in s_pages) await DocumentExamples.CheckAsync(page, words => RunAsync(cluster, words), Mask);
+        await using TestCluster cluster = await TestCluster.StartAsync(3);
+        await CheckAsync(cluster, SharedPage, KeysPage, OfflinePage, BenchPage);
         foreach (string verb in (string[])["inspect", "verify"])
         {
             using JsonDocument printed = JsonDocument.Parse((await Shardctl.RunAsync(verb, cluster.Nodes[0].Directory, "-o", "json")).Out);
@@ -41,9 +40,10 @@ public sealed partial class ReadmeTests
     }
 
     [Fact]
-    public async Task The_json_of_status_has_the_members_that_are_shown()
+    public async Task Every_example_on_the_cluster_prints_what_the_document_says()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 8);
+        await CheckAsync(cluster, ClusterPage);
         using JsonDocument printed = JsonDocument.Parse((await Shardctl.RunAsync("status", "-o", "json", "--endpoints", EndpointsOf(cluster))).Out);
         Assert.Equal(DocumentExamples.ShapeBelow(ClusterPage, "#### `status -o json`"), DocumentExamples.ShapeOf(printed.RootElement));
     }
@@ -75,6 +75,12 @@ public sealed partial class ReadmeTests
             AddMembers((Type)root.ConstructorArguments[0].Value!, names, []);
         Assert.Contains("gcPauseMillis", names);
         Assert.All(names, name => Assert.Matches($"[`\"]{name}[`\"]", document));
+    }
+
+    private static async Task CheckAsync(TestCluster cluster, params string[] pages)
+    {
+        await cluster.Nodes[0].ControlledAsync();
+        foreach (string page in pages) await DocumentExamples.CheckAsync(page, words => RunAsync(cluster, words), Mask);
     }
 
     /// <summary>Runs an example as a shell would that shows both outputs and understands <c>; echo $?</c>.</summary>

@@ -80,6 +80,9 @@ public sealed record ClusterConfig(int Replicas, long MaxShardBytes, long SplitL
 
     /// <summary>But a shard keeps no more than this, in keys and values written.</summary>
     public long? MaxHistoryBytes { get; init; }
+
+    /// <summary><c>cluster</c> if all shards share one sequence of revisions, or else <c>shard</c>. Nodes before release 1.2 do not say.</summary>
+    public string? Revisions { get; init; }
 }
 
 /// <summary>One change of the cluster.</summary>

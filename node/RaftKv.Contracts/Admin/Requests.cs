@@ -10,7 +10,7 @@ public record ChangeRequest
 /// <summary>Without <paramref name="At"/> and <paramref name="ByLoad"/>, the cut is in the middle of the shard's range.</summary>
 /// <param name="At">The first hash of the new shard, as 16 hex digits. It is rounded down to a multiple of 2^24.</param>
 /// <param name="ByLoad">Cut where the sampled load is halved.</param>
-/// <param name="Confirm">Split even the cluster's only shard, which ends etcd's calls on several keys.</param>
+/// <param name="Confirm">Split even the cluster's only shard. Without it, the refusal says what that changes.</param>
 public sealed record SplitRequest(string? At = null, bool ByLoad = false, bool Confirm = false) : ChangeRequest;
 
 /// <summary>Names the node that gives up its replica, and the node that gets one.</summary>
@@ -26,4 +26,10 @@ public sealed record ConfigRequest(
     public long? HistoryRevisions { get; init; }
 
     public long? MaxHistoryBytes { get; init; }
+
+    /// <summary><c>cluster</c> or <c>shard</c>.</summary>
+    public string? Revisions { get; init; }
+
+    /// <summary>Let several shards share one sequence of revisions, which cannot be undone.</summary>
+    public bool Confirm { get; init; }
 }

@@ -6,6 +6,8 @@ public sealed record AgentOptions(NodeFacts Own, ulong BootId)
 {
     public Pace Pace { get; init; } = Pace.Default;
 
+    public Limits Limits { get; init; } = Limits.Default;
+
     /// <summary>Dates operations.</summary>
     public required TimeProvider WallClock { get; init; }
 

@@ -22,6 +22,8 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
     private readonly HistoryDriver _history;
     private readonly Reporter _reporter;
     private readonly CommandClient _commands;
+    private readonly SequenceAgent _sequence;
+    private readonly SpanningCalls _spanning;
 
     /// <summary>By peer: the number of its newest state, as its last heartbeat said.</summary>
     private readonly Dictionary<NodeId, ulong> _stateNumbers = [];
@@ -39,9 +41,11 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         (_options, _state, _front, _worker, _machines) = (options, state, front, worker, machines);
         _links = new ControlLinks(options.Own.Id, worker, links);
         _peers = new Silences(options.Pace);
-        _driver = new OperationDriver(options, worker, _links);
+        _driver = new OperationDriver(options, worker, _links, front.Sequence);
+        front.Sequence.Link = _sequence = new SequenceAgent(options, worker, front.Sequence, _links, () => _state);
+        _spanning = new SpanningCalls(front, worker, options.Limits);
         _history = new HistoryDriver(options, worker);
-        _reporter = new Reporter(options, worker, front, _driver, _peers, _links);
+        _reporter = new Reporter(options, worker, front, _spanning, _driver, _peers, _links);
         _commands = new CommandClient(options, _links);
         _vitals = Vitals.AtStart(state);
         Follow(state);
@@ -56,12 +60,15 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
     /// <summary>What the controller knows, while this node leads it; else null. From any thread.</summary>
     public Census? Census => _census;
 
+    /// <summary>Transactions that shards led here have held for long, the oldest first. From any thread.</summary>
+    public IReadOnlyList<StuckTxn> Stuck => _spanning.Stuck;
+
     public ulong MapNumber => _state.Number;
 
     /// <inheritdoc/>
     public byte MaxFeatureLevel => _state.Version >= ClusterState.BudgetVersion ? FeatureLevel.WithBudget : FeatureLevel.WithEtcd;
 
-    public bool HasCalls => _front.HasCalls || _commands.HasCalls;
+    public bool HasCalls => _front.HasCalls || _commands.HasCalls || _spanning.HasCalls;
 
     /// <summary>
     /// Brings a command to the controller's leader. On the STEP thread, where <paramref name="onDone"/> is called too: once, by the
@@ -97,7 +104,19 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
 
     public void OnLeaderKnown(long now, GroupId group) => _front.OnLeaderKnown(now, group);
 
-    public void OnWoken(long now) => _front.OnWoken(now);
+    public void OnWoken(long now)
+    {
+        _front.OnWoken(now);
+        _spanning.OnWoken(now);
+    }
+
+    public void OnTurn(long now)
+    {
+        _front.OnTurn(now);
+        _sequence.OnTurn(now);
+    }
+
+    public bool TakesDeadlineCommand(GroupId group, ulong timeMillis) => _front.TakesDeadlineCommand(group, timeMillis);
 
     public void OnTick(long now)
     {
@@ -112,6 +131,8 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         _history.OnTick(now, _state);
         _reporter.OnTick(now, _state);
         _commands.OnTick(now, _state);
+        _sequence.OnTick(now);
+        _spanning.OnTick(now);
         _front.OnTick(now);
         if (now < _vitalsAt) return;
         _vitalsAt = now + (_options.RoundMicros / 2);
@@ -155,6 +176,12 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
             case ControlKind.MoveLeader:
                 _driver.MoveLeader(now, reader.Group(), new Term(reader.U64()), reader.Node());
                 break;
+            case ControlKind.Adopted:
+                _leader?.OnAdopted(reader.Group(), reader.U64());
+                break;
+            case var kind:
+                _sequence.OnControl(now, from, kind, ref reader);
+                break;
         }
     }
 
@@ -188,6 +215,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         _front.IsClosed = isLeaving && !state.Shards.Values.Any(shard => shard.IsOn(_options.Own.Id));
         _front.Alarms = new RaisedAlarms(
             state.Alarms.Any(alarm => alarm.Kind == AlarmKind.NoSpace), state.Alarms.Any(alarm => alarm.Kind == AlarmKind.Corrupt));
+        _front.Map.Since = state.Since;
         _front.UpdateMap(
             state.Descriptions(),
             state.Open.Where(open => open.Kind == OperationKind.Split).ToDictionary(split => split.Shard, OperationDriver.EntryOf));

@@ -1,3 +1,4 @@
+using RaftKv.Kv;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
@@ -24,6 +25,21 @@ internal enum ControlKind : byte
 
     /// <summary>shard u64 | term u64 | node u64: the leader of that term should hand over to the node.</summary>
     MoveLeader = 6,
+
+    /// <summary>A <see cref="NumberQuestion"/>. This kind and the following ones go only to nodes of protocol 4.</summary>
+    Question = 7,
+
+    /// <summary>A <see cref="NumberAnswer"/>.</summary>
+    Answer = 8,
+
+    /// <summary>A <see cref="FramePosition"/>: send a frame when there is a newer one.</summary>
+    AwaitFrame = 9,
+
+    /// <summary>A <see cref="SequenceFrame"/>.</summary>
+    Frame = 10,
+
+    /// <summary>shard u64 | revision u64: the shard takes numbers, and has counted no further by itself.</summary>
+    Adopted = 11,
 }
 
 /// <summary>Sends control frames, also to this node itself. On the STEP thread.</summary>
@@ -37,7 +53,11 @@ internal sealed class ControlLinks(NodeId own, GroupWorker worker, IPeerLinks li
     /// <summary>The leader of shard 0 if the replica here knows it, else every node that may be.</summary>
     public IEnumerable<NodeId> Controllers(ClusterState state) => worker.LeaderNodeOf(GroupId.Controller) is { } leader
         ? [leader]
-        : state.Shards[GroupId.Controller].Members.Members.Select(member => member.Node)
+        : Members(state);
+
+    /// <summary>Every node that may lead shard 0.</summary>
+    public static IEnumerable<NodeId> Members(ClusterState state) =>
+        state.Shards[GroupId.Controller].Members.Members.Select(member => member.Node)
             .Union(state.OpenOn(GroupId.Controller) is { } move ? [move.To] : []).Where(node => node != default);
 
     public void Send(IEnumerable<NodeId> nodes, ControlKind kind, Action<ByteWriter> writeBody)
@@ -50,7 +70,7 @@ internal sealed class ControlLinks(NodeId own, GroupWorker worker, IPeerLinks li
         foreach (NodeId node in nodes)
         {
             if (node == own) worker.OnFrame(own, FrameKind.Control, frame.Written[PeerFrame.HeaderBytes..].ToArray());
-            else if (Understands(node)) links.Send(node, frame.Written);
+            else if (kind < ControlKind.Question ? Understands(node) : Speaks(node, Hello.BudgetProtocol)) links.Send(node, frame.Written);
         }
     }
 }

@@ -24,6 +24,9 @@ internal sealed class ControllerLeader(
     /// <summary>By member: when a new disk under its name was last told to wait.</summary>
     private readonly Dictionary<NodeId, long> _diskWaitedAt = [];
 
+    /// <summary>By shard that takes numbers while the cluster adopts the sequence: a revision that it has had since.</summary>
+    private readonly Dictionary<GroupId, ulong> _adopted = [];
+
     private (LogIndex Index, Request? Request, CommandResult? Result)? _proposed;
     private long _planAt;
     private bool _hasNews;
@@ -38,6 +41,13 @@ internal sealed class ControllerLeader(
         _standstill.OnReport(_book.LastOf(report.Facts.Id), report);
         _book.Add(now, report);
         _hasNews = true;
+    }
+
+    public void OnAdopted(GroupId shard, ulong revision)
+    {
+        if (!_adopted.TryAdd(shard, revision)) return;
+        _standstill.End();
+        _planAt = 0;
     }
 
     public void OnCommand(NodeId from, ulong id, Command command)
@@ -84,6 +94,7 @@ internal sealed class ControllerLeader(
         bool isControlled = view.State.Version >= ClusterState.ControlledVersion;
         ClusterChange books = Bookkeeping.Of(view);
         if (IsUpgraded(now, view.State)) books.Version = versionAt(now);
+        if (view.State.IsAdopting) books.Since = TryEndAdoption(now, view.State);
         if (!books.IsEmpty)
         {
             Propose(now, books);
@@ -110,6 +121,18 @@ internal sealed class ControllerLeader(
         _planAt = now + options.RoundMicros;
         _book.NoteTimes(now, view);
         if (isControlled) Schedule(now, view);
+    }
+
+    /// <summary>Raises the bound above all that shards have counted by themselves, and returns where their shared history begins.</summary>
+    private ulong? TryEndAdoption(long now, ClusterState state)
+    {
+        if (!state.Shards.Keys.All(shard => shard.IsController || _adopted.ContainsKey(shard))) return null;
+        ulong bound = Math.Max(_adopted.Values.Max(), ((ControllerMachine)worker.MachineOf(GroupId.Controller)!).Sequence.Bound);
+#if MUTANTS
+        if (Mutants.On(Mutant.SharedHistoryBeginsTooEarly)) bound = 0;
+#endif
+        ProposeResult raise = worker.Propose(now, GroupId.Controller, FeatureLevel.WithEtcd, ControllerMachine.RaiseBound(bound), null);
+        return raise.Status != ProposeStatus.Appended ? null : state.HasOneShard ? 0 : bound;
     }
 
     private void Schedule(long now, ClusterView view)

@@ -7,7 +7,7 @@ namespace RaftKv.Controller;
 /// Takes the steps of open operations, for the shards that this node leads. It needs no word from the controller, and its copy of the
 /// state may be old: each step is valid at one epoch only. On the STEP thread.
 /// </summary>
-internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, ControlLinks links)
+internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, ControlLinks links, SequenceRouting sequence)
 {
     private readonly SortedDictionary<GroupId, Run> _runs = [];
 
@@ -33,7 +33,7 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
             if (!_runs.TryGetValue(operation.Shard, out Run? run)) _runs[operation.Shard] = run = new Run(operation.Id, now);
             RaftGroup group = worker.Find(operation.Shard)!;
             run.WaitsFor = operation.Kind == OperationKind.Split
-                ? Split(now, operation, group, applied, run)
+                ? Split(now, state, operation, group, applied, run)
                 : Move(now, state, operation, group, applied, run);
         }
     }
@@ -42,9 +42,15 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
     /// Writes stand still while the split flushes the store. So every replica flushes twice beforehand: what has gathered, and what came
     /// during that flush.
     /// </summary>
-    private string Split(long now, ClusterOperation split, RaftGroup group, AppliedMembers applied, Run run)
+    private string Split(long now, ClusterState state, ClusterOperation split, RaftGroup group, AppliedMembers applied, Run run)
     {
         if (applied.Epoch != split.Epoch) return $"shard {split.Child.Value} to elect a leader";
+        if (state.IsAdopting)
+        {
+            run.SeenAt = now;
+            return "the shards to take their revisions from the controller";
+        }
+
         long tenths = 10 * (now - run.SeenAt) / options.RoundMicros;
         if (run.Flushes < (tenths < 8 ? 1 : 2))
         {
@@ -53,9 +59,16 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
         }
 
         if (tenths < 10) return "its stores to be flushed";
+        if (state.Since is not null && group.IsSettledLeader && worker.MachineOf(split.Shard) is KvStateMachine shard)
+        {
+            // Every other two rounds, so that one transaction that cannot end does not keep all others out.
+            if (tenths / 20 % 2 == 0) sequence.Close(split.Shard, now + (options.RoundMicros / 2));
+            if (shard.Unfinished.HasTransactions) return "its transactions over shards to end";
+        }
+
         if (group.IsSettledLeader && now >= run.RetryAt)
         {
-            run.RetryAt = now + options.RoundMicros;
+            run.RetryAt = now + (options.RoundMicros / (state.Since is null ? 1 : 4));
             worker.Propose(now, split.Shard, worker.FeatureLevelOf(split.Shard), EntryOf(split).ToCommand(), Nobody.Instance);
         }
 
@@ -122,6 +135,8 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
     /// <summary>What this node has done for an operation. Losing it does no harm.</summary>
     private sealed record Run(ulong Id, long SeenAt)
     {
+        public long SeenAt { get; set; } = SeenAt;
+
         public string WaitsFor { get; set; } = "";
 
         public int Flushes { get; set; }

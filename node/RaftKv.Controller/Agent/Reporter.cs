@@ -5,7 +5,7 @@ namespace RaftKv.Controller;
 
 /// <summary>Sends this node's report once a round, and sooner when a leadership or an epoch here has changed. On the STEP thread.</summary>
 internal sealed class Reporter(
-    AgentOptions options, GroupWorker worker, Front front, OperationDriver driver, Silences peers, ControlLinks links)
+    AgentOptions options, GroupWorker worker, Front front, SpanningCalls spanning, OperationDriver driver, Silences peers, ControlLinks links)
 {
     private readonly ShardSizes _sizes = new(worker);
     private readonly Dictionary<(GroupId, ReplicaId), long> _damagedAt = [];
@@ -62,6 +62,7 @@ internal sealed class Reporter(
         Led = [.. worker.Groups.Where(group => group.IsSettledLeader).Select(group => Describe(group, state))],
         Loads = _loads,
         WithoutRoom = worker.WithoutRoom,
+        Stuck = [.. spanning.Stuck.DistinctBy(static stuck => stuck.Shard)],
         Missed = [.. state.Members.Select(node => node.Id).Where(node => IsMissed(now, node, state))],
         Damaged = [.. worker.Stopped.Select(stopped => Describe(now, stopped))],
     };

@@ -43,7 +43,7 @@ public sealed record Command(CommandKind Kind)
     /// <summary>Split: where the sampled load is halved.</summary>
     public bool ByLoad { get; init; }
 
-    /// <summary>Split: also if it is the cluster's only shard.</summary>
+    /// <summary>Split: also if it is the cluster's only shard. Configure: also if several shards are to share one sequence.</summary>
     public bool IsConfirmed { get; init; }
 
     /// <summary>Cancel.</summary>

@@ -3,6 +3,9 @@ namespace RaftKv.Controller;
 /// <summary>What a command would change, and its answer once that is committed. Pure, so a dry run is the same decision, unproposed.</summary>
 public sealed partial class Decision
 {
+    private const string WithOneSequence =
+        "all shards share one sequence of revisions: calls may span them, revisions have gaps, and writes need the controller's leader";
+
     private readonly ClusterView _view;
     private readonly ulong _requestId;
 
@@ -41,7 +44,7 @@ public sealed partial class Decision
             CommandKind.Remove => OnNode(command.Node, node => Remove(node, ReasonToRemove(node))),
             CommandKind.Move => OnNode(command.Node, from => OnNode(command.To, to => OnShard(command, shard => Move(shard, from, to)))),
             CommandKind.Split => OnShard(command, shard => Split(shard, command)),
-            CommandKind.Configure => Configure(command.Settings),
+            CommandKind.Configure => Configure(command.Settings, command.IsConfirmed),
             CommandKind.RaiseAlarm or CommandKind.DisarmAlarm when command.Alarm is { } alarm =>
                 SetAlarm(alarm, isRaised: command.Kind == CommandKind.RaiseAlarm),
             CommandKind.Cancel => Cancel(command.OperationId),
@@ -93,7 +96,10 @@ public sealed partial class Decision
         ulong at = wanted - (wanted % ShardRecord.CutStep);
         if (!shard.CanCutAt(at)) return Refused($"the cut {at:x16} is not inside {shard.Range} of shard {id}; cuts are multiples of 2^24");
         if (LostQuorum(shard) is { } lost) return Refused(lost);
+        bool adopts = State is { HasOneShard: true, Revisions: RevisionScope.Cluster, Version: >= ClusterState.BudgetVersion };
+        if (adopts && command.IsConfirmed) Change.Settings = State.Settings with { Revisions = RevisionScope.Cluster };
         if (!State.HasOneShard || command.IsConfirmed) return Begin(ClusterOperation.Split(shard, at, OperationReason.Operator));
+        if (adopts) return Refused($"this is the only shard, and a split cannot be undone. Afterwards {WithOneSequence}. Confirm it with --confirm");
         return Refused("this is the only shard, and a split cannot be undone. Afterwards transactions and etcd's Range, DeleteRange and "
             + "Txn work only on one key or on keys with the same {tag}, and etcd's Compact and HashKV end. Watches of ranges, "
             + "leases and locks need a {tag} too: the others are cancelled, and their leases run out. Confirm it with --confirm");
@@ -107,7 +113,7 @@ public sealed partial class Decision
             : $"shard {shard.Id.Value} has no quorum: {healthy} of its {shard.Voters.Length} voters are healthy";
     }
 
-    private CommandResult Configure(IReadOnlyList<(Setting Setting, long Value)> values)
+    private CommandResult Configure(IReadOnlyList<(Setting Setting, long Value)> values, bool isConfirmed)
     {
         ClusterSettings settings = State.Settings;
         List<string> notes = [];
@@ -125,9 +131,19 @@ public sealed partial class Decision
         int active = State.Members.Count(node => node.State == NodeState.Active);
         if (settings.Replicas > Math.Max(active, State.Settings.Replicas))
             return Refused($"replicas is {settings.Replicas}, and only {active} nodes take replicas");
+        if (settings.Revisions is { } scope && scope != State.Revisions && RefusalOf(scope, isConfirmed) is { } refusal) return refusal;
         if (settings.History != State.Settings.History) settings = settings with { History = settings.History! with { Number = State.Number + 1 } };
         Change.Settings = settings;
         return Begin(Recorded(OperationKind.Configure) with { Note = string.Join(", ", notes) });
+    }
+
+    private CommandResult? RefusalOf(RevisionScope scope, bool isConfirmed)
+    {
+        if (scope == RevisionScope.Shard && (State.Since is not null || State.IsAdopting))
+            return Refused("revisions is cluster, and the shards have begun to share one sequence: there is no way back");
+        if (State.Open.FirstOrDefault(static open => open.Kind == OperationKind.Split) is { } split)
+            return new(ErrorCode.ShardBusy, $"shard {split.Shard.Value} is being split by operation {split.Id}", split);
+        return State.HasOneShard || isConfirmed ? null : Refused($"revisions=cluster cannot be undone. Afterwards {WithOneSequence}. Confirm it with --confirm");
     }
 
     private static string TextOf(Setting setting, long value) => setting switch
@@ -136,6 +152,7 @@ public sealed partial class Decision
         Setting.HistoryMillis when value == 0 => "until-compact",
         Setting.DownAfterMillis or Setting.HistoryMillis => Phrases.Time(value),
         Setting.Balance => value == 0 ? "off" : "on",
+        Setting.Revisions => RevisionScopes.WordOf((RevisionScope)value),
         _ => $"{value}",
     };
 

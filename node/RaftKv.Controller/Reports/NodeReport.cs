@@ -26,6 +26,9 @@ public sealed record NodeReport(NodeFacts Facts, long RoomBytes)
 
     /// <summary>Shards whose snapshot it has refused for lack of room.</summary>
     public IReadOnlyList<GroupId> WithoutRoom { get; init; } = [];
+
+    /// <summary>Of each shard led there, the oldest transaction that it has held for long.</summary>
+    public IReadOnlyList<StuckTxn> Stuck { get; init; } = [];
 }
 
 /// <summary>A replica that has been stopped for <paramref name="Millis"/>, because its store is damaged.</summary>

@@ -8,14 +8,19 @@ namespace RaftKv.Controller;
 /// <code>
 /// census: state | round ms u64 | wall ms u64 | list of (node u64 | silent ms u64 | report, optional)
 ///         | list of (shard u64 | term u64 | led ms u64 | hot ms u64)
-/// report: facts | room u64 | sequence u64 | boot id u64 | closed u8 | shards led (list) | loads (list) | nodes missed (list of u64)
+/// report: facts | room u64 | sequence u64 | boot id u64 | flags u8 | shards led (list) | loads (list) | nodes missed (list of u64)
 ///         | list of (shard u64 | replica u64 | damaged ms u64) | shards without room (list of u64)
+///         | only with flag 2: list of (shard u64 | transaction id | ms u64 | shard u64)
+/// flags:  1 closed; 2 has stuck transactions, which only a cluster with one sequence can have
 /// shard:  id u64 | term u64 | epoch | configuration | bytes u64 | live bytes u64 | middle hash u64 | list of (node u64 | lag u64) | text
 /// load:   shard u64 | reads u64 | writes u64 | list of (hash u64 | key (block) | reads u64 | writes u64)
 /// </code>
 /// </remarks>
 internal static class ReportCodec
 {
+    private const byte ClosedFlag = 1;
+    private const byte StuckFlag = 2;
+
     public static void Write(ByteWriter writer, Census census)
     {
         StateCodec.Write(writer, census.State);
@@ -40,25 +45,36 @@ internal static class ReportCodec
     {
         StateCodec.Write(writer, report.Facts);
         Numbers(writer, (ulong)report.RoomBytes, report.Sequence, report.BootId);
-        writer.Flag(report.HasClosed);
+        writer.U8((byte)((report.HasClosed ? ClosedFlag : 0) | (report.Stuck.Count > 0 ? StuckFlag : 0)));
         writer.List(report.Led, Write);
         writer.List(report.Loads, Write);
         writer.List(report.Missed, static (to, node) => to.U64(node.Value));
         writer.List(report.Damaged, static (to, damaged) => Numbers(to, damaged.Shard.Value, damaged.Replica.Value, (ulong)damaged.Millis));
         writer.List(report.WithoutRoom, static (to, shard) => to.U64(shard.Value));
+        if (report.Stuck.Count == 0) return;
+        writer.List(report.Stuck, static (to, stuck) =>
+        {
+            to.U64(stuck.Shard.Value);
+            stuck.Id.Write(to);
+            Numbers(to, (ulong)stuck.Millis, stuck.WaitsFor.Value);
+        });
     }
 
-    public static NodeReport ReadReport(ref ByteReader reader) => new(StateCodec.ReadFacts(ref reader), reader.I64())
+    public static NodeReport ReadReport(ref ByteReader reader)
     {
-        Sequence = reader.U64(),
-        BootId = reader.U64(),
-        HasClosed = reader.Flag(),
-        Led = reader.List(ReadShard),
-        Loads = reader.List(ReadLoad),
-        Missed = reader.List(Fields.Node),
-        Damaged = reader.List(static (ref from) => new DamagedReplica(from.Group(), new ReplicaId(from.U64()), from.I64())),
-        WithoutRoom = reader.List(Fields.Group),
-    };
+        NodeReport head = new(StateCodec.ReadFacts(ref reader), reader.I64()) { Sequence = reader.U64(), BootId = reader.U64() };
+        byte flags = reader.U8();
+        return head with
+        {
+            HasClosed = (flags & ClosedFlag) != 0,
+            Led = reader.List(ReadShard),
+            Loads = reader.List(ReadLoad),
+            Missed = reader.List(Fields.Node),
+            Damaged = reader.List(static (ref from) => new DamagedReplica(from.Group(), new ReplicaId(from.U64()), from.I64())),
+            WithoutRoom = reader.List(Fields.Group),
+            Stuck = (flags & StuckFlag) == 0 ? [] : reader.List(static (ref from) => new StuckTxn(from.Group(), TxnId.Read(ref from), from.I64(), from.Group())),
+        };
+    }
 
     private static void Write(ByteWriter writer, ShardReport shard)
     {

@@ -17,9 +17,19 @@ public static partial class Explanations
         BoardShard shard = board.Shard(id);
         List<string> lines = [.. Voters(board, shard), .. Activity(board, on => on.Shard == id, move => move.Shard == id)];
         if (Wait(shard) is { } wait) lines.Add($"It {wait}.");
+        lines.AddRange(Sequence(view, id));
         if (shard.IsController) lines.Add("It is the controller: it never splits, and does not count in the balance.");
         else if (shard.IsFree) lines.AddRange([Splitting(board, shard), .. Balancing(board, shard)]);
         return lines;
+    }
+
+    private static IEnumerable<string> Sequence(ClusterView view, GroupId id)
+    {
+        if (view.State.IsAdopting && id.IsController) yield return "The shards are adopting one sequence of revisions. That ends when each has had a leader.";
+        if (view.State.Since is not null && id.IsController)
+            yield return "Its leader is the sequencer: every write takes its revision from there, and none goes on without it.";
+        foreach (Kv.StuckTxn stuck in view.Nodes.Values.Where(node => node.IsUp).SelectMany(node => node.Report!.Stuck).Where(stuck => stuck.Shard == id))
+            yield return $"It has held transaction {stuck.Id} for {Time(stuck.Millis)}, which waits for {stuck.Awaited}.";
     }
 
     private static IEnumerable<string> Voters(Board board, BoardShard shard)

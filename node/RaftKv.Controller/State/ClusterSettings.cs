@@ -13,10 +13,13 @@ public enum Setting : byte
     /// <summary>0 or 1.</summary>
     Balance,
 
-    /// <summary>0: until a client compacts. This and the next two are known from <see cref="ClusterState.BudgetVersion"/> on.</summary>
+    /// <summary>0: until a client compacts. This and all after it are known from <see cref="ClusterState.BudgetVersion"/> on.</summary>
     HistoryMillis,
     HistoryRevisions,
     HistoryBytes,
+
+    /// <summary>A <see cref="RevisionScope"/>.</summary>
+    Revisions,
 }
 
 /// <param name="Replicas">How many voters each shard should have.</param>
@@ -37,6 +40,9 @@ public sealed record ClusterSettings(int Replicas)
     /// <summary>Null until an operator sets it: then shards keep what their limits say.</summary>
     public HistoryRule? History { get; init; }
 
+    /// <summary>Null until it is chosen: see <see cref="ClusterState.Revisions"/>.</summary>
+    public RevisionScope? Revisions { get; init; }
+
     /// <summary>A setting's name for operators, and its limits, both included.</summary>
     public static (string Name, long Min, long Max, string Unit) Describe(Setting setting) => setting switch
     {
@@ -48,6 +54,7 @@ public sealed record ClusterSettings(int Replicas)
         Setting.HistoryMillis => ("history", 1_000, 3_650 * 86_400_000L, " ms"),
         Setting.HistoryRevisions => ("history-revisions", 0, 1_000_000_000, ""),
         Setting.HistoryBytes => ("history-size", Limits.Mebi, 1024L * Limits.Gibi, " bytes"),
+        Setting.Revisions => ("revisions", 0, 1, ""),
         _ => throw new ArgumentOutOfRangeException(nameof(setting)),
     };
 
@@ -61,6 +68,7 @@ public sealed record ClusterSettings(int Replicas)
         Setting.HistoryMillis => this with { History = (History ?? HistoryRule.Default) with { Millis = value == 0 ? HistoryRule.UntilCompact : value } },
         Setting.HistoryRevisions => this with { History = (History ?? HistoryRule.Default) with { Revisions = value } },
         Setting.HistoryBytes => this with { History = (History ?? HistoryRule.Default) with { Bytes = value } },
+        Setting.Revisions => this with { Revisions = (RevisionScope)value },
         _ => throw new ArgumentOutOfRangeException(nameof(setting)),
     };
 }

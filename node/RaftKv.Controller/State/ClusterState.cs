@@ -43,6 +43,17 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>In the order in which they were raised.</summary>
     public IReadOnlyList<Alarm> Alarms { get; init; } = [];
 
+    /// <summary>From this revision on all shards share one sequence. Null: they count by themselves, or have not all adopted it yet.</summary>
+    public ulong? Since { get; init; }
+
+    /// <summary>Unless it was chosen, a single shard gets one sequence at its first split, and several stay as release 1.1 had them.</summary>
+    public RevisionScope Revisions => Settings.Revisions ?? (HasOneShard ? RevisionScope.Cluster : RevisionScope.Shard);
+
+    /// <summary>The shards are to take numbers, and not all are known to. A single one does not until it is to split. No shard splits meanwhile.</summary>
+    public bool IsAdopting => Since is null && Settings.Revisions == RevisionScope.Cluster && (!HasOneShard || IsSplitting);
+
+    public bool IsSplitting => Open.Any(static open => open.Kind == OperationKind.Split);
+
     public IEnumerable<ClusterOperation> Operations => Ended.Concat(Open);
 
     public IEnumerable<NodeRecord> Members => Nodes.Values.Where(node => node.State != NodeState.Removed);
@@ -60,7 +71,13 @@ public sealed record ClusterState(ClusterSettings Settings)
             new(GroupId.Controller, HashRange.Full, ShardEpoch.Initial, Configuration.OfVoters(voters)),
             .. map.Shards.Select(shard => new ShardRecord(new(shard.Id), shard.Range, shard.Epoch, Kv.NodeBirth.ConfigurationOf(shard))),
         ];
-        ClusterState empty = new(new ClusterSettings(map.Shards[0].Replicas.Length));
+
+        // Only nodes that know the setting can found a cluster whose map has it.
+        ClusterState empty = new(new ClusterSettings(map.Shards[0].Replicas.Length) { Revisions = map.Revisions })
+        {
+            Version = map.Revisions is null ? (byte)1 : BudgetVersion,
+            Since = map is { Revisions: RevisionScope.Cluster, Shards.Length: > 1 } ? 0 : null,
+        };
         return empty.With(new ClusterChange(0) { Nodes = nodes, Shards = shards }, 0);
     }
 
@@ -72,11 +89,14 @@ public sealed record ClusterState(ClusterSettings Settings)
     {
         if (!shard.IsController) return Settings.Replicas;
         int active = Members.Count(node => node.State == NodeState.Active);
-        if (active >= 3) return ControllersFor(active);
+
+        // Every write needs the sequencer, so it must not be the weakest group.
+        int least = Since is null ? 1 : Math.Min(Settings.Replicas, active);
+        if (active >= 3) return Math.Max(least, ControllersFor(active));
 
         // A drain that cannot finish must not leave the controller weaker than the data.
         int stuck = Members.Count(node => node.State != NodeState.Active && Shards.Values.Any(on => !on.Id.IsController && on.IsOn(node.Id)));
-        return ControllersFor(Math.Min(3, active + stuck));
+        return Math.Max(least, ControllersFor(Math.Min(3, active + stuck)));
     }
 
     public NodeRecord? NodeNamed(string name) => Nodes.Values.FirstOrDefault(node => node.Name == name);
@@ -106,6 +126,7 @@ public sealed record ClusterState(ClusterSettings Settings)
             LastOperationId = changed.Append(LastOperationId).Max(),
             LastShardId = ids.Select(id => id.Value).Append(LastShardId).Max(),
             Alarms = change.Alarms ?? Alarms,
+            Since = change.Since ?? Since,
             Nodes = Nodes.SetItems(change.Nodes.Select(node => KeyValuePair.Create(node.Id, node))),
             Shards = Shards.SetItems(change.Shards.Select(shard => KeyValuePair.Create(shard.Id, shard))),
             Open = [.. open.OrderBy(operation => operation.Id)],

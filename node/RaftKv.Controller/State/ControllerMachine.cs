@@ -8,13 +8,17 @@ namespace RaftKv.Controller;
 /// <remarks>
 /// The state lives in memory. It is written to the store only when the store is to be flushed: until then the raft log holds it.
 /// <code>
-/// row 01: format u8 (128) | applied u64 | applied term u64 | conf version u64 | configuration | state (see StateCodec)
+/// row 01: format u8 (128, 129) | applied u64 | applied term u64 | conf version u64 | configuration | state (see StateCodec)
+///         | bound u64 (only in format 129, which is written if that is not 0)
+/// entry:  a change (see StateCodec), or: 128 u8 | bound u64
 /// </code>
 /// </remarks>
 public sealed class ControllerMachine : IStateMachine
 {
     /// <summary>Far from the formats of a shard's meta row, which has the same key: neither store is taken for the other.</summary>
     private const byte Format = 128;
+    private const byte WithBound = 129;
+    private const byte BoundEntry = 128;
 
     private readonly IOrderedStore _store;
     private volatile Row _row;
@@ -31,6 +35,12 @@ public sealed class ControllerMachine : IStateMachine
 
     /// <summary>From any thread.</summary>
     public AppliedMembers Members => _row.Members;
+
+    /// <summary>
+    /// No sequencer has given a number above the bound. It is not in the state, where each raise would travel to every node and void
+    /// concurrent decisions. From any thread.
+    /// </summary>
+    public (ulong Bound, ulong? Since) Sequence => _row is var row ? (row.Bound, row.State.Since) : default;
 
     public LogIndex Applied => _row.Applied;
 
@@ -54,6 +64,15 @@ public sealed class ControllerMachine : IStateMachine
 
     private static ReadOnlySpan<byte> Key => [1];
 
+    /// <summary>The payload of the entry that raises the bound to at least this.</summary>
+    public static byte[] RaiseBound(ulong bound)
+    {
+        ByteWriter writer = new(9);
+        writer.U8(BoundEntry);
+        writer.U64(bound);
+        return writer.ToArray();
+    }
+
     /// <summary>Fills a new store with the initial state, flushed.</summary>
     public static void Initialise(IOrderedStore store, ClusterState initial)
     {
@@ -75,6 +94,7 @@ public sealed class ControllerMachine : IStateMachine
         {
             EntryKind.NoOp => row,
             EntryKind.Configuration => row with { Members = new AppliedMembers(next, Configuration.Parse(entry.Payload.Span, out _)) },
+            EntryKind.Command when entry.Payload.Span[0] == BoundEntry => row with { Bound = Math.Max(row.Bound, new ByteReader(entry.Payload[1..]).U64()) },
             EntryKind.Command => row with { State = Changed(entry) },
             _ => throw new InvariantViolatedException($"shard 0: the entry at {entry.Index} is of kind {entry.Kind}"),
         };
@@ -109,12 +129,13 @@ public sealed class ControllerMachine : IStateMachine
     private static void Put(IOrderedStore store, Row row)
     {
         ByteWriter writer = new();
-        writer.U8(Format);
+        writer.U8(row.Bound == 0 ? Format : WithBound);
         writer.U64(row.Applied.Value);
         writer.U64(row.Term.Value);
         writer.U64(row.Members.Epoch.ConfVersion);
         ConfigurationCodec.Write(writer, row.Members.Configuration);
         StateCodec.Write(writer, row.State);
+        if (row.Bound != 0) writer.U64(row.Bound);
         WriteBatch batch = new();
         batch.Put(Key, writer.Written);
         store.Write(batch);
@@ -126,12 +147,13 @@ public sealed class ControllerMachine : IStateMachine
         {
             ByteReader reader = new(bytes ?? throw new MalformedException("it is missing"));
             byte format = reader.U8();
-            if (format != Format) throw new MalformedException($"format {format}, this build knows {Format}");
+            if (format is not (Format or WithBound)) throw new MalformedException($"format {format}, this build knows {Format} and {WithBound}");
             return new Row(
                 new LogIndex(reader.U64()),
                 new Term(reader.U64()),
                 new AppliedMembers(new ShardEpoch(1, reader.U64()), ConfigurationCodec.Read(ref reader)),
-                StateCodec.ReadState(ref reader));
+                StateCodec.ReadState(ref reader),
+                format == WithBound ? reader.U64() : 0);
         }
         catch (MalformedException malformed)
         {
@@ -139,5 +161,5 @@ public sealed class ControllerMachine : IStateMachine
         }
     }
 
-    private sealed record Row(LogIndex Applied, Term Term, AppliedMembers Members, ClusterState State);
+    private sealed record Row(LogIndex Applied, Term Term, AppliedMembers Members, ClusterState State, ulong Bound = 0);
 }

@@ -2,19 +2,9 @@ using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Controller;
 
-/// <summary>What the controller's formats are made of, beyond numbers and texts. Reading throws <see cref="MalformedException"/>.</summary>
+/// <summary>Ids and epochs in the controller's formats. Reading throws <see cref="MalformedException"/>.</summary>
 internal static class Fields
 {
-    public delegate T Reader<out T>(ref ByteReader reader);
-
-    public static void I64(this ByteWriter writer, long value) => writer.U64((ulong)value);
-
-    public static long I64(this ref ByteReader reader) => (long)reader.U64();
-
-    public static void Flag(this ByteWriter writer, bool value) => writer.U8(value ? (byte)1 : (byte)0);
-
-    public static bool Flag(this ref ByteReader reader) => reader.U8() != 0;
-
     public static NodeId Node(this ref ByteReader reader) => new(reader.U64());
 
     public static GroupId Group(this ref ByteReader reader) => new(reader.U64());
@@ -26,34 +16,4 @@ internal static class Fields
     }
 
     public static ShardEpoch Epoch(this ref ByteReader reader) => new(reader.U64(), reader.U64());
-
-    /// <summary>A member of an enum of bytes.</summary>
-    public static T OneOf<T>(this ref ByteReader reader) where T : struct, Enum
-    {
-        T value = System.Runtime.CompilerServices.Unsafe.BitCast<byte, T>(reader.U8());
-        return Enum.IsDefined(value) ? value : throw new MalformedException($"{typeof(T).Name} {value}");
-    }
-
-    /// <summary>A count, u32, and the items.</summary>
-    public static void List<T>(this ByteWriter writer, IReadOnlyCollection<T> items, Action<ByteWriter, T> write)
-    {
-        writer.U32((uint)items.Count);
-        foreach (T item in items) write(writer, item);
-    }
-
-    public static List<T> List<T>(this ref ByteReader reader, Reader<T> read)
-    {
-        List<T> items = [];
-        for (int left = reader.Count(1); left > 0; left--) items.Add(read(ref reader));
-        return items;
-    }
-
-    /// <summary>A flag, and the item if there is one.</summary>
-    public static void Optional<T>(this ByteWriter writer, T? item, Action<ByteWriter, T> write) where T : class
-    {
-        writer.Flag(item is not null);
-        if (item is not null) write(writer, item);
-    }
-
-    public static T? Optional<T>(this ref ByteReader reader, Reader<T> read) where T : class => reader.Flag() ? read(ref reader) : null;
 }

@@ -8,6 +8,7 @@ namespace RaftKv.Controller;
 /// <code>
 /// change:    format u8 (1) | basis u64 | version u8 | settings (optional) | nodes (list) | shards (list) | operations (list)
 ///            format 2, only if it has one of these: the same | alarms (optional list) | the settings' <see cref="HistoryRule"/> (optional)
+///            format 3, only if it has one of these: the same | the settings' revisions (optional u64) | since (optional u64)
 /// state:     the change that makes it of nothing, with its number as the basis | last operation id u64 | last shard id u64
 /// settings:  replicas u32 | max shard bytes u64 | split load u64 | down after ms u64 | balance u8
 /// node:      facts | state u8 | joined at u64 | has moved u8
@@ -23,6 +24,7 @@ public static class StateCodec
 
     /// <summary>Since <see cref="ClusterState.BudgetVersion"/>.</summary>
     private const byte ExtendedFormat = 2;
+    private const byte SequenceFormat = 3;
 
     public static void Write(ByteWriter writer, ClusterState state)
     {
@@ -30,6 +32,7 @@ public static class StateCodec
         {
             Version = state.Version,
             Settings = state.Settings,
+            Since = state.Since,
             Alarms = state.Alarms.Count > 0 ? state.Alarms : null,
             Nodes = [.. state.Nodes.Values],
             Shards = [.. state.Shards.Values],
@@ -48,8 +51,9 @@ public static class StateCodec
 
     public static void Write(ByteWriter writer, ClusterChange change)
     {
-        bool isExtended = change.Alarms is not null || change.Settings?.History is not null;
-        writer.U8(isExtended ? ExtendedFormat : Format);
+        bool hasSequence = change.Since is not null || change.Settings?.Revisions is not null;
+        bool isExtended = hasSequence || change.Alarms is not null || change.Settings?.History is not null;
+        writer.U8(hasSequence ? SequenceFormat : isExtended ? ExtendedFormat : Format);
         writer.U64(change.Basis);
         writer.U8(change.Version);
         writer.Optional(change.Settings, Write);
@@ -59,13 +63,16 @@ public static class StateCodec
         if (!isExtended) return;
         writer.Optional(change.Alarms, static (to, alarms) => to.List(alarms, Alarm.Write));
         writer.Optional(change.Settings?.History, static (to, rule) => rule.Write(to));
+        if (!hasSequence) return;
+        writer.OptionalU64((ulong?)change.Settings?.Revisions);
+        writer.OptionalU64(change.Since);
     }
 
     public static ClusterChange ReadChange(ref ByteReader reader)
     {
         byte format = reader.U8();
-        if (format is not (Format or ExtendedFormat))
-            throw new MalformedException($"cluster state of format {format}, this build knows {Format} and {ExtendedFormat}");
+        if (format is < Format or > SequenceFormat)
+            throw new MalformedException($"cluster state of format {format}, this build knows {Format} to {SequenceFormat}");
         ClusterChange change = new(reader.U64())
         {
             Version = reader.U8(),
@@ -78,6 +85,15 @@ public static class StateCodec
         change.Alarms = reader.Optional<IReadOnlyList<Alarm>>(static (ref from) => from.List(Alarm.Read));
         if (reader.Optional(HistoryRule.Read) is { } rule)
             change.Settings = (change.Settings ?? throw new MalformedException("a rule of history without settings")) with { History = rule };
+        if (format == ExtendedFormat) return change;
+        if (reader.OptionalU64() is { } scope)
+        {
+            change.Settings = scope <= (ulong)RevisionScope.Cluster && change.Settings is { } settings
+                ? settings with { Revisions = (RevisionScope)scope }
+                : throw new MalformedException($"revisions {scope}");
+        }
+
+        change.Since = reader.OptionalU64();
         return change;
     }
 

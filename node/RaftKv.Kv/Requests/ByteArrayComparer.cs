@@ -6,6 +6,10 @@ namespace RaftKv.Kv;
 /// <summary>Byte arrays by content, hashed without a per-process seed; spans look up without an allocation.</summary>
 internal sealed class ByteArrayComparer : IEqualityComparer<byte[]>, IAlternateEqualityComparer<ReadOnlySpan<byte>, byte[]>
 {
+    /// <summary>The order of keys.</summary>
+    public static readonly Comparer<ReadOnlyMemory<byte>> InOrder =
+        Comparer<ReadOnlyMemory<byte>>.Create(static (left, right) => left.Span.SequenceCompareTo(right.Span));
+
     public static readonly ByteArrayComparer Instance = new();
 
     public bool Equals(byte[]? x, byte[]? y) => x.AsSpan().SequenceEqual(y);

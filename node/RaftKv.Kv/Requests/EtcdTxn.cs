@@ -103,9 +103,40 @@ public static class EtcdTxn
 
     public static EtcdRefusal? RefusalOf(DeleteRangeRequest delete) => delete.Key.IsEmpty ? EtcdRefusal.EmptyKey : null;
 
-    /// <summary>Puts, reads and deletes in all branches on all levels.</summary>
+    /// <summary>Puts, reads and deletes in all branches on all levels. In a <see cref="TxnPart"/>, those of its shard.</summary>
     internal static IEnumerable<RequestOp> Operations(TxnRequest txn) =>
-        WithNested(txn).SelectMany(BranchesOf).Where(static operation => operation.RequestTxn is null);
+        Steps(txn).Where(static step => step.RequestCase is not (RequestOp.RequestOneofCase.RequestTxn or RequestOp.RequestOneofCase.None));
+
+    /// <summary>All operations and nested transactions. A <see cref="Vote"/> names them by their positions here.</summary>
+    internal static IEnumerable<RequestOp> Steps(TxnRequest txn) => WithNested(txn).SelectMany(BranchesOf);
+
+    /// <summary>All comparisons. A <see cref="Vote"/> names them by their positions here.</summary>
+    internal static IEnumerable<Compare> Compares(TxnRequest txn) => WithNested(txn).SelectMany(static one => one.Compare);
+
+    /// <summary>The puts, reads and deletes on a path, in the order in which they run.</summary>
+    /// <param name="holds">Says of each transaction that is reached, in order, whether its comparisons hold.</param>
+    internal static IEnumerable<RequestOp> Follow(TxnRequest txn, Func<TxnRequest, bool> holds) =>
+        (holds(txn) ? txn.Success : txn.Failure).SelectMany(step => step.RequestTxn is { } nested ? Follow(nested, holds) : [step]);
+
+    internal static bool IsMet(Compare compare, int difference) => compare.Result switch
+    {
+        Compare.Types.CompareResult.Equal => difference == 0,
+        Compare.Types.CompareResult.NotEqual => difference != 0,
+        Compare.Types.CompareResult.Less => difference < 0,
+        Compare.Types.CompareResult.Greater => difference > 0,
+        _ => throw new Raft.InvariantViolatedException($"the comparison {compare.Result}, which this build does not know"),
+    };
+
+    /// <summary>An absent key has no value that could be compared, and 0 in everything else.</summary>
+    internal static bool HoldsWithoutKey(Compare compare) => compare.Target switch
+    {
+        Compare.Types.CompareTarget.Version => IsMet(compare, 0L.CompareTo(compare.Version)),
+        Compare.Types.CompareTarget.Create => IsMet(compare, 0L.CompareTo(compare.CreateRevision)),
+        Compare.Types.CompareTarget.Mod => IsMet(compare, 0L.CompareTo(compare.ModRevision)),
+        Compare.Types.CompareTarget.Lease => IsMet(compare, 0L.CompareTo(compare.Lease)),
+        Compare.Types.CompareTarget.Value => false,
+        _ => throw new Raft.InvariantViolatedException($"a comparison of {compare.Target}, which this build does not know"),
+    };
 
     internal static IEnumerable<TxnRequest> WithNested(TxnRequest txn) =>
         BranchesOf(txn).Where(static operation => operation.RequestTxn is not null).SelectMany(static operation => WithNested(operation.RequestTxn)).Prepend(txn);
@@ -117,7 +148,7 @@ public static class EtcdTxn
     internal static UsedRange UseOf(RequestOp operation) => operation switch
     {
         { RequestRange: { } range } => new(EtcdRange.Of(range.Key, range.RangeEnd), KeyUse.Read),
-        { RequestPut: { } put } => new(new EtcdRange(put.Key.Memory, null), KeyUse.Put | (put.PrevKv ? KeyUse.Read : 0)),
+        { RequestPut: { } put } => new(new EtcdRange(put.Key.Memory, null), KeyUse.Put | (put.PrevKv ? KeyUse.Read : 0), put.Lease),
         { RequestDeleteRange: { } del } => new(EtcdRange.Of(del.Key, del.RangeEnd), KeyUse.Delete | (del.PrevKv ? KeyUse.Read : 0)),
         _ => throw new MalformedException($"a {operation.RequestCase} without keys"),
     };

@@ -15,7 +15,8 @@ public enum KeyUse : byte
     Write = Put | Delete,
 }
 
-public readonly record struct UsedRange(EtcdRange Keys, KeyUse Use);
+/// <param name="Lease">That a put attaches the key to; 0 is none.</param>
+public readonly record struct UsedRange(EtcdRange Keys, KeyUse Use, long Lease = 0);
 
 /// <summary>The keys and leases that a request names, in all branches at every depth. For one key it allocates nothing.</summary>
 /// <remarks>The keys attached to a lease are not part of it: only the shard knows them.</remarks>
@@ -32,7 +33,7 @@ public readonly struct Footprint
     [UnscopedRef]
     public ReadOnlySpan<UsedRange> Uses => _one.Use == KeyUse.None ? _many : new ReadOnlySpan<UsedRange>(in _one);
 
-    /// <summary>The leases that a lease call is about. The lease of a put is not listed: it must have the home of the key.</summary>
+    /// <summary>The leases that a lease call is about. The lease of a put is in <see cref="Uses"/>.</summary>
     public IReadOnlyList<LeaseName> Leases { get => field ?? []; init; }
 
     /// <summary>The fence's key is read. It is not in <see cref="Uses"/>, because a request is not routed by it.</summary>
@@ -49,7 +50,7 @@ public readonly struct Footprint
         .Select(static compare => new UsedRange(new EtcdRange(compare.Key, null), KeyUse.Read))
         .Concat(txn.Operations.Select(UseOf)));
 
-    public static Footprint Of(TxnRequest txn) => new(EtcdTxn.WithNested(txn).SelectMany(static one => one.Compare)
+    public static Footprint Of(TxnRequest txn) => new(EtcdTxn.Compares(txn).Where(static compare => !compare.Key.IsEmpty)
         .Select(static compare => new UsedRange(EtcdRange.Of(compare.Key, compare.RangeEnd), KeyUse.Read))
         .Concat(EtcdTxn.Operations(txn).Select(EtcdTxn.UseOf)));
 
@@ -87,12 +88,13 @@ public readonly struct Footprint
         KvOperation.Changes when ChangesRequest.Decode(request.Value) is { Revision: > 0 } changes => Of(changes.Keys, KeyUse.Read),
         KvOperation.Grant or KvOperation.Revoke or KvOperation.Renew or KvOperation.ReadLease or KvOperation.ListLeases =>
             new Footprint { Leases = LeaseRequest.Decode(request).Leases },
+        KvOperation.Prepare or KvOperation.Finish or KvOperation.Evaluate => WithoutFence(KvRequest.Decode(TxnPart.Decode(request.Value).Request)),
         _ => default,
     };
 
     private static UsedRange UseOf(KvRequest request)
     {
         KeyUse write = request.Operation switch { KvOperation.Put => KeyUse.Put, KvOperation.Delete => KeyUse.Delete, _ => KeyUse.Read };
-        return new UsedRange(new EtcdRange(request.Key, null), request.Condition == KvCondition.None ? write : write | KeyUse.Read);
+        return new UsedRange(new EtcdRange(request.Key, null), request.Condition == KvCondition.None ? write : write | KeyUse.Read, request.Lease);
     }
 }

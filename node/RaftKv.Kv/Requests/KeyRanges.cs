@@ -51,7 +51,28 @@ public sealed class KeyRanges
         return writer.WrittenMemory;
     }
 
-    public bool Contains(ReadOnlySpan<byte> key)
+    /// <summary>Null if the ranges hold no key.</summary>
+    public static KeyRanges? Of(IEnumerable<EtcdRange> ranges) =>
+        ranges.Where(static range => !range.IsEmpty).OrderBy(static range => range.Start, ByteArrayComparer.InOrder).ToArray() is [_, ..] sorted
+            ? Covering(sorted, int.MaxValue)
+            : null;
+
+    public bool Contains(ReadOnlySpan<byte> key) => _ranges[LastFrom(key)].Contains(key);
+
+    /// <summary>Two ranges overlap if one has the start of the other.</summary>
+    public bool Overlaps(in EtcdRange other)
+    {
+        if (other.IsEmpty) return false;
+        int last = LastFrom(other.Start.Span);
+        if (_ranges[last].Contains(other.Start.Span) || other.Contains(_ranges[last].Start.Span)) return true;
+        return last + 1 < _ranges.Count && other.Contains(_ranges[last + 1].Start.Span);
+    }
+
+    public bool Overlaps(KeyRanges? other) =>
+        other is not null && (other._ranges.Count <= _ranges.Count ? other._ranges.Exists(range => Overlaps(range)) : other.Overlaps(this));
+
+    /// <summary>The position of the last range that starts at or before the key; 0 if none does.</summary>
+    private int LastFrom(ReadOnlySpan<byte> key)
     {
         int last = 0;
         for (int end = _ranges.Count; end - last > 1;)
@@ -60,7 +81,7 @@ public sealed class KeyRanges
             (last, end) = _ranges[middle].Start.Span.SequenceCompareTo(key) <= 0 ? (middle, end) : (last, middle);
         }
 
-        return _ranges[last].Contains(key);
+        return last;
     }
 
     /// <summary>From the start of the first range to the later of both ends.</summary>

@@ -96,10 +96,11 @@ public sealed record WatchEvent(ulong Revision, bool IsDelete, ReadOnlyMemory<by
 /// </remarks>
 public sealed record ChangesChunk(HashRange Shard, ulong Oldest, ulong Newest, ulong Next, uint NextItem, List<WatchEvent> Events)
 {
-    public ReadOnlyMemory<byte> Encode()
+    /// <param name="head">Numbers that stand before it.</param>
+    public ReadOnlyMemory<byte> Encode(params ReadOnlySpan<ulong> head)
     {
-        ByteWriter writer = new(44 + Events.Sum(static change => 21 + change.Key.Length + change.Encoded.Length));
-        foreach (ulong number in (ReadOnlySpan<ulong>)[Shard.Start, Shard.End, Oldest, Newest, Next]) writer.U64(number);
+        ByteWriter writer = new((8 * head.Length) + 44 + Events.Sum(static change => 21 + change.Key.Length + change.Encoded.Length));
+        foreach (ulong number in (ReadOnlySpan<ulong>)[.. head, Shard.Start, Shard.End, Oldest, Newest, Next]) writer.U64(number);
         writer.U32(NextItem);
         foreach (WatchEvent change in Events)
         {
@@ -120,5 +121,20 @@ public sealed record ChangesChunk(HashRange Shard, ulong Oldest, ulong Newest, u
         ChangesChunk chunk = new(KvListRequest.ReadRange(ref reader), reader.U64(), reader.U64(), reader.U64(), reader.U32(), []);
         while (reader.Remaining > 0) chunk.Events.Add(new(reader.U64(), reader.U8() != 0, reader.Block(), reader.Block(), (int)reader.U32()));
         return chunk;
+    }
+}
+
+/// <summary>A shard's answer to a <see cref="ChangesRequest"/> at an exact <see cref="ReadMark"/>.</summary>
+/// <param name="Settled">The replica's revision; 0 while it has an undecided part.</param>
+/// <param name="LastWritten">No change that the replica has is later.</param>
+/// <remarks><code>settled u64 | last written u64 | chunk</code></remarks>
+internal sealed record ShardChanges(ulong Settled, ulong LastWritten, ChangesChunk Chunk)
+{
+    public ReadOnlyMemory<byte> Encode() => Chunk.Encode(Settled, LastWritten);
+
+    public static ShardChanges Decode(ReadOnlyMemory<byte> bytes)
+    {
+        ByteReader reader = new(bytes);
+        return new ShardChanges(reader.U64(), reader.U64(), ChangesChunk.Decode(reader.Rest));
     }
 }

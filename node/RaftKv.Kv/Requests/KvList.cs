@@ -18,7 +18,7 @@ namespace RaftKv.Kv;
 /// <code>
 /// flags u8 | range start u64 | range end u64 | revision u64 | max rows u32 | max bytes u32 | start (block) | end (block)
 ///
-/// flags: 1 no values, 2 only count; since protocol 4: 4 counts the rest, 8 only measure
+/// flags: 1 no values, 2 only count; since protocol 4: 4 counts the rest, 8 only measure, 16 strict
 /// </code>
 /// </remarks>
 public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, ReadOnlyMemory<byte> End, ulong Revision, uint MaxRows, uint MaxBytes, bool KeysOnly = false, bool CountOnly = false)
@@ -27,6 +27,7 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
     private const byte CountOnlyFlag = 2;
     private const byte CountsRestFlag = 4;
     private const byte MeasureOnlyFlag = 8;
+    private const byte StrictFlag = 16;
 
     /// <summary>The keys after <see cref="MaxRows"/> are counted. A node before protocol 4 is asked without this, and stops there.</summary>
     public bool CountsRest { get; init; }
@@ -36,6 +37,9 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
     /// sends the rows.
     /// </summary>
     public bool MeasureOnly { get; init; }
+
+    /// <summary>etcd's rows end before one that would pass <see cref="MaxBytes"/>, also if it is the first. Its key is the next one then.</summary>
+    public bool IsStrict { get; init; }
 
     /// <summary>An encoded <see cref="KvOperation.EtcdList"/>, which must parse, as a node before protocol 4 reads it.</summary>
     public static byte[] ForOlderNode(ReadOnlyMemory<byte> encoded)
@@ -48,7 +52,7 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
     {
         ByteWriter writer = new(41 + Start.Length + End.Length);
         writer.U8((byte)((KeysOnly ? KeysOnlyFlag : 0) | (CountOnly ? CountOnlyFlag : 0)
-            | (CountsRest ? CountsRestFlag : 0) | (MeasureOnly ? MeasureOnlyFlag : 0)));
+            | (CountsRest ? CountsRestFlag : 0) | (MeasureOnly ? MeasureOnlyFlag : 0) | (IsStrict ? StrictFlag : 0)));
         writer.U64(Range.Start);
         writer.U64(Range.End);
         writer.U64(Revision);
@@ -64,7 +68,7 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
     {
         ByteReader reader = new(bytes);
         byte flags = reader.U8();
-        if (flags >= 2 * MeasureOnlyFlag) throw new MalformedException($"list flags {flags:x2}");
+        if (flags >= 2 * StrictFlag) throw new MalformedException($"list flags {flags:x2}");
         HashRange range = ReadRange(ref reader);
         ulong revision = reader.U64();
         uint maxRows = reader.U32();
@@ -74,6 +78,7 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
         {
             CountsRest = (flags & CountsRestFlag) != 0,
             MeasureOnly = (flags & MeasureOnlyFlag) != 0,
+            IsStrict = (flags & StrictFlag) != 0,
         };
         reader.ExpectEnd();
         return request;

@@ -34,6 +34,15 @@ public enum KvOperation : byte
 
     /// <summary>Sets the shard's <see cref="HistoryRule"/>.</summary>
     KeepHistory = 12,
+
+    /// <summary>From here on the shard takes its revisions from the sequencer.</summary>
+    Adopt = 13,
+
+    /// <summary>Takes a number and writes nothing, so that the shard reaches a mark.</summary>
+    Fill = 14,
+
+    /// <summary>Lets keys of other shards be attached to a lease: see <see cref="LeaseTicket"/>.</summary>
+    Admit = 15,
     Get = 16,
     GetMany = 17,
 
@@ -62,13 +71,40 @@ public enum KvOperation : byte
     Changes = 24,
     ReadLease = 25,
     ListLeases = 26,
+
+    /// <summary>The keys of this shard that are attached to a lease of another one.</summary>
+    ListAttached = 27,
+
+    /// <summary>Locks this shard's <see cref="TxnPart"/> of a transaction over shards. It is answered with a <see cref="Vote"/>.</summary>
+    Prepare = 28,
+
+    /// <summary>Decides a transaction in its home, and writes the home's <see cref="TxnPart"/>.</summary>
+    Finish = 29,
+
+    /// <summary>Ends a part or a decision: see <see cref="Settlement"/>.</summary>
+    Settle = 30,
+
+    /// <summary>What this shard's <see cref="TxnPart"/> finds at one revision.</summary>
+    Evaluate = 31,
+
+    /// <summary>Between nodes: another read, with its <see cref="ReadMark"/>.</summary>
+    ReadAt = 32,
+
+    /// <summary>The leader answers when it has applied the mark that is the value, u64.</summary>
+    Reach = 33,
+
+    /// <summary>
+    /// Within a node: it is answered with the newest revision of the cluster. Its value, u64, is a revision to wait for. With 0 the answer is
+    /// linearizable.
+    /// </summary>
+    Frame = 34,
 }
 
 internal enum OperationKind
 {
     Read,
 
-    /// <summary>Only the leader serves it, because only the leader knows the shard's time.</summary>
+    /// <summary>Only the leader serves it, because only the leader knows the shard's time, or can fill a mark.</summary>
     LeaderRead,
 
     /// <summary>It is in no log, but must not be repeated: the next leader would give its leadership away too.</summary>
@@ -77,6 +113,9 @@ internal enum OperationKind
 
     /// <summary>Applying it twice does no harm, so it needs no idempotency key.</summary>
     RepeatableWrite,
+
+    /// <summary>It is never repeated after silence, also if it has an idempotency key.</summary>
+    FinalWrite,
 }
 
 /// <summary>The table of operations: what decoding and routing must know of each.</summary>
@@ -86,13 +125,16 @@ internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRe
 {
     private static readonly OperationInfo?[] s_byCode = [.. Enumerable.Range(0, 256).Select(static code => RowOf((KvOperation)code))];
 
-    public bool IsWrite => Kind is Write or RepeatableWrite;
+    public bool IsWrite => Kind is Write or RepeatableWrite or FinalWrite;
 
     /// <summary>Its key is <see cref="KvRequest.Key"/>, which is empty for all other operations.</summary>
     public bool IsOnOneKey { get; private init; }
 
     /// <summary>If only leaders propose it: what an error calls it.</summary>
     public string? LeaderCommand { get; private init; }
+
+    /// <summary>In a shard that takes numbers, its entry needs some.</summary>
+    public bool IsNumbered { get; private init; }
 
     /// <summary>Rewrites an encoded request for a node before <see cref="Hello.BudgetProtocol"/>. Null: it needs no change.</summary>
     public Func<ReadOnlyMemory<byte>, byte[]>? ForOlderNode { get; private init; }
@@ -102,16 +144,28 @@ internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRe
 
     private static OperationInfo? RowOf(KvOperation operation) => operation switch
     {
-        KvOperation.Put or KvOperation.Delete => new(Write, First) { IsOnOneKey = true },
+        KvOperation.Put or KvOperation.Delete => new(Write, First) { IsOnOneKey = true, IsNumbered = true },
         KvOperation.Expire => new(Write, First) { LeaderCommand = "an expire" },
-        KvOperation.Batch => new(Write, First, r => KvBatch.Decode(r.Value)),
-        KvOperation.Txn => new(Write, First, r => KvTxn.Decode(r.Value)),
-        KvOperation.EtcdTxn => new(Write, WithEtcd, r => EtcdTxn.DecodeWhole(r.Value)),
-        KvOperation.Compact => new(Write, WithEtcd, ExpectNumber),
+        KvOperation.Batch => new(Write, First, r => KvBatch.Decode(r.Value)) { IsNumbered = true },
+        KvOperation.Txn => new(Write, First, r => KvTxn.Decode(r.Value)) { IsNumbered = true },
+        KvOperation.EtcdTxn => new(Write, WithEtcd, r => EtcdTxn.DecodeWhole(r.Value)) { IsNumbered = true },
+        KvOperation.Compact => new(Write, WithEtcd, ExpectNumber) { IsNumbered = true },
         KvOperation.Split => new(Write, WithEtcd, r => ShardSplit.Decode(r.Value)) { LeaderCommand = "a split" },
-        KvOperation.Grant or KvOperation.Revoke => new(Write, WithEtcd, r => LeaseRequest.Decode(r)),
+        KvOperation.Grant => new(Write, WithEtcd, r => LeaseRequest.Decode(r)),
+        KvOperation.Revoke => new(Write, WithEtcd, r => LeaseRequest.Decode(r)) { IsNumbered = true },
         KvOperation.Renew => new(RepeatableWrite, WithEtcd, r => LeaseRequest.Decode(r)),
         KvOperation.KeepHistory => new(Write, WithBudget, r => HistoryRule.Decode(r.Value)) { LeaderCommand = "a rule of history" },
+        KvOperation.Adopt => new(Write, WithBudget) { LeaderCommand = "an adoption" },
+        KvOperation.Fill => new(Write, WithBudget) { LeaderCommand = "a fill", IsNumbered = true },
+        KvOperation.Admit => new(RepeatableWrite, WithBudget, r => LeaseTicket.Decode(r.Value)) { IsNumbered = true },
+        KvOperation.Prepare => new(RepeatableWrite, WithBudget, r => TxnPart.DecodeWhole(r.Value)) { IsNumbered = true },
+        KvOperation.Finish => new(FinalWrite, WithBudget, r => TxnPart.DecodeWhole(r.Value)) { IsNumbered = true },
+        KvOperation.Settle => new(RepeatableWrite, WithBudget, r => Settlement.Decode(r.Value)),
+        KvOperation.Evaluate => new(Read, WithBudget, r => TxnPart.DecodeWhole(r.Value)),
+        KvOperation.ListAttached => new(Read, WithBudget, r => LeaseRequest.Decode(r)),
+        KvOperation.ReadAt => new(Read, WithBudget, r => ReadMark.Unwrap(r.Value)),
+        KvOperation.Reach => new(LeaderRead, WithBudget, ExpectNumber),
+        KvOperation.Frame => new(Read, WithBudget, ExpectNumber) { LeaderCommand = "a request for a frame" },
         KvOperation.Get => new(Read, First) { IsOnOneKey = true },
         KvOperation.GetMany => new(Read, First, r => KvGets.Decode(r.Value)),
         KvOperation.ReadTxn => new(Read, First, r => ExpectNoWrite(KvTxn.Decode(r.Value).HasWrites)),

@@ -13,7 +13,7 @@ namespace RaftKv.Kv;
 /// error code (text, empty = none) | detail (text) | node (text) | group u64 | epoch version u64 | epoch conf version u64
 /// | term u64 | index u64 | revision u64 | prev revision u64 | created u64 | version u64 | existed u8 | flags u8 | ttl ms u64
 /// | value (block) | leader hint u64 | age µs i64 (-1 = unknown, or not stale) | succeeded u8
-/// | lease i64 (only with flag 8) | item count u32 | item…
+/// | lease i64 (only with flag 8) | conflict (flag 16) | decision (flag 32) | item count u32 | item…
 /// an item is a response without items
 /// flags: 1 replayed, 2 by lease, 4 the shard's revision stands in the place of the prev revision (protocol 2)
 /// </code>
@@ -26,6 +26,8 @@ public sealed record KvResponse
     private const byte LeaseFlag = 2;
     private const byte ShardRevisionFlag = 4;
     private const byte KeyLeaseFlag = 8;
+    private const byte ConflictFlag = 16;
+    private const byte DecisionFlag = 32;
 
     /// <summary>Null when the request succeeded.</summary>
     public ErrorCode? Error { get; init; }
@@ -100,6 +102,12 @@ public sealed record KvResponse
 
     /// <summary>For a request on several keys: what became of each item, in their order. If the whole was refused there are none.</summary>
     public ImmutableArray<KvResponse> Items { get; init; } = [];
+
+    /// <summary>With an error: what the node must do to bring the write about. Only shards that take numbers say so.</summary>
+    public Conflict? Conflict { get; init; }
+
+    /// <summary>In the answer to a Finish or an Outcome. Null: the transaction has not taken effect.</summary>
+    public TxnDecision? Decision { get; init; }
 
     /// <summary>Of its values, its items' included.</summary>
     public long ValueBytes
@@ -187,7 +195,8 @@ public sealed record KvResponse
         writer.U64(Created);
         writer.U64(Version);
         writer.U8(Existed ? (byte)1 : (byte)0);
-        int optional = (ShardRevision is not null ? ShardRevisionFlag : 0) | (Lease != 0 ? KeyLeaseFlag : 0);
+        int optional = (ShardRevision is not null ? ShardRevisionFlag : 0) | (Lease != 0 ? KeyLeaseFlag : 0)
+            | (Conflict is not null ? ConflictFlag : 0) | (Decision is not null ? DecisionFlag : 0);
         writer.U8((byte)((IsReplay ? ReplayFlag : 0) | (IsByLease ? LeaseFlag : 0) | optional));
         writer.U64(TtlMillis);
         writer.Block(Value.Span);
@@ -195,6 +204,8 @@ public sealed record KvResponse
         writer.U64((ulong)(AgeMicros ?? -1));
         writer.U8(Succeeded ? (byte)1 : (byte)0);
         if (Lease != 0) writer.U64((ulong)Lease);
+        Conflict?.Write(writer);
+        if (Decision is not null) TxnDecision.Write(writer, Decision);
         writer.U32((uint)Items.Length);
         foreach (KvResponse item in Items) item.Write(writer);
     }
@@ -240,6 +251,8 @@ public sealed record KvResponse
             AgeMicros = (long)reader.U64() is >= 0 and var age ? age : null,
             Succeeded = reader.U8() != 0,
             Lease = (flags & KeyLeaseFlag) == 0 ? 0 : (long)reader.U64(),
+            Conflict = (flags & ConflictFlag) == 0 ? null : Conflict.Read(ref reader),
+            Decision = (flags & DecisionFlag) == 0 ? null : TxnDecision.Read(ref reader),
         };
         items = reader.Count(LeastBytes);
         return (flags & ShardRevisionFlag) == 0 ? response : response with { ShardRevision = response.PrevRevision, PrevRevision = 0 };

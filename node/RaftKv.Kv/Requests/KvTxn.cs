@@ -123,3 +123,18 @@ public sealed record KvTxn(ImmutableArray<KvCompare> Compare, ImmutableArray<KvR
         return FindWrittenTwice(operations) is null ? operations : throw new MalformedException("a key is written twice");
     }
 }
+
+/// <summary>What one operation of a transaction did or found.</summary>
+/// <param name="Revision">Of a write the transaction's, but 0 of a delete of nothing; of a get that of the value found, 0 if there is
+/// none.</param>
+/// <param name="Existed">The key had a value before.</param>
+public readonly record struct KvTxnItem(ulong Revision, ulong PrevRevision, ulong Created, ulong Version, bool Existed, ulong TtlMillis = 0, ReadOnlyMemory<byte> Value = default)
+{
+    /// <summary>
+    /// A replayed get had found a value that is not kept any more: the key was written since, and history has been compacted.
+    /// </summary>
+    public bool IsValueGone { get; init; }
+
+    /// <summary>A get that found a value: a write of a key that had one has its revision too.</summary>
+    internal bool IsFound => Existed && PrevRevision == 0;
+}

@@ -65,9 +65,12 @@ public sealed record LeaseRequest(IReadOnlyList<LeaseName> Leases, ulong TtlMill
 public readonly record struct LeaseState(long Id, ulong TtlMillis, ulong RemainingMillis);
 
 /// <summary>The value of the answer to a <see cref="LeaseRequest"/>.</summary>
-/// <remarks><code>count u32 | count × (id i64 | ttl ms u64 | remaining ms u64) | key count u32 | key (block)…</code></remarks>
+/// <remarks><code>count u32 | count × (id i64 | ttl ms u64 | remaining ms u64) | key count u32 | key (block)… | unless 0: spread u64</code></remarks>
 public sealed record LeaseAnswer(IReadOnlyList<LeaseState> Leases, IReadOnlyList<ReadOnlyMemory<byte>> Keys)
 {
+    /// <summary>Where the lease may have keys besides those of its tag: see <see cref="LeaseSpread"/>.</summary>
+    public ulong Spread { get; init; }
+
     public ReadOnlyMemory<byte> Encode()
     {
         ByteWriter writer = new(8 + (24 * Leases.Count) + Keys.Sum(key => 4 + key.Length));
@@ -81,6 +84,7 @@ public sealed record LeaseAnswer(IReadOnlyList<LeaseState> Leases, IReadOnlyList
 
         writer.U32((uint)Keys.Count);
         foreach (ReadOnlyMemory<byte> key in Keys) writer.Block(key.Span);
+        if (Spread != 0) writer.U64(Spread);
         return writer.WrittenMemory;
     }
 
@@ -92,7 +96,8 @@ public sealed record LeaseAnswer(IReadOnlyList<LeaseState> Leases, IReadOnlyList
         for (int i = 0; i < leases.Length; i++) leases[i] = new LeaseState((long)reader.U64(), reader.U64(), reader.U64());
         ReadOnlyMemory<byte>[] keys = new ReadOnlyMemory<byte>[reader.Count(4)];
         for (int i = 0; i < keys.Length; i++) keys[i] = reader.Block();
+        LeaseAnswer answer = new(leases, keys) { Spread = reader.Remaining > 0 ? reader.U64() : 0 };
         reader.ExpectEnd();
-        return new LeaseAnswer(leases, keys);
+        return answer;
     }
 }

@@ -7,7 +7,21 @@ namespace RaftKv.Kv;
 /// <summary>One try of a request at a replica of this node. It learns how the proposal, read or transfer ends, and passes that on.</summary>
 internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IProposalOwner, IReadOwner, ITransferOwner
 {
+    private ReadPoint _point;
+
     protected Front Front { get; } = front;
+
+    /// <summary>Of the shard's epoch, as the asking node knows it.</summary>
+    public required ulong KnownVersion { get; init; }
+
+    /// <summary>Of a read that any replica may serve once it has reached this. Set before the read is begun.</summary>
+    public ReadMark? Mark { get; set; }
+
+    /// <summary>The leader had claims when the write was proposed. One may be its own.</summary>
+    public bool MayHaveClaim { get; set; }
+
+    /// <summary>No later attempt has taken its place, and somebody waits for it. On the STEP thread.</summary>
+    public virtual bool IsCurrent => true;
 
     /// <summary>
     /// Of the state that a stale read is served from; see <see cref="KvResponse.AgeMicros"/>. Set before the read is begun.
@@ -31,8 +45,15 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
     /// <summary>The request was not begun here, and will not be: nothing was appended.</summary>
     public abstract void Refuse(KvResponse refusal);
 
-    public void OnApplied(GroupId group, LogIndex index, Term term, object? result) =>
+    /// <summary>The write has waited for its numbers, and is appended now.</summary>
+    public virtual void OnNumbered(Proposal proposal) => Proposal = proposal;
+
+    public void OnApplied(GroupId group, LogIndex index, Term term, object? result)
+    {
+        LockSet? wanted = (result as Conflicted)?.Wanted;
+        if (wanted is not null || (MayHaveClaim && result is not Conflicted)) Front.PostClaim(group, LockClaims.ClaimantOf(request), wanted);
         Complete(AnswersOf(group, term).Describe(index, result));
+    }
 
     public void OnEnded(GroupId group, TransferResult result) => Complete(AnswersOf(group, result.Term).Describe(result));
 
@@ -40,9 +61,7 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
     {
         KvStateMachine state = (KvStateMachine)machine;
         KvRequest asked = KvRequest.Decode(request);
-        KvResponse? response = asked.Operation == KvOperation.Changes
-            ? ServeOrAwait(state, group, term, ChangesRequest.Decode(asked.Value))
-            : AnswersOf(group, term).Serve(state, asked, AgeMicros, TimeMillis);
+        KvResponse? response = state.Meta.IsNumbered || Mark is not null ? ServeNumbered(state, group, term, asked) : ServeOrAwait(state, group, term, asked);
         if (response is not null) Complete(isByLease ? response with { IsByLease = true } : response);
     }
 
@@ -56,14 +75,47 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
 
     private ShardAnswers AnswersOf(GroupId group, Term term) => new(Front, request, group, term);
 
-    /// <summary>Null: the request waits for its revision, and is served then.</summary>
-    private KvResponse? ServeOrAwait(KvStateMachine state, GroupId group, Term term, ChangesRequest asked)
+    /// <summary>It waits in the state machine.</summary>
+    protected virtual void OnWaiting()
+    {
+    }
+
+    /// <summary>Null: the read waits for its mark or for a transaction, and is served then.</summary>
+    private KvResponse? ServeNumbered(KvStateMachine state, GroupId group, Term term, in KvRequest asked)
+    {
+        // The asking node must see the split first. It may have to ask more shards, or for a frame.
+        if (state.Meta.Epoch.Version > KnownVersion && asked.Operation != KvOperation.Reach) return AnswersOf(group, term).AfterSplit(state);
+        if (asked.Operation == KvOperation.Changes && TryAwaitChange(state, group, term, ChangesRequest.Decode(asked.Value))) return null;
+        if (!state.TryBeginRead(ref _point, asked, Mark, KnownVersion, out ReadWait wait))
+        {
+            OnWaiting();
+            state.AwaitRead(wait, () => IsWanted, () => Serve(state, group, term, isByLease: false));
+            return null;
+        }
+
+        try
+        {
+            return AnswersOf(group, term).Serve(state, asked, AgeMicros, TimeMillis, isExact: Mark is { IsExact: true });
+        }
+        finally
+        {
+            state.EndRead();
+        }
+    }
+
+    /// <summary>Null: a request for changes waits for its revision, and is served then.</summary>
+    private KvResponse? ServeOrAwait(KvStateMachine state, GroupId group, Term term, in KvRequest asked) =>
+        asked.Operation == KvOperation.Changes && TryAwaitChange(state, group, term, ChangesRequest.Decode(asked.Value))
+            ? null
+            : AnswersOf(group, term).Serve(state, asked, AgeMicros, TimeMillis);
+
+    private bool TryAwaitChange(KvStateMachine state, GroupId group, Term term, ChangesRequest asked)
     {
         bool mayWait = asked.Waits && ShardAnswers.OwnsAll(state, asked);
         if (mayWait && Origin == default) state.FeedReserve.OnWaiting(asked);
-        if (!mayWait || asked.Revision <= state.Meta.Revision) return AnswersOf(group, term).ServeChanges(state, asked);
+        if (!mayWait || asked.Revision <= state.Meta.Revision) return false;
         if (IsWanted) state.AwaitChange(Origin, asked.Hashes, () => Serve(state, group, term, isByLease: false));
-        return null;
+        return true;
     }
 }
 
@@ -73,7 +125,17 @@ internal sealed class LocalAttempt(Front front, KvCall call, AcknowledgedWrite? 
 {
     private readonly int _number = call.Attempts;
 
-    public override void Refuse(KvResponse refusal) => call.TryComplete(refusal);
+    public override bool IsCurrent => !call.IsCompleted && call.Attempts == _number;
+
+    public override void Refuse(KvResponse refusal)
+    {
+        if (refusal.Conflict is null) call.TryComplete(refusal);
+        else Front.PostCompletion(call, refusal, _number);
+    }
+
+    public override void OnNumbered(Proposal proposal) => (Proposal, call.Proposal, call.MayBeAppended) = (proposal, proposal, true);
+
+    protected override void OnWaiting() => call.HasWaitedHere = true;
 
     public override void OnSuperseded() => Front.PostRetry(call);
 
@@ -86,7 +148,8 @@ internal sealed class LocalAttempt(Front front, KvCall call, AcknowledgedWrite? 
         acknowledged?.OnAppliedHere(response.Index);
         // A refusal may speak of this attempt only, and STEP may just be beginning another one.
         bool mayBeOfOneAttempt = call.IsWrite && call.IsRepeatable && (response.Error is not null || !response.Items.IsEmpty);
-        if (mayBeOfOneAttempt || response.IsMisrouted) Front.PostCompletion(call, response, _number);
+        bool mayGoOn = response.Error is { } error && (response.Conflict is not null || (error == ErrorCode.BadRevision && Front.Map.HasOneSequence));
+        if (mayBeOfOneAttempt || mayGoOn || response.IsMisrouted) Front.PostCompletion(call, response, _number);
         else call.TryComplete(response);
     }
 }

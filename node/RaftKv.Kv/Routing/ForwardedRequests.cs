@@ -41,17 +41,24 @@ internal sealed class ForwardedRequests(Front front, ulong bootId, GroupWorker w
         if (!isNew) return;
 
         GroupId group = frame.Group;
-        ForwardedAttempt attempt = new(front, from, frame.OriginBoot, frame.Number, frame.Request);
-        bool isKept = !KvCall.MayRepeat(request.Operation, frame.Request);
+        (ReadMark? mark, ReadOnlyMemory<byte> encoded) = (null, frame.Request);
+        if (request.Operation == KvOperation.ReadAt)
+        {
+            (mark, encoded) = ReadMark.Unwrap(request.Value);
+            request = KvRequest.Decode(encoded);
+        }
+
+        ForwardedAttempt attempt = new(front, from, frame.OriginBoot, frame.Number, encoded) { KnownVersion = frame.EpochVersion, Mark = mark };
+        bool isKept = !KvCall.MayRepeat(request.Operation, encoded);
 #if MUTANTS
         isKept &= !Mutants.On(Mutant.LostAnswerAwaited);
 #endif
         if (isKept) _open.Add(now, attempt, now + (long)Math.Min(frame.RemainingMicros, LongestWaitMicros));
         byte knownLevel = FeatureLevel.Of(links.ProtocolOf(from));
-        switch (runner.TryRun(now, group, request.Operation, request.Consistency, frame.Request, attempt, knownLevel))
+        switch (runner.TryRun(now, group, request.Operation, request.Consistency, encoded, attempt, knownLevel))
         {
-            case RunStatus.Begun:
-                front.Load.Count(group, request.Operation, frame.Request);
+            case RunStatus.Begun or RunStatus.Waiting:
+                front.Load.Count(group, request.Operation, encoded);
                 break;
             case RunStatus.Refused:
                 break;
@@ -75,7 +82,7 @@ internal sealed class ForwardedRequests(Front front, ulong bootId, GroupWorker w
     {
         if (!IsCurrent(from, inquiry.OriginBoot, inquiry.AddresseeBoot)) return;
         if (_open.Find(inquiry.OriginBoot, inquiry.Number) is { } open && WillAnswer(now, open)) return;
-        ForwardedAttempt reply = new(front, from, inquiry.OriginBoot, inquiry.Number, request: default);
+        ForwardedAttempt reply = new(front, from, inquiry.OriginBoot, inquiry.Number, request: default) { KnownVersion = 0 };
         _open.Add(now, reply, now + ReplyWaitMicros);
         bool hasArrived = !WindowOf(from, inquiry.OriginBoot).TryTake(inquiry.Number);
 #if MUTANTS
@@ -96,7 +103,8 @@ internal sealed class ForwardedRequests(Front front, ulong bootId, GroupWorker w
 
     /// <summary>A former leader that hears no new one may be cut off from its shard for long.</summary>
     private bool WillAnswer(long now, ForwardedAttempt open) =>
-        open.IsAnswered ? open.UnsentBytes > 0 : !open.Proposal.IsLost(worker) && !front.IsLongLeaderless(now, open.Proposal.Group);
+        open.IsAnswered ? open.UnsentBytes > 0 :
+            open.Proposal == default || (!open.Proposal.IsLost(worker) && !front.IsLongLeaderless(now, open.Proposal.Group));
 
     private NumberWindow WindowOf(NodeId origin, ulong originBoot)
     {

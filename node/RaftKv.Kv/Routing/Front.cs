@@ -95,7 +95,8 @@ public sealed class Front : IFront
         _worker = worker;
         _links = links;
         KeyClock = new KeyClock(options.NodeName, options.WallClock, options.MaxKeyAheadMillis);
-        _runner = new RequestRunner(options.NodeName, worker, KeyClock);
+        Sequence = new SequenceRouting(options, worker, _map, Route);
+        _runner = new RequestRunner(options.NodeName, worker, KeyClock, Sequence.Gate, Sequence.Claims, new MarkSeeker(worker, options.RetryMicros));
         _forwardedHere = new ForwardedRequests(this, options.BootId, worker, links, _runner);
         _leaders = new LeaderSearch(worker, links, _map);
         _ownWrites = new OwnWrites(worker, _leaders);
@@ -106,6 +107,8 @@ public sealed class Front : IFront
 
     /// <summary>The map that requests are routed by.</summary>
     public LiveMap Map => _map;
+
+    public SequenceRouting Sequence { get; }
 
     /// <summary>Counts the requests that replicas of this node serve.</summary>
     public LoadMeter Load { get; }
@@ -121,11 +124,13 @@ public sealed class Front : IFront
 
     internal KeyClock KeyClock { get; }
 
+    internal FrontOptions Options => _options;
+
     /// <summary>APPLY's: where the rows of an <see cref="EtcdPiece"/> gather, of whichever shard.</summary>
     internal ByteWriter EtcdRows { get; } = new();
 
     /// <inheritdoc/>
-    public bool HasCalls => _active.Count > 0 || _forwardedHere.HasOpen;
+    public bool HasCalls => _active.Count > 0 || _forwardedHere.HasOpen || Sequence.Gate.HasCalls;
 
     /// <inheritdoc/>
     public void OnPosted(long now, object work)
@@ -141,7 +146,7 @@ public sealed class Front : IFront
                 break;
             case Completion completion:
                 // An earlier attempt that reached the wrong shard says nothing of the one under way.
-                if (completion.Attempt == completion.Call.Attempts || !completion.Response.IsMisrouted)
+                if (completion.Attempt == completion.Call.Attempts || completion.Response is { IsMisrouted: false, Conflict: null })
                     Complete(now, completion.Call, completion.Response);
                 break;
             case DiskSpace space:
@@ -178,6 +183,7 @@ public sealed class Front : IFront
     public void OnLeaderKnown(long now, GroupId group)
     {
         _leaderless.OnLeaderKnown(group);
+        if (group.IsController) Sequence.Gate.Repeat(now);
         foreach (KvCall call in _active)
         {
             if (call.Group != group) continue;
@@ -192,15 +198,18 @@ public sealed class Front : IFront
         _leaders.OnTick();
         _leaderless.OnTick(now);
         _forwardedHere.OnTick(now);
+        Sequence.Gate.OnTick(now);
+        Sequence.Frame.OnTick(now);
+        Sequence.Claims.OnTick(now);
         _inquiries = 0;
         foreach (KvCall call in _active)
         {
-            if (call.IsCompleted) continue;
+            if (call.IsCompleted || call.IsSpanning) continue;
             call.Redirects = 0;
             if (call.Misrouted is { } refusal) Complete(now, call, refusal);
             else if (now >= call.DeadlineMicros || HasWaitedForLeader(now, call)) Expire(call);
             else if (call.IsParked) Route(now, call);
-            else if (now - call.AttemptedAt >= call.RetryAfterMicros && !call.AwaitsChange) OnSilence(now, call);
+            else if (now - call.AttemptedAt >= call.RetryAfterMicros && !call.AwaitsChange && !call.AwaitsFrame) OnSilence(now, call);
         }
 
         ForgetCompleted();
@@ -216,6 +225,21 @@ public sealed class Front : IFront
         }
 
         _pausedBriefly.Clear();
+    }
+
+    /// <inheritdoc/>
+    public void OnTurn(long now)
+    {
+        Sequence.Gate.OnTurn(now);
+        Sequence.Frame.OnTurn(now);
+    }
+
+    /// <inheritdoc/>
+    public bool TakesDeadlineCommand(GroupId group, ulong timeMillis)
+    {
+        if (_worker.MachineOf(group) is not KvStateMachine shard || !shard.EndsKeysAt(timeMillis)) return false;
+        Sequence.Gate.AddExpiry(group);
+        return true;
     }
 
     /// <summary>Routes by the controller's map from now on: see <see cref="LiveMap.Update"/>. On the STEP thread only.</summary>
@@ -237,6 +261,10 @@ public sealed class Front : IFront
     /// <summary>From any thread: completes a call on the STEP thread, which alone knows of its other attempts.</summary>
     internal void PostCompletion(KvCall call, KvResponse response, int attempt) =>
         _worker.PostCompletion(new Completion(call, response, attempt));
+
+    /// <summary>From any thread: see <see cref="LockClaims.Set"/>.</summary>
+    internal void PostClaim(GroupId group, TxnId claimant, LockSet? wanted) =>
+        _worker.PostCompletion((Action<long>)(now => Sequence.Claims.Set(now, group, claimant, wanted)));
 
     /// <summary>Tries again at the next tick, when more may be known.</summary>
     internal static void Park(KvCall call) => call.IsParked = true;
@@ -266,7 +294,7 @@ public sealed class Front : IFront
     private void OnCall(long now, KvCall call)
     {
         if (_active.Count >= _forgetAtCount) ForgetCompleted();
-        if (RefusalOf(call) is { } refusal)
+        if (call is not OwnCall && RefusalOf(call) is { } refusal) // The steps of a call that was admitted must go on.
         {
             call.TryComplete(refusal);
             return;
@@ -299,8 +327,9 @@ public sealed class Front : IFront
     /// <summary>Begins an attempt: at the replica here, or at the node that leads, or later.</summary>
     private void Route(long now, KvCall call)
     {
-        if (call.IsCompleted) return;
-        call.Group = new GroupId(_map.Current.ByHash(call.Hash).Id);
+        if (call.IsCompleted || call.IsSpanning) return;
+        ShardDescription shard = _map.Current.ByHash(call.Hash);
+        (call.Group, call.RoutedVersion) = (new GroupId(shard.Id), shard.Epoch.Version);
         call.Attempts++;
         call.Misrouted = null;
         call.IsParked = false;
@@ -309,15 +338,17 @@ public sealed class Front : IFront
         call.AttemptedAt = now;
         call.RetryAfterMicros = call.PatienceWith(default, _options.RetryMicros);
         ForgetForward(call);
+        if (_map.HasOneSequence && !PassesSequence(now, call)) return;
 
-        LocalAttempt attempt = new(this, call, call.IsWrite ? _ownWrites.Of(call.Group) : null);
-        bool mayRunHere = !call.SeesOwnWrites || _ownWrites.TryCatchUp(call, attempt);
+        LocalAttempt attempt = new(this, call, call.IsWrite ? _ownWrites.Of(call.Group) : null) { KnownVersion = call.RoutedVersion };
+        bool mayRunHere = call.IsAtMark ? TryMark(call, shard, attempt) : !call.SeesOwnWrites || _ownWrites.TryCatchUp(call, attempt);
         switch (mayRunHere ? _runner.TryRun(now, call.Group, call.Operation, call.Consistency, call.Request, attempt) : RunStatus.NotHere)
         {
             case RunStatus.Begun:
                 Load.Count(call.Group, call.Operation, call.Request);
                 (call.MayBeAppended, call.Proposal) = (call.HasEffects, attempt.Proposal);
                 break;
+            case RunStatus.Waiting: Load.Count(call.Group, call.Operation, call.Request); break;
             case RunStatus.Refused: break;
             case RunStatus.HandingOver: Park(call); break;
             case RunStatus.NotHere: AskElsewhere(now, call, attempt); break;
@@ -325,11 +356,32 @@ public sealed class Front : IFront
         }
     }
 
+    /// <summary>In a cluster with one sequence. False: the call is not for its shard, or not yet.</summary>
+    private bool PassesSequence(long now, KvCall call)
+    {
+        if (call is not OwnCall && Sequence.Spanning!.TryTake(now, call)) return false;
+        if (Sequence.TryAwaitFrame(call)) return false;
+        if (call.Operation == KvOperation.Frame) call.TryComplete(new KvResponse { Node = NodeName, Revision = call.Frame });
+        else if (call.PlannedVersion != 0 && call.PlannedVersion != call.RoutedVersion) call.TryComplete(Fail(ErrorCode.WrongShard, "the shard has split", call.Group));
+        return !call.IsCompleted;
+    }
+
+    /// <summary>Whether the replica here should serve a read at its mark. A follower gets one short try, and goes on waiting after it.</summary>
+    private bool TryMark(KvCall call, ShardDescription shard, LocalAttempt attempt)
+    {
+        attempt.Mark = Sequence.MarkFor(call, shard);
+        if (_worker.Find(call.Group) is { Role: Role.Leader }) return true;
+        if (call.WasReadHere || !_leaders.HasReplica(call.Group) || _worker.IsDiskStalled) return false;
+        call.RetryAfterMicros = _options.RetryMicros / 10;
+        return call.WasReadHere = true;
+    }
+
     /// <summary>See <see cref="KvCall.EndsWithoutLeader"/>. A node without a replica goes by whether anybody has named a leader.</summary>
     private bool HasWaitedForLeader(long now, KvCall call)
     {
         long waited = now - call.PostedAt;
         if (!call.EndsWithoutLeader || waited < _options.LeaderlessMicros || (call.IsStaleRead && call.Attempts == 1)) return false;
+        if (call.AwaitsFrame || call.LastConflict?.Conflict?.Kind == ConflictKind.NoNumbers) return waited >= LongLeaderless * _options.LeaderlessMicros;
         if (_leaderless.MicrosOf(now, call.Group) is not null) return IsLongLeaderless(now, call.Group);
         bool isUnderWay = call.ForwardNumber != 0 && _worker.IsAlive(now, call.ForwardedTo);
         return waited >= LongLeaderless * _options.LeaderlessMicros && !_leaders.IsLed(call.Group) && !isUnderWay;
@@ -346,7 +398,8 @@ public sealed class Front : IFront
             return;
         }
 
-        if (_leaders.NodeToAsk(call, isLong: now - call.PostedAt >= _options.LeaderlessMicros) is var (node, boot)) Forward(now, call, node, boot);
+        if (_leaders.NodeToAsk(call, isLong: now - call.PostedAt >= _options.LeaderlessMicros) is var (node, boot))
+            Forward(now, call, node, boot, attempt.Mark);
         else Park(call);
     }
 
@@ -355,7 +408,7 @@ public sealed class Front : IFront
     /// for long.
     /// </summary>
     private bool MayFollowerRead(long now, KvCall call) =>
-        call is { Info.Kind: OperationKind.Read, Consistency: KvConsistency.Linearizable, WasReadHere: false }
+        call is { Info.Kind: OperationKind.Read, Consistency: KvConsistency.Linearizable, WasReadHere: false, IsAtMark: false }
         && _leaders.HasReplica(call.Group) && RequestRunner.HasState(_worker.Find(call.Group))
         && _worker.AgeMicros(now, call.Group) < _options.RetryMicros;
 
@@ -399,7 +452,7 @@ public sealed class Front : IFront
     private void Repeat(long now, KvCall call)
     {
         // The leader here has it in its log, or APPLY here a stale read in its queue: asking again would add nothing but load.
-        bool isUnderWayHere = call.ForwardNumber == 0 && _worker.Find(call.Group) is { } here
+        bool isUnderWayHere = call is { ForwardNumber: 0, HasWaitedHere: false } && _worker.Find(call.Group) is { } here
             && (call.IsStaleRead ? here.Applied >= call.LeastIndex : here.Role == Role.Leader && !call.Proposal.IsLost(_worker));
         if (isUnderWayHere) return;
         call.WasUnknown |= call.MayBeAppended;
@@ -415,9 +468,9 @@ public sealed class Front : IFront
         call.ForwardNumber = 0;
     }
 
-    private void Forward(long now, KvCall call, NodeId node, ulong addresseeBoot)
+    private void Forward(long now, KvCall call, NodeId node, ulong addresseeBoot, ReadMark? mark)
     {
-        ReadOnlyMemory<byte> request = call.Request;
+        ReadOnlyMemory<byte> request = mark?.Wrap(call.Request) ?? call.Request;
         if (call.Info.ForOlderNode is { } rewrite && _links.ProtocolOf(node) < Hello.BudgetProtocol) request = rewrite(request);
         if (_links.ProtocolOf(node) < Hello.EtcdProtocol
             && _runner.AdaptToFirstRelease(ref request, call.Group, "the node that leads the shard") is { } refusal)
@@ -434,7 +487,7 @@ public sealed class Front : IFront
         call.MayBeAppended = call.HasEffects;
         _forwarded.Add(number, call);
         ulong remaining = (ulong)Math.Max(0, call.DeadlineMicros - now);
-        ForwardFrame frame = new(_options.BootId, addresseeBoot, number, Hops: 1, remaining, call.Group, _map.Current.ById(call.Group.Value)!.Epoch.Version, request);
+        ForwardFrame frame = new(_options.BootId, addresseeBoot, number, Hops: 1, remaining, call.Group, call.RoutedVersion, request);
         SendStatus status = _links.Send(node, frame.ToFrame().Written);
         if (status != SendStatus.Queued) OnNotSent(call, node, status);
     }
@@ -459,7 +512,7 @@ public sealed class Front : IFront
         if (answer.OriginBoot != _options.BootId || !_forwarded.Remove(answer.Number, out KvCall? call)) return;
         KvResponse response = answer.Response;
         call.ForwardNumber = 0;
-        if (response.Error == ErrorCode.NoLeader)
+        if (response.Error == ErrorCode.NoLeader && response.Conflict is null)
         {
             // Definitely not appended there. Another node is asked at the next tick: without a pause, two nodes that name each other
             // would be asked in a tight loop. The two cases below cannot loop, and ask sooner.
@@ -473,7 +526,7 @@ public sealed class Front : IFront
             return;
         }
 
-        if (OwnWrites.IsTooOld(call, response))
+        if (!call.IsAtMark && OwnWrites.IsTooOld(call, response))
         {
             Park(call);
             if (_ownWrites.TryAskAgain(call, from)) Resume(now, call);
@@ -483,7 +536,7 @@ public sealed class Front : IFront
         bool isLost = response.Error == ErrorCode.OutcomeUnknown;
         if (call.IsWrite) _ownWrites.Of(call.Group).OnAnswered(response);
         if (call.IsTransfer) _leaders.OnHint(call.Group, default); // Whoever led has just given that up.
-        else if (!call.IsStaleRead && !isLost && response.Error != ErrorCode.Overloaded) _leaders.OnHint(call.Group, from); // It leads, or it would have refused.
+        else if (call is { IsStaleRead: false, IsAtMark: false } && !isLost && response.Error != ErrorCode.Overloaded) _leaders.OnHint(call.Group, from); // It leads, or it would have refused.
         Complete(now, call, isLost && call.IsTransfer ? response with { Error = ErrorCode.TransferUnknown } : response);
     }
 
@@ -495,9 +548,15 @@ public sealed class Front : IFront
         }
         else if (now - call.PostedAt < YoungCallMicros)
         {
-            _pausedBriefly.Add(call);
-            _worker.WakeAt(now + ShortPauseMicros);
+            PauseBriefly(now, call);
         }
+    }
+
+    private void PauseBriefly(long now, KvCall call)
+    {
+        Park(call);
+        _pausedBriefly.Add(call);
+        _worker.WakeAt(now + ShortPauseMicros);
     }
 
     /// <summary>
@@ -506,14 +565,59 @@ public sealed class Front : IFront
     /// </summary>
     private void Complete(long now, KvCall call, KvResponse response)
     {
+        if (call.IsSpanning && response.Error is not null) return; // It speaks of an attempt before the plan began.
+        if (response.Conflict is { } conflict && now < call.DeadlineMicros)
+        {
+            OnConflict(now, call, response, conflict);
+            return;
+        }
+
+        if (response.Error == ErrorCode.BadRevision && _map.HasOneSequence && call is { IsWrite: false, IsAtMark: false })
+        {
+            (call.IsAhead, call.WasReadHere) = (true, false);
+            Route(now, call);
+            return;
+        }
+
         bool isFinal = !response.IsMisrouted || now >= call.DeadlineMicros;
 #if MUTANTS
         isFinal |= Mutants.On(Mutant.SplitShownToClients);
 #endif
         if (isFinal) call.TryComplete(response);
         else if (!_map.TryReach(response.Group, response.Epoch.Version)) call.Misrouted = response;
-        else if (response.Error is not null && _map.Current.ByHash(call.Hash).Id != response.Group.Value) Route(now, call);
+        else if (response.Error is not null && MayGoOn(call, response)) Route(now, call);
         else call.TryComplete(response);
+    }
+
+    /// <summary>With one sequence a split parts no call: one that was routed before it is routed again.</summary>
+    private bool MayGoOn(KvCall call, KvResponse misrouted) => _map.Current.ByHash(call.Hash).Id != misrouted.Group.Value
+        || (_map.IsAdopted && call.RoutedVersion < misrouted.Epoch.Version);
+
+    /// <summary>The attempt has done nothing. A plan hears of what it must mend itself.</summary>
+    private void OnConflict(long now, KvCall call, KvResponse response, Conflict conflict)
+    {
+        (call.MayBeAppended, call.Proposal, call.LastConflict) = (false, default, response);
+        switch (conflict.Kind)
+        {
+            case ConflictKind.Late when call.Redirects++ < PromptRedirects:
+                Route(now, call);
+                break;
+            case ConflictKind.Late or ConflictKind.NoNumbers:
+                Park(call);
+                break;
+            case ConflictKind.Locked when call.Operation is not (KvOperation.Prepare or KvOperation.Finish):
+                PauseBriefly(now, call);
+                break;
+            case var _ when call is OwnCall:
+                call.TryComplete(response);
+                break;
+            case var _ when !_map.TryReach(response.Group, response.Epoch.Version) || (conflict.Kind == ConflictKind.Spread && !_map.HasOneSequence):
+                call.Misrouted = response;
+                break;
+            default:
+                if (!_map.HasOneSequence || !Sequence.Spanning!.TryTake(now, call, conflict)) call.TryComplete(response);
+                break;
+        }
     }
 
     /// <summary>
@@ -539,7 +643,10 @@ public sealed class Front : IFront
 #if MUTANTS
         if (Mutants.On(Mutant.DefiniteFailureAfterAppend)) mayBeApplied = false;
 #endif
-        call.TryComplete(call.IsStaleRead
+        KvResponse? hindered = call.AwaitsFrame ? new Conflict(ConflictKind.NoNumbers).ToResponse(NodeName, call.Group) : call.LastConflict;
+        call.TryComplete(hindered is not null && !mayBeApplied
+            ? hindered
+            : call.IsStaleRead
             ? Fail(ErrorCode.Deadline, "no replica could be reached before the deadline", call.Group)
             : mayBeApplied && call.IsTransfer
             ? Fail(ErrorCode.TransferUnknown, "the leader was asked to hand over and had not answered when the deadline passed", call.Group)

@@ -36,6 +36,42 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// </summary>
     public bool EndsWithoutLeader { get; init; }
 
+    /// <summary>A get whose answer must name a revision that holds for the whole cluster, as in etcd's API.</summary>
+    public bool NeedsClusterRevision { get; init; }
+
+    /// <summary>Whether any replica may have served it, by a mark. The index in its answer promises nothing then.</summary>
+    public bool IsAtMark => Frame != 0;
+
+    /// <summary>Whether it was handed to a plan over several shards, which completes it.</summary>
+    public bool IsSpanning { get; internal set; }
+
+    /// <summary>Of the epoch of the shard that it is meant for. At another one it is refused. 0: it follows its hash.</summary>
+    internal ulong PlannedVersion { get; init; }
+
+    /// <summary>The revision of the cluster that it is read at; 0 until it has one.</summary>
+    internal ulong Frame { get; set; }
+
+    /// <summary>It shows the state at <see cref="Frame"/>, and no later one.</summary>
+    internal bool IsExact { get; init; }
+
+    /// <summary>It has named a revision that a replica lacks. Only a frame tells whether that has come.</summary>
+    internal bool IsAhead { get; set; }
+
+    /// <summary>With one sequence, it is read at a frame.</summary>
+    internal bool WantsFrame => IsAhead || (Consistency == KvConsistency.Linearizable
+        && (Operation is KvOperation.EtcdRead or KvOperation.EtcdList or KvOperation.Changes || (Operation == KvOperation.Get && NeedsClusterRevision)));
+
+    internal bool AwaitsFrame { get; set; }
+
+    /// <summary>It has waited in the state machine here, which may forget it. Set on the APPLY thread.</summary>
+    internal bool HasWaitedHere { get; set; }
+
+    /// <summary>Of the epoch of the shard that the attempt under way was routed to.</summary>
+    internal ulong RoutedVersion { get; set; }
+
+    /// <summary>Why the last attempt has come to nothing, if that was a <see cref="Conflict"/>.</summary>
+    internal KvResponse? LastConflict { get; set; }
+
     internal OperationInfo Info => OperationInfo.Of(Operation);
 
     /// <summary>A write or a transfer: an attempt without an answer may have taken effect.</summary>
@@ -44,7 +80,7 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     public KvConsistency Consistency { get; } = KvRequest.ConsistencyOf(request);
 
     /// <summary>Any replica may serve it, as it is.</summary>
-    public bool IsStaleRead => Consistency == KvConsistency.Stale;
+    public bool IsStaleRead => Consistency == KvConsistency.Stale && Frame == 0;
 
     /// <summary>See <see cref="OwnWrites"/>. Watches go by revisions of their own.</summary>
     internal bool SeesOwnWrites => IsStaleRead && Operation != KvOperation.Changes;
@@ -125,7 +161,7 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
 
     /// <inheritdoc cref="IsRepeatable"/>
     internal static bool MayRepeat(KvOperation operation, ReadOnlyMemory<byte> request) => OperationInfo.Of(operation).Kind is var kind
-        && (kind == OperationKind.Write ? KvRequest.HasIdempotencyKey(request.Span) : kind != OperationKind.Handover);
+        && (kind == OperationKind.Write ? KvRequest.HasIdempotencyKey(request.Span) : kind is not (OperationKind.Handover or OperationKind.FinalWrite));
 
     /// <summary>
     /// The node has not answered in time: the next time it is given twice as long, up to eight times the first wait. Another node is not

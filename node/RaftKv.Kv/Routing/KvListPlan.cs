@@ -21,6 +21,9 @@ public sealed record KvListQuery(ReadOnlyMemory<byte> Start, ReadOnlyMemory<byte
         return new KvListQuery(first, last, keysOnly, countOnly);
     }
 
+    /// <summary>At which all shards are shown. 0: each as it is when it is first asked.</summary>
+    public ulong Revision { get; init; }
+
     /// <summary>No key can be in it.</summary>
     public bool IsEmpty => new EtcdRange(Start, End).IsEmpty;
 
@@ -43,8 +46,8 @@ public sealed record KvListPart(KvListSource Source, byte[] Request, ulong Hash)
 public readonly record struct KvListItem(KvRow Row, KvResponse At, ulong AsOf);
 
 /// <summary>
-/// A list over all shards: which to ask for what, and from their answers all keys in order. Each shard is shown as of one index:
-/// linearizable there, but not across shards.
+/// A list over all shards: which to ask for what, and from their answers all keys in order. Without a revision each shard is shown
+/// as of one index: linearizable there, but not across shards.
 /// </summary>
 /// <remarks>
 /// Pure: whoever owns it makes the calls. Each source is a range of hashes, at first a shard's; the sources always tile the space. A shard
@@ -85,7 +88,7 @@ public sealed class KvListPlan
         _maxBytes = maxBytes;
         _isPage = isPage;
         if (query.IsEmpty) return;
-        foreach (ShardDescription shard in map.Shards) Add(new KvListSource(shard.Range, query.Start));
+        foreach (ShardDescription shard in map.Shards) Add(new KvListSource(shard.Range, query.Start, query.Revision));
     }
 
     /// <summary>Keys found so far, when only they are wanted.</summary>

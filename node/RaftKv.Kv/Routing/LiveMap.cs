@@ -11,9 +11,27 @@ public sealed class LiveMap(ShardMap initial)
 {
     private volatile ShardMap _current = initial;
     private IReadOnlyDictionary<GroupId, ShardSplit>? _planned;
+    private ulong _since = ulong.MaxValue;
+    private ulong _newestRevision;
 
     /// <summary>Read it once for each decision.</summary>
     public ShardMap Current => _current;
+
+    /// <summary>From this revision on all shards share one sequence; null if they do not. Set it before the map that depends on it.</summary>
+    public ulong? Since
+    {
+        get => Volatile.Read(ref _since) is var since and not ulong.MaxValue ? since : null;
+        set => Volatile.Write(ref _since, value ?? ulong.MaxValue);
+    }
+
+    /// <summary>All shards take their revisions from the sequencer.</summary>
+    public bool IsAdopted => Since is not null;
+
+    /// <summary>There are several shards, and calls may span them.</summary>
+    public bool HasOneSequence => _current.Shards.Length > 1 && IsAdopted;
+
+    /// <summary>The newest revision of the cluster that this node has heard of; 0 without one sequence.</summary>
+    public ulong NewestRevision { get => Volatile.Read(ref _newestRevision); internal set => Volatile.Write(ref _newestRevision, value); }
 
     /// <summary>Whether a controller keeps its members up to date.</summary>
     internal bool IsKeptUp => _planned is not null;
@@ -47,5 +65,9 @@ public sealed class LiveMap(ShardMap initial)
     }
 
     private void Set(IEnumerable<ShardDescription> shards) =>
-        _current = new ShardMap(shards, _current.LeaseReads, _current.LeaseElectionMicros) { FirstRevision = _current.FirstRevision };
+        _current = new ShardMap(shards, _current.LeaseReads, _current.LeaseElectionMicros)
+        {
+            FirstRevision = _current.FirstRevision,
+            Revisions = _current.Revisions,
+        };
 }

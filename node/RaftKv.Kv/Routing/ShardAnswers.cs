@@ -19,22 +19,29 @@ internal readonly struct ShardAnswers(Front front, ReadOnlyMemory<byte> request,
 #endif
         state.Meta.Range.Contains(asked.Hashes);
 
-    /// <summary>Serves any read but one of changes. On the APPLY thread, between batches.</summary>
-    public KvResponse Serve(KvStateMachine state, in KvRequest asked, long? ageMicros, ulong timeMillis) => asked.Operation switch
+    /// <summary>Serves a read. On the APPLY thread, between batches.</summary>
+    /// <param name="isExact">It is a part of a read over shards.</param>
+    public KvResponse Serve(KvStateMachine state, in KvRequest asked, long? ageMicros, ulong timeMillis, bool isExact = false) => asked.Operation switch
     {
+        KvOperation.Changes => ServeChanges(state, ChangesRequest.Decode(asked.Value), isExact),
+        KvOperation.Evaluate => Describe(state.Applied, state.Evaluate(asked)),
+        KvOperation.Reach => At(state) with { Term = state.AppliedTerm },
         KvOperation.Get => ServeGet(state, asked, ageMicros),
         KvOperation.GetMany => ServeMany(state, KvGets.Decode(asked.Value), ageMicros),
         KvOperation.ReadTxn => Describe(state.Applied, state.ReadTxn(KvTxn.Decode(asked.Value))),
         KvOperation.EtcdRead => Describe(state.Applied, state.ReadEtcd(EtcdTxn.Decode(asked.Value))),
         KvOperation.List => ServeList(state, KvListRequest.Decode(asked.Value), etcdRows: null),
         KvOperation.EtcdList => ServeList(state, KvListRequest.Decode(asked.Value), front.EtcdRows),
-        KvOperation.ReadLease or KvOperation.ListLeases => Describe(state.Applied, state.ReadLeases(asked, timeMillis)),
+        KvOperation.ReadLease or KvOperation.ListLeases or KvOperation.ListAttached =>
+            Describe(state.Applied, state.ReadLeases(asked, timeMillis)),
         KvOperation.Recall => state.RecallTxn(asked) is { } first ? Describe(state.Applied, first) : At(state.Applied, state.Meta.Epoch),
         _ => throw new InvariantViolatedException($"{group}: a {asked.Operation} is served as a read"),
     };
 
-    public KvResponse ServeChanges(KvStateMachine state, ChangesRequest asked) => OwnsAll(state, asked)
-        ? At(state) with { Value = state.Changes(asked).Encode() }
+    public KvResponse AfterSplit(KvStateMachine state) => At(state) with { Error = ErrorCode.WrongShard, Detail = "the shard has split" };
+
+    private KvResponse ServeChanges(KvStateMachine state, ChangesRequest asked, bool isExact) => OwnsAll(state, asked)
+        ? At(state) with { Value = isExact ? state.ChangesAtMark(asked).Encode() : state.Changes(asked).Encode() }
         : At(state) with { Error = ErrorCode.WrongShard, Detail = $"the shard does not own all of {asked.Hashes}" };
 
     /// <param name="result">What the state machine has returned for the entry at <paramref name="index"/>.</param>
@@ -44,6 +51,9 @@ internal readonly struct ShardAnswers(Front front, ReadOnlyMemory<byte> request,
         KvApplied[] items => Describe(index, items),
         KvTxnApplied txn => Describe(index, txn),
         EtcdApplied txn => Describe(index, txn),
+        Conflicted refused => refused.Conflict.ToResponse(front.NodeName, group) with { Epoch = refused.Epoch, Term = term },
+        StepApplied step when Describe(index, step.Result) is var done =>
+            done with { Decision = step.Decision, Value = step.Value.IsEmpty ? done.Value : step.Value },
         _ => throw new InvariantViolatedException($"{group}: the entry at {index} has the result {result}"),
     };
 
@@ -126,13 +136,13 @@ internal readonly struct ShardAnswers(Front front, ReadOnlyMemory<byte> request,
     private static (ErrorCode? Error, string Detail) RefusalOf(ulong revision, KvStateMachine state)
     {
         if (revision == 0) return (null, "");
-        (ulong oldest, ulong newest) = (state.Meta.CompactRevision, state.Meta.Revision);
+        (ulong oldest, ulong newest) = (state.Meta.CompactRevision, state.Now);
         if (revision > newest)
             return (ErrorCode.BadRevision, $"revision {revision} is above {newest}, the newest one at index {state.Applied}");
         return revision < oldest ? (ErrorCode.RevisionCompacted, Compacted(revision, oldest)) : (null, "");
     }
 
-    private KvResponse At(KvStateMachine state) => At(state.Applied, state.Meta.Epoch, state.Meta.Revision);
+    private KvResponse At(KvStateMachine state) => At(state.Applied, state.Meta.Epoch, state.Now);
 
     private KvResponse At(LogIndex index, ShardEpoch epoch, ulong revision = 0) =>
         new() { Node = front.NodeName, Group = group, Epoch = epoch, Term = term, Index = index, Revision = revision };
@@ -211,9 +221,9 @@ internal readonly struct ShardAnswers(Front front, ReadOnlyMemory<byte> request,
             return "the idempotency key names another request on this key, or another value, condition or ttl";
         if (refusal == ErrorCode.IdempotencyWindowPassed) return front.KeyClock.PassedDetail(request);
         if (refusal == ErrorCode.LeaseNotFound) return "the lease has expired, was revoked, or was never granted";
-        if (refusal == ErrorCode.LeaseElsewhere) return "no lease of this id has the key's tag: grant it with the {tag} that its keys have";
+        if (refusal == ErrorCode.LeaseElsewhere) return new Conflict(ConflictKind.NoTicket).Refusal.Detail;
         if (refusal == ErrorCode.Fenced) return $"the lock is not held with token {KvRequest.Decode(request).Fence?.Token} any more";
-        if (refusal == ErrorCode.SpansShards) return "its keys, or the lock of its fence, are in several shards: give them the same {tag}";
+        if (refusal == ErrorCode.SpansShards) return new Conflict(ConflictKind.Spans).Refusal.Detail;
         return refusal == ErrorCode.WrongShard ? "the shard does not own all of the request's keys" : "";
     }
 

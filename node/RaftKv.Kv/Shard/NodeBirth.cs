@@ -21,7 +21,7 @@ public static class NodeBirth
         {
             if (shard.ReplicaOn(identity.Node.Value) is not { } replica) continue;
             GroupId group = new(shard.Id);
-            using (IOrderedStore store = stores.Create(group, FirstGeneration)) KvStateMachine.InitialiseStore(store, ShardMeta.AtBirth(shard, map.FirstRevision), ConfigurationOf(shard));
+            using (IOrderedStore store = stores.Create(group, FirstGeneration)) KvStateMachine.InitialiseStore(store, ShardMeta.AtBirth(shard, map), ConfigurationOf(shard));
             CommitPoint point = new(new ReplicaId(replica.ReplicaId), FirstGeneration, ShardMeta.BirthIndex, ShardMeta.BirthTerm,
                 ConfigurationOf(shard), shard.Epoch.Version, shard.Epoch.ConfVersion);
             HardState hardState = new(ShardMeta.BirthTerm, ReplicaId.None, ShardMeta.BirthIndex);

@@ -20,6 +20,9 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
     /// <summary>Only the answer to the last read counts.</summary>
     private long _reads;
     private ulong _askedAgainAt;
+    private ulong _goal;
+    private bool _isWaiting;
+    private bool _hasSeenSplit;
 
     public HashRange Shard => shard;
 
@@ -62,9 +65,19 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
     /// <summary>Wakes the watcher when the feed goes on, even without an event for it.</summary>
     public void AwaitProgress(Watcher watcher) => _awaitingProgress.Add(watcher);
 
+    /// <summary>
+    /// The cluster has reached this revision. With one sequence a shard may never do so, and only a linearizable read takes its feed there.
+    /// </summary>
+    public void CatchUp(ulong revision)
+    {
+        if (!hub.Map.HasOneSequence || shard.IsFull || revision < Next) return;
+        _goal = Math.Max(_goal, revision);
+        if (_isWaiting) Read(waits: false);
+    }
+
     private void Read(bool waits)
     {
-        long number = ++_reads;
+        (long number, _isWaiting) = (++_reads, waits);
         ChangesRequest request = new(shard, EtcdRange.OfPrefix(_prefix), Next, (uint)hub.Options.ChunkBytes);
         hub.ReadRevisions(request with { WantsPrevious = _readsPrevious, Waits = waits }, (error, chunk) =>
         {
@@ -92,7 +105,10 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
         else SkipTo(error == ErrorCode.RevisionCompacted ? chunk.Oldest : chunk.Next + 1);
         foreach (Watcher watcher in _awaitingProgress) watcher.Wake();
         _awaitingProgress.Clear();
-        Read(waits: hasWaited || Next > chunk.Newest);
+        Read(waits: (hasWaited || Next > chunk.Newest) && Next > _goal);
+        if (!shard.IsFull || _hasSeenSplit || !hub.Map.HasOneSequence) return;
+        _hasSeenSplit = true;
+        OnSplit();
     }
 
     private void Offer(ChangesChunk chunk)
@@ -113,11 +129,14 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
         Recent.CompleteFrom = Next = revision;
     }
 
-    /// <summary>Both halves have the history, and count on from the same revision.</summary>
+    /// <summary>
+    /// Both halves have the history, and count on from the same revision. With one sequence the feed of all hashes goes on over all shards.
+    /// </summary>
     private void OnSplit()
     {
         foreach (Watcher watcher in _watchers.ToArray())
         {
+            if (watcher.Query.Keys.Hash is null && hub.Map.HasOneSequence) continue;
             watcher.FallBehind();
             if (watcher.Query.Keys.Hash is { } hash) watcher.MoveTo(hub.FeedOf(hub.Map.Current.ByHash(hash).Range, Next));
             else watcher.Cancel(WatchEnd.Split(watcher.Next));

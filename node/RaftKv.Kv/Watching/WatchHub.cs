@@ -70,14 +70,17 @@ public sealed class WatchHub(WatchOptions options, LiveMap map, ShardRead read, 
     internal void ReadRevisions(ChangesRequest request, Action<ErrorCode?, ChangesChunk?> onDone)
     {
         List<WatchEvent> events = [];
-        long bytes = 0;
+        (long bytes, bool hadOneSequence) = (0, map.HasOneSequence);
         Ask(request);
 
         void Ask(ChangesRequest asked) =>
             read(asked.ToRequest(), asked.Hashes.Start, asked.Waits ? options.QuietMicros : options.ConfirmMicros, answer =>
             {
-                if (answer.Error is null) Take(ChangesChunk.Decode(answer.Value));
-                else onDone(answer.Error, null);
+                // The items of a revision are counted in one shard. All shards together answer with whole revisions.
+                bool hasSplit = asked.Item > 0 && asked.Hashes.IsFull && map.HasOneSequence != hadOneSequence;
+                if (answer.Error is not null) onDone(answer.Error, null);
+                else if (hasSplit) ReadRevisions(request, onDone);
+                else Take(ChangesChunk.Decode(answer.Value));
             });
 
         void Take(ChangesChunk chunk)

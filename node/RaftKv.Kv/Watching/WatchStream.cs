@@ -62,8 +62,8 @@ public sealed class WatchStream(WatchHub hub, Action onReady)
     }
 
     /// <summary>
-    /// Progress follows when the watchers of that shard have reached its head. In a cluster of one shard it is one note for all. Otherwise
-    /// each gets its own, because every shard counts its own revisions.
+    /// Progress follows when the watchers of that shard have reached its head. If one feed has them all, it is one note for all.
+    /// Otherwise each gets its own, because their feeds stand at different revisions.
     /// </summary>
     public void AskProgress(ChangesChunk head)
     {
@@ -165,6 +165,7 @@ public sealed class WatchStream(WatchHub hub, Action onReady)
     private void OweProgress(Watcher watcher, ulong revision)
     {
         watcher.ProgressAt = Math.Max(watcher.ProgressAt ?? 0, revision);
+        watcher.Feed.CatchUp(revision);
         Wake(watcher);
     }
 

@@ -29,4 +29,13 @@ public interface IFront
 
     /// <summary>The time has come that was given to <see cref="GroupWorker.WakeAt"/>.</summary>
     void OnWoken(long now) { }
+
+    /// <summary>All work of a turn has been handled. What is proposed now still leaves in this turn.</summary>
+    void OnTurn(long now) { }
+
+    /// <summary>
+    /// A group's deadline command is due at this time of the group. True: it needs numbers, and the front calls
+    /// <see cref="GroupWorker.ProposeDeadlines(long, GroupId, ulong)"/> when it has them.
+    /// </summary>
+    bool TakesDeadlineCommand(GroupId group, ulong timeMillis) => false;
 }

@@ -29,6 +29,9 @@ internal readonly record struct Caller(
     /// </summary>
     public bool AbandonsWhenGone { get; init; }
 
+    /// <inheritdoc cref="Kv.KvCall.NeedsClusterRevision"/>
+    public bool NeedsClusterRevision { get; init; }
+
     /// <summary>When a question that is asked now must be answered.</summary>
     public long Deadline => Math.Min(Expiry, BootClock.DeadlineIn(TimeoutMillis));
 
@@ -45,5 +48,6 @@ internal readonly record struct Caller(
         {
             EndsWithoutLeader = true,
             AbandonsWhenGone = true,
+            NeedsClusterRevision = true,
         };
 }

@@ -13,7 +13,7 @@ internal sealed class PendingCall : DispatchedCall, IValueTaskSource<KvResponse>
     public PendingCall(in Caller caller, byte[] request, KvOperation operation, ulong hash)
         : base(request, operation, hash, caller.Deadline, caller.Memory?.Share)
     {
-        (_memory, EndsWithoutLeader) = (caller.Memory, caller.EndsWithoutLeader);
+        (_memory, EndsWithoutLeader, NeedsClusterRevision) = (caller.Memory, caller.EndsWithoutLeader, caller.NeedsClusterRevision);
         if (caller.AbandonsWhenGone) _abandonment = caller.Gone.UnsafeRegister(static call => ((PendingCall)call!).Abandon(), this);
     }
 

@@ -19,6 +19,9 @@ internal sealed class ControllerClient(ClusterAgent agent, GroupWorker worker)
     /// <inheritdoc cref="ClusterAgent.Census"/>
     public Census? Census => agent.Census;
 
+    /// <inheritdoc cref="ClusterAgent.Stuck"/>
+    public IReadOnlyList<Kv.StuckTxn> Stuck => agent.Stuck;
+
     /// <summary>Hands over a state that was fetched from another node. An older one changes nothing.</summary>
     public void Offer(ClusterState state) => worker.PostCompletion(state);
 

@@ -118,7 +118,7 @@ internal sealed class Founding(string name, FounderState own)
                 + "or, if it has never run, with --wait-for-founders false";
         }
 
-        if (state.MapDigest != own.MapDigest) return $"{who} has another release, --initial-shards, --replicas or --lease-reads";
+        if (state.MapDigest != own.MapDigest) return $"{who} has another release, --initial-shards, --replicas, --revisions or --lease-reads";
         return state.Disks.ContainsKey(reply.Member.Name) ? null : $"{reply.Member.Address} is not the address of {reply.Member.Name}";
     }
 }

@@ -107,7 +107,7 @@ internal static class NodeBoot
         if (options.Replicas > names.Length)
             throw new OptionException($"--replicas: '{options.Replicas}' is not a number from 1 to {names.Length}");
         ShardMap initial = ShardMap.Initial(names, options.InitialShards, options.Replicas ?? Math.Min(3, names.Length), options.LeaseReads, options.LeaseReads ? options.ScaledMicros(options.ElectionTimeoutMillis) : null);
-        ShardMap map = new(initial.Shards, initial.LeaseReads, initial.LeaseElectionMicros) { FirstRevision = 1 };
+        ShardMap map = new(initial.Shards, initial.LeaseReads, initial.LeaseElectionMicros) { FirstRevision = 1, Revisions = options.Revisions };
         ulong diskId = directory.ReadFoundingDisk() ?? RandomId();
         DiskIdentity identity = new(ClusterIdOf(options.ClusterToken, names), IdOf(options.Name), diskId, options.Name, map.ToFile());
         if (options.WaitForFounders)

@@ -198,6 +198,7 @@ internal sealed class DirectApi(
             Message = message,
             IsClientDeadline = asked.Deadline == asked.ClientDeadline,
             EndsWithoutLeader = asked.Call == Call.EtcdKv,
+            NeedsClusterRevision = asked.Call == Call.EtcdKv,
         });
 
     /// <param name="code">Counts only for a call over gRPC.</param>

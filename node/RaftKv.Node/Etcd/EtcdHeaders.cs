@@ -16,6 +16,10 @@ internal sealed class EtcdHeaders(DiskIdentity identity, LiveMap map)
     /// <param name="position">A service's header, which has only term and revision.</param>
     public ResponseHeader Of(ResponseHeader position) => Of(position.RaftTerm, (ulong)position.Revision);
 
-    /// <summary>For an answer about all shards. Only a cluster of one shard has a revision.</summary>
-    public ResponseHeader OfCluster(ulong term, ulong revision) => Of(term, map.Current.Shards.Length == 1 ? revision : 0);
+    /// <summary>For an answer about a lease. Its shard may not have been written to for long.</summary>
+    public ResponseHeader OfLease(KvResponse answer) => Of(answer.Term.Value, Math.Max(answer.Revision, map.NewestRevision));
+
+    /// <summary>For an answer about all shards. It has no revision while several count by themselves.</summary>
+    public ResponseHeader OfCluster(ulong term, ulong revision) =>
+        Of(term, map.Current.Shards.Length == 1 || map.IsAdopted ? Math.Max(revision, map.NewestRevision) : 0);
 }

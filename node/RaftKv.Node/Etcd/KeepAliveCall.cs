@@ -105,7 +105,7 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
         long id = renewal.Lease.Id;
         if (isRepetition) _repeating.Remove(id);
         if (answer.Error is null)
-            answers.Write(new LeaseKeepAliveResponse { Header = headers.Of(answer), ID = id, TTL = renewal.TtlSeconds });
+            answers.Write(new LeaseKeepAliveResponse { Header = headers.OfLease(answer), ID = id, TTL = renewal.TtlSeconds });
         if (answer.Error is not null && _repeating.Add(id))
         {
             Add(renewals.Begin(call.Caller, renewal.Lease), isRepetition: true);

@@ -135,8 +135,10 @@ internal sealed class KvCalls(Keys keys, Transactions transactions, Lists lists,
         }
         catch (ApiException refusal) when (refusal.Error == ErrorCode.KeyNotFound)
         {
-            LeaseName lease = LeaseName.Of(request.Lease, KeyHash.Of(request.Key.Span));
-            ApiException.ThrowIfFailed(await leases.ReadAsync(call.Caller, lease, wantsKeys: false));
+            // The lease lives with the key's tag, or where its id says.
+            KvResponse found = await leases.ReadAsync(call.Caller, LeaseName.Of(request.Lease, KeyHash.Of(request.Key.Span)), wantsKeys: false);
+            if (found.Error == ErrorCode.LeaseNotFound) found = await leases.ReadAsync(call.Caller, LeaseName.Of(request.Lease), wantsKeys: false);
+            ApiException.ThrowIfFailed(found);
             throw;
         }
     }

@@ -21,7 +21,7 @@ internal sealed class MaintenanceCalls(EtcdHeaders headers, NodeView view, Maint
         string[] noLeader = status.Groups.Any(one => one.Leader is null) ? [EtcdError.Of(ErrorCode.NoLeader, "").Detail] : [];
         return new StatusResponse
         {
-            Header = headers.OfCluster(group?.Term ?? 0, group?.Revision ?? 0),
+            Header = headers.OfCluster(group?.Term ?? 0, status.Groups.Max(static one => (ulong?)one.Revision) ?? 0),
             Version = EtcdVersion,
             StorageVersion = EtcdVersion,
             DbSize = status.Groups.Sum(one => one.Store?.FileBytes + one.Store?.MemoryBytes ?? 0),

@@ -185,7 +185,7 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
     {
         foreach (EtcdRange keys in _subscription.With(static stream => stream.Shards.ToArray()))
         {
-            ChangesChunk head = await HeadAsync(keys with { End = null }, end);
+            ChangesChunk head = await HeadAsync(watches.ProgressKeysOf(keys), end);
             _subscription.With(stream => stream.AskProgress(head));
         }
     }

@@ -107,6 +107,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         AgentOptions agentOptions = new(node.Own, bootId)
         {
             Pace = options.Pace,
+            Limits = options.Limits,
             WallClock = TimeProvider.System,
             Initial = node.Initial,
             OnState = OnState,
@@ -138,6 +139,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _metrics.Watch(controller, () => view.PeersOfOtherRelease);
         _metrics.Watch(() => watches.Count, () => watches.HistoryReads);
         _metrics.Watch(clients);
+        _metrics.Watch(front.Sequence.Counts);
 
         // The ways in.
         (BodyReader bodies, KvAnswers answers, EtcdHeaders headers) = (new(limits), new(name, front.Map), new(identity, front.Map));

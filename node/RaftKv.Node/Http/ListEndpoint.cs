@@ -24,18 +24,20 @@ internal sealed class ListEndpoint(Lists lists, KvAnswers answers, Limits limits
         bool isStream = Negotiation.WantsStream(http.Request);
         ListParameters asked = ListParameters.Read(target, limits, isStream);
         if (http.Request.Method == HttpMethods.Head) asked = asked with { Limit = 1 }; // Only the head is sent, and one key is enough to know it.
+        if (asked.Revision is { } revision) asked = asked with { Query = await lists.PinAsync(http.Caller(limits), asked.Query, revision) };
         using ListReader list = lists.Open(http.Caller(limits), asked.Query, isPage: !asked.Query.CountOnly && !isStream);
         http.Response.Headers["RaftKv-Consistency"] = "linearizable";
-        await (asked.Query.CountOnly ? CountAsync(http, list, isStream) : isStream ? StreamAsync(http, list, asked) : PageAsync(http, list, asked));
+        await (asked.Query.CountOnly ? CountAsync(http, list, asked, isStream) : isStream ? StreamAsync(http, list, asked) : PageAsync(http, list, asked));
     }
 
-    private async Task CountAsync(HttpContext http, ListReader list, bool isStream)
+    private async Task CountAsync(HttpContext http, ListReader list, ListParameters asked, bool isStream)
     {
         ulong count = await list.CountAsync();
         ThrowIfFailed(http, list.Failure);
         using JsonBody body = new(http, isStream ? Negotiation.StreamType : "application/json");
         body.Json.WriteStartObject();
         body.Json.WriteNumber("count", count);
+        WriteRevision(body, asked);
         body.Json.WriteEndObject();
         await list.AwaitClientAsync(body.FlushAsync(), 0);
     }
@@ -55,6 +57,7 @@ internal sealed class ListEndpoint(Lists lists, KvAnswers answers, Limits limits
 
         body.Json.WriteEndArray();
         WriteEnd(body, items.Count, cursor);
+        WriteRevision(body, asked);
         body.Json.WriteEndObject();
         await list.AwaitClientAsync(body.FlushAsync(), bytes);
     }
@@ -78,6 +81,7 @@ internal sealed class ListEndpoint(Lists lists, KvAnswers answers, Limits limits
         body.Json.WriteStartObject();
         bool hasMore = next is not null || list.Failure is not null;
         WriteEnd(body, count, hasMore ? last : default(ReadOnlyMemory<byte>?));
+        WriteRevision(body, asked);
         if (list.Failure is { } failure)
         {
             if (failure.Group.Value != 0) body.Json.WriteNumber("shard", failure.Group.Value);
@@ -95,6 +99,11 @@ internal sealed class ListEndpoint(Lists lists, KvAnswers answers, Limits limits
         body.Json.WriteNumber("count", count);
         body.Json.WriteBoolean("more", cursor is not null);
         if (cursor is { } last) body.Json.WriteString("cursor", Base64Url.EncodeToString(last.Span));
+    }
+
+    private static void WriteRevision(JsonBody body, ListParameters asked)
+    {
+        if (asked.Revision is not null) body.Json.WriteNumber("revision", asked.Query.Revision);
     }
 
     /// <summary>Throws if the list has failed, and names the shard that could not answer.</summary>

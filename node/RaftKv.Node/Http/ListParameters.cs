@@ -8,9 +8,10 @@ namespace RaftKv.Node.Http;
 
 /// <summary>What a client asks of a list.</summary>
 /// <param name="Limit">The largest number of keys, from 1.</param>
-internal sealed record ListParameters(KvListQuery Query, long Limit)
+/// <param name="Revision">At which all shards are shown; 0 for the newest one. Null: each as it is.</param>
+internal sealed record ListParameters(KvListQuery Query, long Limit, ulong? Revision)
 {
-    private static readonly string[] s_known = ["prefix", "start", "end", "limit", "cursor", "keysOnly", "countOnly"];
+    private static readonly string[] s_known = ["prefix", "start", "end", "limit", "cursor", "keysOnly", "countOnly", "revision"];
 
     /// <summary>Throws <see cref="ApiException"/>.</summary>
     public static ListParameters Read(in RequestTarget target, Limits limits, bool isStream)
@@ -20,7 +21,8 @@ internal sealed record ListParameters(KvListQuery Query, long Limit)
         if (countOnly && (parameters.ContainsKey("limit") || parameters.ContainsKey("cursor"))) throw new ApiException(ErrorCode.BadArgument, "countOnly counts all keys; it knows neither limit nor cursor");
         KvListQuery query = KvListQuery.Of(
             ReadKey(parameters, "prefix", limits), ReadKey(parameters, "start", limits), ReadKey(parameters, "end", limits), ReadCursor(parameters, limits), ReadFlag(parameters, "keysOnly"), countOnly);
-        return new ListParameters(query, ReadLimit(parameters, isStream ? long.MaxValue : limits.MaxListKeys));
+        ulong? revision = !parameters.TryGetValue("revision", out string? text) ? null : text == "newest" ? 0 : KvParameters.ReadRevision(parameters);
+        return new ListParameters(query, ReadLimit(parameters, isStream ? long.MaxValue : limits.MaxListKeys), revision);
     }
 
     /// <summary>Any bytes, percent-encoded like a key in a path.</summary>

@@ -7,7 +7,7 @@ using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Http;
 
-/// <summary>POST /v1/txn: compare, then, else on keys of one shard, atomic and in one revision.</summary>
+/// <summary>POST /v1/txn: compare, then, else on any keys, atomic and in one revision.</summary>
 internal sealed class TxnEndpoint(Transactions transactions, BodyReader bodies, KvAnswers answers, Limits limits)
 {
     /// <summary>Throws <see cref="ApiException"/>.</summary>

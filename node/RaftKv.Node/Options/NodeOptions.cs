@@ -49,6 +49,8 @@ internal sealed record NodeOptions
     /// <summary>Null: three, or the number of nodes if there are fewer.</summary>
     public int? Replicas { get; init; }
 
+    public RevisionScope Revisions { get; init; } = RevisionScope.Cluster;
+
     /// <summary>Whether the leaders of a new cluster may serve reads under a lease.</summary>
     public bool LeaseReads { get; init; }
 

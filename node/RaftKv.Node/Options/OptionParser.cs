@@ -58,6 +58,7 @@ internal static class OptionParser
             Join = CheckJoin(read),
             Zone = CheckZone(read),
             InitialShards = (int)(read.Number(OptionTable.InitialShards) ?? defaults.InitialShards),
+            Revisions = CheckRevisions(read),
             LeaseReads = read.IsTrue(OptionTable.LeaseReads),
             DirectPath = read.Text(OptionTable.DirectPath) is null || read.IsTrue(OptionTable.DirectPath),
             ClusterToken = read.Text(OptionTable.ClusterToken) ?? defaults.ClusterToken,
@@ -112,6 +113,9 @@ internal static class OptionParser
         if (TrySplit(url, out _, out int port) && port > 0) return $"http://{url.Trim().TrimEnd('/')}";
         throw read.Wrong(OptionTable.AdvertiseClient, $"'{url}' is no http URL");
     }
+
+    private static RevisionScope CheckRevisions(Reader read) => read.Text(OptionTable.Revisions) is not { } text ? RevisionScope.Cluster
+        : RevisionScopes.TryParse(text) ?? throw read.Wrong(OptionTable.Revisions, $"'{text}' is neither cluster nor shard");
 
     private static LogFormat CheckLogFormat(Reader read) => read.Text(OptionTable.LogFormat) switch
     {

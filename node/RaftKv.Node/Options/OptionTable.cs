@@ -64,6 +64,10 @@ internal static class OptionTable
         "Nodes of one zone may fail together. The replicas of a shard are spread over zones.");
     public static readonly OptionName InitialShards = OptionName.Number("initial-shards", "N", 8, 1, 4096, "The number of shards of a new cluster. Only the first start reads it.");
     public static readonly OptionName Replicas = new("replicas", "N", "3, or the number of nodes if there are fewer", "1 to the number of nodes", "How many nodes hold a copy of each shard. Only the first start reads it.");
+    public static readonly OptionName Revisions = new(
+        "revisions", "SCOPE", "cluster", "cluster or shard",
+        "With cluster, all shards share one sequence of revisions: calls may span shards, and writes need the controller's leader. "
+        + "With shard, each counts by itself. Only the first start reads it. It must be alike on all founders.");
     public static readonly OptionName LeaseReads = new(
         "lease-reads", "true|false", "false", null,
         "Whether reads with ?consistency=lease may rely on the nodes' clocks running at nearly the same rate. Only the first start reads it. It must be alike on all nodes, and so must their election timeouts.");
@@ -95,7 +99,7 @@ internal static class OptionTable
     public static readonly IReadOnlyList<OptionName> All =
     [
         Name, DataDirectory, ListenClient, ListenPeer, AdvertiseClient, AdvertisePeer, InitialCluster, WaitForFounders, Join, Zone,
-        InitialShards, Replicas, LeaseReads, ClusterToken,
+        InitialShards, Replicas, Revisions, LeaseReads, ClusterToken,
         TickMillis, HeartbeatMillis, ElectionTimeoutMillis, ElectionPriority, DiskStallTimeoutMillis, TimeScalePercent, MaxInflightBytes, SegmentBytes, SnapshotEntries, SnapshotBytes, CatchUpEntries,
         MaxValueBytes, MaxConnections, DirectPath, MinFreeDiskBytes, MinFreeDiskPercent, LogLevel, LogFormat, OtlpEndpoint,
     ];

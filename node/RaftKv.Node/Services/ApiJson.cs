@@ -21,7 +21,16 @@ internal sealed record ProclaimJson(long Revision);
 internal sealed record StatusJson(
     string Node, string NodeId, string DiskId, string BootId, string ClusterId, string ClientUrl, string PeerAddress, long UptimeMillis, SnapshotsJson Snapshots,
     GroupJson[] Groups, StoppedReplicaJson[] Stopped, ProcessJson Process, RaftLogJson RaftLog, DiskJson Disk, string Release,
-    ClusterJson Cluster, ApplyStallJson? ApplyStall);
+    ClusterJson Cluster, ApplyStallJson? ApplyStall, SequenceJson? Sequence);
+
+/// <summary>Only in a cluster whose shards share one sequence of revisions.</summary>
+/// <param name="Sequencer">The leader of shard 0. Only a node with a replica of that knows it.</param>
+/// <param name="Revision">The newest one that this node has heard of.</param>
+/// <param name="WaitedMillis">For how long the sequencer has owed this node an answer.</param>
+/// <param name="Stuck">The oldest transactions over shards that shards led here have held for long.</param>
+internal sealed record SequenceJson(string? Sequencer, ulong Since, ulong Revision, long WaitedMillis, StuckTxnJson[] Stuck);
+
+internal sealed record StuckTxnJson(ulong Shard, string Id, long Millis, string WaitsFor);
 
 /// <summary>What this node knows of its cluster without asking the controller.</summary>
 /// <param name="StateNumber">Of two nodes, the one with the higher number has the newer knowledge.</param>

@@ -53,6 +53,7 @@ internal static class ClusterDocuments
             HistoryMillis = history.Millis == Kv.HistoryRule.UntilCompact ? 0 : history.Millis,
             HistoryRevisions = history.Revisions,
             MaxHistoryBytes = history.Bytes,
+            Revisions = RevisionScopes.WordOf(view.State.Revisions),
         };
     }
 

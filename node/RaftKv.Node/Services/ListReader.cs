@@ -7,7 +7,6 @@ using RaftKv.Node.Sockets;
 namespace RaftKv.Node.Services;
 
 /// <summary>Asks the shards for what the plan of one list needs. It counts as a working list until it is disposed of.</summary>
-/// <remarks>Each shard is shown as of one log index, which every item names. So a list is linearizable within a shard only.</remarks>
 internal sealed class ListReader(RequestDispatcher dispatcher, KvListPlan plan, Caller caller, Func<int, int> countWorking) : IDisposable
 {
     public const long MaxWaitingBytes = 4 * Limits.Mebi;

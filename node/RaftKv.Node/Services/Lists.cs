@@ -6,16 +6,34 @@ using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Services;
 
-/// <summary>Reads keys in order: a list of the HTTP API over all shards, or a range of etcd's API in one.</summary>
+/// <summary>Reads keys in order: a list of the HTTP API, or a range of etcd's API.</summary>
 internal sealed class Lists(RequestDispatcher dispatcher, Access access, ShardResolver shards)
 {
+    private readonly RangeCounts _counts = new();
     private int _working;
 
     /// <summary>Throws <see cref="ApiException"/>.</summary>
     public RangeReader Open(in Caller caller, RangeRequest range)
     {
         access.Check(caller, AccessAction.Use, Footprint.Of(EtcdRange.Of(range.Key, range.RangeEnd), KeyUse.Read));
-        return new RangeReader(dispatcher, shards, range, caller);
+        return new RangeReader(dispatcher, shards, range, caller) { Counts = _counts };
+    }
+
+    /// <summary>The query at one revision of all shards. Throws <see cref="ApiException"/>.</summary>
+    /// <param name="revision">0: the newest one.</param>
+    public async Task<KvListQuery> PinAsync(Caller caller, KvListQuery query, ulong revision)
+    {
+        access.Check(caller, AccessAction.Use, Footprint.Of(new EtcdRange(query.Start, query.End), KeyUse.Read));
+        shards.Resolve(hash: null, static count =>
+            $"this cluster has {count} shards, each with revisions of its own. List without a revision, or set revisions=cluster");
+        if (revision != 0 && revision < shards.Since) throw new ApiException(ErrorCode.RevisionCompacted, $"revision {revision} is below {shards.Since}, where the shards' shared history begins");
+        if (revision != 0) return query with { Revision = revision };
+
+        KvRequest head = ChangesRequest.Head(EtcdRange.OfPrefix(default)).ToRequest();
+        ulong newest = ChangesChunk.Decode((await dispatcher.AskAsync(Caller.OfNode(caller.Deadline), head, hash: 0)).Value).Newest;
+
+        // A cluster of release 1.1 is at revision 0 until its first write.
+        return newest == 0 ? new KvListQuery(new byte[] { 0 }, new byte[] { 0 }, query.KeysOnly, query.CountOnly) : query with { Revision = newest };
     }
 
     /// <summary>Throws <see cref="ApiException"/>.</summary>

@@ -82,9 +82,9 @@ internal sealed class Locks(
         long deadline = caller.Deadline;
         while (true)
         {
-            TxnResponse all = await RunAsync(queue.Holder(), queue.Keys.Hashes.Start, deadline);
+            TxnResponse all = await RunAsync(queue.Holder(), deadline);
             if (LockQueue.KeyIn(all) is not { } oldest) return new Holding(null, 0, all.Header);
-            TxnResponse one = await RunAsync(EtcdTxn.Of(new() { RequestRange = new() { Key = oldest.Key } }), queue.Keys.Hashes.Start, deadline);
+            TxnResponse one = await RunAsync(EtcdTxn.Of(new() { RequestRange = new() { Key = oldest.Key } }), deadline);
             if (LockQueue.KeyIn(one) is { } holder && holder.CreateRevision == oldest.CreateRevision)
                 return new Holding(holder, all.Responses[0].ResponseRange.Count - 1, one.Header);
         }
@@ -119,7 +119,7 @@ internal sealed class Locks(
         TxnRequest leave = token is { } held
             ? LockQueue.Leave(new Fence(key.Memory, held))
             : EtcdTxn.Of(new RequestOp { RequestDeleteRange = new DeleteRangeRequest { Key = key } });
-        TxnResponse done = await RunAsync(leave, KeyHash.Of(key.Span), caller.Deadline, fence);
+        TxnResponse done = await RunAsync(leave, caller.Deadline, fence);
         return (done.Succeeded && done.Responses[0].ResponseDeleteRange.Deleted > 0, (ulong)done.Header.Revision);
     }
 
@@ -128,15 +128,15 @@ internal sealed class Locks(
     {
         Check(caller, leader.Queue, KeyUse.Read | KeyUse.Write, leader.Fence);
         Fence place = new(leader.Queue.KeyOf(leader.Lease).Memory, token);
-        TxnResponse done = await RunAsync(LockQueue.Proclaim(place, leader.Value), KeyHash.Of(place.Key.Span), caller.Deadline, leader.Fence);
+        TxnResponse done = await RunAsync(LockQueue.Proclaim(place, leader.Value), caller.Deadline, leader.Fence);
         return done.Succeeded ? done.Header.Revision : throw new ApiException(ErrorCode.Fenced, $"the lease does not lead with token {token}");
     }
 
     private void Check(in Caller caller, LockQueue queue, KeyUse use, Fence? fence = null) =>
         access.Check(caller, AccessAction.Use, Footprint.Of(queue.Keys, use) with { Fence = fence });
 
-    private Task<TxnResponse> RunAsync(TxnRequest txn, ulong hash, long deadline, Fence? fence = null) =>
-        transactions.RunAsync(Caller.OfNode(deadline), txn, fence, hash);
+    private Task<TxnResponse> RunAsync(TxnRequest txn, long deadline, Fence? fence = null) =>
+        transactions.RunAsync(Caller.OfNode(deadline), txn, fence, isResolved: true);
 
     private async Task<Holding> ContendAsync(Contender contender, TimeSpan wait, long deadline, CancellationToken gone)
     {
@@ -169,23 +169,22 @@ internal sealed class Locks(
     private async Task<KeyValue> EnterAsync(Contender contender, long deadline, CancellationToken gone)
     {
         var (queue, lease, value, fence) = contender;
-        ulong hash = queue.Keys.Hashes.Start;
         Backoff backoff = new();
         for (ApiException? unknown = null; ;)
         {
             try
             {
-                TxnResponse entered = await RunAsync(queue.Enter(lease, value), hash, deadline, fence);
+                TxnResponse entered = await RunAsync(queue.Enter(lease, value), deadline, fence);
                 KeyValue own = new(LockQueue.KeyIn(entered)) { Value = value };
                 if (!entered.Succeeded) return own;
 
                 // An earlier call has taken the place, and its client has lost the connection. A write keeps that call from withdrawing it.
                 unknown = PlaceMayRemain();
                 Fence place = LockQueue.PlaceOf(own);
-                TxnResponse kept = await RunAsync(queue.Look(place), hash, deadline);
+                TxnResponse kept = await RunAsync(queue.Look(place), deadline);
                 if (LockQueue.KeyIn(kept) is not null)
                 {
-                    kept = await RunAsync(LockQueue.Proclaim(place, value), hash, deadline);
+                    kept = await RunAsync(LockQueue.Proclaim(place, value), deadline);
                     own.ModRevision = kept.Header.Revision;
                 }
 
@@ -203,13 +202,13 @@ internal sealed class Locks(
     /// <summary>It outlasts a time without a leader. It returns a look from afterwards, because the turn may have come just before.</summary>
     private async Task<TxnResponse> WithdrawAsync(LockQueue queue, KeyValue own)
     {
-        (ulong hash, long end, Backoff backoff) = (KeyHash.Of(own.Key.Span), BootClock.DeadlineIn(WithdrawalMillis), new());
+        (long end, Backoff backoff) = (BootClock.DeadlineIn(WithdrawalMillis), new());
         while (true)
         {
             try
             {
-                await RunAsync(queue.Withdraw(own), hash, Deadline);
-                return await RunAsync(queue.Look(LockQueue.PlaceOf(own)), hash, Deadline);
+                await RunAsync(queue.Withdraw(own), Deadline);
+                return await RunAsync(queue.Look(LockQueue.PlaceOf(own)), Deadline);
             }
             catch (ApiException problem) when (problem.Error.Retryable)
             {
@@ -218,7 +217,7 @@ internal sealed class Locks(
             }
             catch (ApiException problem) when (problem.Error == ErrorCode.BatchTooLarge && own.Version == 1)
             {
-                await RunAsync(LockQueue.Leave(LockQueue.PlaceOf(own)), hash, Deadline); // So many keys have the name that no look can succeed.
+                await RunAsync(LockQueue.Leave(LockQueue.PlaceOf(own)), Deadline); // So many keys have the name that no look can succeed.
                 throw;
             }
         }
@@ -232,7 +231,7 @@ internal sealed class Locks(
         {
             try
             {
-                TxnResponse look = await RunAsync(queue.Look(place), queue.Keys.Hashes.Start, Deadline);
+                TxnResponse look = await RunAsync(queue.Look(place), Deadline);
                 if (LockQueue.KeyIn(look) is not { } before) return look;
                 backoff.Reset();
                 await EventsAsync([DeletesOf(before.Key.Memory), DeletesOf(place.Key)], look.Header.Revision, patience).AnyAsync(patience);

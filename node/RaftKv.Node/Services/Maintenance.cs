@@ -21,10 +21,10 @@ internal sealed class Maintenance(
     public async Task<KvResponse> CompactAsync(Caller caller, long revision, bool isPhysical, Fence? fence)
     {
         access.Check(caller, AccessAction.Administer, new Footprint { Fence = fence });
-        ShardDescription shard = OnlyShard("a compaction");
+        ExpectOneSequence("a compaction");
         KvRequest compact = KvRequest.CompactTo((ulong)Math.Max(0, revision)) with { Fence = fence };
-        KvResponse answer = await dispatcher.AskAsync(caller, compact, shard.Range.Start);
-        if (isPhysical) await AwaitSweepAsync(shard, (ulong)revision, caller.Gone);
+        KvResponse answer = await dispatcher.AskAsync(caller, compact, hash: 0);
+        foreach (ShardDescription shard in isPhysical ? shards.Map.Shards : []) await AwaitSweepAsync(shard, (ulong)revision, caller.Gone);
         return answer;
     }
 
@@ -35,8 +35,8 @@ internal sealed class Maintenance(
     public async Task<string?> DefragmentAsync(Caller caller)
     {
         access.Check(caller, AccessAction.Operate);
-        if (shards.Map.Shards is [var only] && await HistoryAsync(only, caller.Gone) is { } history)
-            await AwaitSweepAsync(only, history.Compacted, caller.Gone);
+        foreach (ShardDescription shard in shards.Map.Shards)
+            if (await HistoryAsync(shard, caller.Gone) is { } history) await AwaitSweepAsync(shard, history.Compacted, caller.Gone);
         using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(caller.Gone, stopping);
         Task<string?> rewriting = stores.DefragmentAsync(end.Token);
         await ((Task)rewriting).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
@@ -45,13 +45,13 @@ internal sealed class Maintenance(
     }
 
     /// <summary>
-    /// A hash of all keys as this node's replica has them at a revision, so that the members can be compared. It is not the number that an
+    /// A hash of all keys as this node's replicas have them at a revision, so that the members can be compared. It is not the number that an
     /// etcd with the same keys would answer.
     /// </summary>
     public async Task<HashKVResponse> HashAsync(Caller caller, long revision)
     {
         access.Check(caller, AccessAction.Operate);
-        ShardDescription shard = OnlyShard("a hash of all keys");
+        ExpectOneSequence("a hash of all keys");
         ByteString all = ByteString.CopyFrom(0);
         using RangeReader reader = new(dispatcher, shards, new() { Key = all, RangeEnd = all, Revision = revision, Serializable = true }, caller);
         XxHash32 hash = new();
@@ -73,17 +73,19 @@ internal sealed class Maintenance(
             reader.GiveBack();
         }
         while (reader.WantsMore);
+        ulong compacted = 0;
+        foreach (ShardDescription shard in shards.Map.Shards) compacted = Math.Max(compacted, (await HistoryAsync(shard, caller.Gone))?.Compacted ?? 0);
         return new HashKVResponse
         {
             Header = reader.Header,
             Hash = hash.GetCurrentHashAsUInt32(),
             HashRevision = revision > 0 ? revision : reader.Header!.Revision,
-            CompactRevision = await HistoryAsync(shard, caller.Gone) is { Compacted: > 0 } history ? (long)history.Compacted : -1,
+            CompactRevision = compacted > 0 ? (long)compacted : -1,
         };
     }
 
-    private ShardDescription OnlyShard(string call) =>
-        shards.Resolve(hash: null, count => $"{call} needs a cluster of one shard. This one has {count}, each with revisions of its own.");
+    private void ExpectOneSequence(string call) =>
+        shards.Resolve(hash: null, count => $"{call} needs a cluster of one shard, or revisions=cluster. This one has {count}, each with revisions of its own.");
 
     private void ThrowIfStopping()
     {

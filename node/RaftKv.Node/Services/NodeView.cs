@@ -22,23 +22,25 @@ internal sealed class NodeView(
     MultiRaftHost host, Front front, TcpPeerLinks links, DiskCounters logDisk, IRaftLog log, DiskSpaceWatch space, Access access,
     Limits limits)
 {
+    private const int MaxStuckShown = 10;
+
     private readonly long _startedAt = BootClock.NowMicros;
 
     public async Task<StatusJson> StatusAsync(Caller caller)
     {
         access.Check(caller, AccessAction.Describe);
         // STEP answers only what it alone knows, so that this costs it little time.
-        ((GroupJson Group, KvStateMachine Machine)[] groups, StoppedReplicaJson[] stopped, bool isDiskStalled, ApplyStallJson? stall) = await AskStepAsync(caller.TimeoutMillis, now => (
+        ((GroupJson Group, KvStateMachine Machine)[] groups, StoppedReplicaJson[] stopped, bool isDiskStalled, ApplyStallJson? stall, SequenceJson? sequence) = await AskStepAsync(caller.TimeoutMillis, now => (
             host.Machines.OfType<KvStateMachine>().Select(machine => (GroupOf(host.Worker.Find(machine.Group)!, machine), machine)).ToArray(),
             host.Worker.Stopped.Select(replica => new StoppedReplicaJson(replica.Group.Value, replica.Replica.ToString(), replica.Reason)).ToArray(),
-            host.Worker.IsDiskStalled, StallAt(now)));
+            host.Worker.IsDiskStalled, StallAt(now), SequenceAt(now)));
         DiskSpace disk = space.Latest;
         return new StatusJson(
             identity.Name, identity.Node.ToString(), Hex(identity.DiskId), Hex(bootId), Hex(identity.ClusterId), clientUrl, peerAddress, (BootClock.NowMicros - _startedAt) / 1000,
             new SnapshotsJson(host.Snapshots.Sent, host.Snapshots.Installed, host.Snapshots.Failed, host.Snapshots.WaitForRoom),
             [.. groups.Select(group => group.Group with { Store = StoreOf(group.Machine) })], stopped,
             ProcessFacts.Read(), new RaftLogJson(logDisk.Syncs, logDisk.WrittenBytes, log.Usage.Bytes), new DiskJson(disk.FreeBytes, disk.FloorBytes, disk.TakesPuts, isDiskStalled),
-            Release.Own, Cluster(), stall);
+            Release.Own, Cluster(), stall, sequence);
     }
 
     /// <summary>
@@ -67,6 +69,7 @@ internal sealed class NodeView(
                 .Prepend(host.Worker.IsDiskStalled ? "the raft log's disk stands still" : null)
                 .Prepend(StallAt(now) is { } stall ? $"shard {stall.Shard}: APPLY has stood still at index {stall.Index} for {stall.Millis / 1000} s" : null)
                 .Append(IsCutOff(now) ? "this node has no voter of a shard, and hears no other member" : null)
+                .Append(front.Map.IsAdopted && !controller.Vitals.HearsControllerMajority ? "writes need the sequencer, and this node hears no majority of shard 0" : null)
                 .OfType<string>().ToArray());
         }
         catch (ApiException busy)
@@ -123,6 +126,11 @@ internal sealed class NodeView(
 
     private ApplyStallJson? StallAt(long now) =>
         host.Worker.ApplyStall is { } stall ? new(stall.Group.Value, stall.Index.Value, (now - stall.SinceMicros) / 1000) : null;
+
+    private SequenceJson? SequenceAt(long now) => front.Map.Since is not { } since ? null : new(
+        host.Worker.LeaderNodeOf(GroupId.Controller) is { } leader ? NameOf(leader) : null, since, front.Map.NewestRevision,
+        front.Sequence.IsNeeded ? front.Sequence.WaitedMicros(now) / 1000 : 0,
+        [.. controller.Stuck.Take(MaxStuckShown).Select(stuck => new StuckTxnJson(stuck.Shard.Value, $"{stuck.Id}", stuck.Millis, stuck.Awaited))]);
 
     private ClusterJson Cluster()
     {
@@ -184,7 +192,7 @@ internal sealed class NodeView(
     private string? LeaderOf(RaftGroup group) =>
         !group.Leader.IsNone && group.Configuration.NodeOf(group.Leader) is { } node ? NameOf(node) : null;
 
-    /// <summary>Requests need neither shard 0, nor a replica that is still being filled or is on its way out.</summary>
+    /// <summary>Requests need no replica of shard 0 here, nor one that is still being filled or is on its way out.</summary>
     private string? WhyNotReady(RaftGroup group)
     {
         if (group.Group.IsController || group.Applied == LogIndex.Zero || !group.Configuration.IsVoter(group.Replica)) return null;

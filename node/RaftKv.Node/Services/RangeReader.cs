@@ -27,6 +27,16 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
     /// <summary>The keys before <see cref="_next"/>. Those beyond the wanted ones were only counted.</summary>
     private long _count;
     private bool _isAdmitted;
+    private (byte[] Start, long Count)? _earlierPage;
+
+    /// <summary>Lets a later page take its count from an earlier one.</summary>
+    public RangeCounts? Counts
+    {
+        get;
+        init => (field, _earlierPage) = _wanted > 0 && IsWithinLimit ? (value, _at > 0 ? value?.Find(_range, _at) : null) : default;
+    }
+
+    private bool IsWithinLimit => _range.Start.Length + _range.End!.Value.Length <= (2 * dispatcher.Limits.MaxKeyBytes) + 2;
 
     /// <summary>The shard's revision and term at the first answer.</summary>
     public ResponseHeader? Header { get; private set; }
@@ -46,7 +56,7 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
     /// <summary>Another reader that goes on from here, at the same revision. It holds its own pieces.</summary>
     /// <param name="isAdmitted">It reads what was counted before. See <see cref="DispatchedCall.IsAdmitted"/>.</param>
     public RangeReader Fork(bool isAdmitted) =>
-        new(dispatcher, shards, asked, _caller) { Header = Header, _next = _next, _at = _at, _count = _count, _isAdmitted = isAdmitted };
+        new(dispatcher, shards, asked, _caller) { Counts = Counts, _earlierPage = _earlierPage, Header = Header, _next = _next, _at = _at, _count = _count, _isAdmitted = isAdmitted };
 
     /// <summary>
     /// Takes the memory of one piece of these rows, until <see cref="GiveBack"/>. An admitted reader is never refused and a measure takes
@@ -62,8 +72,16 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
     /// <summary>Counts the keys that are left. The answer has everything but keys.</summary>
     public async ValueTask<RangeResponse> FinishAsync()
     {
-        while (_next is not null) await AskAsync(NextList() with { MaxRows = uint.MaxValue, CountOnly = true, CountsRest = false });
+        if (_next is not null && _earlierPage is var (start, count))
+        {
+            (_next, _count) = (start, 0);
+            await CountAsync(end: _range.Start);
+            _count = count - _count;
+        }
+
+        await CountAsync(_range.End!.Value);
         bool hasMore = !asked.CountOnly && _wanted > 0 && _count > _wanted;
+        if (hasMore) Counts?.Keep(_range, _at, _count);
         return new RangeResponse { Header = Header, Count = _count, More = hasMore };
     }
 
@@ -81,11 +99,19 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
 
     public static KvConsistency ConsistencyOf(bool isSerializable) => isSerializable ? KvConsistency.Stale : KvConsistency.Linearizable;
 
+    private async ValueTask CountAsync(ReadOnlyMemory<byte> end)
+    {
+        while (_next is not null) await AskAsync(NextList() with { End = end, MaxRows = uint.MaxValue, CountOnly = true, CountsRest = false });
+    }
+
     /// <summary>A shard answers for those of the hashes that it owns. Asked for one hash, it refuses after a split, and the call follows.</summary>
     private KvListRequest NextList()
     {
         uint rows = _wanted == 0 ? uint.MaxValue : uint.CreateSaturating(_wanted - _count);
-        return new(_range.Hashes, _next!.Value, _range.End!.Value, _at, rows, MaxPieceBytes, !EtcdRows.NeedsValues(asked)) { CountsRest = !_isAdmitted };
+        return new(_range.Hashes, _next!.Value, _range.End!.Value, _at, rows, MaxPieceBytes, !EtcdRows.NeedsValues(asked))
+        {
+            CountsRest = !_isAdmitted && _earlierPage is null,
+        };
     }
 
     private async ValueTask<EtcdPiece> AskAsync(KvListRequest list)

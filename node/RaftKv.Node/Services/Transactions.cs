@@ -6,7 +6,7 @@ using RaftKv.Node.Calls;
 
 namespace RaftKv.Node.Services;
 
-/// <summary>The transactions of both APIs, on keys of one shard. Every method throws <see cref="ApiException"/>.</summary>
+/// <summary>The transactions of both APIs. Every method throws <see cref="ApiException"/>.</summary>
 internal sealed class Transactions(RequestDispatcher dispatcher, Access access, ShardResolver shards)
 {
     private const int MaxKeysNamed = 20;
@@ -40,16 +40,16 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
     }
 
     /// <summary>A transaction of etcd's API. The header of the answer has only the revision and the term.</summary>
-    /// <param name="hash">Of its keys, if they were resolved before.</param>
-    public async Task<TxnResponse> RunAsync(Caller caller, TxnRequest txn, Fence? fence = null, ulong? hash = null)
+    /// <param name="isResolved">Its keys were found to be in one shard before, or may span shards.</param>
+    public async Task<TxnResponse> RunAsync(Caller caller, TxnRequest txn, Fence? fence = null, bool isResolved = false)
     {
         Footprint keys = Footprint.Of(txn) with { Fence = fence };
         access.Check(caller, AccessAction.Use, keys);
         KvRequest request = EtcdTxn.HasWrites(txn)
             ? new(KvOperation.EtcdTxn, default, txn.ToByteArray()) { Fence = fence }
             : new(KvOperation.EtcdRead, default, txn.ToByteArray(), Consistency: RangeReader.ConsistencyOf(EtcdTxn.IsSerializable(txn)));
-        KvResponse answer = hash is { } resolved
-            ? await dispatcher.AskAsync(caller, request, resolved)
+        KvResponse answer = isResolved
+            ? await dispatcher.AskAsync(caller, request, ShardResolver.FirstHashOf(keys.Ranges()))
             : await dispatcher.AskAsync(caller, request, shards.HashOf(keys.Ranges()), onMisrouted: () => shards.HashOf(keys.Ranges()));
         TxnResponse response = TxnResponse.Parser.ParseFrom(answer.Value.Span);
         response.Header = new ResponseHeader { Revision = (long)answer.Revision, RaftTerm = answer.Term.Value };

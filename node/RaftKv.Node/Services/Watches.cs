@@ -36,14 +36,18 @@ internal sealed class Watches
         ApiException.ThrowIf(KeyRefusal.Of(keys, _dispatcher.Limits));
         _shards.Resolve(keys.Hash, count =>
             $"the keys from {ApiException.Show(keys.Start.Span)} on may be in any of {count} shards. Watch one key, or give the keys the "
-            + "same {tag} and watch a prefix that includes it (curl drops braces without -g), or use a cluster of one shard");
+            + "same {tag} and watch a prefix that includes it (curl drops braces without -g), or set revisions=cluster");
         Task<KvResponse> read = _dispatcher.AskAsync(Caller.OfNode(caller.Deadline), ChangesRequest.Head(keys).ToRequest(), keys.Hashes.Start);
         KvResponse answer = await read.WaitAsync(caller.Gone);
         return (ChangesChunk.Decode(answer.Value), answer.Term.Value);
     }
 
     /// <summary>Whether <see cref="HeadAsync"/> would have asked the same shard for these keys.</summary>
-    public bool IsHeadOf(EtcdRange keys, ChangesChunk head) => KeyRefusal.Of(keys, _dispatcher.Limits) is null && head.Shard.Contains(keys.Hashes);
+    public bool IsHeadOf(EtcdRange keys, ChangesChunk head) => KeyRefusal.Of(keys, _dispatcher.Limits) is null && head.Shard.Contains(keys.Hashes)
+        && (keys.Hash is null || !head.Shard.IsFull || !_shards.HasOneSequence);
+
+    /// <summary>What to ask for the progress of a watcher of these keys: the keys themselves, or their shard while each counts by itself.</summary>
+    public EtcdRange ProgressKeysOf(EtcdRange keys) => _shards.HasOneSequence ? keys : keys with { End = null };
 
     private async Task ReadAsync(KvRequest request, ulong hash, long timeoutMicros, Action<KvResponse> onAnswer)
     {

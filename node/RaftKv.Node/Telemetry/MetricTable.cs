@@ -76,10 +76,23 @@ internal static class MetricTable
 
     public static readonly MetricName ControllerMajority = Gauge(
         "raftkv.controller.has_majority", "", "1 while this node hears a majority of the controller's voters, else 0",
-        "0 on all nodes: nothing is repaired, moved or split. Bring a node back. 0 on one node: it is cut off.");
+        "0 on all nodes: nothing is repaired, moved or split, and with one sequence of revisions nothing is written. Bring a node back. 0 on one node: it is cut off.");
     public static readonly MetricName OtherReleases = Gauge(
         "raftkv.peers.other_release", "{node}", "Members that run another release than this node",
         "Above 0 after an upgrade: a node still runs the old build. `shardctl status` names it.");
+
+    public static readonly MetricName SequenceQuestions = Counter(
+        "raftkv.sequence.questions", "{question}", "Questions of this node to the sequencer. One serves all writes and reads that wait",
+        "None while clients write: the sequencer does not answer. `shardctl status` says why.");
+    public static readonly MetricName SequenceEntries = Counter(
+        "raftkv.sequence.entries", "{entry}", "Entries of the shards led here that have got their revisions from the sequencer",
+        "Few for each question under load: the node leads few shards, or its clients are few.");
+    public static readonly MetricName SequenceFills = Counter(
+        "raftkv.sequence.fills", "{entry}", "Empty entries that let reads go on in a shard whose last revision was never written",
+        "Steady growth: the sequencer or the shards change their leaders all the time.");
+    public static readonly MetricName StuckTransactions = Gauge(
+        "raftkv.transactions.stuck", "{transaction}", "Transactions over shards that a shard led here has held for more than two seconds",
+        "Above 0: their keys are locked, and watches over the shard wait. `shardctl status` says for what.");
 
     public static readonly MetricName ClusterNodes = Gauge(
         "raftkv.cluster.nodes", "{node}", "Members by health: up, suspect or down", "Any that is not up: see `shardctl node list`.", "raftkv.health");
@@ -175,6 +188,7 @@ internal static class MetricTable
         new("Stores and disk", [StoreSize, StoreLive, StoreMemory, DiskFree, DiskFloor, DiskFull, DiskStalled, ReplicasStopped]),
         new("Shards and their leaders", [Groups, LeaderChanges, RoleChanges]),
         new("The cluster, as each node sees it", [ControllerMajority, OtherReleases]),
+        new("One sequence of revisions", [SequenceQuestions, SequenceEntries, SequenceFills, StuckTransactions]),
         new(
             "The cluster, on the controller's leader only",
             [ClusterNodes, ClusterShards, ClusterLeaderless, ClusterMissingVoters, ClusterDegraded, ClusterReplicas, ClusterOperations, ClusterLag, ClusterAlarms]),

@@ -117,7 +117,15 @@ internal sealed class NodeMetrics : IDisposable
         Gauge(MetricTable.ControllerMajority, () => controller.Vitals.HearsControllerMajority ? 1 : 0);
         Gauge(MetricTable.EtcdHasLeader, () => controller.Vitals.KnowsLeaders ? 1 : 0);
         Gauge(MetricTable.OtherReleases, peersOfOtherRelease);
+        Gauge(MetricTable.StuckTransactions, () => controller.Stuck.Count);
         new ClusterMetrics(controller).AddTo(_meter);
+    }
+
+    public void Watch(Kv.GateCounts sequence)
+    {
+        Counter(MetricTable.SequenceQuestions, () => sequence.Questions);
+        Counter(MetricTable.SequenceEntries, () => sequence.Writes);
+        Counter(MetricTable.SequenceFills, () => sequence.Fills);
     }
 
     public void Watch(ClientBudgets clients)

@@ -68,13 +68,13 @@ public sealed class CodecTests
 
     [Fact]
     public void A_newer_format_is_named() => Assert.Equal(
-        "cluster state of format 3, this build knows 1 and 2",
-        Assert.Throws<MalformedException>(() => Formats[0].Copy([3, .. Formats[0].Bytes[1..]])).Message);
+        "cluster state of format 4, this build knows 1 to 3",
+        Assert.Throws<MalformedException>(() => Formats[0].Copy([4, .. Formats[0].Bytes[1..]])).Message);
 
     /// <param name="Copy">Reads a value, and writes it again.</param>
     private sealed record Format(string Name, byte[] Bytes, Func<byte[], byte[]> Copy)
     {
-        public static Format Of<T>(string name, T sample, Action<ByteWriter, T> write, Fields.Reader<T> read) =>
+        public static Format Of<T>(string name, T sample, Action<ByteWriter, T> write, Compounds.Reader<T> read) =>
             new(name, Samples.Bytes(sample, write), bytes =>
             {
                 ByteReader reader = new(bytes);

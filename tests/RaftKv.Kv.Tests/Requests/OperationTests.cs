@@ -6,7 +6,11 @@ namespace RaftKv.Kv.Tests.Requests;
 public sealed class OperationTests
 {
     [Fact]
-    public void The_codes_below_16_are_writes() => Assert.Equal([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12], CodesWhere(info => info.IsWrite));
+    public void The_codes_below_16_are_writes() => Assert.Equal(Enumerable.Range(1, 15), CodesWhere(info => info.IsWrite).Where(code => code < 16));
+
+    [Fact]
+    public void The_writes_above_15_need_feature_level_2() =>
+        Assert.DoesNotContain(CodesWhere(info => info.IsWrite && info.Level < FeatureLevel.WithBudget), code => code > 15);
 
     [Fact]
     public void Only_what_release_1_0_knows_is_of_the_first_level() =>

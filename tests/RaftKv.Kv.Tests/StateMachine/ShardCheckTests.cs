@@ -54,7 +54,7 @@ public sealed class ShardCheckTests : IDisposable
     [Theory]
     [InlineData("ff", "", "a row of no kind")]
     [InlineData("03", "", "a history row that does not parse")]
-    [InlineData("03", "0300", "a history row that does not parse: format 3")]
+    [InlineData("03", "0400", "a history row that does not parse: format 4")]
     [InlineData("03", "010100", "a history row that does not parse")]
     [InlineData("03", "0101" + "0000000000000000" + "0900000000000000" + "0000000000000000", "a history row whose mark of revision 9 is ahead of the shard")]
     [InlineData("03", "0102" + "0100000000000000" + "0200000000000000" + "0000000000000000" + "0100000000000000" + "0200000000000000" + "0000000000000000", "a history row whose mark of revision 2 does not lie behind the one before")]

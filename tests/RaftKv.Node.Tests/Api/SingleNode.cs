@@ -2,7 +2,7 @@ using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Api;
 
-/// <summary>One node with two shards and a small value limit, shared by the tests of the HTTP API; each uses keys of its own.</summary>
+/// <summary>One node with two shards that count by themselves, and a small value limit, shared by the tests of the HTTP API; each uses keys of its own.</summary>
 public sealed class SingleNode : IAsyncLifetime
 {
     public const int MaxValueBytes = 10_000;
@@ -11,7 +11,7 @@ public sealed class SingleNode : IAsyncLifetime
 
     internal NodeUnderTest Node => _cluster!.Nodes[0];
 
-    public async ValueTask InitializeAsync() => _cluster = await TestCluster.StartAsync(1, shards: 2, "--max-value-bytes", $"{MaxValueBytes}");
+    public async ValueTask InitializeAsync() => _cluster = await TestCluster.StartAsync(1, shards: 2, ["--max-value-bytes", $"{MaxValueBytes}", .. TestCluster.OwnRevisions]);
 
     public ValueTask DisposeAsync() => _cluster?.DisposeAsync() ?? default;
 

@@ -15,7 +15,7 @@ public sealed class SplitTests
     public async Task A_stream_follows_its_keys_to_the_child_and_one_over_both_halves_ends_with_an_error()
     {
         const int Keys = 40; // Far more than the buffers on the way hold, so that the streams stand still while nobody reads.
-        await using TestCluster cluster = await TestCluster.StartAsync(1);
+        await using TestCluster cluster = await TestCluster.StartAsync(1, shards: 1, TestCluster.OwnRevisions);
         NodeUnderTest node = cluster.Nodes[0];
         using EtcdClient etcd = new(node.Url);
         ByteString value = ByteString.CopyFrom(new byte[Limits.Mebi]);
@@ -39,7 +39,7 @@ public sealed class SplitTests
     [Fact]
     public async Task Transactions_go_on_or_are_told_that_their_keys_are_parted_and_a_watcher_of_the_map_wakes()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(1);
+        await using TestCluster cluster = await TestCluster.StartAsync(1, shards: 1, TestCluster.OwnRevisions);
         NodeUnderTest node = cluster.Nodes[0];
         using EtcdClient etcd = new(node.Url);
         string parted = $$"""[{"op":"put","key":"{{Lower}}","value":"1"},{"op":"put","key":"{{Upper}}","value":"1"}]""";

@@ -6,7 +6,7 @@ using RaftKv.Node.Tests.Support;
 namespace RaftKv.Node.Tests.Documents;
 
 /// <summary>
-/// docs/reference/http-api.md says what three new nodes with eight shards answer: every example is run. admin-api.md shows every member of
+/// docs/reference/http-api.md says what three new nodes with one shard answer: every example is run. admin-api.md shows every member of
 /// what a node knows. Codes and limits have their rows in errors-and-limits.md.
 /// </summary>
 /// <remarks><c>make golden GOLDEN_SUITES=RaftKv.Node.Tests</c> writes what the examples print into the document; read the diff.</remarks>
@@ -74,7 +74,7 @@ public sealed partial class HttpApiDocumentTests(HttpApiDocumentTests.Fixture fi
 
         internal TestCluster Cluster => _cluster!;
 
-        public async ValueTask InitializeAsync() => _cluster = await TestCluster.StartAsync(3, shards: 8);
+        public async ValueTask InitializeAsync() => _cluster = await TestCluster.StartAsync(3);
 
         public ValueTask DisposeAsync() => _cluster?.DisposeAsync() ?? default;
     }

@@ -11,7 +11,8 @@ namespace RaftKv.Node.Tests.Etcd;
 /// The progress of etcd 3.4 may overtake events. So watcher 0 watches a key of its own, the mark: when a put of it arrives, etcd has sent
 /// all earlier events of the watchers that have caught up.
 /// </remarks>
-internal sealed class ComparedServers(int seed, EtcdClient theirs, EtcdClient ours) : IDisposable
+/// <param name="ranks">Null if RaftKv has one shard throughout, and so the same revisions.</param>
+internal sealed class ComparedServers(int seed, EtcdClient theirs, EtcdClient ours, RevisionRanks? ranks = null) : IDisposable
 {
     private static readonly ByteString s_mark = EtcdClient.Bytes("~mark");
 
@@ -52,7 +53,7 @@ internal sealed class ComparedServers(int seed, EtcdClient theirs, EtcdClient ou
     {
         while (theirs.Revision < _watchers.Values.Max(watcher => watcher.StartRevision)) await MarkAsync();
         await SettleAsync();
-        Assert.Equal(theirs.Revision, (await _ourWatch.ProgressAsync()).Header.Revision);
+        Assert.Equal(theirs.Revision, Ranked(await _ourWatch.ProgressAsync()).Header.Revision);
         _ourWatch.Told.RemoveAt(_ourWatch.Told.Count - 1);
         CompareTold();
     }
@@ -65,13 +66,33 @@ internal sealed class ComparedServers(int seed, EtcdClient theirs, EtcdClient ou
 
     private async Task CallAsync(IMessage call)
     {
-        string[] answers = await Task.WhenAll(theirs.CallAsync(call), ours.CallAsync(call));
+        string[] answers = ranks is null
+            ? await Task.WhenAll(theirs.CallAsync(call), ours.CallAsync(call))
+            : [await theirs.CallAsync(call), await ours.CallAsync(ranks.ToOurs(call), answer => RankedAnswer(call, answer))];
         _trace.Add($"{call.Descriptor.Name} {EtcdClient.Show(call)}\n  {answers[0]}");
         if (answers[0] != answers[1]) Fail($"RaftKv answered\n  {answers[1]}");
         if (call is CompactionRequest compaction && answers[0].StartsWith('{')) Compacted = compaction.Revision;
         if (call is TxnRequest txn && answers[0].Contains("response_txn", StringComparison.Ordinal)
             && DeletesOwnPut(txn, TxnResponse.Parser.ParseJson(answers[0]), []))
             _writtenTwice.Add(theirs.Revision);
+    }
+
+    private WatchResponse Ranked(WatchResponse told) => ranks?.ToTheirs(told) ?? told;
+
+    /// <summary>A serializable read of one shard names that shard's revision, which may be older.</summary>
+    private IMessage RankedAnswer(IMessage call, IMessage answer)
+    {
+        ranks!.OnAnswered(theirs.Revision, ours.Revision);
+        answer = ranks.ToTheirs(answer);
+        if (call is RangeRequest { Serializable: true } || (call is TxnRequest txn && !EtcdTxn.HasWrites(txn) && EtcdTxn.IsSerializable(txn))) Renew(answer);
+        return answer;
+
+        void Renew(IMessage? part)
+        {
+            ResponseHeader? header = (part as RangeResponse)?.Header ?? (part as TxnResponse)?.Header;
+            if (header?.Revision > 0) header.Revision = Math.Max(header.Revision, theirs.Revision);
+            foreach (ResponseOp inner in (part as TxnResponse)?.Responses ?? []) Renew(inner.ResponseRange ?? (IMessage?)inner.ResponseTxn);
+        }
     }
 
     /// <summary>etcd's check for duplicate keys misses a put that a later nested transaction deletes.</summary>
@@ -90,7 +111,9 @@ internal sealed class ComparedServers(int seed, EtcdClient theirs, EtcdClient ou
 
     private async Task<long> CreateAsync(WatchCreateRequest create)
     {
-        WatchResponse created = (await Task.WhenAll(_theirWatch.CreateAsync(create), _ourWatch.CreateAsync(create)))[0];
+        // Nobody knows the cluster's revision for a change after the next one.
+        if (ranks is not null) create.StartRevision = Math.Min(create.StartRevision, theirs.Revision + 1);
+        WatchResponse created = (await Task.WhenAll(_theirWatch.CreateAsync(create), _ourWatch.CreateAsync(ranks?.ToOurs(create) ?? create)))[0];
         if (!created.Canceled) _watchers[created.WatchId] = create;
         if (create.StartRevision == Compacted) _atCompaction.Add((created.WatchId, Compacted));
         _isEtcdCatchingUp |= create.StartRevision > 0 && create.StartRevision <= created.Header.Revision;
@@ -131,10 +154,10 @@ internal sealed class ComparedServers(int seed, EtcdClient theirs, EtcdClient ou
             if (told.CompactRevision > 0 || told.Events.Any(change => change.Kv.ModRevision == mark)) waiting.Remove(told.WatchId);
         }
 
-        int missing = _theirWatch.Told.SelectMany(ItemsOf).Count() - _ourWatch.Told.SelectMany(ItemsOf).Count();
+        int missing = _theirWatch.Told.SelectMany(ItemsOf).Count() - _ourWatch.Told.Select(Ranked).SelectMany(ItemsOf).Count();
         Exception? silence = await Record.ExceptionAsync(async () =>
         {
-            while (missing > 0) missing -= ItemsOf(await _ourWatch.NextAsync()).Count();
+            while (missing > 0) missing -= ItemsOf(Ranked(await _ourWatch.NextAsync())).Count();
         });
         CompareTold(silence?.Message);
     }
@@ -148,7 +171,7 @@ internal sealed class ComparedServers(int seed, EtcdClient theirs, EtcdClient ou
     {
         foreach (long id in _theirWatch.Told.Concat(_ourWatch.Told).Select(told => told.WatchId).Distinct())
         {
-            (WatchResponse[] expected, WatchResponse[] actual) = (ToldTo(_theirWatch, id), ToldTo(_ourWatch, id));
+            (WatchResponse[] expected, WatchResponse[] actual) = (ToldTo(_theirWatch.Told, id), ToldTo(_ourWatch.Told.Select(Ranked), id));
             if (expected.SequenceEqual(actual)) continue;
             int same = expected.Zip(actual).TakeWhile(pair => pair.First.Equals(pair.Second)).Count();
             Fail($"watcher {id}, {_watchers.GetValueOrDefault(id)}, was told by etcd\n  {expected.ElementAtOrDefault(same)}\n"
@@ -160,16 +183,21 @@ internal sealed class ComparedServers(int seed, EtcdClient theirs, EtcdClient ou
         _ourWatch.Told.Clear();
     }
 
-    private WatchResponse[] ToldTo(EtcdWatch watch, long id) => [.. watch.Told.Where(told => told.WatchId == id).SelectMany(ItemsOf)];
+    private WatchResponse[] ToldTo(IEnumerable<WatchResponse> all, long id) => [.. all.Where(told => told.WatchId == id).SelectMany(ItemsOf)];
 
     /// <summary>One item for each revision of a response. So revisions may be grouped otherwise, but one that is divided differs.</summary>
+    /// <remarks>A cancelled watcher is told how far its own shards had come.</remarks>
     private IEnumerable<WatchResponse> ItemsOf(WatchResponse told) => told.Events.Count == 0
-        ? [new WatchResponse(told) { Header = new ResponseHeader { Revision = told.Header.Revision } }]
+        ? [new WatchResponse(told) { Header = new ResponseHeader { Revision = ranks is not null && told.Canceled ? 0 : told.Header.Revision } }]
         : told.Events
             .Where(change => !_writtenTwice.Contains(change.Kv.ModRevision))
             .Where(change => change.Type == Event.Types.EventType.Put || !_atCompaction.Contains((told.WatchId, change.Kv.ModRevision)))
             .Select(change => _atCompaction.Contains((told.WatchId, change.Kv.ModRevision)) ? new Event(change) { PrevKv = null } : change)
-            .GroupBy(change => change.Kv.ModRevision, (_, events) => new WatchResponse { Events = { events } });
+            .GroupBy(change => change.Kv.ModRevision, (_, events) => new WatchResponse { Events = { InOrder(events) } });
+
+    /// <summary>The events of a revision over shards come in the order of their keys, and not of the operations.</summary>
+    private IEnumerable<Event> InOrder(IEnumerable<Event> events) =>
+        ranks is null ? events : events.OrderBy(change => Convert.ToHexString(change.Kv.Key.Span), StringComparer.Ordinal);
 
     private void Fail(string difference) =>
         Assert.Fail(

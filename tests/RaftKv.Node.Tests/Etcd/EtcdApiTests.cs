@@ -64,9 +64,9 @@ public sealed class EtcdApiTests
     }
 
     [Fact]
-    public async Task Over_several_shards_only_calls_within_one_are_answered()
+    public async Task Over_shards_that_count_by_themselves_only_calls_within_one_are_answered()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(1, shards: 8);
+        await using TestCluster cluster = await TestCluster.StartAsync(1, shards: 8, TestCluster.OwnRevisions);
         using EtcdClient client = new(cluster.Nodes[0].Url);
         for (int i = 0; i < 8; i++) await client.CallAsync<PutRequest, PutResponse>("KV", "Put", new PutRequest { Key = Key($"{{tag}}/{i}"), Value = Key("v") });
         RangeResponse tagged = await client.CallAsync<RangeRequest, RangeResponse>("KV", "Range", new RangeRequest { Key = Key("{tag}/"), RangeEnd = Key("{tag}0") });

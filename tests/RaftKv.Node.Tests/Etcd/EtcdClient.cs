@@ -22,7 +22,8 @@ internal sealed class EtcdClient(Uri url, params (string Name, string Value)[] m
     public static string Show(IMessage message) => s_formatter.Format(message);
 
     /// <summary>Sends one of the requests of the services KV, Lease, Lock and Election.</summary>
-    public async Task<string> CallAsync(IMessage request)
+    /// <param name="translate">Changes an answer before it is made a text.</param>
+    public async Task<string> CallAsync(IMessage request, Func<IMessage, IMessage>? translate = null)
     {
         try
         {
@@ -48,7 +49,7 @@ internal sealed class EtcdClient(Uri url, params (string Name, string Value)[] m
                 _ => throw new ArgumentException($"no call takes a {request.GetType().Name}", nameof(request)),
             };
             Mask(response);
-            return s_formatter.Format(response);
+            return s_formatter.Format(translate?.Invoke(response) ?? response);
         }
         catch (RpcException error)
         {

@@ -6,7 +6,8 @@ using RaftKv.Node.Tests.Support;
 namespace RaftKv.Node.Tests.Etcd;
 
 /// <summary>
-/// The same random calls go to a real etcd and to a RaftKv of one shard. Every answer, error and watch must be equal.
+/// The same random calls go to a real etcd and to RaftKv. Every answer, error and watch must be equal: on several shards by the
+/// ranks of the revisions.
 /// </summary>
 /// <remarks><c>make etcd-diff SEEDS=2000</c> runs more of them, and <c>make etcd-diff SEED=17</c> one alone.</remarks>
 public sealed class EtcdDiffTests
@@ -21,32 +22,50 @@ public sealed class EtcdDiffTests
     [Fact]
     public Task A_few_random_sequences_are_answered_as_etcd_answers_them() => CompareAsync(first: 1, count: 4);
 
+    [Fact]
+    public Task One_shard_that_splits_again_and_again_answers_as_etcd() => CompareAsync(first: 101, count: 4, splitsEvery: 1);
+
+    [Fact, Trait("Stage", "long")]
+    public Task Eight_shards_answer_as_etcd() => CompareAsync(first: 1, count: 20, shards: 8, splitsEvery: 10);
+
     [Fact, Trait("Stage", "long")]
     public Task Random_calls_are_answered_as_etcd_answers_them() => CompareAsync(first: 1, count: 20);
 
     [Fact(Explicit = true)]
-    public Task Many_random_calls_are_answered_as_etcd_answers_them() => CompareAsync(Number("ETCD_DIFF_START", 1), Number("ETCD_DIFF_SEEDS", 2_000));
+    public Task Many_random_calls_are_answered_as_etcd_answers_them() => CompareAsync(
+        Number("ETCD_DIFF_START", 1), Number("ETCD_DIFF_SEEDS", 2_000), Number("SHARDS", 1), splitsEvery: Number("SHARDS", 1) == 1 ? 0 : 50);
 
     private static int Number(string variable, int otherwise) => Environment.GetEnvironmentVariable(variable) is { Length: > 0 } text ? int.Parse(text, CultureInfo.InvariantCulture) : otherwise;
 
-    private static async Task CompareAsync(int first, int count)
+    /// <param name="splitsEvery">A shard splits during every so many sequences; 0: never.</param>
+    private static async Task CompareAsync(int first, int count, int shards = 1, int splitsEvery = 0)
     {
         await using EtcdServer etcd = await EtcdServer.StartAsync();
-        await using TestCluster cluster = await TestCluster.StartAsync(1);
+        await using TestCluster cluster = await TestCluster.StartAsync(1, shards);
         using EtcdClient theirs = new(etcd.Url);
         using EtcdClient ours = new(cluster.Nodes[0].Url);
-        for (int seed = first; seed < first + count; seed++) await CompareAsync(seed, theirs, ours);
+        RevisionRanks? ranks = shards == 1 && splitsEvery == 0 ? null : new();
+        for (int seed = first; seed < first + count; seed++)
+        {
+            using ComparedServers servers = new(seed, theirs, ours, ranks);
+            bool splits = splitsEvery > 0 && seed % splitsEvery == 0;
+            await CompareAsync(new RandomCoordination(seed), servers, theirs, splits ? () => cluster.Nodes[0].SplitAsync(1 + (shards / 2), ++shards) : null);
+        }
     }
 
     /// <summary>Both servers are at the same revision and have no keys and leases, before and after.</summary>
-    private static async Task CompareAsync(int seed, EtcdClient theirs, EtcdClient ours)
+    /// <param name="split">Begins in the middle. The calls go on for as long as it takes.</param>
+    private static async Task CompareAsync(RandomCoordination calls, ComparedServers servers, EtcdClient theirs, Func<Task>? split)
     {
-        RandomCoordination calls = new(seed);
-        using ComparedServers servers = new(seed, theirs, ours);
         await servers.BeginAsync();
         for (int left = CallsOfSequence; left > 0; left--)
-            await servers.SendAsync(
-                left > CallsWithPast ? calls.Next(theirs.Revision) : calls.NextWithPast(theirs.Revision, servers.Compacted));
+        {
+            Task splitting = left == CallsOfSequence / 2 && split is not null ? split() : Task.CompletedTask;
+            do await servers.SendAsync(left > CallsWithPast ? calls.Next(theirs.Revision) : calls.NextWithPast(theirs.Revision, servers.Compacted));
+            while (!splitting.IsCompleted);
+            await splitting;
+        }
+
         foreach (long lease in RandomCoordination.Leases) await servers.SendAsync(new LeaseRevokeRequest { ID = lease });
         await servers.EndWatchesAsync();
         await servers.SendAsync(new DeleteRangeRequest { Key = ByteString.CopyFrom(0), RangeEnd = ByteString.CopyFrom(0) });

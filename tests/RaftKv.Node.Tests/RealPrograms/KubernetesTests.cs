@@ -53,6 +53,31 @@ public sealed class KubernetesTests : RealProgramTest
         await HasPodsAsync(api, 0); // The garbage collector's work.
     }
 
+    [Fact(Explicit = true)]
+    public async Task The_API_server_lists_nothing_again_when_a_shard_splits()
+    {
+        string apiServer = Scenario.CondaProgram("kube-apiserver", "kubernetes-server");
+        Store store = await Store.StartAsync(Scenario);
+        using HttpClient api = StartApiServer(apiServer, store);
+        await Scenario.UntilAsync("the API server is ready", () => api.IsOkAsync("GET /readyz"));
+        await Scenario.UntilAsync("the default namespace is there", () => api.IsOkAsync("GET /api/v1/namespaces/default"));
+        JsonNode counter = await api.JsonAsync($"POST {ConfigMaps}", """{"metadata":{"name":"counter"},"data":{"n":"0"}}""");
+        Task<List<int>> watched = WatchAsync(api, (string)counter["metadata"]!["resourceVersion"]!);
+        string[] before = await CacheFillsAsync(api);
+
+        await Task.WhenAll(CountToAsync(api, LastCount / 2), store.SplitAsync());
+        await CountToAsync(api, LastCount);
+        await Scenario.UntilAsync("the watch has come to the last count", () => Task.FromResult(watched.IsCompleted));
+        Assert.Equal(Enumerable.Range(1, LastCount), await watched);
+        await api.JsonAsync($"GET {Pods}"); // A cache that has seen no event must still learn how far the store has come.
+        Assert.NotEmpty(before);
+        Assert.Subset((await CacheFillsAsync(api)).ToHashSet(), before.ToHashSet());
+    }
+
+    /// <summary>For each kind of object: how often the API server has listed it to fill its cache.</summary>
+    private static async Task<string[]> CacheFillsAsync(HttpClient api) =>
+        [.. (await api.GetStringAsync("/metrics")).Split('\n').Where(line => line.StartsWith("apiserver_watch_cache_initializations_total", StringComparison.Ordinal))];
+
     /// <summary>Counts the pods in pages of two.</summary>
     private Task HasPodsAsync(HttpClient api, int expected) => Scenario.UntilAsync($"there are {expected} pods", async () =>
     {

@@ -1,10 +1,11 @@
+using System.Text.Json.Nodes;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Tests.Etcd;
 using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.RealPrograms;
 
-/// <summary>Three nodes of RaftKv with one shard, or with <c>STORE=etcd</c> three members of etcd. All else is at its default.</summary>
+/// <summary>Three nodes of RaftKv with one shard or <c>SHARDS</c>, or with <c>STORE=etcd</c> three members of etcd. All else is at its default.</summary>
 internal sealed class Store
 {
     private readonly Scenario _scenario;
@@ -17,21 +18,35 @@ internal sealed class Store
 
     public string[] Urls => [.. Addresses.Select(address => $"http://{address}")];
 
+    public static bool IsEtcd => Environment.GetEnvironmentVariable("STORE") switch
+    {
+        null or "" or "raftkv" => false,
+        "etcd" => true,
+        var other => throw new ArgumentException($"STORE={other}: must be raftkv or etcd"),
+    };
+
+    private static string Shards => Environment.GetEnvironmentVariable("SHARDS") is { Length: > 0 } shards ? shards : "1";
+
     public static async Task<Store> StartAsync(Scenario scenario)
     {
-        Func<Member, Member[], string[]> command = Environment.GetEnvironmentVariable("STORE") switch
-        {
-            null or "" or "raftkv" => RaftKvCommand,
-            "etcd" => EtcdCommand,
-            var other => throw new ArgumentException($"STORE={other}: must be raftkv or etcd"),
-        };
+        Func<Member, Member[], string[]> command = IsEtcd ? EtcdCommand : RaftKvCommand;
         Member[] all = [.. Enumerable.Range(1, 3).Select(i => new Member($"n{i}", FreePorts.Next(), FreePorts.Next()))];
         Store store = new(scenario, [.. all.Select(member => (scenario.Start(member.Name, command(member, all)), member.ClientPort))]);
         await store.ServesAsync();
         return store;
     }
 
-    /// <summary>Returns as soon as the leader is dead: the election is yet to come.</summary>
+    /// <summary>Splits shard 1, which may be the only one. etcd has nothing to split, and shows what a program does without it.</summary>
+    public async Task SplitAsync()
+    {
+        if (IsEtcd) return;
+        using HttpClient admin = new(new SocketsHttpHandler { UseProxy = false }) { BaseAddress = new Uri(Urls[0]) };
+        JsonNode split = await admin.JsonAsync("POST /v1/admin/shards/1/split", """{"confirm":true}""");
+        await _scenario.UntilAsync("a shard has split", async () =>
+            (string?)(await admin.JsonAsync($"GET /v1/admin/operations/{split["id"]}"))["state"] == "done");
+    }
+
+    /// <summary>Returns as soon as the leader is dead: the election is yet to come. Of several shards it is the sequencer.</summary>
     public async Task KillLeaderAsync()
     {
         Daemon? leader = null;
@@ -42,6 +57,12 @@ internal sealed class Store
                 using EtcdClient client = ClientOf(port);
                 StatusResponse status = await client.CallAsync<StatusRequest, StatusResponse>("Maintenance", "Status", new());
                 if (status.Leader == status.Header.MemberId) leader = process;
+            }
+
+            if (!IsEtcd && await Client.GetJsonAsync(new Uri(Urls[0]), "/v1/admin/shards") is var all && all.GetProperty("shards").GetArrayLength() > 2)
+            {
+                string? sequencer = all.GetProperty("shards")[0].GetProperty("leader").GetString();
+                leader = _members.Select(member => member.Process).FirstOrDefault(process => process.Name == sequencer);
             }
 
             return leader is not null;
@@ -84,7 +105,7 @@ internal sealed class Store
 
     private static string[] RaftKvCommand(Member member, Member[] all) =>
     [
-        NodeUnderTest.Program, "--name", member.Name, "--data-dir", member.Name, "--initial-shards", "1",
+        NodeUnderTest.Program, "--name", member.Name, "--data-dir", member.Name, "--initial-shards", Shards,
         "--listen-client", $"127.0.0.1:{member.ClientPort}", "--listen-peer", $"127.0.0.1:{member.PeerPort}",
         "--initial-cluster", string.Join(',', all.Select(one => $"{one.Name}=127.0.0.1:{one.PeerPort}")),
     ];

@@ -15,6 +15,9 @@ internal sealed class TestCluster : IAsyncDisposable
         foreach (NodeUnderTest node in Nodes) node.Founders = Nodes;
     }
 
+    /// <summary>The options of a cluster whose shards count by themselves, as in release 1.1.</summary>
+    public static string[] OwnRevisions => ["--revisions", "shard"];
+
     public NodeUnderTest[] Nodes { get; }
 
     public string DirectoryPath => _directory.FullName;

@@ -16,6 +16,9 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
 
     private ClusterState State => cluster.Newest;
 
+    /// <summary>The first split of a cluster that is not upgraded yet would leave each shard counting by itself.</summary>
+    private bool WouldPartUntagged => world.Options.HasSequence && State is { HasOneShard: true, Version: < ClusterState.BudgetVersion };
+
     public void Start()
     {
         Later();
@@ -57,13 +60,14 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
 
     private void Later() => world.After(1 + random.Below(2 * world.Options.CommandMicros), () =>
     {
-        if ((world.IsQuiet ? Undrain() : Draw()) is { } command) Ask(command, _ => { });
+        if ((world.IsQuiet ? Undrain() ?? Adopt() : Draw()) is { } command) Ask(command, _ => { });
         Later();
     });
 
     private Command? Draw()
     {
         ShardRecord shard = Any([.. State.Shards.Values])!;
+        if (world.Options.HasSequence && State.Since is null && random.Chance(300_000)) return Adopt() ?? (WouldPartUntagged ? null : Split(shard));
         return random.Below(20) switch
         {
             < 7 => new Command(CommandKind.Move)
@@ -72,7 +76,7 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
                 Node = State.NameOf(Any(shard.Voters).Node),
                 To = Any([.. State.Members.Where(node => !shard.IsOn(node.Id))])?.Name ?? "nobody",
             },
-            < 10 when State.Shards.Count <= MaxShards => Split(shard),
+            < 10 when State.Shards.Count <= MaxShards && !WouldPartUntagged => Split(shard),
             < 14 => new Command(CommandKind.Cancel) { OperationId = Any(State.Open)?.Id ?? State.LastOperationId + 1 },
             < 15 => Empty(),
             < 16 => new Command(CommandKind.Configure) { Settings = [(Setting.Replicas, world.Options.Replicas + random.Below(2))] },
@@ -85,6 +89,10 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
             _ => Undrain(),
         };
     }
+
+    private Command? Adopt() => world.Options.HasSequence && State.Revisions == RevisionScope.Shard
+        ? new Command(CommandKind.Configure) { Settings = [(Setting.Revisions, (long)RevisionScope.Cluster)], IsConfirmed = true }
+        : null;
 
     private Command Split(ShardRecord shard) => new(CommandKind.Split)
     {

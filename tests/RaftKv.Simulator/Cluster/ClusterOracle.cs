@@ -86,6 +86,7 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
     public string? Unsettled()
     {
         if (Newest.Version < ClusterState.BudgetVersion) return "the cluster's version is not raised";
+        if (Newest.IsAdopting || (world.Options.HasSequence && Newest.Revisions == RevisionScope.Shard)) return "the shards have not all adopted the sequence";
         if (Newest.Open is [var open, ..]) return $"{open} is open";
         foreach (SimNode node in world.Nodes.Where(node => node != world.Dead || node.IsOutside))
         {

@@ -68,6 +68,7 @@ internal sealed partial class SimNode
         AgentOptions options = new(Facts, BootId)
         {
             Pace = new Pace(_world.Options.RoundMillis),
+            Limits = World.Limits with { MaxEntryBytes = _world.Options.MaxEntryBytes },
             WallClock = new WallClock(_world),
             Initial = _isFounder ? _world.Cluster!.Initial : null,
             OnState = state =>

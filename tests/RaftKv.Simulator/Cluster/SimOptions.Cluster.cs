@@ -1,3 +1,4 @@
+using RaftKv.Contracts;
 using RaftKv.Controller;
 using RaftKv.Raft;
 
@@ -24,6 +25,40 @@ internal sealed partial record SimOptions
     /// <summary>There are no faults, so no client may see an error.</summary>
     public bool IsCalm { get; private init; }
 
+    /// <summary>The shards share one sequence, or will. Then calls may span them.</summary>
+    public bool HasSequence { get; private init; }
+
+    /// <summary>What the first map says of revisions.</summary>
+    public RevisionScope? FirstScope { get; private init; }
+
+    /// <summary>Clients of transactions, watches, leases and locks use no tags, and so wait until calls may span shards.</summary>
+    public bool IsUntagged { get; private init; }
+
+    private SimOptions WithSequence(SimTheme theme, SplitMix random)
+    {
+        SimOptions world = this with
+        {
+            HasSequence = true,
+            IsUntagged = random.Chance(theme == SimTheme.Adoption ? 500_000 : 900_000),
+            Shards = theme == SimTheme.FirstSplit ? 1 : Pick(random, 2, 3, 4),
+            Settings = Settings! with { Revisions = null },
+            EtcdClients = 3,
+            ManyKeysClients = Math.Max(1, ManyKeysClients),
+            Watches = DrawWatches(random),
+        };
+        if (theme is SimTheme.Adoption or SimTheme.FirstSplit) return world;
+        world = world with { FirstScope = RevisionScope.Cluster, IsUpgraded = false, HasRelease11 = false };
+        return theme == SimTheme.Spanning ? world : world.Swift() with
+        {
+            IsCalm = false,
+            ThinkMicros = 40_000,
+            FaultIntervalMicros = Pick(random, 400_000, 1_000_000),
+            FaultWeights = Only(
+                (Fault.RestartAtOnce, 3), (Fault.KillLeader, 1), (Fault.IsolateNode, 1), (Fault.IsolateSlowLeader, 2), (Fault.Pause, 2),
+                (Fault.PartitionOneWay, 1), (Fault.ResetConnections, 2)),
+        };
+    }
+
     private SimOptions WithController(SimTheme? theme, SplitMix random)
     {
         int[] weights = [.. FaultWeights];
@@ -35,6 +70,7 @@ internal sealed partial record SimOptions
                 DownAfterMillis = Pick(random, 2_000, 4_000, 10_000),
                 MaxShardBytes = Pick(random, 4_096, int.MaxValue, int.MaxValue),
                 SplitLoad = Pick(random, 30, 20_000, 20_000),
+                Revisions = RevisionScope.Shard,
             },
             Spares = (int)random.Below(Nodes - Replicas + 1),
             Zones = Pick(random, 0, 0, 2, 3),

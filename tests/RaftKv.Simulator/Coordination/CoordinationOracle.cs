@@ -1,3 +1,4 @@
+using System.Text;
 using Google.Protobuf;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
@@ -6,6 +7,7 @@ using RaftKv.Raft;
 namespace RaftKv.Simulator;
 
 /// <summary>Judges watches, the ends of leases, locks and fenced writes by the <see cref="Simulator.Versions"/> that were written.</summary>
+/// <remarks>A transaction over shards writes its parts after later revisions. So a world with one sequence is judged at its end.</remarks>
 internal sealed class CoordinationOracle
 {
     /// <summary>By lease: the revision at which its first key went.</summary>
@@ -14,9 +16,24 @@ internal sealed class CoordinationOracle
     /// <summary>Every contender of the lock, oldest first.</summary>
     private readonly List<(long Created, long Deleted)> _places = [];
 
-    public CoordinationOracle() => Versions.Added += OnVersion;
+    private readonly List<Action> _postponed = [];
+    private readonly World _world;
+
+    public CoordinationOracle(World world)
+    {
+        _world = world;
+        Queue = new LockQueue(Encoding.ASCII.GetBytes(world.Prefix("lock") + "queue"));
+        Guarded = ByteString.CopyFromUtf8(world.Prefix("lock") + "guarded");
+        Versions.Added += OnVersion;
+    }
 
     public Versions Versions { get; } = new();
+
+    /// <summary>The one lock of the world.</summary>
+    public LockQueue Queue { get; }
+
+    /// <summary>The key that only the lock's holder may write.</summary>
+    public ByteString Guarded { get; }
 
     /// <summary>Clients that still wait for a lease to end, or for a watch to catch up.</summary>
     public int Unsettled { get; set; }
@@ -28,44 +45,64 @@ internal sealed class CoordinationOracle
     public void CheckNote(WatchQuery query, ulong last, WatchNote note, ulong compacted)
     {
         Invariant.Holds(note.Revision >= last, $"a watcher at {last} is set back to {note.Revision}");
-        int position = 0;
-        for (ulong revision = last + 1; revision <= note.Revision; revision++)
+        Event[] events = [.. note.Events.Select(change => change.Parse(note.WantsPrevious))];
+        Invariant.Holds(events.Zip(events.Skip(1)).All(pair => pair.First.Kv.ModRevision <= pair.Second.Kv.ModRevision), "a watcher's events are out of order");
+        Judge(() =>
         {
-            foreach (Event written in Versions.At((long)revision))
+            IEnumerable<Event> written = Versions.Between((long)last + 1, (long)note.Revision).SelectMany(static revision => revision)
+                .Where(change => !(change.Type == Event.Types.EventType.Put ? query.SkipsPuts : query.SkipsDeletes) && query.Keys.Contains(change.Kv.Key.Span));
+            Queue<Event> rest = new(InOrder(events));
+            foreach (Event change in InOrder(written))
             {
-                bool isSkipped = written.Type == Event.Types.EventType.Put ? query.SkipsPuts : query.SkipsDeletes;
-                if (isSkipped || !query.Keys.Contains(written.Kv.Key.Span)) continue;
-                Event? told = position < note.Events.Count ? note.Events[position++].Parse(note.WantsPrevious) : null;
-                bool hasPrevious = query.WantsPrevious && (revision > compacted || told?.PrevKv is not null);
-                Event expected = new() { Type = written.Type, Kv = written.Kv, PrevKv = hasPrevious ? written.PrevKv : null };
+                Event? told = rest.Count > 0 ? rest.Dequeue() : null;
+                bool hasPrevious = query.WantsPrevious && ((ulong)change.Kv.ModRevision > compacted || told?.PrevKv is not null);
+                Event expected = new() { Type = change.Type, Kv = change.Kv, PrevKv = hasPrevious ? change.PrevKv : null };
                 Invariant.Holds(expected.Equals(told), $"a watcher that goes from {last} to {note.Revision} gets {Show(told)} for {Show(expected)}");
             }
-        }
 
-        Invariant.Holds(position == note.Events.Count, $"a watcher that goes from {last} to {note.Revision} gets more events than there are");
-        Counts += new CoordinationCounts(position, 0, 0);
+            Invariant.Holds(rest.Count == 0, $"a watcher that goes from {last} to {note.Revision} gets more events than there are");
+            Counts += new CoordinationCounts(events.Length, 0, 0);
+        });
     }
 
-    public void ExpectHolder(long token, long revision, string what)
+    public void ExpectHolder(long token, long revision, string what) => Judge(() =>
     {
-        long holder = _places.Find(place => place.Created <= revision && revision < place.Deleted).Created;
+        long holder = _places.Where(place => place.Created <= revision && revision < place.Deleted).DefaultIfEmpty().Min(static place => place.Created);
         Invariant.Holds(holder == token, $"at revision {revision} token {token} {what}, but the holder's is {holder}");
+    });
+
+    /// <summary>Every transaction has ended in all its shards.</summary>
+    public void Settle()
+    {
+        _postponed.ForEach(static check => check());
+        foreach (Event left in Versions.Newest.Where(change => change.Type == Event.Types.EventType.Put && _endedAt.ContainsKey(change.Kv.Lease)))
+            Invariant.Holds(left.Kv.ModRevision < _endedAt[left.Kv.Lease], $"{Show(left)} is attached to a lease that has ended at {_endedAt[left.Kv.Lease]}");
     }
+
+    private void Judge(Action check)
+    {
+        if (_world.Options.HasSequence) _postponed.Add(check);
+        else check();
+    }
+
+    /// <summary>The shards of one revision write in any order.</summary>
+    private IEnumerable<Event> InOrder(IEnumerable<Event> events) => !_world.Options.HasSequence ? events
+        : events.OrderBy(static change => change.Kv.ModRevision).ThenBy(static change => change.Kv.Key.ToStringUtf8(), StringComparer.Ordinal);
 
     private void OnVersion(Event change)
     {
         (ByteString key, long revision) = (change.Kv.Key, change.Kv.ModRevision);
-        if (key == LockClient.Guarded)
+        if (key == Guarded)
         {
             ExpectHolder(long.Parse(change.Kv.Value.Span), revision, "has written");
             Counts += new CoordinationCounts(0, 0, 1);
         }
-        else if (LockClient.Queue.Keys.Contains(key.Span))
+        else if (Queue.Keys.Contains(key.Span))
         {
             if (change.PrevKv is not { CreateRevision: var created }) _places.Add((revision, long.MaxValue));
             else _places[_places.FindLastIndex(place => place.Created == created)] = (created, revision);
         }
-        else if (change.PrevKv is { Lease: not 0 and var lease } && key[0] == '{' && !key.Span.StartsWith(BulkClient.Tag))
+        else if (change is { Type: Event.Types.EventType.Delete, PrevKv.Lease: not 0 and var lease } && (key[0] == '{' || _world.Options.IsUntagged) && !key.Span.StartsWith(BulkClient.Tag))
         {
             if (_endedAt.TryAdd(lease, revision)) Counts += new CoordinationCounts(0, 1, 0);
             Invariant.Holds(_endedAt[lease] == revision, $"the keys of lease {lease:x} go at revisions {_endedAt[lease]} and {revision}");

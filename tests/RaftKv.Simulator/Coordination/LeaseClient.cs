@@ -15,7 +15,7 @@ internal sealed class LeaseClient(World world, CoordinationOracle oracle, SplitM
     /// <summary>A stall may put off the end of every lease of the shard; each client's lease may show one.</summary>
     private const long GraceMicros = 4 * 3_000_000;
 
-    private readonly string _tag = $"{{lease{id}}}";
+    private readonly string _prefix = world.Prefix($"lease{id}");
     private List<byte[]> _keys = [];
     private LeaseName _lease;
     private Lifetime _life = null!;
@@ -29,7 +29,7 @@ internal sealed class LeaseClient(World world, CoordinationOracle oracle, SplitM
     private void Grant()
     {
         if (world.IsQuiet) return;
-        _lease = LeaseName.Make(KeyHash.Of(Encoding.ASCII.GetBytes(_tag)), (ulong)world.TakeValue());
+        _lease = LeaseName.Make(world.Options.IsUntagged ? random.Next() : KeyHash.Of(Encoding.ASCII.GetBytes(_prefix)), (ulong)world.TakeValue());
         (long ttlMillis, long sentAt) = (1_000 + random.Below(world.Options.MaxTtlMillis), world.Now);
         Send(new LeaseRequest([_lease], (ulong)ttlMillis).As(KvOperation.Grant), granted =>
         {
@@ -43,11 +43,12 @@ internal sealed class LeaseClient(World world, CoordinationOracle oracle, SplitM
     /// <summary>In a cluster of one shard the keys need no tag. A split may part them then.</summary>
     private void Attach()
     {
-        _isLoose = world.LiveMap.Current.Shards.Length == 1 && random.Chance(500_000);
-        _keys = [.. Enumerable.Range(0, Keys).Select(i => Encoding.ASCII.GetBytes($"{(_isLoose ? "loose" : _tag)}{_lease.Id:x}-{i}"))];
+        _isLoose = !world.Options.HasSequence && world.LiveMap.Current.Shards.Length == 1 && random.Chance(500_000);
+        _keys = [.. Enumerable.Range(0, Keys).Select(i => KeyOf(i))];
         TxnRequest puts = new();
         foreach (byte[] key in _keys) puts.Success.Add(new RequestOp { RequestPut = new() { Key = ByteString.CopyFrom(key), Lease = _lease.Id } });
-        Send(new KvRequest(KvOperation.EtcdTxn, default, puts.ToByteArray()), attached =>
+        ulong hash = _isLoose ? _lease.Home : SimCall.HashOf(puts);
+        SimCall.SendNew(world, random, new KvRequest(KvOperation.EtcdTxn, default, puts.ToByteArray()), hash, attached =>
         {
             if (attached.Error is not null) _keys.Clear();
             oracle.Unsettled++;
@@ -55,11 +56,26 @@ internal sealed class LeaseClient(World world, CoordinationOracle oracle, SplitM
         });
     }
 
+    /// <summary>Also while the lease ends, and afterwards: the node may still have a ticket.</summary>
+    private void AttachOne()
+    {
+        byte[] key = KeyOf(random.Chance(500_000) ? random.Below(2 * Keys) : world.TakeValue());
+        SimCall.SendNew(world, random, new KvRequest(KvOperation.Put, key) { Lease = _lease.Id }, KeyHash.Of(key), attached =>
+        {
+            if (attached.Error is null) _keys.Add(key);
+            if (attached.Error == ErrorCode.LeaseNotFound && !_wasRevoked) _life.ExpectNotEarly();
+            Later();
+        });
+    }
+
+    private byte[] KeyOf(long number) => Encoding.ASCII.GetBytes($"{(_isLoose ? "loose" : _prefix)}{_lease.Id:x}-{number}");
+
     private void Later() => world.After(random.Below(600_000), () =>
     {
         if (_keys.Count == 0) End();
+        else if (world.Options.IsUntagged && !world.IsQuiet && random.Chance(250_000)) AttachOne();
         else if (world.Now < _renewsUntil && !world.IsQuiet && random.Chance(500_000)) Renew();
-        else if (world.Now >= _renewsUntil && random.Chance(20_000)) Revoke();
+        else if (world.Now >= _renewsUntil && random.Chance(world.Options.IsUntagged ? 200_000 : 20_000)) Revoke();
         else Look(_keys[(int)random.Below(_keys.Count)]);
     });
 

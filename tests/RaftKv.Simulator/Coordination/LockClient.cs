@@ -12,18 +12,19 @@ namespace RaftKv.Simulator;
 /// </summary>
 internal sealed class LockClient(World world, CoordinationOracle oracle, SplitMix random)
 {
-    public static readonly LockQueue Queue = new("{lock}queue"u8.ToArray());
-    public static readonly ByteString Guarded = ByteString.CopyFromUtf8("{lock}guarded");
-
-    private static readonly ulong s_hash = KeyHash.Of(Guarded.Span);
-
     private LeaseName _lease;
     private Fence? _earlier;
 
+    private LockQueue Queue => oracle.Queue;
+
+    private ByteString Guarded => oracle.Guarded;
+
+    private ulong GuardedHash => KeyHash.Of(Guarded.Span);
+
     public void Start()
     {
-        _lease = LeaseName.Make(s_hash, (ulong)world.TakeValue());
-        Send(new LeaseRequest([_lease], 1_000 + (ulong)random.Below(4_000)).As(KvOperation.Grant), _ => Enter());
+        _lease = LeaseName.Make(world.Options.IsUntagged ? random.Next() : GuardedHash, (ulong)world.TakeValue());
+        Send(new LeaseRequest([_lease], 1_000 + (ulong)random.Below(4_000)).As(KvOperation.Grant), _lease.Home, _ => Enter());
     }
 
     private void Enter() => Run(Queue.Enter(_lease.Id, ByteString.Empty), (entered, _) => Look(LockQueue.KeyIn(entered)!));
@@ -39,7 +40,7 @@ internal sealed class LockClient(World world, CoordinationOracle oracle, SplitMi
     private void Hold(Fence place, long revision)
     {
         oracle.ExpectHolder((long)place.Token, revision, "is given the lock");
-        Send(WriteWith(place), _ => Send(WriteWith(_earlier ?? place), _ =>
+        Send(WriteWith(place), GuardedHash, _ => Send(WriteWith(_earlier ?? place), GuardedHash, _ =>
         {
             _earlier = place;
             Run(LockQueue.Leave(place), (_, _) => Enter());
@@ -61,15 +62,15 @@ internal sealed class LockClient(World world, CoordinationOracle oracle, SplitMi
     }
 
     private void Run(TxnRequest txn, Action<TxnResponse, long> then) =>
-        Send(new KvRequest(EtcdTxn.HasWrites(txn) ? KvOperation.EtcdTxn : KvOperation.EtcdRead, default, txn.ToByteArray()), answer =>
+        Send(new KvRequest(EtcdTxn.HasWrites(txn) ? KvOperation.EtcdTxn : KvOperation.EtcdRead, default, txn.ToByteArray()), SimCall.HashOf(txn), answer =>
         {
             if (answer.Error is null) then(TxnResponse.Parser.ParseFrom(answer.Value.Span), (long)answer.Revision);
             else if (answer.Error.Retryable) Run(txn, then);
             else Start();
         });
 
-    private void Send(KvRequest request, Action<KvResponse> onDone) => world.After(random.Below(random.Chance(50_000) ? 3_000_000 : 250_000), () =>
+    private void Send(KvRequest request, ulong hash, Action<KvResponse> onDone) => world.After(random.Below(random.Chance(50_000) ? 3_000_000 : 250_000), () =>
     {
-        if (!world.IsQuiet) SimCall.SendNew(world, random, request, s_hash, onDone);
+        if (!world.IsQuiet) SimCall.SendNew(world, random, request, hash, onDone);
     });
 }

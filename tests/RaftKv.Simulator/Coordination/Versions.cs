@@ -12,13 +12,18 @@ namespace RaftKv.Simulator;
 internal sealed class Versions
 {
     private readonly Dictionary<long, List<Event>> _byRevision = [];
+    private readonly SortedSet<long> _revisions = [];
     private readonly Dictionary<ByteString, Event> _newest = [];
 
     /// <summary>Once for each version, in the order of each shard.</summary>
     public event Action<Event>? Added;
 
-    /// <summary>Of all shards.</summary>
-    public IEnumerable<Event> At(long revision) => _byRevision.GetValueOrDefault(revision) ?? [];
+    /// <summary>The last version of every key.</summary>
+    public IEnumerable<Event> Newest => _newest.Values;
+
+    /// <summary>The versions of all shards, a revision at a time. Both ends are included.</summary>
+    public IEnumerable<List<Event>> Between(long first, long last) =>
+        first > last ? [] : _revisions.GetViewBetween(first, last).Select(revision => _byRevision[revision]);
 
     /// <summary>No simulated key has a zero byte, so none is escaped.</summary>
     public void OnWritten(WriteBatch batch)
@@ -54,7 +59,8 @@ internal sealed class Versions
                 Value = ByteString.CopyFrom(row[25..]),
             },
         };
-        if (!_byRevision.TryAdd(revision, [change])) _byRevision[revision].Add(change);
+        if (_revisions.Add(revision)) _byRevision[revision] = [];
+        _byRevision[revision].Add(change);
         Added?.Invoke(change);
     }
 }

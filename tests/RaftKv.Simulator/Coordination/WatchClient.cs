@@ -64,7 +64,11 @@ internal sealed class WatchClient(World world, CoordinationOracle oracle, SplitM
 
     private WatchQuery DrawQuery()
     {
-        string[] prefixes = ["{etcd}", "{etcd}key", "{lock}", "{lease0}", world.LiveMap.Current.Shards.Length == 1 ? "" : "{lease1}"];
+        string[] prefixes =
+        [
+            world.Prefix("etcd"), world.Prefix("etcd") + "key", world.Prefix("lock"), world.Prefix("lease0"),
+            world.LiveMap.Current.Shards.Length == 1 || world.Options.IsUntagged ? "" : world.Prefix("lease1"),
+        ];
         EtcdRange keys = random.Chance(300_000)
             ? new EtcdRange(Encoding.ASCII.GetBytes(World.KeyName((int)random.Below(world.Options.Keys))), null)
             : EtcdRange.OfPrefix(Encoding.ASCII.GetBytes(prefixes[random.Below(prefixes.Length)]));
@@ -103,8 +107,9 @@ internal sealed class WatchClient(World world, CoordinationOracle oracle, SplitM
     {
         if (Stream is not { } stream || watch.IsAsking) return;
         watch.IsAsking = true;
-        EtcdRange keys = watch.Query.Keys with { End = null };
-        SimCall.Send(world, _link!.Value.Node, ChangesRequest.Head(keys).ToRequest().Encode(), keys.Hashes.Start, 2_000_000, answer =>
+        SimNode node = _link!.Value.Node;
+        EtcdRange keys = world.TakesUntagged(node) ? watch.Query.Keys : watch.Query.Keys with { End = null };
+        SimCall.SendTogether(world, node, ChangesRequest.Head(keys).ToRequest().Encode(), keys.Hashes.Start, answer =>
         {
             watch.IsAsking = false;
             if (answer.Error is null && Stream == stream && _watches.Contains(watch)) OnHead(watch, stream, ChangesChunk.Decode(answer.Value));
@@ -140,8 +145,8 @@ internal sealed class WatchClient(World world, CoordinationOracle oracle, SplitM
             watch.Last = note.Revision;
             if (note.End is not { } end) continue;
             bool isRight = end.Error == ErrorCode.RevisionCompacted
-                ? end.ResumeAt > note.Revision + 1 && end.ResumeAt <= world.Safety.Compacted + 1
-                : end.ResumeAt == note.Revision + 1 && (end.Error == ErrorCode.NoLeader ? watch.Query.NeedsLeader : watch.Query.Keys.Hash is null);
+                ? end.ResumeAt > note.Revision + 1 && end.ResumeAt <= Math.Max(world.Safety.Compacted, world.Since) + 1
+                : end.ResumeAt == note.Revision + 1 && (end.Error == ErrorCode.NoLeader ? watch.Query.NeedsLeader : watch.Query.Keys.Hash is null && !world.Options.HasSequence);
             Invariant.Holds(isRight, $"a watcher at {note.Revision} is cancelled with {end}");
             (watch.Last, watch.IsOpen) = (end.ResumeAt - 1, false);
         }

@@ -8,7 +8,7 @@ public sealed class ClientWatchTests
     [Fact]
     public async Task A_watch_outlives_a_restart_and_names_the_revision_when_a_compaction_or_a_split_ends_it()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(1);
+        await using TestCluster cluster = await TestCluster.StartAsync(1, shards: 1, TestCluster.OwnRevisions);
         NodeUnderTest node = cluster.Nodes[0];
         using RaftKvClient client = ShardedNode.ClientOf(node);
         List<WatchState> states = [];

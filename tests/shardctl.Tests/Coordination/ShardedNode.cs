@@ -17,7 +17,7 @@ public sealed class ShardedNode : IAsyncLifetime
 
     public async ValueTask InitializeAsync()
     {
-        _cluster = await TestCluster.StartAsync(1, shards: 4);
+        _cluster = await TestCluster.StartAsync(1, shards: 4, TestCluster.OwnRevisions);
         Client = ClientOf(_cluster.Nodes[0]);
     }
 

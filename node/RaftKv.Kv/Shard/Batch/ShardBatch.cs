@@ -25,7 +25,7 @@ internal sealed class ShardBatch
         Meta = ShardMeta.ReadFrom(store, group);
         Work = new EntryWork(Rows, limits.MaxEntryBytes);
         Revisions = new EntryRevisions(this);
-        _writtenApplied = Meta.Applied;
+        (_writtenApplied, LastWritten) = (Meta.Applied, Meta.Revision);
     }
 
     /// <summary>The held rows are about to be written. A part adds what it has put off, and forgets its index of them.</summary>
@@ -48,6 +48,28 @@ internal sealed class ShardBatch
 
     /// <summary>False between batches of entries, when reads are served.</summary>
     public bool IsApplying { get; set; }
+
+    /// <summary>No version has a later revision. It differs between replicas after a restart, so no entry may depend on it.</summary>
+    public ulong LastWritten { get; set; }
+
+    /// <summary>While a read is served: the revision that it shows as the newest, for which the shard is complete. Otherwise 0.</summary>
+    public ulong View { get; set; }
+
+    /// <summary>The newest revision, as the entry or the read under way sees it.</summary>
+    public ulong Now => View != 0 ? View : Meta.Revision;
+
+    /// <summary><see cref="View"/> if later versions may exist; 0 if the newest ones are wanted.</summary>
+    public ulong Past => View < LastWritten ? View : 0;
+
+    /// <summary>The number of the oldest undecided part. It may still write at any later revision.</summary>
+    public ulong Held { get; set; } = ulong.MaxValue;
+
+    /// <summary>The rows of a kind, for a part that keeps them all in memory.</summary>
+    public IEnumerable<(byte[] Key, byte[] Value)> RowsOf(byte tag)
+    {
+        using IOrderedCursor cursor = OpenCursor(tag);
+        for (cursor.Seek([tag]); cursor.IsValid; cursor.Next()) yield return (cursor.Key.ToArray(), cursor.Value.ToArray());
+    }
 
     /// <summary>Expiry, sweep and purge leave the rest to the next entry.</summary>
     public bool MustPause =>
@@ -110,21 +132,45 @@ internal sealed class ShardBatch
     }
 
     public EtcdApplied Answer(ShardRefusal? refusal, TxnResponse? response = null, LeaseAnswer? leases = null) =>
-        new(refusal?.Error, Meta.Revision, Meta.Epoch, response, refusal?.Exceeded) { Leases = leases };
+        new(refusal?.Error, Now, Meta.Epoch, response, refusal?.Exceeded) { Leases = leases };
 
     /// <summary>The entry has a number that only a newer build knows. Going on would let the replicas drift apart.</summary>
     public InvariantViolatedException Unknown(Enum what) =>
         new($"{Group}: the entry at {Meta.Applied} has the {what.GetType().Name} {what}, which this build does not know");
 }
 
-/// <summary>Hands out the revisions of the entry that is being applied. They ascend, and none is below the entry's floor.</summary>
+/// <summary>Hands out the revisions of the entry that is being applied. In a shard that takes numbers, they are the entry's numbers.</summary>
 internal sealed class EntryRevisions(ShardBatch shard)
 {
     private ulong _floor;
+    private ulong _last;
 
     public ulong Next => Math.Max(_floor, shard.Meta.Revision + 1);
 
-    public void Begin(in Entry entry) => _floor = entry.RevisionFloor;
+    /// <summary>The entry's last number; 0 if it has none.</summary>
+    public ulong Last => _last;
 
-    public ulong Take() => shard.Meta.Revision = Next;
+    /// <summary>In a shard that counts by itself, no revision is below the entry's floor.</summary>
+    public void Begin(in Entry entry) => _floor = shard.Meta.IsNumbered ? 0 : entry.RevisionFloor;
+
+    /// <summary>Puts the shard just before the entry's numbers. False: they are late or missing, and the entry must do nothing.</summary>
+    public bool TryBegin(ulong first, uint count)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.LateNumberAccepted) && first != 0) shard.Meta.Revision = Math.Min(shard.Meta.Revision, first - 1);
+        if (Mutants.On(Mutant.UnnumberedWriteAfterAdopt) && first == 0) first = Next;
+#endif
+        if (first <= shard.Meta.Revision) return false;
+        (shard.Meta.Revision, _last) = (first - 1, first + count - 1);
+        return true;
+    }
+
+    public ulong Take()
+    {
+        Invariant.Holds(!shard.Meta.IsNumbered || Next <= _last, $"{shard.Group}: the entry at {shard.Meta.Applied} has no number left");
+        return shard.Meta.Revision = Next;
+    }
+
+    /// <summary>The numbers that the entry has not taken are gone too.</summary>
+    public void End() => (shard.Meta.Revision, _last) = (Math.Max(shard.Meta.Revision, _last), 0);
 }

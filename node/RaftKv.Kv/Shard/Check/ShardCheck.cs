@@ -1,5 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv;
@@ -64,8 +65,26 @@ public static class ShardCheck
                 value.Length == LeaseTable.PauseRowBytes ? null : "a lease pause that does not parse",
             RowLayout.LeaseTag => leases.OfLease(key, value),
             RowLayout.AttachmentTag => leases.OfAttachment(key),
+            RowLayout.PartTag or RowLayout.DecisionTag or RowLayout.TxnFloorTag or RowLayout.EndedTag => OfNumbered(shard.Meta, key, value),
             _ => "a row of no kind that this build knows",
         };
+    }
+
+    private static string? OfNumbered(in ShardMeta meta, byte[] key, byte[] value)
+    {
+        if (!meta.IsNumbered) return "a row of calls over shards, in a shard that counts its own revisions";
+        try
+        {
+            if (key[0] == RowLayout.TxnFloorTag) return value.Length == TxnId.Bytes ? null : "a transaction floor that does not parse";
+            ByteReader reader = new(value);
+            ulong revision = reader.U64();
+            if (key[0] == RowLayout.PartTag) TxnPart.DecodeWhole(reader.Rest);
+            return revision > meta.Revision ? $"a row of revision {revision}, the shard's newest is {meta.Revision}" : null;
+        }
+        catch (MalformedException malformed)
+        {
+            return $"a row of calls over shards that does not parse: {malformed.Message}";
+        }
     }
 
     /// <summary>A store may lag behind the log, and is then brought up by it; never the other way round.</summary>

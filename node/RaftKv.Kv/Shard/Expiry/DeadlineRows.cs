@@ -13,12 +13,17 @@ internal sealed class DeadlineRows(ShardBatch shard, byte tag)
     /// <summary>One Expire entry stops after so many rows of each kind; the next entry takes the rest.</summary>
     public const int MaxPerEntry = 1_000;
 
+    /// <summary>What is due but locked by a transaction is tried again after so long.</summary>
+    public const ulong LockedMillis = 100;
+
     private readonly ByteWriter _key = new();
 
     /// <summary>The deadline of the first row, or an earlier one if that row has gone since; shard time.</summary>
     public ulong? NextMillis { get; private set; } = 0;
 
     public static ulong? Earlier(ulong? one, ulong? other) => one is null || other < one ? other : one;
+
+    public static ulong? NotBefore(ulong? due, ulong earliest) => due < earliest ? earliest : due;
 
     /// <summary>Another row will be written.</summary>
     public void Note(ulong deadline) => NextMillis = Earlier(NextMillis, deadline);

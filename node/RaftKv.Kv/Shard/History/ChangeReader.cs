@@ -45,8 +45,8 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
     private ChangesChunk ReadChanges(ChangesRequest asked)
     {
         using IOrderedCursor cursor = shard.OpenCursor(RowLayout.ChangeTag);
-        ulong kept = FirstKeptChange(cursor);
-        ChangesChunk chunk = new(shard.Meta.Range, Math.Max(kept, shard.Meta.CompactRevision), shard.Meta.Revision, 0, 0, []);
+        (ulong kept, ulong last) = (FirstKeptChange(cursor), shard.View != 0 ? shard.View : Math.Min(shard.Meta.Revision, shard.Held));
+        ChangesChunk chunk = new(shard.Meta.Range, Math.Max(kept, shard.Meta.CompactRevision), last, 0, 0, []);
 #if MUTANTS
         if (Mutants.On(Mutant.WatchSkipsCompacted)) kept = 1;
 #endif
@@ -56,6 +56,7 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
         for (long steps = 0, bytes = 0, passed = 0; cursor.IsValid; steps++, cursor.Next())
         {
             ChangeRow row = new(cursor.Key, cursor.Value);
+            if (row.Revision > last) break;
             int factor = row.Item == 0 ? 1 : 2;
             bool isEnough = steps >= factor * KeyReader.MaxListSteps || bytes > factor * asked.MaxBytes || passed >= MaxPassedBytes;
             if (isEnough || (row.Item == 0 && asked.Item > 0)) return chunk with { Next = row.Revision, NextItem = row.Item };
@@ -69,7 +70,7 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
             bytes += chunk.Events[^1].Bytes;
         }
 
-        return chunk with { Next = Math.Max(asked.Revision, shard.Meta.Revision + 1) };
+        return chunk with { Next = Math.Max(asked.Revision, last + 1) };
     }
 
     /// <summary>The changes of the last swept revision may still be there: see <see cref="HistorySweep"/>.</summary>

@@ -11,14 +11,16 @@ namespace RaftKv.Kv;
 /// Part of the replicated state: equal on all replicas at equal index. Marks ascend in all three numbers; there are at most
 /// <see cref="MaxMarks"/>, of which the older ones lie ever farther apart.
 /// <code>
-/// format u8 (1, 2) | count u8 | count × (shard time ms u64 | revision u64 | written bytes u64) | <see cref="HistoryRule"/> (only in format 2)
+/// format u8 (1 to 3) | count u8 | count × (shard time ms u64 | revision u64 | written bytes u64 | in format 3: writes u64)
+/// | <see cref="HistoryRule"/> (from format 2 on)
 /// </code>
-/// Format 2 is written when the rule is not that of the limits. Owned by APPLY.
+/// Format 2 is written when the rule is not that of the limits, and format 3 when revisions have gaps. Owned by APPLY.
 /// </remarks>
 internal sealed class History(Limits limits)
 {
     private const byte FormatVersion = 1;
     private const byte WithRule = 2;
+    private const byte WithGaps = 3;
     private const int MaxMarks = 64;
 
     /// <summary>Marks are 1/16 of the rule's time or bytes apart. So a version may stay 1/16 longer, or go when history is 1/16 smaller.</summary>
@@ -63,14 +65,15 @@ internal sealed class History(Limits limits)
 
     public void Write(ByteWriter writer)
     {
-        bool hasRule = _rule != HistoryRule.Of(limits);
-        writer.U8(hasRule ? WithRule : FormatVersion);
+        bool hasGaps = _marks.Exists(static mark => mark.Writes != mark.Revision), hasRule = hasGaps || _rule != HistoryRule.Of(limits);
+        writer.U8(hasGaps ? WithGaps : hasRule ? WithRule : FormatVersion);
         writer.U8((byte)_marks.Count);
         foreach (Mark mark in _marks)
         {
             writer.U64(mark.TimeMillis);
             writer.U64(mark.Revision);
             writer.U64(mark.WrittenBytes);
+            if (hasGaps) writer.U64(mark.Writes);
         }
 
         if (hasRule) _rule.Write(writer);
@@ -81,11 +84,11 @@ internal sealed class History(Limits limits)
     {
         if (meta.ShardTimeMillis == 0) return false; // No leader has stamped anything yet.
         Mark last = _marks.Count > 0 ? _marks[^1] : default;
-        if (meta.Revision <= last.Revision) return false;
+        if (meta.Writes <= last.Writes || meta.Revision <= last.Revision) return false;
         bool isWorthIt = _marks.Count == 0 || meta.ShardTimeMillis - last.TimeMillis >= StepMillis || meta.WrittenBytes - last.WrittenBytes >= (ulong)_rule.Bytes / Steps;
         if (!isWorthIt) return false;
         if (_marks.Count == MaxMarks) Thin();
-        _marks.Add(new Mark(meta.ShardTimeMillis, meta.Revision, meta.WrittenBytes));
+        _marks.Add(new Mark(meta.ShardTimeMillis, meta.Revision, meta.WrittenBytes, meta.Writes));
         return true;
     }
 
@@ -133,16 +136,20 @@ internal sealed class History(Limits limits)
 
     private bool IsOld(in Mark mark, in ShardMeta meta) => mark.TimeMillis + (ulong)_rule.Millis <= meta.ShardTimeMillis;
 
-    private bool IsFarBack(in Mark mark, in ShardMeta meta) => mark.Revision + (ulong)_rule.Revisions <= meta.Revision;
+    private bool IsFarBack(in Mark mark, in ShardMeta meta) =>
+#if MUTANTS
+        (Mutants.On(Mutant.GapsCountAsWrites) && mark.Revision + (ulong)_rule.Revisions <= meta.Revision) ||
+#endif
+        mark.Writes + (ulong)_rule.Revisions <= meta.Writes;
 
     /// <summary>
     /// The newest revision that the rule's revisions let go, if that is worth an entry. From feature level 2 on, history goes up to it also
-    /// when the next old mark is far ahead, as after a burst of writes.
+    /// when the next old mark is far ahead, as after a burst of writes. Where revisions have gaps, only the marks tell how many lie between two.
     /// </summary>
     private ulong? FarBack(in ShardMeta meta)
     {
         ulong kept = (ulong)_rule.Revisions;
-        return meta.HasBudget && meta.Revision - meta.CompactRevision > kept + (kept / Steps) ? meta.Revision - kept : null;
+        return meta is { HasBudget: true, IsNumbered: false } && meta.Revision - meta.CompactRevision > kept + (kept / Steps) ? meta.Revision - kept : null;
     }
 
     /// <summary>Every second one of the older half goes; what is between them is kept a little longer.</summary>
@@ -155,13 +162,17 @@ internal sealed class History(Limits limits)
     {
         ByteReader reader = new(row);
         byte format = reader.U8();
-        if (format is not (FormatVersion or WithRule)) throw new MalformedException($"format {format}, this build knows {FormatVersion} and {WithRule}");
-        int count = reader.U8();
-        for (int i = 0; i < count; i++) _marks.Add(new Mark(reader.U64(), reader.U64(), reader.U64()));
-        if (format == WithRule) _rule = HistoryRule.Read(ref reader);
+        if (format is < FormatVersion or > WithGaps) throw new MalformedException($"format {format}, this build knows {FormatVersion} to {WithGaps}");
+        for (int left = reader.U8(); left > 0; left--)
+        {
+            var (millis, revision, bytes) = (reader.U64(), reader.U64(), reader.U64());
+            _marks.Add(new Mark(millis, revision, bytes, format == WithGaps ? reader.U64() : revision));
+        }
+
+        if (format >= WithRule) _rule = HistoryRule.Read(ref reader);
         reader.ExpectEnd();
         return this;
     }
 
-    private readonly record struct Mark(ulong TimeMillis, ulong Revision, ulong WrittenBytes);
+    private readonly record struct Mark(ulong TimeMillis, ulong Revision, ulong WrittenBytes, ulong Writes);
 }

@@ -23,9 +23,13 @@ internal sealed class HistorySweep(ShardBatch shard, VersionStore versions)
     private readonly SweepPace _pace = new(shard.Meta);
     private readonly ByteWriter _row = new();
 
+    /// <summary>An undecided part has kept the last step from compacting as far as the rule allows. The next one waits until then.</summary>
+    private ulong _heldUntilMillis;
+
     /// <summary>When <see cref="Step"/> has something to do, in shard time.</summary>
-    public ulong? NextMillis =>
-        Meta.IsSweeping ? _pace.DueMillis(Meta) : DeadlineRows.Earlier(_history.DueMillis(Meta), IsPlanned ? Meta.Sweep.NextMillis : null);
+    public ulong? NextMillis => Meta.IsSweeping
+        ? _pace.DueMillis(Meta)
+        : DeadlineRows.Earlier(DeadlineRows.NotBefore(_history.DueMillis(Meta), _heldUntilMillis), IsPlanned ? Meta.Sweep.NextMillis : null);
 
     /// <summary>From any thread.</summary>
     public HistoryRule Rule => _history.Rule;
@@ -58,7 +62,12 @@ internal sealed class HistorySweep(ShardBatch shard, VersionStore versions)
     public void Step()
     {
         if (shard.MustPause) return;
-        if (_history.Target(Meta) is { } target) GiveUp(target);
+        if (_history.Target(Meta) is { } target)
+        {
+            if (target > shard.Held) (target, _heldUntilMillis) = (shard.Held, Meta.ShardTimeMillis + DeadlineRows.LockedMillis);
+            if (target > Meta.CompactRevision) GiveUp(target);
+        }
+
         if (!Meta.IsSweeping && IsPlanned && Meta.Sweep.NextMillis <= Meta.ShardTimeMillis)
         {
             Meta.Sweep = Meta.Sweep with { Limit = Meta.Sweep.NextLimit };

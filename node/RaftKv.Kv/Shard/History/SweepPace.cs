@@ -23,7 +23,7 @@ internal sealed class SweepPace(ShardMeta opened)
     private long _debt;
 
     /// <summary>Where counting writes has begun.</summary>
-    private (ulong Revision, ulong Millis) _window = (opened.Revision, opened.ShardTimeMillis);
+    private (ulong Writes, ulong Millis) _window = (opened.Writes, opened.ShardTimeMillis);
 
     /// <summary>A store that is opened in the middle of a sweep counts as busy: a split's child is, and so is a moved replica.</summary>
     private bool _isPaced = true;
@@ -34,11 +34,11 @@ internal sealed class SweepPace(ShardMeta opened)
     /// </summary>
     public void OnSwept(int rows, long valueBytes, in ShardMeta meta)
     {
-        var (revisions, millis) = (meta.Revision - _then.Revision, meta.ShardTimeMillis - _then.ShardTimeMillis);
+        var (revisions, millis) = (meta.Writes - _then.Writes, meta.ShardTimeMillis - _then.ShardTimeMillis);
         bool goesOn = _then.IsSweeping;
         ulong counted = meta.ShardTimeMillis - _window.Millis;
-        bool hasCalmed = counted >= WindowMillis && meta.Revision - _window.Revision <= counted;
-        if (!goesOn || counted >= WindowMillis) _window = (meta.Revision, meta.ShardTimeMillis);
+        bool hasCalmed = counted >= WindowMillis && meta.Writes - _window.Writes <= counted;
+        if (!goesOn || counted >= WindowMillis) _window = (meta.Writes, meta.ShardTimeMillis);
         bool isStillPaced = _isPaced && meta.CompactRevision == _then.CompactRevision && !hasCalmed;
         _isPaced = meta.IsSweeping && (goesOn ? isStillPaced : revisions > millis);
         long debt = goesOn ? DebtAt(meta) - ((long)millis * BytesPerMilli) : 0;
@@ -52,5 +52,5 @@ internal sealed class SweepPace(ShardMeta opened)
 
     /// <summary>Less what the writes since the last step have earned.</summary>
     private long DebtAt(in ShardMeta meta) =>
-        _debt - (((long)(meta.WrittenBytes - _then.WrittenBytes) + ((long)(meta.Revision - _then.Revision) * RowBytes)) * 3 / 2);
+        _debt - (((long)(meta.WrittenBytes - _then.WrittenBytes) + ((long)(meta.Writes - _then.Writes) * RowBytes)) * 3 / 2);
 }

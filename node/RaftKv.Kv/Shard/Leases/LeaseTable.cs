@@ -20,12 +20,13 @@ internal sealed class LeaseTable
     private const ulong GraceMillis = 3_000;
 
     // One entry ends this many leases, or fewer with this many keys, and the next one follows after the pause.
-    private const int MaxEndedLeases = 250;
+    public const int MaxEndedLeases = 250;
     private const int MaxEndedKeys = 2_500;
     private const ulong PauseMillis = 100;
 
     private readonly Dictionary<long, LeaseRow> _leases = [];
     private readonly SortedSet<(ulong DeadlineMillis, long Id)> _byDeadline = [];
+    private readonly SortedSet<long> _due = [];
     private readonly ShardBatch _shard;
     private readonly ByteWriter _key = new();
     private readonly ByteWriter _value = new();
@@ -47,6 +48,9 @@ internal sealed class LeaseTable
     }
 
     public int Count => _leases.Count;
+
+    /// <summary>See <see cref="LeaseRow.IsDue"/>.</summary>
+    public IReadOnlyCollection<long> Due => _due;
 
     /// <summary>When <see cref="TakeDue"/> has something to do, in shard time.</summary>
     public ulong? NextMillis => _leases.Count == 0 ? null : IsNewTerm ? _shard.Meta.ShardTimeMillis : DueMillis;
@@ -81,6 +85,7 @@ internal sealed class LeaseTable
     {
         _leases.Remove(id, out LeaseRow lease);
         _byDeadline.Remove((lease.DeadlineMillis, id));
+        if (lease.IsDue) _due.Remove(id);
         _shard.Rows.Delete(RowLayout.LeaseKey(_key, id));
     }
 
@@ -115,6 +120,8 @@ internal sealed class LeaseTable
     {
         if (_leases.TryGetValue(id, out LeaseRow old)) _byDeadline.Remove((old.DeadlineMillis, id));
         _leases[id] = lease;
+        if (lease.IsDue) _due.Add(id);
+        else if (old.IsDue) _due.Remove(id);
         _byDeadline.Add((lease.DeadlineMillis, id));
     }
 

@@ -10,28 +10,43 @@ namespace RaftKv.Kv;
 /// Renewals and expiry are entries of one log, so no leader can end a lease whose renewal was acknowledged.
 /// <para>After a split both halves have every lease. The half that owns its home serves it. In the other half it runs out, and deletes the
 /// keys there. So a lease that may have keys in both halves is not renewed any more.</para>
+/// <para>In a shard that takes numbers, that copy is a guest row and never runs out. So is the row that a key with a ticket brings. The
+/// home knows the lease's spread, and ends it by a transaction if that reaches into other shards.</para>
 /// </remarks>
 internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
 {
+    /// <summary>How often a guest row, or a lease that is due, is looked at again. A guest then drops what a split has left it.</summary>
+    private const ulong RecheckMillis = 3_600_000;
+
     private readonly LeaseTable _table = new(shard);
+    private readonly EndedLeases _ended = new(shard);
     private readonly Limits _limits = shard.Limits;
     private readonly ByteWriter _key = new();
 
     public ulong? NextMillis => _table.NextMillis;
 
+    /// <summary>Of the entry that is being applied. <see cref="LacksTicket"/> has accepted them.</summary>
+    public List<LeaseTicket> Tickets { get; set; } = [];
+
+    /// <summary>The leases of this shard that wait for the transaction that ends them.</summary>
+    public IEnumerable<LeaseTicket> Due => _table.Due.Where(id => Find(id) is not null).Select(id => TicketOf(id, number: 0));
+
+    public bool HasDue => _table.Due.Count > 0;
+
     /// <summary>Null unless this shard is the lease's home.</summary>
     public LeaseRow? Find(long id) => _table.Find(id) is { } lease && shard.Meta.Range.Contains(lease.Home) ? lease : null;
 
-    /// <summary>Serves a ReadLease or ListLeases, between batches.</summary>
+    /// <summary>Serves a ReadLease, ListLeases or ListAttached, between batches.</summary>
     /// <param name="nowMillis">The leader's shard time. The last stamp may be a minute old.</param>
     public EtcdApplied Read(in KvRequest request, ulong nowMillis)
     {
         LeaseRequest asked = LeaseRequest.Decode(request);
         var (id, home) = asked.Leases[0];
-        if (!shard.Meta.Range.Contains(home)) return shard.Answer(new(ErrorCode.WrongShard));
+        bool isOfGuest = request.Operation == KvOperation.ListAttached;
+        if (!isOfGuest && !shard.Meta.Range.Contains(home)) return shard.Answer(new(ErrorCode.WrongShard));
         shard.WriteHeld();
         if (request.Operation == KvOperation.ListLeases) return shard.Answer(null, leases: new(ListAfter(id, nowMillis), []));
-        if (Find(id) is not { } lease) return shard.Answer(new(ErrorCode.LeaseNotFound));
+        if ((isOfGuest ? RowOf(asked.Leases[0]) : Find(id)) is not { } lease) return shard.Answer(new(ErrorCode.LeaseNotFound));
 
         List<ReadOnlyMemory<byte>> keys = [];
         long bytes = 0;
@@ -41,21 +56,20 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
             if (shard.Owns(key)) keys.Add(key);
         }
 
-        return shard.Answer(null, leases: new([StateOf(id, lease, nowMillis)], keys));
+        return shard.Answer(null, leases: new([StateOf(id, lease, nowMillis)], keys) { Spread = SpreadOf(lease) });
     }
 
     public ShardRefusal? Grant(LeaseName name, ulong ttlMillis)
     {
         if (_table.Find(name.Id) is not null) return new(ErrorCode.LeaseExists);
-        if (_table.Count >= _limits.MaxLeasesPerShard)
-            return new(ErrorCode.TooManyLeases, new(LimitKind.Leases, _limits.MaxLeasesPerShard, _table.Count));
+        if (RefusalOfAnother() is { } full) return full;
         _table.Add(name.Id, new LeaseRow(name.Home, ttlMillis, shard.Meta.ShardTimeMillis + ttlMillis, 0, false));
         return null;
     }
 
     public LeaseState Renew(LeaseName name)
     {
-        if (Find(name.Id) is not { } lease || IsParted(lease)) return new LeaseState(name.Id, 0, 0);
+        if (Find(name.Id) is not { IsDue: false } lease || IsParted(lease)) return new LeaseState(name.Id, 0, 0);
         LeaseState renewed = new(name.Id, lease.TtlMillis, lease.TtlMillis);
 #if MUTANTS
         if (Mutants.On(Mutant.RenewalKeepsDeadline)) return renewed;
@@ -66,6 +80,56 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
 
     public List<long> TakeDue() => _table.TakeDue();
 
+    /// <summary>The row of this lease, at home or as a guest. Null if there is none, or if the id is that of a lease with another home.</summary>
+    public LeaseRow? RowOf(LeaseName name) => _table.Find(name.Id) is { } row && row.Home == name.Home ? row : null;
+
+    /// <summary>A lease whose keys had no need of a tag in the only shard may have them anywhere.</summary>
+    public ulong SpreadOf(in LeaseRow lease) => lease.IsLoose && shard.Meta.Adopted is { IsFull: true } ? ulong.MaxValue : lease.Spread;
+
+    /// <summary>Widens the spread of a lease of this shard.</summary>
+    public EtcdApplied Admit(LeaseTicket wanted)
+    {
+        long id = wanted.Lease.Id;
+        if (!shard.Meta.Range.Contains(wanted.Lease.Home)) return shard.Answer(new(ErrorCode.WrongShard));
+        if (RowOf(wanted.Lease) is not { } lease || IsParted(lease)) return shard.Answer(new(ErrorCode.LeaseNotFound));
+        _table.Set(id, lease with { Spread = lease.Spread | wanted.Spread });
+        return shard.Answer(null, leases: new([], []) { Spread = TicketOf(id, shard.Revisions.Take()).Spread });
+    }
+
+    /// <summary>Whether a put needs a ticket, or a newer one. A ticket that says that the lease is gone will do.</summary>
+    public bool LacksTicket(ReadOnlySpan<byte> key, long id, List<LeaseTicket> tickets)
+    {
+        if (id == 0 || Find(id) is not null || shard.Meta.Range.Contains(LeaseName.Of(id).Home)) return false;
+        if (TicketFor(id, tickets) is not { } ticket) return true;
+        bool isFresh = ticket.Number > _ended.RevisionOf(id), isForKey = (ticket.Spread & LeaseSpread.BitOf(KeyHash.Of(key))) != 0;
+#if MUTANTS
+        isFresh |= Mutants.On(Mutant.StaleTicketTaken);
+        isForKey |= Mutants.On(Mutant.TicketOfOtherHashesTaken);
+#endif
+        return ticket.Number != 0 && !(isFresh && (isForKey || LeaseName.HomeOf(KeyHash.Of(key)) == ticket.Lease.Home));
+    }
+
+    /// <summary>
+    /// For a row whose deadline has passed. True: it stays, as a guest or as a lease that a transaction must end. No attachments may be among
+    /// the held rows.
+    /// </summary>
+    public bool TryKeep(long id)
+    {
+        LeaseRow row = _table.Find(id)!.Value;
+        bool isHome = shard.Meta.Range.Contains(row.Home);
+        if (isHome ? LeaseSpread.IsWithin(SpreadOf(row), [shard.Meta.Range]) : !IsGuest(row)) return false;
+        _table.Set(id, row with { DeadlineMillis = shard.Meta.ShardTimeMillis + RecheckMillis, IsDue = isHome, IsGuest = !isHome });
+        if (isHome) return true;
+        foreach (byte[] key in KeysOf(id))
+        {
+            shard.Work.OnRead(key.Length);
+            if (!shard.Owns(key)) Reattach(key, id, 0);
+        }
+
+        if (_table.Find(id) is { Keys: 0 }) _table.Remove(id);
+        return true;
+    }
+
     /// <summary>Returns the keys that the caller must delete or detach. No attachments of the lease may be among the held rows.</summary>
     public IEnumerable<byte[]> Remove(long id)
     {
@@ -73,20 +137,33 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
         return KeysOf(id);
     }
 
+    /// <summary>Voids the tickets that were given for the lease before this revision.</summary>
+    public void OnEnded(long id, ulong revision)
+    {
+        if (shard.Meta.IsNumbered) _ended.Raise(id, revision);
+    }
+
     /// <summary>Why a key cannot be put with this lease; null if it can, or if the lease is 0.</summary>
     public ShardRefusal? RefusalOfPut(ReadOnlySpan<byte> key, long id)
     {
         if (id == 0) return null;
-        bool isAtHome = shard.Meta.Range.IsFull || (Find(id)?.Home ?? LeaseName.Of(id).Home) == LeaseName.HomeOf(KeyHash.Of(key));
+        bool isAtHome = shard.Meta.IsNumbered || shard.Meta.Range.IsFull
+            || (Find(id)?.Home ?? LeaseName.Of(id).Home) == LeaseName.HomeOf(KeyHash.Of(key));
         if (!isAtHome) return new(ErrorCode.LeaseElsewhere);
-        if (Find(id) is null) return new(ErrorCode.LeaseNotFound);
+        if (Find(id) is null)
+        {
+            if (TicketFor(id, Tickets) is not { Number: > 0 } ticket || shard.Meta.Range.Contains(ticket.Lease.Home)) return new(ErrorCode.LeaseNotFound);
+            if (_table.Find(id) is not { } guest) return RefusalOfAnother();
+            if (guest.Home != ticket.Lease.Home) return new(ErrorCode.LeaseElsewhere);
+        }
+
         return RefusalOfMore(id, 1, EntryWork.OfLeasedKey(key)) is { } full && versions.Find(key).Lease != id ? full : null;
     }
 
     /// <summary>The limit that a lease would pass with so many more keys; null if it would pass none.</summary>
     public ShardRefusal? RefusalOfMore(long id, int keys, long bytes)
     {
-        LeaseRow lease = _table.Find(id)!.Value;
+        LeaseRow lease = _table.Find(id) ?? default;
         if (lease.Keys + keys > _limits.MaxKeysPerLease)
             return new(ErrorCode.LeaseFull, new(LimitKind.LeaseKeys, _limits.MaxKeysPerLease, lease.Keys + keys - 1));
         bool isTooLarge = shard.Meta.HasBudget && lease.EndBytes + bytes > _limits.MaxEntryBytes;
@@ -102,22 +179,60 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
         long bytes = shard.Meta.HasBudget ? EntryWork.OfLeasedKey(key) : 0;
         if (before != 0) shard.Rows.Delete(RowLayout.AttachmentKey(_key, before, key));
         if (_table.Find(before) is { } left)
-            _table.Set(before, left with { Keys = left.Keys - 1, EndBytes = Math.Max(0, left.EndBytes - bytes) });
+        {
+            if (left is { IsGuest: true, Keys: 1 }) _table.Remove(before);
+            else _table.Set(before, left with { Keys = left.Keys - 1, EndBytes = Math.Max(0, left.EndBytes - bytes) });
+        }
+
         if (after == 0) return;
-        LeaseRow lease = _table.Find(after)
-            ?? throw new InvariantViolatedException($"{shard.Group}: a put with lease {after:x}, which is gone");
+        LeaseRow lease = _table.Find(after) ?? AddGuest(after);
         shard.Rows.Put(RowLayout.AttachmentKey(_key, after, key), default);
-        bool isLoose = lease.IsLoose || lease.Home != LeaseName.HomeOf(KeyHash.Of(key));
-        _table.Set(after, lease with { Keys = lease.Keys + 1, IsLoose = isLoose, EndBytes = lease.EndBytes + bytes });
+        _table.Set(after, Noting(lease, KeyHash.Of(key)) with { Keys = lease.Keys + 1, EndBytes = lease.EndBytes + bytes });
     }
+
+    private static LeaseTicket? TicketFor(long id, List<LeaseTicket> tickets) =>
+        tickets.FindIndex(ticket => ticket.Lease.Id == id) is >= 0 and var found ? tickets[found] : null;
+
+    private LeaseTicket TicketOf(long id, ulong number) => Find(id)!.Value is var lease ? new(new LeaseName(id, lease.Home), number, SpreadOf(lease)) : default;
+
+    private ShardRefusal? RefusalOfAnother() => _table.Count >= _limits.MaxLeasesPerShard
+        ? new(ErrorCode.TooManyLeases, new(LimitKind.Leases, _limits.MaxLeasesPerShard, _table.Count))
+        : null;
+
+    private LeaseRow AddGuest(long id)
+    {
+        LeaseTicket ticket = TicketFor(id, Tickets) ?? throw new InvariantViolatedException($"{shard.Group}: a put with lease {id:x}, which is gone");
+        LeaseRow guest = new(ticket.Lease.Home, 0, shard.Meta.ShardTimeMillis + RecheckMillis, 0, false) { IsGuest = true };
+        _table.Add(id, guest);
+        return guest;
+    }
+
+    /// <summary>The row with what it must remember of a key of this hash.</summary>
+    private LeaseRow Noting(in LeaseRow lease, ulong hash)
+    {
+        if (shard.Meta.IsNumbered && !shard.Meta.Range.Contains(lease.Home)) return lease with { IsGuest = true };
+#if MUTANTS
+        if (Mutants.On(Mutant.KeyAtHomeNotInSpread) && shard.Meta.IsNumbered) return lease;
+#endif
+        if (lease.Home == LeaseName.HomeOf(hash)) return lease;
+        return shard.Meta.IsNumbered ? lease with { Spread = lease.Spread | LeaseSpread.BitOf(hash) } : lease with { IsLoose = true };
+    }
+
+    /// <summary>For a row whose home is elsewhere. The copies that splits have made before the shard took numbers are no guests.</summary>
+    private bool IsGuest(in LeaseRow row) =>
+#if MUTANTS
+        !Mutants.On(Mutant.GuestRunsOut) &&
+#endif
+        (row.IsGuest || (shard.Meta.Adopted is { } adopted && adopted.Contains(row.Home) && !IsParted(row)));
 
     private bool IsParted(in LeaseRow lease) =>
 #if MUTANTS
         !Mutants.On(Mutant.PartedLeaseRenewed) &&
 #endif
-        lease.IsLoose && !shard.Meta.Range.IsFull;
+        lease.IsLoose && !(shard.Meta.Adopted ?? shard.Meta.Range).IsFull;
 
-    private IEnumerable<byte[]> KeysOf(long id)
+    /// <summary>Also those that a split has given to another shard. No attachments of the lease may be among the held rows.</summary>
+    public IEnumerable<byte[]> KeysOf(long id)
     {
         byte[] prefix = RowLayout.AttachmentKey(_key, id, default).ToArray();
         using IOrderedCursor cursor = shard.Store.OpenCursor(EtcdRange.EndOfPrefix(prefix));
@@ -139,5 +254,5 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     }
 
     private LeaseState StateOf(long id, in LeaseRow lease, ulong nowMillis) =>
-        new(id, lease.TtlMillis, lease.DeadlineMillis - Math.Min(lease.DeadlineMillis, Math.Max(nowMillis, shard.Meta.ShardTimeMillis)));
+        new(id, lease.TtlMillis, lease.IsDue ? 0 : lease.DeadlineMillis - Math.Min(lease.DeadlineMillis, Math.Max(nowMillis, shard.Meta.ShardTimeMillis)));
 }

@@ -37,6 +37,16 @@ public static class EtcdWire
         Put(ref room, 6, WireFormat.WireType.Varint, (ulong)version.Lease);
     }
 
+    /// <summary>The key of the first of the rows that <see cref="WriteRow"/> has written, and how many bytes that row has.</summary>
+    internal static (ReadOnlyMemory<byte> Key, int Bytes) FirstRowOf(ReadOnlyMemory<byte> rows)
+    {
+        ByteReader reader = new(rows[1..]);
+        int length = (int)VarInt.Read(ref reader), bytes = 1 + reader.Position + length;
+        reader.Skip(1);
+        int keyBytes = (int)VarInt.Read(ref reader);
+        return (reader.Rest[..keyBytes], bytes);
+    }
+
     /// <summary>How many bytes <see cref="WriteRow"/> writes.</summary>
     internal static int SizeOfRow(int keyBytes, in KeyVersion version, int valueBytes) => SizeOfBlock(LengthOf(keyBytes, version, valueBytes));
 

@@ -17,42 +17,12 @@ internal interface IRecordedResult
     void WriteAsRecord(ByteWriter writer);
 }
 
-/// <summary>What a limit of the state machine counts. Several limits share one error code. Never stored or sent.</summary>
-public enum LimitKind
+/// <summary>A refusal as the result of a write or of a transaction.</summary>
+internal static class RefusedResults
 {
-    /// <summary>Keys and values in one answer.</summary>
-    AnswerBytes,
+    public static KvApplied ToWrite(this ShardRefusal refusal, ShardEpoch epoch) => new(refusal.Error, 0, 0, 0, 0, false, epoch, Exceeded: refusal.Exceeded);
 
-    /// <summary>What one transaction reads and writes in the store.</summary>
-    StoreBytes,
-
-    /// <summary>Keys that the ranges of one transaction look at.</summary>
-    RangeKeys,
-    Leases,
-    LeaseKeys,
-
-    /// <summary>What the end of one lease would read and write in the store.</summary>
-    LeaseEndBytes,
-    IdempotencyRecords,
-    IdempotencyBytes,
-
-    /// <summary>How far the time in an idempotency key is ahead.</summary>
-    KeyAheadMillis,
-}
-
-/// <summary>The limit that refused something, and the actual value.</summary>
-public sealed record LimitExceeded(LimitKind Kind, long Limit, long Actual);
-
-/// <summary>Why a shard has done nothing, and the limit if one was the cause.</summary>
-internal sealed record ShardRefusal(ErrorCode Error, LimitExceeded? Exceeded = null)
-{
-    /// <summary>Null if one answer may have so many bytes.</summary>
-    public static ShardRefusal? OfAnswer(long bytes, Limits limits) =>
-        bytes > limits.MaxBatchBytes ? new(ErrorCode.BatchTooLarge, new(LimitKind.AnswerBytes, limits.MaxBatchBytes, bytes)) : null;
-
-    public KvApplied ToWrite(ShardEpoch epoch) => new(Error, 0, 0, 0, 0, false, epoch, Exceeded: Exceeded);
-
-    public KvTxnApplied ToTxn(ShardEpoch epoch) => new(Error, false, 0, [], epoch, Exceeded: Exceeded);
+    public static KvTxnApplied ToTxn(this ShardRefusal refusal, ShardEpoch epoch) => new(refusal.Error, false, 0, [], epoch, Exceeded: refusal.Exceeded);
 }
 
 /// <summary>What an applied write did. <see cref="Error"/> is null when it took effect (or was a delete of nothing).</summary>
@@ -138,19 +108,4 @@ public sealed record KvTxnApplied(
         for (int i = 0; i < items.Length; i++) items[i] = new KvTxnItem(reader.U64(), reader.U64(), reader.U64(), reader.U64(), reader.U8() != 0, reader.U64(), reader.Block());
         return new KvTxnApplied(null, succeeded, revision, [.. items], epoch, record.Index, record.Term);
     }
-}
-
-/// <summary>What one operation of a transaction did or found.</summary>
-/// <param name="Revision">Of a write the transaction's, but 0 of a delete of nothing; of a get that of the value found, 0 if there is
-/// none.</param>
-/// <param name="Existed">The key had a value before.</param>
-public readonly record struct KvTxnItem(ulong Revision, ulong PrevRevision, ulong Created, ulong Version, bool Existed, ulong TtlMillis = 0, ReadOnlyMemory<byte> Value = default)
-{
-    /// <summary>
-    /// A replayed get had found a value that is not kept any more: the key was written since, and history has been compacted.
-    /// </summary>
-    public bool IsValueGone { get; init; }
-
-    /// <summary>A get that found a value: a write of a key that had one has its revision too.</summary>
-    internal bool IsFound => Existed && PrevRevision == 0;
 }

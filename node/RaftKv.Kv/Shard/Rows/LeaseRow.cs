@@ -5,21 +5,40 @@ namespace RaftKv.Kv;
 
 /// <param name="DeadlineMillis">In shard time.</param>
 /// <param name="Keys">How many are attached.</param>
-/// <param name="IsLoose">A key that is not at its home was attached, which only a cluster of one shard allows.</param>
+/// <param name="IsLoose">A key that is not at its home was attached, while the cluster had one shard that counted by itself.</param>
 /// <param name="EndBytes">What its end will read and write: see <see cref="EntryWork.OfLeasedKey"/>. Keys that were attached before
 /// feature level 2 are not in it.</param>
-/// <remarks><code>home u64 | ttl ms u64 | deadline ms u64 | keys u32 | loose u8 | end bytes u64 (absent: 0)</code></remarks>
+/// <remarks>
+/// <code>
+/// home u64 | ttl ms u64 | deadline ms u64 | keys u32 | flags u8 (1 loose, 2 guest, 4 due) | end bytes u64 (absent: 0) | spread u64 (absent: 0)
+/// </code>
+/// </remarks>
 internal readonly record struct LeaseRow(ulong Home, ulong TtlMillis, ulong DeadlineMillis, uint Keys, bool IsLoose, long EndBytes = 0)
 {
-    /// <summary>The most that a row has.</summary>
+    /// <summary>The most that a row without a spread has.</summary>
     public const int Bytes = 37;
 
-    public static bool Parses(ReadOnlySpan<byte> row) => row.Length is Bytes or Bytes - sizeof(long);
+    /// <summary>See <see cref="LeaseSpread"/>. Bits are never cleared.</summary>
+    public ulong Spread { get; init; }
+
+    /// <summary>It counts this shard's keys of a lease that lives in another one, and never runs out.</summary>
+    public bool IsGuest { get; init; }
+
+    /// <summary>It has run out, and a transaction over its spread must end it.</summary>
+    public bool IsDue { get; init; }
+
+    public static bool Parses(ReadOnlySpan<byte> row) => row.Length is Bytes or Bytes - sizeof(long) or Bytes + sizeof(ulong);
 
     public static LeaseRow Read(byte[] row)
     {
         ByteReader reader = new(Parses(row) ? row : Whole(row, Bytes));
-        return new LeaseRow(reader.U64(), reader.U64(), reader.U64(), reader.U32(), reader.U8() != 0, row.Length == Bytes ? (long)reader.U64() : 0);
+        var (home, ttl, deadline, keys, flags) = (reader.U64(), reader.U64(), reader.U64(), reader.U32(), reader.U8());
+        return new LeaseRow(home, ttl, deadline, keys, (flags & 1) != 0, reader.Remaining > 0 ? reader.I64() : 0)
+        {
+            Spread = reader.Remaining > 0 ? reader.U64() : 0,
+            IsGuest = (flags & 2) != 0,
+            IsDue = (flags & 4) != 0,
+        };
     }
 
     public static byte[] Whole(ReadOnlySpan<byte> row, int length) =>
@@ -31,7 +50,8 @@ internal readonly record struct LeaseRow(ulong Home, ulong TtlMillis, ulong Dead
         writer.U64(TtlMillis);
         writer.U64(DeadlineMillis);
         writer.U32(Keys);
-        writer.U8(IsLoose ? (byte)1 : (byte)0);
-        if (EndBytes != 0) writer.U64((ulong)EndBytes);
+        writer.U8((byte)((IsLoose ? 1 : 0) | (IsGuest ? 2 : 0) | (IsDue ? 4 : 0)));
+        if (EndBytes != 0 || Spread != 0) writer.I64(EndBytes);
+        if (Spread != 0) writer.U64(Spread);
     }
 }

@@ -14,8 +14,12 @@ namespace RaftKv.Kv;
 /// purge             04                                               after a split: the version row at which the purge goes on
 /// lease pause       05                                               see <see cref="LeaseTable"/>
 /// open deadline     06                                               the key of the <see cref="OpenDeadlineRow"/>
+/// transaction floor 07                                               see <see cref="Decisions"/>
 /// write record      08 | <see cref="WriteId"/>                       see <see cref="WriteRecord"/>, or several: <see cref="WriteRecords"/>
 /// record deadline   09 | deadline ms (u64 BE) | <see cref="WriteId"/>                    see <see cref="ExpiringRecord"/>
+/// part              0A | <see cref="TxnId"/>                         see <see cref="Parts"/>
+/// decision          0B | <see cref="TxnId"/>                         see <see cref="Decisions"/>
+/// ended leases      0C | slot (u64 BE)                               revision u64: see <see cref="EndedLeases"/>
 /// version           10 | escaped key | ~revision (u64 BE)            kind u8 (0 put, 1 delete) | created u64 LE | version u64 LE | deadline ms u64 LE | value
 ///                   (kind 2 is a put with a lease, whose id stands in the place of the deadline)
 ///                   (with 4 added to the kind it is a run's row, whose key has the run's first revision: see <see cref="ValuePlacement"/>.
@@ -40,10 +44,14 @@ internal static class RowLayout
     public const byte PurgeTag = 0x04;
     public const byte LeasePauseTag = 0x05;
     public const byte OpenDeadlineTag = 0x06;
+    public const byte TxnFloorTag = 0x07;
 
     /// <summary>Below the change index, which a store can keep out of its compactions while no other rows follow it.</summary>
     public const byte RecordTag = 0x08;
     public const byte RecordDeadlineTag = 0x09;
+    public const byte PartTag = 0x0A;
+    public const byte DecisionTag = 0x0B;
+    public const byte EndedTag = 0x0C;
     public const byte VersionTag = 0x10;
     public const byte ChangeTag = 0x20;
     public const byte DedupTag = 0x30;
@@ -95,6 +103,14 @@ internal static class RowLayout
         scratch.U8(tag);
         BinaryPrimitives.WriteUInt64BigEndian(scratch.Take(8), number);
         scratch.Raw(rest);
+        return scratch.Written;
+    }
+
+    public static ReadOnlySpan<byte> TxnKey(ByteWriter scratch, byte tag, TxnId id)
+    {
+        scratch.Clear();
+        scratch.U8(tag);
+        id.Write(scratch);
         return scratch.Written;
     }
 

@@ -22,7 +22,7 @@ public readonly record struct SweepState(ulong Limit, ulong NextLimit, ulong Nex
 
 /// <summary>A shard's own state beside its rows; written in the same batch as what it covers.</summary>
 /// <param name="Applied">The last entry applied, and <paramref name="AppliedTerm"/> its term.</param>
-/// <param name="Revision">The last revision assigned.</param>
+/// <param name="Revision">The last revision assigned. In a shard that takes numbers, no later entry takes one at or below it.</param>
 /// <param name="ShardTimeMillis">The largest stamp applied.</param>
 /// <param name="ChainHash">XXH64 chained over (this, canonical batch) of everything applied; equal on all replicas at equal index.</param>
 /// <param name="DedupFloorMillis">This and the next two are the <see cref="IdempotencyTally"/> of long windows; at feature level 0 there
@@ -32,11 +32,12 @@ public readonly record struct SweepState(ulong Limit, ulong NextLimit, ulong Nex
 /// <param name="WrittenBytes">Keys and values of all versions ever written.</param>
 /// <remarks>
 /// <code>
-/// format u8 (5) | applied u64 | applied term u64 | revision u64 | shard time u64 | chain hash u64 | range start u64 | range end u64
+/// format u8 (5, 6) | applied u64 | applied term u64 | revision u64 | shard time u64 | chain hash u64 | range start u64 | range end u64
 /// | epoch version u64 | epoch conf version u64 | dedup floor ms u64 | dedup records u64 | dedup bytes u64
 /// | compact revision u64 | swept revision u64 | written bytes u64        (not in format 1: all 0)
 /// | feature level u8 | old records u64 | short floor ms u64 | short records u64 | short bytes u64        (from format 4 on)
-/// | sweep limit u64 | next limit u64 | next ms u64 | item u32        (only in format 5)
+/// | sweep limit u64 | next limit u64 | next ms u64 | item u32        (from format 5 on)
+/// | writes u64 | adopted start u64 | adopted end u64        (only in format 6, of a shard that takes numbers)
 ///
 /// Feature levels 0, 1 and 2 write formats 3, 4 and 5. Formats 1 and 2 are still read; of 2 only rows of the change index differ.
 /// </code>
@@ -56,7 +57,8 @@ public record struct ShardMeta(
     ulong SweptRevision = 0,
     ulong WrittenBytes = 0)
 {
-    private const byte FormatVersion = 5;
+    private const byte FormatVersion = 6;
+    private const byte WithoutNumbers = 5;
     private const byte WithoutSweepState = 4;
     private const byte WithoutFeatureLevel = 3;
     private const byte WithoutHistory = 1;
@@ -73,6 +75,18 @@ public record struct ShardMeta(
     public IdempotencyTally ShortWindows { get; set; }
 
     public SweepState Sweep { get; set; }
+
+    /// <summary>The hashes that the shard owned when it began to take numbers. Null: it counts its revisions by itself.</summary>
+    public HashRange? Adopted { get; set; }
+
+    /// <summary>In a shard that takes numbers: at how many revisions it has written.</summary>
+    public ulong NumberedWrites { get; set; }
+
+    /// <summary>Whether its revisions come from the sequencer.</summary>
+    public readonly bool IsNumbered => Adopted is not null;
+
+    /// <summary>Grows by one with each revision at which the shard writes. Numbers have gaps, so their difference says nothing.</summary>
+    public readonly ulong Writes => IsNumbered ? NumberedWrites : Revision;
 
     public readonly bool IsFirstLevel => FeatureLevel == MultiRaft.FeatureLevel.First;
 
@@ -103,6 +117,11 @@ public record struct ShardMeta(
     public static ShardMeta AtBirth(ShardDescription shard, ulong firstRevision = 0) =>
         new(BirthIndex, BirthTerm, firstRevision, 0, 0, shard.Range, shard.Epoch, 0, 0, 0) { FeatureLevel = firstRevision == 0 ? MultiRaft.FeatureLevel.First : MultiRaft.FeatureLevel.WithEtcd };
 
+    /// <summary>Several shards of a new cluster with one sequence take numbers from the start.</summary>
+    public static ShardMeta AtBirth(ShardDescription shard, ShardMap map) => map is { Revisions: RevisionScope.Cluster, Shards.Length: > 1 }
+        ? AtBirth(shard, map.FirstRevision) with { FeatureLevel = MultiRaft.FeatureLevel.WithBudget, Adopted = shard.Range }
+        : AtBirth(shard, map.FirstRevision);
+
     /// <summary>Reads a store's meta row. Throws <see cref="StoreDamagedException"/> when it is missing or malformed.</summary>
     public static ShardMeta ReadFrom(IOrderedStore store, GroupId group) => Parse(store.Get(RowLayout.MetaKey), group);
 
@@ -122,7 +141,8 @@ public record struct ShardMeta(
         if (format >= WithoutSweepState)
             (meta.FeatureLevel, meta.OldRecords, meta.ShortWindows) =
                 (reader.U8(), reader.U64(), new(reader.U64(), reader.U64(), reader.U64()));
-        if (format == FormatVersion) meta.Sweep = new SweepState(reader.U64(), reader.U64(), reader.U64(), reader.U32());
+        if (format >= WithoutNumbers) meta.Sweep = new SweepState(reader.U64(), reader.U64(), reader.U64(), reader.U32());
+        if (format == FormatVersion) (meta.NumberedWrites, meta.Adopted) = (reader.U64(), ReadRange(ref reader));
         reader.ExpectEnd();
         return meta;
     });
@@ -161,7 +181,7 @@ public record struct ShardMeta(
     internal readonly ReadOnlySpan<byte> Encode(ByteWriter writer)
     {
         writer.Clear();
-        writer.U8(HasBudget ? FormatVersion : IsFirstLevel ? WithoutFeatureLevel : WithoutSweepState);
+        writer.U8(IsNumbered ? FormatVersion : HasBudget ? WithoutNumbers : IsFirstLevel ? WithoutFeatureLevel : WithoutSweepState);
         writer.U64(Applied.Value);
         writer.U64(AppliedTerm.Value);
         writer.U64(Revision);
@@ -188,6 +208,10 @@ public record struct ShardMeta(
         writer.U64(Sweep.NextLimit);
         writer.U64(Sweep.NextMillis);
         writer.U32(Sweep.Item);
+        if (Adopted is not { } adopted) return writer.Written;
+        writer.U64(NumberedWrites);
+        writer.U64(adopted.Start);
+        writer.U64(adopted.End);
         return writer.Written;
     }
 }

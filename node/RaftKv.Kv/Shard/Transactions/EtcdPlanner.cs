@@ -20,9 +20,6 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
     /// <summary>A transaction that has more writes does not ask an <see cref="AgeIndex"/>.</summary>
     private const int MaxWritesByAge = 100;
 
-    private static readonly Comparer<ReadOnlyMemory<byte>> s_byBytes =
-        Comparer<ReadOnlyMemory<byte>>.Create(static (left, right) => left.Span.SequenceCompareTo(right.Span));
-
     private List<bool> _path = [];
     private int _steps;
     private ulong _revision;
@@ -33,7 +30,7 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
     public TxnResponse? Response { get; private set; }
 
     /// <summary>The revision before the transaction, and its own once it has written something.</summary>
-    private long Now => (long)(Writes.Count > 0 ? _revision : Shard.Meta.Revision);
+    private long Now => (long)(Writes.Count > 0 ? _revision : Shard.Now);
 
     /// <summary>All comparisons see the state before the transaction, also those of nested ones.</summary>
     public override List<bool> Judge()
@@ -47,14 +44,46 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
     {
         (_path, _revision) = (path, revision);
         Response = Run(request);
+        Refusal ??= _badRevision;
 
         // Release 1.1 ends at such an entry, each time it starts. So no replica has applied it, and refusing it lets none differ.
         if (Writes.Bytes > Shard.MaxRowsBytes) Refuse(new(LimitKind.StoreBytes, Shard.MaxRowsBytes, Writes.Bytes));
     }
 
+    public override Vote MakeVote(bool withOperations)
+    {
+        Dictionary<int, bool> compares = [];
+        foreach (var (position, compare) in EtcdTxn.Compares(request).Index())
+        {
+            if (compare.Key.IsEmpty) continue;
+            bool hasAll = EtcdRange.Of(compare.Key, compare.RangeEnd).Hash is not null;
+            if ((HoldsForKeys(compare) ?? (hasAll ? EtcdTxn.HoldsWithoutKey(compare) : null)) is { } holds) compares[position] = holds;
+        }
+
+        Vote vote = new(Shard.Meta.Range) { Refusal = Refusal, Compares = compares };
+        RequestOp[] steps = withOperations ? [.. EtcdTxn.Steps(request)] : [];
+        for (int position = 0; position < steps.Length; position++)
+            if (steps[position].RequestCase is not (RequestOneofCase.None or RequestOneofCase.RequestTxn)) vote.Operations[position] = VerdictOn(steps[position], steps);
+        return vote;
+    }
+
+    /// <summary>Each operation is tried alone, on the state before the transaction. A range over all shards is read only afterwards.</summary>
+    private Verdict VerdictOn(RequestOp operation, RequestOp[] steps)
+    {
+        (Writes, Refusal, _badRevision, _bytes, _revision, long before) = (new TxnWrites(), null, null, 0, Vote.OwnRevision, Shard.Work.Bytes);
+        if (operation.RequestPut is { } put) CheckPut(put);
+        if (operation.RequestRange is { } range) CheckRevision(range);
+        if ((Refusal ??= _badRevision) is null && (operation.RequestRange is null || EtcdTxn.UseOf(operation).Keys.Hash is not null)) Run(operation);
+        Verdict verdict = new(Refusal, Shard.Work.Bytes - before + Writes.Bytes, _bytes);
+        if (operation.RequestPut is not ({ IgnoreValue: true } or { IgnoreLease: true })) return verdict;
+        return verdict with { FailsAfter = [.. steps.Index().Where(step => Deletes(step.Item, operation.RequestPut.Key)).Select(step => step.Index)] };
+
+        static bool Deletes(RequestOp step, ByteString key) => step.RequestDeleteRange is not null && EtcdTxn.UseOf(step).Keys.Contains(key.Span);
+    }
+
     private void Judge(TxnRequest txn)
     {
-        bool holds = txn.Compare.All(Holds);
+        bool holds = txn.Compare.All(compare => HoldsForKeys(compare) ?? EtcdTxn.HoldsWithoutKey(compare));
         _path.Add(holds);
         foreach (RequestOp operation in holds ? txn.Success : txn.Failure)
         {
@@ -76,18 +105,17 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
 #if MUTANTS
         if (Mutants.On(Mutant.CompactedRangeAnswered) && (ulong)range.Revision < Shard.Meta.CompactRevision) return;
 #endif
-        if ((ulong)range.Revision > Shard.Meta.Revision) _badRevision ??= new(ErrorCode.BadRevision);
+        if ((ulong)range.Revision > Shard.Now) _badRevision ??= new(ErrorCode.BadRevision);
         else if ((ulong)range.Revision < Shard.Meta.CompactRevision) _badRevision ??= new(ErrorCode.RevisionCompacted);
     }
 
-    private bool Holds(Compare compare)
+    /// <summary>Null if the range has no key.</summary>
+    private bool? HoldsForKeys(Compare compare)
     {
         // If the oldest and the youngest key are both above, below or equal to a revision, all keys are.
         bool isByAge = compare is { Target: CompareTarget.Create, Result: not CompareResult.NotEqual };
         var (rows, _) = RowsOf(EtcdRange.Of(compare.Key, compare.RangeEnd), pick: isByAge ? static index => index.Ends() : null);
-        // An absent key has no value that could be compared, and 0 in everything else.
-        if (rows.Count == 0) return compare.Target != CompareTarget.Value && IsMet(compare, Difference(compare, default));
-        return rows.All(row => Refusal is null && IsMet(compare, Difference(compare, row)));
+        return rows.Count == 0 ? null : rows.All(row => Refusal is null && EtcdTxn.IsMet(compare, Difference(compare, row)));
     }
 
     private int Difference(Compare compare, in FoundKey row) => compare.Target switch
@@ -100,37 +128,35 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
         _ => throw Shard.Unknown(compare.Target),
     };
 
-    private bool IsMet(Compare compare, int difference) => compare.Result switch
-    {
-        CompareResult.Equal => difference == 0,
-        CompareResult.NotEqual => difference != 0,
-        CompareResult.Less => difference < 0,
-        CompareResult.Greater => difference > 0,
-        _ => throw Shard.Unknown(compare.Result),
-    };
-
     private TxnResponse Run(TxnRequest txn)
     {
         TxnResponse response = new() { Succeeded = _path[_steps++] };
         foreach (RequestOp operation in response.Succeeded ? txn.Success : txn.Failure)
         {
             if (Refusal is not null) return response;
-            response.Responses.Add(operation.RequestCase switch
-            {
-                RequestOneofCase.RequestRange => new ResponseOp { ResponseRange = Range(operation.RequestRange) },
-                RequestOneofCase.RequestPut => new() { ResponsePut = Put(operation.RequestPut) },
-                RequestOneofCase.RequestDeleteRange => new() { ResponseDeleteRange = Delete(operation.RequestDeleteRange) },
-                RequestOneofCase.RequestTxn => new() { ResponseTxn = Run(operation.RequestTxn) },
-                _ => throw Shard.Unknown(operation.RequestCase),
-            });
+            response.Responses.Add(Run(operation));
         }
 
         response.Header = new ResponseHeader();
         return response;
     }
 
+    /// <summary>An empty operation is one of another shard.</summary>
+    private ResponseOp Run(RequestOp operation) => operation.RequestCase switch
+    {
+        RequestOneofCase.None => new(),
+        RequestOneofCase.RequestRange when IsDecided => new(),
+        RequestOneofCase.RequestRange => new() { ResponseRange = Range(operation.RequestRange) },
+        RequestOneofCase.RequestPut => new() { ResponsePut = Put(operation.RequestPut) },
+        RequestOneofCase.RequestDeleteRange => new() { ResponseDeleteRange = Delete(operation.RequestDeleteRange) },
+        RequestOneofCase.RequestTxn => new() { ResponseTxn = Run(operation.RequestTxn) },
+        _ => throw Shard.Unknown(operation.RequestCase),
+    };
+
     private RangeResponse Range(RangeRequest asked)
     {
+        CheckRevision(asked); // A part is planned without being judged.
+        if (_badRevision is not null) return new RangeResponse();
         EtcdRange range = EtcdRange.Of(asked.Key, asked.RangeEnd);
         var (rows, count) = RowsOf(range, (ulong)Math.Max(0, asked.Revision), EtcdRows.WantedOf(asked), PickOf(asked));
         rows.RemoveAll(row => asked.CountOnly || !EtcdRows.Passes(asked, row.Version.Created, row.Version.Revision));
@@ -209,6 +235,7 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
     /// <summary>Counts a key's bytes in the answer. Returns null if nobody waits for the answer.</summary>
     private KeyValue? Show(in FoundKey row, bool hasValue)
     {
+        if (IsDecided) return null;
         ReadOnlySpan<byte> value = hasValue ? ValueOf(row) : default;
         Refusal ??= ShardRefusal.OfAnswer(_bytes += row.Key.Length + value.Length, Shard.Limits);
         if (!wantsResult || Refusal is not null) return null;
@@ -257,9 +284,9 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
         }
 
         bool hasOwn = at == 0 && Writes.Count > 0;
-        var (rows, count) = at == 0 && pick is not null && IsBudgeted
+        var (rows, count) = at == 0 && pick is not null && IsBudgeted && Shard.Past == 0
             ? Pick(range, pick)
-            : Scan(range, at == 0 ? Shard.Meta.Revision : at, hasOwn ? 0 : wanted);
+            : Scan(range, at == 0 ? Shard.Now : at, hasOwn ? 0 : wanted);
         return hasOwn && Refusal is null ? WithOwn(range, rows, count) : (rows, count);
     }
 
@@ -272,7 +299,7 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
             return (pick(index), index.Count);
         }
 
-        var (rows, count) = Scan(range, Shard.Meta.Revision, wanted: 0);
+        var (rows, count) = Scan(range, Shard.Now, wanted: 0);
         if (Refusal is null) Versions.AgeIndexes.Offer(range, rows);
         return (rows, count);
     }
@@ -283,10 +310,14 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
         List<FoundKey> rows = [];
         long count = 0;
         if (range.IsEmpty) return (rows, count);
-        bool countsDeleted = !IsBudgeted;
+        bool countsDeleted = !IsBudgeted, ownsAll = Shard.Meta.Range.IsFull || range.Hash is not null;
         using KeyScan scan = Versions.Scan.Open(range.Start.Span, range.End!.Value, at, jumps: !countsDeleted);
         while (Refusal is null && scan.MoveNext())
         {
+#if MUTANTS
+            ownsAll |= Mutants.On(Mutant.RangeShowsOtherHalf);
+#endif
+            if (!ownsAll && !Shard.Owns(scan.Key)) continue;
             bool isWanted = wanted == 0 || count < wanted;
             KeyVersion version = scan.Find(isCounted: !isWanted);
 
@@ -303,7 +334,7 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
     /// <summary>The rows and their count as the transaction's own writes leave them.</summary>
     private (List<FoundKey>, long) WithOwn(in EtcdRange range, List<FoundKey> rows, long count)
     {
-        SortedDictionary<ReadOnlyMemory<byte>, KeyVersion> merged = new(s_byBytes);
+        SortedDictionary<ReadOnlyMemory<byte>, KeyVersion> merged = new(ByteArrayComparer.InOrder);
         foreach (FoundKey row in rows) merged[row.Key] = row.Version;
         for (int i = 0; i < Writes.Count; i++)
         {

@@ -23,12 +23,40 @@ internal sealed class KvTxnPlanner(ShardBatch shard, VersionStore versions, Shar
         for (int i = 0; i < Items.Length && Refusal is null; i++)
         {
             KvRequest operation = operations[i];
-            if ((Refusal = Leases.RefusalOfPut(operation.Key.Span, operation.Lease)) is not null) return;
+            if (!Shard.Owns(operation.Key.Span) || (IsDecided && !operation.IsWrite)) continue;
+            if (!IsDecided && (Refusal = Leases.RefusalOfPut(operation.Key.Span, operation.Lease)) is not null) return;
             Items[i] = operation.Operation == KvOperation.Get ? Get(operation.Key.Span) : PlanWrite(operation, revision);
             Refusal = ShardRefusal.OfAnswer(valueBytes += Items[i].Value.Length, Shard.Limits);
         }
 
         Refuse(ExceededBudget);
+    }
+
+    public override Vote MakeVote(bool withOperations)
+    {
+        Dictionary<int, bool> compares = [];
+        foreach (var (position, compare) in txn.Compare.Index())
+            if (Shard.Owns(compare.Key.Span)) compares[position] = ExceededBudget is null && Holds(compare);
+        Refuse(ExceededBudget);
+        Vote vote = new(Shard.Meta.Range) { Refusal = Refusal, Compares = compares };
+        if (!withOperations) return vote;
+        VoteOn(txn.Then, succeeds: true, first: 0, vote);
+        VoteOn(txn.Else, succeeds: false, first: txn.Then.Length, vote);
+        return vote;
+    }
+
+    /// <summary>The branch's first operation in this shard carries its work and its refusal.</summary>
+    private void VoteOn(ImmutableArray<KvRequest> branch, bool succeeds, int first, Vote vote)
+    {
+        (Writes, Refusal, long before) = (new TxnWrites(), null, Shard.Work.Bytes);
+        Plan([succeeds], Vote.OwnRevision);
+        (ShardRefusal? refusal, long work) = (Refusal ?? Writes.RefusalBy(Leases), Shard.Work.Bytes - before + Writes.Bytes);
+        for (int i = 0; i < branch.Length; i++)
+        {
+            if (!Shard.Owns(branch[i].Key.Span)) continue;
+            vote.Operations[first + i] = new Verdict(refusal, work, Items[i].Value.Length) { Item = Items[i] with { Value = default } };
+            (refusal, work) = (null, 0);
+        }
     }
 
     private bool Holds(KvCompare compare)

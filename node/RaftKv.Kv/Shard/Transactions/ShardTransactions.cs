@@ -90,7 +90,7 @@ internal sealed class ShardTransactions(
     {
         KvTxnPlanner planner = new(shard, versions, leases, txn);
         return Run(planner, fence)?.ToTxn(shard.Meta.Epoch)
-            ?? new KvTxnApplied(null, planner.Succeeded, shard.Meta.Revision, [.. planner.Items], shard.Meta.Epoch);
+            ?? new KvTxnApplied(null, planner.Succeeded, shard.Now, [.. planner.Items], shard.Meta.Epoch);
     }
 
     private KvTxnApplied? RefusalOf(KvTxn txn) => !shard.Meta.Range.IsFull && Footprint.Of(txn).RefusalBy(shard.Meta.Range) is { } error
@@ -98,12 +98,13 @@ internal sealed class ShardTransactions(
         : null;
 
     /// <summary>Adds to a replay the values that its gets had found, as far as history still has them.</summary>
-    private KvTxnApplied WithValues(KvTxnApplied replay, KvTxn txn)
+    public KvTxnApplied WithValues(KvTxnApplied replay, KvTxn txn)
     {
         KvTxnItem[] items = [.. replay.Items];
         var operations = replay.Succeeded ? txn.Then : txn.Else;
         for (int i = 0; i < items.Length; i++)
-            if (items[i].IsValueGone && versions.PastValue(operations[i].Key.Span, items[i].Revision) is { } value)
+            if (items[i].IsValueGone && shard.Owns(operations[i].Key.Span)
+                && versions.PastValue(operations[i].Key.Span, items[i].Revision) is { } value)
                 items[i] = items[i] with { Value = value, IsValueGone = false };
         return replay with { Items = [.. items] };
     }

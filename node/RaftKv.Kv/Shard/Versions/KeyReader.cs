@@ -29,16 +29,16 @@ internal sealed class KeyReader(ShardBatch shard, VersionStore versions)
     public KvRead Get(ReadOnlySpan<byte> key, ulong revision)
     {
         ref readonly ShardMeta meta = ref shard.Meta;
-        KvRead read = new(meta.Applied, meta.Epoch, shard.Owns(key), meta.Revision, meta.CompactRevision);
+        KvRead read = new(meta.Applied, meta.Epoch, shard.Owns(key), shard.Now, meta.CompactRevision);
 #if MUTANTS
         if (Mutants.On(Mutant.StaleRangeServed)) read = read with { IsInRange = true };
 #endif
-        if (!read.IsInRange || revision > meta.Revision || (revision > 0 && revision < meta.CompactRevision)) return read;
+        if (!read.IsInRange || revision > shard.Now || (revision > 0 && revision < meta.CompactRevision)) return read;
         if (revision > 0) shard.WriteHeld();
 #if MUTANTS
         if (Mutants.On(Mutant.ReadMissesHeldRows) && revision == 0) revision = meta.Revision;
 #endif
-        if (versions.Read(key, revision, out KeyVersion found) is not { } value) return read;
+        if (versions.Read(key, revision == 0 ? shard.Past : revision, out KeyVersion found) is not { } value) return read;
         var (modified, _, created, version, _, lease) = found;
         ulong ttl = revision == 0 ? found.TtlLeft(meta.ShardTimeMillis) : 0;
         return read with { Revision = modified, Created = created, Version = version, TtlMillis = ttl, Value = value, Lease = lease };
@@ -49,7 +49,7 @@ internal sealed class KeyReader(ShardBatch shard, VersionStore versions)
     public KvListChunk? List(KvListRequest asked, ByteWriter? etcdRows = null)
     {
         if (shard.Meta.Range.Intersect(asked.Range) is not { } covered) return null;
-        ulong revision = asked.Revision == 0 ? shard.Meta.Revision : asked.Revision;
+        ulong revision = asked.Revision == 0 ? shard.Now : asked.Revision;
 #if MUTANTS
         if (Mutants.On(Mutant.ListChunksOfDifferentStates)) revision = shard.Meta.Revision;
 #endif
@@ -69,11 +69,14 @@ internal sealed class KeyReader(ShardBatch shard, VersionStore versions)
             bool isCovered = covered.IsFull || covered.Contains(KeyHash.Of(scan.Key));
             bool isCounted = asked.CountOnly || isRest;
             if (!isCovered || scan.Find(isCounted) is not { HasValue: true } version) continue;
+            if (asked.IsStrict && !isCounted && !Fits(version)) return Chunk(scan.Key.ToArray());
             if (!isCounted && !TryShow(version)) return Chunk(scan.AfterLast.ToArray());
             count++;
         }
 
         return Chunk(default(ReadOnlyMemory<byte>?));
+
+        bool Fits(in KeyVersion version) => etcdRows?.Length + scan.Key.Length + (asked.KeysOnly ? 0 : scan.ValueBytesOf(version)) <= asked.MaxBytes;
 
         bool TryShow(in KeyVersion version)
         {

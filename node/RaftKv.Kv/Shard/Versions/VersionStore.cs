@@ -72,6 +72,8 @@ internal sealed class VersionStore : IDisposable
         var (keyEnd, valueEnd) = version.IsInRun ? PutInRun(key, version, value, change) : PutAlone(key, version, value, change, item);
         _held.Add((keyEnd - key.Length)..keyEnd, version, (valueEnd - value.Length)..valueEnd);
         _shard.Meta.WrittenBytes += (ulong)(key.Length + value.Length);
+        _shard.LastWritten = Math.Max(_shard.LastWritten, version.Revision);
+        if (item == 0 && _shard.Meta.IsNumbered) _shard.Meta.NumberedWrites++;
         if (continuesRun) _runs.Link(version.Revision, replaced.Revision);
         if (!replaced.HasValue) _emptyRanges.OnCreated(key);
         AgeIndexes.OnWritten(key, version, value.Length);
@@ -94,9 +96,12 @@ internal sealed class VersionStore : IDisposable
     }
 
     /// <summary>The key's newest version, or unless <paramref name="revision"/> is 0 the newest at or below that.</summary>
-    public KeyVersion Find(ReadOnlySpan<byte> key, ulong revision = 0) => revision == 0 && _known.TryGet(key, out KeyVersion newest)
-        ? newest
-        : Seek(_cursor ??= _shard.OpenCursor(RowLayout.VersionTag), key, revision);
+    public KeyVersion Find(ReadOnlySpan<byte> key, ulong revision = 0)
+    {
+        if (revision == 0) revision = _shard.Past;
+        if (revision == 0 && _known.TryGet(key, out KeyVersion newest)) return newest;
+        return Seek(_cursor ??= _shard.OpenCursor(RowLayout.VersionTag), key, revision);
+    }
 
     /// <summary>Like <see cref="Find"/>, and returns the value, or null. It leaves no cursor open.</summary>
     public byte[]? Read(ReadOnlySpan<byte> key, ulong revision, out KeyVersion found)

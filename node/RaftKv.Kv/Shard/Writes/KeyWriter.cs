@@ -13,6 +13,7 @@ internal sealed class KeyWriter(ShardBatch shard, VersionStore versions, TtlInde
     public ShardRefusal? RefusalOf(Fence? fence)
     {
         if (fence is null) return null;
+        if (ReferenceEquals(fence, Fence.Broken)) return new(ErrorCode.Fenced);
         if (!shard.Owns(fence.Key.Span)) return new(ErrorCode.SpansShards);
         KeyVersion holder = versions.Find(fence.Key.Span);
 #if MUTANTS
@@ -62,7 +63,8 @@ internal sealed class KeyWriter(ShardBatch shard, VersionStore versions, TtlInde
     }
 
     /// <summary>Deletes a lease and its keys, all at one revision. No rows of earlier entries may be held.</summary>
-    public void EndLease(long id)
+    /// <param name="decided">The revision of the transaction that ends it. 0: the entry takes one, if the lease has keys.</param>
+    public void EndLease(long id, ulong decided = 0)
     {
         uint item = 0;
         foreach (byte[] key in leases.Remove(id))
@@ -79,13 +81,17 @@ internal sealed class KeyWriter(ShardBatch shard, VersionStore versions, TtlInde
 #if MUTANTS
             if (Mutants.On(Mutant.LeaseEndsKeyByKey)) item = 0;
 #endif
-            Write(key, current, KeyVersion.Deleted(item == 0 ? shard.Revisions.Take() : shard.Meta.Revision), default, item++);
+            Write(key, current, KeyVersion.Deleted(decided != 0 ? decided : item == 0 ? shard.Revisions.Take() : shard.Meta.Revision), default, item++);
         }
+
+        leases.OnEnded(id, decided != 0 ? decided : shard.Meta.Revision);
     }
 
     /// <summary>Deletes keys whose ttl has passed, each at a revision of its own. No rows of earlier entries may be held.</summary>
-    public void ExpireKeys()
+    /// <param name="isLocked">Such a key is left for later. Null: none is.</param>
+    public void ExpireKeys(Func<byte[], bool>? isLocked = null)
     {
+        ulong? firstLeft = null;
         foreach (var (row, _) in ttls.Deadlines.Passed().Take(DeadlineRows.MaxPerEntry))
         {
             ReadOnlySpan<byte> key = RowLayout.TtlKeyOf(row);
@@ -95,11 +101,19 @@ internal sealed class KeyWriter(ShardBatch shard, VersionStore versions, TtlInde
                 continue;
             }
 
+            if (isLocked?.Invoke(key.ToArray()) == true)
+            {
+                firstLeft ??= RowLayout.DeadlineOf(row, RowLayout.TtlDeadlineTag);
+                continue;
+            }
+
             KeyVersion current = versions.Find(key);
             Invariant.Holds(current.LiveRevision == RowLayout.TtlRevisionOf(row),
                 $"{shard.Group}: a ttl deadline for a version that is not the key's newest");
             Write(key, current, KeyVersion.Deleted(shard.Revisions.Take()), default, item: 0);
         }
+
+        if (firstLeft is { } deadline) ttls.OnLocked(deadline);
     }
 
     /// <summary>Writes the only version of a revision. Only such a version may join a run.</summary>

@@ -7,13 +7,13 @@ namespace RaftKv.Node.Http;
 
 internal sealed record PutAnswer(string? Key, string? KeyBase64, ulong Revision, ulong Created, ulong Version);
 
-internal sealed record ListPage(ListItem[]? Items, long Count, bool? More, string? Cursor);
+internal sealed record ListPage(ListItem[]? Items, long Count, bool? More, string? Cursor, ulong? Revision);
 
 internal sealed record ListItem(
     string? Key, string? KeyBase64, string? Value, string? ValueBase64, string? Node, ulong Shard, string Epoch, ulong Term, ulong Index,
     int Item, ulong Revision, ulong Created, ulong Version, ulong? Ttl);
 
-internal sealed record ListEnd(long Count, bool? More, string? Cursor, ulong? Shard, ProblemJson? Error);
+internal sealed record ListEnd(long Count, bool? More, string? Cursor, ulong? Revision, ulong? Shard, ProblemJson? Error);
 
 internal sealed record BatchAnswer(OperationResult[] Results);
 

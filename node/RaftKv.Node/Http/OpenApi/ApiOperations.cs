@@ -31,8 +31,9 @@ internal static class ApiOperations
                 Query("cursor", Text, "Resume where an answer ended."),
                 Query("keysOnly", Flag, "No values."),
                 Query("countOnly", Flag, "Only the number of keys. Not with limit or cursor."),
+                Query("revision", Text, "Show all shards as they were at this revision: a number, or for a list newest."),
                 Key64 with { IsRequired = false },
-                .. OfGet,
+                .. OfGet.Where(parameter => parameter.Name != "revision"),
             ],
         },
         new("POST /v1/batch", "batch", "Many puts, gets and deletes; not atomic", Json<BatchAnswer>())

@@ -1,0 +1,55 @@
+using RaftKv.Kv;
+
+namespace RaftKv.Controller;
+
+/// <summary>Gives out the numbers of one leadership of shard 0, and remembers for which hashes. Pure.</summary>
+/// <remarks>Invariant: base ≤ every mark ≤ newest ≤ the durable bound. No earlier sequencer has given a number above the base.</remarks>
+/// <param name="bound">As of an entry of this leadership.</param>
+/// <param name="since">See <see cref="ClusterState.Since"/>.</param>
+public sealed class Sequencer(ulong bound, ulong? since)
+{
+    /// <summary>The newest mark is the last, so a frame costs only what has changed.</summary>
+    private readonly LinkedList<Mark> _marks = [];
+    private readonly Dictionary<HashRange, LinkedListNode<Mark>> _byHashes = [];
+
+    /// <summary>An empty cluster is at revision 1, as etcd is.</summary>
+    public FramePosition Position { get; private set; } = new(Math.Max(1, bound), Math.Max(1, bound));
+
+    public ulong? Since => since;
+
+    /// <summary>The bound that must be durable before this question is answered.</summary>
+    public ulong BoundFor(NumberQuestion question)
+    {
+        ulong last = question.Wishes.Count == 0 ? 0 : Position.Newest;
+        foreach (NumberWish wish in question.Wishes) last = Math.Max(last, wish.Revision) + wish.Count;
+        return last;
+    }
+
+    public NumberAnswer Answer(NumberQuestion question)
+    {
+        ulong[] firsts = new ulong[question.Wishes.Count];
+        for (int i = 0; i < firsts.Length; i++)
+        {
+            NumberWish wish = question.Wishes[i];
+            firsts[i] = Math.Max(Position.Newest, wish.Revision) + 1;
+            Position = Position with { Newest = firsts[i] + wish.Count - 1 };
+            if (_byHashes.TryGetValue(wish.Hashes, out LinkedListNode<Mark>? mark)) _marks.Remove(mark);
+            else _byHashes[wish.Hashes] = mark = new LinkedListNode<Mark>(default);
+            mark.Value = new Mark(wish.Hashes, Position.Newest);
+            _marks.AddLast(mark);
+        }
+
+        return new NumberAnswer(question.Id, firsts, FrameAfter(question.Known));
+    }
+
+    /// <summary>Whether a node with that frame lacks something.</summary>
+    public bool IsAfter(FramePosition known) => (Position.Base, Position.Newest).CompareTo((known.Base, known.Newest)) > 0;
+
+    public SequenceFrame FrameAfter(FramePosition known)
+    {
+        ulong newest = known.Base == Position.Base ? known.Newest : 0;
+        List<Mark> changed = [];
+        for (LinkedListNode<Mark>? mark = _marks.Last; mark?.Value.Number > newest; mark = mark.Previous) changed.Add(mark.Value);
+        return new SequenceFrame(Position, since, changed);
+    }
+}

@@ -1,0 +1,84 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>How far the sequence has come.</summary>
+/// <param name="Base">The number that the sequencer began at. No two sequencers that have given numbers share it.</param>
+/// <remarks><code>base u64 | newest u64</code></remarks>
+public readonly record struct FramePosition(ulong Base, ulong Newest)
+{
+    public void Write(ByteWriter writer)
+    {
+        writer.U64(Base);
+        writer.U64(Newest);
+    }
+
+    public static FramePosition Read(ref ByteReader reader) => new(reader.U64(), reader.U64());
+}
+
+/// <summary>The last number that was given for some hashes.</summary>
+public readonly record struct Mark(HashRange Hashes, ulong Number);
+
+/// <summary>The newest number, and the marks that the addressee lacks. Hashes without a mark have the base as theirs.</summary>
+/// <param name="Since">The first revision that all shards share. Null while some shard still counts by itself: the marks say nothing then.</param>
+/// <remarks><code>position | since (optional u64) | list of (hash start u64 | hash end u64 | number u64)</code></remarks>
+public sealed record SequenceFrame(FramePosition Position, ulong? Since, IReadOnlyList<Mark> Marks)
+{
+    public void Write(ByteWriter writer)
+    {
+        Position.Write(writer);
+        writer.OptionalU64(Since);
+        writer.List(Marks, static (to, mark) => NumberQuestion.Write(to, mark.Hashes, mark.Number));
+    }
+
+    public static SequenceFrame Read(ref ByteReader reader) => new(
+        FramePosition.Read(ref reader), reader.OptionalU64(), reader.List(static (ref from) => new Mark(KvListRequest.ReadRange(ref from), from.U64())));
+}
+
+/// <summary>So many numbers, above this revision, for the shard that owns these hashes.</summary>
+public readonly record struct NumberWish(HashRange Hashes, ulong Revision, uint Count);
+
+/// <summary>What a node asks the sequencer, for all its waiting writes and reads.</summary>
+/// <param name="Id">The same in each repetition.</param>
+/// <param name="Known">The frame that the node has.</param>
+/// <remarks><code>id u64 | position | list of (hash start u64 | hash end u64 | revision u64 | count u32)</code></remarks>
+public sealed record NumberQuestion(ulong Id, FramePosition Known, IReadOnlyList<NumberWish> Wishes)
+{
+    public void Write(ByteWriter writer)
+    {
+        writer.U64(Id);
+        Known.Write(writer);
+        writer.List(Wishes, static (to, wish) =>
+        {
+            Write(to, wish.Hashes, wish.Revision);
+            to.U32(wish.Count);
+        });
+    }
+
+    public static NumberQuestion Read(ref ByteReader reader) => new(
+        reader.U64(),
+        FramePosition.Read(ref reader),
+        reader.List(static (ref from) => new NumberWish(KvListRequest.ReadRange(ref from), from.U64(), from.U32())));
+
+    internal static void Write(ByteWriter writer, HashRange hashes, ulong number)
+    {
+        writer.U64(hashes.Start);
+        writer.U64(hashes.End);
+        writer.U64(number);
+    }
+}
+
+/// <param name="Firsts">The first number for each wish.</param>
+/// <remarks><code>id u64 | list of u64 | frame</code></remarks>
+public sealed record NumberAnswer(ulong Id, IReadOnlyList<ulong> Firsts, SequenceFrame Frame)
+{
+    public void Write(ByteWriter writer)
+    {
+        writer.U64(Id);
+        writer.List(Firsts, static (to, first) => to.U64(first));
+        Frame.Write(writer);
+    }
+
+    public static NumberAnswer Read(ref ByteReader reader) => new(reader.U64(), reader.List(static (ref from) => from.U64()), SequenceFrame.Read(ref reader));
+}

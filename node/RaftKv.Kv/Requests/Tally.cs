@@ -1,0 +1,93 @@
+using System.Collections.Immutable;
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+
+namespace RaftKv.Kv;
+
+/// <summary>Counts the votes of all shards of a transaction: which path it takes, and whether anything on that path is refused.</summary>
+internal sealed class Tally
+{
+    private readonly IReadOnlyList<Vote> _votes;
+
+    /// <summary>The positions of the operations on the path, in order.</summary>
+    private readonly List<int> _steps = [];
+
+    /// <param name="txn">Any shard's part of it will do.</param>
+    public Tally(TxnRequest txn, IReadOnlyList<Vote> votes)
+    {
+        _votes = votes;
+        (Dictionary<object, int> compares, Dictionary<object, int> steps) = (PositionsOf(EtcdTxn.Compares(txn)), PositionsOf(EtcdTxn.Steps(txn)));
+        _steps.AddRange(EtcdTxn.Follow(txn, Judge).Select(step => steps[step]));
+
+        bool Judge(TxnRequest one)
+        {
+            Path.Add(one.Compare.All(compare => Holds(compares[compare]) ?? EtcdTxn.HoldsWithoutKey(compare)));
+            return Path[^1];
+        }
+    }
+
+    public Tally(KvTxn txn, IReadOnlyList<Vote> votes)
+    {
+        _votes = votes;
+        Path.Add(Enumerable.Range(0, txn.Compare.Length).All(position => Holds(position) == true));
+        _steps.AddRange(Path[0] ? Enumerable.Range(0, txn.Then.Length) : Enumerable.Range(txn.Then.Length, txn.Else.Length));
+    }
+
+    public List<bool> Path { get; } = [];
+
+    /// <summary>Whether a transaction of the HTTP API changes anything.</summary>
+    public bool Writes => Verdicts.Any(static verdict => verdict.Item.Revision == Vote.OwnRevision);
+
+    private IEnumerable<Verdict> Verdicts => _steps.SelectMany(VerdictsOn);
+
+    /// <summary>The refusal that one shard with all the keys would have met first; null if there is none.</summary>
+    /// <param name="maxWorkBytes">For each shard.</param>
+    public ShardRefusal? RefusalOf(Limits limits, long maxWorkBytes)
+    {
+        if (_votes.Any(static vote => vote.IsFenced)) return new(ErrorCode.Fenced);
+        IEnumerable<ShardRefusal?> onPath = _steps.SelectMany((step, done) => VerdictsOn(step).Select(verdict =>
+            verdict.Refusal ?? (verdict.FailsAfter.Intersect(_steps.Take(done)).Any() ? new(ErrorCode.KeyNotFound) : null)));
+        if (_votes.Select(static vote => vote.Refusal).Concat(onPath.OfType<ShardRefusal>().OrderBy(RankOf)).FirstOrDefault(one => one is not null) is { } met)
+            return met;
+
+        long work = _votes.Max(vote => _steps.Sum(step => vote.Operations.GetValueOrDefault(step)?.WorkBytes ?? 0));
+        return work > maxWorkBytes
+            ? new(ErrorCode.BatchTooLarge, new(LimitKind.StoreBytes, limits.MaxEntryBytes, work + limits.MaxEntryBytes - maxWorkBytes))
+            : ShardRefusal.OfAnswer(Verdicts.Sum(static verdict => verdict.AnswerBytes), limits);
+    }
+
+    /// <summary>The results of a transaction of the HTTP API at this revision. The values that its gets have found are marked as gone.</summary>
+    public ImmutableArray<KvTxnItem> ItemsAt(ulong revision) =>
+    [
+        .. Verdicts.Select(static verdict => verdict.Item).Select(item => item with
+        {
+            Revision = item.Revision == Vote.OwnRevision ? revision : item.Revision,
+            Created = item.Created == Vote.OwnRevision ? revision : item.Created,
+            IsValueGone = item.IsFound,
+        }),
+    ];
+
+    private static Dictionary<object, int> PositionsOf(IEnumerable<object> all) =>
+        all.Index().ToDictionary(static one => one.Item, static one => one.Index, (IEqualityComparer<object>)ReferenceEqualityComparer.Instance);
+
+    /// <summary>etcd checks puts first, and then revisions. Limits are met while the operations run.</summary>
+    private static int RankOf(ShardRefusal refusal) =>
+        refusal.Error == ErrorCode.BatchTooLarge ? 2 : refusal.Error == ErrorCode.BadRevision || refusal.Error == ErrorCode.RevisionCompacted ? 1 : 0;
+
+    private IEnumerable<Verdict> VerdictsOn(int step) => _votes.Select(vote => vote.Operations.GetValueOrDefault(step)).OfType<Verdict>();
+
+    /// <summary>Null if no shard has a key for the comparison.</summary>
+    private bool? Holds(int position)
+    {
+        bool? holds = null;
+        foreach (Vote vote in _votes)
+        {
+#if MUTANTS
+            if (Mutants.On(Mutant.FirstVoteDecidesRange) && holds is not null) break;
+#endif
+            if (vote.Compares.TryGetValue(position, out bool here)) holds = here && holds != false;
+        }
+
+        return holds;
+    }
+}

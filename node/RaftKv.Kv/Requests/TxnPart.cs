@@ -1,0 +1,86 @@
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>What one shard gets of a call over shards: the value of a Prepare, a Finish or an Evaluate.</summary>
+/// <param name="Version">Of the shard's epoch that the call was divided for. At another one the shard refuses it.</param>
+/// <param name="Request">
+/// An encoded <see cref="KvRequest"/>. A transaction keeps its shape, but what concerns other shards is left empty, unless
+/// <see cref="IsWhole"/>.
+/// </param>
+/// <remarks>
+/// <code>
+/// id | version u64 | request (block) | home u64 | is whole u8 | is expiry u8 | fingerprint u64 | list of tickets | list of votes (block)
+/// | path (optional list of u8)
+/// </code>
+/// </remarks>
+public sealed record TxnPart(TxnId Id, ulong Version, ReadOnlyMemory<byte> Request)
+{
+    /// <summary>A hash of the shard that decides.</summary>
+    public ulong Home { get; init; }
+
+    /// <summary>The home runs the request as if it had come alone. Other shards only keep its fence, or end its lease.</summary>
+    public bool IsWhole { get; init; }
+
+    /// <summary>The lease ends only if it is due.</summary>
+    public bool IsExpiry { get; init; }
+
+    /// <summary>Of the client's request, for its idempotency record.</summary>
+    public ulong Fingerprint { get; init; }
+
+    public List<LeaseTicket> Tickets { get; init; } = [];
+
+    /// <summary>In a Finish: the answers of all other shards to their Prepare.</summary>
+    public List<ReadOnlyMemory<byte>> Votes { get; init; } = [];
+
+    /// <summary>In an Evaluate: the path whose answer is wanted. Null: a <see cref="Vote"/> is wanted.</summary>
+    public List<bool>? Path { get; init; }
+
+    public KvRequest As(KvOperation operation)
+    {
+        ByteWriter writer = new(128 + Request.Length + (32 * Tickets.Count) + Votes.Sum(static vote => 4 + vote.Length));
+        Id.Write(writer);
+        writer.U64(Version);
+        writer.Block(Request.Span);
+        writer.U64(Home);
+        writer.Flag(IsWhole);
+        writer.Flag(IsExpiry);
+        writer.U64(Fingerprint);
+        writer.List(Tickets, LeaseTicket.Write);
+        writer.List(Votes, static (to, vote) => to.Block(vote.Span));
+        writer.Optional(Path, static (to, path) => to.List(path, Compounds.Flag));
+        return new KvRequest(operation, default, writer.WrittenMemory);
+    }
+
+    /// <summary>Throws <see cref="MalformedException"/>.</summary>
+    public static TxnPart Decode(ReadOnlyMemory<byte> bytes)
+    {
+        ByteReader reader = new(bytes);
+        TxnPart part = new(TxnId.Read(ref reader), reader.U64(), reader.Block())
+        {
+            Home = reader.U64(),
+            IsWhole = reader.Flag(),
+            IsExpiry = reader.Flag(),
+            Fingerprint = reader.U64(),
+            Tickets = reader.List(LeaseTicket.Read),
+            Votes = reader.List(static (ref from) => from.Block()),
+            Path = reader.Optional(static (ref from) => from.List(Compounds.Flag)),
+        };
+        reader.ExpectEnd();
+        return part;
+    }
+
+    /// <summary>Parses its request and its votes too. Throws <see cref="MalformedException"/>.</summary>
+    public static TxnPart DecodeWhole(ReadOnlyMemory<byte> bytes)
+    {
+        TxnPart part = Decode(bytes);
+        KvRequest inner = KvRequest.Decode(part.Request);
+        bool isKnown = inner.Operation is KvOperation.Txn or KvOperation.EtcdTxn or KvOperation.Revoke
+            || (part.IsWhole && inner.Operation is KvOperation.Put or KvOperation.Delete or KvOperation.Batch or KvOperation.Compact);
+        if (!isKnown) throw new MalformedException($"a {inner.Operation} as a part of a transaction");
+        if (inner.Operation == KvOperation.EtcdTxn && !part.IsWhole) EtcdTxn.Decode(inner.Value);
+        else inner.Info.Parse?.Invoke(inner);
+        part.Votes.ForEach(static vote => Vote.Decode(vote));
+        return part;
+    }
+}

@@ -1,0 +1,104 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>What a shard has found out about its part of a transaction, for every path that the transaction may take.</summary>
+/// <param name="Hashes">That the shard owns. It does not split until the part has ended.</param>
+/// <remarks>
+/// <code>
+/// hash start u64 | hash end u64 | is fenced u8 | refusal (optional) | list of (position u32 | holds u8) | list of (position u32 | verdict)
+/// verdict: refusal (optional) | work bytes u64 | answer bytes u64 | list of u32 | revision, prev revision, created, version u64 | existed u8
+///          | ttl ms u64
+/// refusal: error code (text) | optional: limit kind u8 | limit u64 | actual u64
+/// </code>
+/// </remarks>
+internal sealed record Vote(HashRange Hashes)
+{
+    /// <summary>Stands for the transaction's revision, which is not known yet.</summary>
+    public const ulong OwnRevision = long.MaxValue;
+
+    /// <summary>The shard owns the lock of the fence, and that is not held with its token.</summary>
+    public bool IsFenced { get; init; }
+
+    /// <summary>Holds on every path.</summary>
+    public ShardRefusal? Refusal { get; init; }
+
+    /// <summary>By position. A comparison of a range is missing if the shard has no key in it.</summary>
+    public Dictionary<int, bool> Compares { get; init; } = [];
+
+    /// <summary>By position, for the operations that concern the shard.</summary>
+    public Dictionary<int, Verdict> Operations { get; init; } = [];
+
+    public ReadOnlyMemory<byte> Encode()
+    {
+        ByteWriter writer = new(32 + (5 * Compares.Count) + (72 * Operations.Count));
+        writer.U64(Hashes.Start);
+        writer.U64(Hashes.End);
+        writer.Flag(IsFenced);
+        writer.Optional(Refusal, Write);
+        writer.List(Compares, static (to, compare) =>
+        {
+            to.U32((uint)compare.Key);
+            to.Flag(compare.Value);
+        });
+        writer.List(Operations, Write);
+        return writer.WrittenMemory;
+    }
+
+    /// <summary>Throws <see cref="MalformedException"/>.</summary>
+    public static Vote Decode(ReadOnlyMemory<byte> bytes)
+    {
+        ByteReader reader = new(bytes);
+        Vote vote = new(KvListRequest.ReadRange(ref reader)) { IsFenced = reader.Flag(), Refusal = reader.Optional(ReadRefusal) };
+        for (int left = reader.Count(5); left > 0; left--) vote.Compares[(int)reader.U32()] = reader.Flag();
+        for (int left = reader.Count(5); left > 0; left--) vote.Operations[(int)reader.U32()] = ReadVerdict(ref reader);
+        reader.ExpectEnd();
+        return vote;
+    }
+
+    private static void Write(ByteWriter writer, KeyValuePair<int, Verdict> operation)
+    {
+        (Verdict verdict, KvTxnItem item) = (operation.Value, operation.Value.Item);
+        writer.U32((uint)operation.Key);
+        writer.Optional(verdict.Refusal, Write);
+        writer.I64(verdict.WorkBytes);
+        writer.I64(verdict.AnswerBytes);
+        writer.List(verdict.FailsAfter, static (to, position) => to.U32((uint)position));
+        foreach (ulong number in (ReadOnlySpan<ulong>)[item.Revision, item.PrevRevision, item.Created, item.Version]) writer.U64(number);
+        writer.Flag(item.Existed);
+        writer.U64(item.TtlMillis);
+    }
+
+    private static Verdict ReadVerdict(ref ByteReader reader) => new(reader.Optional(ReadRefusal), reader.I64(), reader.I64())
+    {
+        FailsAfter = reader.List(static (ref from) => (int)from.U32()),
+        Item = new KvTxnItem(reader.U64(), reader.U64(), reader.U64(), reader.U64(), reader.Flag(), reader.U64()),
+    };
+
+    private static void Write(ByteWriter writer, ShardRefusal refusal)
+    {
+        writer.Text(refusal.Error.Code);
+        writer.Optional(refusal.Exceeded, static (to, exceeded) =>
+        {
+            to.U8((byte)exceeded.Kind);
+            to.I64(exceeded.Limit);
+            to.I64(exceeded.Actual);
+        });
+    }
+
+    private static ShardRefusal ReadRefusal(ref ByteReader reader) => new(
+        reader.Text() is var code && ErrorCode.Find(code) is { } error ? error : throw new MalformedException($"a vote with the error '{code}'"),
+        reader.Optional(static (ref from) => new LimitExceeded(from.OneOf<LimitKind>(), from.I64(), from.I64())));
+}
+
+/// <summary>What one operation would come to in one shard.</summary>
+/// <param name="WorkBytes">What it reads and writes in the store.</param>
+internal sealed record Verdict(ShardRefusal? Refusal, long WorkBytes, long AnswerBytes)
+{
+    /// <summary>For a put that keeps a value or a lease: the positions of the deletes that would take its key away.</summary>
+    public IReadOnlyList<int> FailsAfter { get; init; } = [];
+
+    /// <summary>In a transaction of the HTTP API: its result, without a value.</summary>
+    public KvTxnItem Item { get; init; }
+}

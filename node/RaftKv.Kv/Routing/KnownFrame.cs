@@ -1,0 +1,87 @@
+using RaftKv.Contracts;
+
+namespace RaftKv.Kv;
+
+/// <summary>The newest frame that this node has, and the calls that wait for a newer one. Owned by STEP.</summary>
+/// <remarks>
+/// Marks belong to hashes, not to shards. A replica that has applied a number has applied every split that was committed before the number
+/// was given. So a replica that has reached the mark of some hashes, and owns them, lacks no write of them.
+/// </remarks>
+internal sealed class KnownFrame(LiveMap map, long repeatMicros)
+{
+    /// <summary>By the shards of <see cref="_marked"/>. Those that are missing have the base.</summary>
+    private Dictionary<ulong, ulong> _marks = [];
+    private ShardMap _marked = map.Current;
+    private List<(KvCall Call, ulong Revision)> _waiting = [];
+    private (FramePosition Known, long At)? _awaited;
+
+    public ISequencerLink? Link { get; set; }
+
+    public FramePosition Position { get; private set; }
+
+    /// <inheritdoc cref="SequenceFrame.Since"/>
+    public ulong? Since { get; private set; }
+
+    /// <summary>The newest revision at which shards can be read together; 0 if there is none.</summary>
+    public ulong Newest => Since is null ? 0 : Position.Newest;
+
+    public ulong MarkOf(ShardDescription shard)
+    {
+        FollowSplits();
+        return _marks.GetValueOrDefault(shard.Id, Position.Base);
+    }
+
+    /// <summary>Returns the calls that have waited for it.</summary>
+    public IEnumerable<KvCall> Take(SequenceFrame frame)
+    {
+        if (frame.Position.Base < Position.Base) return [];
+        FollowSplits();
+        if (frame.Position.Base > Position.Base) (_marks, Position, Since) = ([], frame.Position, null);
+        (Position, Since) = (Position with { Newest = Math.Max(Position.Newest, frame.Position.Newest) }, Since ?? frame.Since);
+        foreach (Mark mark in frame.Marks) Note(mark);
+        map.NewestRevision = Math.Max(map.NewestRevision, Newest);
+        if (_waiting.Count == 0) return [];
+        ILookup<bool, (KvCall Call, ulong Revision)> byReached = _waiting.ToLookup(waiting => waiting.Revision <= Newest);
+        _waiting = [.. byReached[false]];
+        return byReached[true].Select(static waiting => waiting.Call);
+    }
+
+    /// <summary>The call waits until the sequence has reached the revision.</summary>
+    public void Await(KvCall call, ulong revision) => _waiting.Add((call, revision));
+
+    public void OnTurn(long now)
+    {
+        if (_waiting.Count == 0 || _awaited?.Known == Position) return;
+        _awaited = (Position, now);
+        Link!.AwaitFrame(Position, isRepeated: false);
+    }
+
+    public void OnTick(long now)
+    {
+        _waiting.RemoveAll(static waiting => waiting.Call.IsCompleted);
+        if (_waiting.Count == 0 || !(now - _awaited?.At >= repeatMicros)) return;
+        _awaited = (Position, now);
+        Link!.AwaitFrame(Position, isRepeated: true);
+    }
+
+    private void Note(Mark mark)
+    {
+        for (ShardDescription shard = _marked.ByHash(mark.Hashes.Start); ; shard = _marked.ByHash(shard.Range.End))
+        {
+            _marks[shard.Id] = Math.Max(_marks.GetValueOrDefault(shard.Id), mark.Number);
+            if (shard.Range.Last >= mark.Hashes.Last) return;
+        }
+    }
+
+    /// <summary>A child has the mark of its parent, which has taken those of both halves so far.</summary>
+    private void FollowSplits()
+    {
+        if (map.Current is var current && ReferenceEquals(current, _marked)) return;
+#if MUTANTS
+        if (Mutants.On(Mutant.ChildWithoutMark)) _marked = current;
+#endif
+        foreach (ShardDescription shard in current.Shards)
+            if (_marks.TryGetValue(_marked.ByHash(shard.Range.Start).Id, out ulong mark)) _marks[shard.Id] = mark;
+        _marked = current;
+    }
+}

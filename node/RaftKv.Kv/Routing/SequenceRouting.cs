@@ -1,0 +1,82 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>What the node's part of the controller tells its front of the sequence, and asks it. On the STEP thread.</summary>
+public sealed class SequenceRouting
+{
+    private readonly Action<long, KvCall> _resume;
+
+    /// <param name="resume">Routes a call again that has waited for a frame.</param>
+    internal SequenceRouting(FrontOptions options, GroupWorker worker, LiveMap map, Action<long, KvCall> resume)
+    {
+        _resume = resume;
+        Frame = new KnownFrame(map, repeatMicros: options.RetryMicros / 2);
+        Gate = new NumberGate(options, worker, Frame, OnFrame);
+        Claims = new LockClaims(lifeMicros: options.RetryMicros / 2);
+    }
+
+    public ISequencerLink Link { set => Frame.Link = value; }
+
+    /// <summary>From any thread.</summary>
+    public GateCounts Counts => Gate.Counts;
+
+    internal KnownFrame Frame { get; }
+
+    internal NumberGate Gate { get; }
+
+    internal LockClaims Claims { get; }
+
+    internal ISpanningCalls? Spanning { get; set; }
+
+    /// <summary>Some call has needed the sequencer since it was last asked.</summary>
+    public bool IsNeeded => Gate.HasCalls;
+
+    /// <summary>For how long the sequencer has owed this node an answer, in µs.</summary>
+    public long WaitedMicros(long now) => Gate.WaitedMicros(now);
+
+    public void OnAnswer(long now, NumberAnswer answer)
+    {
+        OnFrame(now, answer.Frame);
+        Gate.OnAnswer(now, answer);
+    }
+
+    public void OnFrame(long now, SequenceFrame frame)
+    {
+        foreach (KvCall call in Frame.Take(frame)) OnFrame(now, call);
+    }
+
+    /// <summary>The shard's leader here takes no new transactions over shards until then, so that it can split.</summary>
+    public void Close(GroupId shard, long untilMicros) => Claims.Close(shard, untilMicros);
+
+    /// <summary>True: the call waits for a frame, and is routed again when it has one.</summary>
+    internal bool TryAwaitFrame(KvCall call)
+    {
+        if (call.Frame != 0 || !(call.WantsFrame || call.Operation == KvOperation.Frame)) return false;
+        if (call.AwaitsFrame) return true;
+        call.AwaitsFrame = true;
+        if (call.Operation == KvOperation.Frame && KvRequest.NumberOf(KvRequest.Decode(call.Request)) is > 0 and var revision)
+        {
+            if (revision > Frame.Newest) Frame.Await(call, revision);
+            else (call.Frame, call.AwaitsFrame) = (Frame.Newest, false);
+        }
+        else
+        {
+            Gate.AwaitFrame(call);
+        }
+
+        return call.AwaitsFrame;
+    }
+
+    /// <summary>What a replica must have reached to serve a call that has its frame.</summary>
+    internal ReadMark MarkFor(KvCall call, ShardDescription shard) => new(Math.Min(call.Frame, Frame.MarkOf(shard)), call.Frame, call.IsExact);
+
+    /// <summary>A sequencer that has not seen the adoption end gives no frame. The call then asks again.</summary>
+    private void OnFrame(long now, KvCall call)
+    {
+        (call.Frame, call.AwaitsFrame) = (call.Frame != 0 ? call.Frame : Frame.Newest, false);
+        _resume(now, call);
+    }
+}

@@ -1,0 +1,28 @@
+using System.Buffers.Binary;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// When leases have last ended in this shard, in 1,024 slots that a hash of the id chooses. A ticket from before that is void. Leases that
+/// share a slot void each other's tickets, which only costs a new one. Owned by APPLY.
+/// </summary>
+internal sealed class EndedLeases(ShardBatch shard)
+{
+    private readonly Dictionary<ulong, ulong> _bySlot = shard.RowsOf(RowLayout.EndedTag).ToDictionary(
+        static row => (ulong)RowLayout.LeaseOf(LeaseRow.Whole(row.Key, RowLayout.LeaseKeyBytes)),
+        static row => BinaryPrimitives.ReadUInt64LittleEndian(LeaseRow.Whole(row.Value, sizeof(ulong))));
+
+    private readonly ByteWriter _key = new();
+
+    public ulong RevisionOf(long id) => _bySlot.GetValueOrDefault(SlotOf(id));
+
+    public void Raise(long id, ulong revision)
+    {
+        Span<byte> value = stackalloc byte[sizeof(ulong)];
+        BinaryPrimitives.WriteUInt64LittleEndian(value, _bySlot[SlotOf(id)] = Math.Max(RevisionOf(id), revision));
+        shard.Rows.Put(RowLayout.NumberedKey(_key, RowLayout.EndedTag, SlotOf(id)), value);
+    }
+
+    private static ulong SlotOf(long id) => unchecked((ulong)id * 0x9E3779B97F4A7C15) >> 54;
+}

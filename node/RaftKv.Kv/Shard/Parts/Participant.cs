@@ -1,0 +1,181 @@
+using Google.Protobuf;
+using RaftKv.Contracts;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>The result of a step of a transaction over shards.</summary>
+/// <param name="Result">As of the request alone.</param>
+/// <param name="Value">A vote, or a part of an answer.</param>
+internal sealed record StepApplied(object Result, TxnDecision? Decision = null, ReadOnlyMemory<byte> Value = default);
+
+/// <summary>Applies the request of an entry as if it had come alone.</summary>
+internal delegate object ApplyAlone(in Entry entry, in KvRequest request);
+
+/// <summary>A shard in the two-phase commit: it votes, decides as a home, and writes what was decided. Owned by APPLY.</summary>
+/// <remarks>
+/// Invariant: between its vote and its end, nothing changes what a part has locked. So it can always be committed. No rows of earlier
+/// entries may be held.
+/// </remarks>
+internal sealed class Participant(
+    ShardBatch shard, VersionStore versions, ShardLeases leases, KeyWriter writer, IdempotencyTable idempotency, ShardTransactions transactions,
+    Parts parts, Decisions decisions, WriteGuard guard, ApplyAlone applyAlone)
+{
+    public object Prepare(in KvRequest request)
+    {
+        TxnPart part = TxnPart.Decode(request.Value);
+        KvRequest inner = KvRequest.Decode(part.Request);
+        if (RefusalOf(part, inner, covered: null) is { } refusal) return refusal;
+        if (parts.Find(part.Id) is null)
+        {
+            if (parts.IsFull) return guard.Refuse(ConflictKind.Locked);
+
+            // A copy, or the part would keep the whole frame in memory that its entry came in.
+            byte[] encoded = request.Value.ToArray();
+            TxnPart kept = TxnPart.Decode(encoded);
+            parts.Add(new PreparedPart(shard.Revisions.Last, kept, parts.LocksOf(KvRequest.Decode(kept.Request))), encoded);
+        }
+
+        return new StepApplied(shard.Answer(null), Value: VoteOn(inner, withOperations: true).Encode());
+    }
+
+    public object Finish(in Entry entry, in KvRequest request)
+    {
+        TxnPart part = TxnPart.Decode(request.Value);
+        KvRequest inner = KvRequest.Decode(part.Request) with { KeyAheadMillis = request.KeyAheadMillis };
+        List<Vote> votes = part.Votes.ConvertAll(Vote.Decode);
+        if (votes.Count > 0 && !decisions.Floor.IsOlderThan(part.Id)) return guard.Refuse(ConflictKind.Aborted, decisions.Floor);
+        if (RefusalOf(part, inner, [shard.Meta.Range, .. votes.Select(static vote => vote.Hashes)]) is { } refusal) return refusal;
+
+        var (result, path) = part.IsWhole ? FinishWhole(entry, part, inner, votes)
+            : inner.Operation == KvOperation.Txn ? FinishTxn(entry, request, part, inner, votes) : FinishEtcd(inner, votes);
+        if (path is null) return result;
+        TxnDecision decision = new(shard.Revisions.Last, path);
+        if (votes.Count > 0) decisions.Add(new KeptDecision(part.Id, decision, votes.ConvertAll(static vote => vote.Hashes.Start)));
+        return new StepApplied(result, decision);
+    }
+
+    public object Settle(in KvRequest request)
+    {
+        var (kind, id, hash, decision) = Settlement.Decode(request.Value);
+        if (!shard.Meta.Range.Contains(hash)) return shard.Answer(new(ErrorCode.WrongShard));
+        if (kind == SettlementKind.Outcome) return new StepApplied(shard.Answer(null), decisions.OutcomeOf(id));
+        if (kind == SettlementKind.Forget) decisions.Forget(id);
+        else if (parts.Find(id) is { } prepared) End(prepared, decision);
+        return shard.Answer(null);
+    }
+
+    /// <summary>Between batches, at the revision of the view: the vote of a part, or its answer on a path.</summary>
+    public object Evaluate(in KvRequest request)
+    {
+        TxnPart part = TxnPart.Decode(request.Value);
+        KvRequest inner = KvRequest.Decode(part.Request);
+        if (part.Version != shard.Meta.Epoch.Version) return shard.Answer(new(ErrorCode.WrongShard));
+        if (shard.Now < shard.Meta.CompactRevision) return guard.Refuse(ConflictKind.Compacted);
+        shard.WriteHeld();
+        shard.Work.Begin();
+        object result = part.Path is null
+            ? new StepApplied(shard.Answer(null), Value: VoteOn(inner, withOperations: inner.Operation == KvOperation.Txn).Encode())
+            : Answer(new EtcdPlanner(shard, versions, leases, EtcdTxn.Decode(inner.Value), wantsResult: true), part.Path);
+        versions.Rest();
+        return result;
+
+        object Answer(EtcdPlanner planner, List<bool> path)
+        {
+            planner.Plan(path, shard.Now + 1);
+            return planner.Refusal is null ? new StepApplied(shard.Answer(null), Value: planner.Response.ToByteArray()) : shard.Answer(planner.Refusal);
+        }
+    }
+
+    private object? RefusalOf(TxnPart part, in KvRequest inner, IEnumerable<HashRange>? covered)
+    {
+        if (part.Version != shard.Meta.Epoch.Version) return shard.Answer(new(ErrorCode.WrongShard));
+        leases.Tickets = part.Tickets;
+        return guard.ConflictOf(inner, Footprint.Of(inner), part.Id, part.Tickets, covered);
+    }
+
+    /// <returns>The path is null unless the other shards are to commit.</returns>
+    private (object Result, List<bool>? Path) FinishWhole(in Entry entry, TxnPart part, in KvRequest inner, List<Vote> votes)
+    {
+        bool isRevoke = inner.Operation == KvOperation.Revoke;
+        if (part.IsExpiry && leases.Find(LeaseRequest.Decode(inner).Leases[0].Id) is not { IsDue: true })
+            return (shard.Answer(new(ErrorCode.LeaseNotFound)), null);
+
+        Fence? fence = votes.Exists(static vote => vote.IsFenced) ? Fence.Broken : OwnFenceOf(inner);
+        object result = applyAlone(entry with { Payload = part.Request }, inner with { Fence = fence });
+        if (result is IRecordedResult { Error: not null } or EtcdApplied { Error: not null }) return (result, null);
+        return (isRevoke ? (EtcdApplied)result with { Revision = shard.Revisions.Last } : result, [true]);
+    }
+
+    private (object Result, List<bool>? Path) FinishEtcd(in KvRequest inner, List<Vote> votes)
+    {
+        Tally tally = new(EtcdTxn.Decode(inner.Value), [.. votes, VoteOn(inner, withOperations: true)]);
+        if (RefusalOf(tally) is { } refusal) return (shard.Answer(refusal), null);
+        Write(inner, tally.Path, shard.Revisions.Take());
+        return (shard.Answer(null), tally.Path);
+    }
+
+    /// <param name="request">It has the idempotency key.</param>
+    private (object Result, List<bool>? Path) FinishTxn(in Entry entry, in KvRequest request, TxnPart part, in KvRequest inner, List<Vote> votes)
+    {
+        KvTxn txn = KvTxn.Decode(inner.Value);
+        WriteName name = idempotency.NameOf(txn.SmallestKey, entry.FeatureLevel, request, 0, part.Fingerprint);
+#if MUTANTS
+        if (Mutants.On(Mutant.RepeatedTransactionOverShardsApplied)) name = default;
+#endif
+        if (idempotency.Admit(name)?.ToTxn(shard.Meta.Epoch) is { } known) return (transactions.WithValues(known, txn), null);
+        Tally tally = new(txn, [.. votes, VoteOn(inner, withOperations: true)]);
+        if (RefusalOf(tally) is { } refusal) return (refusal.ToTxn(shard.Meta.Epoch), null);
+        if (tally.Writes) Write(inner, tally.Path, shard.Revisions.Take());
+        KvTxnApplied applied = new(null, tally.Path[0], shard.Now, tally.ItemsAt(shard.Now), shard.Meta.Epoch);
+        return (transactions.WithValues(idempotency.Record(name, entry, applied), txn), tally.Path);
+    }
+
+    private ShardRefusal? RefusalOf(Tally tally) => tally.RefusalOf(shard.Limits, shard.Limits.MaxEntryBytes - shard.Work.Bytes);
+
+    private Fence? OwnFenceOf(in KvRequest inner) => inner.Fence is { } fence && shard.Owns(fence.Key.Span) ? fence : null;
+
+    private Vote VoteOn(in KvRequest inner, bool withOperations)
+    {
+        bool isFenced = writer.RefusalOf(OwnFenceOf(inner)) is not null;
+        return (PlannerOf(inner, isDecided: false)?.MakeVote(withOperations) ?? new Vote(shard.Meta.Range)) with { IsFenced = isFenced };
+    }
+
+    /// <summary>Null for the end of a lease.</summary>
+    private TxnPlanner? PlannerOf(in KvRequest inner, bool isDecided) => inner.Operation switch
+    {
+        KvOperation.Txn => new KvTxnPlanner(shard, versions, leases, KvTxn.Decode(inner.Value)) { IsDecided = isDecided },
+        KvOperation.EtcdTxn => new EtcdPlanner(shard, versions, leases, EtcdTxn.Decode(inner.Value), wantsResult: false) { IsDecided = isDecided },
+        _ => null,
+    };
+
+    /// <param name="decision">Null: it is aborted.</param>
+    private void End(PreparedPart prepared, TxnDecision? decision)
+    {
+        parts.Remove(prepared);
+
+        // A part that is younger than the decision comes from a repeated Prepare. The first one has been committed.
+        if (decision is null || decision.Revision < prepared.Number) return;
+        leases.Tickets = prepared.Part.Tickets;
+        Write(KvRequest.Decode(prepared.Part.Request), decision.Path, decision.Revision);
+#if MUTANTS
+        if (Mutants.On(Mutant.CommitKeepsRevision)) return;
+#endif
+        shard.Meta.Revision = Math.Max(shard.Meta.Revision, decision.Revision);
+    }
+
+    private void Write(in KvRequest inner, List<bool> path, ulong revision)
+    {
+        if (PlannerOf(inner, isDecided: true) is { } planner)
+        {
+            planner.Plan(path, revision);
+            Invariant.Holds(planner.Refusal is null, $"{shard.Group}: the part of revision {revision} is refused with {planner.Refusal}");
+            transactions.Write(planner.Writes);
+            return;
+        }
+
+        LeaseName lease = LeaseRequest.Decode(inner).Leases[0];
+        if (leases.RowOf(lease) is not null) writer.EndLease(lease.Id, revision);
+        else leases.OnEnded(lease.Id, revision);
+    }
+}

@@ -1,0 +1,96 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>A shard's part of a transaction that is not decided, or whose decision has not come.</summary>
+/// <param name="Number">Of its Prepare. The transaction's revision is above it.</param>
+internal sealed record PreparedPart(ulong Number, TxnPart Part, LockSet Locks);
+
+/// <summary>The prepared parts of a shard, and their locks. Invariant: no two collide. All are in memory too. Owned by APPLY.</summary>
+/// <remarks><code>part row: number u64 | <see cref="TxnPart"/></code></remarks>
+internal sealed class Parts
+{
+    // Each write and read of the shard looks at all parts.
+    private const int MaxParts = 1_000;
+    private const long MaxBytes = 64 * Limits.Mebi;
+
+    /// <summary>By number.</summary>
+    private readonly List<PreparedPart> _all = [];
+    private readonly ShardBatch _shard;
+    private readonly ShardLeases _leases;
+    private readonly ByteWriter _key = new();
+
+    public Parts(ShardBatch shard, ShardLeases leases)
+    {
+        (_shard, _leases) = (shard, leases);
+        foreach (var (_, row) in shard.RowsOf(RowLayout.PartTag)) _all.Add(RowLayout.Parse($"{shard.Group}: a part", () => Read(row)));
+        _all.Sort(static (one, other) => one.Number.CompareTo(other.Number));
+        OnChanged();
+    }
+
+    public IReadOnlyList<PreparedPart> All => _all;
+
+    public bool IsEmpty => _all.Count == 0;
+
+    /// <summary>Counts the changes since the store was opened.</summary>
+    public long Changes { get; private set; }
+
+    public bool IsFull => _all.Count >= MaxParts || _all.Sum(static prepared => (long)prepared.Part.Request.Length) >= MaxBytes;
+
+    public PreparedPart? Find(TxnId id) => _all.Find(prepared => prepared.Part.Id == id);
+
+    /// <summary>No rows of earlier entries may be held if the request ends a lease.</summary>
+    public LockSet LocksOf(in KvRequest request) => LockSet.Of(request, _shard.Meta.Range, _leases.KeysOf);
+
+    /// <summary>The oldest other transaction that holds something of this; null if none does.</summary>
+    public TxnId? HolderOf(LockSet wanted, TxnId asker = default) =>
+        _all.Where(prepared => prepared.Part.Id != asker && prepared.Locks.CollidesWith(wanted)).Min(static prepared => (TxnId?)prepared.Part.Id);
+
+    public bool Holds(byte[] key) => _all.Exists(prepared => prepared.Locks.Has(key));
+
+    /// <summary>The number of the first part that may change what this read finds; null if none may.</summary>
+    public ulong? FirstInTheWayOf(in KvRequest read)
+    {
+#if MUTANTS
+        if (Mutants.On(read.Operation == KvOperation.Changes ? Mutant.WatchPassesUndecidedPart : Mutant.ReadPassesUndecidedPart)) return null;
+#endif
+        if (IsEmpty) return null;
+        if (read.Operation is KvOperation.ReadLease or KvOperation.ListAttached) return LeaseRequest.Decode(read).WantsKeys ? _all[0].Number : null;
+        Footprint footprint = Footprint.Of(read);
+        foreach (PreparedPart prepared in _all)
+        {
+            foreach (UsedRange used in footprint.Uses)
+                if (prepared.Locks.Writes(used.Keys)) return prepared.Number;
+        }
+
+        return null;
+    }
+
+    /// <param name="encoded">The part.</param>
+    public void Add(PreparedPart prepared, ReadOnlySpan<byte> encoded)
+    {
+        ByteWriter row = new(sizeof(ulong) + encoded.Length);
+        row.U64(prepared.Number);
+        row.Raw(encoded);
+        _shard.Rows.Put(RowLayout.TxnKey(_key, RowLayout.PartTag, prepared.Part.Id), row.Written);
+        _all.Add(prepared);
+        OnChanged();
+    }
+
+    public void Remove(PreparedPart prepared)
+    {
+        _shard.Rows.Delete(RowLayout.TxnKey(_key, RowLayout.PartTag, prepared.Part.Id));
+        _all.Remove(prepared);
+        OnChanged();
+    }
+
+    private void OnChanged() => (_shard.Held, Changes) = (IsEmpty ? ulong.MaxValue : _all[0].Number, Changes + 1);
+
+    private PreparedPart Read(byte[] row)
+    {
+        ByteReader reader = new(row);
+        (ulong number, TxnPart part) = (reader.U64(), TxnPart.Decode(reader.Rest));
+        return new PreparedPart(number, part, LocksOf(KvRequest.Decode(part.Request)));
+    }
+}

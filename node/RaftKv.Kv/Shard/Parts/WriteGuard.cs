@@ -1,0 +1,53 @@
+using RaftKv.Contracts;
+
+namespace RaftKv.Kv;
+
+/// <summary>The result of an entry that has done nothing because of a conflict.</summary>
+/// <param name="Wanted">If it was locked: what it needs.</param>
+internal sealed record Conflicted(Conflict Conflict, ShardEpoch Epoch, LockSet? Wanted = null);
+
+/// <summary>In a shard that takes numbers: whether a write can be applied here and now, as far as other shards are concerned. Owned by APPLY.</summary>
+internal sealed class WriteGuard(ShardBatch shard, ShardLeases leases, Parts parts)
+{
+    public Conflicted Refuse(ConflictKind kind, TxnId holder = default, ulong spread = 0) => new(new Conflict(kind, holder, spread), shard.Meta.Epoch);
+
+    /// <summary>For a write that has come alone. Null if nothing is in its way. Hot path.</summary>
+    public Conflicted? ConflictOf(in KvRequest request)
+    {
+        if (request.Operation is KvOperation.Put or KvOperation.Delete && request is { Lease: 0, Fence: null } && parts.IsEmpty) return null;
+        Footprint footprint = Footprint.Of(request);
+        HashRange owned = shard.Meta.Range;
+        if (request.Operation == KvOperation.Compact && shard.Revisions.Last != 0 && !owned.IsFull) return Refuse(ConflictKind.Spans);
+
+        // A key that a split has taken away is the business of the request itself. Those of a batch are refused one by one.
+        ErrorCode? elsewhere = request.Operation == KvOperation.Batch ? null : footprint.RefusalBy(owned);
+        if (elsewhere == ErrorCode.WrongShard) return null;
+        if (elsewhere is not null || (request.Fence is { } fence && !shard.Owns(fence.Key.Span))) return Refuse(ConflictKind.Spans);
+        return ConflictOf(request, footprint, default, [], [owned]);
+    }
+
+    /// <summary>For a write whose other shards have been asked, or will be.</summary>
+    /// <param name="covered">The hashes of all shards that take part in the end of a lease. Null: this shard is not the one to check that.</param>
+    public Conflicted? ConflictOf(in KvRequest request, in Footprint footprint, TxnId id, List<LeaseTicket> tickets, IEnumerable<HashRange>? covered)
+    {
+        foreach (UsedRange used in footprint.Uses)
+        {
+            ReadOnlySpan<byte> key = used.Keys.Start.Span;
+            if (used.Lease != 0 && shard.Owns(key) && leases.LacksTicket(key, used.Lease, tickets)) return Refuse(ConflictKind.NoTicket);
+        }
+
+        if (request.Operation == KvOperation.Revoke && covered is not null && leases.Find(footprint.Leases[0].Id) is { } lease)
+        {
+            bool isCovered = LeaseSpread.IsWithin(leases.SpreadOf(lease), covered);
+#if MUTANTS
+            isCovered |= Mutants.On(Mutant.GrownSpreadIgnored) && id != default;
+#endif
+            if (!isCovered) return Refuse(ConflictKind.Spread, spread: leases.SpreadOf(lease));
+        }
+
+        if (parts.IsEmpty) return null;
+        if (request.Operation == KvOperation.Compact && KvRequest.NumberOf(request) > shard.Held) return Refuse(ConflictKind.Locked, parts.All[0].Part.Id);
+        LockSet wanted = parts.LocksOf(request);
+        return parts.HolderOf(wanted, id) is { } holder ? Refuse(ConflictKind.Locked, holder) with { Wanted = wanted } : null;
+    }
+}

@@ -1,0 +1,113 @@
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>A transaction that a shard led here has held for long.</summary>
+/// <param name="WaitsFor">The shard that decides it. Default: it is decided here, and some part has not confirmed that.</param>
+public readonly record struct StuckTxn(GroupId Shard, TxnId Id, long Millis, GroupId WaitsFor)
+{
+    /// <summary>For people. Completes "waits for".</summary>
+    public string Awaited => WaitsFor == default
+        ? "its other shards to confirm that they have written it"
+        : $"shard {WaitsFor.Value} to say whether it was committed, and keeps its keys locked";
+}
+
+/// <summary>
+/// Ends what the shards led here have left unfinished: parts whose node has gone, decisions that not all parts have, and leases that are
+/// due. Every step may be repeated. Owned by STEP.
+/// </summary>
+internal sealed class Tidying(PlanHost host, Coordination shared)
+{
+    /// <summary>So many leases of a shard are ended side by side.</summary>
+    private const int MaxEnding = 64;
+
+    private readonly Dictionary<(GroupId Shard, TxnId Id, bool IsDecision), Job> _jobs = [];
+    private readonly Dictionary<GroupId, HashSet<long>> _ending = [];
+    private long _ticks;
+    private volatile StuckTxn[] _stuck = [];
+
+    /// <summary>The oldest first. From any thread.</summary>
+    public IReadOnlyList<StuckTxn> Stuck => _stuck;
+
+    public bool HasWork => _jobs.Count > 0;
+
+    public void OnTick(long now)
+    {
+        _ticks++;
+        long patience = host.Front.Options.LeaderlessMicros;
+        foreach (RaftGroup group in host.Worker.Groups)
+        {
+            if (!group.IsSettledLeader || host.Worker.MachineOf(group.Group) is not KvStateMachine { IsNumbered: true } shard) continue;
+            ulong own = shard.Members.Range.Start;
+            foreach (OpenPart part in shard.Unfinished.Parts)
+                if (Note(now, (shard.Group, part.Id, false), part.Home) is { IsRunning: false } job && now - job.Since >= patience) Run(job, ResolveAsync(part, own));
+            foreach (KeptDecision kept in shard.Unfinished.Decisions)
+                if (Note(now, (shard.Group, kept.Id, true), null) is { IsRunning: false } job && now - job.Since >= patience) Run(job, TxnPlan.CommitAsync(NewCalls(), kept, own));
+            if (shard.Unfinished.DueLeases.Count > 0) EndDue(shard.Group);
+        }
+
+        foreach (var (key, job) in _jobs)
+            if (job.SeenAt != _ticks) _jobs.Remove(key);
+        if (_jobs.Count > 0 || _stuck.Length > 0) _stuck = [.. _jobs.Where(one => now - one.Value.Since >= 2 * patience).OrderBy(static one => one.Value.Since).Select(Describe)];
+
+        StuckTxn Describe(KeyValuePair<(GroupId Shard, TxnId Id, bool IsDecision), Job> one) => new(
+            one.Key.Shard, one.Key.Id, (now - one.Value.Since) / 1000, one.Value.Home is { } home ? new GroupId(host.Front.Map.Current.ByHash(home).Id) : default);
+    }
+
+    private static void Run(Job job, Pending<bool> step)
+    {
+        job.IsRunning = !step.IsCompleted;
+        step.OnCompleted(() => job.IsRunning = false);
+    }
+
+    private PlanCalls NewCalls() => new(host, host.Now + (2 * host.Front.Options.LeaderlessMicros));
+
+    private Job Note(long now, (GroupId, TxnId, bool) key, ulong? home)
+    {
+        if (!_jobs.TryGetValue(key, out Job? job)) _jobs[key] = job = new Job(now, home);
+        job.SeenAt = _ticks;
+        return job;
+    }
+
+    private async Pending<bool> ResolveAsync(OpenPart part, ulong own)
+    {
+        PlanCalls calls = NewCalls();
+        KvResponse outcome = await calls.Send(new Settlement(SettlementKind.Outcome, part.Id, part.Home).ToRequest(), part.Home);
+#if MUTANTS
+        if (Mutants.On(Mutant.PartAbortsAlone)) outcome = new KvResponse();
+#endif
+        if (outcome.Error is not null) return false;
+        SettlementKind kind = outcome.Decision is null ? SettlementKind.Abort : SettlementKind.Commit;
+        return (await calls.Afterwards.Send(new Settlement(kind, part.Id, own, outcome.Decision).ToRequest(), own)).Error is null;
+    }
+
+    /// <summary>The end of one lease makes room for the next at once.</summary>
+    private void EndDue(GroupId group)
+    {
+        if (!host.Front.Map.HasOneSequence || host.Worker.Find(group) is not { IsSettledLeader: true }) return;
+        if (!_ending.TryGetValue(group, out HashSet<long>? ending)) _ending[group] = ending = [];
+        foreach (LeaseTicket due in (host.Worker.MachineOf(group) as KvStateMachine)?.Unfinished.DueLeases ?? [])
+            if (ending.Count < MaxEnding && ending.Add(due.Lease.Id)) _ = EndAsync(group, due, ending);
+    }
+
+    private async Pending<bool> EndAsync(GroupId group, LeaseTicket due, HashSet<long> ending)
+    {
+        byte[] revoke = new LeaseRequest([due.Lease]).As(KvOperation.Revoke).Encode();
+        KvResponse answer = await new TxnPlan(NewCalls(), shared, revoke, due.Lease.Home) { Spread = due.Spread, IsExpiry = true }.RunAsync();
+        ending.Remove(due.Lease.Id);
+        if (answer.Error is null) EndDue(group);
+        return answer.Error is null;
+    }
+
+    private sealed class Job(long since, ulong? home)
+    {
+        public long Since => since;
+
+        /// <summary>Null for a decision.</summary>
+        public ulong? Home => home;
+
+        public long SeenAt { get; set; }
+
+        public bool IsRunning { get; set; }
+    }
+}
