@@ -8,7 +8,7 @@ internal static class GetVerb
 {
     public static Command Create(Screen screen)
     {
-        Option<ulong> revision = KeyArgument.Revision("--revision", "Read the key as it was at this revision of its shard.");
+        Option<ulong> revision = KeyArgument.Revision("--revision", "Read the key as it was at this revision.");
         Option<string> consistency = new("--consistency")
         {
             Description = "linearizable shows every write acknowledged before; lease may be faster where the cluster has leases; stale is what the nearest replica has, at once.",

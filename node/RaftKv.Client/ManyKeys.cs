@@ -81,7 +81,8 @@ public sealed record Compare(ReadOnlyMemory<byte> Key, CompareTarget Target, Com
 }
 
 /// <summary>
-/// If all comparisons hold, <c>Then</c> runs, else <c>Else</c>. All keys must be in one shard, as keys with the same <c>{tag}</c> are.
+/// If all comparisons hold, <c>Then</c> runs, else <c>Else</c>. The keys may be in any shards. With <c>revisions=shard</c> they must
+/// be in one, as keys with the same <c>{tag}</c> are.
 /// </summary>
 public sealed record Txn(ImmutableArray<Compare> Compare, ImmutableArray<Operation> Then, ImmutableArray<Operation> Else);
 

@@ -33,7 +33,7 @@ public sealed partial class RaftKvClient
         return batch with { Items = [.. items] };
     }
 
-    /// <summary>Runs a transaction, atomically, in one shard.</summary>
+    /// <summary>Runs a transaction, atomically and at one revision.</summary>
     public async Task<TxnResult> TxnAsync(Txn txn, CancellationToken cancellation = default)
     {
         Run run = await PostAsync("v1/txn", ManyKeysJson.Write(txn), txn.Then.Concat(txn.Else).Any(operation => operation.IsWrite), cancellation);

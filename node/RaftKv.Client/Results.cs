@@ -68,7 +68,7 @@ public enum ReadConsistency
 }
 
 /// <summary>How to read.</summary>
-/// <param name="Revision">Read the key as it was at this revision of its shard; 0 for the newest.</param>
+/// <param name="Revision">Read the key as it was at this revision; 0 for the newest.</param>
 public readonly record struct GetOptions(ReadConsistency Consistency = ReadConsistency.Linearizable, ulong Revision = 0)
 {
     internal string Query => ConsistencyQuery + (Revision > 0 ? string.Create(CultureInfo.InvariantCulture, $"&revision={Revision}") : "");

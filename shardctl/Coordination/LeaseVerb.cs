@@ -12,7 +12,7 @@ internal static class LeaseVerb
     {
         Argument<long> ttl = new("ttl") { Description = "In seconds; at least 2 are granted.", CustomParser = PutVerb.TtlOf };
         Argument<LeaseId> id = new("id") { Description = "As 'lease grant' prints it.", CustomParser = CoordinationOptions.LeaseOf };
-        Option<string?> tag = new("--tag") { Description = "The {tag} of its keys; needed on several shards.", HelpName = "TAG" };
+        Option<string?> tag = new("--tag") { Description = "The {tag} of its keys; needed with revisions=shard.", HelpName = "TAG" };
         Command grant = new("grant", "Make a lease, and print its id.") { ttl, tag };
         return new Command("lease", "Grant, renew and revoke leases. A key that is put with a lease goes when the lease ends.")
         {
@@ -36,7 +36,7 @@ internal static class LeaseVerb
         }
         catch (RaftKvException failure) when (failure.Error.Code == ErrorCode.SpansShards.Code)
         {
-            throw new CommandException(ExitCode.Usage, "this cluster has several shards: name the {tag} of the lease's keys with --tag");
+            throw new CommandException(ExitCode.Usage, "this cluster has several shards and revisions=shard: name the {tag} of the lease's keys with --tag");
         }
     }
 

@@ -15,7 +15,7 @@ internal static class LockVerb
 
     public static Command Create(Screen screen)
     {
-        Argument<string> name = new("name") { Description = "The lock. On a cluster of several shards its name needs a {tag}." };
+        Argument<string> name = new("name") { Description = "The lock. On several shards with revisions=shard its name needs a {tag}." };
         Argument<string[]> words = new("command") { Description = "After '--': the program and its arguments." };
         Option<long> ttl = new("--ttl")
         {

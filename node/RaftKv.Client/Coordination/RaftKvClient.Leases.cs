@@ -9,7 +9,7 @@ public sealed partial class RaftKvClient
 {
     /// <summary>Grants a lease that renews itself until it is disposed.</summary>
     /// <param name="ttl">In whole seconds. The servers grant at least 2.</param>
-    /// <param name="tag">The {tag} of the lease's keys, with or without braces. A cluster of several shards needs it.</param>
+    /// <param name="tag">The {tag} of the lease's keys, with or without braces. Several shards with <c>revisions=shard</c> need it.</param>
     public async Task<Lease> KeepLeaseAsync(TimeSpan ttl, string? tag = null, CancellationToken cancellation = default)
     {
         Run run = await GrantAsync(ttl, tag, cancellation);

@@ -3,7 +3,10 @@ using System.Text;
 
 namespace RaftKv.Client;
 
-/// <summary>What to watch: one key, or all keys that begin with <c>Key</c>. On several shards a prefix must include a {tag}.</summary>
+/// <summary>
+/// What to watch: one key, or all keys that begin with <c>Key</c>. On several shards with <c>revisions=shard</c> a prefix must include a
+/// {tag}.
+/// </summary>
 public sealed record WatchQuery(ReadOnlyMemory<byte> Key, bool IsPrefix = false)
 {
     /// <summary>The first revision wanted; 0: whatever happens after a node has accepted the watch.</summary>
