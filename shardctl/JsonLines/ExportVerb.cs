@@ -151,7 +151,7 @@ internal static class ExportVerb
             }
             catch (ListFailedException failure) when (query.IsSnapshot && MayGoOnWithoutSnapshot(failure.Error))
             {
-                if (Revision is not null) screen.Complain($"warning: revision {Revision} was compacted meanwhile, so later keys are as they are now");
+                if (Revision is not null) screen.Complain($"warning: revision {Revision} cannot be read any more ({failure.Error.Code}), so later keys are as they are now");
                 Revision = null;
                 return await CopyAsync(client, query with { IsSnapshot = false, Cursor = _waitingCursor }, endpoints, stop);
             }
@@ -165,9 +165,12 @@ internal static class ExportVerb
             }
         }
 
-        /// <summary>Shards may count by themselves, a node may be of an older release, or the controller may have no leader.</summary>
-        private bool MayGoOnWithoutSnapshot(RequestError error) => error.Code == ErrorCode.RevisionCompacted.Code || (_waitingCursor is null
-            && Array.Exists([ErrorCode.SpansShards, ErrorCode.BadArgument, ErrorCode.UpgradeUnfinished, ErrorCode.NoLeader], known => known.Code == error.Code));
+        /// <summary>
+        /// History may have gone, shards may count by themselves, or a node may be of an older release. Before the first key, the controller
+        /// may be what has no leader.
+        /// </summary>
+        private bool MayGoOnWithoutSnapshot(RequestError error) => (_waitingCursor is null && error.Code == ErrorCode.NoLeader.Code) || Array.Exists(
+            [ErrorCode.RevisionCompacted, ErrorCode.SpansShards, ErrorCode.UnknownParameter, ErrorCode.UpgradeUnfinished], known => known.Code == error.Code);
 
         private async Task FlushAsync()
         {

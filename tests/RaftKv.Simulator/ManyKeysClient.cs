@@ -34,7 +34,8 @@ internal sealed class ManyKeysClient(World world, SplitMix random)
             case < 4: Batch(); break;
             case < 7: WritePair(); break;
             case < 8: ReadPair(); break;
-            default: List(); break;
+            case < 9 when world.Options.IsUntagged: ListAtOneRevision(); break;
+            default: List(OpenAll(), revision: 0); break;
         }
     }
 
@@ -122,12 +123,30 @@ internal sealed class ManyKeysClient(World world, SplitMix random)
         });
     }
 
-    /// <summary>All keys of the histories. Whatever it shows, or does not, is a read of each key.</summary>
-    private void List()
+    private Operation[] OpenAll() => [.. Enumerable.Range(0, world.Options.Keys).Select(World.KeyName).Concat([Left, Right]).Select(key => Open(key, RegisterRequest.Get))];
+
+    private void ListAtOneRevision()
     {
-        string[] keys = [.. Enumerable.Range(0, world.Options.Keys).Select(World.KeyName), Left, Right];
-        Operation[] open = [.. keys.Select(key => Open(key, RegisterRequest.Get))];
-        KvListPlan plan = new(new KvListQuery("k"u8.ToArray(), "l"u8.ToArray()), world.Map, maxBytes: 1 + random.Below(100_000));
+        Operation[] open = OpenAll();
+        SimCall.SendNew(world, random, ChangesRequest.Head(EtcdRange.OfPrefix(default)).ToRequest(), hash: 0, head =>
+        {
+            if (head.Error is null)
+            {
+                List(open, ChangesChunk.Decode(head.Value).Newest);
+                return;
+            }
+
+            foreach (Operation get in open) Close(get, RegisterOutcome.Failed, null);
+            Later();
+        });
+    }
+
+    /// <summary>All keys of the histories. Whatever it shows, or does not, is a read of each key.</summary>
+    /// <param name="revision">0: each shard as it is.</param>
+    private void List(Operation[] open, ulong revision)
+    {
+        string[] keys = [.. open.Select(get => get.Key)];
+        KvListPlan plan = new(new KvListQuery("k"u8.ToArray(), "l"u8.ToArray()) { Revision = revision }, world.Map, maxBytes: 1 + random.Below(100_000));
         long maxRows = 1 + random.Below(4);
         List<KvListItem> items = [];
         world.Trace(() => $"client {_process} lists");
@@ -180,7 +199,7 @@ internal sealed class ManyKeysClient(World world, SplitMix random)
         {
             for (int i = 1; i < items.Count; i++) Invariant.Holds(items[i - 1].Row.Key.Span.SequenceCompareTo(items[i].Row.Key.Span) < 0, "a list out of order");
             Dictionary<string, KvRow> shown = items.ToDictionary(item => Encoding.UTF8.GetString(item.Row.Key.Span), item => item.Row);
-            if (plan.Failure is null && !world.Options.IsUntagged) Invariant.Holds(shown.GetValueOrDefault(Left).Revision == shown.GetValueOrDefault(Right).Revision, "a list shows half a transaction");
+            if (plan.Failure is null && (revision != 0 || !world.Options.IsUntagged)) Invariant.Holds(shown.GetValueOrDefault(Left).Revision == shown.GetValueOrDefault(Right).Revision, "a list shows half a transaction");
             for (int i = 0; i < keys.Length; i++)
                 Close(open[i], plan.Failure is not null ? RegisterOutcome.Failed : shown.TryGetValue(keys[i], out KvRow row) ? SimCall.Found(row.Value, row.Revision) : RegisterOutcome.Absent, null); // A list stands at no one index.
             Later();

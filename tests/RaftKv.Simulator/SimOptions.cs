@@ -248,7 +248,8 @@ internal sealed partial record SimOptions
         bool hasController = theme is null ? new SplitMix(seed).Fork(16655).Below(3) == 0 : theme >= SimTheme.Controller;
         if (!hasController) return world;
         SplitMix sequence = new SplitMix(seed).Fork(45);
-        SimTheme? spanning = theme >= SimTheme.Spanning ? theme : null;
+        SplitMix kinds = new SplitMix(seed).Fork(49);
+        SimTheme? spanning = theme >= SimTheme.Spanning ? theme : theme is null && kinds.Below(2) == 0 ? SimTheme.Spanning + (int)kinds.Below(4) : null;
         world = world.WithController(spanning is null ? theme : null, new SplitMix(seed).Fork(18));
         return spanning is { } kind ? world.WithSequence(kind, sequence) : world;
     }

@@ -53,16 +53,19 @@ internal enum SimTheme
     /// <summary>Only asked for: as <see cref="Upgrades"/>, from release 1.1.</summary>
     UpgradesFrom11 = 25,
 
-    /// <summary>Only asked for: several shards share one sequence from the start, and all kinds of clients span them.</summary>
+    /// <summary>
+    /// Several shards share one sequence from the start, and all kinds of clients span them. Every other drawn world with a controller is of
+    /// this theme or of one behind it.
+    /// </summary>
     Spanning = 26,
 
-    /// <summary>Only asked for: the same clients on one shard, which adopts the sequence when it splits.</summary>
+    /// <summary>The same clients on one shard, which adopts the sequence when it splits.</summary>
     FirstSplit = 27,
 
-    /// <summary>Only asked for: several shards count by themselves until the administrator lets them adopt the sequence.</summary>
+    /// <summary>Several shards count by themselves until the administrator lets them adopt the sequence.</summary>
     Adoption = 28,
 
-    /// <summary>Only asked for: as <see cref="Spanning"/>, on a swift network whose nodes and leaders are killed and cut off all the time.</summary>
+    /// <summary>As <see cref="Spanning"/>, on a swift network whose nodes and leaders are killed and cut off all the time.</summary>
     Coordinators = 29,
 }
 

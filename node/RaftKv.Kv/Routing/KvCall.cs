@@ -57,9 +57,13 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>It has named a revision that a replica lacks. Only a frame tells whether that has come.</summary>
     internal bool IsAhead { get; set; }
 
-    /// <summary>With one sequence, it is read at a frame.</summary>
+    /// <summary>
+    /// With one sequence, it is read at a frame. A read index would let it miss a write that is numbered and not yet committed, after a
+    /// later revision of another shard was acknowledged. Only gets and lists of the HTTP API may: they are ordered within a key.
+    /// </summary>
     internal bool WantsFrame => IsAhead || (Consistency == KvConsistency.Linearizable
-        && (Operation is KvOperation.EtcdRead or KvOperation.EtcdList or KvOperation.Changes || (Operation == KvOperation.Get && NeedsClusterRevision)));
+        && (Operation is KvOperation.ReadTxn or KvOperation.EtcdRead or KvOperation.EtcdList or KvOperation.Changes
+            || (Operation == KvOperation.Get && NeedsClusterRevision)));
 
     internal bool AwaitsFrame { get; set; }
 

@@ -37,6 +37,7 @@ internal sealed class KvAnswers(string nodeName, LiveMap map)
         {
             SetShard(headers, map.Current.ByHash(hash));
             if (response.Term.Value != 0) headers.Set("RaftKv-Term", response.Term.Value);
+            if (response is { Error: null, Revision: not 0 }) headers.Set("RaftKv-Revision", response.Revision);
             return;
         }
 

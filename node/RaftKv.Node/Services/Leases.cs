@@ -18,7 +18,7 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
         access.Check(caller, AccessAction.Lease);
         shards.Resolve(tagHash, static count =>
             $"this cluster has {count} shards, and a lease lives in the shard of its keys. Give them the same {{tag}}, and name it in the "
-            + "grant: as the member \"tag\" over HTTP, as the metadata raftkv-tag in etcd's API");
+            + "grant: as the member \"tag\" over HTTP, as the metadata raftkv-tag in etcd's API. Or set revisions=cluster");
         long deadline = caller.Deadline;
         ttlSeconds = Math.Max(ttlSeconds, MinTtlSeconds);
         while (true)

@@ -26,7 +26,12 @@ internal sealed class Lists(RequestDispatcher dispatcher, Access access, ShardRe
         access.Check(caller, AccessAction.Use, Footprint.Of(new EtcdRange(query.Start, query.End), KeyUse.Read));
         shards.Resolve(hash: null, static count =>
             $"this cluster has {count} shards, each with revisions of its own. List without a revision, or set revisions=cluster");
-        if (revision != 0 && revision < shards.Since) throw new ApiException(ErrorCode.RevisionCompacted, $"revision {revision} is below {shards.Since}, where the shards' shared history begins");
+        if (revision != 0 && shards.Since is { } since && revision < since)
+        {
+            string detail = $"revision {revision} is below {since}, where the shards' shared history begins";
+            throw new ApiException(ErrorCode.RevisionCompacted, detail, (long)since, (long)revision);
+        }
+
         if (revision != 0) return query with { Revision = revision };
 
         KvRequest head = ChangesRequest.Head(EtcdRange.OfPrefix(default)).ToRequest();

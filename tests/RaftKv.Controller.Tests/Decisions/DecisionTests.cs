@@ -57,6 +57,19 @@ public sealed class DecisionTests
     }
 
     [Fact]
+    public void Several_shards_adopt_one_sequence_only_when_upgraded_and_confirmed_and_for_good()
+    {
+        Command adopt = new(CommandKind.Configure) { Settings = [(Setting.Revisions, (long)RevisionScope.Cluster)], IsConfirmed = true };
+        Assert.Equal(ErrorCode.UpgradeUnfinished, _script.Ask(adopt).Error);
+        _script.Cluster.State = State with { Version = ClusterState.BudgetVersion };
+        Assert.Contains("--confirm", _script.Ask(adopt with { IsConfirmed = false }).Detail, StringComparison.Ordinal);
+        Assert.False(State.IsAdopting);
+        Assert.Null(_script.Ask(adopt).Error);
+        Assert.True(State.IsAdopting);
+        Assert.Contains("no way back", Ask("set Revisions 0").Detail, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void A_busy_shard_names_the_first_operation()
     {
         ClusterOperation? first = Ask("move 1 c d").Operation;

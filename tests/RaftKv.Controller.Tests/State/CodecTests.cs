@@ -1,4 +1,5 @@
 using CsCheck;
+using RaftKv.Contracts;
 using RaftKv.MultiRaft.Tests;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Simulator;
@@ -47,6 +48,20 @@ public sealed class CodecTests
         byte[] bytes = Samples.Bytes(Samples.Result with { Census = census }, (writer, result) => result.Write(writer));
         Assert.Equal([.. Formats[^1].Bytes, 1, 0, 0, 0, 55, 0, 0, 0, 0, 0, 0, 0], bytes);
         Assert.Equal(bytes, Formats[^1].Copy(bytes));
+    }
+
+    [Fact]
+    public void The_sequence_and_stuck_transactions_are_read_back()
+    {
+        ClusterState state = Samples.State with { Since = 0, Settings = Samples.State.Settings with { Revisions = RevisionScope.Cluster } };
+        ByteReader reader = new(Samples.Bytes(state, StateCodec.Write));
+        ClusterState read = StateCodec.ReadState(ref reader);
+        Assert.Equal((state.Since, state.Settings), (read.Since, read.Settings));
+
+        NodeReport report = Samples.Report with { HasClosed = false, Stuck = [new(new(1), new(2, 3, 4, 5), 6, new(7))] };
+        reader = new(Samples.Bytes(report, ReportCodec.Write));
+        NodeReport told = ReportCodec.ReadReport(ref reader);
+        Assert.Equal((false, report.Stuck[0]), (told.HasClosed, Assert.Single(told.Stuck)));
     }
 
     [Fact]

@@ -36,10 +36,11 @@ internal sealed class DrivenShard : IDisposable
 
     public T Apply<T>(KvRequest request) => (T)Apply(request.Encode())!;
 
-    public object? Apply(byte[] command)
+    /// <param name="number">The first of those that the sequencer has given it.</param>
+    public object? Apply(byte[] command, ulong number = 0)
     {
         Machine.Begin();
-        object? result = Machine.Apply(new Entry(new LogIndex(++_last), Term, EntryKind.Command, Level, Now, 0, command), wantsResult: true);
+        object? result = Machine.Apply(new Entry(new LogIndex(++_last), Term, EntryKind.Command, Level, Now, number, command), wantsResult: true);
         Machine.Commit();
         return result;
     }

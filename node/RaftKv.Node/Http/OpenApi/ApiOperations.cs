@@ -40,7 +40,7 @@ internal static class ApiOperations
         {
             Request = Json<BatchRequestJson>(), Parameters = OfWrite,
         },
-        new("POST /v1/txn", "txn", "Compare, then, else on keys of one shard; atomic", Json<TxnAnswer>())
+        new("POST /v1/txn", "txn", "Compare, then, else on any keys; atomic", Json<TxnAnswer>())
         {
             Request = Json<TxnRequestJson>(), Parameters = OfWrite, AnswerHeaders = AfterWrite,
         },

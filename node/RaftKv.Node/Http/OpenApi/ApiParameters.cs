@@ -14,7 +14,7 @@ internal static class ApiParameters
     public static readonly ApiParameter Key = InPath("key", Text, "Any bytes, percent-encoded.");
     public static readonly ApiParameter Key64 = Query("key64", Text, "The key in base64url.") with { IsRequired = true };
     public static readonly ApiParameter LeaseId = InPath("id", HexId, "The lease.");
-    public static readonly ApiParameter LockName = InPath("name", Text, "Any bytes. On several shards it needs the {tag} of its lease.");
+    public static readonly ApiParameter LockName = InPath("name", Text, "Any bytes. On several shards with revisions=shard it needs the {tag} of its lease.");
     public static readonly ApiParameter NodeName = InPath("name", Text, "The node.");
     public static readonly ApiParameter ShardId = InPath("id", Whole, "The shard.");
     public static readonly ApiParameter OperationId = InPath("id", Positive, "The operation.");
@@ -51,7 +51,7 @@ internal static class ApiParameters
     public static readonly ApiParameter[] OfGet =
     [
         Query("consistency", OneOf("linearizable", "lease", "stale"), "Of a read of one key. By default linearizable."),
-        Query("revision", Positive, "Read one key as it was at this revision of its shard."),
+        Query("revision", Positive, "Read one key as it was at this revision."),
         .. Conditions,
     ];
 

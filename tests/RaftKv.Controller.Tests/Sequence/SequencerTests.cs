@@ -1,0 +1,33 @@
+using RaftKv.Contracts;
+using RaftKv.Kv;
+
+namespace RaftKv.Controller.Tests;
+
+public sealed class SequencerTests
+{
+    private static readonly HashRange s_lower = new(0, 1UL << 63);
+    private static readonly HashRange s_upper = new(1UL << 63, 0);
+
+    private readonly Sequencer _sequencer = new(bound: 100, since: 0);
+
+    [Fact]
+    public void Numbers_begin_above_the_bound_and_above_the_revision_of_their_shard()
+    {
+        NumberQuestion question = new(1, default, [new(s_lower, 7, 3), new(s_upper, 500, 2)]);
+        Assert.Equal(502UL, _sequencer.BoundFor(question));
+        Assert.Equal([101, 501], _sequencer.Answer(question).Firsts);
+        Assert.Equal(new FramePosition(100, 502), _sequencer.Position);
+    }
+
+    [Fact]
+    public void A_frame_has_only_the_marks_that_the_node_lacks()
+    {
+        FramePosition known = _sequencer.Answer(new(1, default, [new(s_lower, 0, 1), new(s_upper, 0, 1)])).Frame.Position;
+        _sequencer.Answer(new(2, known, [new(s_lower, 0, 5)]));
+        Assert.Equal([new Mark(s_lower, 107)], _sequencer.FrameAfter(known).Marks);
+        Assert.Empty(_sequencer.FrameAfter(_sequencer.Position).Marks);
+
+        // What a node knows of an earlier sequencer counts for nothing.
+        Assert.Equal(2, _sequencer.FrameAfter(known with { Base = 1 }).Marks.Count);
+    }
+}

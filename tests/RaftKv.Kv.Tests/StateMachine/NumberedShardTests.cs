@@ -1,0 +1,147 @@
+using Google.Protobuf;
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+using RaftKv.MultiRaft;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv.Tests.StateMachine;
+
+/// <summary>The lower half of a shard that has adopted the sequence and split. The test is the sequencer, and the node of each transaction.</summary>
+public sealed class NumberedShardTests : IDisposable
+{
+    private const ulong Cut = 1UL << 63;
+
+    private static readonly string[] s_own = [.. Enumerable.Range(0, 20).Select(i => $"k{i}").Where(key => KeyHash.Of(Entries.Bytes(key)) < Cut)];
+    private static readonly TxnId s_id = new(5, 1, 1, 0);
+    private static readonly LeaseName s_guest = LeaseName.Make(Cut, 1);
+
+    private readonly DrivenShard _shard = new(Limits.Default with { HistoryMillis = 1_000, HistoryRevisions = 20 }) { Level = FeatureLevel.WithBudget };
+
+    public NumberedShardTests()
+    {
+        _shard.Apply(KvRequest.AdoptCommand);
+        _shard.Apply(new ShardSplit(ShardEpoch.Initial, Cut, new GroupId(2)).ToCommand());
+    }
+
+    private ulong Version => _shard.Machine.Meta.Epoch.Version;
+
+    public void Dispose() => _shard.Dispose();
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(49)]
+    [InlineData(50)]
+    public void A_write_whose_number_is_missing_or_not_above_the_revision_does_nothing(ulong number)
+    {
+        Assert.Equal(50UL, Assert.IsType<KvApplied>(Put(s_own[0], 50)).Revision);
+        Assert.Equal(ConflictKind.Late, KindOf(Put(s_own[1], number)));
+        Assert.Equal((false, 50UL), (_shard.Has(s_own[1]), _shard.Machine.Meta.Revision));
+    }
+
+    [Fact]
+    public void A_part_keeps_its_locks_through_a_restart_and_writes_at_the_revision_of_its_decision()
+    {
+        Compare absent = new() { Key = Etcd.Text(s_own[1]), Target = Compare.Types.CompareTarget.Version };
+        Prepare(new TxnRequest { Compare = { absent }, Success = { Etcd.Put(s_own[0]) } }, number: 10);
+        _shard.Restart();
+        Assert.Equal((ConflictKind.Locked, ConflictKind.Locked), (KindOf(Put(s_own[0], 11)), KindOf(Put(s_own[1], 12))));
+        Assert.IsType<KvApplied>(Put(s_own[2], 30));
+        Assert.Empty(_shard.Check());
+
+        Settle(SettlementKind.Commit, new TxnDecision(20, [true]));
+        Assert.Equal(20UL, _shard.Machine.Get(Entries.Bytes(s_own[0])).Revision);
+        Assert.False(_shard.Machine.Unfinished.HasTransactions);
+        Assert.Empty(_shard.Check());
+    }
+
+    [Fact]
+    public void A_prepare_that_comes_again_after_the_commit_writes_nothing_twice()
+    {
+        TxnRequest txn = EtcdTxn.Of(Etcd.Put(s_own[0]));
+        foreach (ulong number in (ulong[])[10, 30])
+        {
+            Prepare(txn, number);
+            Settle(SettlementKind.Commit, new TxnDecision(20, [true]));
+        }
+
+        Assert.Equal(1UL, _shard.Machine.Get(Entries.Bytes(s_own[0])).Version);
+    }
+
+    [Fact]
+    public void A_home_that_has_said_aborted_never_decides_otherwise()
+    {
+        Assert.Null(Assert.IsType<StepApplied>(Settle(SettlementKind.Outcome)).Decision);
+        _shard.Restart();
+        TxnPart finish = PartOf(EtcdTxn.Of(Etcd.Put(s_own[0]))) with { Votes = [new Vote(new HashRange(Cut, 0)).Encode()] };
+        Assert.Equal(ConflictKind.Aborted, KindOf(_shard.Apply(finish.As(KvOperation.Finish).Encode(), 10)));
+
+        _shard.Apply((finish with { Id = s_id with { Number = 6 } }).As(KvOperation.Finish).Encode(), 11);
+        Assert.Equal(11UL, Assert.Single(_shard.Machine.Unfinished.Decisions).Decision.Revision);
+    }
+
+    [Fact]
+    public void A_shard_does_not_split_while_it_has_a_part()
+    {
+        byte[] split = new ShardSplit(_shard.Machine.Meta.Epoch, Cut / 2, new GroupId(3)).ToCommand();
+        Prepare(EtcdTxn.Of(Etcd.Put(s_own[0])), number: 10);
+        _shard.Apply(split);
+        Assert.Equal(2UL, Version);
+        Settle(SettlementKind.Abort);
+        _shard.Apply(split);
+        Assert.Equal(3UL, Version);
+    }
+
+    [Fact]
+    public void The_end_of_a_lease_voids_its_earlier_tickets_also_where_it_had_no_key()
+    {
+        TxnPart revoke = new(s_id, Version, new LeaseRequest([s_guest]).As(KvOperation.Revoke).Encode());
+        _shard.Apply(revoke.As(KvOperation.Prepare).Encode(), 10);
+        Assert.Equal(ConflictKind.Locked, KindOf(Attach(s_own[0], ticket: 5, number: 11)));
+        Settle(SettlementKind.Commit, new TxnDecision(20, [true]));
+        _shard.Restart();
+        Assert.Equal(ConflictKind.NoTicket, KindOf(Attach(s_own[0], ticket: 5, number: 21)));
+        Assert.False(_shard.Has(s_own[0]));
+    }
+
+    [Fact]
+    public void The_keys_of_a_guest_outlast_any_time_without_its_home()
+    {
+        Attach(s_own[0], ticket: 5, number: 10);
+        _shard.Now += 100 * 3_600_000UL;
+        _shard.Apply(KvRequest.ExpireCommand, 100);
+        Assert.True(_shard.Has(s_own[0]));
+        Assert.Empty(_shard.Check());
+    }
+
+    [Fact]
+    public void History_counts_the_writes_of_the_shard_and_not_the_gaps_between_them()
+    {
+        for (ulong write = 1; write <= 60; write++)
+        {
+            Put(s_own[0], write * 1_000);
+            _shard.ExpireAfter(2_000);
+        }
+
+        Assert.InRange(_shard.Machine.Meta.CompactRevision, 20_000UL, 40_000UL);
+    }
+
+    private static ConflictKind KindOf(object? result) => Assert.IsType<Conflicted>(result).Conflict.Kind;
+
+    private object? Put(string key, ulong number) => _shard.Apply(new KvRequest(KvOperation.Put, Entries.Bytes(key)).Encode(), number);
+
+    private object? Attach(string key, ulong ticket, ulong number)
+    {
+        TxnPart put = new(s_id with { Counter = number }, Version, new KvRequest(KvOperation.Put, Entries.Bytes(key)) { Lease = s_guest.Id }.Encode())
+        {
+            IsWhole = true,
+            Tickets = [new LeaseTicket(s_guest, ticket, ulong.MaxValue)],
+        };
+        return _shard.Apply(put.As(KvOperation.Finish).Encode(), number);
+    }
+
+    private TxnPart PartOf(TxnRequest txn) => new(s_id, Version, new KvRequest(KvOperation.EtcdTxn, default, txn.ToByteArray()).Encode());
+
+    private void Prepare(TxnRequest txn, ulong number) => Assert.IsType<StepApplied>(_shard.Apply(PartOf(txn).As(KvOperation.Prepare).Encode(), number));
+
+    private object? Settle(SettlementKind kind, TxnDecision? decision = null) => _shard.Apply(new Settlement(kind, s_id, 0, decision).ToRequest().Encode());
+}
