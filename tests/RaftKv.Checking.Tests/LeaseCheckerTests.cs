@@ -68,6 +68,18 @@ public sealed class LeaseCheckerTests
     }
 
     [Fact]
+    public void With_one_sequence_keys_may_stay_while_writes_fail_though_reads_go_on()
+    {
+        ClientCall[] history = [.. s_start, .. Enumerable.Range(1, 9).Select(n => Read(n * 500, s_keys)), Write(5_000, 9, "c")];
+        Assert.Null(LeaseChecker.Check([.. history, FailedWrite(2_000)], GraceMicros, ClockError.None, hasOneSequence: true).Finding);
+        AssertInvalid(LeaseChecker.Check([.. history, FailedWrite(2_000)], GraceMicros, ClockError.None), "late");
+        AssertInvalid(LeaseChecker.Check([.. history, FailedWrite(1_200)], GraceMicros, ClockError.None, hasOneSequence: true), "late");
+        AssertInvalid(LeaseChecker.Check(history, GraceMicros, ClockError.None, hasOneSequence: true), "late");
+
+        static ClientCall FailedWrite(long at) => Write(at, 0, "d").Rejected("no-leader");
+    }
+
+    [Fact]
     public void Too_little_is_not_valid()
     {
         AssertUnknown(Check(Read(1_500, s_keys), Deleted(3_000, 3, s_keys)), "only a renewal");

@@ -1,6 +1,7 @@
 using RaftKv.Checking;
 using RaftKv.Checking.Histories;
 using RaftKv.Harness.Histories;
+using RaftKv.Harness.Plans;
 
 namespace RaftKv.Harness.Tests;
 
@@ -26,6 +27,19 @@ public sealed class HistoryFileTests : IDisposable
         ClockError clocks = new(FastestPerMille: 1_300, LostMicros: 7);
         using (HistoryWriter writer = new(_path, "ttl", 1, clocks)) writer.Finish();
         Assert.Equal(clocks, HistoryReader.Read(_path).Head.Clocks);
+    }
+
+    [Theory]
+    [InlineData("", false)]
+    [InlineData(",\"revisions\":\"shard\"", false)]
+    [InlineData(",\"revisions\":\"cluster\"", true)]
+    public async Task A_plan_or_history_has_one_sequence_only_if_it_says_so(string member, bool hasOneSequence)
+    {
+        File.WriteAllText(_path, $$"""{"workload":"bank"{{member}}}""");
+        Assert.Equal(hasOneSequence, RunPlan.Read(_path).HasOneSequence);
+
+        File.WriteAllLines(_path, [$$"""{"format":"raftkv-history","version":1,"workload":"bank"{{member}}}""", """{"calls":0}"""]);
+        Assert.Equal(hasOneSequence, (await JepsenStyle.RunAsync("check", _path)).Output.Contains("sequence", StringComparison.Ordinal));
     }
 
     [Fact]

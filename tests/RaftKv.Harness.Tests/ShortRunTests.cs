@@ -18,6 +18,13 @@ public sealed class ShortRunTests : IDisposable
         RunAsync("register", "split,move,replace-node,kill", nodes: 5);
 
     [Fact, Trait("Stage", "long")]
+    public Task Transactions_over_shards_stay_strictly_serializable_while_leaders_are_killed_and_shards_split() =>
+        RunAsync("append", "kill-leader,split");
+
+    [Fact, Trait("Stage", "long")]
+    public Task Shards_that_count_by_themselves_keep_the_totals_of_banks() => RunAsync("bank", "kill-leader", revisions: "shard");
+
+    [Fact, Trait("Stage", "long")]
     public async Task Nothing_acknowledged_is_lost_when_the_power_of_all_nodes_fails()
     {
         JepsenStyle.RequireDiskImages();
@@ -32,11 +39,11 @@ public sealed class ShortRunTests : IDisposable
         Assert.DoesNotContain(Directory.EnumerateFileSystemEntries("/sys/class/net").Concat(Directory.EnumerateFileSystemEntries("/run/netns")), path => Path.GetFileName(path).StartsWith($"js{Environment.ProcessId}", StringComparison.Ordinal));
     }
 
-    private async Task RunAsync(string workload, string faults, int nodes = 3)
+    private async Task RunAsync(string workload, string faults, int nodes = 3, string revisions = "cluster")
     {
         (int exitCode, string output, string error) = await JepsenStyle.RunAsync(
             "run", workload, "--nodes", $"{nodes}", "--faults", faults, "--time", "13s", "--rate", "200", "--concurrency", "8",
-            "--shards", "2", "--seed", "11", "--out", _directory.FullName);
+            "--shards", "2", "--revisions", revisions, "--seed", "11", "--out", _directory.FullName);
         Assert.True(exitCode == ExitCode.Valid, output + error);
         Assert.Contains("VALID: ", output, StringComparison.Ordinal);
 

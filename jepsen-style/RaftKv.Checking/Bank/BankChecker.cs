@@ -4,12 +4,12 @@ using RaftKv.Checking.Histories;
 namespace RaftKv.Checking.Bank;
 
 /// <summary>
-/// Checks banks. The accounts of a bank are keys with one prefix, in one shard. A transfer is a transaction that compares the revisions of
+/// Checks banks. The accounts of a bank are keys with one prefix. A transfer is a transaction that compares the revisions of
 /// two accounts and puts both. A transaction that reads all accounts must see the initial total, no negative balance, and one state: it
 /// must not see one account after a transfer and the other one before it.
 /// </summary>
 /// <remarks>
-/// <para>Revisions show whether a read saw one state, because they order all writes of the shard. If the newest account of a read is at
+/// <para>Revisions show whether a read saw one state, because they order all writes of the bank. If the newest account of a read is at
 /// revision r, every other account must be at its last known change up to r, whether an answer or another read tells of that change. This
 /// finds a mixed state even when its total happens to be right.</para>
 /// <para>An account is opened by a put that requires its absence. Without that condition, an opening that takes effect late would create

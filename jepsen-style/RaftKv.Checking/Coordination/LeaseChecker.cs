@@ -10,10 +10,11 @@ public static class LeaseChecker
     private const string Name = "lease";
 
     /// <param name="graceMicros">How late a lease may end while its shard answers.</param>
-    public static CheckVerdict Check(IReadOnlyList<ClientCall> history, long graceMicros, ClockError clocks)
+    /// <param name="hasOneSequence">Whether the end of a lease needs the sequencer, and may need any shard.</param>
+    public static CheckVerdict Check(IReadOnlyList<ClientCall> history, long graceMicros, ClockError clocks, bool hasOneSequence = false)
     {
         history = LastShards.Rewrite(history);
-        SilentTimes silent = new(history);
+        SilentTimes silent = new(history, hasOneSequence);
         ILookup<string, Look> byKey = LooksIn(history).ToLookup(look => look.Key);
         (int leases, int renewed, int expired, int left) = (0, 0, 0, 0);
         foreach (LeaseLife lease in LeaseLife.Of(history, clocks))
@@ -75,7 +76,7 @@ public static class LeaseChecker
         int lives = 1 + lease.Calls.Count(call => call is { Kind: CallKind.Renew, Outcome: OutcomeKind.Unknown });
         long since = lease.LastRenewal.Return;
         long allowed = (lives * (clocks.AtMost(lease.TtlMicros) + graceMicros))
-            + silent.MicrosWithin(last.Teller.Results[0].Position?.Shard, since, last.From);
+            + silent.MicrosOfLeaseWithin(last.Teller.Results[0].Position?.Shard, since, last.From);
         if (last.From - since <= allowed) return null;
         string sentence =
             $"late: {lease} had a key {CallText.For(last.From - since)} after it got its time; {CallText.For(allowed)} are allowed";

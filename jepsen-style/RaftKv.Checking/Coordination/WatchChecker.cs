@@ -6,7 +6,7 @@ namespace RaftKv.Checking.Coordination;
 /// Checks that all watchers of a prefix see one sequence. It is put together from every acknowledged write and every delivered event, and
 /// each connection must have delivered exactly a stretch of it.
 /// </summary>
-/// <remarks>The keys of a prefix share a shard and are watched from their beginning. Every value is written once.</remarks>
+/// <remarks>The keys of a prefix share a sequence of revisions and are watched from their beginning. Every value is written once.</remarks>
 public static class WatchChecker
 {
     private const string Name = "watch";

@@ -12,10 +12,10 @@ public enum CallKind : byte
     /// <summary>A batch: operations on any shards, each applied by itself.</summary>
     Batch,
 
-    /// <summary>A transaction on keys of one shard: comparisons, and the branches "then" and "else". It is applied as one.</summary>
+    /// <summary>A transaction: comparisons, and the branches "then" and "else". It is applied as one.</summary>
     Txn,
 
-    /// <summary>All keys with a prefix. Each shard shows one state; different shards may show states of different times.</summary>
+    /// <summary>All keys with a prefix. Each shard shows one state. Only with a revision do all shards show the same.</summary>
     List,
 
     /// <summary>One connection of a watcher. This and the following kinds have no operations.</summary>
@@ -68,6 +68,9 @@ public sealed record ClientCall(int Process, long Call, long Return, CallKind Ki
 
     /// <summary>For a transaction that is Ok: whether the comparisons held.</summary>
     public bool Succeeded { get; init; }
+
+    /// <summary>The revision that the answer of a transaction names, or at which a list shows all shards. Otherwise 0.</summary>
+    public ulong Revision { get; init; }
 
     /// <summary>For a list or watch: the prefix of the keys. For a lock or unlock: the lock's name.</summary>
     public string Prefix { get; init; } = "";

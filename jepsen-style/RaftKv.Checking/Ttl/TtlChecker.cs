@@ -28,11 +28,13 @@ public static class TtlChecker
     /// without a leader.</param>
     /// <param name="fastestClockPerMille">The speed of the fastest node clock. 1100 if the faults make one 10 % too fast, and a ttl ends
     /// that much earlier.</param>
-    public static CheckVerdict Check(IReadOnlyList<ClientCall> history, long graceMicros, long fastestClockPerMille = PerMille)
+    /// <param name="hasOneSequence">Whether expiry needs the sequencer.</param>
+    public static CheckVerdict Check(
+        IReadOnlyList<ClientCall> history, long graceMicros, long fastestClockPerMille = PerMille, bool hasOneSequence = false)
     {
         history = LastShards.Rewrite(history);
         (long early, long late) = (0, 0);
-        foreach (KeyLife key in KeyLife.Of(history, graceMicros, fastestClockPerMille))
+        foreach (KeyLife key in KeyLife.Of(history, graceMicros, fastestClockPerMille, new SilentTimes(history, hasOneSequence)))
         {
             if (key.FirstFinding() is { } finding) return new CheckVerdict(Name, early + late, finding);
             early += key.EarlyReads;
@@ -84,10 +86,9 @@ public static class TtlChecker
         /// <summary>How many reads came when it could not be there any more.</summary>
         public long LateReads { get; private set; }
 
-        public static List<KeyLife> Of(IReadOnlyList<ClientCall> history, long graceMicros, long fastestClockPerMille)
+        public static List<KeyLife> Of(IReadOnlyList<ClientCall> history, long graceMicros, long fastestClockPerMille, SilentTimes silent)
         {
             IReadOnlyList<LogicalOperation> operations = LogicalRequest.OperationsOf(history);
-            SilentTimes silent = new(history);
             SortedDictionary<string, KeyLife> keys = new(StringComparer.Ordinal);
             foreach (string key in operations.Where(operation => operation.Asked.TtlSeconds is not null).Select(operation => operation.Key)) keys.TryAdd(key, new KeyLife(key, graceMicros, fastestClockPerMille, silent));
             foreach (LogicalOperation operation in operations)

@@ -83,7 +83,6 @@ internal sealed class ApiClient : IDisposable
         return Close(open with { Results = [.. result.Items.Select((item, i) => ResultOf(operations[i], item, isOneEntry: operations[i].Kind != RequestKind.Get, i))] }, OutcomeKind.Ok, null);
     }
 
-    /// <summary>All keys must be in one shard.</summary>
     public async Task<ClientCall> TxnAsync(ImmutableArray<KvCompare> compares, ImmutableArray<KvOperation> then, ImmutableArray<KvOperation> otherwise, CancellationToken stop = default)
     {
         ClientCall open = Open(CallKind.Txn, then) with { Compares = compares, Else = otherwise };
@@ -94,18 +93,32 @@ internal sealed class ApiClient : IDisposable
         if (result.Outcome != RequestOutcome.Applied) return Close(open, OutcomeOf(result.Outcome), result.Position, result.Error);
         ImmutableArray<KvOperation> ran = result.Succeeded ? then : otherwise;
         return Close(
-            open with { Succeeded = result.Succeeded, IsReplay = result.IsReplay, Results = [.. result.Items.Select((item, i) => ResultOf(ran[i], item, open.IsWrite, i))] },
+            open with { Succeeded = result.Succeeded, Revision = result.Revision, IsReplay = result.IsReplay, Results = [.. result.Items.Select((item, i) => ResultOf(ran[i], item, open.IsWrite, i))] },
             OutcomeKind.Ok, result.Position);
     }
 
-    public async Task<ClientCall> ListAsync(string prefix, CancellationToken stop = default)
+    public Task<ClientCall> ListAsync(string prefix, CancellationToken stop = default) => ListAsync(prefix, new ListQuery(), stop);
+
+    /// <summary>Lists all shards at the newest revision.</summary>
+    public Task<ClientCall> ListSnapshotAsync(string prefix, int pageKeys, CancellationToken stop = default) =>
+        ListAsync(prefix, new ListQuery { IsSnapshot = true, PageKeys = pageKeys }, stop);
+
+    public void Dispose() => _client.Dispose();
+
+    private async Task<ClientCall> ListAsync(string prefix, ListQuery query, CancellationToken stop)
     {
         ClientCall open = Open(CallKind.List, []) with { Prefix = prefix };
         try
         {
             ImmutableArray<KvResult>.Builder found = ImmutableArray.CreateBuilder<KvResult>();
-            await foreach (ListItem item in _client.ListAsync(new ListQuery(Prefix: Bytes(prefix)), stop))
-                found.Add(new KvResult(Text(item.Key)!, OutcomeKind.Ok, true, Text(item.Value), item.Revision, 0, item.Version, PositionOf(item.Position, RequestKind.Get)));
+            await foreach (ListItem item in _client.ListAsync(query with { Prefix = Bytes(prefix) }, stop))
+            {
+                // A snapshot shows an older state than the one at the index of its items.
+                CheckingPosition? position = query.IsSnapshot ? null : PositionOf(item.Position, RequestKind.Get);
+                found.Add(new KvResult(Text(item.Key)!, OutcomeKind.Ok, true, Text(item.Value), item.Revision, 0, item.Version, position));
+                if (open.Revision == 0) open = open with { Revision = item.ListRevision ?? 0 };
+            }
+
             return Close(open with { Results = found.ToImmutable() }, OutcomeKind.Ok, null);
         }
         catch (ListFailedException failure)
@@ -113,8 +126,6 @@ internal sealed class ApiClient : IDisposable
             return Close(open, OutcomeKind.Failed, null, failure.Error);
         }
     }
-
-    public void Dispose() => _client.Dispose();
 
     private ClientCall Open(CallKind kind, ImmutableArray<KvOperation> operations) => new(Process, _recorder.Begin(), RaftKv.Checking.Operation.Never, kind, operations, OutcomeKind.Unknown);
 
@@ -149,7 +160,7 @@ internal sealed class ApiClient : IDisposable
         bool isChange = !isRefused && (operation.Kind == RequestKind.Put || (operation.Kind == RequestKind.Delete && item.Existed));
         bool isKnown = isRefused || isChange || item.Value is not null;
         RaftKv.Client.Position at = item.Position;
-        CheckingPosition? position = at.Shard == 0 ? null
+        CheckingPosition? position = at.Index == 0 ? null // In a transaction over shards only the results of its home have one.
             : isOneEntry ? CheckingPosition.OfWrite(at.Shard, at.Index, at.Item ?? ordinal) : CheckingPosition.OfRead(at.Shard, at.Index);
         return new KvResult(operation.Key, outcome, item.Existed, Text(item.Value), isKnown ? item.Revision : 0, item.PrevRevision, item.Version, position);
     }

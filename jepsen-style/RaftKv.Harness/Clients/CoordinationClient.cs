@@ -19,7 +19,7 @@ internal sealed class CoordinationClient(IReadOnlyList<ClientEndpoint> nodes, Ti
     private int? _process;
     private int _node;
 
-    public Task<ClientCall> GrantAsync(string tag, int ttlSeconds, CancellationToken stop) => CallAsync(
+    public Task<ClientCall> GrantAsync(string? tag, int ttlSeconds, CancellationToken stop) => CallAsync(
         Open(CallKind.Grant, null) with { TtlSeconds = ttlSeconds },
         Request(HttpMethod.Post, "leases", new JsonObject { ["ttl"] = ttlSeconds, ["tag"] = tag }),
         (call, answer) => call with { Lease = (string?)answer["id"] }, stop);
@@ -146,12 +146,11 @@ internal sealed class CoordinationClient(IReadOnlyList<ClientEndpoint> nodes, Ti
     }
 
     private static ClientCall ReadTxn(ClientCall call, JsonNode answer) =>
-        call with { Succeeded = true, Results = [.. answer["results"]!.AsArray().Select(ResultOf)] };
+        call with { Succeeded = true, Revision = Number(answer, "revision"), Results = [.. answer["results"]!.AsArray().Select(ResultOf)] };
 
     private static KvResult ResultOf(JsonNode? put, int item) => new(
-        (string)put!["key"]!, OutcomeKind.Ok, Number(put, "prevRevision") > 0, null, Number(put, "revision"), Number(put,
-        "prevRevision"), 0,
-        Position.OfWrite(Number(put, "shard"), Number(put, "index"), item));
+        (string)put!["key"]!, OutcomeKind.Ok, Number(put, "prevRevision") > 0, null, Number(put, "revision"), Number(put, "prevRevision"), 0,
+        Number(put, "index") is > 0 and var index ? Position.OfWrite(Number(put, "shard"), index, item) : null);
 
     private static async Task<JsonNode> BodyOfAsync(HttpResponseMessage response, CancellationToken stop) =>
         await response.Content.ReadAsStringAsync(stop) is ['{', ..] text ? JsonNode.Parse(text)! : new JsonObject();

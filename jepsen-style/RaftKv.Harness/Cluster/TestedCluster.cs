@@ -16,6 +16,7 @@ internal sealed class TestedCluster : IAsyncDisposable
     private static readonly TimeSpan StopPatience = TimeSpan.FromSeconds(12);
     private const long ImageBytes = 512L << 20;
     private const string Data = "data";
+    private const string RevisionsFlag = "--revisions";
 
     /// <summary>
     /// A disk image is small, so its node must not take it for nearly full. If the plan sets the same flags, the plan's values hold.
@@ -137,6 +138,8 @@ internal sealed class TestedCluster : IAsyncDisposable
     public static async Task<TestedCluster> StartAsync(RunPlan plan, string program, string directory, FaultNeeds needs, MadeThings made, CancellationToken stop, bool keepsData = false)
     {
         RunNetwork? network = needs.HasFlag(FaultNeeds.Namespaces) ? await RunNetwork.ChooseAsync(plan.Nodes) : null;
+        if (!plan.HasOneSequence && await KnowsRevisionsAsync(program))
+            plan = plan with { NodeOptions = [.. plan.NodeOptions, $"{RevisionsFlag}={plan.Revisions}"] };
         TestedCluster cluster = new(plan, program, directory, needs, network, made) { KeepsData = keepsData };
         try
         {
@@ -193,6 +196,10 @@ internal sealed class TestedCluster : IAsyncDisposable
         if (Network is not null) isGone &= await TryAsync("the network", Network.DeleteAsync());
         if (isGone) _made.Forget();
     }
+
+    /// <summary>Releases up to 1.1 refuse the flag. Their shards always count by themselves.</summary>
+    private static async Task<bool> KnowsRevisionsAsync(string program) =>
+        (await Shell.ReadAsync(program, "--help")).Contains(RevisionsFlag, StringComparison.Ordinal);
 
     private static async Task<bool> TryAsync(string what, Task removal)
     {

@@ -40,7 +40,7 @@ internal sealed class RaftKvFailover : FailoverCluster
 
     public static async Task<FailoverCluster> StartAsync(string program, string directory, int shards, LoadProtocol protocol, int seed, bool hasImages, CancellationToken stop)
     {
-        RunPlan plan = (new RunPlan("failover", Members, shards, Seed: seed)).Complete();
+        RunPlan plan = RunPlan.Of("failover") with { Nodes = Members, Shards = shards, Seed = seed };
         MadeThings made = MadeThings.Begin(string.Create(CultureInfo.InvariantCulture, $"{Environment.ProcessId}-{Path.GetFileName(directory)}-{Name}"));
         return new RaftKvFailover(await TestedCluster.StartAsync(plan, program, Path.Combine(directory, Name), hasImages ? FaultNeeds.Image : FaultNeeds.Nothing, made, stop), shards, protocol);
     }

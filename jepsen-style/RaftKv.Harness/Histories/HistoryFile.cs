@@ -11,7 +11,8 @@ namespace RaftKv.Harness.Histories;
 // history.jsonl has one JSON document on each line. Members may be added, but none is renamed or removed.
 //
 //   {"format":"raftkv-history","version":1,"workload":"register","seed":42}
-//       This is the first line. A member "clocks" says how wrong faults made the nodes' clocks.
+//       This is the first line. A member "clocks" says how wrong faults made the nodes' clocks. "revisions":"cluster" says that all shards
+//       shared one sequence of revisions.
 //   {"process":3,"call":1204,"return":2311,"kind":"put","operations":[{"kind":"put","key":"r1","value":"17"}],"outcome":"ok","results":[…],…}
 //   {"calls":123456}
 //       This is the last line. A file without it is incomplete and proves nothing: it lacks the calls that were open, and their effects would look like
@@ -21,7 +22,8 @@ namespace RaftKv.Harness.Histories;
 
 /// <summary>The first line of a history file.</summary>
 /// <param name="Clocks">Null if they were right.</param>
-internal sealed record HistoryHead(string Format, int Version, string Workload, int Seed, ClockError? Clocks = null)
+/// <param name="Revisions">As in <see cref="RunPlan"/>. Null means <c>shard</c>.</param>
+internal sealed record HistoryHead(string Format, int Version, string Workload, int Seed, ClockError? Clocks = null, string? Revisions = null)
 {
     public const string FormatName = "raftkv-history";
     public const int CurrentVersion = 1;
@@ -45,10 +47,10 @@ internal sealed class HistoryWriter : IDisposable
     private readonly StreamWriter _file;
     private long _calls;
 
-    public HistoryWriter(string path, string workload, int seed, ClockError? clocks = null)
+    public HistoryWriter(string path, string workload, int seed, ClockError? clocks = null, string? revisions = null)
     {
         _file = new StreamWriter(path) { NewLine = "\n" };
-        _file.WriteLine(JsonSerializer.Serialize(new HistoryHead(HistoryHead.FormatName, HistoryHead.CurrentVersion, workload, seed, clocks == ClockError.None ? null : clocks), HistoryJson.Default.HistoryHead));
+        _file.WriteLine(JsonSerializer.Serialize(new HistoryHead(HistoryHead.FormatName, HistoryHead.CurrentVersion, workload, seed, clocks == ClockError.None ? null : clocks, revisions), HistoryJson.Default.HistoryHead));
     }
 
     public void Write(ClientCall call)
@@ -78,6 +80,8 @@ internal static class HistoryReader
         HistoryHead head = Parse(file, file.ReadLine() ?? "", number, HistoryJson.Default.HistoryHead);
         if (head.Format != HistoryHead.FormatName) throw new HistoryFileException("line 1: not the head of a RaftKv history");
         if (head.Version != HistoryHead.CurrentVersion) throw new HistoryFileException($"line 1: version {head.Version}, this program reads version {HistoryHead.CurrentVersion}");
+        if (head.Revisions is not (null or RunPlan.SharedRevisions or RunPlan.OwnRevisions))
+            throw new HistoryFileException($"line 1: revisions {head.Revisions}: must be {RunPlan.SharedRevisions} or {RunPlan.OwnRevisions}");
         List<ClientCall> calls = [];
         while (file.ReadLine() is { } line)
         {

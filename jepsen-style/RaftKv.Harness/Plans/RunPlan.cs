@@ -17,13 +17,24 @@ namespace RaftKv.Harness.Plans;
 /// <param name="NodeOptions">Further flags of every node, such as <c>--snapshot-entries</c>.</param>
 /// <param name="Namespaces">Gives each node its own network namespace, even if no fault needs it.</param>
 /// <param name="FaultSeconds">How long each fault is active. Null: some seconds, at random.</param>
+/// <param name="Revisions"><c>cluster</c> or <c>shard</c>. Plans from before the setting lack it, and mean <c>shard</c>.</param>
 internal sealed record RunPlan(
     string Workload, int Nodes = 3, int Shards = 4, ImmutableArray<string> Faults = default, double Seconds = 60, double Rate = 300, int Concurrency = 10, int Seed = 1,
-    int TimeoutMillis = 2_000, ImmutableArray<string> NodeOptions = default, bool Namespaces = false, double? FaultSeconds = null)
+    int TimeoutMillis = 2_000, ImmutableArray<string> NodeOptions = default, bool Namespaces = false, double? FaultSeconds = null,
+    string Revisions = RunPlan.OwnRevisions)
 {
+    public const string SharedRevisions = "cluster";
+    public const string OwnRevisions = "shard";
     public const int MaxNodes = 9;
     public const int MaxShards = 256;
     public const int MaxConcurrency = 1_000;
+
+    /// <summary>Whether all shards share one sequence of revisions, so that calls may span them.</summary>
+    [JsonIgnore]
+    public bool HasOneSequence => Revisions == SharedRevisions;
+
+    /// <summary>A plan for a cluster as new nodes make it.</summary>
+    public static RunPlan Of(string workload) => new RunPlan(workload, Revisions: SharedRevisions).Complete();
 
     /// <summary>Reads a plan file. Throws <see cref="CommandException"/> that names what is wrong.</summary>
     public static RunPlan Read(string path)
@@ -54,13 +65,15 @@ internal sealed record RunPlan(
         Bounds.Check("seconds (--time)", Seconds, 1, 7 * 24 * 3600);
         Bounds.Check("timeoutMillis (--timeout-ms)", TimeoutMillis, 10, 60_000);
         if (FaultSeconds is { } each) Bounds.Check("faultSeconds (--fault-time)", each, 0.1, Seconds);
-        return this;
+        return Revisions is SharedRevisions or OwnRevisions
+            ? this
+            : throw new CommandException(ExitCode.Usage, $"revisions {Revisions}: must be {SharedRevisions} or {OwnRevisions}");
     }
 
     /// <summary>The command that repeats this run.</summary>
     public string CommandLine()
     {
-        List<string> words = ["bin/jepsen-style run", Workload, $"--nodes {Nodes}", $"--shards {Shards}"];
+        List<string> words = ["bin/jepsen-style run", Workload, $"--nodes {Nodes}", $"--shards {Shards}", $"--revisions {Revisions}"];
         if (!Faults.IsEmpty) words.Add($"--faults {string.Join(',', Faults)}");
         words.Add(FormattableString.Invariant($"--time {Seconds}s --rate {Rate} --concurrency {Concurrency} --seed {Seed}"));
         if (TimeoutMillis != 2_000) words.Add(FormattableString.Invariant($"--timeout-ms {TimeoutMillis}"));

@@ -44,7 +44,7 @@ internal sealed class Run(RunPlan plan, string program, string directory, Action
 
         RunFiles.MakeDirectory(directory);
         MadeThings made = MadeThings.Begin(string.Create(CultureInfo.InvariantCulture, $"{Environment.ProcessId}-{Path.GetFileName(directory)}"));
-        using HistoryWriter history = new(Path.Combine(directory, "history.jsonl"), plan.Workload, plan.Seed, clocks);
+        using HistoryWriter history = new(Path.Combine(directory, "history.jsonl"), plan.Workload, plan.Seed, clocks, plan.Revisions);
         Recorder recorder = new(history, _clock);
         FaultNeeds needs = faults.Aggregate(plan.Namespaces ? FaultNeeds.Namespaces : FaultNeeds.Nothing, (all, fault) => all | fault.Needs);
         await using TestedCluster cluster = await StartAsync(needs, made, stop);
@@ -118,7 +118,7 @@ internal sealed class Run(RunPlan plan, string program, string directory, Action
         long ended = _clock.NowMicros;
         ClientCall[] calls = recorder.Snapshot();
         tell($"{_clock.Now.TotalSeconds,6:F1} s  checking {calls.Length} calls");
-        CheckVerdict[] checks = [.. workload.Check(calls)];
+        CheckVerdict[] checks = [.. workload.CheckAll(calls)];
         // The online replay may convict where the checkers do not. Its class says why.
         if (contradiction is not null && checks.All(check => check.Finding is null)) checks = [.. checks, OnlineReplay.Explain(contradiction, calls)];
         (RunVerdict verdict, ImmutableArray<string> reasons) = Judge.Decide(checks, calls, workload, plan.Seconds, schedule, driver.Records, hasFinalRead, surprises, hitches);

@@ -37,12 +37,17 @@ internal static class Suite
             ["kill-majority", "reset"], ["pause", "slow-links"], ["isolate-leader", "kill"], ["kill-all", "corrupt"], ["kill-leader", "bridge"],
             ["kill", "partition", "split"], ["pause-leader", "kill-leader"], ["pause", "partition"],
         ];
-        RunPlan changes = new(
-            "register", Nodes: 5, Faults: ["join", "drain", "replace-node", "split", "move", "kill", "partition"], Seconds: 90, Seed: seed);
-        return [.. WorkloadCatalog.All.Select((row, i) => (row.Name, PlanOf(row.Name, i))), ("register under changes", changes.Complete())];
+        RunPlan changes = RunPlan.Of("register") with
+        {
+            Nodes = 5,
+            Faults = ["join", "drain", "replace-node", "split", "move", "kill", "partition"],
+            Seconds = 90,
+            Seed = seed,
+        };
+        return [.. WorkloadCatalog.All.Select((row, i) => (row.Name, PlanOf(row.Name, i))), ("register under changes", changes)];
 
         RunPlan PlanOf(string workload, int i) =>
-            new RunPlan(workload, Faults: [.. faults[i % faults.Length]], Seconds: 45, Seed: Seeds.Of(seed, i)).Complete();
+            RunPlan.Of(workload) with { Faults = [.. faults[i % faults.Length]], Seconds = 45, Seed = Seeds.Of(seed, i) };
     }
 
     /// <summary>Every workload under every fault.</summary>
@@ -54,7 +59,7 @@ internal static class Suite
             foreach (var (workload, _) in WorkloadCatalog.All)
             {
                 int nodes = Enumerable.Range(3, RunPlan.MaxNodes - 2).First(count => fault.UnfitFor(count) is null);
-                plans.Add(($"{workload} under {fault.Name}", (new RunPlan(workload, nodes, Seconds: seconds, Seed: Seeds.Of(seed, plans.Count)) with { Faults = [fault.Name] }).Complete()));
+                plans.Add(($"{workload} under {fault.Name}", RunPlan.Of(workload) with { Nodes = nodes, Faults = [fault.Name], Seconds = seconds, Seed = Seeds.Of(seed, plans.Count) }));
             }
         }
 

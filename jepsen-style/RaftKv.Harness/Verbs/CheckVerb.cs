@@ -34,7 +34,8 @@ internal static class CheckVerb
         CheckVerdict[] checks;
         try
         {
-            checks = [.. WorkloadCatalog.Make(new RunPlan(head.Workload).Complete(), head.Clocks).Check(calls)];
+            RunPlan plan = RunPlan.Of(head.Workload) with { Revisions = head.Revisions ?? RunPlan.OwnRevisions };
+            checks = [.. WorkloadCatalog.Make(plan, head.Clocks).CheckAll(calls)];
         }
         catch (ArgumentException exception)
         {

@@ -11,13 +11,14 @@ namespace RaftKv.Harness.Verbs;
 internal static class RunVerb
 {
     private const string NoFaults = "none";
-    private static readonly RunPlan s_defaults = new("register");
+    private static readonly RunPlan s_defaults = RunPlan.Of("register");
 
     public static Command Create(Screen screen)
     {
         Argument<string> what = new("workload|plan.json") { Description = "A workload, as list shows them, or a file with a whole plan." };
         Option<int?> nodes = Number("--nodes", $"How many nodes. [default: {s_defaults.Nodes}]");
         Option<int?> shards = Number("--shards", $"How many shards. [default: {s_defaults.Shards}]");
+        Option<string?> revisions = new("--revisions") { Description = $"Who counts revisions. With cluster, calls span shards. [default: {s_defaults.Revisions}]", HelpName = "cluster|shard" };
         Option<string?> faults = new("--faults") { Description = $"Which faults, as list shows them; each bites at least once. [default: {NoFaults}]", HelpName = "NAME,..." };
         Option<double?> time = new("--time") { Description = FormattableString.Invariant($"How long clients are at work: 90, 90s, 10m, 2h. [default: {s_defaults.Seconds}s]"), HelpName = "TIME", CustomParser = Duration };
         Option<double?> faultTime = new("--fault-time") { Description = "How long each fault bites. [default: some seconds, by chance]", HelpName = "TIME", CustomParser = Duration };
@@ -29,14 +30,15 @@ internal static class RunVerb
         Option<bool> namespaces = new("--namespaces") { Description = "Each node in a network namespace of its own, also if no fault needs that. Needs root." };
         Option<string> output = new("--out") { Description = "A directory for the run's is made in it.", HelpName = "DIR", DefaultValueFactory = _ => "out" };
         Option<bool> keep = new("--keep") { Description = "Keep the nodes' data also when the run is valid." };
-        Command command = new("run", "Start a cluster, let clients work on it under faults, and check every answer.") { what, nodes, shards, faults, time, faultTime, rate, concurrency, seed, timeout, nodeOptions, namespaces, output, keep };
+        Command command = new("run", "Start a cluster, let clients work on it under faults, and check every answer.") { what, nodes, shards, revisions, faults, time, faultTime, rate, concurrency, seed, timeout, nodeOptions, namespaces, output, keep };
         command.SetAction(async (result, _) =>
         {
-            RunPlan plan = result.GetValue(what)!.EndsWith(".json", StringComparison.Ordinal) ? RunPlan.Read(result.GetValue(what)!) : (s_defaults with { Workload = result.GetValue(what)!, Seed = Random.Shared.Next(1, 1_000_000) }).Complete();
+            RunPlan plan = result.GetValue(what)!.EndsWith(".json", StringComparison.Ordinal) ? RunPlan.Read(result.GetValue(what)!) : s_defaults with { Workload = result.GetValue(what)!, Seed = Random.Shared.Next(1, 1_000_000) };
             plan = plan with
             {
                 Nodes = result.GetValue(nodes) ?? plan.Nodes,
                 Shards = result.GetValue(shards) ?? plan.Shards,
+                Revisions = result.GetValue(revisions) ?? plan.Revisions,
                 Faults = result.GetValue(faults) is { } names ? [.. names.Split(',', StringSplitOptions.RemoveEmptyEntries | StringSplitOptions.TrimEntries).Distinct().Where(name => name != NoFaults)] : plan.Faults,
                 Seconds = result.GetValue(time) ?? plan.Seconds,
                 FaultSeconds = result.GetValue(faultTime) ?? plan.FaultSeconds,

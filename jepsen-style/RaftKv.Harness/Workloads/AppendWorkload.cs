@@ -6,21 +6,20 @@ using RaftKv.Checking.Histories;
 namespace RaftKv.Harness.Workloads;
 
 /// <summary>
-/// Transactions over lists of one shard. A transaction reads some lists, then appends an element to some of them, on condition that none
+/// Transactions over lists. A transaction reads some lists, then appends an element to some of them, on condition that none
 /// has changed since it was read. The lists show the order of all transactions (Elle).
 /// </summary>
 internal sealed class AppendWorkload(int shards) : Workload
 {
-    private const string Prefix = "{append";
     private const int ListsPerGroup = 4;
     private const int LongestList = 60;
-    private readonly Group[] _groups = [.. Enumerable.Range(0, Math.Max(2, shards)).Select(group => new Group(group))];
+    private readonly Group[] _groups = [.. Enumerable.Range(0, Math.Max(2, shards)).Select(_ => new Group())];
 
     /// <inheritdoc/>
     public override string Name => "append";
 
     /// <inheritdoc/>
-    public override string Summary => "transactions within a shard are strictly serializable: appends to lists, checked for cycles";
+    public override string Summary => "transactions are strictly serializable: appends to lists, checked for cycles";
 
     /// <inheritdoc/>
     public override IReadOnlyList<CallKind> Needs => [CallKind.Txn];
@@ -28,8 +27,9 @@ internal sealed class AppendWorkload(int shards) : Workload
     /// <inheritdoc/>
     public override async Task StepAsync(Worker worker, CancellationToken stop)
     {
-        Group group = _groups[worker.Random.Next(_groups.Length)];
-        string[] lists = group.Lists();
+        int number = worker.Random.Next(_groups.Length);
+        (Group group, string prefix) = (_groups[number], PrefixOf(number));
+        string[] lists = [.. group.Lists().Select(list => prefix + list)];
         worker.Random.Shuffle(lists);
         lists = lists[..worker.Random.Next(1, 4)];
         ClientCall read = await worker.Client.TxnAsync([], [.. lists.Select(KvOperation.Get)], [], stop);
@@ -41,7 +41,7 @@ internal sealed class AppendWorkload(int shards) : Workload
             KvResult found = read.Results[i];
             string element = NextValue();
             then.Add(i < appends ? KvOperation.Put(lists[i], found.Existed ? $"{found.Value},{element}" : element) : KvOperation.Get(lists[i]));
-            if (found.Value?.Count(letter => letter == ',') >= LongestList) group.Replace(lists[i]);
+            if (found.Value?.Count(letter => letter == ',') >= LongestList) group.Replace(lists[i][prefix.Length..]);
         }
 
         await worker.Client.TxnAsync([.. read.Results.Select(found => new KvCompare(found.Key, found.Revision))], then.ToImmutable(), [], stop);
@@ -49,13 +49,17 @@ internal sealed class AppendWorkload(int shards) : Workload
 
     /// <inheritdoc/>
     public override Task<bool> ReadFinallyAsync(Worker worker, CancellationToken stop) =>
-        AreAnsweredAsync(_groups.SelectMany(group => group.AllLists()), list => worker.Client.TxnAsync([], [KvOperation.Get(list)], [], stop));
+        AreAnsweredAsync(
+            _groups.SelectMany((group, number) => group.AllLists().Select(list => PrefixOf(number) + list)),
+            list => worker.Client.TxnAsync([], [KvOperation.Get(list)], [], stop));
 
     /// <inheritdoc/>
-    public override IEnumerable<CheckVerdict> Check(IReadOnlyList<ClientCall> history) => [AppendChecker.Check(history, Prefix), .. RegisterChecks.Of(history)];
+    public override IEnumerable<CheckVerdict> Check(IReadOnlyList<ClientCall> history) => [AppendChecker.Check(history, GroupOf(Name).TrimEnd('}')), .. RegisterChecks.Of(history)];
 
-    /// <summary>Lists of one shard. A list that has become long is replaced by a new one.</summary>
-    private sealed class Group(int number)
+    private string PrefixOf(int group) => $"{GroupOf($"{Name}{group}")}/";
+
+    /// <summary>Lists that transactions use together. A list that has become long is replaced by a new one.</summary>
+    private sealed class Group
     {
         private readonly Lock _lock = new();
         private readonly List<string> _retired = [];
@@ -82,6 +86,6 @@ internal sealed class AppendWorkload(int shards) : Workload
             }
         }
 
-        private string Name(int slot) => $"{Prefix}{number}}}/{slot}-{_generations[slot]}";
+        private string Name(int slot) => $"{slot}-{_generations[slot]}";
     }
 }

@@ -7,38 +7,45 @@ using RaftKv.Checking.Histories;
 namespace RaftKv.Harness.Workloads;
 
 /// <summary>
-/// Money moves between accounts by transactions within a shard. A client reads two accounts, then puts both on condition that neither has
+/// Money moves between accounts by transactions. A client reads two accounts, then puts both on condition that neither has
 /// changed. A read of a whole bank must find the initial total.
 /// </summary>
 internal sealed class BankWorkload(int shards) : Workload
 {
     private const int Accounts = 5;
     private const long Opening = 100;
-    private readonly string[] _banks = [.. Enumerable.Range(0, Math.Max(2, shards)).Select(bank => $"{{bank{bank}}}/")];
+    private const int OpeningAttempts = 5;
 
     /// <inheritdoc/>
     public override string Name => "bank";
 
     /// <inheritdoc/>
-    public override string Summary => "transactions within a shard are atomic: transfers keep the total of a bank";
+    public override string Summary => "transactions are atomic: transfers keep the total of a bank";
 
     /// <inheritdoc/>
     public override IReadOnlyList<CallKind> Needs => [CallKind.Txn];
 
+    private string[] Banks => field ??= [.. Enumerable.Range(0, Math.Max(2, shards)).Select(bank => $"{GroupOf($"bank{bank}")}/")];
+
     /// <inheritdoc/>
     public override async Task PrepareAsync(Worker worker, CancellationToken stop)
     {
-        foreach (string bank in _banks)
+        foreach (string bank in Banks)
         {
             ImmutableArray<string> accounts = AccountsOf(bank);
-            await worker.Client.TxnAsync([.. accounts.Select(account => new KvCompare(account, 0))], [.. accounts.Select(account => KvOperation.Put(account, Text(Opening)))], [], stop);
+            ImmutableArray<KvCompare> absent = [.. accounts.Select(account => new KvCompare(account, 0))];
+            ImmutableArray<KvOperation> puts = [.. accounts.Select(account => KvOperation.Put(account, Text(Opening)))];
+
+            // Nodes that have just started are slow, and a bank that was not opened would leave the run unknown.
+            for (int attempt = 0; attempt < OpeningAttempts; attempt++)
+                if ((await worker.Client.TxnAsync(absent, puts, [], stop)).Outcome == OutcomeKind.Ok) break;
         }
     }
 
     /// <inheritdoc/>
     public override async Task StepAsync(Worker worker, CancellationToken stop)
     {
-        string bank = _banks[worker.Random.Next(_banks.Length)];
+        string bank = Banks[worker.Random.Next(Banks.Length)];
         if (worker.Random.Next(3) == 0)
         {
             await ReadAllAsync(worker, bank, stop);
@@ -59,7 +66,7 @@ internal sealed class BankWorkload(int shards) : Workload
     }
 
     /// <inheritdoc/>
-    public override Task<bool> ReadFinallyAsync(Worker worker, CancellationToken stop) => AreAnsweredAsync(_banks, bank => ReadAllAsync(worker, bank, stop));
+    public override Task<bool> ReadFinallyAsync(Worker worker, CancellationToken stop) => AreAnsweredAsync(Banks, bank => ReadAllAsync(worker, bank, stop));
 
     /// <inheritdoc/>
     public override IEnumerable<CheckVerdict> Check(IReadOnlyList<ClientCall> history) =>

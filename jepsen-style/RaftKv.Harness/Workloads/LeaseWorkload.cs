@@ -52,13 +52,13 @@ internal sealed class LeaseWorkload(ClockError clocks) : WatchedWorkload
 
     /// <inheritdoc/>
     public override IEnumerable<CheckVerdict> Check(IReadOnlyList<ClientCall> history) =>
-        [LeaseChecker.Check(history, GraceMicros, clocks), WatchChecker.Check(history)];
+        [LeaseChecker.Check(history, GraceMicros, clocks, HasOneSequence), WatchChecker.Check(history)];
 
     private async Task GrantAsync(Worker worker, List<Lease> leases, CancellationToken stop)
     {
         string prefix = PrefixOf(worker.Random.Next());
         int ttl = worker.Random.Next(ShortestSeconds, LongestSeconds + 1);
-        if ((await worker.Coordination.GrantAsync(prefix.TrimEnd('/'), ttl, stop)).Lease is not { } id) return;
+        if ((await worker.Coordination.GrantAsync(LeaseTagOf(prefix.TrimEnd('/')), ttl, stop)).Lease is not { } id) return;
         string[] keys = [$"{prefix}{id}/a", $"{prefix}{id}/b", $"{prefix}{id}/c"];
         leases.Add(new Lease(id, keys) { RenewalsLeft = worker.Random.Next(MostRenewals + 1) });
         foreach (string[] some in keys.Chunk(2))

@@ -6,12 +6,13 @@ namespace RaftKv.Harness.Workloads;
 
 /// <summary>
 /// Keys with a few prefixes are put and deleted, and the prefixes are listed. What a list shows and what it leaves out must agree with the
-/// calls on single keys.
+/// calls on single keys. With one sequence, every other list is a snapshot of all shards in several pages.
 /// </summary>
 internal sealed class ListWorkload : Workload
 {
     private const int Prefixes = 3;
     private const int KeysPerPrefix = 40;
+    private const int PageKeys = 10;
 
     /// <inheritdoc/>
     public override string Name => "list";
@@ -29,6 +30,9 @@ internal sealed class ListWorkload : Workload
         string key = prefix + worker.Random.Next(KeysPerPrefix).ToString(CultureInfo.InvariantCulture);
         switch (worker.Random.Next(10))
         {
+            case 0 when HasOneSequence:
+                await worker.Client.ListSnapshotAsync(prefix, PageKeys, stop);
+                break;
             case < 2:
                 await worker.Client.ListAsync(prefix, stop);
                 break;

@@ -26,7 +26,7 @@ internal sealed class LockWorkload(ClockError clocks) : Workload
     /// <inheritdoc/>
     public override IReadOnlyList<CallKind> Needs => [CallKind.Lock, CallKind.Txn];
 
-    private static IEnumerable<string> Counters => Enumerable.Range(0, Locks).Select(CounterOf);
+    private IEnumerable<string> Counters => Enumerable.Range(0, Locks).Select(CounterOf);
 
     /// <summary>
     /// Each hold has a new lease. With an old one it could get its old token, under which a write may still be on its way.
@@ -35,8 +35,8 @@ internal sealed class LockWorkload(ClockError clocks) : Workload
     {
         int number = worker.Random.Next(Locks);
         CoordinationClient client = worker.Coordination;
-        if ((await client.GrantAsync(TagOf(number), TtlSeconds, stop)).Lease is not { } lease) return;
-        if (await client.LockAsync($"{TagOf(number)}/lock", lease, stop) is not { } held)
+        if ((await client.GrantAsync(LeaseTagOf(GroupOf(number)), TtlSeconds, stop)).Lease is not { } lease) return;
+        if (await client.LockAsync($"{GroupOf(number)}/lock", lease, stop) is not { } held)
         {
             await client.RevokeAsync(lease, stop);
             return;
@@ -63,7 +63,7 @@ internal sealed class LockWorkload(ClockError clocks) : Workload
         await worker.Coordination.PutFencedAsync(KvOperation.Put(key, $"{count + 1}"), held, stop);
     }
 
-    private static string TagOf(int number) => $"{{lock{number}}}";
+    private string GroupOf(int number) => GroupOf($"lock{number}");
 
-    private static string CounterOf(int number) => $"{TagOf(number)}/counter";
+    private string CounterOf(int number) => $"{GroupOf(number)}/counter";
 }

@@ -66,5 +66,5 @@ internal sealed class TtlWorkload(ClockError clocks) : Workload
     }
 
     /// <inheritdoc/>
-    public override IEnumerable<CheckVerdict> Check(IReadOnlyList<ClientCall> history) => [TtlChecker.Check(history, _graceMicros, clocks.FastestPerMille)];
+    public override IEnumerable<CheckVerdict> Check(IReadOnlyList<ClientCall> history) => [TtlChecker.Check(history, _graceMicros, clocks.FastestPerMille, HasOneSequence)];
 }

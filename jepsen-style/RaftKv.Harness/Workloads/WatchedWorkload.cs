@@ -5,7 +5,7 @@ using RaftKv.Checking.Histories;
 namespace RaftKv.Harness.Workloads;
 
 /// <summary>
-/// A workload whose keys lie under a few tagged prefixes, each with several watchers. A watcher keeps a connection until it breaks, or for
+/// A workload whose keys lie under a few prefixes, each with several watchers. A watcher keeps a connection until it breaks, or for
 /// some seconds. Then it resumes at a random node.
 /// </summary>
 internal abstract class WatchedWorkload : Workload
@@ -43,7 +43,7 @@ internal abstract class WatchedWorkload : Workload
         return true;
     }
 
-    protected string PrefixOf(int number) => $"{{{Name}{number % Prefixes}}}/";
+    protected string PrefixOf(int number) => $"{GroupOf($"{Name}{number % Prefixes}")}/";
 
     private async Task WatchAsync(Worker worker, string prefix, Random random, CancellationToken stop)
     {

@@ -1,6 +1,7 @@
 using System.Globalization;
 using RaftKv.Checking;
 using RaftKv.Checking.Histories;
+using RaftKv.Checking.Sequence;
 using RaftKv.Harness.Clients;
 
 namespace RaftKv.Harness.Workloads;
@@ -24,6 +25,9 @@ internal abstract class Workload
     /// </summary>
     public virtual int LeastSuccesses(CallKind kind, double seconds) => Math.Max(5, (int)seconds);
 
+    /// <summary>Whether all shards share one sequence of revisions, so that calls may span them. Set before the first call.</summary>
+    public bool HasOneSequence { get; set; }
+
     /// <summary>What <see cref="PrepareAsync"/> has left running. It ends at the latest when that call's token is cancelled.</summary>
     public Task Background { get; protected set; } = Task.CompletedTask;
 
@@ -38,6 +42,16 @@ internal abstract class Workload
     /// be read.
     /// </summary>
     public abstract Task<bool> ReadFinallyAsync(Worker worker, CancellationToken stop);
+
+    /// <summary>Judges a whole history. It uses only what is in the history, because that may come from another run.</summary>
+    public IEnumerable<CheckVerdict> CheckAll(IReadOnlyList<ClientCall> history) =>
+        HasOneSequence ? Check(history).Append(SequenceChecker.Check(history)) : Check(history);
+
+    /// <summary>The start of keys that calls use together. It is a {tag} unless calls may span shards.</summary>
+    protected string GroupOf(string name) => HasOneSequence ? name : $"{{{name}}}";
+
+    /// <summary>What a lease for the keys of a group is granted with. Null for no tag.</summary>
+    protected string? LeaseTagOf(string group) => HasOneSequence ? null : group;
 
     /// <summary>A value that no other write of the run uses. Thread-safe.</summary>
     protected string NextValue() => Interlocked.Increment(ref _lastValue).ToString(CultureInfo.InvariantCulture);
@@ -58,7 +72,7 @@ internal abstract class Workload
     protected static IEnumerable<string> PrefixesIn(IReadOnlyList<ClientCall> history) =>
         history.SelectMany(call => call.Operations).Select(operation => operation.Key[..(operation.Key.IndexOf('/', StringComparison.Ordinal) + 1)]).Distinct().Order(StringComparer.Ordinal);
 
-    /// <summary>Judges a whole history. It uses only what is in the history, because that may come from another run.</summary>
+    /// <summary>The checkers of this workload.</summary>
     public abstract IEnumerable<CheckVerdict> Check(IReadOnlyList<ClientCall> history);
 }
 

@@ -13,8 +13,13 @@ internal static class WorkloadCatalog
 
     /// <summary>A new workload for a run. Throws <see cref="CommandException"/> that lists the known names.</summary>
     /// <param name="clocks">What faults do to the nodes' clocks. Null if nothing.</param>
-    public static Workload Make(RunPlan plan, ClockError? clocks = null) => Kinds(plan, clocks ?? ClockError.None).FirstOrDefault(workload => workload.Name == plan.Workload)
-        ?? throw new CommandException(ExitCode.Usage, $"there is no workload '{plan.Workload}'; there are {string.Join(", ", All.Select(row => row.Name))}");
+    public static Workload Make(RunPlan plan, ClockError? clocks = null)
+    {
+        Workload made = Kinds(plan, clocks ?? ClockError.None).FirstOrDefault(workload => workload.Name == plan.Workload)
+            ?? throw new CommandException(ExitCode.Usage, $"there is no workload '{plan.Workload}'; there are {string.Join(", ", All.Select(row => row.Name))}");
+        made.HasOneSequence = plan.HasOneSequence;
+        return made;
+    }
 
     private static IEnumerable<Workload> Kinds(RunPlan plan, ClockError clocks) =>
     [
