@@ -14,4 +14,9 @@ internal sealed record BenchCase(string Load, BenchCluster Cluster, LoadPlan Pla
 
     /// <summary>Whether h2load makes the load, and not our own generator.</summary>
     public bool IsByH2Load { get; init; }
+
+    /// <summary>
+    /// Runs a plan in place of the usual way. Every run has a seed of its own, by which a bench can keep what else it has measured.
+    /// </summary>
+    public Func<LoadPlan, Task<LoadResult>>? Run { get; init; }
 }

@@ -23,6 +23,11 @@ internal static class BenchCompareVerb
         new(PrefixSuite.Name, "time and memory to read many keys by prefix, beside etcd's", HasPeer: true, PrefixSuite.RunAsync),
         new(MemorySuite.Name, "resident memory with many keys, beside etcd's", HasPeer: true, MemorySuite.RunAsync),
         new(ShardsSuite.Name, "puts to 64 shards beside one", HasPeer: false, ShardsSuite.RunAsync),
+        new(SequenceSuite.Name, "what one sequence of revisions costs on 8 and 64 shards", HasPeer: false, SequenceSuite.RunAsync),
+        new(GrpcSuite.OnShards, "puts and gets over gRPC on 8 shards, beside etcd's", HasPeer: true, GrpcSuite.RunOnShardsAsync),
+        new(KubernetesSuite.Name, "guarded puts, watches and lists on 8 shards, beside etcd's", HasPeer: true, KubernetesSuite.RunAsync),
+        new(PagesSuite.Name, "all pages of many keys beside those of a tenth of them", HasPeer: false, PagesSuite.RunAsync),
+        new(KillsSuite.OfSequencer, "how long writes stop after kill -9 of the sequencer", HasPeer: false, KillsSuite.RunSequencerAsync),
         new(IdleSuite.Name, "CPU and memory of clusters without clients, beside the peer's", HasPeer: true, IdleSuite.RunAsync),
         new(KillsSuite.Name, "how long writes stop after kill -9 of a leader, beside etcd's", HasPeer: true, KillsSuite.RunAsync),
         new(AllocationsSuite.Name, "what a put allocates", HasPeer: false, AllocationsSuite.RunAsync),
@@ -64,7 +69,7 @@ internal static class BenchCompareVerb
     private static readonly Option<int> s_loadedKeys = BenchVerb.Whole("--loaded-keys", "How many keys the loaded store holds.", 1_000_000);
     private static readonly Option<double> s_scale = new("--scale")
     {
-        Description = "Multiplies the keys or revisions of queue, ranges and catch-up.",
+        Description = "Multiplies the keys or revisions of queue, ranges, catch-up, kubernetes and pages.",
         HelpName = "FACTOR",
         DefaultValueFactory = _ => 1,
     };

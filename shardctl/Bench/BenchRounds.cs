@@ -52,6 +52,35 @@ internal sealed class BenchRounds(CompareSettings settings, StepProgress progres
         return [.. cases.Select(one => Summarise(one, rounds))];
     }
 
+    /// <summary>Measures something else in each round on each cluster. Returns the rounds of each cluster.</summary>
+    public async Task<List<T>[]> TurnsAsync<T>(string what, IReadOnlyList<BenchCluster> clusters, Func<BenchCluster, Task<T>> measure)
+    {
+        List<T>[] rounds = [.. clusters.Select(_ => new List<T>())];
+        foreach ((int round, (int number, BenchCluster cluster)) in settings.Turns(clusters.Index()))
+        {
+            progress.Step($"round {round} of {settings.Rounds}: {cluster.Name}, {what}");
+            await SwitchToAsync(cluster);
+            rounds[number].Add(await measure(cluster));
+        }
+
+        return rounds;
+    }
+
+    /// <summary>Runs a plan of the load generator, and counts what the servers use.</summary>
+    public Task<LoadResult> RunAsync(BenchCluster cluster, LoadPlan plan) =>
+        LoadRun.RunAsync(plan, cluster.Meter, BlockDevice.Under(settings.Directory), progress.Detail, cancellation);
+
+    /// <summary>Gives each cluster its first warm-up now, in place of before its first round.</summary>
+    public async Task WarmUpAsync(IReadOnlyList<BenchCase> cases)
+    {
+        foreach (BenchCluster cluster in cases.Select(one => one.Cluster).Distinct())
+        {
+            progress.Step($"warming up {cluster.Name}");
+            await SwitchToAsync(cluster);
+            await WarmUpOnceAsync(cluster, await cluster.LeaderAsync(cancellation), cases);
+        }
+    }
+
     internal static CaseOutput Summarise(BenchCase one, IReadOnlyDictionary<BenchCase, List<LoadOutput>> rounds)
     {
         List<LoadOutput> own = rounds[one];
@@ -89,7 +118,7 @@ internal sealed class BenchRounds(CompareSettings settings, StepProgress progres
             LoadPlan plan = PlanOf(one, leader) with { WarmUp = settings.WarmUp, Duration = settings.Duration, Seed = seed };
             LoadResult result = one.IsByH2Load
                 ? await new H2LoadRun(plan, one.Cluster.Meter, settings.Directory).RunAsync(cancellation)
-                : await LoadRun.RunAsync(plan, one.Cluster.Meter, BlockDevice.Under(settings.Directory), progress.Detail, cancellation);
+                : await (one.Run?.Invoke(plan) ?? RunAsync(one.Cluster, plan));
             if (attempt == MaxRepeats || await one.Cluster.LeaderAsync(cancellation) == leader) return LoadOutput.Of(plan, result);
             progress.Step($"leadership of {one.Cluster.Name} moved meanwhile: once more");
         }
@@ -104,8 +133,13 @@ internal sealed class BenchRounds(CompareSettings settings, StepProgress progres
         foreach ((int number, BenchCase one) in own.Index())
         {
             progress.Detail($"first warm-up of {leader.Name}, load {number + 1} of {own.Length}");
-            await using Load load = Load.Start(PlanOf(one, leader) with { Seed = settings.Seed + number });
-            await load.WaitAsync(settings.FirstWarmUp / own.Length, _ => { }, cancellation);
+            LoadPlan plan = PlanOf(one, leader) with
+            {
+                Seed = settings.Seed + number,
+                WarmUp = TimeSpan.Zero,
+                Duration = settings.FirstWarmUp / own.Length,
+            };
+            await (one.Run?.Invoke(plan) ?? RunAsync(cluster, plan));
         }
     }
 

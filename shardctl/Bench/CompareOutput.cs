@@ -25,7 +25,21 @@ internal sealed record BenchOutput(
     ImmutableArray<PrefixOutput>? Prefix = null, ImmutableArray<MemoryOutput>? Memory = null,
     ImmutableArray<WatchersOutput>? Watchers = null,
     ImmutableArray<IdleWatchersOutput>? IdleWatchers = null, ImmutableArray<LeasesOutput>? Leases = null,
-    ImmutableArray<CostOutput>? Costs = null);
+    ImmutableArray<CostOutput>? Costs = null, ImmutableArray<FigureOutput>? Figures = null);
+
+/// <summary>A figure of one cluster, in several rounds.</summary>
+/// <param name="Figure">In words, with its unit.</param>
+/// <param name="Ratio">To the figure that the bench compares it with, taken within each round.</param>
+internal sealed record FigureOutput(string Figure, string System, SpreadOutput? Value, SpreadOutput? Ratio = null)
+{
+    /// <summary>The figure of the second cluster, and then that of the first with the ratio to it.</summary>
+    public static FigureOutput[] Pair<T>(
+        string name, (string System, IEnumerable<T> Rounds) own, (string System, IEnumerable<T> Rounds) other, Func<T, double?> figure) =>
+    [
+        new(name, other.System, SpreadOutput.Of(other.Rounds, figure)),
+        new(name, own.System, SpreadOutput.Of(own.Rounds, figure), SpreadOutput.OfRatios(own.Rounds, other.Rounds, figure)),
+    ];
+}
 
 /// <summary>The processor time that a server spends on one call, in several rounds.</summary>
 /// <param name="EtcdMicros">Null when etcd took no part.</param>

@@ -15,7 +15,7 @@ namespace RaftKv.Shardctl.Bench;
 /// <param name="Peer">Null when RaftKv is measured alone.</param>
 /// <param name="FirstWarmUp">How long a server leads under load before it is first measured.</param>
 /// <param name="LoadedKeys">How many keys the loaded store holds.</param>
-/// <param name="Scale">Multiplies the sizes of the benches of processor time.</param>
+/// <param name="Scale">Multiplies the sizes of the benches that have no option of their own for it.</param>
 internal sealed record CompareSettings(
     int Rounds, TimeSpan Duration, TimeSpan WarmUp, int Kills, TimeSpan IdleTime, TimeSpan AllocationTime, int PrefixKeys, int MemoryKeys,
     int Watchers, int IdleWatchers, int Leases, int Seed, string Directory, string NodeProgram, Peer? Peer,
@@ -33,8 +33,8 @@ internal sealed record CompareSettings(
         from round in Enumerable.Range(1, Rounds) from one in round % 2 == 1 ? cases : cases.Reverse() select (round, one);
 
     /// <param name="name">The cluster's name in the tables; unique.</param>
-    public RaftKvCluster NewRaftKv(int shards, string name = RaftKv, int members = BenchCluster.Members) =>
-        new(name, NodeProgram, Path.Combine(Directory, name.Replace(' ', '-')), shards, members);
+    public RaftKvCluster NewRaftKv(int shards, string name = RaftKv, int members = BenchCluster.Members, params string[] options) =>
+        new(name, NodeProgram, Path.Combine(Directory, name.Replace(' ', '-')), shards, members, options);
 
     public BenchCluster? NewPeer() => Peer?.NewCluster(Path.Combine(Directory, Peer.Name));
 

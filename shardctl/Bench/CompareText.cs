@@ -35,6 +35,8 @@ internal static class CompareText
         if (bench.IdleWatchers is { } idlers) screen.Table(["system", "resident MiB", "anonymous", "growth"], [.. idlers.Select(Row)]);
         if (bench.Leases is { } leases) screen.Table(["system", "renewals/s", .. s_cores, "failed"], [.. leases.Select(Row)]);
         if (bench.Costs is { } costs) screen.Table(["load", "raftkv's CPU ms", "etcd's", "ratio"], [.. costs.Select(Row)]);
+        if (bench is { Loads: not null, Figures: not null }) screen.Line();
+        if (bench.Figures is { } figures) screen.Table(["figure", "system", "value", "ratio"], [.. figures.Select(Row)]);
         screen.Line();
         foreach (FindingOutput finding in bench.Findings) Show(screen, finding);
     }
@@ -107,6 +109,8 @@ internal static class CompareText
     ];
 
     private static Cell[] Row(CostOutput one) => [one.Load, Millis(one.RaftKvMicros), Millis(one.EtcdMicros), Text(one.Ratio)];
+
+    private static Cell[] Row(FigureOutput one) => [one.Figure, new(one.System, "bold"), Text(one.Value), Text(one.Ratio)];
 
     private static Cell[] Cores(CoresOutput[] rounds) =>
     [

@@ -13,10 +13,6 @@ namespace RaftKv.Shardctl.Bench;
 internal sealed class CostRounds(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
 {
     private const int Members = 1;
-
-    /// <summary>A server that takes less of a core has no work left from its filling.</summary>
-    private const double QuietShare = 0.02;
-    private static readonly TimeSpan QuietTime = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan QuietPatience = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan LongestRound = TimeSpan.FromSeconds(1);
 
@@ -54,7 +50,7 @@ internal sealed class CostRounds(CompareSettings settings, StepProgress progress
         await Task.WhenAll(_systems.Select(async system =>
         {
             await change(system.Store);
-            await RestAsync(system.Server);
+            await system.Server.RestAsync(QuietPatience, cancellation);
         }));
     }
 
@@ -89,15 +85,5 @@ internal sealed class CostRounds(CompareSettings settings, StepProgress progress
         int calls = 0;
         for (long start = Stopwatch.GetTimestamp(); calls == 0 || Stopwatch.GetElapsedTime(start) < duration; calls++) await call();
         return calls;
-    }
-
-    private async Task RestAsync(BenchServer server)
-    {
-        for (long start = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(start) < QuietPatience;)
-        {
-            TimeSpan before = ProcessClock.Read(server.ProcessId);
-            await Task.Delay(QuietTime, cancellation);
-            if (ProcessClock.Read(server.ProcessId) - before < QuietTime * QuietShare) return;
-        }
     }
 }

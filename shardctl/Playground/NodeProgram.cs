@@ -6,10 +6,10 @@ namespace RaftKv.Shardctl.Playground;
 internal sealed class NodeProgram(string path, PlaygroundSettings settings, IReadOnlyList<PlaygroundNode> nodes)
 {
     /// <summary>Starts a node. Its output is appended to its log.</summary>
-    public Process Start(PlaygroundNode node)
+    public Process Start(PlaygroundNode node, params string[] options)
     {
         Directory.CreateDirectory(node.Directory);
-        return LoggedProcess.Start(node.LogFile, [path, .. Arguments(node), .. Initial()]);
+        return LoggedProcess.Start(node.LogFile, [path, .. Arguments(node), .. Initial(), .. options]);
     }
 
     /// <summary>The shell command that starts the node again: in the background, from any directory, writing to the same log.</summary>

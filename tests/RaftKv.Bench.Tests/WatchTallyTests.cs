@@ -31,6 +31,19 @@ public sealed class WatchTallyTests
         Assert.Equal((2L * delivered, 2L * outOfOrder), (_tally.Delivered, _tally.OutOfOrder));
     }
 
+    [Theory]
+    [InlineData(3, 0, 2, 5, 9)]
+    [InlineData(2, 1, 2, 2, 9)]
+    [InlineData(2, 1, 2, 9, 5)]
+    public void The_revisions_of_a_prefix_may_have_gaps_but_must_rise(int delivered, int outOfOrder, params int[] revisions)
+    {
+        WatchTally tally = new(watchers: 1, warmUpPuts: 0, isOfPrefix: true, warmUpEnd: Second(3));
+        WatchResponse events = Events(0, revisions);
+        foreach (Event change in events.Events) (change.Kv.ModRevision, change.Kv.Version) = (change.Kv.Version, 1);
+        tally.Read(events.ToByteArray(), Second(10));
+        Assert.Equal((delivered, outOfOrder, delivered - 1), (tally.Delivered, tally.OutOfOrder, tally.Delays.Count));
+    }
+
     [Fact]
     public void Missing_events_count_with_the_time_they_have_waited_and_the_warm_up_does_not()
     {

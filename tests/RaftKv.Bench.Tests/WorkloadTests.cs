@@ -1,7 +1,9 @@
 using System.Globalization;
 using System.Text;
+using RaftKv.Bench.Wire;
 using RaftKv.Client;
 using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
 
 namespace RaftKv.Bench.Tests;
 
@@ -18,6 +20,40 @@ public sealed class WorkloadTests
         string[][] turns = [.. Enumerable.Range(0, 40).Select(_ => Enumerable.Range(0, 3).Select(client => Draw(inTurn, client)).ToArray())];
         for (int client = 2; client >= 0; client--) Assert.Equal(turns.Select(turn => turn[client]), Enumerable.Range(0, 40).Select(_ => Draw(oneByOne, client)));
         Assert.NotEqual(turns.Select(turn => turn[0]), turns.Select(turn => turn[1]));
+    }
+
+    [Fact]
+    public void The_two_keys_of_a_transaction_are_of_different_lanes()
+    {
+        RandomWorkload pairs = new(Plan with { ReadShare = 0, Lanes = [[0], [1], [2]], PutsPairs = true });
+        IEnumerable<string> drawn = Enumerable.Range(0, 100).Select(
+            draw => string.Concat(Transaction(pairs, draw % 3).Success.Select(put => (char)put.RequestPut.Key[^1])));
+        Assert.Equal(["01", "02", "10", "12", "20", "21"], drawn.Distinct().Order(StringComparer.Ordinal));
+    }
+
+    [Fact]
+    public void A_guard_is_the_revision_that_the_last_answer_told_of_the_key()
+    {
+        GuardedWorkload guarded = new(Plan with { Clients = 1 }, [[1], [2]], [0, 0]);
+        RangeResponse found = new() { Kvs = { new KeyValue { ModRevision = 9 } } };
+        Answer[] answers =
+        [
+            EtcdGrpc.AnswerOf(0, new TxnResponse { Succeeded = true, Header = new() { Revision = 7 } }),
+            new(0, AnswerKind.Unknown),
+            EtcdGrpc.AnswerOf(0, new TxnResponse { Header = new() { Revision = 11 }, Responses = { new ResponseOp { ResponseRange = found } } }),
+            new(0, AnswerKind.Refused),
+        ];
+        List<(int Key, long Guard)> asked = [];
+        foreach (Answer answer in answers)
+        {
+            var guard = Assert.Single(Transaction(guarded, 0).Compare);
+            asked.Add((guard.Key[0], guard.ModRevision));
+            guarded.OnAnswer(0, answer.Kind, answer.Revision);
+        }
+
+        Assert.Equal([(1, 0), (2, 0), (2, 0), (1, 7)], asked);
+        guarded.OnAnswer(0, AnswerKind.Done, 12);
+        Assert.Equal((9, 2), (Transaction(guarded, 0).Compare[0].ModRevision, guarded.Written));
     }
 
     [Fact]
@@ -136,5 +172,11 @@ public sealed class WorkloadTests
         if (operation.IsRead) return $"get {key}";
         Assert.Equal(20, operation.Value.Length);
         return $"put {key} {Convert.ToHexString(operation.Value)} {Encoding.ASCII.GetString(operation.IdempotencyKey)}";
+    }
+
+    private static TxnRequest Transaction(Workload workload, int client)
+    {
+        Assert.True(workload.TryNext(client, out Operation operation));
+        return Assert.IsType<TxnRequest>(EtcdGrpc.RequestOf(operation));
     }
 }

@@ -57,6 +57,9 @@ public sealed record LoadPlan
     /// </summary>
     public ImmutableArray<ImmutableArray<int>> Lanes { get; init; } = [];
 
+    /// <summary>Whether each put is a transaction that also puts a key of another lane. It needs gRPC, and two lanes or more.</summary>
+    public bool PutsPairs { get; init; }
+
     /// <summary>Of all requests; the others are puts. 0…1.</summary>
     public double ReadShare { get; init; }
 

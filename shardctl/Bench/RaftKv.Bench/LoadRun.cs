@@ -19,9 +19,15 @@ public static class LoadRun
     public static async Task<LoadResult> RunAsync(LoadPlan plan, IServerMeter meter, BlockDevice? device, Action<string> say, CancellationToken cancellation)
     {
         plan.Check();
+        return await RunAsync(plan, new RandomWorkload(plan), meter, device, say, cancellation);
+    }
+
+    internal static async Task<LoadResult> RunAsync(
+        LoadPlan plan, Workload workload, IServerMeter meter, BlockDevice? device, Action<string> say, CancellationToken cancellation)
+    {
         foreach (ClientEndpoint endpoint in plan.Endpoints.Distinct()) await TryConnectAsync(endpoint, cancellation);
         if (plan.FillsFirst) await FillAsync(plan, say, cancellation);
-        await using Load load = Load.Start(plan);
+        await using Load load = Load.Start(plan, workload);
         await load.WaitAsync(plan.WarmUp, left => say($"warming up, {left} s left"), cancellation);
 
         IReadOnlyList<ServerSample> before = await meter.SampleAsync(cancellation);
@@ -43,9 +49,12 @@ public static class LoadRun
     }
 
     /// <summary>Writes every key of the plan once. Throws <see cref="LoadException"/> when no write has succeeded for a while.</summary>
-    public static async Task FillAsync(LoadPlan plan, Action<string> say, CancellationToken cancellation)
+    public static Task FillAsync(LoadPlan plan, Action<string> say, CancellationToken cancellation) =>
+        FillAsync(plan, new FillWorkload(plan), say, cancellation);
+
+    /// <summary>Runs the workload until it is exhausted.</summary>
+    internal static async Task FillAsync(LoadPlan plan, Workload workload, Action<string> say, CancellationToken cancellation)
     {
-        FillWorkload workload = new(plan);
         await using Load load = Load.Start(plan, workload);
         int written = -1;
         Stopwatch idle = Stopwatch.StartNew();

@@ -8,11 +8,19 @@ internal readonly ref struct Operation
     /// <summary>True for a linearizable get, false for a put.</summary>
     public bool IsRead { get; init; }
 
-    /// <summary>Not empty. It has letters, digits and hyphens only, so that it needs no escaping in a path.</summary>
+    /// <summary>Not empty. Over HTTP it has letters, digits and hyphens only, so that it needs no escaping in a path.</summary>
     public ReadOnlySpan<byte> Key { get; init; }
 
     /// <summary>The value of a put.</summary>
     public ReadOnlySpan<byte> Value { get; init; }
+
+    /// <summary>gRPC only. Unless it is empty, one transaction puts the value to both keys.</summary>
+    public ReadOnlySpan<byte> OtherKey { get; init; }
+
+    /// <summary>gRPC only. Unless it is null, a transaction puts the key if it was last written at this revision, and else reads it.</summary>
+    public long? Guard { get; init; }
+
+    public bool IsTransaction => Guard is not null || !OtherKey.IsEmpty;
 
     /// <summary>
     /// The window that RaftKv's client asks for, in ms. Records of the default window, ten minutes, would fill a shard within two.
@@ -40,4 +48,5 @@ public enum AnswerKind
 
 /// <param name="Slot">The slot of the connection whose request is answered.</param>
 /// <param name="Reason">Why it failed: a stable word or two to count by, as the server names it. Empty when it succeeded.</param>
-internal readonly record struct Answer(int Slot, AnswerKind Kind, string Reason = "");
+/// <param name="Revision">At which the key was last written, if a transaction has told that. 0 if the key has no value.</param>
+internal readonly record struct Answer(int Slot, AnswerKind Kind, string Reason = "", long? Revision = null);

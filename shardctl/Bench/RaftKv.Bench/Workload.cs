@@ -10,9 +10,12 @@ internal abstract class Workload
     public abstract bool TryNext(int client, out Operation operation);
 
     /// <summary>Tells the workload what became of the client's last request.</summary>
-    public virtual void OnAnswer(int client, AnswerKind kind)
+    public virtual void OnAnswer(int client, AnswerKind kind, long? revision = null)
     {
     }
+
+    /// <summary>How many writes have succeeded so far, if the workload counts them.</summary>
+    public int Written { get; protected set; }
 
     /// <summary>Whether no client will get another request.</summary>
     public virtual bool IsExhausted => false;
@@ -46,6 +49,7 @@ internal sealed class RandomWorkload : Workload
     /// <summary>Each client has its own random sequence, so that what it does does not depend on who is answered first.</summary>
     private readonly Random[] _randoms;
     private readonly byte[] _key = new byte[KeySpace.KeyBytes];
+    private readonly byte[] _otherKey = new byte[KeySpace.KeyBytes];
     private readonly byte[] _idempotencyKey = new byte[UuidChars];
 
     public RandomWorkload(LoadPlan plan)
@@ -62,6 +66,9 @@ internal sealed class RandomWorkload : Workload
         KeySpace.Write(_key, DrawKey(client, random));
         if (_plan.ReadShare > 0 && random.NextDouble() < _plan.ReadShare) operation = new Operation { IsRead = true, Key = _key };
         else operation = new Operation { Key = _key, Value = _values.Next(random), IdempotencyKey = _plan.HasIdempotencyKeys ? DrawUuid(random) : default };
+        if (!_plan.PutsPairs) return true;
+        KeySpace.Write(_otherKey, DrawKey(client + random.Next(1, _plan.Lanes.Length), random));
+        operation = operation with { OtherKey = _otherKey };
         return true;
     }
 
@@ -97,9 +104,6 @@ internal sealed class FillWorkload(LoadPlan plan) : Workload
     private readonly Queue<int> _again = new();
     private int _next;
 
-    /// <summary>How many keys have been written so far.</summary>
-    public int Written { get; private set; }
-
     public override bool IsExhausted => Written == plan.Keys;
 
     public override bool TryNext(int client, out Operation operation)
@@ -117,7 +121,7 @@ internal sealed class FillWorkload(LoadPlan plan) : Workload
         return true;
     }
 
-    public override void OnAnswer(int client, AnswerKind kind)
+    public override void OnAnswer(int client, AnswerKind kind, long? revision = null)
     {
         if (kind == AnswerKind.Done) Written++;
         else _again.Enqueue(_underWay[client]);

@@ -67,26 +67,8 @@ internal abstract class BenchCluster(string name, string directory) : IAsyncDisp
     }
 
     /// <summary>Waits until leadership has settled, and returns the leader. If there are several groups, it is the first group's.</summary>
-    public async Task<BenchServer> LeaderAsync(CancellationToken cancellation)
-    {
-        BenchServer? last = _leader;
-        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
-        limit.CancelAfter(StartPatience);
-        try
-        {
-            while (true)
-            {
-                BenchServer? now = await LookForLeaderAsync(limit.Token);
-                if (now is not null && now == last) return _leader = now;
-                last = now;
-                await Task.Delay(now is null ? LookInterval : SettleTime, limit.Token);
-            }
-        }
-        catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
-        {
-            throw new CommandException(ExitCode.Unhealthy, $"{name} had no leader for {StartPatience.TotalSeconds} s");
-        }
-    }
+    public async Task<BenchServer> LeaderAsync(CancellationToken cancellation) =>
+        _leader = await SettledAsync("leader", _leader, LookForLeaderAsync, cancellation);
 
     /// <summary>Waits until every server says that it is ready, and the cluster takes writes.</summary>
     public async Task WaitReadyAsync(CancellationToken cancellation)
@@ -118,6 +100,28 @@ internal abstract class BenchCluster(string name, string directory) : IAsyncDisp
         foreach (BenchServer server in Servers) await server.DisposeAsync();
         if (Directory.Exists(directory)) Directory.Delete(directory, recursive: true);
         Http.Dispose();
+    }
+
+    /// <summary>Waits until two looks in a row find the same server in a role.</summary>
+    protected async Task<BenchServer> SettledAsync(
+        string role, BenchServer? last, Func<CancellationToken, Task<BenchServer?>> look, CancellationToken cancellation)
+    {
+        using CancellationTokenSource limit = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
+        limit.CancelAfter(StartPatience);
+        try
+        {
+            while (true)
+            {
+                BenchServer? now = await look(limit.Token);
+                if (now is not null && now == last) return now;
+                last = now;
+                await Task.Delay(now is null ? LookInterval : SettleTime, limit.Token);
+            }
+        }
+        catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)
+        {
+            throw new CommandException(ExitCode.Unhealthy, $"{name} had no {role} for {StartPatience.TotalSeconds} s");
+        }
     }
 
     /// <summary>Whether the server says that it is ready.</summary>

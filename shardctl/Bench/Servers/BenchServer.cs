@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using RaftKv.Bench;
+using RaftKv.Bench.Native;
 using RaftKv.Client;
 using RaftKv.CommandLine.Native;
 
@@ -9,6 +10,9 @@ namespace RaftKv.Shardctl.Bench.Servers;
 /// <param name="http2">Where it speaks HTTP/2, if not at <paramref name="endpoint"/>.</param>
 internal sealed class BenchServer(string name, ClientEndpoint endpoint, string logFile, Func<Process> start, ClientEndpoint? http2 = null) : IAsyncDisposable
 {
+    /// <summary>A server that takes less of a core has no work left from its filling.</summary>
+    private const double QuietShare = 0.02;
+    private static readonly TimeSpan QuietTime = TimeSpan.FromSeconds(1);
     private Process? _process;
 
     public string Name => name;
@@ -43,6 +47,17 @@ internal sealed class BenchServer(string name, ClientEndpoint endpoint, string l
     public void Pause() => Signals.SendStop(ProcessId);
 
     public void Resume() => Signals.SendContinue(ProcessId);
+
+    /// <summary>Returns when the server has come to rest, or after this time.</summary>
+    public async Task RestAsync(TimeSpan patience, CancellationToken cancellation)
+    {
+        for (long start = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(start) < patience;)
+        {
+            TimeSpan before = ProcessClock.Read(ProcessId);
+            await Task.Delay(QuietTime, cancellation);
+            if (ProcessClock.Read(ProcessId) - before < QuietTime * QuietShare) return;
+        }
+    }
 
     public async ValueTask DisposeAsync()
     {

@@ -5,7 +5,7 @@ using RaftKv.Shardctl.Playground;
 
 namespace RaftKv.Shardctl.Bench.Servers;
 
-/// <summary>RaftKv nodes with their default settings.</summary>
+/// <summary>RaftKv nodes with their default settings, and at most three replicas of each shard.</summary>
 internal sealed class RaftKvCluster : BenchCluster
 {
     private static readonly TimeSpan WriteTimeout = TimeSpan.FromSeconds(30);
@@ -15,12 +15,14 @@ internal sealed class RaftKvCluster : BenchCluster
 
     /// <param name="program">raftkv-node.</param>
     /// <param name="directory">The nodes create it.</param>
-    public RaftKvCluster(string name, string program, string directory, int shards, int members = Members) : base(name, directory)
+    /// <param name="options">More options of every node.</param>
+    public RaftKvCluster(string name, string program, string directory, int shards, int members = Members, params string[] options)
+        : base(name, directory)
     {
-        _settings = new PlaygroundSettings(members, shards, members, BenchPorts.First(members));
+        _settings = new PlaygroundSettings(members, shards, Math.Min(members, Members), BenchPorts.First(members));
         PlaygroundNode[] nodes = PlaygroundNode.All(_settings, directory);
         NodeProgram starter = new(program, _settings, nodes);
-        Servers = [.. nodes.Select(node => new BenchServer(node.Name, node.Client, node.LogFile, () => starter.Start(node)))];
+        Servers = [.. nodes.Select(node => new BenchServer(node.Name, node.Client, node.LogFile, () => starter.Start(node, options)))];
         Meter = new RaftKvMeter(_client, [.. nodes.Select(node => node.Client)]);
         Map = _settings.InitialMap();
         _shard = Map.Shards[0].Id;
@@ -35,6 +37,21 @@ internal sealed class RaftKvCluster : BenchCluster
     /// <summary>The shards that a server says it leads.</summary>
     public async Task<IReadOnlyList<ulong>> ShardsLedByAsync(BenchServer server, CancellationToken cancellation) =>
         [.. (await _client.StatusAsync(server.Endpoint, cancellation)).Groups.Where(group => group.IsLeader).Select(group => group.Shard)];
+
+    /// <summary>The leader of shard 0, once all servers name the same.</summary>
+    public Task<BenchServer> SequencerAsync(CancellationToken cancellation) => SettledAsync("sequencer", null, async limit =>
+    {
+        NodeStatus[] all = await Task.WhenAll(Servers.Select(server => _client.StatusAsync(server.Endpoint, limit)));
+        return Servers.FirstOrDefault(server => all.All(status => status.Sequence?.Sequencer == server.Name));
+    }, cancellation);
+
+    /// <summary>The sum of a counter over all servers. Null when one does not tell it.</summary>
+    public async Task<double?> CounterAsync(string metric, CancellationToken cancellation)
+    {
+        double? sum = 0;
+        foreach (BenchServer server in Servers) sum += await EtcdMeter.MetricAsync(Http, server.Endpoint, metric, cancellation);
+        return sum;
+    }
 
     public override async ValueTask DisposeAsync()
     {

@@ -55,7 +55,8 @@ internal static class AllocationsSuite
 
     private static async Task<AllocationOutput> MeasureAsync(CompareSettings settings, int shards, string load, StepProgress progress, CancellationToken cancellation)
     {
-        await using RaftKvCluster cluster = settings.NewRaftKv(shards);
+        // Questions to the sequencer would count as a cost of the idle shards.
+        await using RaftKvCluster cluster = settings.NewRaftKv(shards, options: ["--revisions", "shard"]);
         progress.Step($"{load}: starting");
         await cluster.StartAsync(cancellation);
         BenchServer leader = await cluster.LeaderAsync(cancellation);

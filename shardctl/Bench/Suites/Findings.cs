@@ -23,5 +23,8 @@ internal static class Findings
 
     public static FindingOutput AtMost(string figure, double? value, double goal) => new(figure, value, $"≤ {goal}", value <= goal);
 
+    public static FindingOutput AtLeast(string figure, double? value, double goal) =>
+        new(figure, value, $"≥ {goal}", value is null ? null : value >= goal);
+
     public static FindingOutput None(string figure, long count) => new(figure, count, "0", count == 0);
 }

@@ -9,6 +9,10 @@ internal static class GrpcSuite
 {
     public const string Puts = "grpc-puts";
     public const string Gets = "grpc-gets";
+    public const string OnShards = "grpc-shards";
+    private const int Shards = 8;
+    private const double OwnGoalOnShards = 2.5;
+    private const double SharedGoalOnShards = 3.5;
 
     /// <summary>RaftKv's throughput is to be this many times etcd's.</summary>
     private const double ThroughputGoal = 2;
@@ -18,6 +22,19 @@ internal static class GrpcSuite
 
     public static Task<BenchOutput> RunGetsAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation) =>
         RunAsync(Gets, "linearizable ranges of one key", readShare: 1, settings, progress, cancellation);
+
+    public static async Task<BenchOutput> RunOnShardsAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
+    {
+        ImmutableArray<CaseOutput> cases = await SideBySide.RunAsync(settings.ForEtcdApi(), PutsAndGets, progress, cancellation, Shards);
+        string title = $"puts and linearizable gets over gRPC, {Shards} shards, clients at all nodes; etcd's at its leader";
+        return new BenchOutput(OnShards, title, [.. cases.Where(one => one.ComparedWith is not null).Select(JudgeOnShards)], cases);
+
+        IEnumerable<BenchCase> PutsAndGets(BenchCluster cluster) => Loads.Spread(cluster, settings.Choice.Shapes(256))
+            .SelectMany(one => new[] { one.OverGrpc("puts"), one.OverGrpc("gets", readShare: 1) });
+    }
+
+    internal static FindingOutput JudgeOnShards(CaseOutput one) =>
+        Findings.Throughput(one, one.Rounds[0].Connections == one.Rounds[0].Clients ? OwnGoalOnShards : SharedGoalOnShards);
 
     internal static IEnumerable<BenchCase> CasesOf(BenchCluster cluster, IEnumerable<LoadShape> shapes, double readShare) =>
         from one in Loads.Of(cluster, shapes)

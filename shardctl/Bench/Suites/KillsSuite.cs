@@ -13,10 +13,12 @@ namespace RaftKv.Shardctl.Bench.Suites;
 internal static class KillsSuite
 {
     public const string Name = "kills";
+    public const string OfSequencer = "sequencer-kills";
     private const int Clients = 32;
     private const int Shards = 8;
     private const double MaxMedianMillis = 1000;
     private const double MaxWorstMillis = 2000;
+    private const double MaxMedianMillisOfSequencer = 500;
     private static readonly TimeSpan RequestTimeout = TimeSpan.FromMilliseconds(100);
     private static readonly TimeSpan LoadBefore = TimeSpan.FromSeconds(2);
 
@@ -28,7 +30,7 @@ internal static class KillsSuite
 
     public static async Task<BenchOutput> RunAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
     {
-        KillsOutput raftKv = await RunRaftKvAsync(settings, progress, cancellation);
+        KillsOutput raftKv = await RunRaftKvAsync(killsSequencer: false, settings, progress, cancellation);
         KillsOutput? peer = settings.Peer is { IsKilled: true } ? await RunPeerAsync(settings, progress, cancellation) : null;
         return new BenchOutput(
             Name, $"kill -9 of a leader under load, {settings.Kills} times: longest gap without a successful write",
@@ -39,24 +41,42 @@ internal static class KillsSuite
             Kills: peer is null ? [raftKv] : [raftKv, peer]);
     }
 
-    private static async Task<KillsOutput> RunRaftKvAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
+    /// <summary>Every write needs the sequencer, so the gaps of all shards count.</summary>
+    public static async Task<BenchOutput> RunSequencerAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
+    {
+        KillsOutput kills = await RunRaftKvAsync(killsSequencer: true, settings, progress, cancellation);
+        return new BenchOutput(
+            OfSequencer, $"kill -9 of the sequencer's node under load, {settings.Kills} times: longest gap of any shard's writes",
+            [Findings.AtMost("median gap, ms", kills.LongestGapMillis?.Median, MaxMedianMillisOfSequencer)], Kills: [kills]);
+    }
+
+    private static async Task<KillsOutput> RunRaftKvAsync(
+        bool killsSequencer, CompareSettings settings, StepProgress progress, CancellationToken cancellation)
     {
         await using RaftKvCluster cluster = settings.NewRaftKv(Shards);
         ulong[] shards = [.. cluster.Map.Shards.Select(shard => shard.Id)];
         LoadPlan plan = Loads.Own(LoadProtocol.RaftKvHttp1, Clients);
         plan = plan with { Lanes = KeySpace.LanesOf(cluster.Map, shards, plan.Keys) };
-        return await RunAsync(cluster, plan, async leader => [.. (await cluster.ShardsLedByAsync(leader, cancellation)).Select(shard => Array.IndexOf(shards, shard))], settings, progress, cancellation);
+        return await RunAsync(cluster, plan, killsSequencer ? SequencerAsync : LeaderAsync, settings, progress, cancellation);
+
+        async Task<Victim> SequencerAsync() => new(await cluster.SequencerAsync(cancellation), [.. Enumerable.Range(0, Shards)]);
+
+        async Task<Victim> LeaderAsync()
+        {
+            BenchServer leader = await cluster.LeaderAsync(cancellation);
+            return new(leader, [.. (await cluster.ShardsLedByAsync(leader, cancellation)).Select(shard => Array.IndexOf(shards, shard))]);
+        }
     }
 
     private static async Task<KillsOutput> RunPeerAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
     {
         await using BenchCluster cluster = settings.NewPeer()!;
-        return await RunAsync(cluster, Loads.Own(cluster.OwnProtocol, Clients), _ => Task.FromResult<int[]>([0]), settings, progress, cancellation);
+        LoadPlan plan = Loads.Own(cluster.OwnProtocol, Clients);
+        return await RunAsync(cluster, plan, async () => new(await cluster.LeaderAsync(cancellation), [0]), settings, progress, cancellation);
     }
 
-    /// <param name="lanesOf">Returns the lanes whose keys a server leads.</param>
     private static async Task<KillsOutput> RunAsync(
-        BenchCluster cluster, LoadPlan plan, Func<BenchServer, Task<int[]>> lanesOf, CompareSettings settings, StepProgress progress, CancellationToken cancellation)
+        BenchCluster cluster, LoadPlan plan, Func<Task<Victim>> choose, CompareSettings settings, StepProgress progress, CancellationToken cancellation)
     {
         progress.Step($"starting {cluster.Name}");
         await cluster.StartAsync(cancellation);
@@ -68,9 +88,8 @@ internal static class KillsSuite
         while (millis.Count < settings.Kills)
         {
             progress.Step($"{cluster.Name}: kill {millis.Count + 1} of {settings.Kills}");
-            BenchServer leader = await cluster.LeaderAsync(cancellation);
             await load.WaitAsync(LoadBefore, _ => { }, cancellation);
-            int[] led = await lanesOf(leader);
+            (BenchServer leader, int[] led) = await choose();
             if (led.Length == 0) continue; // It has just lost its leadership.
             gaps.Reset();
             await leader.KillAsync();
@@ -92,4 +111,7 @@ internal static class KillsSuite
         while (watch.Elapsed < WatchAtLeast || (watch.Elapsed < WatchAtMost && !gaps.HasSucceededSince(lanes, Stopwatch.GetTimestamp() - wellTicks)));
         return Stopwatch.GetElapsedTime(0, gaps.Longest(lanes, Stopwatch.GetTimestamp()));
     }
+
+    /// <param name="Lanes">Those whose writes need the server.</param>
+    private sealed record Victim(BenchServer Server, int[] Lanes);
 }

@@ -12,9 +12,8 @@ internal static class ShardsSuite
     private const int Clients = 256;
     private const int Shards = 64;
 
-    /// <summary>A multiple of the nodes, so that each gets the same number.</summary>
-    private const int FewConnections = 9;
-    private const double Goal = 0.95;
+    /// <summary>Raft costs by the batch, and 256 clients leave each of 64 shards at most 4 puts for one.</summary>
+    public const double Goal = 0.6;
 
     public static async Task<BenchOutput> RunAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
     {
@@ -25,7 +24,6 @@ internal static class ShardsSuite
         ImmutableArray<CaseOutput> cases = await rounds.RunAsync(SideBySide.Pair(CasesOf(one), CasesOf(many)));
         return new BenchOutput(Name, $"puts to {Shards} shards and to one, clients at all nodes", Findings.Throughputs(cases, Goal), cases);
 
-        IEnumerable<BenchCase> CasesOf(BenchCluster cluster) =>
-            Loads.Of(cluster, settings.Choice.Shapes(Clients), FewConnections).Select(load => load with { IsSpread = true });
+        IEnumerable<BenchCase> CasesOf(BenchCluster cluster) => Loads.Spread(cluster, settings.Choice.Shapes(Clients));
     }
 }

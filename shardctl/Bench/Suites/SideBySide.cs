@@ -9,10 +9,11 @@ internal static class SideBySide
     /// <summary>Starts both clusters, writes the keys if a load reads them, and runs the rounds.</summary>
     /// <param name="loads">Makes the cases of one cluster.</param>
     public static async Task<ImmutableArray<CaseOutput>> RunAsync(
-        CompareSettings settings, Func<BenchCluster, IEnumerable<BenchCase>> loads, StepProgress progress, CancellationToken cancellation)
+        CompareSettings settings, Func<BenchCluster, IEnumerable<BenchCase>> loads, StepProgress progress, CancellationToken cancellation,
+        int shards = 1)
     {
         await using BenchCluster? peer = settings.NewPeer();
-        await using RaftKvCluster raftKv = settings.NewRaftKv(shards: 1);
+        await using RaftKvCluster raftKv = settings.NewRaftKv(shards);
         BenchRounds rounds = new(settings, progress, cancellation);
         await rounds.StartAsync(peer is null ? [raftKv] : [peer, raftKv]);
         BenchCase[] cases = Pair(peer is null ? null : loads(peer), loads(raftKv));

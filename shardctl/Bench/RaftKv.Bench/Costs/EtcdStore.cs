@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Threading.Channels;
 using Google.Protobuf;
 using RaftKv.Bench.Streams;
@@ -12,6 +13,7 @@ namespace RaftKv.Bench.Costs;
 /// </summary>
 public sealed class EtcdStore(ClientEndpoint server, CancellationToken cancellation) : IDisposable
 {
+    public const int KeysOfPage = 500;
     private const string Kv = "/etcdserverpb.KV/";
     private const string Lease = "/etcdserverpb.Lease/";
 
@@ -31,12 +33,12 @@ public sealed class EtcdStore(ClientEndpoint server, CancellationToken cancellat
         return await RevisionAsync();
     }
 
-    /// <summary>Puts empty values, many in a transaction.</summary>
-    public Task PutInBulkAsync(string prefix, int first, int keys)
+    /// <summary>Puts random values, many in a transaction.</summary>
+    public Task PutInBulkAsync(string prefix, int first, int keys, int valueBytes = 0)
     {
         int[][] chunks = [.. Enumerable.Range(first, keys).Chunk(PutsOfTransaction)];
         return ManyAsync(chunks.Length, atOnce: 8, at => CallAsync(
-            Kv + "Txn", new TxnRequest { Success = { chunks[at].Select(key => new RequestOp { RequestPut = Put(prefix, key, 0) }) } },
+            Kv + "Txn", new TxnRequest { Success = { chunks[at].Select(key => new RequestOp { RequestPut = Put(prefix, key, valueBytes) }) } },
             TxnResponse.Parser));
     }
 
@@ -72,6 +74,28 @@ public sealed class EtcdStore(ClientEndpoint server, CancellationToken cancellat
     {
         RangeResponse answer = await CallAsync(Kv + "Range", Range(prefix, revision: revision), RangeResponse.Parser);
         Expect("values", keys, answer.Kvs.Count(row => row.Value.Length == valueBytes && (revision == 0 || row.ModRevision <= revision)));
+    }
+
+    /// <summary>Reads a prefix in pages, all at the revision of the first, as Kubernetes does. Returns the milliseconds of each.</summary>
+    /// <param name="keys">How many there are, from the first that is read.</param>
+    /// <param name="from">The first key to read, if not the prefix's first.</param>
+    public async Task<List<double>> ReadPagesAsync(string prefix, int keys, byte[]? from = null, int maxPages = int.MaxValue)
+    {
+        RangeRequest request = Range(prefix, KeysOfPage);
+        if (from is not null) request.Key = ByteString.CopyFrom(from);
+        List<double> millis = [];
+        for (int left = keys; left > 0 && millis.Count < maxPages; left -= KeysOfPage)
+        {
+            long start = Stopwatch.GetTimestamp();
+            RangeResponse page = await CallAsync(Kv + "Range", request, RangeResponse.Parser);
+            millis.Add(Stopwatch.GetElapsedTime(start).TotalMilliseconds);
+            Expect("keys counted", left, page.Count);
+            Expect("keys on a page", Math.Min(left, KeysOfPage), page.Kvs.Count);
+            if (request.Revision == 0) request.Revision = page.Header.Revision;
+            request.Key = ByteString.CopyFrom([.. page.Kvs[^1].Key.Span, 0]);
+        }
+
+        return millis;
     }
 
     /// <summary>Grants a lease, takes the lock whose keys have the prefix, releases it, and revokes the lease.</summary>
@@ -133,10 +157,12 @@ public sealed class EtcdStore(ClientEndpoint server, CancellationToken cancellat
     private static RangeRequest Range(string prefix, long limit = 0, long revision = 0) => new()
     {
         Key = ByteString.CopyFromUtf8(prefix),
-        RangeEnd = ByteString.CopyFromUtf8(prefix[..^1] + (char)(prefix[^1] + 1)),
+        RangeEnd = EndOf(prefix),
         Limit = limit,
         Revision = revision,
     };
 
-    private static ByteString KeyOf(string prefix, int number) => ByteString.CopyFromUtf8($"{prefix}{number:x16}");
+    internal static ByteString EndOf(string prefix) => ByteString.CopyFromUtf8(prefix[..^1] + (char)(prefix[^1] + 1));
+
+    internal static ByteString KeyOf(string prefix, int number) => ByteString.CopyFromUtf8($"{prefix}{number:x16}");
 }

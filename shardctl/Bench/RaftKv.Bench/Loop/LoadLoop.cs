@@ -79,7 +79,7 @@ internal sealed class LoadLoop : IDisposable
 
     internal void OnAnswer(int client, bool isRead, in Answer answer, long ticks, long now)
     {
-        Workload.OnAnswer(client, answer.Kind);
+        Workload.OnAnswer(client, answer.Kind, answer.Revision);
         _observer?.OnAnswer(client, answer.Kind, now);
         _tally?.Record(isRead, answer, ticks * 1_000_000 / Stopwatch.Frequency);
     }

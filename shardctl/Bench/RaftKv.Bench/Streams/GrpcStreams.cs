@@ -20,7 +20,8 @@ internal sealed class GrpcStreams(ClientEndpoint server, string path, Cancellati
     public CancellationToken End => _end.Token;
 
     /// <summary>Returns where to write the stream's requests. That never waits, so a slow server does not lower the load.</summary>
-    public ChannelWriter<IMessage> Open(AnswerReader reader, int windowBytes = GrpcConnection.LargestWindowBytes)
+    /// <param name="at">Another server than the usual one.</param>
+    public ChannelWriter<IMessage> Open(AnswerReader reader, int windowBytes = GrpcConnection.LargestWindowBytes, ClientEndpoint? at = null)
     {
         Channel<IMessage> requests = Channel.CreateUnbounded<IMessage>(new() { SingleReader = true, AllowSynchronousContinuations = true });
         _streams.Add(RunAsync());
@@ -28,7 +29,7 @@ internal sealed class GrpcStreams(ClientEndpoint server, string path, Cancellati
 
         async Task RunAsync()
         {
-            using GrpcConnection connection = new(server, windowBytes);
+            using GrpcConnection connection = new(at ?? server, windowBytes);
             await connection.StreamAsync(path, requests, reader, End);
         }
     }

@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using System.Diagnostics;
 using System.Threading.Channels;
 using Google.Protobuf;
+using RaftKv.Bench.Costs;
 using RaftKv.Client;
 using RaftKv.Contracts.Etcd;
 
@@ -10,10 +11,15 @@ namespace RaftKv.Bench.Streams;
 /// <summary>What the watchers of one key got. The counts include the warm-up.</summary>
 /// <param name="Expected">Watchers times the puts that were offered.</param>
 /// <param name="FailedPuts">Refused, or not answered in time.</param>
-public sealed record WatchResult(long Expected, long Delivered, long OutOfOrder, long FailedPuts, LatencyHistogram Delays);
+public sealed record WatchResult(long Expected, long Delivered, long OutOfOrder, long FailedPuts, LatencyHistogram Delays)
+{
+    /// <summary>Events that are missing, or came out of order.</summary>
+    public long Wrong => Math.Abs(Expected - Delivered) + OutOfOrder;
+}
 
 /// <summary>Watchers over etcd's API, and puts for them. It serves one measurement. A failure is a <see cref="LoadException"/>.</summary>
-public sealed class WatchLoad(ClientEndpoint server, int watchers, CancellationToken cancellation) : IAsyncDisposable
+/// <param name="isOfPrefix">Whether the watchers watch the prefix of all keys of this load, and each put of the fan-out has a new key.</param>
+public sealed class WatchLoad(ClientEndpoint server, int watchers, CancellationToken cancellation, bool isOfPrefix = false) : IAsyncDisposable
 {
     public const int PutsPerSecond = 1_000;
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(120);
@@ -51,7 +57,8 @@ public sealed class WatchLoad(ClientEndpoint server, int watchers, CancellationT
         long[] sent = new long[PutsIn(warmUp) + PutsIn(duration)];
         List<Task> puts = [];
         await FixedRate.RunAsync(
-            PutsPerSecond, sent.Length, put => puts.Add(PutAsync(key, sent[put] = Stopwatch.GetTimestamp())), cancellation);
+            PutsPerSecond, sent.Length,
+            put => puts.Add(PutAsync(isOfPrefix ? KeyOf((int)put) : key, sent[put] = Stopwatch.GetTimestamp())), cancellation);
 
         long expected = (long)sent.Length * watchers;
         Task answered = Task.WhenAll(puts);
@@ -82,9 +89,9 @@ public sealed class WatchLoad(ClientEndpoint server, int watchers, CancellationT
     {
         foreach (IGrouping<int, int> ofStream in Enumerable.Range(0, watchers).GroupBy(watcher => watcher % GrpcStreams.Clients))
         {
-            _tallies.Add(new WatchTally(ofStream.Count(), warmUpPuts));
+            _tallies.Add(new WatchTally(ofStream.Count(), warmUpPuts, isOfPrefix));
             ChannelWriter<IMessage> requests = _streams.Open(_tallies[^1].Read);
-            foreach (int watcher in ofStream) requests.TryWrite(Create(keyOf(watcher)));
+            foreach (int watcher in ofStream) requests.TryWrite(isOfPrefix ? CreateOf(_prefix) : Create(keyOf(watcher)));
         }
 
         return AwaitAsync(() => _tallies.Sum(tally => tally.Created), watchers, "watchers were created");
@@ -105,6 +112,9 @@ public sealed class WatchLoad(ClientEndpoint server, int watchers, CancellationT
     }
 
     private ByteString KeyOf(int number) => ByteString.CopyFromUtf8($"{_prefix}{number:x8}");
+
+    internal static WatchRequest CreateOf(string prefix) =>
+        new() { CreateRequest = new WatchCreateRequest { Key = ByteString.CopyFromUtf8(prefix), RangeEnd = EtcdStore.EndOf(prefix) } };
 
     private static WatchRequest Create(ByteString key) => new() { CreateRequest = new WatchCreateRequest { Key = key } };
 }

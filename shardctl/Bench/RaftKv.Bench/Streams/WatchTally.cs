@@ -5,14 +5,17 @@ using RaftKv.Contracts.Etcd;
 namespace RaftKv.Bench.Streams;
 
 /// <summary>
-/// Checks and counts what the watchers of one stream get. Each watches a new key, so its versions must be 1, 2, 3 and so on. A value is the
-/// <see cref="Stopwatch"/> time at which its put was sent.
+/// Checks and counts what the watchers of one stream get. Each watches a new key, so its versions must be 1, 2, 3 and so on. A value begins
+/// with the <see cref="Stopwatch"/> time at which its put was sent.
 /// </summary>
 /// <remarks>Hot path: no allocation. One reader writes it; other threads may look at the counts.</remarks>
 /// <param name="warmUpPuts">The delays of this many first versions are not recorded.</param>
-internal sealed class WatchTally(int watchers, int warmUpPuts)
+/// <param name="isOfPrefix">Each watches a prefix. Then revisions must rise, and a watcher's events so far stand for the version.</param>
+/// <param name="warmUpEnd">Nor are the delays of puts recorded that were sent before this time.</param>
+internal sealed class WatchTally(int watchers, int warmUpPuts, bool isOfPrefix = false, long warmUpEnd = 0)
 {
     private readonly long[] _versions = new long[watchers];
+    private readonly long[] _revisions = new long[watchers];
 
     public int Created { get; private set; }
 
@@ -49,25 +52,27 @@ internal sealed class WatchTally(int watchers, int warmUpPuts)
 
     private void ReadEvent(long id, ReadOnlySpan<byte> change, long arrival)
     {
-        (long version, long sent) = (0, 0);
+        (long version, long revision, long sent) = (0, 0, 0);
         for (ProtoFields part = new(change); part.MoveNext();)
         {
             if (part.Number != Event.KvFieldNumber) continue;
             for (ProtoFields field = new(part.Bytes); field.MoveNext();)
             {
                 if (field.Number == KeyValue.VersionFieldNumber) version = field.Value;
-                else if (field is { Number: KeyValue.ValueFieldNumber, Value: sizeof(long) })
+                else if (field.Number == KeyValue.ModRevisionFieldNumber) revision = field.Value;
+                else if (field is { Number: KeyValue.ValueFieldNumber, Value: >= sizeof(long) })
                     sent = BinaryPrimitives.ReadInt64LittleEndian(field.Bytes);
             }
         }
 
         if (id < 0 || id >= _versions.Length || sent <= 0 || sent > arrival)
             throw new WireException($"watcher {id} got an event that was not written for it");
+        if (isOfPrefix) version = _versions[id] + (revision > _revisions[id] ? 1 : 0);
         if (version != _versions[id] + 1) OutOfOrder++;
         if (version <= _versions[id]) return;
-        _versions[id] = version;
+        (_versions[id], _revisions[id]) = (version, revision);
         Delivered++;
-        if (version > warmUpPuts) Record(sent, arrival);
+        if (version > warmUpPuts && sent >= warmUpEnd) Record(sent, arrival);
     }
 
     private void Record(long sent, long arrival) =>

@@ -5,7 +5,7 @@ using RaftKv.Contracts.Etcd;
 namespace RaftKv.Bench.Wire;
 
 /// <summary>
-/// etcd's KV service, Put and linearizable Range of one key, over gRPC. A gRPC body is one message:
+/// etcd's KV service, Put, linearizable Range of one key and small Txns, over gRPC. A gRPC body is one message:
 /// <code>0  compressed u8, 0 | 1 length u32 big-endian | 5 message</code>
 /// </summary>
 /// <param name="authority">The endpoint, as <c>host:port</c>.</param>
@@ -13,11 +13,13 @@ internal sealed class EtcdGrpc(string authority, int slots) : Http2Wire(slots)
 {
     public const string RangePath = "/etcdserverpb.KV/Range";
     public const string PutPath = "/etcdserverpb.KV/Put";
+    public const string TxnPath = "/etcdserverpb.KV/Txn";
     public const int PrefixBytes = 5;
     private static readonly HeaderField s_post = HeaderField.Of(":method", "POST");
     private static readonly HeaderField s_scheme = HeaderField.Of(":scheme", "http");
     private static readonly HeaderField s_range = HeaderField.Of(":path", RangePath);
     private static readonly HeaderField s_put = HeaderField.Of(":path", PutPath);
+    private static readonly HeaderField s_txn = HeaderField.Of(":path", TxnPath);
     private static readonly HeaderField s_contentType = HeaderField.Of("content-type", "application/grpc");
     private static readonly HeaderField s_trailers = HeaderField.Of("te", "trailers");
 
@@ -39,12 +41,26 @@ internal sealed class EtcdGrpc(string authority, int slots) : Http2Wire(slots)
     {
         Headers.AddRepeated(block, s_post);
         Headers.AddRepeated(block, s_scheme);
-        Headers.AddRepeated(block, operation.IsRead ? s_range : s_put);
+        Headers.AddRepeated(block, operation.IsRead ? s_range : operation.IsTransaction ? s_txn : s_put);
         Headers.AddRepeated(block, _authority);
         Headers.AddRepeated(block, s_contentType);
         Headers.AddRepeated(block, s_trailers);
+        AddMessage(body, RequestOf(operation));
+    }
+
+    internal static IMessage RequestOf(in Operation operation)
+    {
         ByteString key = ByteString.CopyFrom(operation.Key);
-        AddMessage(body, operation.IsRead ? new RangeRequest { Key = key } : new PutRequest { Key = key, Value = ByteString.CopyFrom(operation.Value) });
+        if (operation.IsRead) return new RangeRequest { Key = key };
+        PutRequest put = new() { Key = key, Value = ByteString.CopyFrom(operation.Value) };
+        if (!operation.IsTransaction) return put;
+        TxnRequest txn = new() { Success = { new RequestOp { RequestPut = put } } };
+        if (!operation.OtherKey.IsEmpty)
+            txn.Success.Add(new RequestOp { RequestPut = new() { Key = ByteString.CopyFrom(operation.OtherKey), Value = put.Value } });
+        if (operation.Guard is not { } guard) return txn;
+        txn.Compare.Add(new Compare { Key = key, Target = Compare.Types.CompareTarget.Mod, ModRevision = guard });
+        txn.Failure.Add(new RequestOp { RequestRange = new() { Key = key } });
+        return txn;
     }
 
     protected override Answer Conclude(int slot, Http2Exchange exchange)
@@ -52,9 +68,14 @@ internal sealed class EtcdGrpc(string authority, int slots) : Http2Wire(slots)
         if (exchange.Status != 200) return new Answer(slot, AnswerKind.Unknown, $"http-{exchange.Status}");
         if (exchange.GrpcStatus != 0) return Failure(slot, exchange.GrpcStatus, exchange.GrpcMessage);
         ReadOnlySpan<byte> message = MessageIn(exchange.Body.Waiting);
+        if (exchange.IsTransaction) return AnswerOf(slot, Parse(TxnResponse.Parser, message));
         if (!exchange.IsRead) return new Answer(slot, AnswerKind.Done);
         return new Answer(slot, RangeOf(message).Kvs.Count > 0 ? AnswerKind.Done : AnswerKind.Absent);
     }
+
+    internal static Answer AnswerOf(int slot, TxnResponse txn) => txn.Succeeded
+        ? new Answer(slot, AnswerKind.Done, Revision: txn.Header?.Revision)
+        : new Answer(slot, AnswerKind.Refused, "guard-failed", txn.Responses.FirstOrDefault()?.ResponseRange?.Kvs.FirstOrDefault()?.ModRevision ?? 0);
 
     private static Answer Failure(int slot, int code, string message)
     {
@@ -63,11 +84,13 @@ internal sealed class EtcdGrpc(string authority, int slots) : Http2Wire(slots)
         return new Answer(slot, s_definite.Contains(code) ? AnswerKind.Refused : AnswerKind.Unknown, reason);
     }
 
-    public static RangeResponse RangeOf(ReadOnlySpan<byte> message)
+    public static RangeResponse RangeOf(ReadOnlySpan<byte> message) => Parse(RangeResponse.Parser, message);
+
+    private static T Parse<T>(MessageParser<T> parser, ReadOnlySpan<byte> message) where T : IMessage<T>
     {
         try
         {
-            return RangeResponse.Parser.ParseFrom(message);
+            return parser.ParseFrom(message);
         }
         catch (InvalidProtocolBufferException)
         {

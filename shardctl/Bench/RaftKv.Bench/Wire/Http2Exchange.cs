@@ -10,6 +10,8 @@ internal sealed class Http2Exchange : IHeaderSink
 
     public bool IsRead { get; private set; }
 
+    public bool IsTransaction { get; private set; }
+
     /// <summary>The part of the request's body that the peer has not taken yet.</summary>
     public ByteQueue Unsent { get; } = new();
 
@@ -29,10 +31,10 @@ internal sealed class Http2Exchange : IHeaderSink
 
     public ByteQueue Body { get; } = new();
 
-    public void Begin(int stream, bool isRead, long sendWindow)
+    public void Begin(int stream, in Operation operation, long sendWindow)
     {
         Stream = stream;
-        IsRead = isRead;
+        (IsRead, IsTransaction) = (operation.IsRead, operation.IsTransaction);
         SendWindow = sendWindow;
         Status = 0;
         GrpcStatus = -1;

@@ -68,7 +68,7 @@ internal abstract class Http2Wire : ClientWire
     {
         if (_nextStream < 0) throw new WireException("streams-used-up");
         Http2Exchange exchange = _exchanges[slot];
-        exchange.Begin(_nextStream, operation.IsRead, _initialSendWindow);
+        exchange.Begin(_nextStream, operation, _initialSendWindow);
         _slotOf.Add(_nextStream, slot);
         _nextStream = unchecked(_nextStream + 2);
 
