@@ -25,6 +25,7 @@ internal sealed class EtcdTraffic : IAsyncDisposable
     private readonly CancellationTokenSource _stopping = new();
     private Task[] _writers = [];
     private Task<List<string>>[] _watchers = [];
+    private bool _compacts;
     private long _held;
     private int _items;
     private int _calls;
@@ -36,9 +37,9 @@ internal sealed class EtcdTraffic : IAsyncDisposable
         _told = new long[nodes.Length];
     }
 
-    public static async Task<EtcdTraffic> StartAsync(NodeUnderTest[] nodes)
+    public static async Task<EtcdTraffic> StartAsync(NodeUnderTest[] nodes, bool compacts = true)
     {
-        EtcdTraffic traffic = new(nodes);
+        EtcdTraffic traffic = new(nodes) { _compacts = compacts };
         traffic._held = await traffic.GrantAsync(HeldSeconds);
         Array.Fill(traffic._told, await traffic.PutAsync("held", lease: traffic._held));
         traffic._watchers = [.. Enumerable.Range(0, nodes.Length).Select(traffic.WatchAsync)];
@@ -180,7 +181,7 @@ internal sealed class EtcdTraffic : IAsyncDisposable
             await CallAsync<UnlockRequest, UnlockResponse>(EtcdClient.Lock, "Unlock", new() { Key = taken.Key });
             if (round % 4 != 0) continue;
             await PutMortalAsync($"mortal/{round}");
-            if (_told.Min() is var seen and > 50) await CompactAsync(seen - 50);
+            if (_compacts && _told.Min() is var seen and > 50) await CompactAsync(seen - 50);
         }
     }
 
@@ -196,7 +197,7 @@ internal sealed class EtcdTraffic : IAsyncDisposable
         }
     }
 
-    /// <summary>The answer is ignored: a cluster of several shards refuses, and so does one that has compacted so far.</summary>
+    /// <summary>The answer is ignored: shards that count by themselves refuse, and so does one that has compacted so far.</summary>
     private Task<string> CompactAsync(long revision) =>
         _clients[_calls % _clients.Length].CallAsync(new CompactionRequest { Revision = revision });
 

@@ -1,6 +1,9 @@
 using System.Diagnostics;
+using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
+using RaftKv.Node.Tests.Etcd;
+using RaftKv.Node.Tests.Spanning;
 using RaftKv.Node.Tests.Support;
 using RaftKv.Raft;
 using RaftKv.Storage;
@@ -66,6 +69,98 @@ public sealed class UpgradeTests
             Assert.NotEqual(0, load.Applied);
             TestContext.Current.TestOutputHelper?.WriteLine($"{node.Name} runs {(program == old ? LastRelease : "today's build")}");
         }
+    }
+
+    [Theory(Explicit = true)]
+    [InlineData(1)]
+    [InlineData(4)]
+    public async Task Upgraded_nodes_adopt_one_sequence_under_load_and_keep_history_etags_watches_and_leases(int shards)
+    {
+        string old = await BuildLastReleaseAsync();
+        await using TestCluster cluster = TestCluster.Make(3, shards);
+        (NodeUnderTest n1, NodeUnderTest n2, NodeUnderTest n3) = (cluster.Nodes[0], cluster.Nodes[1], cluster.Nodes[2]);
+        foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: old);
+        await cluster.WaitReadyAsync();
+        await n1.ControlledAsync();
+        OldData data = await OldData.WriteAsync(n1, tag: shards == 1 ? "" : "{old}");
+        await using EtcdTraffic traffic = await EtcdTraffic.StartAsync(cluster.Nodes, compacts: false);
+        WriteLoad load = new(cluster.Nodes, clients: 2);
+        foreach (NodeUnderTest node in cluster.Nodes)
+        {
+            await traffic.MoreAsync(20);
+            await node.TerminateAsync();
+            await traffic.MoreAsync(10);
+            node.Start();
+            await node.WaitReadyAsync();
+        }
+
+        using ServerEvents watch = await data.WatchAsync(n2);
+        await traffic.MoreAsync(20);
+        Task adoption = AdoptAsync(cluster, shards);
+        do await data.WriteWatchedAsync(n3);
+        while (!adoption.IsCompleted);
+        await adoption;
+        await traffic.MoreAsync(30);
+        await load.MoreAppliedAsync(10);
+        await load.StopAsync();
+        await traffic.CheckAsync();
+        await load.CheckAsync(cluster.Nodes);
+
+        await data.WriteWatchedAsync(n3);
+        await data.ExpectWatchedAsync(watch);
+        using (ServerEvents again = await data.WatchAsync(n3)) await data.ExpectWatchedAsync(again);
+        await data.ExpectHistoryAndETagsAsync(n1);
+        await data.ExpectLeaseToSpreadAndEndAsync(n2);
+        await ExpectCallsOverShardsAsync(cluster);
+    }
+
+    /// <summary>One shard adopts by its first split, several by the setting.</summary>
+    private static async Task AdoptAsync(TestCluster cluster, int shards)
+    {
+        NodeUnderTest node = cluster.Nodes[0];
+        (string line, string members) = shards == 1
+            ? ("POST /v1/admin/shards/1/split", "")
+            : ("PATCH /v1/admin/config", "\"revisions\":\"cluster\",");
+
+        // Until the controller has heard that all nodes are upgraded, it refuses in other words.
+        const string Offer = "share one sequence";
+        string refusal = "";
+        await Wait.UntilAsync(
+            "the controller offers one sequence",
+            async () => (refusal = (await node.AskAsync(line, $$"""{{{members}}"confirm":false}""")).Text).Contains(Offer, StringComparison.Ordinal),
+            () => refusal);
+        RawResponse answer = await node.AskAsync(line, $$"""{{{members}}"confirm":true}""");
+        Assert.True(answer.Status is 200 or 202, answer.Text);
+        foreach (NodeUnderTest each in cluster.Nodes)
+        {
+            await Wait.UntilAsync($"{each.Name} has several shards with one sequence", async () =>
+                (await each.DoAsync("GET /v1/status")).Json.TryGetProperty("sequence", out _)
+                && (await each.DoAsync("GET /v1/shards")).Json.GetProperty("shards").GetArrayLength() > 1, () => each.Output);
+        }
+    }
+
+    /// <summary>Transactions, a watch, a list and a range of etcd's API, all without a tag.</summary>
+    private static async Task ExpectCallsOverShardsAsync(TestCluster cluster)
+    {
+        const int Accounts = 10;
+        Bank bank = new("bank", Accounts);
+        using ServerEvents watch = await ServerEvents.OpenAsync(cluster.Nodes[0], "/v1/watch?prefix=bank/");
+        Assert.Equal("created", (await watch.NextAsync()).Name);
+        await bank.OpenAsync(cluster.Nodes[1]);
+        Assert.Equal(Accounts, (await watch.NewsAsync()).Json["events"]!.AsArray().Count);
+        for (int from = 0; from < Accounts - 1; from++)
+        {
+            Assert.True(await bank.TryTransferAsync(cluster.Nodes[from % cluster.Nodes.Length], from));
+            Assert.Equal($"put bank/{from}, put bank/{from + 1}", (await watch.NewsAsync()).Changes);
+        }
+
+        Assert.Equal(bank.Total, await bank.SumAsync(cluster.Nodes[2]));
+        using EtcdClient etcd = new(cluster.Nodes[2].Url);
+        RangeRequest all = new() { Key = EtcdClient.Bytes("bank/"), RangeEnd = EtcdClient.Bytes("bank0") };
+        RangeResponse found = await etcd.CallAsync<RangeRequest, RangeResponse>("KV", "Range", all);
+        Assert.Equal((Accounts, bank.Total), (found.Kvs.Count, found.Kvs.Sum(account => int.Parse(account.Value.ToStringUtf8()))));
+        RawResponse listed = await cluster.Nodes[2].DoAsync("GET /v1/kv?prefix=bank/");
+        Assert.True(listed.Json.GetProperty("items").EnumerateArray().DistinctBy(item => item.GetProperty("shard").GetInt32()).Count() > 1);
     }
 
     private static async Task<int> SnapshotsAsync(NodeUnderTest node) =>
