@@ -216,9 +216,11 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         _front.Alarms = new RaisedAlarms(
             state.Alarms.Any(alarm => alarm.Kind == AlarmKind.NoSpace), state.Alarms.Any(alarm => alarm.Kind == AlarmKind.Corrupt));
         _front.Map.Since = state.Since;
+
+        // A node that saw the first split before the end of the adoption would take the two shards to count by themselves.
         _front.UpdateMap(
             state.Descriptions(),
-            state.Open.Where(open => open.Kind == OperationKind.Split).ToDictionary(split => split.Shard, OperationDriver.EntryOf));
+            state.Open.Where(open => open.Kind == OperationKind.Split && !state.IsAdopting).ToDictionary(split => split.Shard, OperationDriver.EntryOf));
     }
 
     /// <summary>

@@ -131,7 +131,7 @@ public sealed partial class Decision
         int active = State.Members.Count(node => node.State == NodeState.Active);
         if (settings.Replicas > Math.Max(active, State.Settings.Replicas))
             return Refused($"replicas is {settings.Replicas}, and only {active} nodes take replicas");
-        if (settings.Revisions is { } scope && scope != State.Revisions && RefusalOf(scope, isConfirmed) is { } refusal) return refusal;
+        if (settings.Revisions is { } scope && scope != State.Settings.Revisions && RefusalOf(scope, isConfirmed) is { } refusal) return refusal;
         if (settings.History != State.Settings.History) settings = settings with { History = settings.History! with { Number = State.Number + 1 } };
         Change.Settings = settings;
         return Begin(Recorded(OperationKind.Configure) with { Note = string.Join(", ", notes) });
@@ -143,7 +143,7 @@ public sealed partial class Decision
             return Refused("revisions is cluster, and the shards have begun to share one sequence: there is no way back");
         if (State.Open.FirstOrDefault(static open => open.Kind == OperationKind.Split) is { } split)
             return new(ErrorCode.ShardBusy, $"shard {split.Shard.Value} is being split by operation {split.Id}", split);
-        return State.HasOneShard || isConfirmed ? null : Refused($"revisions=cluster cannot be undone. Afterwards {WithOneSequence}. Confirm it with --confirm");
+        return State.HasOneShard || isConfirmed || scope == RevisionScope.Shard ? null : Refused($"revisions=cluster cannot be undone. Afterwards {WithOneSequence}. Confirm it with --confirm");
     }
 
     private static string TextOf(Setting setting, long value) => setting switch

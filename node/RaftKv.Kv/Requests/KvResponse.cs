@@ -109,6 +109,9 @@ public sealed record KvResponse
     /// <summary>In the answer to a Finish or an Outcome. Null: the transaction has not taken effect.</summary>
     public TxnDecision? Decision { get; init; }
 
+    /// <summary>See <see cref="Merged"/>. Until then its items are the answers of the shards. It never leaves the node.</summary>
+    internal Func<KvResponse>? Merge { get; init; }
+
     /// <summary>Of its values, its items' included.</summary>
     public long ValueBytes
     {
@@ -179,6 +182,14 @@ public sealed record KvResponse
 
     /// <summary>Whether a shard has refused it, or one of its items, because it does not own the key any more.</summary>
     public bool IsMisrouted => Error == ErrorCode.WrongShard || Items.Any(static item => item.Error == ErrorCode.WrongShard);
+
+    /// <summary>Whether it, or one of its gets, has named a revision that the shard has not reached.</summary>
+    internal bool IsAhead => Error == ErrorCode.BadRevision || Items.Any(static item => item.Error == ErrorCode.BadRevision);
+
+    /// <summary>
+    /// The answer as its client must see it. Merging the answers of shards may take long, so a plan leaves that to the thread that waits.
+    /// </summary>
+    public KvResponse Merged() => Merge?.Invoke() ?? this;
 
     public void Write(ByteWriter writer)
     {

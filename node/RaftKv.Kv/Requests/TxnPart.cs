@@ -10,8 +10,8 @@ namespace RaftKv.Kv;
 /// </param>
 /// <remarks>
 /// <code>
-/// id | version u64 | request (block) | home u64 | is whole u8 | is expiry u8 | fingerprint u64 | list of tickets | list of votes (block)
-/// | path (optional list of u8)
+/// id | version u64 | request (block) | home u64 | is whole u8 | is expiry u8 | fingerprint u64 | patience ms u32 | list of tickets
+/// | list of votes (block) | path (optional list of u8)
 /// </code>
 /// </remarks>
 public sealed record TxnPart(TxnId Id, ulong Version, ReadOnlyMemory<byte> Request)
@@ -27,6 +27,9 @@ public sealed record TxnPart(TxnId Id, ulong Version, ReadOnlyMemory<byte> Reque
 
     /// <summary>Of the client's request, for its idempotency record.</summary>
     public ulong Fingerprint { get; init; }
+
+    /// <summary>For so much longer than usual the shard leaves the part to its node, before it asks the home to abort it.</summary>
+    public uint PatienceMillis { get; init; }
 
     public List<LeaseTicket> Tickets { get; init; } = [];
 
@@ -46,6 +49,7 @@ public sealed record TxnPart(TxnId Id, ulong Version, ReadOnlyMemory<byte> Reque
         writer.Flag(IsWhole);
         writer.Flag(IsExpiry);
         writer.U64(Fingerprint);
+        writer.U32(PatienceMillis);
         writer.List(Tickets, LeaseTicket.Write);
         writer.List(Votes, static (to, vote) => to.Block(vote.Span));
         writer.Optional(Path, static (to, path) => to.List(path, Compounds.Flag));
@@ -62,6 +66,7 @@ public sealed record TxnPart(TxnId Id, ulong Version, ReadOnlyMemory<byte> Reque
             IsWhole = reader.Flag(),
             IsExpiry = reader.Flag(),
             Fingerprint = reader.U64(),
+            PatienceMillis = reader.U32(),
             Tickets = reader.List(LeaseTicket.Read),
             Votes = reader.List(static (ref from) => from.Block()),
             Path = reader.Optional(static (ref from) => from.List(Compounds.Flag)),

@@ -148,7 +148,7 @@ internal sealed class LocalAttempt(Front front, KvCall call, AcknowledgedWrite? 
         acknowledged?.OnAppliedHere(response.Index);
         // A refusal may speak of this attempt only, and STEP may just be beginning another one.
         bool mayBeOfOneAttempt = call.IsWrite && call.IsRepeatable && (response.Error is not null || !response.Items.IsEmpty);
-        bool mayGoOn = response.Error is { } error && (response.Conflict is not null || (error == ErrorCode.BadRevision && Front.Map.HasOneSequence));
+        bool mayGoOn = response.Conflict is not null || (!call.IsWrite && Front.Map.HasOneSequence && response.IsAhead);
         if (mayBeOfOneAttempt || mayGoOn || response.IsMisrouted) Front.PostCompletion(call, response, _number);
         else call.TryComplete(response);
     }

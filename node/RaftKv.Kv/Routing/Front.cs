@@ -572,7 +572,7 @@ public sealed class Front : IFront
             return;
         }
 
-        if (response.Error == ErrorCode.BadRevision && _map.HasOneSequence && call is { IsWrite: false, IsAtMark: false })
+        if (call is { IsWrite: false, IsAtMark: false } && _map.HasOneSequence && response.IsAhead)
         {
             (call.IsAhead, call.WasReadHere) = (true, false);
             Route(now, call);

@@ -26,7 +26,8 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest asked, Diction
             for (int i = 0; i < reads.Length; i++) chunks[i] = await reads[i];
         }
 
-        return new KvResponse { Node = calls.Host.Front.NodeName, Term = _term, Revision = at, Value = Merge(all, chunks!).Encode() };
+        KvResponse answer = new() { Node = calls.Host.Front.NodeName, Term = _term, Revision = at };
+        return answer with { Merge = () => answer with { Value = Merge(all, chunks!).Encode() } };
     }
 
     /// <summary>Up to where all shards have come. The events of one shard keep their order, and those of several come in key order.</summary>

@@ -25,6 +25,17 @@ internal sealed class PlanHost(Front front, GroupWorker worker, Limits limits)
     /// <summary>Where the rows of a piece gather. A plan encodes them before it awaits anything.</summary>
     public ByteWriter MergedRows { get; } = new();
 
+    /// <summary>For a plan that no client waits for, and for what goes on when the client has its answer.</summary>
+    public PlanCalls OwnCalls() => new(this, Now + (2 * front.Options.LeaderlessMicros));
+
+    /// <summary>False at that time, unless it is completed before. The timer keeps nothing of the plan in memory.</summary>
+    public Pending<bool> Until(long micros)
+    {
+        Pending<bool> pending = new();
+        At(micros, () => pending.Complete(false));
+        return pending;
+    }
+
     public void At(long micros, Action then)
     {
         _timers.Enqueue(then, (micros, _order++));
@@ -60,9 +71,6 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
 
     /// <summary>The deadline has passed, or the client has gone.</summary>
     public bool IsOver => host.Now >= deadlineMicros || client is { IsCompleted: true };
-
-    /// <summary>For what goes on when the client has its answer.</summary>
-    public PlanCalls Afterwards => new(host, host.Now + (2 * host.Front.Options.LeaderlessMicros));
 
     /// <summary>A call that follows its hash through splits.</summary>
     public Pending<KvResponse> Send(KvRequest request, ulong hash) => Send(request, hash, version: 0, at: 0);

@@ -15,10 +15,13 @@ public sealed class SpanningCalls : ISpanningCalls
     private readonly Tidying _tidying;
     private readonly Dictionary<ulong, (ulong Settled, ulong LastWritten)> _quiet = [];
 
+    /// <summary>The front stops counting a call whose client has gone, while its plan may wait on.</summary>
+    private long _plannedBytes;
+
     public SpanningCalls(Front front, GroupWorker worker, Limits limits)
     {
         _host = new PlanHost(front, worker, limits);
-        _shared = new Coordination(front.Options.BootId);
+        _shared = new Coordination(_host);
         _tidying = new Tidying(_host, _shared);
         front.Sequence.Spanning = this;
     }
@@ -42,9 +45,14 @@ public sealed class SpanningCalls : ISpanningCalls
         bool isPlain = call.Operation is KvOperation.Put or KvOperation.Delete or KvOperation.Get && !KvRequest.HasLeaseOrFence(call.Request);
         if (isPlain || (conflict is null && !Spans(KvRequest.Decode(call.Request), _host.Front.Map.Current))) return false;
         (_host.Now, call.IsSpanning) = (now, true);
-        _ = RunAsync(call, conflict);
+        (long limit, long wanted) = (_host.Front.Options.MaxCallBytes, _plannedBytes + BytesOf(call));
+        if (wanted <= limit) _ = RunAsync(call, conflict);
+        else call.TryComplete(KvResponse.Fail(ErrorCode.Overloaded, $"calls over shards of {_plannedBytes} bytes are under way, the limit is {limit}", _host.Front.NodeName).Over(limit, wanted));
         return true;
     }
+
+    /// <summary>The request, its parsed copy, and the plan.</summary>
+    private static long BytesOf(KvCall call) => (2L * call.Request.Length) + (2 * Limits.Kibi);
 
     /// <summary>Whether the end of a lease spans shards, only its home knows.</summary>
     private static bool Spans(in KvRequest request, ShardMap map)
@@ -80,6 +88,7 @@ public sealed class SpanningCalls : ISpanningCalls
         TxnPlan? write = !call.IsWrite || call.Operation == KvOperation.Compact ? null
             : new(calls, _shared, call.Request, call.Hash) { Spread = conflict?.Spread ?? 0, NeedsTickets = conflict?.Kind == ConflictKind.NoTicket };
         KvResponse answer;
+        _plannedBytes += BytesOf(call);
         try
         {
             answer = await (write?.RunAsync() ?? call.Operation switch
@@ -96,6 +105,7 @@ public sealed class SpanningCalls : ISpanningCalls
             answer = failed.Answer;
         }
 
+        _plannedBytes -= BytesOf(call);
         call.WasUnknown |= write is { WasUnknown: true };
         call.TryComplete(answer.Items.Length > 0 && request.Operation is KvOperation.Txn or KvOperation.ReadTxn ? Placed(answer, KvTxn.Decode(request.Value)) : answer);
         return true;

@@ -1,3 +1,4 @@
+using System.Runtime.InteropServices;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv;
@@ -18,11 +19,8 @@ public readonly record struct StuckTxn(GroupId Shard, TxnId Id, long Millis, Gro
 /// </summary>
 internal sealed class Tidying(PlanHost host, Coordination shared)
 {
-    /// <summary>So many leases of a shard are ended side by side.</summary>
-    private const int MaxEnding = 64;
-
     private readonly Dictionary<(GroupId Shard, TxnId Id, bool IsDecision), Job> _jobs = [];
-    private readonly Dictionary<GroupId, HashSet<long>> _ending = [];
+    private readonly Dictionary<GroupId, DueLeases> _due = [];
     private long _ticks;
     private volatile StuckTxn[] _stuck = [];
 
@@ -40,10 +38,12 @@ internal sealed class Tidying(PlanHost host, Coordination shared)
             if (!group.IsSettledLeader || host.Worker.MachineOf(group.Group) is not KvStateMachine { IsNumbered: true } shard) continue;
             ulong own = shard.Members.Range.Start;
             foreach (OpenPart part in shard.Unfinished.Parts)
-                if (Note(now, (shard.Group, part.Id, false), part.Home) is { IsRunning: false } job && now - job.Since >= patience) Run(job, ResolveAsync(part, own));
+                if (Note(now, (shard.Group, part.Id, false), part.Home) is { IsRunning: false } job && now - job.Since >= patience + (1_000L * part.PatienceMillis))
+                    Run(job, ResolveAsync(part, own));
             foreach (KeptDecision kept in shard.Unfinished.Decisions)
-                if (Note(now, (shard.Group, kept.Id, true), null) is { IsRunning: false } job && now - job.Since >= patience) Run(job, TxnPlan.CommitAsync(NewCalls(), kept, own));
-            if (shard.Unfinished.DueLeases.Count > 0) EndDue(shard.Group);
+                if (Note(now, (shard.Group, kept.Id, true), null) is { IsRunning: false } job && now - job.Since >= patience) Run(job, TxnPlan.CommitAsync(host.OwnCalls(), kept, own));
+            if (shard.Unfinished.DueLeases.Count > 0)
+                (CollectionsMarshal.GetValueRefOrAddDefault(_due, shard.Group, out _) ??= new DueLeases(host, shared, shard.Group)).EndSome();
         }
 
         foreach (var (key, job) in _jobs)
@@ -60,8 +60,6 @@ internal sealed class Tidying(PlanHost host, Coordination shared)
         step.OnCompleted(() => job.IsRunning = false);
     }
 
-    private PlanCalls NewCalls() => new(host, host.Now + (2 * host.Front.Options.LeaderlessMicros));
-
     private Job Note(long now, (GroupId, TxnId, bool) key, ulong? home)
     {
         if (!_jobs.TryGetValue(key, out Job? job)) _jobs[key] = job = new Job(now, home);
@@ -71,32 +69,14 @@ internal sealed class Tidying(PlanHost host, Coordination shared)
 
     private async Pending<bool> ResolveAsync(OpenPart part, ulong own)
     {
-        PlanCalls calls = NewCalls();
+        PlanCalls calls = host.OwnCalls();
         KvResponse outcome = await calls.Send(new Settlement(SettlementKind.Outcome, part.Id, part.Home).ToRequest(), part.Home);
 #if MUTANTS
         if (Mutants.On(Mutant.PartAbortsAlone)) outcome = new KvResponse();
 #endif
         if (outcome.Error is not null) return false;
         SettlementKind kind = outcome.Decision is null ? SettlementKind.Abort : SettlementKind.Commit;
-        return (await calls.Afterwards.Send(new Settlement(kind, part.Id, own, outcome.Decision).ToRequest(), own)).Error is null;
-    }
-
-    /// <summary>The end of one lease makes room for the next at once.</summary>
-    private void EndDue(GroupId group)
-    {
-        if (!host.Front.Map.HasOneSequence || host.Worker.Find(group) is not { IsSettledLeader: true }) return;
-        if (!_ending.TryGetValue(group, out HashSet<long>? ending)) _ending[group] = ending = [];
-        foreach (LeaseTicket due in (host.Worker.MachineOf(group) as KvStateMachine)?.Unfinished.DueLeases ?? [])
-            if (ending.Count < MaxEnding && ending.Add(due.Lease.Id)) _ = EndAsync(group, due, ending);
-    }
-
-    private async Pending<bool> EndAsync(GroupId group, LeaseTicket due, HashSet<long> ending)
-    {
-        byte[] revoke = new LeaseRequest([due.Lease]).As(KvOperation.Revoke).Encode();
-        KvResponse answer = await new TxnPlan(NewCalls(), shared, revoke, due.Lease.Home) { Spread = due.Spread, IsExpiry = true }.RunAsync();
-        ending.Remove(due.Lease.Id);
-        if (answer.Error is null) EndDue(group);
-        return answer.Error is null;
+        return (await host.OwnCalls().Send(new Settlement(kind, part.Id, own, outcome.Decision).ToRequest(), own)).Error is null;
     }
 
     private sealed class Job(long since, ulong? home)

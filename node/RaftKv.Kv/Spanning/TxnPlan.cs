@@ -22,6 +22,7 @@ internal sealed class TxnPlan(PlanCalls calls, Coordination shared, byte[] encod
     private UsedRange[] _uses = [];
     private List<LeaseTicket> _tickets = [];
     private TxnId _id;
+    private uint _patienceMillis;
     private bool _givesWay;
 
     /// <summary>The end of the last attempt in the other shards.</summary>
@@ -65,7 +66,7 @@ internal sealed class TxnPlan(PlanCalls calls, Coordination shared, byte[] encod
         try
         {
             bool hasParts = Divide(calls.Map).Others.Length > 0;
-            if (hasParts && !await shared.Queues.AwaitTurnAsync(calls, _uses, end))
+            if (hasParts && (!await shared.Queues.AwaitTurnAsync(_uses, calls.DeadlineMicros, end) || calls.IsOver))
                 return new Conflict(ConflictKind.Locked).ToResponse(calls.Host.Front.NodeName, default);
             return await AttemptAllAsync();
         }
@@ -90,13 +91,15 @@ internal sealed class TxnPlan(PlanCalls calls, Coordination shared, byte[] encod
             _tickets = await shared.Tickets.GetAsync(calls, _uses, NeedsTickets);
             Division division = Divide(calls.Map);
             if (_etcd is not null && !division.IsWhole) new TxnReader(calls, encoded).ExpectShared(_etcd);
+            long begunAt = calls.Host.Now;
             KvResponse answer = await AttemptAsync(division);
+            shared.OnSeen(answer.Revision);
             if (answer.Error is null) return division.IsWhole ? answer : await CompleteAsync(answer);
             if (answer.Error == ErrorCode.BadRevision && !division.IsWhole && NamesRevisionIn(passed, answer.Revision))
             {
                 // A part has voted before a revision that the home has seen come. The next votes are later than both.
                 passed = answer.Revision;
-                if (!await UntilDeadline(_settling)) return BeforeAnyEffect(answer with { Error = ErrorCode.OutcomeUnknown });
+                if (!await AwaitSettledAsync()) return BeforeAnyEffect(answer with { Error = ErrorCode.OutcomeUnknown });
                 continue;
             }
 
@@ -106,25 +109,25 @@ internal sealed class TxnPlan(PlanCalls calls, Coordination shared, byte[] encod
 
             NeedsTickets = answer.Conflict?.Kind == ConflictKind.NoTicket;
             Spread |= answer.Conflict?.Spread ?? 0;
-            if (answer.Conflict is { Kind: ConflictKind.Aborted, Holder: var floor }) _id = shared.NewId(Math.Max(floor.Number + 1, calls.Frame.Position.Newest));
+            if (answer.Conflict is { Kind: ConflictKind.Aborted, Holder: var floor })
+            {
+                // If the votes have taken too long, they will take as long again.
+                shared.OnSeen(floor.Number + 1);
+                (_id, _patienceMillis) = (shared.NewId(calls.Frame.Position.Newest), (uint)(2 * (calls.Host.Now - begunAt) / 1_000));
+            }
+
             if (!await calls.PauseAsync()) return answer;
-            if (!await UntilDeadline(_settling)) return answer;
+            if (!await AwaitSettledAsync()) return answer;
         }
     }
 
     /// <summary>The next attempt would collide with the parts of the last one.</summary>
-    private Pending<bool> UntilDeadline(Pending<bool>? settling)
+    private async Pending<bool> AwaitSettledAsync()
     {
-        Pending<bool> first = new();
-        if (settling is not { IsCompleted: false })
-        {
-            first.Complete(!calls.IsOver);
-            return first;
-        }
-
-        settling.OnCompleted(() => first.Complete(!calls.IsOver));
-        calls.Host.At(calls.DeadlineMicros, () => first.Complete(false));
-        return first;
+        if (_settling is not { IsCompleted: false }) return !calls.IsOver;
+        Pending<bool> first = calls.Host.Until(calls.DeadlineMicros);
+        _settling.OnCompleted(() => first.Complete(true));
+        return await first && !calls.IsOver;
     }
 
     private bool NamesRevisionIn(ulong after, ulong last) =>
@@ -162,8 +165,8 @@ internal sealed class TxnPlan(PlanCalls calls, Coordination shared, byte[] encod
 #if MUTANTS
         isInDoubt &= !Mutants.On(Mutant.AbortInDoubt);
 #endif
-        if (answer.Decision is { } decision) _settling = CommitAsync(calls.Afterwards, new KeptDecision(_id, decision, parts), division.Home.Range.Start);
-        else if (!isInDoubt) _settling = SettleAsync(calls.Afterwards, parts.Select(part => new Settlement(SettlementKind.Abort, _id, part)));
+        if (answer.Decision is { } decision) _settling = CommitAsync(calls.Host.OwnCalls(), new KeptDecision(_id, decision, parts), division.Home.Range.Start);
+        else if (!isInDoubt) _settling = SettleAsync(calls.Host.OwnCalls(), parts.Select(part => new Settlement(SettlementKind.Abort, _id, part)));
         return answer;
     }
 
@@ -188,6 +191,7 @@ internal sealed class TxnPlan(PlanCalls calls, Coordination shared, byte[] encod
         {
             Home = division.Home.Range.Contains(hash) ? hash : division.Home.Range.Start,
             IsWhole = isWhole,
+            PatienceMillis = _patienceMillis,
             Tickets = _tickets,
         };
     }
@@ -224,9 +228,14 @@ internal sealed class TxnPlan(PlanCalls calls, Coordination shared, byte[] encod
             read = failed.Answer;
         }
 
-        if (read.Error is null) return decided with { Revision = read.Revision, Value = read.Value, Items = read.Items, Decision = null };
-        string detail = $"it was applied at revision {decided.Revision}, but its answer could not be read: {read.Error.Code}: {read.Detail}";
-        return KvResponse.Fail(ErrorCode.OutcomeUnknown, detail, decided.Node, decided.Group);
+        return read.Merge is null ? With(read) : decided with { Items = read.Items, Merge = () => With(read.Merged()) };
+
+        KvResponse With(KvResponse found)
+        {
+            if (found.Error is null) return decided with { Revision = found.Revision, Value = found.Value, Items = found.Items, Decision = null };
+            string detail = $"it was applied at revision {decided.Revision}, but its answer could not be read: {found.Error.Code}: {found.Detail}";
+            return KvResponse.Fail(ErrorCode.OutcomeUnknown, detail, decided.Node, decided.Group);
+        }
     }
 
     /// <param name="IsWhole">All its keys are in the home.</param>
@@ -234,13 +243,17 @@ internal sealed class TxnPlan(PlanCalls calls, Coordination shared, byte[] encod
 }
 
 /// <summary>What the writes over shards of one node share. Owned by STEP.</summary>
-internal sealed class Coordination(ulong bootId)
+internal sealed class Coordination(PlanHost host)
 {
     private ulong _counter;
+    private ulong _newest = 1;
 
     public TicketCache Tickets { get; } = new();
 
-    public KeyQueues Queues { get; } = new();
+    public KeyQueues Queues { get; } = new(host);
 
-    public TxnId NewId(ulong newest) => new(Math.Max(1, newest), bootId, ++_counter, 0);
+    /// <summary>A node that leads no shard asks the sequencer for nothing, and would always make the oldest ids.</summary>
+    public void OnSeen(ulong revision) => _newest = Math.Max(_newest, revision);
+
+    public TxnId NewId(ulong newest) => new(Math.Max(_newest, newest), host.Front.Options.BootId, ++_counter, 0);
 }

@@ -57,10 +57,15 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
         if (operations.Length > 0) await calls.FrameAsync(before);
         KvResponse[] parts = await EvaluateAsync(
             operations.Select(EtcdParts.KeysOf), owned => new(KvOperation.EtcdTxn, default, EtcdParts.PartOf(txn, owned)), path, before);
-        var (response, revision) = EtcdParts.Merge(txn, path, parts.Select(static part => TxnResponse.Parser.ParseFrom(part.Value.Span)), before);
-        return ShardRefusal.OfAnswer(BytesOf(response), calls.Host.Limits) is { } tooLarge
-            ? Refused(tooLarge, before)
-            : _place with { Revision = revision, Value = response.ToByteArray() };
+        return _place with { Items = [.. parts], Merge = Merge };
+
+        KvResponse Merge()
+        {
+            var (response, revision) = EtcdParts.Merge(txn, path, parts.Select(static part => TxnResponse.Parser.ParseFrom(part.Value.Span)), before);
+            return ShardRefusal.OfAnswer(BytesOf(response), calls.Host.Limits) is { } tooLarge
+                ? Refused(tooLarge, before)
+                : _place with { Revision = revision, Value = response.ToByteArray() };
+        }
     }
 
     /// <summary>Fetches the values that the gets of a transaction have found in other shards. One that is not kept any more stays an error.</summary>

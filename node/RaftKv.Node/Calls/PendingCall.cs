@@ -26,7 +26,7 @@ internal sealed class PendingCall : DispatchedCall, IValueTaskSource<KvResponse>
     {
         _abandonment.Unregister();
         _memory?.Keep(CountedBytes);
-        return _completion.GetResult(token);
+        return _completion.GetResult(token).Merged();
     }
 
     ValueTaskSourceStatus IValueTaskSource<KvResponse>.GetStatus(short token) => _completion.GetStatus(token);

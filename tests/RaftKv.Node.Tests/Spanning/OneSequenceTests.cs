@@ -72,6 +72,17 @@ public sealed class OneSequenceTests(EightShards shards) : IClassFixture<EightSh
         }
     }
 
+    [Fact]
+    public async Task A_batch_reads_at_a_revision_that_some_of_its_shards_have_not_reached()
+    {
+        string[] keys = KeysBelow("past", 12);
+        long last = 0;
+        foreach (string key in keys) last = await Node.PutAsync(key);
+        string gets = string.Join(',', keys.Select(key => $$"""{"op":"get","key":"{{key}}","revision":{{last}}}"""));
+        RawResponse answer = await Node.DoAsync("POST /v1/batch", $$"""{"operations":[{{gets}}]}""");
+        Assert.All(answer.Json.GetProperty("results").EnumerateArray(), item => Assert.Equal(200, Number(item, "status")));
+    }
+
     [Theory]
     [InlineData("revision=0", "bad-revision")]
     [InlineData("revision=latest", "bad-revision")]

@@ -34,6 +34,6 @@ internal sealed partial class SimNode
     private sealed class HubCall(KvRequest request, ulong hash, long deadline, Action<KvResponse> onAnswer)
         : KvCall(request.Encode(), request.Operation, hash, deadline)
     {
-        protected override void OnCompleted(KvResponse response) => onAnswer(response);
+        protected override void OnCompleted(KvResponse response) => onAnswer(response.Merged());
     }
 }

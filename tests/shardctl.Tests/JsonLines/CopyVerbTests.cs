@@ -157,6 +157,22 @@ public sealed class CopyVerbTests : IDisposable
             Shardctl.RunAsync("export", File, "--cursor", cursor, "--endpoints", $"{node.Endpoint}");
     }
 
+    [Theory]
+    [InlineData("revision=7", 410, "revision-compacted", "warning: revision 7 cannot be read")]
+    [InlineData("revision=", 400, "unknown-parameter", "")]
+    [InlineData("revision=", 409, "spans-shards", "")]
+    public async Task An_export_goes_on_without_its_revision_where_a_node_refuses_that(string refused, int status, string code, string warning)
+    {
+        await using FakeNode node = new(request =>
+            request.Target.Contains(refused, StringComparison.Ordinal) ? FakeReply.Problem(status, code, "not-applied", retryable: false)
+            : request.Target.Contains("cursor", StringComparison.Ordinal) ? new(200, """{"items":[{"key":"b","value":"two"}],"more":false}""")
+            : new(200, $$"""{"items":[{"key":"a","value":"one"}],"more":true,"cursor":"YQ"{{(warning.Length > 0 ? ""","revision":7""" : "")}}}"""));
+        Shardctl.Ended ended = await Shardctl.RunAsync("export", File, "--endpoints", $"{node.Endpoint}");
+        Assert.Equal([Line("a", "one"), Line("b", "two")], System.IO.File.ReadAllLines(File));
+        Assert.Contains(warning, ended.Error, StringComparison.Ordinal);
+        Assert.DoesNotContain("at revision", ended.Out, StringComparison.Ordinal);
+    }
+
     [Fact]
     public async Task An_export_replaces_neither_a_link_nor_a_pipe()
     {

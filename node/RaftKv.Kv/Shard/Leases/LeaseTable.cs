@@ -1,3 +1,4 @@
+using System.Collections.Immutable;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
@@ -26,7 +27,6 @@ internal sealed class LeaseTable
 
     private readonly Dictionary<long, LeaseRow> _leases = [];
     private readonly SortedSet<(ulong DeadlineMillis, long Id)> _byDeadline = [];
-    private readonly SortedSet<long> _due = [];
     private readonly ShardBatch _shard;
     private readonly ByteWriter _key = new();
     private readonly ByteWriter _value = new();
@@ -49,8 +49,9 @@ internal sealed class LeaseTable
 
     public int Count => _leases.Count;
 
-    /// <summary>See <see cref="LeaseRow.IsDue"/>.</summary>
-    public IReadOnlyCollection<long> Due => _due;
+    /// <summary>See <see cref="LeaseRow.IsDue"/>. Any thread may hold the set.</summary>
+    public ImmutableSortedSet<LeaseTicket> Due { get; private set; } =
+        ImmutableSortedSet.Create<LeaseTicket>(Comparer<LeaseTicket>.Create(static (one, other) => one.Lease.Id.CompareTo(other.Lease.Id)));
 
     /// <summary>When <see cref="TakeDue"/> has something to do, in shard time.</summary>
     public ulong? NextMillis => _leases.Count == 0 ? null : IsNewTerm ? _shard.Meta.ShardTimeMillis : DueMillis;
@@ -85,7 +86,7 @@ internal sealed class LeaseTable
     {
         _leases.Remove(id, out LeaseRow lease);
         _byDeadline.Remove((lease.DeadlineMillis, id));
-        if (lease.IsDue) _due.Remove(id);
+        if (lease.IsDue) Due = Due.Remove(TicketOf(id, lease));
         _shard.Rows.Delete(RowLayout.LeaseKey(_key, id));
     }
 
@@ -116,12 +117,14 @@ internal sealed class LeaseTable
         return due;
     }
 
+    private static LeaseTicket TicketOf(long id, in LeaseRow due) => new(new LeaseName(id, due.Home), 0, due.IsLoose ? ulong.MaxValue : due.Spread);
+
     private void Keep(long id, in LeaseRow lease)
     {
         if (_leases.TryGetValue(id, out LeaseRow old)) _byDeadline.Remove((old.DeadlineMillis, id));
         _leases[id] = lease;
-        if (lease.IsDue) _due.Add(id);
-        else if (old.IsDue) _due.Remove(id);
+        if (lease.IsDue) Due = Due.Add(TicketOf(id, lease));
+        else if (old.IsDue) Due = Due.Remove(TicketOf(id, old));
         _byDeadline.Add((lease.DeadlineMillis, id));
     }
 

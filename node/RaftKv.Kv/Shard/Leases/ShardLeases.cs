@@ -28,10 +28,8 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     /// <summary>Of the entry that is being applied. <see cref="LacksTicket"/> has accepted them.</summary>
     public List<LeaseTicket> Tickets { get; set; } = [];
 
-    /// <summary>The leases of this shard that wait for the transaction that ends them.</summary>
-    public IEnumerable<LeaseTicket> Due => _table.Due.Where(id => Find(id) is not null).Select(id => TicketOf(id, number: 0));
-
-    public bool HasDue => _table.Due.Count > 0;
+    /// <summary>The leases that wait for the transaction that ends them. A split may have given the homes of some to another shard.</summary>
+    public IReadOnlyList<LeaseTicket> Due => _table.Due;
 
     /// <summary>Null unless this shard is the lease's home.</summary>
     public LeaseRow? Find(long id) => _table.Find(id) is { } lease && shard.Meta.Range.Contains(lease.Home) ? lease : null;
@@ -92,8 +90,9 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
         long id = wanted.Lease.Id;
         if (!shard.Meta.Range.Contains(wanted.Lease.Home)) return shard.Answer(new(ErrorCode.WrongShard));
         if (RowOf(wanted.Lease) is not { } lease || IsParted(lease)) return shard.Answer(new(ErrorCode.LeaseNotFound));
-        _table.Set(id, lease with { Spread = lease.Spread | wanted.Spread });
-        return shard.Answer(null, leases: new([], []) { Spread = TicketOf(id, shard.Revisions.Take()).Spread });
+        _table.Set(id, lease = lease with { Spread = lease.Spread | wanted.Spread });
+        shard.Revisions.Take();
+        return shard.Answer(null, leases: new([], []) { Spread = SpreadOf(lease) });
     }
 
     /// <summary>Whether a put needs a ticket, or a newer one. A ticket that says that the lease is gone will do.</summary>
@@ -192,8 +191,6 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
 
     private static LeaseTicket? TicketFor(long id, List<LeaseTicket> tickets) =>
         tickets.FindIndex(ticket => ticket.Lease.Id == id) is >= 0 and var found ? tickets[found] : null;
-
-    private LeaseTicket TicketOf(long id, ulong number) => Find(id)!.Value is var lease ? new(new LeaseName(id, lease.Home), number, SpreadOf(lease)) : default;
 
     private ShardRefusal? RefusalOfAnother() => _table.Count >= _limits.MaxLeasesPerShard
         ? new(ErrorCode.TooManyLeases, new(LimitKind.Leases, _limits.MaxLeasesPerShard, _table.Count))

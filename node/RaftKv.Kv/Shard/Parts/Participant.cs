@@ -21,22 +21,22 @@ internal sealed class Participant(
     ShardBatch shard, VersionStore versions, ShardLeases leases, KeyWriter writer, IdempotencyTable idempotency, ShardTransactions transactions,
     Parts parts, Decisions decisions, WriteGuard guard, ApplyAlone applyAlone)
 {
-    public object Prepare(in KvRequest request)
+    public object? Prepare(in KvRequest request, bool wantsResult)
     {
         TxnPart part = TxnPart.Decode(request.Value);
         KvRequest inner = KvRequest.Decode(part.Request);
         if (RefusalOf(part, inner, covered: null) is { } refusal) return refusal;
-        if (parts.Find(part.Id) is null)
+        if (parts.Find(part.Id) is not { } prepared)
         {
             if (parts.IsFull) return guard.Refuse(ConflictKind.Locked);
 
             // A copy, or the part would keep the whole frame in memory that its entry came in.
             byte[] encoded = request.Value.ToArray();
             TxnPart kept = TxnPart.Decode(encoded);
-            parts.Add(new PreparedPart(shard.Revisions.Last, kept, parts.LocksOf(KvRequest.Decode(kept.Request))), encoded);
+            parts.Add(prepared = new PreparedPart(shard.Revisions.Last, kept, parts.LocksOf(KvRequest.Decode(kept.Request))), encoded);
         }
 
-        return new StepApplied(shard.Answer(null), Value: VoteOn(inner, withOperations: true).Encode());
+        return wantsResult ? new StepApplied(shard.Answer(null), Value: prepared.Vote ??= VoteOn(inner, withOperations: true).Encode()) : null;
     }
 
     public object Finish(in Entry entry, in KvRequest request)

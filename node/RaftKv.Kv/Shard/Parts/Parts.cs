@@ -5,7 +5,11 @@ namespace RaftKv.Kv;
 
 /// <summary>A shard's part of a transaction that is not decided, or whose decision has not come.</summary>
 /// <param name="Number">Of its Prepare. The transaction's revision is above it.</param>
-internal sealed record PreparedPart(ulong Number, TxnPart Part, LockSet Locks);
+internal sealed record PreparedPart(ulong Number, TxnPart Part, LockSet Locks)
+{
+    /// <summary>Only where somebody has waited for it. A slow Prepare is sent again, and must not look at its keys again.</summary>
+    public ReadOnlyMemory<byte>? Vote { get; set; }
+}
 
 /// <summary>The prepared parts of a shard, and their locks. Invariant: no two collide. All are in memory too. Owned by APPLY.</summary>
 /// <remarks><code>part row: number u64 | <see cref="TxnPart"/></code></remarks>

@@ -2,10 +2,10 @@ namespace RaftKv.Kv;
 
 /// <summary>A part as its leader sees it.</summary>
 /// <param name="Home">A hash of the shard that decides.</param>
-public readonly record struct OpenPart(TxnId Id, ulong Home);
+public readonly record struct OpenPart(TxnId Id, ulong Home, uint PatienceMillis);
 
 /// <summary>What a shard's leader must bring to an end if nobody else does. Immutable, so that any thread may hold one.</summary>
-/// <param name="DueLeases">Some of them, with their spreads.</param>
+/// <param name="DueLeases">With their spreads.</param>
 public sealed record Unfinished(IReadOnlyList<OpenPart> Parts, IReadOnlyList<KeptDecision> Decisions, IReadOnlyList<LeaseTicket> DueLeases)
 {
     public static Unfinished Nothing { get; } = new([], [], []);
