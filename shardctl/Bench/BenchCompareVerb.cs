@@ -42,6 +42,10 @@ internal static class BenchCompareVerb
         new(LoadedSuite.Name, "puts to a store with many keys beside an empty one", HasPeer: false, LoadedSuite.RunAsync),
         new(H2LoadSuite.Name, "gRPC calls from h2load beside etcd's", HasPeer: true, H2LoadSuite.RunAsync, H2LoadRun.Program.WhyMissing),
         new(DotNextSuite.Name, $"puts beside {Peer.DotNextDurable}", HasPeer: false, DotNextSuite.RunAsync, DotNextCluster.WhyMissing),
+        new(ScaleOutSuite.Name, "puts to nine nodes beside three, each with a share of a core; needs root, and runs only if named",
+            HasPeer: false, ScaleOutSuite.RunAsync, ScaleOutSuite.WhyMissing, IsUsual: false),
+        new(LargeSuite.Name, "puts, pages, watches and memory with 10 GiB beside 1 GiB; runs only if named",
+            HasPeer: false, LargeSuite.RunAsync, IsUsual: false),
     ];
 
     private static readonly Argument<string[]> s_benches = new("bench")
@@ -67,9 +71,11 @@ internal static class BenchCompareVerb
     private static readonly Option<int> s_leases = BenchVerb.Whole("--leases", "How many leases to renew.", 100_000);
     private static readonly Option<int> s_seed = BenchVerb.Whole("--seed", "Equal seeds draw equal requests.", 1);
     private static readonly Option<int> s_loadedKeys = BenchVerb.Whole("--loaded-keys", "How many keys the loaded store holds.", 1_000_000);
+    private static readonly Option<int> s_nodePercent = BenchVerb.Whole("--node-percent", "A node's share of a core in scale-out.", 15);
+    private static readonly Option<int> s_largeMebibytes = BenchVerb.Whole("--large-mib", "How many MiB of values the large store holds.", 10_240);
     private static readonly Option<double> s_scale = new("--scale")
     {
-        Description = "Multiplies the keys or revisions of queue, ranges, catch-up, kubernetes and pages.",
+        Description = "Multiplies the keys or revisions of queue, ranges, catch-up, kubernetes, pages and the gets of sequence.",
         HelpName = "FACTOR",
         DefaultValueFactory = _ => 1,
     };
@@ -92,11 +98,12 @@ internal static class BenchCompareVerb
         Command command = new(
             "compare",
             "Start three RaftKv nodes and three servers of a peer on this machine and measure one beside the other. " +
-            "Never both at once; all of it takes some two hours.")
+            "Never both at once; all of it takes some three hours.")
         {
             s_benches, s_peer, s_etcd, s_directory, s_rounds, s_seconds, s_warmUp, s_firstWarmUp, s_clients, s_connections, s_noKeyed,
             s_charts, s_loadedKeys, s_kills, s_idleSeconds, s_allocationSeconds,
-            s_prefixKeys, s_memoryKeys, s_watchers, s_idleWatchers, s_leases, s_scale, s_seed, GlobalOptions.Output,
+            s_prefixKeys, s_memoryKeys, s_watchers, s_idleWatchers, s_leases, s_scale, s_nodePercent, s_largeMebibytes,
+            s_seed, GlobalOptions.Output,
         };
         command.SetAction((result, _) => BenchVerb.RunUntilStoppedAsync(
             stop => RunAsync(screen, result, stop), "stopped; what was started has been ended, and its data deleted"));
@@ -148,7 +155,7 @@ internal static class BenchCompareVerb
         if (unknown is not null) throw new CommandException(ExitCode.Usage, $"there is no bench '{unknown}'; there are {string.Join(", ", s_suites.Select(suite => suite.Name))}");
         foreach (Suite named in s_suites.Where(suite => names.Contains(suite.Name)))
             if (named.WhyMissing?.Invoke() is { } why) throw new CommandException(ExitCode.Usage, why);
-        return [.. s_suites.Where(suite => names.Length == 0 || names.Contains(suite.Name))];
+        return [.. s_suites.Where(suite => names.Length == 0 ? suite.IsUsual : names.Contains(suite.Name))];
     }
 
     private static DirectoryInfo MakeDirectory(string? wanted)
@@ -178,12 +185,14 @@ internal static class BenchCompareVerb
             result.GetValue(s_scale) is > 0 and <= CompareSettings.MaxScale and var scale
                 ? scale
                 : throw new CommandException(
-                    ExitCode.Usage, $"--scale {result.GetValue(s_scale)}: must be above 0 and at most {CompareSettings.MaxScale}"));
+                    ExitCode.Usage, $"--scale {result.GetValue(s_scale)}: must be above 0 and at most {CompareSettings.MaxScale}"),
+            Within(s_nodePercent, ScaleOutSuite.MinPercent, 100), Within(s_largeMebibytes, LargeSuite.MinMebibytes, LargeSuite.MaxMebibytes));
 
         int AtLeastOne(Option<int> option) => result.GetValue(option) is > 0 and var number ? number : throw new CommandException(ExitCode.Usage, $"{option.Name} {result.GetValue(option)}: must be at least 1");
-        int Keys(Option<int> option) => result.GetValue(option) is > 0 and <= LoadPlan.MaxKeys and var keys
-            ? keys
-            : throw new CommandException(ExitCode.Usage, $"{option.Name} {result.GetValue(option)}: must be from 1 to {LoadPlan.MaxKeys}");
+        int Keys(Option<int> option) => Within(option, 1, LoadPlan.MaxKeys);
+        int Within(Option<int> option, int min, int max) => result.GetValue(option) is var number && number >= min && number <= max
+            ? number
+            : throw new CommandException(ExitCode.Usage, $"{option.Name} {result.GetValue(option)}: must be from {min} to {max}");
     }
 
     private static EnvironmentOutput EnvironmentOf(CompareSettings settings, string etcd)
@@ -199,7 +208,8 @@ internal static class BenchCompareVerb
 
     /// <summary>One bench.</summary>
     /// <param name="WhyMissing">Says which program the bench lacks, or returns null.</param>
+    /// <param name="IsUsual">Whether it runs when no bench is named.</param>
     private sealed record Suite(
         string Name, string Description, bool HasPeer, Func<CompareSettings, StepProgress, CancellationToken, Task<BenchOutput>> Run,
-        Func<string?>? WhyMissing = null);
+        Func<string?>? WhyMissing = null, bool IsUsual = true);
 }

@@ -16,10 +16,12 @@ namespace RaftKv.Shardctl.Bench;
 /// <param name="FirstWarmUp">How long a server leads under load before it is first measured.</param>
 /// <param name="LoadedKeys">How many keys the loaded store holds.</param>
 /// <param name="Scale">Multiplies the sizes of the benches that have no option of their own for it.</param>
+/// <param name="NodePercent">The share of a core that each node has when nodes stand for machines.</param>
+/// <param name="LargeMebibytes">The live values of the large store.</param>
 internal sealed record CompareSettings(
     int Rounds, TimeSpan Duration, TimeSpan WarmUp, int Kills, TimeSpan IdleTime, TimeSpan AllocationTime, int PrefixKeys, int MemoryKeys,
     int Watchers, int IdleWatchers, int Leases, int Seed, string Directory, string NodeProgram, Peer? Peer,
-    TimeSpan FirstWarmUp, int LoadedKeys, LoadChoice Choice, double Scale)
+    TimeSpan FirstWarmUp, int LoadedKeys, LoadChoice Choice, double Scale, int NodePercent, int LargeMebibytes)
 {
     public const string RaftKv = "raftkv";
 

@@ -30,6 +30,7 @@ internal static class CompareText
         if (bench.Kills is { } kills) screen.Table(["system", "shards", "clients", "median ms", "shortest", "longest", "all, in order"], [.. kills.Select(Row)]);
         if (bench.Allocations is { } allocations) screen.Table(["load", "puts/s", "leader B/put", "followers B/put"], [.. allocations.Select(Row)]);
         if (bench.Prefix is { } prefix) screen.Table(["system", "reads", "ms a read", "speed ratio", "leader's MiB before", "at its peak"], [.. prefix.Select(Row)]);
+        if (bench is { Loads: not null, Memory: not null }) screen.Line();
         if (bench.Memory is { } memory) screen.Table(["system", "resident MiB", "of that anonymous", "peak MiB", "failed"], [.. memory.Select(Row)]);
         if (bench.Watchers is { } watchers) screen.Table([.. s_watchers, .. s_cores], [.. watchers.Select(Row)]);
         if (bench.IdleWatchers is { } idlers) screen.Table(["system", "resident MiB", "anonymous", "growth"], [.. idlers.Select(Row)]);

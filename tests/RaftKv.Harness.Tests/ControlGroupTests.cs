@@ -1,5 +1,3 @@
-using RaftKv.Harness.Cluster;
-
 namespace RaftKv.Harness.Tests;
 
 /// <summary>Reads control groups of both versions from a directory that stands for the kernel's, with the same file names.</summary>

@@ -158,7 +158,13 @@ internal sealed class HarnessNode(int index, string name, ClientEndpoint client,
     }
 
     /// <summary>Makes a control group for the node, which is not in it yet.</summary>
-    public ControlGroup MakeGroup(GroupController controller) => ControlGroup.Create(GroupTree.Of(controller)!, string.Create(CultureInfo.InvariantCulture, $"jepsen-style-{Environment.ProcessId}-{name}"), made);
+    public ControlGroup MakeGroup(GroupController controller)
+    {
+        GroupTree tree = GroupTree.Of(controller)!;
+        string path = Path.Combine(tree.Root, string.Create(CultureInfo.InvariantCulture, $"jepsen-style-{Environment.ProcessId}-{name}"));
+        made.AddGroup(path);
+        return ControlGroup.Create(tree, path);
+    }
 
     public void Enter(ControlGroup group) => group.Add(ProcessId, ProcessFacts.GroupsOf(ProcessId));
 

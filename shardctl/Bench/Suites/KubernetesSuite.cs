@@ -1,5 +1,4 @@
 using System.Collections.Immutable;
-using RaftKv.Bench;
 using RaftKv.Bench.Meters;
 using RaftKv.Bench.Streams;
 using RaftKv.Shardctl.Bench.Servers;

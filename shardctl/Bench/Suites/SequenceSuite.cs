@@ -33,7 +33,8 @@ internal sealed class SequenceSuite(CompareSettings settings, BenchRounds rounds
         await using RaftKvCluster fewApart = NewCluster(8, "shard"), few = NewCluster(8, "cluster");
         await using RaftKvCluster manyApart = NewCluster(64, "shard"), many = NewCluster(64, "cluster");
         await rounds.StartAsync(many, manyApart, one, few, fewApart);
-        foreach (RaftKvCluster read in (RaftKvCluster[])[fewApart, few]) await rounds.FillAsync(read, Loads.Filling(100_000));
+        int readKeys = settings.Scaled(100_000);
+        foreach (RaftKvCluster read in (RaftKvCluster[])[fewApart, few]) await rounds.FillAsync(read, Loads.Filling(readKeys));
 
         BenchCase[] onePuts = [.. Spread(one)];
         BenchCase[] fewPuts = Counted(few, fewApart), manyPuts = Counted(many, manyApart);
@@ -56,7 +57,7 @@ internal sealed class SequenceSuite(CompareSettings settings, BenchRounds rounds
         await WatchAsync(few);
         return new BenchOutput(Name, "revisions=cluster beside revisions=shard, clients at all nodes", [.. _findings], cases, Figures: [.. _figures]);
 
-        static BenchCase Gets(BenchCase puts) => puts.OverGrpc("gRPC gets", readShare: 1);
+        BenchCase Gets(BenchCase puts) => (puts with { Plan = puts.Plan with { Keys = readKeys } }).OverGrpc("gRPC gets", readShare: 1);
         static BenchCase Lone(BenchCluster cluster) => new("1 client", cluster, Loads.Own(cluster.OwnProtocol, clients: 1));
     }
 

@@ -156,6 +156,23 @@ public sealed class CompareTests
     public void Over_grpc_the_goal_is_twice_the_throughput_at_no_worse_tail(int puts, bool isReached) =>
         Assert.Equal([isReached, true], GrpcSuite.Judge([Summarise([1_000], [puts])]).Select(finding => finding.IsReached == true));
 
+    [Theory]
+    [InlineData(64, true)]
+    [InlineData(9, false)]
+    public void On_many_shards_shared_connections_have_the_higher_goal(int connections, bool isReached)
+    {
+        CaseOutput one = Summarise([1_000], [3_000]);
+        Assert.Equal(isReached, GrpcSuite.JudgeOnShards(one with { Rounds = [one.Rounds[0] with { Connections = connections }] }).IsReached);
+    }
+
+    [Fact]
+    public void Other_figures_have_their_ratio_within_each_round()
+    {
+        FigureOutput[] pair = FigureOutput.Pair<double>("a page, ms", ("large", [2, 12]), ("small", [1, 3]), millis => millis);
+        string shown = Shown(screen => CompareText.Show(screen, new BenchOutput("large", "t", [], Figures: [.. pair])));
+        Assert.Matches(@"small +2.00 \(1.00-3.00\)\na page, ms +large +7.00 \(2.00-12.0\) +3.00 \(2.00-4.00\)\n", shown);
+    }
+
     [Fact]
     public void Processor_time_is_judged_by_its_ratio_within_each_round()
     {

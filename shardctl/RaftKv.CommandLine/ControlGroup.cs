@@ -1,22 +1,20 @@
 using System.Globalization;
 
-namespace RaftKv.Harness.Cluster;
+namespace RaftKv.CommandLine;
 
 /// <summary>The resource that a control group limits.</summary>
-internal enum GroupController
+public enum GroupController
 {
     Cpu,
     Memory,
 }
 
 /// <summary>
-/// A control group with one limit, made by the harness: see cgroups(7). Version 1 has a tree for each controller, version 2 has one tree
-/// for all. Needs root.
+/// A control group with one limit: see cgroups(7). Version 1 has a tree for each controller, version 2 has one tree for all. Needs root.
 /// </summary>
-/// <remarks>Owned by one fault; not thread-safe.</remarks>
-internal sealed class ControlGroup
+/// <remarks>Not thread-safe.</remarks>
+public sealed class ControlGroup
 {
-    private const int PeriodMicros = 100_000;
     private readonly GroupTree _tree;
     private readonly Dictionary<int, string> _homes = [];
 
@@ -24,16 +22,8 @@ internal sealed class ControlGroup
 
     public string Path { get; }
 
-    /// <summary>Makes an empty group without a limit. It is noted in <paramref name="made"/> first.</summary>
-    public static ControlGroup Create(GroupTree tree, string name, MadeThings made)
-    {
-        string path = System.IO.Path.Combine(tree.Root, name);
-        made.AddGroup(path);
-        return Create(tree, path);
-    }
-
     /// <summary>
-    /// Makes an empty group without noting it. A group's counters start at its creation. So if a dead harness with our process id has left
+    /// Makes an empty group without a limit. A group's counters start at its creation. So if a dead program with our process id has left
     /// a group of this name, it is removed first.
     /// </summary>
     public static ControlGroup Create(GroupTree tree, string path)
@@ -55,17 +45,17 @@ internal sealed class ControlGroup
         Write("cgroup.procs", processId);
     }
 
-    /// <summary>Limits the group to this share of one core.</summary>
-    public void LimitCpu(int percent)
+    /// <summary>Limits the group to this share of one core in each period.</summary>
+    public void LimitCpu(int percent, int periodMicros = 100_000)
     {
-        int quota = PeriodMicros * percent / 100;
+        int quota = periodMicros * percent / 100;
         if (_tree.IsUnified)
         {
-            Write("cpu.max", $"{quota} {PeriodMicros}");
+            Write("cpu.max", $"{quota} {periodMicros}");
             return;
         }
 
-        Write("cpu.cfs_period_us", PeriodMicros);
+        Write("cpu.cfs_period_us", periodMicros);
         Write("cpu.cfs_quota_us", quota);
     }
 
@@ -114,7 +104,7 @@ internal sealed class ControlGroup
             }
         }
 
-        if (!await TryRemoveAsync(Path)) throw new ToolFailedException($"{Path}: the control group cannot be removed");
+        if (!await TryRemoveAsync(Path)) throw new IOException($"{Path}: the control group cannot be removed");
     }
 
     /// <summary>Removes a group. It waits a moment, because a process that was just killed may still be in it.</summary>
@@ -150,7 +140,7 @@ internal sealed class ControlGroup
 
 /// <summary>Where the groups of a controller are mounted.</summary>
 /// <param name="IsUnified">Whether it is version 2.</param>
-internal sealed record GroupTree(GroupController Controller, string Root, bool IsUnified)
+public sealed record GroupTree(GroupController Controller, string Root, bool IsUnified)
 {
     /// <summary>The mount on this machine. Null if there is none.</summary>
     public static GroupTree? Of(GroupController controller) => File.Exists("/proc/mounts") ? In(File.ReadLines("/proc/mounts"), controller) : null;
