@@ -107,7 +107,7 @@ public sealed class BenchVerbTests : IAsyncDisposable
         Shardctl.Complained(await Shardctl.RunAsync("bench", "--endpoints", Endpoint), ExitCode.CannotConnect, $"cannot connect to {Endpoint}");
 
     [Theory]
-    [InlineData("there is no bench 'nope'; there are puts, gets, grpc-puts, grpc-gets, prefix, memory, shards, idle, kills, allocations, watchers, idle-watchers, leases", "nope")]
+    [InlineData("there is no bench 'nope'; there are puts, gets, grpc-puts, grpc-gets, prefix, memory, shards, sequence, grpc-shards, kubernetes, pages, sequencer-kills, idle, kills, allocations, watchers, idle-watchers, leases", "nope")]
     [InlineData("--rounds 0: must be at least 1", "--rounds", "0")]
     [InlineData("--warm-up -1: must be from 0 to", "--warm-up", "-1")]
     [InlineData("--prefix-keys 0: must be from 1 to", "--prefix-keys", "0")]
