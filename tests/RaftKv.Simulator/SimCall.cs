@@ -197,6 +197,9 @@ internal sealed class SimCall : KvCall
         if (response.Error is null && !IsSpanning && Operation is not (KvOperation.Batch or KvOperation.GetMany or KvOperation.List))
             cluster.Splits.OnServed(response.Group, response.Index, Hash);
 
+        bool needsTag = response.Error == ErrorCode.SpansShards || response.Error == ErrorCode.LeaseElsewhere;
+        Invariant.Holds(!needsTag || !_world.Options.IsUntagged, $"a {Operation} is refused for its tags: {response.Detail}");
+
         // A node that is about to be removed sends its clients elsewhere, as one does that stops.
         bool isFailure = response.Error is { HttpStatus: >= 429 } && response.Error != ErrorCode.ShuttingDown;
 

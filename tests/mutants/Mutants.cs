@@ -386,9 +386,6 @@ public enum Mutant
     /// <summary>A shard applies numbers at or below its revision.</summary>
     LateNumberAccepted,
 
-    /// <summary>An entry without a number still writes in a shard that takes numbers.</summary>
-    UnnumberedWriteAfterAdopt,
-
     /// <summary>The sequencer answers without a majority having confirmed it.</summary>
     SequencerWithoutProof,
 
@@ -409,9 +406,6 @@ public enum Mutant
 
     /// <summary>No leader fills a mark that no write will reach.</summary>
     NobodyFills,
-
-    /// <summary>History counts the gaps between revisions as writes, and goes too early.</summary>
-    GapsCountAsWrites,
 
     /// <summary>The shared history begins below revisions that shards have counted by themselves.</summary>
     SharedHistoryBeginsTooEarly,

@@ -59,7 +59,11 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
         }
 
         if (tenths < 10) return "its stores to be flushed";
-        if (state.Since is not null && group.IsSettledLeader && worker.MachineOf(split.Shard) is KvStateMachine shard)
+        bool mayHaveParts = state.Since is not null;
+#if MUTANTS
+        mayHaveParts &= !Mutants.On(Mutant.SplitWithUndecidedParts);
+#endif
+        if (mayHaveParts && group.IsSettledLeader && worker.MachineOf(split.Shard) is KvStateMachine shard)
         {
             // Every other two rounds, so that one transaction that cannot end does not keep all others out.
             if (tenths / 20 % 2 == 0) sequence.Close(split.Shard, now + (options.RoundMicros / 2));

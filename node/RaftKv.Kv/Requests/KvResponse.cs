@@ -191,6 +191,11 @@ public sealed record KvResponse
     /// </summary>
     public KvResponse Merged() => Merge?.Invoke() ?? this;
 
+    /// <summary>With one sequence, for a call whose deadline has passed: what the node would have mended next is no fault of the client.</summary>
+    internal KvResponse OutOfTime() => Conflict?.Kind is ConflictKind.Spans or ConflictKind.NoTicket
+        ? this with { Error = ErrorCode.Deadline, Detail = "the deadline passed before its other shards could be asked; nothing was applied" }
+        : this;
+
     public void Write(ByteWriter writer)
     {
         writer.Text(Error?.Code ?? "");

@@ -583,7 +583,7 @@ public sealed class Front : IFront
 #if MUTANTS
         isFinal |= Mutants.On(Mutant.SplitShownToClients);
 #endif
-        if (isFinal) call.TryComplete(response);
+        if (isFinal) call.TryComplete(_map.IsAdopted ? response.OutOfTime() : response);
         else if (!_map.TryReach(response.Group, response.Epoch.Version)) call.Misrouted = response;
         else if (response.Error is not null && MayGoOn(call, response)) Route(now, call);
         else call.TryComplete(response);
@@ -645,7 +645,7 @@ public sealed class Front : IFront
 #endif
         KvResponse? hindered = call.AwaitsFrame ? new Conflict(ConflictKind.NoNumbers).ToResponse(NodeName, call.Group) : call.LastConflict;
         call.TryComplete(hindered is not null && !mayBeApplied
-            ? hindered
+            ? _map.IsAdopted ? hindered.OutOfTime() : hindered
             : call.IsStaleRead
             ? Fail(ErrorCode.Deadline, "no replica could be reached before the deadline", call.Group)
             : mayBeApplied && call.IsTransfer

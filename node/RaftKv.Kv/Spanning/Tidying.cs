@@ -20,7 +20,7 @@ public readonly record struct StuckTxn(GroupId Shard, TxnId Id, long Millis, Gro
 internal sealed class Tidying(PlanHost host, Coordination shared)
 {
     private readonly Dictionary<(GroupId Shard, TxnId Id, bool IsDecision), Job> _jobs = [];
-    private readonly Dictionary<GroupId, DueLeases> _due = [];
+    private readonly Dictionary<GroupId, LeaseEnding> _due = [];
     private long _ticks;
     private volatile StuckTxn[] _stuck = [];
 
@@ -43,7 +43,7 @@ internal sealed class Tidying(PlanHost host, Coordination shared)
             foreach (KeptDecision kept in shard.Unfinished.Decisions)
                 if (Note(now, (shard.Group, kept.Id, true), null) is { IsRunning: false } job && now - job.Since >= patience) Run(job, TxnPlan.CommitAsync(host.OwnCalls(), kept, own));
             if (shard.Unfinished.DueLeases.Count > 0)
-                (CollectionsMarshal.GetValueRefOrAddDefault(_due, shard.Group, out _) ??= new DueLeases(host, shared, shard.Group)).EndSome();
+                (CollectionsMarshal.GetValueRefOrAddDefault(_due, shard.Group, out _) ??= new LeaseEnding(host, shared, shard.Group)).EndSome();
         }
 
         foreach (var (key, job) in _jobs)

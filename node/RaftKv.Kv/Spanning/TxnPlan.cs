@@ -116,8 +116,7 @@ internal sealed class TxnPlan(PlanCalls calls, Coordination shared, byte[] encod
                 (_id, _patienceMillis) = (shared.NewId(calls.Frame.Position.Newest), (uint)(2 * (calls.Host.Now - begunAt) / 1_000));
             }
 
-            if (!await calls.PauseAsync()) return answer;
-            if (!await AwaitSettledAsync()) return answer;
+            if (!await calls.PauseAsync() || !await AwaitSettledAsync()) return answer.OutOfTime();
         }
     }
 

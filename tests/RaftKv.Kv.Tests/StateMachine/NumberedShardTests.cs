@@ -125,6 +125,18 @@ public sealed class NumberedShardTests : IDisposable
         Assert.InRange(_shard.Machine.Meta.CompactRevision, 20_000UL, 40_000UL);
     }
 
+    [Fact]
+    public void A_watch_may_begin_at_a_compaction_whose_revision_was_of_another_shard()
+    {
+        Put(s_own[0], 10);
+        Put(s_own[0], 30);
+        _shard.Apply(KvRequest.CompactTo(20).Encode());
+        _shard.ExpireAfter(2_000);
+        Assert.Equal(20UL, _shard.Machine.Meta.SweptRevision);
+        ChangesChunk chunk = _shard.Machine.Changes(new ChangesRequest(_shard.Machine.Meta.Range, EtcdRange.OfPrefix(default), 20, 1_000));
+        Assert.Equal((20UL, 30UL), (chunk.Oldest, Assert.Single(chunk.Events).Revision));
+    }
+
     private static ConflictKind KindOf(object? result) => Assert.IsType<Conflicted>(result).Conflict.Kind;
 
     private object? Put(string key, ulong number) => _shard.Apply(new KvRequest(KvOperation.Put, Entries.Bytes(key)).Encode(), number);

@@ -158,7 +158,6 @@ internal sealed class EntryRevisions(ShardBatch shard)
     {
 #if MUTANTS
         if (Mutants.On(Mutant.LateNumberAccepted) && first != 0) shard.Meta.Revision = Math.Min(shard.Meta.Revision, first - 1);
-        if (Mutants.On(Mutant.UnnumberedWriteAfterAdopt) && first == 0) first = Next;
 #endif
         if (first <= shard.Meta.Revision) return false;
         (shard.Meta.Revision, _last) = (first - 1, first + count - 1);

@@ -78,6 +78,9 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
     {
         ulong swept = shard.Meta.SweptRevision;
         if (swept == 0 || swept < shard.Meta.CompactRevision) return swept + 1;
+
+        // A compaction of feature level 2 keeps them. There may be none, because the revision may be of another shard.
+        if (shard.Meta.Sweep.NextLimit != 0) return swept;
         cursor.Seek(ChangeRow.StartKey(_row, swept));
         return cursor.IsValid && new ChangeRow(cursor.Key, cursor.Value).Revision == swept ? swept : swept + 1;
     }

@@ -136,11 +136,7 @@ internal sealed class History(Limits limits)
 
     private bool IsOld(in Mark mark, in ShardMeta meta) => mark.TimeMillis + (ulong)_rule.Millis <= meta.ShardTimeMillis;
 
-    private bool IsFarBack(in Mark mark, in ShardMeta meta) =>
-#if MUTANTS
-        (Mutants.On(Mutant.GapsCountAsWrites) && mark.Revision + (ulong)_rule.Revisions <= meta.Revision) ||
-#endif
-        mark.Writes + (ulong)_rule.Revisions <= meta.Writes;
+    private bool IsFarBack(in Mark mark, in ShardMeta meta) => mark.Writes + (ulong)_rule.Revisions <= meta.Writes;
 
     /// <summary>
     /// The newest revision that the rule's revisions let go, if that is worth an entry. From feature level 2 on, history goes up to it also

@@ -5,7 +5,7 @@ namespace RaftKv.Kv;
 
 /// <summary>Ends the leases of one shard that have run out and have keys in other shards, while it is led here. Owned by STEP.</summary>
 /// <remarks>It goes round them, and passes those by that need a shard which has just failed it. So they keep no other lease alive.</remarks>
-internal sealed class DueLeases(PlanHost host, Coordination shared, GroupId group)
+internal sealed class LeaseEnding(PlanHost host, Coordination shared, GroupId group)
 {
     private const int MaxEnding = 64;
     private const int MaxLookedAt = 1_024;
