@@ -210,7 +210,7 @@ public sealed class ListTests(SingleNode single)
     [InlineData("countOnly&limit=5", "bad-argument", "countOnly")]
     [InlineData("prefix=a&prefix=b", "bad-argument", "twice")]
     [InlineData("colour=red", "unknown-parameter", "colour")]
-    [InlineData("prefix=a&revision=3", "spans-shards", "revisions=cluster")]
+    [InlineData("prefix=a&revision=x", "bad-revision", "revision")]
     [InlineData("prefix=a&key64=YQ", "unknown-parameter", "prefix")]
     public async Task A_bad_list_is_refused_by_name(string query, string code, string named)
     {
