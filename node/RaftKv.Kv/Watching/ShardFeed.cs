@@ -10,6 +10,9 @@ namespace RaftKv.Kv;
 /// <remarks>Invariant: every watcher that is not behind was offered all its events below <see cref="Next"/>.</remarks>
 internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
 {
+    /// <summary>A round over all shards takes longer than a read of one. With one chunk for all, the feed would fall behind busy writers.</summary>
+    private const int MaxChunksOfAllShards = 16;
+
     private readonly WatcherIndex _watchers = new();
     private readonly HashSet<Watcher> _awaitingProgress = [];
 
@@ -78,7 +81,8 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
     private void Read(bool waits)
     {
         (long number, _isWaiting) = (++_reads, waits);
-        ChangesRequest request = new(shard, EtcdRange.OfPrefix(_prefix), Next, (uint)hub.Options.ChunkBytes);
+        int chunks = shard.IsFull ? Math.Min(hub.Map.Current.Shards.Length, MaxChunksOfAllShards) : 1;
+        ChangesRequest request = new(shard, EtcdRange.OfPrefix(_prefix), Next, (uint)(chunks * hub.Options.ChunkBytes));
         hub.ReadRevisions(request with { WantsPrevious = _readsPrevious, Waits = waits }, (error, chunk) =>
         {
             if (number != _reads) return;
