@@ -18,8 +18,9 @@ internal sealed class PeerLink(
     Hello own, PeerAddress[] addresses, PeerChannel channel, TransportOptions options, TransportMetrics metrics, TransportLog log,
     TimeProvider time, IMembership membership) : IDisposable
 {
+    /// <summary>A frame for snapshots may come before the loop has begun.</summary>
     private readonly SendQueue _queue = channel == PeerChannel.Bulk
-        ? new(options.MaxQueuedBulkFrames, options.MaxQueuedBulkBytes)
+        ? new(options.MaxQueuedBulkFrames, options.MaxQueuedBulkBytes, isOpen: true)
         : new(options.MaxQueuedFrames, options.MaxQueuedBytes);
     private readonly Backoff _backoff = new(options.MinBackoff, options.MaxBackoff, HashCode.Combine(own.BootId, addresses[0].Node));
     private readonly SemaphoreSlim _hint = new(0, 1);
