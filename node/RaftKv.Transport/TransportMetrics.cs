@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.Diagnostics.Metrics;
 using RaftKv.MultiRaft.Wire;
 
@@ -43,10 +44,8 @@ internal sealed class TransportMetrics : IDisposable
     /// <summary>The tag of peers that have not said who they are, or that are not members.</summary>
     public const string NoPeer = "unknown";
 
-    private readonly Counter<long> _framesSent;
-    private readonly Counter<long> _bytesSent;
-    private readonly Counter<long> _framesReceived;
-    private readonly Counter<long> _bytesReceived;
+    /// <summary>Hot path. An instrument would look up two tags twice for each write to a socket, which took 4 % of a node's time.</summary>
+    private readonly ConcurrentDictionary<(string Peer, PeerChannel Channel), Traffic> _sent = [], _received = [];
     private readonly Counter<long> _framesDropped;
     private readonly Counter<long> _opened;
     private readonly Counter<long> _refused;
@@ -56,10 +55,10 @@ internal sealed class TransportMetrics : IDisposable
     public TransportMetrics(string node)
     {
         Meter = new Meter(MeterName, version: null, [new("node", node)]);
-        _framesSent = Counter(TransportMetricTable.FramesSent);
-        _bytesSent = Counter(TransportMetricTable.BytesSent);
-        _framesReceived = Counter(TransportMetricTable.FramesReceived);
-        _bytesReceived = Counter(TransportMetricTable.BytesReceived);
+        Observe(TransportMetricTable.FramesSent, _sent, static traffic => traffic.Frames);
+        Observe(TransportMetricTable.BytesSent, _sent, static traffic => traffic.Bytes);
+        Observe(TransportMetricTable.FramesReceived, _received, static traffic => traffic.Frames);
+        Observe(TransportMetricTable.BytesReceived, _received, static traffic => traffic.Bytes);
         _framesDropped = Counter(TransportMetricTable.FramesDropped);
         _opened = Counter(TransportMetricTable.Opened);
         _refused = Counter(TransportMetricTable.Refused);
@@ -69,17 +68,10 @@ internal sealed class TransportMetrics : IDisposable
 
     public Meter Meter { get; }
 
-    public void Sent(string peer, PeerChannel channel, int frames, long bytes)
-    {
-        _bytesSent.Add(bytes, new("peer", peer), Tag(channel));
-        _framesSent.Add(frames, new("peer", peer), Tag(channel));
-    }
+    public void Sent(string peer, PeerChannel channel, int frames, long bytes) => _sent.GetOrAdd((peer, channel), static _ => new()).Add(frames, bytes);
 
-    public void Received(string peer, PeerChannel channel, int frames, long bytes)
-    {
-        _bytesReceived.Add(bytes, new("peer", peer), Tag(channel));
-        _framesReceived.Add(frames, new("peer", peer), Tag(channel));
-    }
+    public void Received(string peer, PeerChannel channel, int frames, long bytes) =>
+        _received.GetOrAdd((peer, channel), static _ => new()).Add(frames, bytes);
 
     public void Dropped(string peer, PeerChannel channel, string reason, int frames = 1)
     {
@@ -101,4 +93,21 @@ internal sealed class TransportMetrics : IDisposable
     public void Dispose() => Meter.Dispose();
 
     private Counter<long> Counter(MetricName metric) => Meter.CreateCounter<long>(metric.Name, metric.Unit, metric.Description);
+
+    private void Observe(MetricName metric, ConcurrentDictionary<(string Peer, PeerChannel Channel), Traffic> links, Func<Traffic, long> count) =>
+        Meter.CreateObservableCounter(
+            metric.Name, () => links.Select(link => new Measurement<long>(count(link.Value), new("peer", link.Key.Peer), Tag(link.Key.Channel))),
+            metric.Unit, metric.Description);
+
+    private sealed class Traffic
+    {
+        public long Frames;
+        public long Bytes;
+
+        public void Add(int frames, long bytes)
+        {
+            Interlocked.Add(ref Frames, frames);
+            Interlocked.Add(ref Bytes, bytes);
+        }
+    }
 }

@@ -53,6 +53,7 @@ internal sealed class MetricProbe : IDisposable
 {
     private readonly MeterListener _listener = new();
     private readonly Recorder<(string Line, long Value)> _measured = new();
+    private readonly Dictionary<string, long> _observed = [];
 
     public MetricProbe(Meter meter)
     {
@@ -64,15 +65,27 @@ internal sealed class MetricProbe : IDisposable
         {
             string line = instrument.Name["raftkv.transport.".Length..];
             foreach (KeyValuePair<string, object?> tag in tags) line += $" {tag.Key}={tag.Value}";
-            _measured.Add((line, value));
+            long before = 0;
+            if (instrument.IsObservable) (before, _observed[line]) = (_observed.GetValueOrDefault(line), value);
+            _measured.Add((line, value - before));
         });
         _listener.Start();
     }
 
-    public long Sum(params string[] words) => Sum(_measured.All, words);
+    public long Sum(params string[] words)
+    {
+        lock (_observed) _listener.RecordObservableInstruments();
+        return Sum(_measured.All, words);
+    }
 
     /// <summary>Until the measurements whose lines contain all the words add up to at least so much.</summary>
-    public Task UntilAsync(long atLeast, params string[] words) => _measured.UntilAsync(all => Sum(all, words) >= atLeast);
+    public async Task UntilAsync(long atLeast, params string[] words)
+    {
+        // The counters of traffic tell nobody when they grow.
+        Task reached = _measured.UntilAsync(all => Sum(all, words) >= atLeast);
+        while (Sum(words) < atLeast && !reached.IsCompleted) await Task.WhenAny(reached, Task.Delay(5));
+        await reached;
+    }
 
     public void Dispose() => _listener.Dispose();
 
