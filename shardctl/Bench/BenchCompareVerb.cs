@@ -82,7 +82,7 @@ internal static class BenchCompareVerb
 
     private static readonly Option<bool> s_noKeyed = new("--no-keyed") { Description = "Leave out the puts with idempotency keys." };
     private static readonly Option<double> s_firstWarmUp =
-        BenchVerb.Seconds("--first-warm-up", "How long a cluster is under load before its first round of throughput.", 10);
+        BenchVerb.Seconds("--first-warm-up", "How long a cluster is under load before its first round of throughput; longer while its nodes compile.", 10);
 
     private static readonly Option<string> s_clients =
         new("--clients") { Description = "Numbers of clients in the benches of throughput. [default: the bench's]", HelpName = "N,..." };

@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using System.Diagnostics;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
 using RaftKv.Shardctl.Bench.Servers;
@@ -13,6 +14,12 @@ internal sealed class BenchRounds(CompareSettings settings, StepProgress progres
 {
     /// <summary>A run is repeated when leadership moved during it, but at most this often.</summary>
     private const int MaxRepeats = 3;
+
+    /// <summary>Nodes that compile for less than this share of the time, all together, are warm.</summary>
+    private const double WarmCompilingShare = 0.05;
+
+    /// <summary>A load is repeated for at most so many times the first warm-up.</summary>
+    private const int MaxWarmUps = 9;
     private readonly HashSet<BenchServer> _warm = [];
     private BenchCluster? _running;
 
@@ -81,6 +88,20 @@ internal sealed class BenchRounds(CompareSettings settings, StepProgress progres
         }
     }
 
+    /// <summary>Runs a load once, and again for as long as it makes RaftKv's nodes compile.</summary>
+    public async Task RepeatUntilWarmAsync(BenchCluster cluster, Func<Task> load)
+    {
+        for (long start = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(start) < MaxWarmUps * settings.FirstWarmUp;)
+        {
+            (double? before, long begun) = (await CompiledSecondsAsync(), Stopwatch.GetTimestamp());
+            await load();
+            if (!(await CompiledSecondsAsync() - before > WarmCompilingShare * Stopwatch.GetElapsedTime(begun).TotalSeconds)) return;
+        }
+
+        async Task<double?> CompiledSecondsAsync() =>
+            cluster is RaftKvCluster own ? await own.CounterAsync("dotnet_jit_compilation_time_seconds_total", cancellation) : null;
+    }
+
     internal static CaseOutput Summarise(BenchCase one, IReadOnlyDictionary<BenchCase, List<LoadOutput>> rounds)
     {
         List<LoadOutput> own = rounds[one];
@@ -139,7 +160,7 @@ internal sealed class BenchRounds(CompareSettings settings, StepProgress progres
                 WarmUp = TimeSpan.Zero,
                 Duration = settings.FirstWarmUp / own.Length,
             };
-            await (one.Run?.Invoke(plan) ?? RunAsync(cluster, plan));
+            await RepeatUntilWarmAsync(cluster, () => one.Run?.Invoke(plan) ?? RunAsync(cluster, plan));
         }
     }
 

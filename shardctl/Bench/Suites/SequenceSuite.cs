@@ -107,14 +107,18 @@ internal sealed class SequenceSuite(CompareSettings settings, BenchRounds rounds
     private async Task WatchAsync(RaftKvCluster cluster)
     {
         string load = $"{settings.Watchers} watchers of a prefix";
-        List<WatchResult> results = (await rounds.TurnsAsync(load, [cluster], async _ =>
-        {
-            await using WatchLoad watch = new((await cluster.LeaderAsync(cancellation)).Endpoint, settings.Watchers, cancellation, isOfPrefix: true);
-            return await watch.FanOutAsync(settings.WarmUp, settings.Duration);
-        }))[0];
+        await rounds.SwitchToAsync(cluster);
+        await rounds.RepeatUntilWarmAsync(cluster, FanOutAsync);
+        List<WatchResult> results = (await rounds.TurnsAsync(load, [cluster], _ => FanOutAsync()))[0];
         _figures.Add(new FigureOutput($"{load}: p99 ms", cluster.Name, SpreadOutput.Of(results, round => round.Delays.PercentileMicros(0.99) / 1e3)));
         _findings.Add(Findings.None($"{load}: events missing or out of order", results.Sum(round => round.Wrong)));
         _findings.Add(Findings.Below($"{load}: p99 in ms", _figures[^1].Value?.Median, MaxP99Millis));
+
+        async Task<WatchResult> FanOutAsync()
+        {
+            await using WatchLoad watch = new((await cluster.LeaderAsync(cancellation)).Endpoint, settings.Watchers, cancellation, isOfPrefix: true);
+            return await watch.FanOutAsync(settings.WarmUp, settings.Duration);
+        }
     }
 
     private (string, IEnumerable<LoadOutput>) RoundsOf(BenchCase one) => (one.Cluster.Name, _outputs[one].Rounds);
