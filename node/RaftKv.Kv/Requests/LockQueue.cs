@@ -45,14 +45,16 @@ public sealed class LockQueue(ReadOnlyMemory<byte> name)
         return look;
     }
 
-    /// <summary>Gives up a place, unless it holds the lock or was written since: another call with the same lease may rely on it then.</summary>
-    public TxnRequest Withdraw(KeyValue own)
+    /// <summary>
+    /// Gives up a place while an older one still waits or holds, and so never the lock. It fails if that one has gone. A place that was
+    /// written since stays: another call with the same lease may rely on it.
+    /// </summary>
+    /// <param name="older">Best the holder. It does not leave with a crowd, and all that withdraw can share their lock on its key.</param>
+    public static TxnRequest Withdraw(KeyValue own, KeyValue older)
     {
-        Compare isOldest = CreatedAt(_start, (ulong)own.CreateRevision - 1);
-        (isOldest.RangeEnd, isOldest.Result) = (_end, Compare.Types.CompareResult.Greater);
         TxnRequest leave = Leave(PlaceOf(own));
         leave.Compare.Add(new Compare { Key = own.Key, Target = Compare.Types.CompareTarget.Mod, ModRevision = own.ModRevision });
-        return new TxnRequest { Compare = { isOldest }, Failure = { new RequestOp { RequestTxn = leave } } };
+        return While(PlaceOf(older), new RequestOp { RequestTxn = leave });
     }
 
     /// <summary>Answers with the holder's key, without its value, and counts all contenders.</summary>

@@ -207,7 +207,8 @@ internal sealed class Locks(
         {
             try
             {
-                await RunAsync(queue.Withdraw(own), Deadline);
+                while (LockQueue.KeyIn(await RunAsync(queue.Holder(), Deadline)) is { } holder && holder.CreateRevision < own.CreateRevision)
+                    if ((await RunAsync(LockQueue.Withdraw(own, holder), Deadline)).Succeeded) break;
                 return await RunAsync(queue.Look(LockQueue.PlaceOf(own)), Deadline);
             }
             catch (ApiException problem) when (problem.Error.Retryable)

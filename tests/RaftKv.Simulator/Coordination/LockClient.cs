@@ -33,7 +33,7 @@ internal sealed class LockClient(World world, CoordinationOracle oracle, SplitMi
     {
         if (!look.Succeeded) Start();
         else if (LockQueue.KeyIn(look) is null) Hold(LockQueue.PlaceOf(own), revision);
-        else if (random.Chance(50_000)) Run(Queue.Withdraw(own), (_, _) => Enter());
+        else if (random.Chance(50_000)) Run(LockQueue.Withdraw(own, LockQueue.KeyIn(look)!), (_, _) => Enter());
         else Look(own);
     });
 
