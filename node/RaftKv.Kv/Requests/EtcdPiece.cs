@@ -12,6 +12,17 @@ namespace RaftKv.Kv;
 /// <remarks><code>chunk (block) | rows</code></remarks>
 public sealed record EtcdPiece(KvListChunk Chunk, ReadOnlyMemory<byte> Rows)
 {
+    /// <summary>Empty if it has no rows.</summary>
+    public ReadOnlyMemory<byte> LastKey
+    {
+        get
+        {
+            (ReadOnlyMemory<byte> key, int bytes) = (default, 0);
+            for (ReadOnlyMemory<byte> rest = Rows; !rest.IsEmpty; rest = rest[bytes..]) (key, bytes) = EtcdWire.FirstRowOf(rest);
+            return key;
+        }
+    }
+
     public IList<KeyValue> ParseRows() => RangeResponse.Parser.ParseFrom(Rows.Span).Kvs;
 
     /// <summary>The array is rented. As garbage, the pieces of large ranges would take ten times their size until a full collection.</summary>
@@ -26,10 +37,11 @@ public sealed record EtcdPiece(KvListChunk Chunk, ReadOnlyMemory<byte> Rows)
         return bytes;
     }
 
-    /// <summary>Whoever got what <see cref="Encode"/> made in this process may give it back, once, when nothing reads it any more.</summary>
+    /// <summary>Whoever got a piece may give it back, once, when nothing reads it any more.</summary>
+    /// <remarks>One that came over a link lies within its frame, which is not rented. The name of the answering node does not tell that.</remarks>
     public static void Return(ReadOnlyMemory<byte> encoded)
     {
-        if (MemoryMarshal.TryGetArray(encoded, out ArraySegment<byte> rented)) ArrayPool<byte>.Shared.Return(rented.Array!);
+        if (MemoryMarshal.TryGetArray(encoded, out ArraySegment<byte> rented) && rented.Offset == 0) ArrayPool<byte>.Shared.Return(rented.Array!);
     }
 
     /// <summary>Throws <see cref="MalformedException"/>.</summary>

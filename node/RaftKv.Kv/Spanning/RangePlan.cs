@@ -63,9 +63,11 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest asked)
 
     private async Pending<EtcdPiece?> MergeAsync(ShardDescription[] shards)
     {
+        // Hashes scatter the keys. Three standard deviations above its share, a shard has seldom sent too few.
+        double mean = (double)asked.MaxRows / shards.Length;
         KvListRequest share = asked with
         {
-            MaxRows = (uint)Math.Min(asked.MaxRows, (2 * ((long)asked.MaxRows / shards.Length)) + 2),
+            MaxRows = (uint)Math.Min(asked.MaxRows, mean + (3 * Math.Sqrt(mean)) + 2),
             MaxBytes = Math.Max(LeastShareBytes, asked.MaxBytes / (uint)shards.Length),
             IsStrict = true,
         };
@@ -118,7 +120,7 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest asked)
     {
         if (await calls.AskAsync(parts.Select(part => (RequestOf(part.List, part.Shard), part.Shard)), _at) is not { } answers) return null;
         _first ??= answers[0];
-        _rented.AddRange(answers.Where(answer => answer.Node == calls.Host.Front.NodeName).Select(static answer => answer.Value));
+        _rented.AddRange(answers.Select(static answer => answer.Value));
         return Array.ConvertAll(answers, static answer => EtcdPiece.Decode(answer.Value));
     }
 

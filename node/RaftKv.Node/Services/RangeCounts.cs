@@ -5,7 +5,7 @@ namespace RaftKv.Node.Services;
 
 /// <summary>
 /// How many keys the ranges had that clients page through. etcd's answer counts the whole rest of a range, so each page would look at all
-/// later keys. With this, a page counts only those between the start of an earlier page and its own. Thread-safe.
+/// later keys. With this, a page counts only those between the end of an earlier page and its own start: mostly none. Thread-safe.
 /// </summary>
 /// <remarks>A range at a revision never changes, so nothing here grows old.</remarks>
 internal sealed class RangeCounts

@@ -14,6 +14,9 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
     /// <summary>With its last row a piece mostly fits an array of 512 KiB.</summary>
     private const uint MaxPieceBytes = 500 * Limits.Kibi;
 
+    /// <summary>Each piece over shards asks them all, and some of what they read is read again for the next. So a page takes larger ones.</summary>
+    private const int MaxPiecesAtOnce = 8;
+
     private readonly ulong _hash = shards.HashOf([EtcdRange.Of(asked.Key, asked.RangeEnd)]);
     private readonly EtcdRange _range = EtcdRange.Of(asked.Key, asked.RangeEnd);
     private readonly Caller _caller = caller with { Memory = new AnswerMemory(caller.Memory!.Share) };
@@ -28,6 +31,9 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
     private long _count;
     private bool _isAdmitted;
     private (byte[] Start, long Count)? _earlierPage;
+
+    /// <summary>Where a client's next page begins, once the wanted keys have been read.</summary>
+    private byte[]? _nextPage;
 
     /// <summary>Lets a later page take its count from an earlier one.</summary>
     public RangeCounts? Counts
@@ -44,7 +50,14 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
     public bool WantsMore => _next is not null && !asked.CountOnly && (_wanted == 0 || _count < _wanted);
 
     /// <summary>The next keys in order, whatever the filters say.</summary>
-    public ValueTask<EtcdPiece> ReadAsync() => AskAsync(NextList());
+    public async ValueTask<EtcdPiece> ReadAsync()
+    {
+        bool isPageOverShards = _wanted > 0 && !_isAdmitted && _range.Hash is null && shards.HasOneSequence;
+        int pieces = isPageOverShards ? Math.Min(shards.Map.Shards.Length, MaxPiecesAtOnce) : 1;
+        EtcdPiece piece = await AskAsync(NextList() with { MaxBytes = (uint)pieces * MaxPieceBytes });
+        if (Counts is not null && _count >= _wanted && !piece.Rows.IsEmpty) _nextPage = [.. piece.LastKey.Span, 0];
+        return piece;
+    }
 
     /// <summary>Passes the next keys. Returns how many bytes their rows have.</summary>
     public async ValueTask<long> MeasureAsync()
@@ -55,8 +68,17 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
 
     /// <summary>Another reader that goes on from here, at the same revision. It holds its own pieces.</summary>
     /// <param name="isAdmitted">It reads what was counted before. See <see cref="DispatchedCall.IsAdmitted"/>.</param>
-    public RangeReader Fork(bool isAdmitted) =>
-        new(dispatcher, shards, asked, _caller) { Counts = Counts, _earlierPage = _earlierPage, Header = Header, _next = _next, _at = _at, _count = _count, _isAdmitted = isAdmitted };
+    public RangeReader Fork(bool isAdmitted) => new(dispatcher, shards, asked, _caller)
+    {
+        Counts = Counts,
+        Header = Header,
+        _earlierPage = _earlierPage,
+        _nextPage = _nextPage,
+        _next = _next,
+        _at = _at,
+        _count = _count,
+        _isAdmitted = isAdmitted,
+    };
 
     /// <summary>
     /// Takes the memory of one piece of these rows, until <see cref="GiveBack"/>. An admitted reader is never refused and a measure takes
@@ -74,14 +96,15 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
     {
         if (_next is not null && _earlierPage is var (start, count))
         {
-            (_next, _count) = (start, 0);
+            (_next, _count) = (_range.Start.Span.SequenceEqual(start) ? default(ReadOnlyMemory<byte>?) : start, 0);
             await CountAsync(end: _range.Start);
             _count = count - _count;
         }
 
         await CountAsync(_range.End!.Value);
         bool hasMore = !asked.CountOnly && _wanted > 0 && _count > _wanted;
-        if (hasMore) Counts?.Keep(_range, _at, _count);
+        if (hasMore && _nextPage is null) Counts?.Keep(_range, _at, _count);
+        else if (hasMore) Counts?.Keep(_range with { Start = _nextPage }, _at, _count - _wanted);
         return new RangeResponse { Header = Header, Count = _count, More = hasMore };
     }
 
@@ -117,7 +140,7 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
     private async ValueTask<EtcdPiece> AskAsync(KvListRequest list)
     {
         KvResponse answer = await AskAsync(new KvRequest(KvOperation.EtcdList, default, list.Encode(), Consistency: ConsistencyOf(asked.Serializable)));
-        if (answer.Node == dispatcher.NodeName) _rented.Add(answer.Value);
+        _rented.Add(answer.Value);
         EtcdPiece piece = EtcdPiece.Decode(answer.Value);
         ShardResolver.ExpectAll(list.Range, piece.Chunk.Covered);
         Header ??= new ResponseHeader { Revision = (long)answer.Revision, RaftTerm = answer.Term.Value };

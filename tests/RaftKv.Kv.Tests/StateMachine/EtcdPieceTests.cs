@@ -69,6 +69,14 @@ public sealed class EtcdPieceTests
         Assert.Equal((count, countsRest), (piece.Chunk.Count, piece.Chunk.Next is null));
     }
 
+    [Fact]
+    public void A_piece_within_a_frame_is_not_given_to_the_pool()
+    {
+        byte[] frame = new byte[4_096];
+        EtcdPiece.Return(frame.AsMemory(100, 1_000));
+        Assert.NotSame(frame, System.Buffers.ArrayPool<byte>.Shared.Rent(frame.Length));
+    }
+
     private static KvListRequest All => new(HashRange.Full, default, default, 0, uint.MaxValue, Limits.Mebi);
 
     private static EtcdPiece Read(DrivenShard shard, KvListRequest asked)
