@@ -121,7 +121,7 @@ internal sealed class SimCall : KvCall
     protected override void OnCompleted(KvResponse response)
     {
         response = response.Merged();
-        _world.Trace(() => $"answer to {Operation} of {response.Group}: {response.Error?.Code ?? "ok"}{(response.IsReplay ? " replayed" : "")} revision {response.Revision} at {response.Index}/{response.Term} by {response.Node} {response.Detail}");
+        _world.Trace(() => $"answer to {Operation} of {response.Group}: {response.Error?.Code ?? "ok"}{(response.IsReplay ? " replayed" : "")}{(response.IsByLease ? " by lease" : "")} revision {response.Revision} at {response.Index}/{response.Term} by {response.Node} {response.Detail}");
         if (_world.Cluster is { } cluster) CheckAcrossChanges(cluster, response);
         if (IsAtMark || IsSpanning) response = response with { Index = default };
         if (response.IsReplay || response.Items.Any(item => item.IsReplay)) _world.CountReplay();

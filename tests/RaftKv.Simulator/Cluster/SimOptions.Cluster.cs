@@ -51,6 +51,7 @@ internal sealed partial record SimOptions
         return theme == SimTheme.Spanning ? world : world.Swift() with
         {
             IsCalm = false,
+            HasLeases = false, // They rely on clocks, which crawl here.
             ThinkMicros = 40_000,
             FaultIntervalMicros = Pick(random, 400_000, 1_000_000),
             FaultWeights = Only(
