@@ -132,7 +132,7 @@ internal sealed class ManyKeysClient(World world, SplitMix random)
         {
             if (head.Error is null)
             {
-                List(open, ChangesChunk.Decode(head.Value).Newest);
+                List(open, ChangesChunk.Of(head).Newest);
                 return;
             }
 

@@ -23,6 +23,9 @@ public readonly record struct EtcdRange(ReadOnlyMemory<byte> Start, ReadOnlyMemo
         return key.SequenceCompareTo(Start.Span) >= 0 && (end.IsEmpty || key.SequenceCompareTo(end.Span) < 0);
     }
 
+    public bool Contains(in EtcdRange other) => Contains(other.Start.Span) && (other.End is not { } otherEnd
+        || (End is { } end && (end.IsEmpty || (!otherEnd.IsEmpty && otherEnd.Span.SequenceCompareTo(end.Span) <= 0))));
+
     /// <summary>The hash that all keys of the range have, whichever exist; null if they may have several.</summary>
     public ulong? Hash => IsOneKey || KeyHash.IsTagged(Prefix.Span) ? KeyHash.Of(Start.Span) : null;
 

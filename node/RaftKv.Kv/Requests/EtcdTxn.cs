@@ -68,15 +68,35 @@ public static class EtcdTxn
         }
     }
 
-    public static bool HasWrites(TxnRequest txn) => Operations(txn).Any(static operation => UseOf(operation).Use != KeyUse.Read);
+    public static bool HasWrites(TxnRequest txn) => Operations(txn).Exists(static operation => operation.RequestRange is null);
+
+    /// <summary>
+    /// The put that a transaction comes to while its comparison holds, if it compares only the revision of the key that it puts. Kubernetes
+    /// writes so. Such a put costs every replica far less than a transaction. Null for any other transaction.
+    /// </summary>
+    public static KvRequest? AsConditionalPut(TxnRequest txn)
+    {
+        if (txn.Compare is not [{ Result: Compare.Types.CompareResult.Equal, RangeEnd.IsEmpty: true } compare]) return null;
+        if (txn.Success is not [{ RequestPut: { PrevKv: false, IgnoreValue: false, IgnoreLease: false } put }] || put.Key != compare.Key) return null;
+        if (txn.Failure.Count > 0 && (txn.Failure is not [{ RequestRange: { RangeEnd.IsEmpty: true } get }] || get.Key != put.Key)) return null;
+        KvRequest plain = new(KvOperation.Put, put.Key.Memory, put.Value.Memory) { Lease = put.Lease };
+        return compare switch
+        {
+            { Target: Compare.Types.CompareTarget.Mod, ModRevision: > 0 and var revision } =>
+                plain with { Condition = KvCondition.RevisionIs, Revision = (ulong)revision },
+            { Target: Compare.Types.CompareTarget.Mod, ModRevision: 0 } or { Target: Compare.Types.CompareTarget.Create, CreateRevision: 0 } =>
+                plain with { Condition = KvCondition.Absent },
+            _ => null,
+        };
+    }
 
     /// <summary>Whether it is content with whatever the nearest replica has: it has reads, and all say so.</summary>
     public static bool IsSerializable(TxnRequest txn) =>
-        BranchesOf(txn).Any() && BranchesOf(txn).All(static operation => operation.RequestRange is { Serializable: true });
+        StepsIn(txn) > 0 && txn.Success.Concat(txn.Failure).All(static operation => operation.RequestRange is { Serializable: true });
 
     /// <summary>Whether it needs more than the newest versions of single keys.</summary>
-    public static bool ReadsStore(TxnRequest txn) => Footprint.Of(txn).Ranges().Any(static range => !range.IsOneKey)
-        || Operations(txn).Any(static operation => operation.RequestRange is { Revision: > 0 });
+    public static bool ReadsStore(TxnRequest txn) =>
+        Footprint.Of(txn).HasRanges || Operations(txn).Exists(static operation => operation.RequestRange is { Revision: > 0 });
 
     public static IEnumerable<EtcdRange> Ranges(TxnRequest txn) => Footprint.Of(txn).Ranges();
 
@@ -104,14 +124,24 @@ public static class EtcdTxn
     public static EtcdRefusal? RefusalOf(DeleteRangeRequest delete) => delete.Key.IsEmpty ? EtcdRefusal.EmptyKey : null;
 
     /// <summary>Puts, reads and deletes in all branches on all levels. In a <see cref="TxnPart"/>, those of its shard.</summary>
-    internal static IEnumerable<RequestOp> Operations(TxnRequest txn) =>
-        Steps(txn).Where(static step => step.RequestCase is not (RequestOp.RequestOneofCase.RequestTxn or RequestOp.RequestOneofCase.None));
+    internal static List<RequestOp> Operations(TxnRequest txn)
+    {
+        List<RequestOp> steps = Steps(txn);
+        steps.RemoveAll(static step => step.RequestCase is RequestOp.RequestOneofCase.RequestTxn or RequestOp.RequestOneofCase.None);
+        return steps;
+    }
 
     /// <summary>All operations and nested transactions. A <see cref="Vote"/> names them by their positions here.</summary>
-    internal static IEnumerable<RequestOp> Steps(TxnRequest txn) => WithNested(txn).SelectMany(BranchesOf);
+    internal static List<RequestOp> Steps(TxnRequest txn) => Gather(txn, new List<RequestOp>(StepsIn(txn)), static (one, all) =>
+    {
+        for (int i = 0; i < StepsIn(one); i++) all.Add(StepOf(one, i));
+    });
 
     /// <summary>All comparisons. A <see cref="Vote"/> names them by their positions here.</summary>
-    internal static IEnumerable<Compare> Compares(TxnRequest txn) => WithNested(txn).SelectMany(static one => one.Compare);
+    internal static List<Compare> Compares(TxnRequest txn) => Gather(txn, new List<Compare>(txn.Compare.Count), static (one, all) =>
+    {
+        for (int i = 0; i < one.Compare.Count; i++) all.Add(one.Compare[i]);
+    });
 
     /// <summary>The puts, reads and deletes on a path, in the order in which they run.</summary>
     /// <param name="holds">Says of each transaction that is reached, in order, whether its comparisons hold.</param>
@@ -138,12 +168,26 @@ public static class EtcdTxn
         _ => throw new Raft.InvariantViolatedException($"a comparison of {compare.Target}, which this build does not know"),
     };
 
-    internal static IEnumerable<TxnRequest> WithNested(TxnRequest txn) =>
-        BranchesOf(txn).Where(static operation => operation.RequestTxn is not null).SelectMany(static operation => WithNested(operation.RequestTxn)).Prepend(txn);
+    /// <summary>Visits a transaction, and then those within it. Hot path: every replica does so several times for each.</summary>
+    private static T Gather<T>(TxnRequest txn, T all, Action<TxnRequest, T> visit)
+    {
+        visit(txn, all);
+        for (int i = 0; i < StepsIn(txn); i++)
+            if (StepOf(txn, i).RequestTxn is { } nested) Gather(nested, all, visit);
+        return all;
+    }
 
-    private static int DepthOf(TxnRequest? txn) => txn is null ? 0 : 1 + BranchesOf(txn).Select(static operation => DepthOf(operation.RequestTxn)).DefaultIfEmpty().Max();
+    private static int DepthOf(TxnRequest txn)
+    {
+        int deepest = 0;
+        for (int i = 0; i < StepsIn(txn); i++)
+            if (StepOf(txn, i).RequestTxn is { } nested) deepest = Math.Max(deepest, DepthOf(nested));
+        return 1 + deepest;
+    }
 
-    private static IEnumerable<RequestOp> BranchesOf(TxnRequest txn) => txn.Success.Concat(txn.Failure);
+    private static int StepsIn(TxnRequest txn) => txn.Success.Count + txn.Failure.Count;
+
+    private static RequestOp StepOf(TxnRequest txn, int i) => i < txn.Success.Count ? txn.Success[i] : txn.Failure[i - txn.Success.Count];
 
     internal static UsedRange UseOf(RequestOp operation) => operation switch
     {
@@ -186,7 +230,9 @@ public static class EtcdTxn
     }
 
     /// <summary>Whether some way through the transaction puts a key twice, or puts and deletes it, as far as etcd sees that.</summary>
-    private static bool IsKeyWrittenTwice(TxnRequest txn) => WritesOf(txn.Success) is null || WritesOf(txn.Failure) is null;
+    private static bool IsKeyWrittenTwice(TxnRequest txn) => HasCollision(txn.Success) || HasCollision(txn.Failure);
+
+    private static bool HasCollision(RepeatedField<RequestOp> branch) => branch is not ([] or [{ RequestTxn: null }]) && WritesOf(branch) is null;
 
     /// <summary>What the operations of a branch write; null if two of them write one key.</summary>
     /// <remarks>
@@ -196,7 +242,9 @@ public static class EtcdTxn
     private static (HashSet<ByteString> Puts, List<EtcdRange> Deletes)? WritesOf(RepeatedField<RequestOp> branch)
     {
         HashSet<ByteString> puts = [];
-        List<EtcdRange> deletes = [.. from operation in branch where operation.RequestDeleteRange is not null select UseOf(operation).Keys];
+        List<EtcdRange> deletes = [];
+        foreach (RequestOp operation in branch)
+            if (operation.RequestDeleteRange is not null) deletes.Add(UseOf(operation).Keys);
         foreach (RequestOp operation in branch)
         {
             if (operation.RequestTxn is not { } nested) continue;
@@ -217,6 +265,6 @@ public static class EtcdTxn
 
         return (puts, deletes);
 
-        bool Collides(ByteString key) => puts.Contains(key) || deletes.Any(delete => delete.End is not { IsEmpty: true } && delete.Contains(key.Span));
+        bool Collides(ByteString key) => puts.Contains(key) || deletes.Exists(delete => delete.End is not { IsEmpty: true } && delete.Contains(key.Span));
     }
 }

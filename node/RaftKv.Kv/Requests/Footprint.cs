@@ -27,7 +27,7 @@ public readonly struct Footprint
 
     private Footprint(UsedRange one) => _one = one;
 
-    private Footprint(IEnumerable<UsedRange> many) => _many = [.. many];
+    private Footprint(UsedRange[] many) => _many = many;
 
     /// <summary>Comparisons come first, then operations. A key may occur several times.</summary>
     [UnscopedRef]
@@ -39,20 +39,28 @@ public readonly struct Footprint
     /// <summary>The fence's key is read. It is not in <see cref="Uses"/>, because a request is not routed by it.</summary>
     public Fence? Fence { get; init; }
 
+    /// <summary>Whether some use is of more than one key.</summary>
+    public bool HasRanges => _many is null ? !_one.Keys.IsOneKey : Array.Exists(_many, static used => !used.Keys.IsOneKey);
+
     public static Footprint Of(EtcdRange keys, KeyUse use) => new(new UsedRange(keys, use));
 
     public static Footprint Of(ReadOnlyMemory<byte> key, KeyUse use) => Of(new EtcdRange(key, null), use);
 
     /// <param name="items">Puts, gets and deletes, as in a batch.</param>
-    public static Footprint Of(IEnumerable<KvRequest> items) => new(items.Select(UseOf));
+    public static Footprint Of(IEnumerable<KvRequest> items) => new([.. items.Select(UseOf)]);
 
-    public static Footprint Of(KvTxn txn) => new(txn.Compare
-        .Select(static compare => new UsedRange(new EtcdRange(compare.Key, null), KeyUse.Read))
-        .Concat(txn.Operations.Select(UseOf)));
+    public static Footprint Of(KvTxn txn) =>
+        new([.. txn.Compare.Select(static compare => new UsedRange(new EtcdRange(compare.Key, null), KeyUse.Read)), .. txn.Operations.Select(UseOf)]);
 
-    public static Footprint Of(TxnRequest txn) => new(EtcdTxn.Compares(txn).Where(static compare => !compare.Key.IsEmpty)
-        .Select(static compare => new UsedRange(EtcdRange.Of(compare.Key, compare.RangeEnd), KeyUse.Read))
-        .Concat(EtcdTxn.Operations(txn).Select(EtcdTxn.UseOf)));
+    public static Footprint Of(TxnRequest txn)
+    {
+        (List<Compare> compares, List<RequestOp> operations) = (EtcdTxn.Compares(txn), EtcdTxn.Operations(txn));
+        compares.RemoveAll(static compare => compare.Key.IsEmpty); // Those of other shards.
+        UsedRange[] uses = new UsedRange[compares.Count + operations.Count];
+        for (int i = 0; i < compares.Count; i++) uses[i] = new UsedRange(EtcdRange.Of(compares[i].Key, compares[i].RangeEnd), KeyUse.Read);
+        for (int i = 0; i < operations.Count; i++) uses[compares.Count + i] = EtcdTxn.UseOf(operations[i]);
+        return new Footprint(uses);
+    }
 
     /// <summary>Decodes the value of a request on several keys. Where the value is parsed already, use another overload.</summary>
     public static Footprint Of(in KvRequest request) => WithoutFence(request) with { Fence = request.Fence };

@@ -51,11 +51,16 @@ public sealed class KeyRanges
         return writer.WrittenMemory;
     }
 
-    /// <summary>Null if the ranges hold no key.</summary>
-    public static KeyRanges? Of(IEnumerable<EtcdRange> ranges) =>
-        ranges.Where(static range => !range.IsEmpty).OrderBy(static range => range.Start, ByteArrayComparer.InOrder).ToArray() is [_, ..] sorted
-            ? Covering(sorted, int.MaxValue)
-            : null;
+    /// <summary>Null if the ranges hold no key. It changes the list.</summary>
+    public static KeyRanges? Of(List<EtcdRange> ranges)
+    {
+        ranges.RemoveAll(static range => range.IsEmpty);
+        ranges.Sort(static (one, other) => one.Start.Span.SequenceCompareTo(other.Start.Span));
+        return ranges.Count switch { 0 => null, 1 => new KeyRanges(ranges), _ => Covering(ranges, int.MaxValue) };
+    }
+
+    public static bool AreEqual(KeyRanges? one, KeyRanges? other) =>
+        one is null || other is null ? one == other : one.Encode().Span.SequenceEqual(other.Encode().Span);
 
     public bool Contains(ReadOnlySpan<byte> key) => _ranges[LastFrom(key)].Contains(key);
 
@@ -68,8 +73,13 @@ public sealed class KeyRanges
         return last + 1 < _ranges.Count && other.Contains(_ranges[last + 1].Start.Span);
     }
 
-    public bool Overlaps(KeyRanges? other) =>
-        other is not null && (other._ranges.Count <= _ranges.Count ? other._ranges.Exists(range => Overlaps(range)) : other.Overlaps(this));
+    public bool Overlaps(KeyRanges? other)
+    {
+        if (other is null || other._ranges.Count > _ranges.Count) return other?.Overlaps(this) == true;
+        foreach (EtcdRange range in other._ranges)
+            if (Overlaps(range)) return true;
+        return false;
+    }
 
     /// <summary>The position of the last range that starts at or before the key; 0 if none does.</summary>
     private int LastFrom(ReadOnlySpan<byte> key)

@@ -90,17 +90,40 @@ public sealed record WatchEvent(ulong Revision, bool IsDelete, ReadOnlyMemory<by
 /// <param name="Next">The revision to go on with, at <paramref name="NextItem"/>. 0: what was asked for is swept away.</param>
 /// <remarks>
 /// <code>
+/// at an exact mark: settled u64 | last written u64
 /// hash start u64 | hash end u64 | oldest u64 | newest u64 | next u64 | next item u32 | event…
 /// event: revision u64 | is delete u8 | key (block) | encoded (block) | previous at u32
 /// </code>
 /// </remarks>
 public sealed record ChangesChunk(HashRange Shard, ulong Oldest, ulong Newest, ulong Next, uint NextItem, List<WatchEvent> Events)
 {
-    /// <param name="head">Numbers that stand before it.</param>
-    public ReadOnlyMemory<byte> Encode(params ReadOnlySpan<ulong> head)
+    /// <summary>Only in the answer to a request at an exact <see cref="ReadMark"/>.</summary>
+    internal ShardStanding? Standing { get; init; }
+
+    /// <summary>Of its encoding.</summary>
+    public int Bytes => (Standing is null ? 44 : 60) + Events.Sum(static change => 21 + change.Key.Length + change.Encoded.Length);
+
+    /// <summary>The chunk of an answer, whether it is from this node or from another. Throws <see cref="MalformedException"/>.</summary>
+    /// <param name="isExact">It was asked for at an exact mark.</param>
+    public static ChangesChunk Of(KvResponse answer, bool isExact = false)
     {
-        ByteWriter writer = new((8 * head.Length) + 44 + Events.Sum(static change => 21 + change.Key.Length + change.Encoded.Length));
-        foreach (ulong number in (ReadOnlySpan<ulong>)[.. head, Shard.Start, Shard.End, Oldest, Newest, Next]) writer.U64(number);
+        if (answer.Changes is { } own) return own;
+        ByteReader reader = new(answer.Value);
+        ShardStanding? standing = isExact ? new(reader.U64(), reader.U64()) : null;
+        ChangesChunk chunk = new(KvListRequest.ReadRange(ref reader), reader.U64(), reader.U64(), reader.U64(), reader.U32(), []) { Standing = standing };
+        while (reader.Remaining > 0) chunk.Events.Add(new(reader.U64(), reader.U8() != 0, reader.Block(), reader.Block(), (int)reader.U32()));
+        return chunk;
+    }
+
+    public void Write(ByteWriter writer)
+    {
+        if (Standing is var (settled, lastWritten))
+        {
+            writer.U64(settled);
+            writer.U64(lastWritten);
+        }
+
+        foreach (ulong number in (ReadOnlySpan<ulong>)[Shard.Start, Shard.End, Oldest, Newest, Next]) writer.U64(number);
         writer.U32(NextItem);
         foreach (WatchEvent change in Events)
         {
@@ -110,31 +133,10 @@ public sealed record ChangesChunk(HashRange Shard, ulong Oldest, ulong Newest, u
             writer.Block(change.Encoded.Span);
             writer.U32((uint)change.PreviousAt);
         }
-
-        return writer.WrittenMemory;
-    }
-
-    /// <summary>Throws <see cref="MalformedException"/>.</summary>
-    public static ChangesChunk Decode(ReadOnlyMemory<byte> bytes)
-    {
-        ByteReader reader = new(bytes);
-        ChangesChunk chunk = new(KvListRequest.ReadRange(ref reader), reader.U64(), reader.U64(), reader.U64(), reader.U32(), []);
-        while (reader.Remaining > 0) chunk.Events.Add(new(reader.U64(), reader.U8() != 0, reader.Block(), reader.Block(), (int)reader.U32()));
-        return chunk;
     }
 }
 
-/// <summary>A shard's answer to a <see cref="ChangesRequest"/> at an exact <see cref="ReadMark"/>.</summary>
+/// <summary>Tells a feed of all shards whether it must ask this one again.</summary>
 /// <param name="Settled">The replica's revision; 0 while it has an undecided part.</param>
 /// <param name="LastWritten">No change that the replica has is later.</param>
-/// <remarks><code>settled u64 | last written u64 | chunk</code></remarks>
-internal sealed record ShardChanges(ulong Settled, ulong LastWritten, ChangesChunk Chunk)
-{
-    public ReadOnlyMemory<byte> Encode() => Chunk.Encode(Settled, LastWritten);
-
-    public static ShardChanges Decode(ReadOnlyMemory<byte> bytes)
-    {
-        ByteReader reader = new(bytes);
-        return new ShardChanges(reader.U64(), reader.U64(), ChangesChunk.Decode(reader.Rest));
-    }
-}
+internal readonly record struct ShardStanding(ulong Settled, ulong LastWritten);

@@ -88,6 +88,9 @@ public sealed record KvResponse
     /// </summary>
     public ReadOnlyMemory<byte> Value { get; init; }
 
+    /// <summary>In place of a value. It is encoded only for another node, so events are not copied on their way to the watchers here.</summary>
+    internal ChangesChunk? Changes { get; init; }
+
     /// <summary>With no-leader: who leads as far as the answering node knows; default if it does not.</summary>
     public NodeId LeaderHint { get; init; }
 
@@ -117,7 +120,7 @@ public sealed record KvResponse
     {
         get
         {
-            long bytes = Value.Length;
+            long bytes = Changes?.Bytes ?? Value.Length;
             foreach (KvResponse item in Items) bytes += item.Value.Length;
             return bytes;
         }
@@ -215,7 +218,9 @@ public sealed record KvResponse
             | (Conflict is not null ? ConflictFlag : 0) | (Decision is not null ? DecisionFlag : 0);
         writer.U8((byte)((IsReplay ? ReplayFlag : 0) | (IsByLease ? LeaseFlag : 0) | optional));
         writer.U64(TtlMillis);
-        writer.Block(Value.Span);
+        writer.U32((uint)(Changes?.Bytes ?? Value.Length));
+        if (Changes is null) writer.Raw(Value.Span);
+        else Changes.Write(writer);
         writer.U64(LeaderHint.Value);
         writer.U64((ulong)(AgeMicros ?? -1));
         writer.U8(Succeeded ? (byte)1 : (byte)0);

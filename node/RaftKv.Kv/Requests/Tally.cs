@@ -16,12 +16,12 @@ internal sealed class Tally
     public Tally(TxnRequest txn, IReadOnlyList<Vote> votes)
     {
         _votes = votes;
-        (Dictionary<object, int> compares, Dictionary<object, int> steps) = (PositionsOf(EtcdTxn.Compares(txn)), PositionsOf(EtcdTxn.Steps(txn)));
-        _steps.AddRange(EtcdTxn.Follow(txn, Judge).Select(step => steps[step]));
+        (List<Compare> compares, List<RequestOp> steps) = (EtcdTxn.Compares(txn), EtcdTxn.Steps(txn));
+        foreach (RequestOp step in EtcdTxn.Follow(txn, Judge)) _steps.Add(PositionOf(step, steps));
 
         bool Judge(TxnRequest one)
         {
-            Path.Add(one.Compare.All(compare => Holds(compares[compare]) ?? EtcdTxn.HoldsWithoutKey(compare)));
+            Path.Add(one.Compare.All(compare => Holds(PositionOf(compare, compares)) ?? EtcdTxn.HoldsWithoutKey(compare)));
             return Path[^1];
         }
     }
@@ -44,16 +44,29 @@ internal sealed class Tally
     /// <param name="maxWorkBytes">For each shard.</param>
     public ShardRefusal? RefusalOf(Limits limits, long maxWorkBytes)
     {
-        if (_votes.Any(static vote => vote.IsFenced)) return new(ErrorCode.Fenced);
-        IEnumerable<ShardRefusal?> onPath = _steps.SelectMany((step, done) => VerdictsOn(step).Select(verdict =>
-            verdict.Refusal ?? (verdict.FailsAfter.Intersect(_steps.Take(done)).Any() ? new(ErrorCode.KeyNotFound) : null)));
-        if (_votes.Select(static vote => vote.Refusal).Concat(onPath.OfType<ShardRefusal>().OrderBy(RankOf)).FirstOrDefault(one => one is not null) is { } met)
-            return met;
+        (ShardRefusal? ofAllPaths, ShardRefusal? onPath, long work, long answer) = (null, null, 0, 0);
+        foreach (Vote vote in _votes)
+        {
+            if (vote.IsFenced) return new(ErrorCode.Fenced);
+            ofAllPaths ??= vote.Refusal;
+            work = Math.Max(work, _steps.Sum(step => vote.Operations.GetValueOrDefault(step)?.WorkBytes ?? 0));
+        }
 
-        long work = _votes.Max(vote => _steps.Sum(step => vote.Operations.GetValueOrDefault(step)?.WorkBytes ?? 0));
-        return work > maxWorkBytes
+        for (int done = 0; done < _steps.Count; done++)
+        {
+            foreach (Vote vote in _votes)
+            {
+                if (!vote.Operations.TryGetValue(_steps[done], out Verdict? verdict)) continue;
+                bool lacksKey = verdict.FailsAfter.Count > 0 && verdict.FailsAfter.Intersect(_steps.Take(done)).Any();
+                ShardRefusal? met = verdict.Refusal ?? (lacksKey ? new(ErrorCode.KeyNotFound) : null);
+                if (met is not null && (onPath is null || RankOf(met) < RankOf(onPath))) onPath = met;
+                answer += verdict.AnswerBytes;
+            }
+        }
+
+        return ofAllPaths ?? onPath ?? (work > maxWorkBytes
             ? new(ErrorCode.BatchTooLarge, new(LimitKind.StoreBytes, limits.MaxEntryBytes, work + limits.MaxEntryBytes - maxWorkBytes))
-            : ShardRefusal.OfAnswer(Verdicts.Sum(static verdict => verdict.AnswerBytes), limits);
+            : ShardRefusal.OfAnswer(answer, limits));
     }
 
     /// <summary>The results of a transaction of the HTTP API at this revision. The values that its gets have found are marked as gone.</summary>
@@ -67,8 +80,9 @@ internal sealed class Tally
         }),
     ];
 
-    private static Dictionary<object, int> PositionsOf(IEnumerable<object> all) =>
-        all.Index().ToDictionary(static one => one.Item, static one => one.Index, (IEqualityComparer<object>)ReferenceEqualityComparer.Instance);
+    /// <summary>Two steps may be equal. There are at most <see cref="EtcdTxn.MaxOperationsInAll"/>.</summary>
+    private static int PositionOf<T>(T one, List<T> all)
+        where T : class => all.FindIndex(other => ReferenceEquals(one, other));
 
     /// <summary>etcd checks puts first, and then revisions. Limits are met while the operations run.</summary>
     private static int RankOf(ShardRefusal refusal) =>

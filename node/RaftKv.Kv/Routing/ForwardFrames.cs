@@ -105,7 +105,7 @@ internal readonly record struct AnswerFrame(ulong OriginBoot, ulong Number, KvRe
     /// <summary>The whole frame, ready to send.</summary>
     public ByteWriter ToFrame()
     {
-        ByteWriter frame = ForwardFrame.Begin(FrameKind.Answer, 256 + Response.Value.Length, OriginBoot, Number);
+        ByteWriter frame = ForwardFrame.Begin(FrameKind.Answer, 256 + (int)Response.ValueBytes, OriginBoot, Number);
         Response.Write(frame);
         PeerFrame.Finish(frame);
         return frame;

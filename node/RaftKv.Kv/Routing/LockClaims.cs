@@ -45,7 +45,7 @@ internal sealed class LockClaims(long lifeMicros)
             return step.Operation == KvOperation.Prepare || TxnPart.Decode(step.Value).Votes.Count > 0 ? default(TxnId) : null;
         if (step.Operation != KvOperation.Prepare || !_byShard.TryGetValue(group, out var claims)) return null;
         TxnPart part = TxnPart.Decode(step.Value);
-        LockSet wanted = LockSet.Of(KvRequest.Decode(part.Request), owned);
+        LockSet wanted = new(ParsedWrite.Of(part), owned);
         return claims.Where(claim => claim.Claimant.IsOlderThan(part.Id with { Retries = 0 }) && claim.Wanted.CollidesWith(wanted))
             .Min(static claim => (TxnId?)claim.Claimant);
     }

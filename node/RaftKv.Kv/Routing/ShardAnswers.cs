@@ -41,7 +41,7 @@ internal readonly struct ShardAnswers(Front front, ReadOnlyMemory<byte> request,
     public KvResponse AfterSplit(KvStateMachine state) => At(state) with { Error = ErrorCode.WrongShard, Detail = "the shard has split" };
 
     private KvResponse ServeChanges(KvStateMachine state, ChangesRequest asked, bool isExact) => OwnsAll(state, asked)
-        ? At(state) with { Value = isExact ? state.ChangesAtMark(asked).Encode() : state.Changes(asked).Encode() }
+        ? At(state) with { Changes = state.Changes(asked) with { Standing = isExact ? state.Standing : null } }
         : At(state) with { Error = ErrorCode.WrongShard, Detail = $"the shard does not own all of {asked.Hashes}" };
 
     /// <param name="result">What the state machine has returned for the entry at <paramref name="index"/>.</param>

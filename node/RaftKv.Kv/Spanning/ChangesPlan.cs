@@ -5,7 +5,7 @@ namespace RaftKv.Kv;
 
 /// <summary>Reads the changes of all shards up to a frame, and makes one chunk of them, as a single shard with all keys would.</summary>
 /// <param name="quiet">By shard: its own last answer that had no undecided part. A commit raises no mark, so marks alone would not do.</param>
-internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest asked, Dictionary<ulong, (ulong Settled, ulong LastWritten)> quiet)
+internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest asked, Dictionary<ulong, ShardStanding> quiet)
 {
     private const uint LeastShareBytes = 16 * Limits.Kibi;
 
@@ -27,7 +27,7 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest asked, Diction
         }
 
         KvResponse answer = new() { Node = calls.Host.Front.NodeName, Term = _term, Revision = at };
-        return answer with { Merge = () => answer with { Value = Merge(all, chunks!).Encode() } };
+        return answer with { Merge = () => answer with { Changes = Merge(all, chunks!) } };
     }
 
     /// <summary>Up to where all shards have come. The events of one shard keep their order, and those of several come in key order.</summary>
@@ -65,8 +65,8 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest asked, Diction
         {
             ChangesRequest request = asked with { Hashes = shard.Range, Revision = first, MaxBytes = maxBytes, Item = item, Waits = false };
             if (await calls.AskAsync([(request.ToRequest(), shard)], at) is not [var answer]) return null;
-            var (settled, lastWritten, chunk) = ShardChanges.Decode(answer.Value);
-            (quiet[shard.Id], _term) = ((settled, lastWritten), answer.Term);
+            ChangesChunk chunk = ChangesChunk.Of(answer, isExact: true);
+            (quiet[shard.Id], _term) = (chunk.Standing!.Value, answer.Term);
             events.AddRange(chunk.Events);
             if (chunk.NextItem == 0 || chunk.Next > first) return chunk with { Events = events, NextItem = 0 };
             (item, maxBytes) = (chunk.NextItem, asked.MaxBytes);

@@ -13,7 +13,7 @@ public sealed class SpanningCalls : ISpanningCalls
     private readonly PlanHost _host;
     private readonly Coordination _shared;
     private readonly Tidying _tidying;
-    private readonly Dictionary<ulong, (ulong Settled, ulong LastWritten)> _quiet = [];
+    private readonly Dictionary<ulong, ShardStanding> _quiet = [];
 
     /// <summary>The front stops counting a call whose client has gone, while its plan may wait on.</summary>
     private long _plannedBytes;

@@ -58,9 +58,8 @@ internal sealed class TxnPlan(PlanCalls calls, Coordination shared, byte[] encod
 
     public async Pending<KvResponse> RunAsync()
     {
-        if (_request.Operation == KvOperation.EtcdTxn) _etcd = EtcdTxn.Decode(_request.Value);
-        if (_request.Operation == KvOperation.Txn) _txn = KvTxn.Decode(_request.Value);
-        _uses = (_etcd is not null ? Footprint.Of(_etcd) : Footprint.Of(_request)).Uses.ToArray();
+        ParsedWrite parsed = new(_request);
+        (_etcd, _txn, _uses) = (parsed.Etcd, parsed.Txn, parsed.Footprint.Uses.ToArray());
         _id = shared.NewId(calls.Frame.Position.Newest);
         Pending<bool> end = new();
         try

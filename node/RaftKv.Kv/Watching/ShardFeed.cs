@@ -15,9 +15,7 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
 
     private readonly WatcherIndex _watchers = new();
     private readonly HashSet<Watcher> _awaitingProgress = [];
-
-    /// <summary>It reads the keys that begin with this, as all watched ones do. Null before the first watcher.</summary>
-    private byte[]? _prefix;
+    private readonly WatchedKeys _keys = new();
     private bool _readsPrevious;
 
     /// <summary>Only the answer to the last read counts.</summary>
@@ -41,15 +39,13 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
     public void Add(Watcher watcher)
     {
         _watchers.Add(watcher);
-        ReadOnlySpan<byte> prefix = watcher.Query.Keys.Prefix.Span;
-        if (_prefix is not null && prefix.StartsWith(_prefix) && (_readsPrevious || !watcher.Query.WantsPrevious)) return;
+        if (!_keys.TryAdd(watcher.Query.Keys) && (_readsPrevious || !watcher.Query.WantsPrevious)) return;
 
         // The events that were read so far, or are on their way, lack what this watcher wants.
 #if MUTANTS
-        if (_prefix is null || !Raft.Mutants.On(Raft.Mutant.WatchTrustsNarrowMemory))
+        if (_reads == 0 || !Raft.Mutants.On(Raft.Mutant.WatchTrustsNarrowMemory))
 #endif
         Recent.CompleteFrom = Next;
-        _prefix = prefix[..(_prefix is null ? prefix.Length : prefix.CommonPrefixLength(_prefix))].ToArray();
         _readsPrevious |= watcher.Query.WantsPrevious;
         Read(waits: !IsCutOff);
     }
@@ -82,8 +78,8 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
     {
         (long number, _isWaiting) = (++_reads, waits);
         int chunks = shard.IsFull ? Math.Min(hub.Map.Current.Shards.Length, MaxChunksOfAllShards) : 1;
-        ChangesRequest request = new(shard, EtcdRange.OfPrefix(_prefix), Next, (uint)(chunks * hub.Options.ChunkBytes));
-        hub.ReadRevisions(request with { WantsPrevious = _readsPrevious, Waits = waits }, (error, chunk) =>
+        ChangesRequest request = new(shard, _keys.Hull, Next, (uint)(chunks * hub.Options.ChunkBytes));
+        hub.ReadRevisions(request with { Only = _keys.Only, WantsPrevious = _readsPrevious, Waits = waits }, (error, chunk) =>
         {
             if (number != _reads) return;
             if (chunk is not null) OnChunk(error, chunk, waits);

@@ -80,7 +80,7 @@ public sealed class WatchHub(WatchOptions options, LiveMap map, ShardRead read, 
                 bool hasSplit = asked.Item > 0 && asked.Hashes.IsFull && map.HasOneSequence != hadOneSequence;
                 if (answer.Error is not null) onDone(answer.Error, null);
                 else if (hasSplit) ReadRevisions(request, onDone);
-                else Take(ChangesChunk.Decode(answer.Value));
+                else Take(ChangesChunk.Of(answer));
             });
 
         void Take(ChangesChunk chunk)

@@ -17,8 +17,9 @@ using RaftKv.Node.Web;
 namespace RaftKv.Node.Direct;
 
 /// <summary>
-/// The requests that a socket loop serves itself: put, get and delete of one key, over HTTP and gRPC, and plain ranges over gRPC. It reads
-/// and answers them with the code of the endpoints. A request with a fault is left to Kestrel, whose endpoint then words the error.
+/// The requests that a socket loop serves itself: put, get and delete of one key, over HTTP and gRPC, and plain ranges and small
+/// transactions over gRPC. It reads and answers them with the code of the endpoints. A request with a fault is left to Kestrel, whose
+/// endpoint then words the error.
 /// </summary>
 /// <remarks>Any loop's thread. Hot path.</remarks>
 /// <param name="isOpen">False while every request must pass Kestrel, for example to be refused for want of a leader.</param>
@@ -27,6 +28,9 @@ internal sealed class DirectApi(
 {
     /// <summary>As gRPC's server says it.</summary>
     public static readonly Status Late = new(StatusCode.DeadlineExceeded, "Deadline Exceeded");
+
+    /// <summary>Comparisons and operations of a transaction. Each may return a value, which the loop would have to copy.</summary>
+    private const int MaxTxnKeys = 16;
 
     public bool TryPrepare(RequestHead head, out DirectRequest request)
     {
@@ -43,14 +47,14 @@ internal sealed class DirectApi(
     }
 
     /// <summary>Null if the body is a matter for Kestrel. Nothing has happened then.</summary>
-    /// <param name="plainRange">Not null: the result is null, but a <see cref="DirectRange"/> may answer this.</param>
-    public DirectCall? TryBegin(DirectFilter owner, in DirectRequest asked, ReadOnlySpan<byte> body, out RangeRequest? plainRange)
+    /// <param name="rpc">Not null: the result is null, but a <see cref="DirectRpc"/> may answer this.</param>
+    public DirectCall? TryBegin(DirectFilter owner, in DirectRequest asked, ReadOnlySpan<byte> body, out IMessage? rpc)
     {
-        plainRange = null;
+        rpc = null;
         if (asked.ContentLength is { } length && length != body.Length) return null;
         try
         {
-            if (asked.Call == Call.EtcdKv) return TryBeginGrpc(owner, asked, body, ref plainRange);
+            if (asked.Call == Call.EtcdKv) return TryBeginGrpc(owner, asked, body, ref rpc);
             if (asked.Call != Call.Put) return body.IsEmpty ? Begin(owner, asked, asked.Request, asked.Request.Encode()) : null;
             if (body.Length > limits.MaxValueBytes) return null;
             byte[] encoded = asked.Request.EncodeFor(body.Length, out Memory<byte> value);
@@ -101,10 +105,15 @@ internal sealed class DirectApi(
         return null;
     }
 
-    public Task AnswerRangeAsync(RangeRequest range, IRangeAnswer answer, BudgetShare share, long? clientDeadline, CancellationToken gone) =>
-        etcd.SeveralAsync(range, answer, Caller.OfEtcd(clientDeadline, limits, new AnswerMemory(share), gone));
+    public async Task AnswerAsync(IMessage rpc, IRangeAnswer answer, BudgetShare share, long? clientDeadline, CancellationToken gone)
+    {
+        using AnswerMemory memory = new(share);
+        Caller caller = Caller.OfEtcd(clientDeadline, limits, memory, gone);
+        if (rpc is TxnRequest txn) await answer.WriteWholeAsync(await etcd.RunAsync(txn, caller, fence: null), [], gone);
+        else await etcd.SeveralAsync((RangeRequest)rpc, answer, caller);
+    }
 
-    /// <summary>The last header block of a range that has failed.</summary>
+    /// <summary>The last header block of a <see cref="DirectRpc"/> that has failed.</summary>
     public ReadOnlySpan<byte> EndOf(RpcException error, bool hasStarted)
     {
         HeaderBlock headers = hasStarted ? HeaderBlock.BeginTrailers() : BeginGrpc();
@@ -113,8 +122,8 @@ internal sealed class DirectApi(
         return headers.Bytes;
     }
 
-    public void MeasureRange(long startedAt, StatusCode code) =>
-        Measure(Call.EtcdKv, KvOperation.Get, startedAt, JsonGateway.HttpStatusOf(code), code);
+    public void Measure(IMessage rpc, long startedAt, StatusCode code) =>
+        Measure(Call.EtcdKv, rpc is TxnRequest ? KvOperation.EtcdTxn : KvOperation.Get, startedAt, JsonGateway.HttpStatusOf(code), code);
 
     /// <summary>Ends a call whose client has gone.</summary>
     public void Drop(DirectCall call, KvResponse response)
@@ -165,6 +174,7 @@ internal sealed class DirectApi(
             "/etcdserverpb.KV/Put" => KvOperation.Put,
             "/etcdserverpb.KV/Range" => KvOperation.Get,
             "/etcdserverpb.KV/DeleteRange" => KvOperation.Delete,
+            "/etcdserverpb.KV/Txn" => KvOperation.EtcdTxn,
             _ => null,
         };
         long? named = BootClock.NowMicros + head.GrpcTimeoutMicros;
@@ -173,11 +183,18 @@ internal sealed class DirectApi(
         return operation is not null && head.Method == "POST" && head.Parameters.Count == 0;
     }
 
-    private DirectCall? TryBeginGrpc(DirectFilter owner, in DirectRequest asked, ReadOnlySpan<byte> body, ref RangeRequest? plainRange)
+    private DirectCall? TryBeginGrpc(DirectFilter owner, in DirectRequest asked, ReadOnlySpan<byte> body, ref IMessage? rpc)
     {
         if (body.Length < GrpcPrefix.Bytes || body[0] != 0) return null;
         ReadOnlySpan<byte> message = body[GrpcPrefix.Bytes..];
         if (BinaryPrimitives.ReadInt32BigEndian(body[1..]) != message.Length) return null;
+        if (asked.Request.Operation == KvOperation.EtcdTxn)
+        {
+            TxnRequest txn = TxnRequest.Parser.ParseFrom(message);
+            if (etcd.Check(txn) is { Uses.Length: <= MaxTxnKeys, HasRanges: false }) rpc = txn;
+            return null;
+        }
+
         RangeRequest? range = null;
         KvRequest? single = asked.Request.Operation switch
         {
@@ -185,7 +202,7 @@ internal sealed class DirectApi(
             KvOperation.Get => KvCalls.SingleOf(range = RangeRequest.Parser.ParseFrom(message)),
             _ => KvCalls.SingleOf(DeleteRangeRequest.Parser.ParseFrom(message)),
         };
-        if (single is null && range is not null && EtcdRows.IsPlain(range)) plainRange = range;
+        if (single is null && range is not null && EtcdRows.IsPlain(range)) rpc = range;
         return single is { } request ? Begin(owner, asked, request, request.Encode(), range) : null;
     }
 

@@ -9,10 +9,10 @@ using RaftKv.Node.Sockets;
 namespace RaftKv.Node.Direct;
 
 /// <summary>
-/// A Range over several keys that its connection's loop answers. The pieces of the shard are copied once on their way to the socket; through
-/// Kestrel they would be copied four times. It runs in a <see cref="LoopContext"/>.
+/// A Range over several keys, or a Txn, that its connection's loop answers with the code of the endpoint. The pieces of a shard are copied
+/// once on their way to the socket; through Kestrel they would be copied four times. It runs in a <see cref="LoopContext"/>.
 /// </summary>
-internal sealed class DirectRange(DirectApi api, Http2Output output, BudgetShare share, RangeRequest request, long? clientDeadline)
+internal sealed class DirectRpc(DirectApi api, Http2Output output, BudgetShare share, IMessage request, long? clientDeadline)
     : IDirectStream, IRangeAnswer, IDisposable
 {
     private readonly CancellationTokenSource _gone = new();
@@ -32,7 +32,7 @@ internal sealed class DirectRange(DirectApi api, Http2Output output, BudgetShare
         RpcException? error = null;
         try
         {
-            await api.AnswerRangeAsync(request, this, share, clientDeadline, _gone.Token);
+            await api.AnswerAsync(request, this, share, clientDeadline, _gone.Token);
         }
         catch (Exception failure) when (failure is ApiException or RpcException or OperationCanceledException)
         {
@@ -41,13 +41,13 @@ internal sealed class DirectRange(DirectApi api, Http2Output output, BudgetShare
         }
         finally
         {
-            output.OnRangeEnded();
+            output.OnRpcEnded();
         }
 
         if (_gone.IsCancellationRequested) error = new(BootClock.NowMicros >= clientDeadline ? DirectApi.Late : Status.DefaultCancelled);
         else if (error is null) output.End(this, Http2Output.GrpcOk);
         else output.End(this, api.EndOf(error, HasStarted));
-        api.MeasureRange(startedAt, error?.StatusCode ?? StatusCode.OK);
+        api.Measure(request, startedAt, error?.StatusCode ?? StatusCode.OK);
         Dispose();
     }
 

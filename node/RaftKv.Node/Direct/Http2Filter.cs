@@ -1,5 +1,5 @@
 using System.Runtime.InteropServices;
-using RaftKv.Contracts.Etcd;
+using Google.Protobuf;
 using RaftKv.Kv;
 using RaftKv.Net;
 using RaftKv.Node.Sockets;
@@ -237,13 +237,13 @@ internal sealed class Http2Filter(IFilteredConnection connection, DirectApi api)
 
     private bool TryBegin(int stream, in DirectRequest request, ReadOnlySpan<byte> body, int credit)
     {
-        IDirectStream? call = api.TryBegin(this, request, body, out RangeRequest? range);
-        if (range is not null && _output.TryAdmitRange()) call = new DirectRange(api, _output, AnswerShare, range, request.ClientDeadline);
+        IDirectStream? call = api.TryBegin(this, request, body, out IMessage? rpc);
+        if (rpc is not null && _output.TryAdmitRpc()) call = new DirectRpc(api, _output, AnswerShare, rpc, request.ClientDeadline);
         if (call is null) return false;
         call.Stream = stream;
         _output.Add(call);
         if (credit > 0) _output.TryWiden(stream, credit);
-        if (call is DirectRange) (_context ??= new LoopContext(Connection)).Run(static range => ((DirectRange)range!).Run(), call);
+        if (call is DirectRpc) (_context ??= new LoopContext(Connection)).Run(static rpc => ((DirectRpc)rpc!).Run(), call);
         _unrefilled += body.Length;
         if (_unrefilled < RefillBytes) return true;
         Http2Frame.AddWindowUpdate(Connection.Output, _unrefilled);

@@ -26,7 +26,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
     /// <summary>Kestrel aborts a stream with this too. etcd's Go client resumes a watch after it.</summary>
     private const int InternalError = 2;
     private const int MaxCalls = 4096;
-    private const int MaxRanges = 64;
+    private const int MaxRpcs = 64;
 
     /// <summary>Beyond this, bodies stay with their calls, whose values count in the node's bound.</summary>
     private const int MaxOutputBytes = 256 * 1024;
@@ -60,7 +60,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
 
     /// <summary>Calls that are not completed, cancelled ones included.</summary>
     private int _running;
-    private int _ranges;
+    private int _rpcs;
 
     /// <summary>Kestrel has accepted the client's newest settings, and has sent headers since.</summary>
     private bool _isSettled;
@@ -87,17 +87,17 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
 
     public bool Has(int stream) => _calls.ContainsKey(stream);
 
-    /// <summary>A range may last as long as its client likes, so it counts among the node's open streams. False: it is Kestrel's.</summary>
-    public bool TryAdmitRange()
+    /// <summary>It may last as long as its client likes, so it counts among the node's open streams. False: it is Kestrel's.</summary>
+    public bool TryAdmitRpc()
     {
-        if (_ranges >= MaxRanges || !connection.Shares.Streams.TryTake(1)) return false;
-        _ranges++;
+        if (_rpcs >= MaxRpcs || !connection.Shares.Streams.TryTake(1)) return false;
+        _rpcs++;
         return true;
     }
 
-    public void OnRangeEnded()
+    public void OnRpcEnded()
     {
-        (_ranges, _running) = (_ranges - 1, _running - 1);
+        (_rpcs, _running) = (_rpcs - 1, _running - 1);
         connection.Shares.Streams.GiveBack(1);
     }
 
@@ -186,18 +186,18 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
     }
 
     /// <summary>False: the rest waits for room, and <see cref="IDirectStream.OnReleased"/> will tell.</summary>
-    public bool TrySendPart(DirectRange range, ReadOnlyMemory<byte> part)
+    public bool TrySendPart(DirectRpc rpc, ReadOnlyMemory<byte> part)
     {
         // While others wait, it takes its turn after them. Otherwise its many parts would keep the room to themselves.
-        if (_unsent.Count == 0) part = part[SendBody(range, part.Span)..];
-        if (!part.IsEmpty) _unsent.Add(new Unsent(range, AwaitClient(range.Stream, 0)) { Body = part });
+        if (_unsent.Count == 0) part = part[SendBody(rpc, part.Span)..];
+        if (!part.IsEmpty) _unsent.Add(new Unsent(rpc, AwaitClient(rpc.Stream, 0)) { Body = part });
         return part.IsEmpty;
     }
 
-    public void End(DirectRange range, ReadOnlySpan<byte> lastHeaders)
+    public void End(DirectRpc rpc, ReadOnlySpan<byte> lastHeaders)
     {
-        _calls.Remove(range.Stream);
-        SendHeaders(range.Stream, lastHeaders, endsStream: true);
+        _calls.Remove(rpc.Stream);
+        SendHeaders(rpc.Stream, lastHeaders, endsStream: true);
     }
 
     public void OnServerOutput(ReadOnlySpan<byte> bytes)
@@ -272,7 +272,7 @@ internal sealed class Http2Output(IFilteredConnection connection, DirectApi api)
         Http2Frame.AddHeaders(connection.Output, stream, block, endsStream);
     }
 
-    /// <summary>Returns how many bytes there was room for. Ends the stream behind the last, but not that of a range.</summary>
+    /// <summary>Returns how many bytes there was room for. Ends the stream behind the last, but not that of a <see cref="DirectRpc"/>.</summary>
     private int SendBody(IDirectStream call, ReadOnlySpan<byte> body)
     {
         int room = (int)Math.Clamp(Math.Min(Math.Min(_window, _initialWindow + call.Credit), OutputRoom), 0, body.Length);

@@ -117,11 +117,26 @@ internal sealed class KvCalls(Keys keys, Transactions transactions, Lists lists,
     public DeleteRangeResponse AnswerOfDelete(KvResponse deleted) =>
         new() { Header = headers.Of(deleted), Deleted = deleted.Existed ? 1 : 0 };
 
-    public async Task<TxnResponse> TxnAsync(TxnRequest request, EtcdCall call)
+    public Task<TxnResponse> TxnAsync(TxnRequest request, EtcdCall call)
+    {
+        Check(request);
+        return RunAsync(request, call.Caller, EtcdTxn.HasWrites(request) ? call.ReadFence() : null);
+    }
+
+    /// <summary>Refuses what is wrong with a transaction. Returns its keys.</summary>
+    public Footprint Check(TxnRequest request)
     {
         EtcdCall.Check(request, EtcdTxn.RefusalOf(request));
-        foreach (EtcdRange put in Footprint.Of(request).Ranges(KeyUse.Put)) CheckKey(put.Start);
-        TxnResponse response = await transactions.RunAsync(call.Caller, request, EtcdTxn.HasWrites(request) ? call.ReadFence() : null);
+        Footprint named = Footprint.Of(request);
+        foreach (UsedRange used in named.Uses)
+            if (used.Use.HasFlag(KeyUse.Put)) CheckKey(used.Keys.Start);
+        return named;
+    }
+
+    /// <summary>Runs a transaction that is checked.</summary>
+    public async Task<TxnResponse> RunAsync(TxnRequest request, Caller caller, Fence? fence)
+    {
+        TxnResponse response = await transactions.RunAsync(caller, request, fence);
         response.Header = headers.Of(response.Header);
         return response;
     }

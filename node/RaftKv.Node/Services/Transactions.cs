@@ -46,6 +46,7 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
     {
         Footprint keys = Footprint.Of(txn) with { Fence = fence };
         access.Check(caller, AccessAction.Use, keys);
+        if (fence is null && EtcdTxn.AsConditionalPut(txn) is { } put && await TryPutAsync(caller, put) is { } written) return written;
         KvRequest request = EtcdTxn.HasWrites(txn)
             ? new(KvOperation.EtcdTxn, default, txn.ToByteArray()) { Fence = fence }
             : new(KvOperation.EtcdRead, default, txn.ToByteArray(), Consistency: RangeReader.ConsistencyOf(EtcdTxn.IsSerializable(txn)));
@@ -55,6 +56,24 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
         TxnResponse response = TxnResponse.Parser.ParseFrom(answer.Value.Span);
         response.Header = new ResponseHeader { Revision = (long)answer.Revision, RaftTerm = answer.Term.Value };
         return response;
+    }
+
+    /// <summary>Null: nothing was written, and the transaction itself must find out why.</summary>
+    private async ValueTask<TxnResponse?> TryPutAsync(Caller caller, KvRequest put)
+    {
+        PendingCall call = dispatcher.Begin(caller, put.Encode(), put.Operation, KeyHash.Of(put.Key.Span));
+        KvResponse answer = await call.Completion;
+
+        // The condition, or the lease. A transaction whose comparison fails does not need its lease.
+        if (answer.Error is { Outcome: ErrorOutcome.NotApplied, Retryable: false }) return null;
+        ApiException.ThrowIfFailed(answer);
+        dispatcher.OnAnswered(call, answer);
+        return new TxnResponse
+        {
+            Header = new ResponseHeader { Revision = (long)answer.Revision, RaftTerm = answer.Term.Value },
+            Succeeded = true,
+            Responses = { new ResponseOp { ResponsePut = new PutResponse { Header = new ResponseHeader { Revision = (long)answer.Revision } } } },
+        };
     }
 
     private ApiException? SpanOf(KvTxn txn) => shards.RefusalOf(txn.Keys.Select(static key => (ulong?)KeyHash.Of(key.Span)), map =>

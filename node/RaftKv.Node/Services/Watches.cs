@@ -39,7 +39,7 @@ internal sealed class Watches
             + "same {tag} and watch a prefix that includes it (curl drops braces without -g), or set revisions=cluster");
         Task<KvResponse> read = _dispatcher.AskAsync(Caller.OfNode(caller.Deadline), ChangesRequest.Head(keys).ToRequest(), keys.Hashes.Start);
         KvResponse answer = await read.WaitAsync(caller.Gone);
-        return (ChangesChunk.Decode(answer.Value), answer.Term.Value);
+        return (ChangesChunk.Of(answer), answer.Term.Value);
     }
 
     /// <summary>Whether <see cref="HeadAsync"/> would have asked the same shard for these keys.</summary>

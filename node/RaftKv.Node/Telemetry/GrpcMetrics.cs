@@ -22,6 +22,7 @@ internal sealed class GrpcMetrics
     private readonly Method _put;
     private readonly Method _range;
     private readonly Method _delete;
+    private readonly Method _txn;
 
     public GrpcMetrics()
     {
@@ -33,6 +34,7 @@ internal sealed class GrpcMetrics
         _byPath = files.SelectMany(file => file.Services).SelectMany(service => service.Methods)
             .ToFrozenDictionary(method => $"/{method.Service.FullName}/{method.Name}", method => new Method(method), StringComparer.Ordinal);
         (_put, _range, _delete) = (_byPath["/etcdserverpb.KV/Put"], _byPath["/etcdserverpb.KV/Range"], _byPath["/etcdserverpb.KV/DeleteRange"]);
+        _txn = _byPath["/etcdserverpb.KV/Txn"];
     }
 
     /// <summary>Calls that would have written, and found no leader, no capacity or no time.</summary>
@@ -42,9 +44,9 @@ internal sealed class GrpcMetrics
     /// <summary>A path that is no method of etcd's is not counted, so clients cannot make new series.</summary>
     public void Handled(string path, StatusCode code, TimeSpan elapsed) => _byPath.GetValueOrDefault(path)?.Add(code, elapsed);
 
-    /// <summary>A put, get or delete of one key.</summary>
+    /// <summary>A call on the direct path.</summary>
     public void Handled(KvOperation operation, StatusCode code, TimeSpan elapsed) =>
-        (operation == KvOperation.Put ? _put : operation == KvOperation.Get ? _range : _delete).Add(code, elapsed);
+        (operation switch { KvOperation.Put => _put, KvOperation.Get => _range, KvOperation.Delete => _delete, _ => _txn }).Add(code, elapsed);
 
     /// <summary>In Prometheus' text format; only methods that were called.</summary>
     public void WriteTo(StringBuilder text)

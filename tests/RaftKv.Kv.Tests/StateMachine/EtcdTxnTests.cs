@@ -16,6 +16,32 @@ public sealed class EtcdTxnTests
     private const int Seeds = 60;
     private const int Count = 120;
 
+    [Fact]
+    public void A_conditional_put_is_applied_exactly_when_its_transaction_succeeds_and_writes_the_same()
+    {
+        using DrivenShard byTxn = new(), byPut = new();
+        (RandomCalls calls, int held, int failed) = (new(seed: 1), 0, 0);
+        for (int call = 0; call < 2_000; call++)
+        {
+            TxnRequest txn = calls.GuardedPut((long)byTxn.Machine.Meta.Revision);
+            if (EtcdTxn.RefusalOf(txn) is not null) continue;
+            bool hasSucceeded = byTxn.Run(txn).Response is { Succeeded: true };
+            if (EtcdTxn.AsConditionalPut(txn) is not { } put)
+            {
+                byPut.Run(txn);
+                continue;
+            }
+
+            Assert.Equal((txn, hasSucceeded), (txn, byPut.Apply<KvApplied>(put).Error is null));
+            (KvRead expected, KvRead actual) = (byTxn.Machine.Get(put.Key.Span), byPut.Machine.Get(put.Key.Span));
+            Assert.Equal(expected with { Value = null }, actual with { Value = null });
+            Assert.Equal(expected.Value, actual.Value);
+            (held, failed) = hasSucceeded ? (held + 1, failed) : (held, failed + 1);
+        }
+
+        Assert.InRange(Math.Min(held, failed), 50, int.MaxValue);
+    }
+
     /// <summary>Nobody waits for results on a follower, and batches and crashes fall differently on each replica.</summary>
     [Fact]
     public void Equal_entries_leave_equal_rows_however_they_are_batched_and_whoever_waits()

@@ -138,7 +138,9 @@ public sealed class GoldenUpgradeTests
             case KvOperation.Expire:
                 _answers.Append(machine.List(new KvListRequest(HashRange.Full, default, default, 0, 12, 200))!.Encode().Span);
                 ChangesRequest changes = new(machine.Meta.Range, EtcdRange.OfPrefix(default), past, 1_000) { WantsPrevious = true };
-                _answers.Append(machine.Changes(changes).Encode().Span);
+                MultiRaft.Wire.ByteWriter chunk = new();
+                machine.Changes(changes).Write(chunk);
+                _answers.Append(chunk.Written);
                 break;
         }
     }

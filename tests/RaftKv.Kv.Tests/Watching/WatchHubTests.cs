@@ -1,6 +1,7 @@
 using System.Text;
 using RaftKv.Contracts;
 using RaftKv.Kv.Tests.StateMachine;
+using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv.Tests.Watching;
 
@@ -53,6 +54,27 @@ public sealed class WatchHubTests : IDisposable
         _shard.Put("a");
         Assert.Empty(Drain(streams[0]));
         Assert.Equal((0, 0, 0), (_reads.Count, _hub.Watchers, _hub.RecentBytes));
+    }
+
+    [Fact]
+    public void A_feed_reads_only_the_watched_prefixes_until_single_keys_are_watched_too()
+    {
+        WatchStream[] streams = [Watch(Below("k/a/")), Watch(Below("k/c/")), Watch(Below("k/a/x"))];
+        PutAll();
+        _eventsRead = 0;
+        Assert.Equal(["k/a/1", "k/c/1"], PutAll());
+        Assert.Equal(2, _eventsRead);
+        streams = [.. streams, Watch(One("k/b/1"), start: 9)];
+        Assert.Equal(["k/a/1", "k/b/1", "k/c/1"], PutAll());
+
+        IEnumerable<string> PutAll()
+        {
+            DrainAll(streams);
+            foreach (string key in (string[])["k/a/1", "k/b/1", "k/c/1", "k/d/1"]) _shard.Put(key);
+            return [.. DrainAll(streams).SelectMany(note => note.Events).Select(KeyOf).Order()];
+        }
+
+        static WatchQuery Below(string prefix) => new(EtcdRange.OfPrefix(Entries.Bytes(prefix)));
     }
 
     [Fact]
@@ -262,7 +284,9 @@ public sealed class WatchHubTests : IDisposable
         _reads.RemoveAt(due);
         ChangesChunk chunk = _shard.Machine.Changes(request);
         (_answered, _eventsRead) = (_answered + 1, _eventsRead + chunk.Events.Count);
-        onAnswer(new KvResponse { Value = chunk.Encode() });
+        ByteWriter encoded = new();
+        chunk.Write(encoded);
+        onAnswer(new KvResponse { Value = encoded.WrittenMemory });
         return true;
     }
 }

@@ -77,6 +77,13 @@ public sealed class EqualAnswersTests(EqualAnswersTests.Twins twins) : IClassFix
             (false, new RangeRequest { Key = key, RangeEnd = end, MinModRevision = 1 }),
             (false, new PutRequest { Key = key, PrevKv = true }),
             (false, new PutRequest()),
+            (true, PutIfAbsent("txn")),
+            (true, PutIfAbsent("txn")),
+            (true, PutIfAbsent("txn", lease: 7)),
+            (true, PutIfAbsent("txn2", lease: 7)),
+            (true, new TxnRequest { Success = { new RequestOp { RequestPut = new() { Key = key, PrevKv = true } } } }),
+            (false, new TxnRequest { Success = { new RequestOp { RequestRange = new() { Key = key, RangeEnd = end } } } }),
+            (false, PutIfAbsent("")),
             (true, new DeleteRangeRequest { Key = key }),
             (true, new DeleteRangeRequest { Key = key }),
         ];
@@ -103,6 +110,13 @@ public sealed class EqualAnswersTests(EqualAnswersTests.Twins twins) : IClassFix
         Assert.Equal(404, (await http1.ReadAsync()).Status);
     }
 
+    private static TxnRequest PutIfAbsent(string key, long lease = 0) => new()
+    {
+        Compare = { new Compare { Key = ByteString.CopyFromUtf8(key), Target = Compare.Types.CompareTarget.Mod, ModRevision = 0 } },
+        Success = { new RequestOp { RequestPut = new() { Key = ByteString.CopyFromUtf8(key), Lease = lease } } },
+        Failure = { new RequestOp { RequestRange = new() { Key = ByteString.CopyFromUtf8(key) } } },
+    };
+
     private static async Task<RawResponse> AskAsync(
         DirectNode node, int version, bool isDirect, string line, string? body, (string, string)[] headers)
     {
@@ -123,8 +137,13 @@ public sealed class EqualAnswersTests(EqualAnswersTests.Twins twins) : IClassFix
     private static IMessage? MessageOf(IMessage request, RawResponse answer)
     {
         if (answer.Body.Length == 0) return null;
-        MessageParser parser =
-            request is PutRequest ? PutResponse.Parser : request is RangeRequest ? RangeResponse.Parser : DeleteRangeResponse.Parser;
+        MessageParser parser = request switch
+        {
+            PutRequest => PutResponse.Parser,
+            RangeRequest => RangeResponse.Parser,
+            TxnRequest => TxnResponse.Parser,
+            _ => DeleteRangeResponse.Parser,
+        };
         IMessage message = parser.ParseFrom(answer.Body[5..]);
         Assert.Equal(Framed(message)[..5], answer.Body[..5]);
         ResponseHeader header = (ResponseHeader)message.Descriptor.Fields["header"].Accessor.GetValue(message);

@@ -17,7 +17,8 @@ internal sealed class RandomCalls(int seed, params long[] leases)
         < 30 => Put(),
         < 55 => Range(revision),
         < 65 => Delete(),
-        < 97 => Txn(revision, depth: 0),
+        < 88 => Txn(revision, depth: 0),
+        < 97 => GuardedPut(revision),
         _ => new CompactionRequest { Revision = Math.Max(1, revision - _random.Next(-2, 12)) },
     };
 
@@ -55,6 +56,18 @@ internal sealed class RandomCalls(int seed, params long[] leases)
     }
 
     private DeleteRangeRequest Delete() => new() { Key = Key(), RangeEnd = End(), PrevKv = Rarely() };
+
+    /// <summary>As Kubernetes writes, or nearly so.</summary>
+    public TxnRequest GuardedPut(long revision)
+    {
+        PutRequest put = Put();
+        Compare compare = Rarely() ? Compare(revision)
+            : new() { Target = Contracts.Etcd.Compare.Types.CompareTarget.Mod, ModRevision = _random.Next(3) == 0 ? 0 : revision - _random.Next(5) };
+        if (compare.Key.IsEmpty || !Rarely()) compare.Key = put.Key;
+        TxnRequest txn = new() { Compare = { compare }, Success = { new RequestOp { RequestPut = put } } };
+        if (!Rarely()) txn.Failure.Add(Rarely() ? Operation(revision, depth: 1) : new RequestOp { RequestRange = new RangeRequest { Key = put.Key } });
+        return txn;
+    }
 
     private TxnRequest Txn(long revision, int depth)
     {

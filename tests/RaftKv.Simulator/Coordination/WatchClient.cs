@@ -112,7 +112,7 @@ internal sealed class WatchClient(World world, CoordinationOracle oracle, SplitM
         SimCall.SendTogether(world, node, ChangesRequest.Head(keys).ToRequest().Encode(), keys.Hashes.Start, answer =>
         {
             watch.IsAsking = false;
-            if (answer.Error is null && Stream == stream && _watches.Contains(watch)) OnHead(watch, stream, ChangesChunk.Decode(answer.Value));
+            if (answer.Error is null && Stream == stream && _watches.Contains(watch)) OnHead(watch, stream, ChangesChunk.Of(answer));
         });
     }
 

@@ -11,33 +11,34 @@ internal sealed class LockSet
     private readonly KeyRanges? _written;
     private readonly KeyRanges? _all;
     private readonly long _ownLease;
-    private readonly long[] _sharedLeases;
+    private readonly HashSet<long>? _sharedLeases;
 
-    /// <param name="uses">Those of other shards are left out.</param>
-    public LockSet(IEnumerable<UsedRange> uses, HashRange owned, long ownLease = 0)
-    {
-        UsedRange[] here = [.. uses.Where(used => used.Keys.Hash is not { } hash || owned.Contains(hash))];
-        _written = KeyRanges.Of(here.Where(static used => (used.Use & KeyUse.Write) != 0).Select(static used => used.Keys));
-        _all = KeyRanges.Of(here.Select(static used => used.Keys));
-#if MUTANTS
-        if (Mutants.On(Mutant.ComparedKeysNotLocked)) _all = _written;
-#endif
-        (_ownLease, _sharedLeases) = (ownLease, [.. here.Select(static used => used.Lease).Where(static id => id != 0).Distinct()]);
-    }
-
+    /// <param name="owned">What concerns other hashes is left out.</param>
     /// <param name="keysOf">The keys that are attached to a lease. Without it the end of a lease locks only the lease.</param>
-    public static LockSet Of(in KvRequest request, HashRange owned, Func<long, IEnumerable<byte[]>>? keysOf = null)
+    public LockSet(ParsedWrite write, HashRange owned, Func<long, IEnumerable<byte[]>>? keysOf = null)
     {
-        Footprint footprint = Footprint.Of(request);
-        IEnumerable<UsedRange> uses = footprint.Uses.ToArray();
-        if (request.Fence is { Key.IsEmpty: false } fence) uses = uses.Append(new(new EtcdRange(fence.Key, null), KeyUse.Read));
-        long lease = request.Operation is KvOperation.Revoke or KvOperation.Grant ? footprint.Leases[0].Id : 0;
+        KvOperation operation = write.Request.Operation;
+        _ownLease = operation is KvOperation.Revoke or KvOperation.Grant ? write.Footprint.Leases[0].Id : 0;
+        List<UsedRange> uses = [.. write.Footprint.Uses];
+        if (write.Request.Fence is { Key.IsEmpty: false } fence) uses.Add(new(new EtcdRange(fence.Key, null), KeyUse.Read));
 #if MUTANTS
         if (Mutants.On(Mutant.EndOfLeaseLocksNoKeys)) keysOf = null;
 #endif
-        if (request.Operation == KvOperation.Revoke && keysOf is not null)
-            uses = uses.Concat(keysOf(lease).Select(static key => new UsedRange(new EtcdRange(key, null), KeyUse.Delete)));
-        return new LockSet(uses, owned, lease);
+        if (operation == KvOperation.Revoke && keysOf is not null)
+            uses.AddRange(keysOf(_ownLease).Select(static key => new UsedRange(new EtcdRange(key, null), KeyUse.Delete)));
+        (List<EtcdRange> written, List<EtcdRange> all) = ([], []);
+        foreach (UsedRange used in uses)
+        {
+            if (used.Keys.Hash is { } hash && !owned.Contains(hash)) continue;
+            all.Add(used.Keys);
+            if ((used.Use & KeyUse.Write) != 0) written.Add(used.Keys);
+            if (used.Lease != 0) (_sharedLeases ??= []).Add(used.Lease);
+        }
+
+        (_written, _all) = (KeyRanges.Of(written), KeyRanges.Of(all));
+#if MUTANTS
+        if (Mutants.On(Mutant.ComparedKeysNotLocked)) _all = _written;
+#endif
     }
 
     public bool Writes(in EtcdRange keys) => _written?.Overlaps(keys) == true;
@@ -51,6 +52,6 @@ internal sealed class LockSet
 #if MUTANTS
         if (Mutants.On(Mutant.EndingLeaseTakesKeys)) return _written?.Overlaps(other._all) == true;
 #endif
-        return _written?.Overlaps(other._all) == true || (_ownLease != 0 && (other._ownLease == _ownLease || other._sharedLeases.Contains(_ownLease)));
+        return _written?.Overlaps(other._all) == true || (_ownLease != 0 && (other._ownLease == _ownLease || other._sharedLeases?.Contains(_ownLease) == true));
     }
 }

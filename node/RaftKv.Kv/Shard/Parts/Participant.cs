@@ -23,17 +23,15 @@ internal sealed class Participant(
 {
     public object? Prepare(in KvRequest request, bool wantsResult)
     {
-        TxnPart part = TxnPart.Decode(request.Value);
-        KvRequest inner = KvRequest.Decode(part.Request);
+        // A copy, or the part would keep the whole frame in memory that its entry came in.
+        byte[] encoded = request.Value.ToArray();
+        TxnPart part = TxnPart.Decode(encoded);
+        ParsedWrite inner = ParsedWrite.Of(part);
         if (RefusalOf(part, inner, covered: null) is { } refusal) return refusal;
         if (parts.Find(part.Id) is not { } prepared)
         {
             if (parts.IsFull) return guard.Refuse(ConflictKind.Locked);
-
-            // A copy, or the part would keep the whole frame in memory that its entry came in.
-            byte[] encoded = request.Value.ToArray();
-            TxnPart kept = TxnPart.Decode(encoded);
-            parts.Add(prepared = new PreparedPart(shard.Revisions.Last, kept, parts.LocksOf(KvRequest.Decode(kept.Request))), encoded);
+            parts.Add(prepared = new PreparedPart(shard.Revisions.Last, part, parts.LocksOf(inner)), encoded);
         }
 
         return wantsResult ? new StepApplied(shard.Answer(null), Value: prepared.Vote ??= VoteOn(inner, withOperations: true).Encode()) : null;
@@ -42,13 +40,13 @@ internal sealed class Participant(
     public object Finish(in Entry entry, in KvRequest request)
     {
         TxnPart part = TxnPart.Decode(request.Value);
-        KvRequest inner = KvRequest.Decode(part.Request) with { KeyAheadMillis = request.KeyAheadMillis };
+        ParsedWrite inner = new(KvRequest.Decode(part.Request) with { KeyAheadMillis = request.KeyAheadMillis });
         List<Vote> votes = part.Votes.ConvertAll(Vote.Decode);
         if (votes.Count > 0 && !decisions.Floor.IsOlderThan(part.Id)) return guard.Refuse(ConflictKind.Aborted, decisions.Floor);
         if (RefusalOf(part, inner, [shard.Meta.Range, .. votes.Select(static vote => vote.Hashes)]) is { } refusal) return refusal;
 
-        var (result, path) = part.IsWhole ? FinishWhole(entry, part, inner, votes)
-            : inner.Operation == KvOperation.Txn ? FinishTxn(entry, request, part, inner, votes) : FinishEtcd(inner, votes);
+        var (result, path) = part.IsWhole ? FinishWhole(entry, part, inner.Request, votes)
+            : inner.Txn is not null ? FinishTxn(entry, request, part, inner, votes) : FinishEtcd(inner, votes);
         if (path is null) return result;
         TxnDecision decision = new(shard.Revisions.Last, path);
         if (votes.Count > 0) decisions.Add(new KeptDecision(part.Id, decision, votes.ConvertAll(static vote => vote.Hashes.Start)));
@@ -69,14 +67,14 @@ internal sealed class Participant(
     public object Evaluate(in KvRequest request)
     {
         TxnPart part = TxnPart.Decode(request.Value);
-        KvRequest inner = KvRequest.Decode(part.Request);
+        ParsedWrite inner = ParsedWrite.Of(part);
         if (part.Version != shard.Meta.Epoch.Version) return shard.Answer(new(ErrorCode.WrongShard));
         if (shard.Now < shard.Meta.CompactRevision) return guard.Refuse(ConflictKind.Compacted);
         shard.WriteHeld();
         shard.Work.Begin();
         object result = part.Path is null
-            ? new StepApplied(shard.Answer(null), Value: VoteOn(inner, withOperations: inner.Operation == KvOperation.Txn).Encode())
-            : Answer(new EtcdPlanner(shard, versions, leases, EtcdTxn.Decode(inner.Value), wantsResult: true), part.Path);
+            ? new StepApplied(shard.Answer(null), Value: VoteOn(inner, withOperations: inner.Txn is not null).Encode())
+            : Answer(new EtcdPlanner(shard, versions, leases, inner.Etcd!, wantsResult: true), part.Path);
         versions.Rest();
         return result;
 
@@ -87,11 +85,11 @@ internal sealed class Participant(
         }
     }
 
-    private object? RefusalOf(TxnPart part, in KvRequest inner, IEnumerable<HashRange>? covered)
+    private object? RefusalOf(TxnPart part, ParsedWrite inner, IEnumerable<HashRange>? covered)
     {
         if (part.Version != shard.Meta.Epoch.Version) return shard.Answer(new(ErrorCode.WrongShard));
         leases.Tickets = part.Tickets;
-        return guard.ConflictOf(inner, Footprint.Of(inner), part.Id, part.Tickets, covered);
+        return guard.ConflictOf(inner, part.Id, part.Tickets, covered);
     }
 
     /// <returns>The path is null unless the other shards are to commit.</returns>
@@ -107,18 +105,18 @@ internal sealed class Participant(
         return (isRevoke ? (EtcdApplied)result with { Revision = shard.Revisions.Last } : result, [true]);
     }
 
-    private (object Result, List<bool>? Path) FinishEtcd(in KvRequest inner, List<Vote> votes)
+    private (object Result, List<bool>? Path) FinishEtcd(ParsedWrite inner, List<Vote> votes)
     {
-        Tally tally = new(EtcdTxn.Decode(inner.Value), [.. votes, VoteOn(inner, withOperations: true)]);
+        Tally tally = new(inner.Etcd!, [.. votes, VoteOn(inner, withOperations: true)]);
         if (RefusalOf(tally) is { } refusal) return (shard.Answer(refusal), null);
         Write(inner, tally.Path, shard.Revisions.Take());
         return (shard.Answer(null), tally.Path);
     }
 
     /// <param name="request">It has the idempotency key.</param>
-    private (object Result, List<bool>? Path) FinishTxn(in Entry entry, in KvRequest request, TxnPart part, in KvRequest inner, List<Vote> votes)
+    private (object Result, List<bool>? Path) FinishTxn(in Entry entry, in KvRequest request, TxnPart part, ParsedWrite inner, List<Vote> votes)
     {
-        KvTxn txn = KvTxn.Decode(inner.Value);
+        KvTxn txn = inner.Txn!;
         WriteName name = idempotency.NameOf(txn.SmallestKey, entry.FeatureLevel, request, 0, part.Fingerprint);
 #if MUTANTS
         if (Mutants.On(Mutant.RepeatedTransactionOverShardsApplied)) name = default;
@@ -135,17 +133,17 @@ internal sealed class Participant(
 
     private Fence? OwnFenceOf(in KvRequest inner) => inner.Fence is { } fence && shard.Owns(fence.Key.Span) ? fence : null;
 
-    private Vote VoteOn(in KvRequest inner, bool withOperations)
+    private Vote VoteOn(ParsedWrite inner, bool withOperations)
     {
-        bool isFenced = writer.RefusalOf(OwnFenceOf(inner)) is not null;
+        bool isFenced = writer.RefusalOf(OwnFenceOf(inner.Request)) is not null;
         return (PlannerOf(inner, isDecided: false)?.MakeVote(withOperations) ?? new Vote(shard.Meta.Range)) with { IsFenced = isFenced };
     }
 
     /// <summary>Null for the end of a lease.</summary>
-    private TxnPlanner? PlannerOf(in KvRequest inner, bool isDecided) => inner.Operation switch
+    private TxnPlanner? PlannerOf(ParsedWrite inner, bool isDecided) => inner switch
     {
-        KvOperation.Txn => new KvTxnPlanner(shard, versions, leases, KvTxn.Decode(inner.Value)) { IsDecided = isDecided },
-        KvOperation.EtcdTxn => new EtcdPlanner(shard, versions, leases, EtcdTxn.Decode(inner.Value), wantsResult: false) { IsDecided = isDecided },
+        { Txn: { } txn } => new KvTxnPlanner(shard, versions, leases, txn) { IsDecided = isDecided },
+        { Etcd: { } txn } => new EtcdPlanner(shard, versions, leases, txn, wantsResult: false) { IsDecided = isDecided },
         _ => null,
     };
 
@@ -157,14 +155,14 @@ internal sealed class Participant(
         // A part that is younger than the decision comes from a repeated Prepare. The first one has been committed.
         if (decision is null || decision.Revision < prepared.Number) return;
         leases.Tickets = prepared.Part.Tickets;
-        Write(KvRequest.Decode(prepared.Part.Request), decision.Path, decision.Revision);
+        Write(ParsedWrite.Of(prepared.Part), decision.Path, decision.Revision);
 #if MUTANTS
         if (Mutants.On(Mutant.CommitKeepsRevision)) return;
 #endif
         shard.Meta.Revision = Math.Max(shard.Meta.Revision, decision.Revision);
     }
 
-    private void Write(in KvRequest inner, List<bool> path, ulong revision)
+    private void Write(ParsedWrite inner, List<bool> path, ulong revision)
     {
         if (PlannerOf(inner, isDecided: true) is { } planner)
         {
@@ -174,7 +172,7 @@ internal sealed class Participant(
             return;
         }
 
-        LeaseName lease = LeaseRequest.Decode(inner).Leases[0];
+        LeaseName lease = inner.Footprint.Leases[0];
         if (leases.RowOf(lease) is not null) writer.EndLease(lease.Id, revision);
         else leases.OnEnded(lease.Id, revision);
     }

@@ -24,12 +24,14 @@ internal sealed class Parts
     private readonly ShardBatch _shard;
     private readonly ShardLeases _leases;
     private readonly ByteWriter _key = new();
+    private long _bytes;
 
     public Parts(ShardBatch shard, ShardLeases leases)
     {
         (_shard, _leases) = (shard, leases);
         foreach (var (_, row) in shard.RowsOf(RowLayout.PartTag)) _all.Add(RowLayout.Parse($"{shard.Group}: a part", () => Read(row)));
         _all.Sort(static (one, other) => one.Number.CompareTo(other.Number));
+        _bytes = _all.Sum(static prepared => (long)prepared.Part.Request.Length);
         OnChanged();
     }
 
@@ -40,16 +42,21 @@ internal sealed class Parts
     /// <summary>Counts the changes since the store was opened.</summary>
     public long Changes { get; private set; }
 
-    public bool IsFull => _all.Count >= MaxParts || _all.Sum(static prepared => (long)prepared.Part.Request.Length) >= MaxBytes;
+    public bool IsFull => _all.Count >= MaxParts || _bytes >= MaxBytes;
 
     public PreparedPart? Find(TxnId id) => _all.Find(prepared => prepared.Part.Id == id);
 
     /// <summary>No rows of earlier entries may be held if the request ends a lease.</summary>
-    public LockSet LocksOf(in KvRequest request) => LockSet.Of(request, _shard.Meta.Range, _leases.KeysOf);
+    public LockSet LocksOf(ParsedWrite write) => new(write, _shard.Meta.Range, _leases.KeysOf);
 
     /// <summary>The oldest other transaction that holds something of this; null if none does.</summary>
-    public TxnId? HolderOf(LockSet wanted, TxnId asker = default) =>
-        _all.Where(prepared => prepared.Part.Id != asker && prepared.Locks.CollidesWith(wanted)).Min(static prepared => (TxnId?)prepared.Part.Id);
+    public TxnId? HolderOf(LockSet wanted, TxnId asker = default)
+    {
+        TxnId? oldest = null;
+        foreach (PreparedPart prepared in _all)
+            if (prepared.Locks.CollidesWith(wanted) && prepared.Part.Id is var id && id != asker && oldest?.CompareTo(id) is not < 0) oldest = id;
+        return oldest;
+    }
 
     public bool Holds(byte[] key) => _all.Exists(prepared => prepared.Locks.Has(key));
 
@@ -79,13 +86,15 @@ internal sealed class Parts
         row.Raw(encoded);
         _shard.Rows.Put(RowLayout.TxnKey(_key, RowLayout.PartTag, prepared.Part.Id), row.Written);
         _all.Add(prepared);
+        _bytes += prepared.Part.Request.Length;
         OnChanged();
     }
 
     public void Remove(PreparedPart prepared)
     {
         _shard.Rows.Delete(RowLayout.TxnKey(_key, RowLayout.PartTag, prepared.Part.Id));
-        _all.Remove(prepared);
+        _all.RemoveAt(_all.FindIndex(one => ReferenceEquals(one, prepared)));
+        _bytes -= prepared.Part.Request.Length;
         OnChanged();
     }
 
@@ -95,6 +104,6 @@ internal sealed class Parts
     {
         ByteReader reader = new(row);
         (ulong number, TxnPart part) = (reader.U64(), TxnPart.Decode(reader.Rest));
-        return new PreparedPart(number, part, LocksOf(KvRequest.Decode(part.Request)));
+        return new PreparedPart(number, part, LocksOf(ParsedWrite.Of(part)));
     }
 }

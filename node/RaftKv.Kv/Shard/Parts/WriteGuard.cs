@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
 
 namespace RaftKv.Kv;
 
@@ -12,31 +13,32 @@ internal sealed class WriteGuard(ShardBatch shard, ShardLeases leases, Parts par
     public Conflicted Refuse(ConflictKind kind, TxnId holder = default, ulong spread = 0) => new(new Conflict(kind, holder, spread), shard.Meta.Epoch);
 
     /// <summary>For a write that has come alone. Null if nothing is in its way. Hot path.</summary>
-    public Conflicted? ConflictOf(in KvRequest request)
+    public Conflicted? ConflictOf(in KvRequest request, TxnRequest? etcd)
     {
         if (request.Operation is KvOperation.Put or KvOperation.Delete && request is { Lease: 0, Fence: null } && parts.IsEmpty) return null;
-        Footprint footprint = Footprint.Of(request);
+        ParsedWrite write = new(request, etcd);
         HashRange owned = shard.Meta.Range;
         if (request.Operation == KvOperation.Compact && shard.Revisions.Last != 0 && !owned.IsFull) return Refuse(ConflictKind.Spans);
 
         // A key that a split has taken away is the business of the request itself. Those of a batch are refused one by one.
-        ErrorCode? elsewhere = request.Operation == KvOperation.Batch ? null : footprint.RefusalBy(owned);
+        ErrorCode? elsewhere = request.Operation == KvOperation.Batch ? null : write.Footprint.RefusalBy(owned);
         if (elsewhere == ErrorCode.WrongShard) return null;
         if (elsewhere is not null || (request.Fence is { } fence && !shard.Owns(fence.Key.Span))) return Refuse(ConflictKind.Spans);
-        return ConflictOf(request, footprint, default, [], [owned]);
+        return ConflictOf(write, default, [], [owned]);
     }
 
     /// <summary>For a write whose other shards have been asked, or will be.</summary>
     /// <param name="covered">The hashes of all shards that take part in the end of a lease. Null: this shard is not the one to check that.</param>
-    public Conflicted? ConflictOf(in KvRequest request, in Footprint footprint, TxnId id, List<LeaseTicket> tickets, IEnumerable<HashRange>? covered)
+    public Conflicted? ConflictOf(ParsedWrite write, TxnId id, List<LeaseTicket> tickets, IEnumerable<HashRange>? covered)
     {
-        foreach (UsedRange used in footprint.Uses)
+        ref readonly KvRequest request = ref write.Request;
+        foreach (UsedRange used in write.Footprint.Uses)
         {
             ReadOnlySpan<byte> key = used.Keys.Start.Span;
             if (used.Lease != 0 && shard.Owns(key) && leases.LacksTicket(key, used.Lease, tickets)) return Refuse(ConflictKind.NoTicket);
         }
 
-        if (request.Operation == KvOperation.Revoke && covered is not null && leases.Find(footprint.Leases[0].Id) is { } lease)
+        if (request.Operation == KvOperation.Revoke && covered is not null && leases.Find(write.Footprint.Leases[0].Id) is { } lease)
         {
             bool isCovered = LeaseSpread.IsWithin(leases.SpreadOf(lease), covered);
 #if MUTANTS
@@ -47,7 +49,7 @@ internal sealed class WriteGuard(ShardBatch shard, ShardLeases leases, Parts par
 
         if (parts.IsEmpty) return null;
         if (request.Operation == KvOperation.Compact && KvRequest.NumberOf(request) > shard.Held) return Refuse(ConflictKind.Locked, parts.All[0].Part.Id);
-        LockSet wanted = parts.LocksOf(request);
+        LockSet wanted = parts.LocksOf(write);
         return parts.HolderOf(wanted, id) is { } holder ? Refuse(ConflictKind.Locked, holder) with { Wanted = wanted } : null;
     }
 }

@@ -61,14 +61,14 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
         }
 
         Vote vote = new(Shard.Meta.Range) { Refusal = Refusal, Compares = compares };
-        RequestOp[] steps = withOperations ? [.. EtcdTxn.Steps(request)] : [];
-        for (int position = 0; position < steps.Length; position++)
+        List<RequestOp> steps = withOperations ? EtcdTxn.Steps(request) : [];
+        for (int position = 0; position < steps.Count; position++)
             if (steps[position].RequestCase is not (RequestOneofCase.None or RequestOneofCase.RequestTxn)) vote.Operations[position] = VerdictOn(steps[position], steps);
         return vote;
     }
 
     /// <summary>Each operation is tried alone, on the state before the transaction. A range over all shards is read only afterwards.</summary>
-    private Verdict VerdictOn(RequestOp operation, RequestOp[] steps)
+    private Verdict VerdictOn(RequestOp operation, List<RequestOp> steps)
     {
         (Writes, Refusal, _badRevision, _bytes, _revision, long before) = (new TxnWrites(), null, null, 0, Vote.OwnRevision, Shard.Work.Bytes);
         if (operation.RequestPut is { } put) CheckPut(put);
