@@ -49,17 +49,24 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
     public async IAsyncEnumerable<(IReadOnlyList<LeaseState> Leases, KvResponse Answer)> ListAsync(Caller caller)
     {
         access.Check(caller, AccessAction.Lease);
-        foreach (ShardDescription shard in shards.Map.Shards)
+        for (Stack<(HashRange Hashes, long After)> left = new([(HashRange.Full, 0)]); left.TryPop(out var next);)
         {
-            for (long? last = 0; last is { } after;)
+            KvRequest list = new LeaseRequest([new LeaseName(next.After, next.Hashes.Start)]).As(KvOperation.ListLeases);
+            KvResponse answer = await dispatcher.AskAsync(Caller.OfNode(caller.Deadline), list, next.Hashes.Start);
+
+            // Only the map says for which hashes the shard has answered. What a split has taken from it is listed from the same id on.
+            ShardDescription shard = shards.Map.ByHash(next.Hashes.Start);
+            if (answer.Epoch.Version > shard.Epoch.Version) throw new ApiException(ErrorCode.WrongShard, $"shard {shard.Id} was split meanwhile");
+            if (answer.Epoch.Version < shard.Epoch.Version)
             {
-                KvRequest list = new LeaseRequest([new LeaseName(after, shard.Range.Start)]).As(KvOperation.ListLeases);
-                KvResponse answer = await dispatcher.AskAsync(Caller.OfNode(caller.Deadline), list, shard.Range.Start);
-                if (answer.Epoch.Version != shard.Epoch.Version) throw new ApiException(ErrorCode.WrongShard, $"shard {shard.Id} was split meanwhile");
-                IReadOnlyList<LeaseState> leases = LeaseAnswer.Decode(answer.Value).Leases;
-                last = leases.Count == LeaseRequest.MaxLeases ? leases[^1].Id : null;
-                yield return (leases, answer);
+                left.Push(next);
+                continue;
             }
+
+            IReadOnlyList<LeaseState> leases = LeaseAnswer.Decode(answer.Value).Leases;
+            if (shard.Range.Last < next.Hashes.Last) left.Push((new HashRange(shard.Range.End, next.Hashes.End), next.After));
+            if (leases.Count == LeaseRequest.MaxLeases) left.Push((shard.Range, leases[^1].Id));
+            yield return (leases, answer);
         }
     }
 }

@@ -57,8 +57,7 @@ public sealed class CostTests : IDisposable
         {
             TxnResponse look = _shard.Machine.ReadEtcd(s_queue.Look(LockQueue.PlaceOf(waiters[i]))).Response!;
             Assert.Equal(waiters[i - 1].Key, LockQueue.KeyIn(look)!.Key);
-            KeyValue holder = LockQueue.KeyIn(_shard.Machine.ReadEtcd(s_queue.Holder()).Response!)!;
-            Assert.True(_shard.Run(LockQueue.Withdraw(waiters[i], holder)).Response!.Responses[0].ResponseTxn.Succeeded);
+            Assert.False(_shard.Run(s_queue.Withdraw(waiters[i])).Response!.Succeeded);
         }
 
         // etcd's Go client puts its key and reads the oldest in one transaction.

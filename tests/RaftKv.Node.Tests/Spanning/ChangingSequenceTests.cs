@@ -1,4 +1,6 @@
 using System.Text.Json;
+using RaftKv.Contracts.Etcd;
+using RaftKv.Node.Tests.Etcd;
 using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Spanning;
@@ -26,6 +28,23 @@ public sealed class ChangingSequenceTests
         await node.DoAsync($"DELETE /v1/leases/{holder}");
         Assert.Equal(8, (await watch.NewsAsync()).Json["events"]!.AsArray().Count);
         Assert.Equal(next, (await waiting).Member("lease"));
+    }
+
+    [Fact]
+    public async Task A_list_of_leases_follows_splits()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(1, shards: 2);
+        using EtcdClient etcd = new(cluster.Nodes[0].Url);
+        long[] granted = [.. (await Task.WhenAll(Enumerable.Range(0, 40).Select(_ => etcd.GrantAsync()))).Order()];
+        foreach (var (shard, child) in ((int, int)[])[(2, 3), (1, 4)])
+        {
+            for (Task split = cluster.Nodes[0].SplitAsync(shard, child); !split.IsCompletedSuccessfully;)
+            {
+                if (split.IsFaulted) await split;
+                var lists = Enumerable.Range(0, 8).Select(_ => etcd.CallAsync<LeaseLeasesRequest, LeaseLeasesResponse>("Lease", "LeaseLeases", new()));
+                Assert.All(await Task.WhenAll(lists), list => Assert.Equal(granted, list.Leases.Select(lease => lease.ID).Order()));
+            }
+        }
     }
 
     [Fact]
