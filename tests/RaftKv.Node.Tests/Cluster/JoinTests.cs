@@ -8,7 +8,7 @@ public sealed class JoinTests
 {
     private const string Removal = "was removed from its cluster; to add it again, empty its data directory and start it with --join";
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task A_joined_node_takes_over_under_load_and_the_removed_founder_ends_with_one_line()
     {
         await using TestCluster cluster = TestCluster.Make(1, shards: 2);

@@ -51,7 +51,7 @@ public sealed class ChangingClusterTests
             3_600_000 - (await asked.DoAsync($"GET /v1/leases/{lease}")).Number("remainingMillis");
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task What_has_a_tag_outlives_the_first_split_and_a_stop_ends_all_that_waits()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 1, TestCluster.OwnRevisions);

@@ -28,7 +28,7 @@ public sealed class BenchVerbTests : IAsyncDisposable
         Directory.Delete(_directory, recursive: true);
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task A_node_under_load_is_measured_over_both_protocols()
     {
         PlaygroundSettings settings = new(1, 2, 1, _port);
