@@ -45,17 +45,19 @@ public sealed class LockQueue(ReadOnlyMemory<byte> name)
         return look;
     }
 
-    /// <summary>
-    /// Gives up a place while an older one still waits or holds, and so never the lock. It fails if that one has gone. A place that was
-    /// written since stays: another call with the same lease may rely on it.
-    /// </summary>
-    /// <param name="older">Best the holder. It does not leave with a crowd, and all that withdraw can share their lock on its key.</param>
-    public static TxnRequest Withdraw(KeyValue own, KeyValue older)
+    /// <summary>Gives up a place, unless it holds the lock or was written since: another call with the same lease may rely on it then.</summary>
+    public TxnRequest Withdraw(KeyValue own)
     {
-        TxnRequest leave = Leave(PlaceOf(own));
-        leave.Compare.Add(new Compare { Key = own.Key, Target = Compare.Types.CompareTarget.Mod, ModRevision = own.ModRevision });
-        return While(PlaceOf(older), new RequestOp { RequestTxn = leave });
+        Compare isOldest = CreatedAt(_start, (ulong)own.CreateRevision - 1);
+        (isOldest.RangeEnd, isOldest.Result) = (_end, Compare.Types.CompareResult.Greater);
+        return new TxnRequest { Compare = { isOldest }, Failure = { LeaveUnwritten(own) } };
     }
+
+    /// <summary>
+    /// The same, but it fails once the older key has gone. Over shards <see cref="Withdraw"/> locks the whole queue, so a crowd would leave
+    /// one by one. The lock on this key they can share.
+    /// </summary>
+    public static TxnRequest WithdrawBehind(KeyValue own, KeyValue older) => While(PlaceOf(older), LeaveUnwritten(own));
 
     /// <summary>Answers with the holder's key, without its value, and counts all contenders.</summary>
     public TxnRequest Holder() => EtcdTxn.Of(new RequestOp { RequestRange = ByAge(RangeRequest.Types.SortOrder.Ascend) });
@@ -73,6 +75,13 @@ public sealed class LockQueue(ReadOnlyMemory<byte> name)
 
     private RangeRequest ByAge(RangeRequest.Types.SortOrder order) =>
         new() { Key = _start, RangeEnd = _end, SortTarget = RangeRequest.Types.SortTarget.Create, SortOrder = order, Limit = 1, KeysOnly = true };
+
+    private static RequestOp LeaveUnwritten(KeyValue own)
+    {
+        TxnRequest leave = Leave(PlaceOf(own));
+        leave.Compare.Add(new Compare { Key = own.Key, Target = Compare.Types.CompareTarget.Mod, ModRevision = own.ModRevision });
+        return new RequestOp { RequestTxn = leave };
+    }
 
     private static TxnRequest While(Fence place, RequestOp operation) =>
         new() { Compare = { CreatedAt(ByteString.CopyFrom(place.Key.Span), place.Token) }, Success = { operation } };

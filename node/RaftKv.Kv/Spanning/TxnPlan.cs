@@ -112,7 +112,8 @@ internal sealed class TxnPlan(PlanCalls calls, Coordination shared, byte[] encod
             {
                 // If the votes have taken too long, they will take as long again.
                 shared.OnSeen(floor.Number + 1);
-                (_id, _patienceMillis) = (shared.NewId(calls.Frame.Position.Newest), (uint)(2 * (calls.Host.Now - begunAt) / 1_000));
+                long patience = Math.Clamp(calls.DeadlineMicros - calls.Host.Now, 0, 2 * (calls.Host.Now - begunAt));
+                (_id, _patienceMillis) = (shared.NewId(calls.Frame.Position.Newest), (uint)(patience / 1_000));
             }
 
             if (!await calls.PauseAsync() || !await AwaitSettledAsync()) return answer.OutOfTime();

@@ -29,8 +29,11 @@ internal sealed class DirectApi(
     /// <summary>As gRPC's server says it.</summary>
     public static readonly Status Late = new(StatusCode.DeadlineExceeded, "Deadline Exceeded");
 
-    /// <summary>Comparisons and operations of a transaction. Each may return a value, which the loop would have to copy.</summary>
+    /// <summary>Comparisons and operations of a transaction.</summary>
     private const int MaxTxnKeys = 16;
+
+    /// <summary>Each may return a large value, which the loop would copy several times.</summary>
+    private const int MaxTxnReads = 1;
 
     public bool TryPrepare(RequestHead head, out DirectRequest request)
     {
@@ -191,7 +194,8 @@ internal sealed class DirectApi(
         if (asked.Request.Operation == KvOperation.EtcdTxn)
         {
             TxnRequest txn = TxnRequest.Parser.ParseFrom(message);
-            if (etcd.Check(txn) is { Uses.Length: <= MaxTxnKeys, HasRanges: false }) rpc = txn;
+            Footprint named = etcd.Check(txn);
+            if (named is { Uses.Length: <= MaxTxnKeys, HasRanges: false } && named.Ranges(KeyUse.Read).Count() <= txn.Compare.Count + MaxTxnReads) rpc = txn;
             return null;
         }
 

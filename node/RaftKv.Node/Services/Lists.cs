@@ -9,6 +9,7 @@ namespace RaftKv.Node.Services;
 /// <summary>Reads keys in order: a list of the HTTP API, or a range of etcd's API.</summary>
 internal sealed class Lists(RequestDispatcher dispatcher, Access access, ShardResolver shards)
 {
+    private static readonly SemaphoreSlim s_largePieces = new(8);
     private readonly RangeCounts _counts = new();
     private int _working;
 
@@ -16,7 +17,7 @@ internal sealed class Lists(RequestDispatcher dispatcher, Access access, ShardRe
     public RangeReader Open(in Caller caller, RangeRequest range)
     {
         access.Check(caller, AccessAction.Use, Footprint.Of(EtcdRange.Of(range.Key, range.RangeEnd), KeyUse.Read));
-        return new RangeReader(dispatcher, shards, range, caller) { Counts = _counts };
+        return new RangeReader(dispatcher, shards, range, caller) { Counts = _counts, LargePieces = s_largePieces };
     }
 
     /// <summary>The query at one revision of all shards. Throws <see cref="ApiException"/>.</summary>

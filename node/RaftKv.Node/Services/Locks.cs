@@ -207,8 +207,7 @@ internal sealed class Locks(
         {
             try
             {
-                while (LockQueue.KeyIn(await RunAsync(queue.Holder(), Deadline)) is { } holder && holder.CreateRevision < own.CreateRevision)
-                    if ((await RunAsync(LockQueue.Withdraw(own, holder), Deadline)).Succeeded) break;
+                if (!await TryWithdrawBehindHolderAsync(queue, own)) await RunAsync(queue.Withdraw(own), Deadline);
                 return await RunAsync(queue.Look(LockQueue.PlaceOf(own)), Deadline);
             }
             catch (ApiException problem) when (problem.Error.Retryable)
@@ -223,6 +222,10 @@ internal sealed class Locks(
             }
         }
     }
+
+    private async Task<bool> TryWithdrawBehindHolderAsync(LockQueue queue, KeyValue own) => queue.Keys.Hash is null && shards.HasOneSequence
+        && LockQueue.KeyIn(await RunAsync(queue.Holder(), Deadline)) is { } holder && holder.CreateRevision < own.CreateRevision
+        && (await RunAsync(LockQueue.WithdrawBehind(own, holder), Deadline)).Succeeded;
 
     /// <summary>Returns the look that shows the lock held, or the place lost. Each contender watches only the one before it.</summary>
     private async Task<TxnResponse> AwaitTurnAsync(LockQueue queue, Fence place, CancellationToken patience)

@@ -13,22 +13,28 @@ internal sealed class RangeCounts
     private const int MaxKept = 256;
 
     private readonly Lock _lock = new();
-    private readonly Dictionary<Paging, (byte[] Start, long Count)> _last = [];
+    private readonly Dictionary<Paging, (byte[] Start, long Count, bool IsKey)> _last = [];
     private readonly Queue<Paging> _byAge = [];
 
     /// <summary>The count of a range with the same end that begins no later; null if none is known.</summary>
     public (byte[] Start, long Count)? Find(in EtcdRange range, ulong revision)
     {
-        lock (_lock) return _last.TryGetValue(PagingOf(range, revision), out var last) && range.Start.Span.SequenceCompareTo(last.Start) >= 0 ? last : null;
+        (byte[] Start, long Count, bool IsKey) last;
+        lock (_lock)
+            if (!_last.TryGetValue(PagingOf(range, revision), out last)) return null;
+        ReadOnlySpan<byte> start = range.Start.Span;
+        if (last.IsKey && start is [.. var before, 0] && before.SequenceEqual(last.Start)) return (start.ToArray(), last.Count - 1);
+        return start.SequenceCompareTo(last.Start) >= 0 ? (last.Start, last.Count) : null;
     }
 
-    public void Keep(in EtcdRange range, ulong revision, long count)
+    /// <param name="isKey">The range begins with a key that exists.</param>
+    public void Keep(in EtcdRange range, ulong revision, long count, bool isKey = false)
     {
         Paging paging = PagingOf(range, revision);
         lock (_lock)
         {
             if (!_last.ContainsKey(paging)) _byAge.Enqueue(paging);
-            _last[paging] = (range.Start.ToArray(), count);
+            _last[paging] = (range.Start.ToArray(), count, isKey);
             if (_byAge.Count > MaxKept) _last.Remove(_byAge.Dequeue());
         }
     }

@@ -32,8 +32,8 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
     private bool _isAdmitted;
     private (byte[] Start, long Count)? _earlierPage;
 
-    /// <summary>Where a client's next page begins, once the wanted keys have been read.</summary>
-    private byte[]? _nextPage;
+    /// <summary>The last of the wanted keys, once it has been read. A client's next page begins at it, or just behind it.</summary>
+    private byte[]? _lastKey;
 
     /// <summary>Lets a later page take its count from an earlier one.</summary>
     public RangeCounts? Counts
@@ -41,6 +41,9 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
         get;
         init => (field, _earlierPage) = _wanted > 0 && IsWithinLimit ? (value, _at > 0 ? value?.Find(_range, _at) : null) : default;
     }
+
+    /// <summary>Bounds how many of the larger pieces the node reads at a time.</summary>
+    public SemaphoreSlim? LargePieces { get; init; }
 
     private bool IsWithinLimit => _range.Start.Length + _range.End!.Value.Length <= (2 * dispatcher.Limits.MaxKeyBytes) + 2;
 
@@ -52,10 +55,19 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
     /// <summary>The next keys in order, whatever the filters say.</summary>
     public async ValueTask<EtcdPiece> ReadAsync()
     {
-        bool isPageOverShards = _wanted > 0 && !_isAdmitted && _range.Hash is null && shards.HasOneSequence;
-        int pieces = isPageOverShards ? Math.Min(shards.Map.Shards.Length, MaxPiecesAtOnce) : 1;
-        EtcdPiece piece = await AskAsync(NextList() with { MaxBytes = (uint)pieces * MaxPieceBytes });
-        if (Counts is not null && _count >= _wanted && !piece.Rows.IsEmpty) _nextPage = [.. piece.LastKey.Span, 0];
+        bool isLarge = _wanted > 0 && !_isAdmitted && _range.Hash is null && shards.HasOneSequence && LargePieces?.Wait(0) == true;
+        EtcdPiece piece;
+        try
+        {
+            int pieces = isLarge ? Math.Min(shards.Map.Shards.Length, MaxPiecesAtOnce) : 1;
+            piece = await AskAsync(NextList() with { MaxBytes = (uint)pieces * MaxPieceBytes });
+        }
+        finally
+        {
+            if (isLarge) LargePieces!.Release();
+        }
+
+        if (Counts is not null && _count >= _wanted && !piece.Rows.IsEmpty) _lastKey = piece.LastKey.ToArray();
         return piece;
     }
 
@@ -73,7 +85,7 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
         Counts = Counts,
         Header = Header,
         _earlierPage = _earlierPage,
-        _nextPage = _nextPage,
+        _lastKey = _lastKey,
         _next = _next,
         _at = _at,
         _count = _count,
@@ -103,8 +115,8 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
 
         await CountAsync(_range.End!.Value);
         bool hasMore = !asked.CountOnly && _wanted > 0 && _count > _wanted;
-        if (hasMore && _nextPage is null) Counts?.Keep(_range, _at, _count);
-        else if (hasMore) Counts?.Keep(_range with { Start = _nextPage }, _at, _count - _wanted);
+        if (hasMore && _lastKey is null) Counts?.Keep(_range, _at, _count);
+        else if (hasMore) Counts?.Keep(_range with { Start = _lastKey }, _at, _count - _wanted + 1, isKey: true);
         return new RangeResponse { Header = Header, Count = _count, More = hasMore };
     }
 

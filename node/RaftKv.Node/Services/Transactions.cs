@@ -65,7 +65,7 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
         KvResponse answer = await call.Completion;
 
         // The condition, or the lease. A transaction whose comparison fails does not need its lease.
-        if (answer.Error is { Outcome: ErrorOutcome.NotApplied, Retryable: false }) return null;
+        if (answer.Error is { Outcome: ErrorOutcome.NotApplied, Retryable: false } || answer.Error == ErrorCode.TooManyLeases) return null;
         ApiException.ThrowIfFailed(answer);
         dispatcher.OnAnswered(call, answer);
         return new TxnResponse

@@ -62,10 +62,11 @@ public sealed class OneSequenceTests(EightShards shards) : IClassFixture<EightSh
         await etcd.PutAsync("pages/05x");
         await Node.DoAsync("DELETE /v1/kv/pages/20");
 
-        // Forwards, with leaps, again, and back.
-        foreach (int first in (int[])[0, 4, 8, 21, 21, 2, 27, 29])
+        // From the last key, just behind it, with leaps, again, and back.
+        foreach (int first in (int[])[0, 2, 5, 8, 12, 21, 21, 2, 27, 29])
         {
-            RangeRequest page = new() { Key = EtcdClient.Bytes(keys[first]), RangeEnd = EtcdClient.Bytes("pages0"), Limit = 3, Revision = revision };
+            string start = first is 5 or 8 or 12 ? $"{keys[first - 1]}\0" : keys[first];
+            RangeRequest page = new() { Key = EtcdClient.Bytes(start), RangeEnd = EtcdClient.Bytes("pages0"), Limit = 3, Revision = revision };
             RangeResponse found = await etcd.CallAsync<RangeRequest, RangeResponse>("KV", "Range", page);
             Assert.Equal((30L - first, first < 27), (found.Count, found.More));
             Assert.Equal(keys.Skip(first).Take(3), found.Kvs.Select(row => row.Key.ToStringUtf8()));
@@ -122,6 +123,12 @@ public sealed class OneSequenceTests(EightShards shards) : IClassFixture<EightSh
     }
 
     [Fact]
+    public Task Waiters_that_leave_at_once_give_up_their_places() => LeaveAtOnceAsync(waiters: 30);
+
+    [Fact, Trait("Stage", "long")]
+    public Task A_thousand_waiters_that_leave_at_once_give_up_their_places() => LeaveAtOnceAsync(waiters: 1_000);
+
+    [Fact]
     public async Task The_limit_of_an_answer_holds_for_all_shards_together()
     {
         using EtcdClient etcd = new(Node.Url);
@@ -135,6 +142,20 @@ public sealed class OneSequenceTests(EightShards shards) : IClassFixture<EightSh
         Assert.Contains($"{limit}", refusal.Status.Detail, StringComparison.Ordinal);
         delete.PrevKv = false;
         Assert.Equal(count, (await etcd.CallAsync<DeleteRangeRequest, DeleteRangeResponse>("KV", "DeleteRange", delete)).Deleted);
+    }
+
+    private async Task LeaveAtOnceAsync(int waiters)
+    {
+        using EtcdClient etcd = new(Node.Url);
+        (string name, string holder) = ($"crowd{waiters}", await Node.GrantAsync());
+        await Node.DoAsync($"POST /v1/locks/{name}?lease={holder}");
+        List<IDisposable> calls = [];
+        foreach (long lease in await Task.WhenAll(Enumerable.Range(0, waiters).Select(_ => etcd.GrantAsync())))
+            calls.Add(etcd.Open<LockRequest, LockResponse>(EtcdClient.Lock, "Lock", new() { Name = EtcdClient.Bytes(name), Lease = lease }));
+        await Node.SeesWaitingAsync(name, waiters);
+        calls.ForEach(call => call.Dispose());
+        await Node.SeesWaitingAsync(name, 0);
+        Assert.Equal(holder, (await Node.DoAsync($"GET /v1/locks/{name}")).Member("lease"));
     }
 
     private static string[] KeysBelow(string folder, int count) => [.. Enumerable.Range(0, count).Select(i => $"{folder}/{i:d2}")];

@@ -33,9 +33,12 @@ internal sealed class LockClient(World world, CoordinationOracle oracle, SplitMi
     {
         if (!look.Succeeded) Start();
         else if (LockQueue.KeyIn(look) is null) Hold(LockQueue.PlaceOf(own), revision);
-        else if (random.Chance(50_000)) Run(LockQueue.Withdraw(own, LockQueue.KeyIn(look)!), (_, _) => Enter());
+        else if (random.Chance(50_000)) Run(WithdrawalOf(own, LockQueue.KeyIn(look)!), (_, _) => Enter());
         else Look(own);
     });
+
+    private TxnRequest WithdrawalOf(KeyValue own, KeyValue older) =>
+        world.Options.IsUntagged && own.CreateRevision % 2 == 0 ? LockQueue.WithdrawBehind(own, older) : Queue.Withdraw(own);
 
     private void Hold(Fence place, long revision)
     {
