@@ -67,7 +67,7 @@ internal sealed class MetricProbe : IDisposable
             foreach (KeyValuePair<string, object?> tag in tags) line += $" {tag.Key}={tag.Value}";
             long before = 0;
             if (instrument.IsObservable) (before, _observed[line]) = (_observed.GetValueOrDefault(line), value);
-            _measured.Add((line, value - before));
+            if (!instrument.IsObservable || value != before) _measured.Add((line, value - before));
         });
         _listener.Start();
     }
@@ -83,7 +83,7 @@ internal sealed class MetricProbe : IDisposable
     {
         // The counters of traffic tell nobody when they grow.
         Task reached = _measured.UntilAsync(all => Sum(all, words) >= atLeast);
-        while (Sum(words) < atLeast && !reached.IsCompleted) await Task.WhenAny(reached, Task.Delay(5));
+        while (Sum(words) < atLeast && !reached.IsCompleted) await Task.Yield();
         await reached;
     }
 

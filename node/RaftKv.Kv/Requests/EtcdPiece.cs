@@ -12,17 +12,6 @@ namespace RaftKv.Kv;
 /// <remarks><code>chunk (block) | rows</code></remarks>
 public sealed record EtcdPiece(KvListChunk Chunk, ReadOnlyMemory<byte> Rows)
 {
-    /// <summary>Empty if it has no rows.</summary>
-    public ReadOnlyMemory<byte> LastKey
-    {
-        get
-        {
-            (ReadOnlyMemory<byte> key, int bytes) = (default, 0);
-            for (ReadOnlyMemory<byte> rest = Rows; !rest.IsEmpty; rest = rest[bytes..]) (key, bytes) = EtcdWire.FirstRowOf(rest);
-            return key;
-        }
-    }
-
     public IList<KeyValue> ParseRows() => RangeResponse.Parser.ParseFrom(Rows.Span).Kvs;
 
     /// <summary>The array is rented. As garbage, the pieces of large ranges would take ten times their size until a full collection.</summary>

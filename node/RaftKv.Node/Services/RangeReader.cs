@@ -67,7 +67,7 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
             if (isLarge) LargePieces!.Release();
         }
 
-        if (Counts is not null && _count >= _wanted && !piece.Rows.IsEmpty) _lastKey = piece.LastKey.ToArray();
+        if (Counts is not null && _count >= _wanted && !piece.Rows.IsEmpty) _lastKey = EtcdWire.LastKeyOf(piece.Rows).ToArray();
         return piece;
     }
 

@@ -37,6 +37,14 @@ public static class EtcdWire
         Put(ref room, 6, WireFormat.WireType.Varint, (ulong)version.Lease);
     }
 
+    /// <summary>The key of the last of the rows that <see cref="WriteRow"/> has written.</summary>
+    public static ReadOnlyMemory<byte> LastKeyOf(ReadOnlyMemory<byte> rows)
+    {
+        (ReadOnlyMemory<byte> key, int bytes) = (default, 0);
+        for (; !rows.IsEmpty; rows = rows[bytes..]) (key, bytes) = FirstRowOf(rows);
+        return key;
+    }
+
     /// <summary>The key of the first of the rows that <see cref="WriteRow"/> has written, and how many bytes that row has.</summary>
     internal static (ReadOnlyMemory<byte> Key, int Bytes) FirstRowOf(ReadOnlyMemory<byte> rows)
     {
