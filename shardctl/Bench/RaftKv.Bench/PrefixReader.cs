@@ -42,7 +42,7 @@ public sealed class PrefixReader : IDisposable
             CheckKeys(EtcdGrpc.RangeOf(EtcdGrpc.MessageIn(_body.GetBuffer().AsSpan(0, (int)_body.Length))), filled);
             return elapsed;
         }
-        catch (Exception failure) when (failure is HttpRequestException or IOException or WireException)
+        catch (Exception failure) when (failure is HttpRequestException or System.Net.Sockets.SocketException or IOException or WireException)
         {
             throw new LoadException($"reading by prefix at {server} failed: {failure.Message}");
         }

@@ -34,6 +34,10 @@ internal static class Client
         {
             return Outcome.NotApplied; // It was never sent.
         }
+        catch (System.Net.Sockets.SocketException)
+        {
+            return Outcome.Unknown; // HttpClient lets it through when a server dies while it connects.
+        }
         catch (Exception exception) when (exception is HttpRequestException or TaskCanceledException or IOException)
         {
             return Outcome.Unknown;

@@ -55,7 +55,7 @@ internal static class NodeDiagnosis
             string text = response.IsSuccessStatusCode ? describe(body) : body.TrimEnd();
             return $"{path}: {(int)response.StatusCode}\n{text}".ReplaceLineEndings("\n    ");
         }
-        catch (Exception failure) when (failure is HttpRequestException or TaskCanceledException)
+        catch (Exception failure) when (failure is HttpRequestException or System.Net.Sockets.SocketException or TaskCanceledException)
         {
             return $"{path}: no answer: {failure.Message}";
         }

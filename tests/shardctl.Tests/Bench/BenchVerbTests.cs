@@ -158,7 +158,7 @@ public sealed class BenchVerbTests : IAsyncDisposable
             {
                 if (await condition()) return;
             }
-            catch (Exception exception) when (exception is HttpRequestException or TaskCanceledException)
+            catch (Exception exception) when (exception is HttpRequestException or System.Net.Sockets.SocketException or TaskCanceledException)
             {
                 // Not yet.
             }

@@ -108,7 +108,7 @@ internal sealed class GrpcConnection(ClientEndpoint server, int windowBytes = Gr
     }
 
     private static bool IsOfWire(Exception failure) =>
-        failure is HttpRequestException or IOException or WireException or OperationCanceledException;
+        failure is HttpRequestException or System.Net.Sockets.SocketException or IOException or WireException or OperationCanceledException;
 
     private sealed class RequestStream(ChannelReader<IMessage> requests) : HttpContent
     {
