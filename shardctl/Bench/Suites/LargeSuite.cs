@@ -106,14 +106,14 @@ internal static class LargeSuite
         }
     }
 
-    /// <summary>Waits until no shard is too large or is being split, and returns how many there are.</summary>
+    /// <summary>Waits until no shard is too large or is being split, and returns how many there are, without the controller.</summary>
     private static async Task<int> ShardsAsync(RaftKvClient admin, long maxBytes, CancellationToken cancellation)
     {
         for (long start = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(start) < SplitPatience;)
         {
             await Task.Delay(LookInterval, cancellation);
             IReadOnlyList<ShardInfo>? shards = (await admin.ListShardsAsync(cancellation)).Value?.Shards;
-            if (shards is not null && shards.All(shard => shard.Operation is null && shard.Bytes <= maxBytes)) return shards.Count;
+            if (shards is not null && shards.All(shard => shard.Operation is null && shard.Bytes <= maxBytes)) return shards.Count(shard => shard.Id != 0);
         }
 
         throw new CommandException(ExitCode.Unhealthy, $"shards are still above {maxBytes / Mebi} MiB after {SplitPatience.TotalMinutes} min");
