@@ -98,8 +98,6 @@ public static class EtcdTxn
     public static bool ReadsStore(TxnRequest txn) =>
         Footprint.Of(txn).HasRanges || Operations(txn).Exists(static operation => operation.RequestRange is { Revision: > 0 });
 
-    public static IEnumerable<EtcdRange> Ranges(TxnRequest txn) => Footprint.Of(txn).Ranges();
-
     /// <summary>What is wrong with a transaction, wherever it is run; null if nothing is.</summary>
     public static EtcdRefusal? RefusalOf(TxnRequest txn)
     {
