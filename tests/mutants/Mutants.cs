@@ -392,7 +392,7 @@ public enum Mutant
     /// <summary>A new sequencer begins below the durable bound.</summary>
     SequencerStartsBelowBound,
 
-    /// <summary>A write gets a number of a question that left before it came.</summary>
+    /// <summary>A node asks for a spare number, and gives it to the next write.</summary>
     LaterWriteTakesNumber,
 
     /// <summary>A read gets the frame of a question that left before it came.</summary>

@@ -81,6 +81,14 @@ internal sealed class NumberGate(FrontOptions options, GroupWorker worker, Known
     public void OnTurn(long now)
     {
         if (_open is not null || (_due.Count == 0 && _reads.Count == 0)) return;
+#if MUTANTS
+        foreach (ShardQueue shard in _due.Where(static shard => shard is { Spare: > 0, Waiting: [{ Count: 1 }] }).ToList())
+        {
+            (WaitingWrite write, ulong spare, shard.Spare) = (shard.Waiting[0], shard.Spare, 0);
+            shard.Waiting.Clear();
+            TryAppend(now, shard, write, spare);
+        }
+#endif
         List<NumberWish> wishes = [];
         _due.RemoveAll(shard => TryAskFor(shard, wishes));
         if (wishes.Count == 0 && _reads.Count == 0) return;
@@ -149,6 +157,9 @@ internal sealed class NumberGate(FrontOptions options, GroupWorker worker, Known
         (shard.Asked, shard.Waiting) = (shard.Waiting, shard.Asked);
         uint count = 0;
         foreach (WaitingWrite write in shard.Asked) count += write.Count;
+#if MUTANTS
+        if (Mutants.On(Mutant.LaterWriteTakesNumber)) count++;
+#endif
         wishes.Add(new NumberWish(machine.Members.Range, machine.CommittedRevision, count));
         _asked.Add(shard);
         return true;
@@ -156,16 +167,15 @@ internal sealed class NumberGate(FrontOptions options, GroupWorker worker, Known
 
     private void Append(long now, ShardQueue shard, ulong number)
     {
-#if MUTANTS
-        if (Mutants.On(Mutant.LaterWriteTakesNumber) && shard.Asked.Count > 0 && shard.Waiting.Count > 0 && shard.Asked[0].Count == shard.Waiting[^1].Count)
-            (shard.Asked[0], shard.Waiting[^1]) = (shard.Waiting[^1], shard.Asked[0]);
-#endif
         foreach (WaitingWrite write in shard.Asked)
         {
             if (TryAppend(now, shard, write, number)) shard.Appended = (worker.Find(shard.Group)!.Term, number + write.Count - 1);
             number += write.Count;
         }
 
+#if MUTANTS
+        if (Mutants.On(Mutant.LaterWriteTakesNumber)) shard.Spare = number;
+#endif
         Counts.OnNumbered(shard.Asked.Count);
         shard.Asked.Clear();
     }
@@ -226,6 +236,10 @@ internal sealed class NumberGate(FrontOptions options, GroupWorker worker, Known
         public bool HasExpiry { get; set; }
 
         public ulong RequiredMark { get; set; }
+#if MUTANTS
+
+        public ulong Spare { get; set; }
+#endif
 
         /// <summary>The last number that a leader here has appended.</summary>
         public (Term Term, ulong Number) Appended { get; set; }

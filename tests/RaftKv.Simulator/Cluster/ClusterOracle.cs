@@ -18,6 +18,9 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
     private readonly Dictionary<(GroupId, ReplicaId), ulong> _disks = [];
     private readonly HashSet<(GroupId, ReplicaId)> _voters = [];
 
+    /// <summary>By shard: the highest revision that it has counted by itself.</summary>
+    private readonly Dictionary<GroupId, ulong> _counted = [];
+
     /// <summary>By sender and addressee: when a heartbeat last came through. By sender: the longest time without one.</summary>
     private readonly long[,] _heardAt = new long[world.Options.Nodes, world.Options.Nodes];
 
@@ -76,6 +79,9 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
         {
             CheckMembers(machine.Group, machine.Members);
             Splits.AfterApply(node, machine);
+            if (machine.Meta.IsNumbered || machine.Meta.Revision <= _counted.GetValueOrDefault(machine.Group, 1UL)) continue;
+            _counted[machine.Group] = machine.Meta.Revision;
+            CheckSharedHistory();
         }
     }
 
@@ -130,6 +136,14 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
             Invariant.Holds(world.HasHadFaults || world.Nodes.TrueForAll(node => node.Protocol >= Admission.ProtocolOf(state.Version)), "an older node is shut out");
         foreach (ClusterOperation operation in state.Operations) Check(state, operation);
         Newest = state;
+        CheckSharedHistory();
+    }
+
+    /// <summary>In the shared history a revision names one write, so two shards cannot both have counted up to it.</summary>
+    private void CheckSharedHistory()
+    {
+        if (Newest.Since is not { } since) return;
+        Invariant.Holds(_counted.Count(shard => shard.Value > since) <= 1, $"the history is shared since {since}, and shards have counted {string.Join(", ", _counted)}");
     }
 
     private void Check(ClusterState state, ClusterOperation operation)
