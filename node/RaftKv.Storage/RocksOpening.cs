@@ -137,6 +137,8 @@ internal static unsafe class RocksOpening
         rocksdb_options_set_paranoid_checks(native, 1);
         rocksdb_options_set_max_compaction_bytes(native, MaxCompactionBytes);
         rocksdb_options_set_max_open_files(native, options.MaxOpenFiles);
+        // By default the open files are divided among 64 shares, of two files each. Three of one share then close each other at every read.
+        rocksdb_options_set_table_cache_numshardbits(native, 0);
         // A whole file at once would hold up the raft log's syncs. This covers compactions only: the writer of our own table files does
         // not read it, and starts the writeback by an fadvise after each MiB.
         rocksdb_options_set_bytes_per_sync(native, 1024 * 1024);

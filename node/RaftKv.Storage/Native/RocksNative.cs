@@ -60,6 +60,7 @@ internal static unsafe partial class RocksNative
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_target_file_size_base(Options* options, ulong bytes);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_compression_per_level(Options* options, int* levels, nuint count);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_max_open_files(Options* options, int count);
+    [LibraryImport(Library)] internal static partial void rocksdb_options_set_table_cache_numshardbits(Options* options, int bits);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_bytes_per_sync(Options* options, ulong bytes);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_max_file_opening_threads(Options* options, int count);
     [LibraryImport(Library)] internal static partial void rocksdb_options_set_manifest_preallocation_size(Options* options, nuint bytes);

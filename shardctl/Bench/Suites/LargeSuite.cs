@@ -31,7 +31,6 @@ internal static class LargeSuite
     /// <summary>Three replicas of both stores, and half as much again for history and for the copies that splits leave.</summary>
     private const int DiskFactor = 5;
     private static readonly TimeSpan SplitPatience = TimeSpan.FromMinutes(30);
-    private static readonly TimeSpan RestPatience = TimeSpan.FromMinutes(3);
     private static readonly TimeSpan LookInterval = TimeSpan.FromSeconds(2);
 
     public static async Task<BenchOutput> RunAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
@@ -54,7 +53,8 @@ internal static class LargeSuite
             await rounds.FillAsync(cluster, Loads.Filling(KeysOf(cluster)) with { ValueBytes = ValueBytes });
             progress.Step($"waiting for the splits of {cluster.Name}");
             figures.Add(new FigureOutput("shards", cluster.Name, SpreadOutput.Of([await ShardsAsync(admin, tenth * Mebi, cancellation)])));
-            await Task.WhenAll(cluster.Servers.Select(server => server.RestAsync(RestPatience, cancellation)));
+            progress.Step($"waiting until the shards of {cluster.Name} have purged their other halves");
+            await Task.WhenAll(cluster.Servers.Select(server => server.RestAsync(SplitPatience, cancellation)));
         }
 
         ImmutableArray<CaseOutput> cases = await rounds.RunAsync(SideBySide.Pair(PutsOf(small), PutsOf(large)));

@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using RaftKv.Contracts;
 
 namespace RaftKv.Kv;
 
@@ -11,6 +12,9 @@ internal sealed class NewestVersions(long maxBytes)
 {
     private const int MaxValueBytes = 2048;
 
+    /// <summary>The versions of a large store take at most so many times <c>maxBytes</c>.</summary>
+    private const int MaxGrowth = 8;
+
     /// <summary>
     /// Mostly short: revision, created, and in a half each the version and the revisions that its run spans. Else all fields, one by one.
     /// </summary>
@@ -18,6 +22,8 @@ internal sealed class NewestVersions(long maxBytes)
 
     /// <summary>Revision, value. A write need not touch it: the value counts only at its revision.</summary>
     private readonly KeyCache _values = new(maxBytes / 2);
+    private long _maxBytes = maxBytes;
+    private long _wantedBytes;
 
     /// <inheritdoc cref="KeyCache.HasForgotten"/>
     public bool HasForgotten => _versions.HasForgotten;
@@ -25,8 +31,16 @@ internal sealed class NewestVersions(long maxBytes)
     /// <summary>From any thread. The cache shrinks as keys come.</summary>
     public void Resize(long bytes)
     {
-        _versions.Resize(bytes);
+        Volatile.Write(ref _maxBytes, bytes);
+        _versions.Resize(Math.Clamp(Volatile.Read(ref _wantedBytes), bytes, MaxGrowth * bytes));
         _values.Resize(bytes / 2);
+    }
+
+    /// <summary>A large store has more keys, and a search in it costs more. So its versions may take a sixteenth of its size, in whole MiB.</summary>
+    public void OnStoreSize(long storeBytes)
+    {
+        Volatile.Write(ref _wantedBytes, storeBytes / 16 / Limits.Mebi * Limits.Mebi);
+        Resize(Volatile.Read(ref _maxBytes));
     }
 
     public bool TryGet(ReadOnlySpan<byte> key, out KeyVersion version)

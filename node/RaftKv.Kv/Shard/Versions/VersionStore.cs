@@ -23,6 +23,7 @@ internal sealed class VersionStore : IDisposable
         (_shard, _rows) = (shard, shard.Rows);
         _held = new HeldVersions(_rows);
         _newest = new NewestVersions(cacheBytes);
+        FitToStore();
         _known = new KnownKeys(shard, _newest, _held);
         _runs = new Runs(shard.Store, shard.Group, cacheBytes);
         _emptyRanges = new EmptyRanges(shortcutKeys);
@@ -47,6 +48,9 @@ internal sealed class VersionStore : IDisposable
         _runs.Resize(cacheBytes);
         AgeIndexes.Resize(cacheBytes);
     }
+
+    /// <summary>Call this now and then while the store grows.</summary>
+    public void FitToStore() => _newest.OnStoreSize(_shard.Store.Size.FileBytes);
 
     /// <summary>Call this after each batch and each transaction that reads: an open cursor keeps files from being deleted.</summary>
     public void Rest()
