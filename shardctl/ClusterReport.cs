@@ -2,11 +2,12 @@ using System.Collections.Immutable;
 using RaftKv.Client;
 using RaftKv.Contracts.Admin;
 using RaftKv.Shardctl.Cluster;
+using RaftKv.Shardctl.Security;
 
 namespace RaftKv.Shardctl;
 
 /// <summary>What one endpoint said, or why it said nothing.</summary>
-internal sealed record EndpointAnswer(ClientEndpoint Endpoint, NodeStatus? Status, NodeList? Nodes, ShardList? Shards, string? Failure);
+internal sealed record EndpointAnswer(ClientEndpoint Endpoint, NodeStatus? Status, NodeList? Nodes, ShardList? Shards, string? Failure, bool IsDenied = false);
 
 /// <summary>Makes one view of the cluster from what its nodes say. Asking and composing are separate, and composing is pure.</summary>
 internal static class ClusterReport
@@ -27,7 +28,7 @@ internal static class ClusterReport
         StatusOutput status = Compose(answers) with { Operations = await TryAskOperationsAsync(client, node, cancellation) };
         if (status.Operations is null) return status;
 
-        using RaftKvClient controller = KeyArgument.Connect([node], ControllerTimeout);
+        using RaftKvClient controller = ClusterAccess.Of(client).Connect([node], ControllerTimeout);
         Task<AdminResult<NodeInfos>> members = controller.ListNodesAsync(cancellation);
         if (status.Operations.Count > 0)
         {
@@ -51,6 +52,8 @@ internal static class ClusterReport
     public static async Task<IReadOnlyList<EndpointAnswer>> AskAsync(NodeClient client, IReadOnlyList<ClientEndpoint> endpoints, CancellationToken cancellation)
     {
         List<EndpointAnswer> answers = [.. await Task.WhenAll(endpoints.Select(endpoint => AskAsync(client, endpoint, cancellation)))];
+        if (answers.All(answer => answer.Status is null) && answers.Find(answer => answer.IsDenied) is { } denied)
+            throw new CommandException(ExitCode.Denied, denied.Failure!);
         if (answers.All(answer => answer.Status is null)) throw new CommandException(ExitCode.CannotConnect, $"no node answers: {string.Join("; ", answers.Select(answer => answer.Failure))}");
         HashSet<string> answered = [.. answers.Select(answer => answer.Status?.Node).OfType<string>()];
         IEnumerable<NodeMember> unheard = MembersIn(answers).Where(member => !answered.Contains(member.Name));
@@ -118,7 +121,7 @@ internal static class ClusterReport
         }
         catch (NodeUnreachableException exception)
         {
-            return new EndpointAnswer(endpoint, null, null, null, exception.Message);
+            return new EndpointAnswer(endpoint, null, null, null, exception.Message, exception.IsDenied);
         }
     }
 

@@ -31,7 +31,7 @@ internal static class DebugVerb
     private static async Task<int> RunAsync(Screen screen, ParseResult result, ulong shard, CancellationToken cancellation)
     {
         bool isJson = GlobalOptions.IsJson(result);
-        using NodeClient client = new(GlobalOptions.TimeoutOf(result));
+        using NodeClient client = GlobalOptions.NodeClientOf(result);
         IReadOnlyList<EndpointAnswer> answers = await ClusterReport.AskAsync(client, GlobalOptions.EndpointsOf(result), cancellation);
         string[] holders = HoldersOf(answers, shard);
         if (holders.Length == 0) throw new CommandException(ExitCode.NotFound, $"there is no shard {shard}");

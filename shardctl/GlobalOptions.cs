@@ -3,6 +3,7 @@ using System.CommandLine.Parsing;
 using System.Globalization;
 using RaftKv.Client;
 using RaftKv.Shardctl.Cluster;
+using RaftKv.Shardctl.Security;
 
 namespace RaftKv.Shardctl;
 
@@ -37,7 +38,7 @@ internal static class GlobalOptions
         DefaultValueFactory = _ => 5,
     };
 
-    public static readonly IReadOnlyList<Option> All = [Endpoints, Output, Seconds];
+    public static readonly IReadOnlyList<Option> All = [Endpoints, ClusterAccess.TlsDirectory, Output, Seconds];
 
     public static void AddTo(Command command)
     {
@@ -84,7 +85,16 @@ internal static class GlobalOptions
         ClientEndpoint[] endpoints = [.. list.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries).Select(Parse)];
         return endpoints.Length > 0 ? endpoints : throw new CommandException(ExitCode.Usage, $"{source}: no endpoint is named");
 
-        ClientEndpoint Parse(string part) =>
-            ClientEndpoint.TryParse(part, out ClientEndpoint? endpoint) ? endpoint : throw new CommandException(ExitCode.Usage, $"{source}: '{part}' is not host:port");
+        ClientEndpoint Parse(string part)
+        {
+            if (!ClientEndpoint.TryParse(part, out ClientEndpoint? endpoint)) throw new CommandException(ExitCode.Usage, $"{source}: '{part}' is not host:port");
+            if (ClusterAccess.TlsSourceIn(result) is not { } tls) return endpoint;
+            return part.StartsWith("http://", StringComparison.OrdinalIgnoreCase)
+                ? throw new CommandException(ExitCode.Usage, $"{source}: '{part}' is plain text, but {tls} asks for TLS")
+                : endpoint with { IsTls = true };
+        }
     }
+
+    /// <summary>Asks single nodes, as the options say.</summary>
+    public static NodeClient NodeClientOf(ParseResult result) => ClusterAccess.Of(result).NewNodeClient(TimeoutOf(result));
 }

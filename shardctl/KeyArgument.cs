@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.CommandLine.Parsing;
 using System.Globalization;
 using RaftKv.Client;
+using RaftKv.Shardctl.Security;
 
 namespace RaftKv.Shardctl;
 
@@ -27,12 +28,9 @@ internal static class KeyArgument
     private static readonly TimeSpan LongWorkTimeout = TimeSpan.FromSeconds(30);
 
     /// <summary>A client of the cluster that the options name. It does not wait for a cluster that is not there.</summary>
-    public static RaftKvClient Connect(ParseResult result, IReadOnlyList<ClientEndpoint> endpoints) => Connect(endpoints, GlobalOptions.TimeoutOf(result));
+    public static RaftKvClient Connect(ParseResult result, IReadOnlyList<ClientEndpoint> endpoints) => ClusterAccess.Of(result).Connect(endpoints, GlobalOptions.TimeoutOf(result));
 
     /// <summary>The same for export, import and counts, which are more patient unless <c>--timeout</c> is given.</summary>
     public static RaftKvClient ConnectForLongWork(ParseResult result, IReadOnlyList<ClientEndpoint> endpoints) =>
-        Connect(endpoints, result.GetResult(GlobalOptions.Seconds) is { Implicit: false } ? GlobalOptions.TimeoutOf(result) : LongWorkTimeout);
-
-    public static RaftKvClient Connect(IReadOnlyList<ClientEndpoint> endpoints, TimeSpan timeout) =>
-        new(new RaftKvClientOptions { Endpoints = endpoints, Timeout = timeout, FailWhenNoneListens = true });
+        ClusterAccess.Of(result).Connect(endpoints, result.GetResult(GlobalOptions.Seconds) is { Implicit: false } ? GlobalOptions.TimeoutOf(result) : LongWorkTimeout);
 }

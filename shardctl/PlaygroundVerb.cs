@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Net;
 using System.Net.Sockets;
 using RaftKv.Shardctl.Playground;
+using RaftKv.Shardctl.Security;
 
 namespace RaftKv.Shardctl;
 
@@ -12,15 +13,16 @@ internal static class PlaygroundVerb
     private static readonly Option<int> s_shards = new("--shards") { CustomParser = GlobalOptions.WholeNumber, Description = "Into how many shards the keys are divided. [default: 1]", HelpName = "N" };
     private static readonly Option<int> s_replicas = new("--replicas") { CustomParser = GlobalOptions.WholeNumber, Description = "How many nodes keep a copy of each shard. [default: 3, or the number of nodes]", HelpName = "N" };
     private static readonly Option<int> s_clientPort = new("--client-port") { CustomParser = GlobalOptions.WholeNumber, Description = "The first node's port for clients; each further node is 10 above, peers one above clients. [default: 2379]", HelpName = "PORT" };
+    private static readonly Option<bool> s_secure = new("--secure") { Description = "Make certificates, and speak only TLS." };
     private static readonly Option<string> s_dataDirectory = new Option<string>("--data-dir") { Description = "Where the nodes keep their data. What is there already is resumed, with the flags it was made with.", HelpName = "DIR", DefaultValueFactory = _ => ".data" }.AsPath();
 
     public static Command Create(Screen screen)
     {
-        Command command = new("playground", "Start a cluster on this machine and show what happens to it, until Ctrl-C.") { s_nodes, s_shards, s_replicas, s_clientPort, s_dataDirectory };
+        Command command = new("playground", "Start a cluster on this machine and show what happens to it, until Ctrl-C.") { s_nodes, s_shards, s_replicas, s_clientPort, s_secure, s_dataDirectory };
         command.SetAction(async (result, _) =>
         {
             GlobalOptions.Refuse(result, "playground", GlobalOptions.All);
-            PlaygroundRequest request = new(Given(result, s_nodes), Given(result, s_shards), Given(result, s_replicas), Given(result, s_clientPort));
+            PlaygroundRequest request = new(Given(result, s_nodes), Given(result, s_shards), Given(result, s_replicas), Given(result, s_clientPort), result.GetValue(s_secure));
             await RunAsync(screen, request, result.GetValue(s_dataDirectory)!);
             return ExitCode.Ok;
         });
@@ -44,8 +46,9 @@ internal static class PlaygroundVerb
             settings.Save(directory);
             if (request.ClientPort is null && settings.ClientPort != PlaygroundSettings.DefaultClientPort)
                 screen.Line($"{shown} was made with --client-port {settings.ClientPort}; the nodes listen from there on again, not from {PlaygroundSettings.DefaultClientPort}.");
+            ClusterAccess access = settings.Secure ? PlaygroundCertificates.Prepare(directory, nodes) : ClusterAccess.Open;
             using StopSignals signals = new();
-            using PlaygroundRun run = new(screen, settings, nodes, program, new PlaygroundText(screen, settings, shown, TimeProvider.System));
+            using PlaygroundRun run = new(screen, settings, nodes, program, access, new PlaygroundText(screen, settings, shown, TimeProvider.System));
             await run.RunAsync(signals);
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)

@@ -7,6 +7,7 @@ using RaftKv.Shardctl.Cluster;
 using RaftKv.Shardctl.Coordination;
 using RaftKv.Shardctl.JsonLines;
 using RaftKv.Shardctl.Offline;
+using RaftKv.Shardctl.Security;
 
 namespace RaftKv.Shardctl;
 
@@ -91,6 +92,7 @@ internal static class Program
         root.Subcommands.Add(TopVerb.Create(screen));
         root.Subcommands.Add(ConfigVerb.Create(screen));
         root.Subcommands.Add(OperationVerb.Create(screen));
+        root.Subcommands.Add(CertVerb.Create(screen));
         root.Subcommands.Add(DebugVerb.Create(screen));
         foreach (Command command in (Command[])[InspectVerb.Create(screen), VerifyVerb.Create(screen)])
         {

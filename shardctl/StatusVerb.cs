@@ -22,7 +22,7 @@ internal static class StatusVerb
     {
         bool isJson = GlobalOptions.IsJson(result);
         IReadOnlyList<ClientEndpoint> endpoints = GlobalOptions.EndpointsOf(result);
-        using NodeClient client = new(GlobalOptions.TimeoutOf(result));
+        using NodeClient client = GlobalOptions.NodeClientOf(result);
         if (result.GetValue(Watch))
         {
             using StopSignals signals = new();
@@ -117,7 +117,7 @@ internal static class StatusVerb
     }
 
     /// <summary>The address without its scheme, which is always the same and takes room.</summary>
-    private static string AddressOf(string? url) => url is null ? "?" : ClientEndpoint.TryParse(url, out ClientEndpoint? endpoint) ? endpoint.ToString() : url;
+    private static string AddressOf(string? url) => url is null ? "?" : ClientEndpoint.TryParse(url, out ClientEndpoint? endpoint) ? endpoint.Address : url;
 
     private static string Known(string? text) => text ?? "?";
 

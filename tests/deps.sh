@@ -19,6 +19,7 @@ missing_packages() {
   /usr/bin/python3 -c 'import etcd3' 2>/dev/null || echo python3-etcd3
   have_command node || echo nodejs
   have_command npm || echo npm
+  have_command openssl || echo openssl
   have_command curl || echo curl
   have_command pgrep || echo procps
   have_command ip || echo iproute2

@@ -1,4 +1,6 @@
+using System.Net.Security;
 using System.Net.Sockets;
+using System.Security.Authentication;
 
 namespace RaftKv.Client;
 
@@ -17,20 +19,23 @@ internal sealed class EndpointLink
     /// <summary>How many connections were ever made.</summary>
     public int Made => Volatile.Read(ref _made);
 
-    public Stream Open(Socket socket)
+    /// <summary>A connection counts from the end of its handshake until its stream is disposed of.</summary>
+    public void Open(LinkStream stream)
     {
         Interlocked.Increment(ref _open);
         Interlocked.Increment(ref _made);
-        return new LinkStream(socket, this);
+        stream.Link = this;
     }
 
-    private sealed class LinkStream(Socket socket, EndpointLink link) : NetworkStream(socket, ownsSocket: true)
+    public sealed class LinkStream(Socket socket) : NetworkStream(socket, ownsSocket: true)
     {
-        private int _isClosed;
+        private EndpointLink? _link;
+
+        public EndpointLink Link { set => _link = value; }
 
         protected override void Dispose(bool disposing)
         {
-            if (Interlocked.Exchange(ref _isClosed, 1) == 0) Interlocked.Decrement(ref link._open);
+            if (Interlocked.Exchange(ref _link, null) is { } link) Interlocked.Decrement(ref link._open);
             base.Dispose(disposing);
         }
     }
@@ -43,14 +48,14 @@ internal static class HttpConnections
     /// <param name="connectTimeout">
     /// Ends an attempt to connect. The request that began it may have gone elsewhere long before; the next one finds the connection ready.
     /// </param>
-    public static HttpClient Create(TimeSpan connectTimeout) =>
+    public static HttpClient Create(TimeSpan connectTimeout, ClientTls? tls) =>
         new(new SocketsHttpHandler
         {
             AllowAutoRedirect = false,
             UseCookies = false,
             UseProxy = false,
             ConnectTimeout = connectTimeout,
-            ConnectCallback = ConnectAsync,
+            ConnectCallback = (context, cancellation) => ConnectAsync(context, tls, cancellation),
             PooledConnectionIdleTimeout = TimeSpan.FromSeconds(30),
         })
         {
@@ -68,6 +73,7 @@ internal static class HttpConnections
     public static string Explain(Exception exception) => exception switch
     {
         HttpRequestException { InnerException: SocketException socket } => socket.Message,
+        HttpRequestException { InnerException: AuthenticationException refused } => refused.Message,
         HttpRequestException { HttpRequestError: HttpRequestError.NameResolutionError } => "unknown host",
         HttpRequestException { HttpRequestError: HttpRequestError.ResponseEnded } => "the connection was closed before the answer",
         { InnerException: TimeoutException } => "no connection in time",
@@ -75,17 +81,24 @@ internal static class HttpConnections
         _ => exception.Message.ReplaceLineEndings(" "),
     };
 
-    /// <summary>As the framework connects by itself, but the connection is counted.</summary>
-    private static async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext context, CancellationToken cancellation)
+    /// <summary>As the framework connects by itself, but the connection is counted, and has the newest certificates.</summary>
+    private static async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext context, ClientTls? tls, CancellationToken cancellation)
     {
         Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
+        SslStream? encrypted = null;
         try
         {
             await socket.ConnectAsync(context.DnsEndPoint, cancellation);
-            return context.InitialRequestMessage.Options.TryGetValue(EndpointLink.Option, out EndpointLink? link) ? link.Open(socket) : new NetworkStream(socket, ownsSocket: true);
+            EndpointLink.LinkStream plain = new(socket);
+            encrypted = context.InitialRequestMessage.RequestUri!.Scheme == Uri.UriSchemeHttps ? new SslStream(plain) : null;
+            if (encrypted is not null)
+                await (tls ?? new ClientTls()).AuthenticateAsync(encrypted, context.DnsEndPoint.Host.Trim('[', ']'), SslApplicationProtocol.Http11, cancellation);
+            if (context.InitialRequestMessage.Options.TryGetValue(EndpointLink.Option, out EndpointLink? link)) link.Open(plain);
+            return encrypted ?? (Stream)plain;
         }
         catch
         {
+            encrypted?.Dispose();
             socket.Dispose();
             throw;
         }

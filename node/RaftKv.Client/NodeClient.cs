@@ -1,4 +1,5 @@
 using System.Globalization;
+using System.Net;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization.Metadata;
@@ -7,9 +8,17 @@ using RaftKv.Contracts.Admin;
 namespace RaftKv.Client;
 
 /// <summary>Asks one node about itself. It tries once, because whether this node answers is part of the question.</summary>
-public sealed class NodeClient(TimeSpan timeout) : IDisposable
+/// <param name="tls">See <see cref="RaftKvClientOptions.Tls"/>.</param>
+public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
 {
-    private readonly HttpClient _http = HttpConnections.Create(timeout);
+    private readonly HttpClient _http = HttpConnections.Create(timeout, tls);
+
+    public NodeClient(TimeSpan timeout)
+        : this(timeout, tls: null)
+    {
+    }
+
+    public ClientTls? Tls => tls;
 
     public Task<NodeStatus> StatusAsync(ClientEndpoint node, CancellationToken cancellation = default) => AskAsync(node, "v1/status", ClientJson.Default.NodeStatus, cancellation);
 
@@ -51,7 +60,14 @@ public sealed class NodeClient(TimeSpan timeout) : IDisposable
         where T : class
     {
         using HttpResponseMessage answer = await GetAsync(node, path, cancellation);
-        if (!answer.IsSuccessStatusCode) throw new NodeUnreachableException(node, $"/{path} answers {(int)answer.StatusCode}", isListening: true);
+        if (!answer.IsSuccessStatusCode)
+        {
+            string? detail = HttpAttempt.TryReadProblem(await answer.Content.ReadAsByteArrayAsync(cancellation))?.Detail;
+            bool isDenied = answer.StatusCode is HttpStatusCode.Unauthorized or HttpStatusCode.Forbidden;
+            string why = detail is not null && (isDenied || answer.StatusCode == HttpStatusCode.BadRequest) ? detail : $"/{path} answers {(int)answer.StatusCode}";
+            throw new NodeUnreachableException(node, why, isListening: true) { IsDenied = isDenied };
+        }
+
         try
         {
             return JsonSerializer.Deserialize(await answer.Content.ReadAsByteArrayAsync(cancellation), type) ?? throw new JsonException("null");
@@ -68,7 +84,7 @@ public sealed class NodeClient(TimeSpan timeout) : IDisposable
         limited.CancelAfter(timeout);
         try
         {
-            return await _http.GetAsync(new Uri(node.Url, path), limited.Token);
+            return await _http.GetAsync(new Uri((tls is null ? node : node with { IsTls = true }).Url, path), limited.Token);
         }
         catch (Exception exception) when (HttpConnections.IsFailure(exception))
         {
@@ -83,4 +99,7 @@ public sealed class NodeClient(TimeSpan timeout) : IDisposable
 public sealed class NodeUnreachableException(ClientEndpoint node, string why, bool isListening) : Exception($"{node}: {why}")
 {
     public bool IsListening { get; } = isListening;
+
+    /// <summary>The node runs, and refuses this client's credentials or rights.</summary>
+    public bool IsDenied { get; init; }
 }

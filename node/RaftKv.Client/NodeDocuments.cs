@@ -25,7 +25,20 @@ public sealed record NodeStatus(
 
     /// <summary>Null unless the shards share one sequence of revisions.</summary>
     public SequenceStatus? Sequence { get; init; }
+
+    /// <summary>Null from releases up to 1.1.</summary>
+    public SecurityStatus? Security { get; init; }
 }
+
+/// <param name="Clients">Null if the port has no TLS, and so is <paramref name="Peers"/>.</param>
+public sealed record SecurityStatus(ImmutableArray<SecurityAlarmStatus> Alarms, TlsStatus? Clients = null, TlsStatus? Peers = null);
+
+/// <param name="Text">For people: what is wrong, and what to do.</param>
+public sealed record SecurityAlarmStatus(string Kind, string Text);
+
+/// <param name="Expires">When the port's own certificate does.</param>
+/// <param name="PlainConnections">Accepted connections that speak no TLS.</param>
+public sealed record TlsStatus(DateTimeOffset Expires, bool AllowsPlain, int PlainConnections);
 
 /// <param name="Sequencer">The node that gives out revisions. Null if this node does not know it.</param>
 /// <param name="Since">Below this revision the shards have counted by themselves.</param>

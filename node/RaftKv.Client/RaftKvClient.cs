@@ -3,6 +3,7 @@ using System.Globalization;
 using System.Net;
 using System.Net.Http.Headers;
 using System.Net.Sockets;
+using System.Security.Authentication;
 
 namespace RaftKv.Client;
 
@@ -48,8 +49,8 @@ public sealed partial class RaftKvClient : IDisposable
         _time = time ?? TimeProvider.System;
         _seed = options.Seed;
         _serverClock = new ServerClock(_time);
-        _routes = new Routes(options.Endpoints, options.Seed);
-        _http = HttpConnections.Create(options.Timeout);
+        _routes = new Routes([.. options.Endpoints.Select(endpoint => options.Tls is null ? endpoint : endpoint with { IsTls = true })], options.Seed);
+        _http = HttpConnections.Create(options.Timeout, options.Tls);
         if (options.FollowMap) _ = Task.Run(((RaftKvClient)MemberwiseClone()).FollowMapAsync);
     }
 
@@ -244,7 +245,8 @@ public sealed partial class RaftKvClient : IDisposable
     /// </summary>
     private static bool WasSent(HttpRequestMessage request, Exception exception, bool hadConnection) => request.Content is WriteContent content
         ? content.HasStarted
-        : exception is OperationCanceledException ? hadConnection : exception is not (HttpRequestException { HttpRequestError: HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError } or SocketException);
+        : exception is OperationCanceledException ? hadConnection : exception is not (HttpRequestException { HttpRequestError: HttpRequestError.ConnectionError or HttpRequestError.NameResolutionError } or SocketException
+            or { InnerException: AuthenticationException });
 
     /// <summary>A request with all its attempts.</summary>
     /// <param name="Last">The last attempt. If it failed, its error is that of the attempt which tells best why.</param>

@@ -6,6 +6,9 @@ public sealed record RaftKvClientOptions
     /// <summary>At least one. Any node answers for any key; more of them keep the client going when one is down.</summary>
     public required IReadOnlyList<ClientEndpoint> Endpoints { get; init; }
 
+    /// <summary>With this, every endpoint is spoken to with TLS. Without it only those of <c>https://</c> are, by this machine's CAs.</summary>
+    public ClientTls? Tls { get; init; }
+
     /// <summary>For a whole request with all its attempts. Up to 60 s.</summary>
     public TimeSpan Timeout { get; init; } = TimeSpan.FromSeconds(5);
 

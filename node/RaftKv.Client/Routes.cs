@@ -64,10 +64,15 @@ internal sealed class Routes
         _shards = [.. shards.Order()];
     }
 
-    /// <summary>An address of a remote node's own machine would lead to whatever listens on this one.</summary>
+    /// <summary>
+    /// An address of a remote node's own machine would lead to whatever listens on this one. TLS is never given up, and a client without it
+    /// has no CA to begin it with.
+    /// </summary>
     private static ClientEndpoint? EndpointOf(string? url, ClientEndpoint source) =>
-        ClientEndpoint.TryParse(url ?? "", out ClientEndpoint? endpoint)
-        && endpoint.Host is not ("0.0.0.0" or "::") && (source.Url.IsLoopback || !endpoint.Url.IsLoopback) ? endpoint : null;
+        ClientEndpoint.TryParse(url ?? "", out ClientEndpoint? endpoint) && (source.IsTls || !endpoint.IsTls)
+        && endpoint.Host is not ("0.0.0.0" or "::") && (source.Url.IsLoopback || !endpoint.Url.IsLoopback)
+            ? endpoint with { IsTls = source.IsTls }
+            : null;
 
     private Route RouteTo(ClientEndpoint endpoint) =>
         _byUrl.GetValueOrDefault(endpoint.Url) ?? (_byUrl[endpoint.Url] = new Route(endpoint));

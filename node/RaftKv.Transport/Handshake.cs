@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.Buffers.Binary;
 using System.IO.Pipelines;
+using System.Text;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
@@ -14,7 +15,7 @@ namespace RaftKv.Transport;
 /// dialler  ──frames…──▶  acceptor          (nothing more this way ◀──)
 /// </code>
 /// An acceptor that refuses the peer answers too, and then closes the connection. Both sides have the same rules, so both logs name the
-/// reason.
+/// reason. A dialler whose certificate is refused gets no Hello, but a frame of kind Exchange with "!" and the reason.
 /// </remarks>
 internal static class Handshake
 {
@@ -50,8 +51,28 @@ internal static class Handshake
     /// Reads the Hello of the other side, and leaves the bytes behind it in the pipe. Throws <see cref="MalformedException"/> for anything
     /// else, as soon as it shows, and <see cref="EndOfStreamException"/> if the connection ends before.
     /// </summary>
-    public static async Task<Hello> ReceiveAsync(PipeReader input, CancellationToken cancel) =>
-        Parse((await ReceiveFirstAsync(input, cancel)).Body);
+    public static async Task<Hello> ReceiveAsync(PipeReader input, CancellationToken cancel)
+    {
+        var (kind, body) = await ReceiveFirstAsync(input, cancel);
+        ThrowIfRefusal(kind, body);
+        return Parse(body);
+    }
+
+    public static async Task SendRefusalAsync(PipeWriter output, string reason, CancellationToken cancel)
+    {
+        ByteWriter frame = new();
+        PeerFrame.Begin(frame, FrameKind.Exchange);
+        frame.Raw(Encoding.UTF8.GetBytes("!" + reason));
+        PeerFrame.Finish(frame);
+        await output.WriteAsync(frame.WrittenMemory, cancel);
+    }
+
+    public static void ThrowIfRefusal(FrameKind kind, byte[] body)
+    {
+        if (kind != FrameKind.Exchange || body is not [(byte)'!', .. var reason]) return;
+        string text = string.Concat(Encoding.UTF8.GetString(reason).Take(MaxUrlLength).Where(static next => !char.IsControl(next)));
+        throw new PeerRefusedException($"it refuses this node: {text}");
+    }
 
     /// <summary>The same for an acceptor, whose first frame may also be a <see cref="PeerExchange"/>.</summary>
     public static async Task<(FrameKind Kind, byte[] Body)> ReceiveFirstAsync(PipeReader input, CancellationToken cancel)
@@ -81,6 +102,7 @@ internal static class Handshake
         if (known < 4) return;
         uint length = BinaryPrimitives.ReadUInt32LittleEndian(header);
         if (header[..4].SequenceEqual("HTTP"u8)) throw new MalformedException(HttpAnswers);
+        if (header is [22, 3, > 0, ..]) throw new MalformedException("it speaks TLS, and this node has no --tls-dir");
         if (length > MaxHelloBytes - PeerFrame.HeaderBytes) throw new MalformedException($"first frame of {length} bytes, a Hello has at most {MaxHelloBytes}");
         if (known > KindOffset && (FrameKind)header[KindOffset] is not (FrameKind.Hello or FrameKind.Exchange))
             throw new MalformedException($"first frame of kind {header[KindOffset]}, expected a Hello");

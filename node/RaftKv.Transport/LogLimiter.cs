@@ -5,7 +5,7 @@ namespace RaftKv.Transport;
 /// Any thread. Subject and line may come from the network, so it remembers at most <see cref="MaxLines"/>. While all of these are recent,
 /// it allows no other line.
 /// </remarks>
-internal sealed class LogLimiter(TimeSpan interval, TimeProvider time)
+public sealed class LogLimiter(TimeSpan interval, TimeProvider time)
 {
     public const int MaxLines = 256;
 

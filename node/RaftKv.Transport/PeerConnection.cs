@@ -20,6 +20,9 @@ internal sealed class PeerConnection(IDuplexPipe pipe, string remote, Action abo
 
     public string Remote => remote;
 
+    /// <summary>Null if the other side need not prove who it is.</summary>
+    public IPeerIdentity? Identity { get; init; }
+
     /// <summary>Null if the transport has no such feature.</summary>
     public IInlineReads? InlineReads { get; init; }
 

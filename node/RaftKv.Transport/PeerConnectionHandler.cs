@@ -6,8 +6,7 @@ namespace RaftKv.Transport;
 
 /// <summary>
 /// Kestrel calls this for every connection to the peer port: <c>kestrel.Listen(address, port, listen =&gt;
-/// listen.UseConnectionHandler&lt;PeerConnectionHandler&gt;())</c>. For TLS, <c>listen.UseHttps(…)</c> would come before it, and nothing
-/// would change here.
+/// listen.UseConnectionHandler&lt;PeerConnectionHandler&gt;())</c>. TLS has ended below it.
 /// </summary>
 /// <remarks>A singleton. Kestrel disposes the connection when the returned task ends. The task never fails.</remarks>
 public sealed class PeerConnectionHandler(TcpPeerLinks links) : ConnectionHandler
@@ -18,6 +17,7 @@ public sealed class PeerConnectionHandler(TcpPeerLinks links) : ConnectionHandle
         PeerConnection accepted = new(connection.Transport, RemoteOf(connection), () => Abort(connection))
         {
             InlineReads = connection.Features.Get<IInlineReads>(),
+            Identity = connection.Features.Get<IPeerIdentity>(),
         };
 
         // These connections never end by themselves. Without this, Kestrel would wait for them until its time to shut down is over.

@@ -4,21 +4,40 @@ using System.Net.Sockets;
 
 namespace RaftKv.Transport;
 
-/// <summary>Makes outgoing connections: from a name to an address, a socket and its pipes. TLS would come between the last two.</summary>
+/// <summary>Makes outgoing connections: from a name to an address, a socket, TLS, and its pipes.</summary>
 internal static class PeerDialer
 {
     private const int WriteSegmentBytes = 64 * 1024;
     private const int ReadBufferBytes = 4096; // the peer sends nothing but its Hello on this connection
 
-    /// <summary>Tries the addresses of the host one after the other. Throws SocketException or OperationCanceledException.</summary>
+    /// <summary>
+    /// Throws SocketException, IOException or OperationCanceledException. A certificate that is refused never leads to plain text.
+    /// </summary>
     public static async Task<PeerConnection> ConnectAsync(string host, int port, TransportOptions options, CancellationToken cancel)
+    {
+        NetworkStream plain = await OpenAsync(host, port, options, cancel);
+        string remote = $"{host}:{port}";
+        if (options.Tls is not { } tls) return new PeerConnection(new StreamPipes(plain), remote, plain.Dispose);
+        try
+        {
+            var (stream, identity) = await tls.ConnectAsync(plain, plain.Dispose, cancel);
+            return new PeerConnection(new StreamPipes(stream), remote, plain.Dispose) { Identity = identity };
+        }
+        catch (IOException failure) when (tls.AllowsPlain && failure is not PeerRefusedException)
+        {
+            return await ConnectAsync(host, port, options with { Tls = null }, cancel);
+        }
+    }
+
+    /// <summary>Tries the addresses of the host one after the other.</summary>
+    private static async Task<NetworkStream> OpenAsync(string host, int port, TransportOptions options, CancellationToken cancel)
     {
         SocketException? failure = null;
         foreach (IPAddress address in await Dns.GetHostAddressesAsync(host, cancel))
         {
             try
             {
-                return await ConnectAsync(new IPEndPoint(address, port), options, cancel);
+                return await OpenAsync(new IPEndPoint(address, port), options, cancel);
             }
             catch (SocketException exception)
             {
@@ -29,7 +48,7 @@ internal static class PeerDialer
         throw failure ?? new SocketException((int)SocketError.HostNotFound);
     }
 
-    private static async Task<PeerConnection> ConnectAsync(IPEndPoint address, TransportOptions options, CancellationToken cancel)
+    private static async Task<NetworkStream> OpenAsync(IPEndPoint address, TransportOptions options, CancellationToken cancel)
     {
         Socket socket = new(address.AddressFamily, SocketType.Stream, ProtocolType.Tcp);
         try
@@ -43,8 +62,7 @@ internal static class PeerDialer
             throw;
         }
 
-        NetworkStream stream = new(socket, ownsSocket: true);
-        return new PeerConnection(new StreamPipes(stream), address.ToString(), stream.Dispose);
+        return new NetworkStream(socket, ownsSocket: true);
     }
 
     /// <summary>

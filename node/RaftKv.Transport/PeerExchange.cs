@@ -44,17 +44,17 @@ public static class PeerExchange
     /// Answers on a port that has no links yet. A Hello gets no answer, nor does a question for which <paramref name="answer"/> has none.
     /// Throws <see cref="IOException"/> and <see cref="MalformedException"/>.
     /// </summary>
-    public static async Task AnswerAsync(Stream connection, Func<byte[], byte[]?> answer, CancellationToken cancel)
+    public static async Task AnswerAsync(Stream connection, IPeerIdentity? asker, Func<byte[], byte[]?> answer, CancellationToken cancel)
     {
         var (kind, body) = await Handshake.ReceiveFirstAsync(PipeReader.Create(connection), cancel);
-        if (kind == FrameKind.Exchange && answer(ContentOf(body)) is { } content)
-            await SendAsync(PipeWriter.Create(connection), content, cancel);
+        if (asker?.Refusal is { } refusal) await Handshake.SendRefusalAsync(PipeWriter.Create(connection), refusal, cancel);
+        else if (kind == FrameKind.Exchange && answer(ContentOf(body)) is { } content) await SendAsync(PipeWriter.Create(connection), content, cancel);
     }
 
     internal static async Task AnswerAsync(PeerConnection connection, byte[] body, IMembership membership, TransportOptions options)
     {
         using CancellationTokenSource deadline = new(options.ExchangeTimeout);
-        await SendAsync(connection.Output, await membership.AnswerAsync(ContentOf(body)).WaitAsync(deadline.Token), deadline.Token);
+        await SendAsync(connection.Output, await membership.AnswerAsync(ContentOf(body), connection.Identity).WaitAsync(deadline.Token), deadline.Token);
     }
 
     private static async Task SendAsync(PipeWriter output, byte[] content, CancellationToken cancel)
@@ -75,7 +75,11 @@ public static class PeerExchange
             ReadOnlySequence<byte> buffer = read.Buffer;
             if (buffer.FirstSpan.StartsWith("HTTP"u8)) throw new MalformedException(Handshake.HttpAnswers);
             if (PeerFrame.TryRead(ref buffer, out FrameKind kind, out byte[] body))
+            {
+                Handshake.ThrowIfRefusal(kind, body);
                 return kind == FrameKind.Exchange ? ContentOf(body) : throw new MalformedException($"an answer of kind {(byte)kind}");
+            }
+
             input.AdvanceTo(buffer.Start, buffer.End);
             if (read.IsCompleted) throw new EndOfStreamException("closed without an answer: it is starting or stopping, or runs an older release");
         }

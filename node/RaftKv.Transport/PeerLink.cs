@@ -225,6 +225,7 @@ internal sealed class PeerLink(
 
             using (CancellationTokenSource deadline = Deadline(options.HelloTimeout, stopping))
             {
+                if (connection.Identity?.RefusalOf(_peer.Node, _peer.Name) is { } pretence) throw new PeerRefusedException(pretence);
                 Hello hello = Handshake.HelloTo(_peer.Node, own, membership) with { Addressee = _peer.Node, Channel = channel };
                 await Handshake.SendAsync(connection.Output, hello, deadline.Token);
                 Hello answer = await Handshake.ReceiveAsync(connection.Input, deadline.Token);
@@ -233,7 +234,8 @@ internal sealed class PeerLink(
         }
         catch (Exception exception) when (!stopping.IsCancellationRequested)
         {
-            string reason = connection is null ? CloseReason.Unreachable : CloseReason.Of(exception, connection);
+            string reason = exception is PeerRefusedException ? CloseReason.Refused
+                : connection is null ? CloseReason.Unreachable : CloseReason.Of(exception, connection);
             log.CannotOpen(_peer, reason, exception);
             metrics.Closed(_peer.Name, channel, Direction.Dialled, reason);
         }

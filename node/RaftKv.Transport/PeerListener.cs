@@ -165,18 +165,21 @@ internal sealed class PeerListener(
     /// </summary>
     private async Task<(PeerLink? Link, bool IsHttp)> TryShakeHandsAsync(PeerConnection connection)
     {
+        using CancellationTokenSource deadline = new(options.HelloTimeout);
         try
         {
-            using CancellationTokenSource deadline = new(options.HelloTimeout);
             if (await StrayHttp.BeginsAsync(connection.Input, deadline.Token)) return (null, true);
             var (kind, body) = await Handshake.ReceiveFirstAsync(connection.Input, deadline.Token);
+            if (connection.Identity?.Refusal is { } unproved) throw new PeerRefusedException(unproved);
             if (kind == FrameKind.Exchange)
             {
                 await PeerExchange.AnswerAsync(connection, body, membership, options);
                 return (null, false);
             }
 
+            // Before the membership hears the Hello: what that says can end this node.
             Hello hello = Handshake.Parse(body);
+            if (connection.Identity?.RefusalOf(hello.Node, hello.Name) is { } pretence) throw new PeerRefusedException(pretence);
             PeerLink? link = linkTo(hello.Node, hello.Channel);
             (string? refusal, string reason) = (Hello.Refusal(own, hello), RefuseReason.Hello);
             if (refusal is null)
@@ -195,6 +198,13 @@ internal sealed class PeerListener(
             TellBegin(link!, connection, hello);
             metrics.Opened(link!.Peer.Name, link.Channel, Direction.Accepted);
             return (link, false);
+        }
+        catch (PeerRefusedException refusal)
+        {
+            log.RefusedCertificate(connection.Remote, refusal.Message);
+            metrics.Refused(TransportMetrics.NoPeer, Direction.Accepted, RefuseReason.Certificate);
+            await Handshake.SendRefusalAsync(connection.Output, refusal.Message, deadline.Token);
+            return (null, false);
         }
         finally
         {

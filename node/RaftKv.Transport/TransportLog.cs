@@ -33,6 +33,11 @@ internal sealed partial class TransportLog(ILogger logger, LogLimiter limiter)
         if (limiter.Allows("accepted " + node, refusal)) ConnectionRefused(level, remote, refusal);
     }
 
+    public void RefusedCertificate(string remote, string refusal)
+    {
+        if (limiter.Allows("accepted " + remote, refusal)) ConnectionRefused(LogLevel.Error, remote, refusal);
+    }
+
     public void TooManyHandshakes(string remote, int limit)
     {
         if (limiter.Allows("listener", RefuseReason.TooMany)) HandshakesExceeded(remote, limit);

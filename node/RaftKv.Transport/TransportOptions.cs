@@ -8,6 +8,9 @@ public sealed record TransportOptions
     /// <summary>The largest frame that is sent or accepted.</summary>
     internal const int MaxFrameBytes = PeerFrame.HeaderBytes + PeerFrame.MaxBodyBytes;
 
+    /// <summary>Null: peers are dialled in plain text.</summary>
+    public IPeerTls? Tls { get; init; }
+
     /// <summary>How many frames may wait for one peer or be on their way to it. Further ones are dropped.</summary>
     public int MaxQueuedFrames { get; init; } = 4096;
 
@@ -32,7 +35,7 @@ public sealed record TransportOptions
     /// <summary>How long the answer to a <see cref="PeerExchange"/> may take.</summary>
     public TimeSpan ExchangeTimeout => 2 * HelloTimeout;
 
-    /// <summary>How long it may take to resolve a name and to connect.</summary>
+    /// <summary>How long it may take to resolve a name and to connect, with the handshake of TLS.</summary>
     public TimeSpan ConnectTimeout { get; init; } = TimeSpan.FromSeconds(2);
 
     /// <summary>The wait after the first failure. It doubles with each further one.</summary>

@@ -36,7 +36,7 @@ internal static class BenchProfileVerb
         GlobalOptions.Refuse(result, "profile", GlobalOptions.Endpoints, GlobalOptions.Output);
         LoadPlan plan = PlanOf(result);
         string playground = result.GetValue(s_dataDirectory)!;
-        using NodeClient client = new(plan.RequestTimeout);
+        using NodeClient client = new(plan.RequestTimeout, plan.Tls);
         ProfileTarget target = await ProfileTarget.FindAsync(playground, client, cancellation);
         if (Perf.Program.WhyMissing() is { } why) throw new CommandException(ExitCode.Usage, why);
         string directory = BenchVerb.OutputDirectory(result, s_out)!;

@@ -3,6 +3,7 @@ using System.Globalization;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
 using RaftKv.Client;
+using RaftKv.Shardctl.Security;
 
 namespace RaftKv.Shardctl.Bench;
 
@@ -46,7 +47,7 @@ internal static class BenchVerb
     {
         bool isJson = GlobalOptions.IsJson(result);
         LoadPlan plan = PlanOf(result);
-        using NodeClient nodes = new(GlobalOptions.TimeoutOf(result));
+        using NodeClient nodes = GlobalOptions.NodeClientOf(result);
         IServerMeter meter = MeterOf(result, plan, nodes);
         try
         {
@@ -73,6 +74,7 @@ internal static class BenchVerb
         {
             Protocol = protocol,
             Endpoints = [.. GlobalOptions.EndpointsOf(result)],
+            Tls = ClusterAccess.Of(result).Tls,
             Clients = clients,
             Connections = result.GetResult(s_connections) is null ? connections : result.GetValue(s_connections),
             ValueBytes = result.GetValue(s_valueBytes),

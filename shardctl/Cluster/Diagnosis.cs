@@ -25,10 +25,20 @@ internal sealed class Diagnosis(
         [.. Silences(), .. ControllerWithoutMajority(), .. MissingVoters(), .. _answering.SelectMany(Faults), .. Alarms()];
 
     public ImmutableArray<string> Warnings() =>
-        [.. FullDisks(), .. FewReplicas(), .. FewControllers(), .. MixedReleases(), .. LargeOnlyShard()];
+        [.. FullDisks(), .. FewReplicas(), .. FewControllers(), .. MixedReleases(), .. LargeOnlyShard(), .. SecurityAlarms(), .. PlainText()];
 
     private IEnumerable<string> Alarms() =>
         (_cluster?.Alarms ?? []).Select(alarm => $"the alarm {alarm} is raised, so puts are refused; 'etcdctl alarm disarm' ends it");
+
+    private IEnumerable<string> SecurityAlarms() =>
+        from node in _answering from alarm in node.Security?.Alarms ?? [] select $"{node.Node}: {alarm.Text}";
+
+    private IEnumerable<string> PlainText() =>
+        from port in ((string Who, Func<SecurityStatus, TlsStatus?> Of)[])[("clients", one => one.Clients), ("peers", one => one.Peers)]
+        let open = _answering.Where(node => node.Security is { } security && port.Of(security) is { AllowsPlain: true }).ToArray()
+        where open.Length > 0
+        select $"plain text from {port.Who} is still allowed on {string.Join(", ", open.Select(node => node.Node))}; "
+            + $"such connections now: {open.Sum(node => port.Of(node.Security!)!.PlainConnections)}";
 
     private IEnumerable<string> Silences()
     {

@@ -3,6 +3,7 @@ using System.Diagnostics;
 using RaftKv.Client;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Admin;
+using RaftKv.Shardctl.Security;
 
 namespace RaftKv.Shardctl.Cluster;
 
@@ -38,7 +39,7 @@ internal static class TransferVerb
     {
         TimeSpan timeout = session.Line.GetValue(Change.Wait) ?? GlobalOptions.TimeoutOf(session.Line);
         if (timeout == Timeout.InfiniteTimeSpan || timeout > LongestTry) timeout = LongestTry;
-        using RaftKvClient client = KeyArgument.Connect(session.Endpoints, timeout);
+        using RaftKvClient client = ClusterAccess.Of(session.Line).Connect(session.Endpoints, timeout);
         TransferResult transfer = await client.TransferLeaderAsync(shard, node);
         if (transfer.Error is { } error)
         {

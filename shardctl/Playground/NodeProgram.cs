@@ -21,7 +21,10 @@ internal sealed class NodeProgram(string path, PlaygroundSettings settings, IRea
     }
 
     private static string[] Arguments(PlaygroundNode node) =>
-        ["--name", node.Name, "--data-dir", node.Directory, "--listen-client", node.Client.ToString(), "--listen-peer", node.Peer];
+    [
+        "--name", node.Name, "--data-dir", node.Directory, "--listen-client", node.Client.Address, "--listen-peer", node.Peer,
+        .. node.TlsDirectory is null ? [] : (string[])["--tls-dir", node.TlsDirectory],
+    ];
 
     private string[] Initial() =>
         ["--initial-cluster", string.Join(',', nodes.Select(node => $"{node.Name}={node.Peer}")), "--initial-shards", $"{settings.Shards}", "--replicas", $"{settings.Replicas}"];

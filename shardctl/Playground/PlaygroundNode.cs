@@ -8,14 +8,15 @@ namespace RaftKv.Shardctl.Playground;
 /// (i − 1), and peers one above that.
 /// </summary>
 /// <param name="Directory">Absolute.</param>
-internal sealed record PlaygroundNode(string Name, int ClientPort, string Directory)
+/// <param name="TlsDirectory">Null: it speaks plain text.</param>
+internal sealed record PlaygroundNode(string Name, int ClientPort, string Directory, string? TlsDirectory = null)
 {
     public const string Host = "127.0.0.1";
     private const int PortStep = 10;
 
     public int PeerPort => ClientPort + 1;
 
-    public ClientEndpoint Client => new(Host, ClientPort);
+    public ClientEndpoint Client => new(Host, ClientPort) { IsTls = TlsDirectory is not null };
 
     public string Peer => string.Create(CultureInfo.InvariantCulture, $"{Host}:{PeerPort}");
 
@@ -32,7 +33,9 @@ internal sealed record PlaygroundNode(string Name, int ClientPort, string Direct
 
     public static PlaygroundNode[] All(PlaygroundSettings settings, string directory) =>
     [
-        .. Enumerable.Range(0, settings.Nodes).Select(i => new PlaygroundNode($"n{i + 1}", settings.ClientPort + (PortStep * i), Path.Combine(directory, $"n{i + 1}"))),
+        .. Enumerable.Range(0, settings.Nodes).Select(i => new PlaygroundNode(
+            $"n{i + 1}", settings.ClientPort + (PortStep * i), Path.Combine(directory, $"n{i + 1}"),
+            settings.Secure ? PlaygroundCertificates.In(directory).PathOf($"n{i + 1}") : null)),
     ];
 
     /// <summary>

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using RaftKv.Client;
+using RaftKv.Shardctl.Security;
 
 namespace RaftKv.Shardctl.Playground;
 
@@ -7,7 +8,8 @@ namespace RaftKv.Shardctl.Playground;
 /// <remarks>
 /// Ends only processes that it started itself. If somebody else has started a node in the directory, it is watched, and named at the end.
 /// </remarks>
-internal sealed class PlaygroundRun(Screen screen, PlaygroundSettings settings, IReadOnlyList<PlaygroundNode> nodes, NodeProgram program, PlaygroundText text) : IDisposable
+internal sealed class PlaygroundRun(
+    Screen screen, PlaygroundSettings settings, IReadOnlyList<PlaygroundNode> nodes, NodeProgram program, ClusterAccess access, PlaygroundText text) : IDisposable
 {
     private static readonly TimeSpan StartPatience = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan StopPatience = TimeSpan.FromSeconds(10);
@@ -23,7 +25,7 @@ internal sealed class PlaygroundRun(Screen screen, PlaygroundSettings settings, 
 
     /// <summary>By name. Nodes that have joined are watched too, because they lead shards.</summary>
     private readonly Dictionary<string, ClientEndpoint> _watched = nodes.ToDictionary(node => node.Name, node => node.Client);
-    private readonly NodeClient _looker = new(LookTimeout);
+    private readonly NodeClient _looker = access.NewNodeClient(LookTimeout);
 
     /// <summary>
     /// Returns after a signal to stop. Throws <see cref="CommandException"/> if the cluster does not come up. Either way nothing that it
@@ -66,7 +68,7 @@ internal sealed class PlaygroundRun(Screen screen, PlaygroundSettings settings, 
     private async Task WaitUntilReadyAsync(Action<int> onTaken, Action<string> onAbsent, CancellationToken stop)
     {
         using CancellationTokenSource giveUp = CancellationTokenSource.CreateLinkedTokenSource(stop);
-        Task probe = ReadinessProbe.RunAsync([.. nodes.Select(node => node.Client)], settings.InitialMap(), StartPatience, onTaken, giveUp.Token);
+        Task probe = ReadinessProbe.RunAsync(access, [.. nodes.Select(node => node.Client)], settings.InitialMap(), StartPatience, onTaken, giveUp.Token);
         Task ready = Task.WhenAll(probe, WaitUntilNodesReadyAsync(giveUp.Token));
         Task late = Task.Delay(ClusterWatch.Patience, giveUp.Token);
         List<Task> open = [ready, late, .. _started.Select(started => started.Exited)];

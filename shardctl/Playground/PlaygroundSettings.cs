@@ -5,15 +5,15 @@ using RaftKv.Contracts;
 namespace RaftKv.Shardctl.Playground;
 
 /// <summary>The options of the command line; null for those that were not given.</summary>
-internal sealed record PlaygroundRequest(int? Nodes, int? Shards, int? Replicas, int? ClientPort);
+internal sealed record PlaygroundRequest(int? Nodes, int? Shards, int? Replicas, int? ClientPort, bool Secure = false);
 
 /// <summary>
 /// What a playground consists of. It is kept in <c>DIR/playground.json</c>, so that nobody has to repeat the options to go on:
-/// <code>{ "nodes": 3, "shards": 8, "replicas": 3, "clientPort": 2379 }</code>
+/// <code>{ "nodes": 3, "shards": 8, "replicas": 3, "clientPort": 2379, "secure": false }</code>
 /// Invariants: 1 ≤ Nodes ≤ <see cref="MaxNodes"/>, Nodes ≠ 2; 1 ≤ Replicas ≤ Nodes; 1 ≤ Shards ≤ <see cref="MaxShards"/>; all ports are
 /// below 65536.
 /// </summary>
-internal sealed record PlaygroundSettings(int Nodes, int Shards, int Replicas, int ClientPort)
+internal sealed record PlaygroundSettings(int Nodes, int Shards, int Replicas, int ClientPort, bool Secure = false)
 {
     public const int MaxNodes = 25;
     public const int MaxShards = 4096;
@@ -36,7 +36,8 @@ internal sealed record PlaygroundSettings(int Nodes, int Shards, int Replicas, i
             nodes,
             request.Shards ?? found?.Shards ?? DefaultShards,
             request.Replicas ?? found?.Replicas ?? Math.Min(DefaultReplicas, nodes),
-            request.ClientPort ?? found?.ClientPort ?? DefaultClientPort);
+            request.ClientPort ?? found?.ClientPort ?? DefaultClientPort,
+            request.Secure || found is { Secure: true });
         if (found is not null && settings with { ClientPort = found.ClientPort } != found)
             throw new CommandException(ExitCode.Usage, $"{shownDirectory} holds a playground of {found}; use another --data-dir, or delete that one to begin anew");
         settings.Check();
@@ -53,7 +54,7 @@ internal sealed record PlaygroundSettings(int Nodes, int Shards, int Replicas, i
 
     public ShardMap InitialMap() => ShardMap.Initial([.. PlaygroundNode.All(this, "").Select(node => node.Name)], Shards, Replicas);
 
-    public override string ToString() => $"{Plural(Nodes, "node")}, {Plural(Shards, "shard")} and {Plural(Replicas, "replica")} of each";
+    public override string ToString() => $"{Plural(Nodes, "node")}, {Plural(Shards, "shard")} and {Plural(Replicas, "replica")} of each{(Secure ? ", secure" : "")}";
 
     public static string Plural(int count, string noun) => count == 1 ? $"1 {noun}" : $"{count} {noun}s";
 

@@ -1,4 +1,5 @@
 using System.Globalization;
+using RaftKv.Shardctl.Security;
 
 namespace RaftKv.Shardctl.Playground;
 
@@ -16,13 +17,17 @@ internal sealed class PlaygroundText(Screen screen, PlaygroundSettings settings,
         screen.Table(["node", "clients", "peers", "process", "data"], [.. nodes.Select(node => Row(node.Node, node.IsUp))], "peers", "process");
         screen.Line();
         screen.Line("Try it from another terminal:");
-        Command($"curl -X PUT --data-binary 'hello' {up[0].Client.Url}v1/kv/greeting");
-        Command($"curl {up[1 % up.Length].Client.Url}v1/kv/greeting");
-        Command($"curl {up[0].Client.Url}v1/shards");
+        string root = Path.GetFullPath(PlaygroundCertificates.In(directory).PathOf(CertificateFolder.RootUser));
+        string curl = settings.Secure ? $"curl --cacert \"$T/ca.crt\" --cert \"$T/tls.crt\" --key \"$T/tls.key\"" : "curl";
+        if (settings.Secure) Command($"T={ShellWord.Quote(root)}");
+        Command($"{curl} -X PUT --data-binary 'hello' {up[0].Client.Url}v1/kv/greeting");
+        Command($"{curl} {up[1 % up.Length].Client.Url}v1/kv/greeting");
+        Command($"{curl} {up[0].Client.Url}v1/shards");
         if (settings.Replicas >= 3) Command($"kill -9 \"$(cat {Shown(up[0])}/node.pid)\"");
         screen.Line();
         screen.Line("Let shardctl know all nodes, so that it still works when one is down:");
         Command($"export SHARDCTL_ENDPOINTS={string.Join(',', nodes.Select(node => node.Node.Client))}");
+        if (settings.Secure) Command($"export {ClusterAccess.DirectoryVariable}={ShellWord.Quote(root)}");
         screen.Line();
         screen.Line("Ctrl-C stops the nodes. What happens to them is shown here.");
     }

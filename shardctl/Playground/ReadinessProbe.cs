@@ -3,6 +3,7 @@ using System.Globalization;
 using System.Text;
 using RaftKv.Client;
 using RaftKv.Contracts;
+using RaftKv.Shardctl.Security;
 
 namespace RaftKv.Shardctl.Playground;
 
@@ -23,9 +24,10 @@ internal static class ReadinessProbe
     /// </summary>
     /// <param name="timeout">For each shard.</param>
     /// <param name="onTaken">Called with the number of shards that have taken it, from any thread.</param>
-    public static async Task RunAsync(ImmutableArray<ClientEndpoint> endpoints, ShardMap map, TimeSpan timeout, Action<int> onTaken, CancellationToken cancellation)
+    public static async Task RunAsync(
+        ClusterAccess access, ImmutableArray<ClientEndpoint> endpoints, ShardMap map, TimeSpan timeout, Action<int> onTaken, CancellationToken cancellation)
     {
-        using RaftKvClient client = new(new RaftKvClientOptions { Endpoints = endpoints, Timeout = timeout, IdempotencyKeys = false });
+        using RaftKvClient client = new(access.OptionsFor(endpoints, timeout) with { IdempotencyKeys = false });
         int taken = 0;
         ParallelOptions options = new() { MaxDegreeOfParallelism = Parallelism, CancellationToken = cancellation };
         await Parallel.ForEachAsync(Keys(map), options, async (key, token) =>

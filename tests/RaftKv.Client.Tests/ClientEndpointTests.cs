@@ -24,7 +24,7 @@ public sealed class ClientEndpointTests
     [InlineData("host:65536")]
     [InlineData("host:-1")]
     [InlineData("::1:2379")]
-    [InlineData("https://host:2379")]
+    [InlineData("ftp://host:2379")]
     [InlineData("ho st:2379")]
     [InlineData("host/path:2379")]
     public void Anything_else_is_refused(string text) => Assert.False(ClientEndpoint.TryParse(text, out _));

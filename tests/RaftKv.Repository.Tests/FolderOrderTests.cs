@@ -13,7 +13,7 @@ public sealed partial class FolderOrderTests
 
     private static readonly string[] s_kvFolders = ["Requests", "Shard", "Routing", "Spanning", "Watching"];
     private static readonly string[] s_nodeFolders =
-        ["Native", "Options", "Storage", "Sockets", "Cluster", "Telemetry", "Calls", "Services", "Web", "Etcd", "Http", "Direct", "Host"];
+        ["Native", "Options", "Security", "Storage", "Sockets", "Cluster", "Telemetry", "Calls", "Services", "Web", "Etcd", "Http", "Direct", "Host"];
 
     [Fact]
     public void Every_file_is_in_one_of_the_folders_of_its_tree()

@@ -80,6 +80,6 @@ public sealed class MembershipTests
 
         public bool Keeps(Hello other) => IsKept;
 
-        public Task<byte[]> AnswerAsync(byte[] question) => Task.FromResult(Enumerable.Repeat(question[0], 1 << 20).ToArray());
+        public Task<byte[]> AnswerAsync(byte[] question, IPeerIdentity? asker) => Task.FromResult(Enumerable.Repeat(question[0], 1 << 20).ToArray());
     }
 }

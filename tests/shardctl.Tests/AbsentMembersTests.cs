@@ -1,6 +1,7 @@
 using RaftKv.Client;
 using RaftKv.Contracts;
 using RaftKv.Shardctl.Playground;
+using RaftKv.Shardctl.Security;
 using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Shardctl.Tests;
@@ -30,7 +31,7 @@ public sealed class AbsentMembersTests
     {
         await using FakeNode node = new(FakeReply.Problem(504, "outcome-unknown", "unknown"));
         using CancellationTokenSource limit = new(TimeSpan.FromSeconds(30));
-        await Assert.ThrowsAsync<CommandException>(() => ReadinessProbe.RunAsync(
+        await Assert.ThrowsAsync<CommandException>(() => ReadinessProbe.RunAsync(ClusterAccess.Open,
             [node.Endpoint], ShardMap.Initial(["n1"], 1, 1), TimeSpan.FromMilliseconds(200), _ => { }, limit.Token));
     }
 }

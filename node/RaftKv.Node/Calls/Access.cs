@@ -1,3 +1,4 @@
+using RaftKv.Contracts;
 using RaftKv.Kv;
 
 namespace RaftKv.Node.Calls;
@@ -30,7 +31,8 @@ internal enum AccessAction
 /// <remarks>
 /// The dispatcher would be too late, because renewals and watches merge many clients into one request. Any thread. Hot path.
 /// </remarks>
-internal class Access
+/// <param name="allowsAnonymous">Whether a client of a port with TLS may come without a certificate.</param>
+internal class Access(bool allowsAnonymous = false)
 {
     /// <summary>Throws <see cref="ApiException"/> if the caller may not do this.</summary>
     public void Check(in Caller caller, AccessAction action, in Footprint keys = default)
@@ -38,8 +40,14 @@ internal class Access
         if (!ReferenceEquals(caller.Identity, Identity.Node)) Authorize(caller.Identity, action, keys);
     }
 
-    /// <summary>There are no permissions yet, so it allows everything.</summary>
+    /// <summary>There are no permissions yet, so a client with a certificate may do everything.</summary>
     protected virtual void Authorize(Identity identity, AccessAction action, in Footprint keys)
     {
+        if (identity.Origin is not { } origin) return;
+        if (origin.IsRefusedAsPlain) throw new ApiException(ErrorCode.BadArgument, Security.Origin.PlainClientRefusal);
+        if (origin.Certificate?.Refusal is { } refusal) throw new ApiException(ErrorCode.Unauthenticated, refusal);
+        if (allowsAnonymous) return;
+        if (origin.Certificate is null) throw new ApiException(ErrorCode.Unauthenticated, "this node needs a client certificate");
+        if (origin.Certificate.Nodes.Count > 0) throw new ApiException(ErrorCode.Unauthenticated, $"{origin.Certificate.Title} is a node's, not a user's");
     }
 }

@@ -3,15 +3,6 @@ using RaftKv.Node.Native;
 
 namespace RaftKv.Node.Calls;
 
-/// <summary>Who makes a call. No client has a name yet.</summary>
-internal sealed record Identity(string Name)
-{
-    public static Identity Anonymous { get; } = new("");
-
-    /// <summary>This node: for its probes, and for the steps of a call that <see cref="Access"/> has allowed as a whole.</summary>
-    public static Identity Node { get; } = new("raftkv:node");
-}
-
 /// <summary>Who waits for the answer to a call and for how long, whichever way the call came in.</summary>
 /// <param name="TimeoutMillis">For each question to a shard. A long answer takes many questions.</param>
 /// <param name="Expiry">The end of the whole call, in µs of <see cref="BootClock"/>.</param>
@@ -43,8 +34,8 @@ internal readonly record struct Caller(
     public static Caller OfNode(long deadline) => new(Identity.Node, int.MaxValue, deadline);
 
     /// <param name="deadline">Null if the client has named none.</param>
-    public static Caller OfEtcd(long? deadline, Limits limits, AnswerMemory? memory = null, CancellationToken gone = default) =>
-        new(Identity.Anonymous, deadline is null ? limits.DefaultDeadlineMillis : limits.MaxDeadlineMillis, deadline ?? long.MaxValue, memory, gone)
+    public static Caller OfEtcd(Identity identity, long? deadline, Limits limits, AnswerMemory? memory = null, CancellationToken gone = default) =>
+        new(identity, deadline is null ? limits.DefaultDeadlineMillis : limits.MaxDeadlineMillis, deadline ?? long.MaxValue, memory, gone)
         {
             EndsWithoutLeader = true,
             AbandonsWhenGone = true,

@@ -13,11 +13,11 @@ internal static class FounderMeeting
     /// </summary>
     public static async Task<IReadOnlyDictionary<string, ulong>> AwaitAsync(NodeOptions options, BoundPorts ports, FounderState own)
     {
-        TransportOptions transport = options.ToTransportOptions();
+        TransportOptions transport = ports.Tls.Transport;
         ClusterMember[] others = [.. options.InitialCluster!.Where(member => member.Name != options.Name)];
         Founding founding = new(options.Name, own);
         await using InterimServer server = new(
-            ports.SocketOf(ports.Peer), transport.HelloTimeout, (stream, cancel) => PeerExchange.AnswerAsync(stream, Answer, cancel));
+            ports.SocketOf(ports.Peer), ports.Tls.Peer, transport.HelloTimeout, (stream, asker, cancel) => PeerExchange.AnswerAsync(stream, asker, Answer, cancel));
         while (true)
         {
             switch (founding.OnRound(await Task.WhenAll(others.Select(AskAsync))))

@@ -71,7 +71,7 @@ internal sealed class Joiner(NodeOptions options, IReadOnlyList<ClusterMember> m
         {
             try
             {
-                return await question.AskAsync(Member, options.ToTransportOptions(), wait.Stop);
+                return await question.AskAsync(Member, wait.Tls.Transport, wait.Stop);
             }
             catch (MalformedException other)
             {

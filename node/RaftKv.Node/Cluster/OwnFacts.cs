@@ -17,7 +17,7 @@ internal static class OwnFacts
         return new NodeFacts(options.Name, diskId, PeerAddressOf(options, ports.Peer, hints, listenedAt))
         {
             // A node that listens on all addresses and advertises none has no URL that holds on other machines.
-            ClientUrl = options.AdvertiseClient ?? (IsWildcard(ports.Client) ? "" : $"http://{ports.Client}"),
+            ClientUrl = options.AdvertiseClient ?? (IsWildcard(ports.Client) ? "" : $"{options.ClientScheme}://{ports.Client}"),
             Zone = options.Zone,
             CapacityBytes = new DriveInfo(directory.Path).TotalSize,
             ElectionPriority = (byte)options.ElectionPriority,

@@ -90,11 +90,13 @@ internal sealed class PeerMembership(BootedNode node, DataDirectory directory, P
         RefusalOf(other) is null
         || (_state.Nodes[other.Node].State == NodeState.Removed && _leavingDisks.GetValueOrDefault(other.Node) == other.DiskId);
 
-    public async Task<byte[]> AnswerAsync(byte[] question)
+    public async Task<byte[]> AnswerAsync(byte[] question, IPeerIdentity? asker)
     {
         await Task.Yield(); // The thread that has read the question also reads the frames of peers.
         if (FounderState.Question.SequenceEqual(question)) return StateForFounders().Encode();
-        return (await _exchange!.AnswerAsync(Question.Decode(question))).Encode();
+        Question asked = Question.Decode(question);
+        if (asked.Joiner is { } joiner && asker?.RefusalOf(joiner.Id, joiner.Name) is { } refusal) throw new PeerRefusedException(refusal);
+        return (await _exchange!.AnswerAsync(asked)).Encode();
     }
 
     private FounderState StateForFounders() => new(

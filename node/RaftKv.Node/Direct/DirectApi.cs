@@ -108,10 +108,10 @@ internal sealed class DirectApi(
         return null;
     }
 
-    public async Task AnswerAsync(IMessage rpc, IRangeAnswer answer, BudgetShare share, long? clientDeadline, CancellationToken gone)
+    public async Task AnswerAsync(Identity identity, IMessage rpc, IRangeAnswer answer, BudgetShare share, long? clientDeadline, CancellationToken gone)
     {
         using AnswerMemory memory = new(share);
-        Caller caller = Caller.OfEtcd(clientDeadline, limits, memory, gone);
+        Caller caller = Caller.OfEtcd(identity, clientDeadline, limits, memory, gone);
         if (rpc is TxnRequest txn) await answer.WriteWholeAsync(await etcd.RunAsync(txn, caller, fence: null), [], gone);
         else await etcd.SeveralAsync((RangeRequest)rpc, answer, caller);
     }
@@ -181,7 +181,7 @@ internal sealed class DirectApi(
             _ => null,
         };
         long? named = BootClock.NowMicros + head.GrpcTimeoutMicros;
-        long deadline = Caller.OfEtcd(named, limits).Deadline;
+        long deadline = Caller.OfEtcd(Identity.Node, named, limits).Deadline;
         prepared = new(Call.EtcdKv, new KvRequest(operation ?? default, default), deadline, head.ContentLength) { ClientDeadline = named };
         return operation is not null && head.Method == "POST" && head.Parameters.Count == 0;
     }
@@ -211,7 +211,7 @@ internal sealed class DirectApi(
     }
 
     private DirectCall Begin(DirectFilter owner, in DirectRequest asked, in KvRequest request, byte[] encoded, IMessage? message = null) => keys.Post(
-        new Caller(Identity.Anonymous, int.MaxValue, asked.Deadline), request,
+        new Caller(owner.Identity, int.MaxValue, asked.Deadline), request,
         new DirectCall(owner, encoded, request.Operation, KeyHash.Of(request.Key.Span), asked.Deadline)
         {
             Call = asked.Call,

@@ -1,4 +1,5 @@
 using RaftKv.Kv;
+using RaftKv.Node.Calls;
 using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Direct;
@@ -15,6 +16,8 @@ internal abstract class DirectFilter(IFilteredConnection connection) : Connectio
     protected bool IsServersTurn => Environment.TickCount64 >= _serverTurnAt;
 
     public BudgetShare AnswerShare => Connection.Shares.Answers;
+
+    public Identity Identity => field ??= new Identity(Connection.Origin);
 
     /// <summary>The filter for a new connection. Without <paramref name="api"/> it passes all bytes on as they are.</summary>
     public static ConnectionFilter Of(IFilteredConnection connection, DirectApi? api) => new Undecided(connection, api);

@@ -12,7 +12,7 @@ namespace RaftKv.Node.Direct;
 /// A Range over several keys, or a Txn, that its connection's loop answers with the code of the endpoint. The pieces of a shard are copied
 /// once on their way to the socket; through Kestrel they would be copied four times. It runs in a <see cref="LoopContext"/>.
 /// </summary>
-internal sealed class DirectRpc(DirectApi api, Http2Output output, BudgetShare share, IMessage request, long? clientDeadline)
+internal sealed class DirectRpc(DirectApi api, Http2Output output, BudgetShare share, Identity identity, IMessage request, long? clientDeadline)
     : IDirectStream, IRangeAnswer, IDisposable
 {
     private readonly CancellationTokenSource _gone = new();
@@ -32,7 +32,7 @@ internal sealed class DirectRpc(DirectApi api, Http2Output output, BudgetShare s
         RpcException? error = null;
         try
         {
-            await api.AnswerAsync(request, this, share, clientDeadline, _gone.Token);
+            await api.AnswerAsync(identity, request, this, share, clientDeadline, _gone.Token);
         }
         catch (Exception failure) when (failure is ApiException or RpcException or OperationCanceledException)
         {

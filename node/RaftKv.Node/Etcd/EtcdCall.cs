@@ -48,7 +48,7 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, Caller
     public static EtcdCall Of(HttpContext http, DateTime deadline, Limits limits)
     {
         long? named = deadline == DateTime.MaxValue ? null : BootClock.NowMicros + (long)Math.Max(1, (deadline - DateTime.UtcNow).TotalMicroseconds);
-        return new EtcdCall(http, limits, Caller.OfEtcd(named, limits, http.NewAnswerMemory(), http.RequestAborted));
+        return new EtcdCall(http, limits, Caller.OfEtcd(http.Identity(), named, limits, http.NewAnswerMemory(), http.RequestAborted));
     }
 
     /// <summary>A call that may go on for long asks this between its steps. Otherwise it would hold up the node's stop.</summary>

@@ -8,6 +8,7 @@ using RaftKv.Kv;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Etcd;
 using RaftKv.Node.Http;
+using RaftKv.Node.Security;
 using RaftKv.Node.Sockets;
 using RaftKv.Node.Telemetry;
 using RaftKv.Node.Web;
@@ -117,6 +118,9 @@ internal sealed partial class HttpApi(
     private ValueTask AnswerAsync(HttpContext http, RequestTarget target, Route? route, Call call)
     {
         if (_isStopping && !call.IsProbe()) throw new ApiException(ErrorCode.ShuttingDown, $"node {nodeName} is stopping");
+        Origin? origin = http.Features.GetRequiredFeature<LoopConnection>().Origin;
+        if (origin is { IsRefusedAsPlain: true }) throw new ApiException(ErrorCode.BadArgument, Origin.PlainClientRefusal);
+        http.Features.Set(new Identity(origin));
         if (call != Call.None && !call.HasParameters()) target.Parameters([]);
         return call switch
         {

@@ -13,6 +13,7 @@ using RaftKv.Node.Etcd;
 using RaftKv.Node.Http;
 using RaftKv.Node.Native;
 using RaftKv.Node.Options;
+using RaftKv.Node.Security;
 using RaftKv.Node.Services;
 using RaftKv.Node.Sockets;
 using RaftKv.Node.Storage;
@@ -73,7 +74,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
 
     private NodeProcess(
         NodeOptions options, DescriptorPlan files, BoundPorts ports, DataDirectory directory, RocksEnvironment rocks, BootedNode node,
-        RocksShardStores stores, Access access, ILoggerFactory loggers, LogSwitch levels)
+        RocksShardStores stores, Access access, SecurityAlarms alarms, ILoggerFactory loggers, LogSwitch levels)
     {
         _directory = directory;
         _rocks = rocks;
@@ -82,7 +83,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         DiskIdentity identity = node.Identity;
         ulong bootId = NodeBoot.RandomId();
         LateReceiver receiver = new();
-        string clientUrl = options.AdvertiseClient ?? $"http://{ports.Client}";
+        string clientUrl = options.AdvertiseClient ?? $"{options.ClientScheme}://{ports.Client}";
         Hello hello = new(
             Hello.OldestProtocol, Hello.NewestProtocol, identity.ClusterId, node.Map.Digest(), identity.Node, identity.DiskId, bootId, default,
             identity.Name, node.Own.ClientUrl)
@@ -91,7 +92,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
             Release = Release.Own,
         };
         AddressBook addresses = new(node.Hints);
-        TransportOptions transport = options.ToTransportOptions();
+        TransportOptions transport = ports.Tls.Transport;
         _membership = new PeerMembership(node, directory, PeerDisks.Open(PosixDisk.OpenDirectory(directory.Path)), addresses);
         _keeper = new StateKeeper(node.State, state => directory.WriteState(state, identity.DiskId), loggers.CreateLogger<StateKeeper>());
         _links = new TcpPeerLinks(hello, [], receiver, loggers.CreateLogger<TcpPeerLinks>(), transport, membership: _membership);
@@ -127,7 +128,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         RequestDispatcher dispatcher = new(name, limits, _host.Worker, _metrics);
         ShardResolver shards = new(front.Map);
         NodeView view = new(
-            identity, bootId, controller, addresses, clientUrl, node.Own.PeerAddress, _host, front, _links, node.LogDisk, node.Log, _space, access, limits);
+            identity, bootId, controller, addresses, clientUrl, node.Own.PeerAddress, _host, front, _links, node.LogDisk, node.Log, _space, access, limits,
+            new SecurityView(ports.Tls, alarms));
         (Keys keys, Transactions transactions, Lists lists) = (new(dispatcher, access, front.Map), new(dispatcher, access, shards), new(dispatcher, access, shards));
         (Leases leases, Renewals renewals) = (new(dispatcher, access, shards), new(dispatcher, access, front.Map));
         Watches watches = new(dispatcher, access, shards, front.Map, WatchOptionsOf(options));
@@ -139,6 +141,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _metrics.Watch(controller, () => view.PeersOfOtherRelease);
         _metrics.Watch(() => watches.Count, () => watches.HistoryReads);
         _metrics.Watch(clients);
+        _metrics.Watch(ports.Tls, alarms);
         _metrics.Watch(front.Sequence.Counts);
 
         // The ways in.
@@ -169,12 +172,12 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     /// </summary>
     public static async Task<NodeProcess> StartAsync(
         NodeOptions options, DescriptorPlan files, BoundPorts ports, DataDirectory directory, Joiner? joiner,
-        Access access, ILoggerFactory loggers, LogSwitch levels)
+        Access access, SecurityAlarms alarms, ILoggerFactory loggers, LogSwitch levels)
     {
         RocksEnvironment rocks = new(BlockCacheBytes);
         RocksShardStores stores = new(directory.Shards, rocks, RocksStoreOptions.Default with { MaxOpenFiles = files.TableFilesPerStore }, options.Limits);
         BootedNode node = await NodeBoot.RunAsync(options, ports, directory, stores, joiner);
-        NodeProcess process = new(options, files, ports, directory, rocks, node, stores, access, loggers, levels);
+        NodeProcess process = new(options, files, ports, directory, rocks, node, stores, access, alarms, loggers, levels);
         process._pumps.Start();
         process._links.Start();
         await process._web.StartAsync();

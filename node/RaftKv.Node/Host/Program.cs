@@ -6,6 +6,7 @@ using RaftKv.Node.Calls;
 using RaftKv.Node.Cluster;
 using RaftKv.Node.Native;
 using RaftKv.Node.Options;
+using RaftKv.Node.Security;
 using RaftKv.Node.Sockets;
 using RaftKv.Node.Storage;
 using RaftKv.Node.Web;
@@ -25,6 +26,9 @@ internal static class Program
     private const int Stopped = 0;
     private const int Refused = 1;
     private const int Usage = 2;
+
+    /// <summary>How often certificates are read again, and alarms looked for.</summary>
+    private const int LookMillis = 5_000;
     private static readonly TimeSpan StopTimeout = TimeSpan.FromSeconds(9);
 
     public static async Task<int> Main(string[] arguments)
@@ -67,7 +71,7 @@ internal static class Program
         using PosixSignalRegistration interrupt = OnSignal(PosixSignal.SIGINT, stop, deadline);
 
         ProgramFiles.OpenAll();
-        await ServeAsync(options, new Access(), () => deadline.Change(StopTimeout, Timeout.InfiniteTimeSpan), stop.Token);
+        await ServeAsync(options, new Access(options.Allowed.HasFlag(Insecure.Anonymous)), () => deadline.Change(StopTimeout, Timeout.InfiniteTimeSpan), stop.Token);
         return Stopped;
     }
 
@@ -83,14 +87,17 @@ internal static class Program
         DescriptorPlan files = DescriptorPlan.Make(options);
         LogSwitch levels = new(options.LogLevel);
         using ILoggerFactory loggers = ConsoleLog.Create(levels, options.LogFormat);
-        StartWait wait = new(options, static why => ApiResponse.ProblemOf(ErrorCode.NoLeader, why), loggers.CreateLogger<StartWait>(), stop);
+        using NodeTls tls = new(options, loggers.CreateLogger<TlsPort>());
+        await using SecurityAlarms alarms = new(TimeSpan.FromMicroseconds(options.ScaledMicros(LookMillis)), loggers.CreateLogger<SecurityAlarms>());
+        alarms.Add(tls.Look);
+        StartWait wait = new(options, tls, static why => ApiResponse.ProblemOf(ErrorCode.NoLeader, why), loggers.CreateLogger<StartWait>(), stop);
         using BoundPorts ports = await BoundPorts.BindAsync(options, wait);
         Joiner? joiner = options.Join is { } members ? new(options, members, wait) : null;
         if (isNew && joiner is not null)
             await joiner.CheckAsync(OwnFacts.PeerAddressOf(options, ports.Peer, options.InitialCluster ?? [], listenedAt: null));
 
         using DataDirectory directory = DataDirectory.Open(options.DataDirectory);
-        NodeProcess node = await NodeProcess.StartAsync(options, files, ports, directory, joiner, access, loggers, levels);
+        NodeProcess node = await NodeProcess.StartAsync(options, files, ports, directory, joiner, access, alarms, loggers, levels);
         await Task.WhenAny(node.Removed, Task.Delay(Timeout.Infinite, stop));
         if (!stop.IsCancellationRequested) onRemoved();
         if (node.Removed.IsCompleted) Complain(PeerMembership.RemovalOf(options.Name), Stopped);

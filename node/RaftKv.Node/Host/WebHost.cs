@@ -36,7 +36,7 @@ internal static class WebHost
             kestrel.Listen(ports.Peer, listen => listen.UseConnectionHandler<PeerConnectionHandler>());
         });
         builder.Services.AddSingleton(services => new LoopTransport(
-            ports.SocketOf, services.GetRequiredService<IMemoryPoolFactory<byte>>().Create(), loggers.CreateLogger<SocketLoop>()));
+            ports, services.GetRequiredService<IMemoryPoolFactory<byte>>().Create(), loggers.CreateLogger<SocketLoop>()));
         // Kestrel asks the transport that was added last first.
         builder.Services.AddSingleton<IConnectionListenerFactory>(services => services.GetRequiredService<LoopTransport>());
         builder.Services.AddSingleton<IConnectionListenerFactory>(services => new SharedPortTransport(

@@ -32,6 +32,17 @@ internal sealed record NodeOptions
     /// <summary>Where the peers reach this node. At a founder's first start the list of members must say the same.</summary>
     public ClusterMember? AdvertisePeer { get; init; }
 
+    /// <summary>Null: the client port speaks no TLS.</summary>
+    public TlsFiles? ClientTls { get; init; }
+
+    /// <summary>Null: the peer port speaks no TLS.</summary>
+    public TlsFiles? PeerTls { get; init; }
+
+    public Insecure Allowed { get; init; }
+
+    /// <summary>Of the URL that this node advertises.</summary>
+    public string ClientScheme => ClientTls is null || Allowed.HasFlag(Insecure.PlainClients) ? "http" : "https";
+
     /// <summary>In the given order. At a founder's first start these are the founders; otherwise they only hint at addresses.</summary>
     public IReadOnlyList<ClusterMember>? InitialCluster { get; init; }
 
@@ -109,12 +120,13 @@ internal sealed record NodeOptions
     /// When nodes may be slow for longer before they count as gone, their connections must last as long. Shorter elections do not shorten
     /// these times, because TCP's retransmissions take as long as ever. Dialling does not depend on the cluster's speed.
     /// </summary>
-    public TransportOptions ToTransportOptions()
+    public TransportOptions ToTransportOptions(IPeerTls? tls = null)
     {
         TransportOptions defaults = new();
         double slower = Math.Max(1, TimeScalePercent / 100.0);
         return defaults with
         {
+            Tls = tls,
             UserTimeout = defaults.UserTimeout * slower,
             HelloTimeout = defaults.HelloTimeout * slower,
             // A full queue drops frames. So it holds everything that one shard may have in flight, and as much for others.

@@ -7,8 +7,6 @@ namespace RaftKv.Node.Options;
 /// <summary>Turns the given texts into <see cref="NodeOptions"/>, or says which one is wrong and why.</summary>
 internal static class OptionParser
 {
-    private const string HttpScheme = "http://";
-
     /// <summary>Null if the command line asks for help. Throws <see cref="OptionException"/>.</summary>
     public static NodeOptions? Parse(string[] arguments, Func<string, string?> variable) =>
         OptionSources.Gather(arguments, variable) is { } given ? Check(new Reader(given)) : null;
@@ -51,7 +49,11 @@ internal static class OptionParser
         {
             ListenClient = read.EndPoint(OptionTable.ListenClient) ?? defaults.ListenClient,
             ListenPeer = read.EndPoint(OptionTable.ListenPeer) ?? defaults.ListenPeer,
-            AdvertiseClient = CheckUrl(read),
+            ClientTls = CheckSchemes(read, CheckClientTls(read), OptionTable.ListenClient),
+            PeerTls = CheckSchemes(
+                read, read.Path(OptionTable.TlsDirectory) is { } certificates ? TlsFiles.In(certificates) : null,
+                OptionTable.ListenPeer, OptionTable.AdvertisePeer, OptionTable.InitialCluster, OptionTable.Join),
+            Allowed = CheckInsecure(read),
             AdvertisePeer = CheckAdvertisePeer(read, name),
             InitialCluster = CheckCluster(read),
             WaitForFounders = read.IsTrue(OptionTable.WaitForFounders),
@@ -78,6 +80,7 @@ internal static class OptionParser
             LogFormat = CheckLogFormat(read),
             OtlpEndpoint = CheckCollector(read),
         };
+        options = options with { AdvertiseClient = CheckUrl(read, options.ClientScheme) };
         CheckTimes(options);
         bool isFounding = options.Join is null && !new NodeLayout(options.DataDirectory).IsInhabited;
         IReadOnlyList<ClusterMember>? founders = isFounding ? options.InitialCluster : null;
@@ -105,14 +108,40 @@ internal static class OptionParser
             throw new OptionException($"--election-timeout-ms {options.ElectionTimeoutMillis} must be at least twice --heartbeat-ms {options.HeartbeatMillis}");
     }
 
-    private static string? CheckUrl(Reader read)
+    private static string? CheckUrl(Reader read, string scheme)
     {
         string? url = read.Text(OptionTable.AdvertiseClient);
         if (url is null) return null;
         if (Uri.TryCreate(url, UriKind.Absolute, out Uri? uri) && uri.Scheme is "http" or "https") return url.Trim().TrimEnd('/');
-        if (TrySplit(url, out _, out int port) && port > 0) return $"http://{url.Trim().TrimEnd('/')}";
+        if (TrySplit(url, out _, out int port) && port > 0) return $"{scheme}://{url.Trim().TrimEnd('/')}";
         throw read.Wrong(OptionTable.AdvertiseClient, $"'{url}' is no http URL");
     }
+
+    private static TlsFiles? CheckClientTls(Reader read)
+    {
+        TlsFiles? folder = (read.Path(OptionTable.ClientTlsDirectory) ?? read.Path(OptionTable.TlsDirectory)) is { } path ? TlsFiles.In(path) : null;
+        string? authorities = read.Path(OptionTable.AuthorityFile) ?? folder?.Authorities;
+        (string? certificate, string? key) = (read.Path(OptionTable.CertificateFile) ?? folder?.Certificate, read.Path(OptionTable.KeyFile) ?? folder?.Key);
+        if (certificate is not null && key is not null) return new TlsFiles(authorities, certificate, key);
+        return (authorities ?? certificate ?? key) is null ? null
+            : throw new OptionException($"TLS for clients needs {(certificate is null ? OptionTable.CertificateFile : OptionTable.KeyFile).Flag} too");
+    }
+
+    /// <summary>Whoever writes https:// must not get plain text.</summary>
+    private static TlsFiles? CheckSchemes(Reader read, TlsFiles? tls, params OptionName[] addresses) =>
+        tls is null && addresses.FirstOrDefault(name => read.Text(name)?.Contains("https://", StringComparison.OrdinalIgnoreCase) == true) is { } secure
+            ? throw read.Wrong(secure, $"https:// needs {OptionTable.TlsDirectory.Flag}")
+            : tls;
+
+    private static Insecure CheckInsecure(Reader read) =>
+        (read.Text(OptionTable.AllowInsecure) ?? "").Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries)
+        .Aggregate(Insecure.None, (all, name) => all | name switch
+        {
+            "plain-clients" => Insecure.PlainClients,
+            "plain-peers" => Insecure.PlainPeers,
+            "anonymous" => Insecure.Anonymous,
+            _ => throw read.Wrong(OptionTable.AllowInsecure, $"'{name}' is none of {OptionTable.AllowInsecure.Range}"),
+        });
 
     private static RevisionScope CheckRevisions(Reader read) => read.Text(OptionTable.Revisions) is not { } text ? RevisionScope.Cluster
         : RevisionScopes.TryParse(text) ?? throw read.Wrong(OptionTable.Revisions, $"'{text}' is neither cluster nor shard");
@@ -184,12 +213,13 @@ internal static class OptionParser
 
     /// <summary>
     /// Splits HOST:PORT; an IPv6 address stands in brackets. Port 0…65535. People copy addresses from browsers and from etcd's options, so
-    /// <c>http://</c> before it and a slash after it are left out.
+    /// <c>http://</c> or <c>https://</c> before it and a slash after it are left out.
     /// </summary>
     private static bool TrySplit(string text, out string host, out int port)
     {
         text = text.Trim();
-        if (text.StartsWith(HttpScheme, StringComparison.OrdinalIgnoreCase)) text = text[HttpScheme.Length..];
+        foreach (string scheme in (string[])["http://", "https://"])
+            if (text.StartsWith(scheme, StringComparison.OrdinalIgnoreCase)) text = text[scheme.Length..];
         if (text.EndsWith('/')) text = text[..^1];
         int colon = text.LastIndexOf(':');
         host = colon < 0 ? "" : text[..colon];
@@ -212,6 +242,10 @@ internal static class OptionParser
     private sealed class Reader(Dictionary<string, GivenOption> given)
     {
         public string? Text(OptionName name) => given.TryGetValue(name.Name, out GivenOption option) ? option.Text : null;
+
+        /// <summary>An absolute path.</summary>
+        public string? Path(OptionName name) =>
+            Text(name) is not { } text ? null : text.Length > 0 ? System.IO.Path.GetFullPath(text) : throw Wrong(name, "it is empty");
 
         public OptionException Wrong(OptionName name, string why) => new($"{given[name.Name].Source}: {why}");
 

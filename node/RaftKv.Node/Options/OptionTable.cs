@@ -42,12 +42,23 @@ internal static class OptionTable
     public static readonly OptionName Name = new(
         "name", "NAME", null, $"1 to {NodeIdentity.MaxNameChars} letters, digits, '.', '_' and '-'; the first is a letter or digit", "This node's name in its cluster. It never changes.");
     public static readonly OptionName DataDirectory = new("data-dir", "DIR", null, null, "The directory that holds all of the node's data. The node creates it if it is missing.");
-    public static readonly OptionName ListenClient = new("listen-client", "IP:PORT", "127.0.0.1:2379", null, "The port for clients. It speaks HTTP/1.1 and HTTP/2, without TLS.");
+    public static readonly OptionName ListenClient = new("listen-client", "IP:PORT", "127.0.0.1:2379", null, "The port for clients. It speaks HTTP/1.1 and HTTP/2.");
     public static readonly OptionName ListenPeer = new("listen-peer", "IP:PORT", "127.0.0.1:2380", null, "The port for the other nodes.");
     public static readonly OptionName AdvertiseClient = new("advertise-client", "URL", "the address of --listen-client", null, "The URL under which clients reach this node. Set it when the node listens on all addresses or behind a port mapping.");
     public static readonly OptionName AdvertisePeer = new(
         "advertise-peer", "HOST:PORT", "its entry in --initial-cluster, or else --listen-peer", null,
         "Where the other nodes reach this one. After a restart with another address they find it there.");
+    public static readonly OptionName TlsDirectory = new(
+        "tls-dir", "DIR", "none", null,
+        "A folder with ca.crt, tls.crt and tls.key, as `shardctl cert` makes it. Both ports then speak only TLS, and the other side needs a "
+        + "certificate. The node reads the files again every five seconds.");
+    public static readonly OptionName ClientTlsDirectory = new("client-tls-dir", "DIR", "that of --tls-dir", null, "Such a folder for the client port alone.");
+    public static readonly OptionName CertificateFile = new("cert-file", "FILE", "tls.crt of that folder", null, "The certificate of the client port, followed by its intermediates.");
+    public static readonly OptionName KeyFile = new("key-file", "FILE", "tls.key of that folder", null, "The key of that certificate.");
+    public static readonly OptionName AuthorityFile = new("trusted-ca-file", "FILE", "ca.crt of that folder", null, "The CAs of the clients' certificates.");
+    public static readonly OptionName AllowInsecure = new(
+        "allow-insecure", "NAME,…", "none", "plain-clients, plain-peers and anonymous",
+        "Exceptions for the time in which a cluster moves to TLS: a port also takes plain text, or clients need no certificate.");
     public static readonly OptionName InitialCluster = new(
         "initial-cluster", "NAME=HOST:PORT,…", "the founders of the last start", null,
         "The founders of a new cluster with their peer addresses, this node included. Later, "
@@ -99,6 +110,7 @@ internal static class OptionTable
     public static readonly IReadOnlyList<OptionName> All =
     [
         Name, DataDirectory, ListenClient, ListenPeer, AdvertiseClient, AdvertisePeer, InitialCluster, WaitForFounders, Join, Zone,
+        TlsDirectory, ClientTlsDirectory, CertificateFile, KeyFile, AuthorityFile, AllowInsecure,
         InitialShards, Replicas, Revisions, LeaseReads, ClusterToken,
         TickMillis, HeartbeatMillis, ElectionTimeoutMillis, ElectionPriority, DiskStallTimeoutMillis, TimeScalePercent, MaxInflightBytes, SegmentBytes, SnapshotEntries, SnapshotBytes, CatchUpEntries,
         MaxValueBytes, MaxConnections, DirectPath, MinFreeDiskBytes, MinFreeDiskPercent, LogLevel, LogFormat, OtlpEndpoint,

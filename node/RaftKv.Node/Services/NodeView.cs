@@ -20,7 +20,7 @@ namespace RaftKv.Node.Services;
 internal sealed class NodeView(
     DiskIdentity identity, ulong bootId, ControllerClient controller, AddressBook addresses, string clientUrl, string peerAddress,
     MultiRaftHost host, Front front, TcpPeerLinks links, DiskCounters logDisk, IRaftLog log, DiskSpaceWatch space, Access access,
-    Limits limits)
+    Limits limits, SecurityView security)
 {
     private const int MaxStuckShown = 10;
 
@@ -40,7 +40,7 @@ internal sealed class NodeView(
             new SnapshotsJson(host.Snapshots.Sent, host.Snapshots.Installed, host.Snapshots.Failed, host.Snapshots.WaitForRoom),
             [.. groups.Select(group => group.Group with { Store = StoreOf(group.Machine) })], stopped,
             ProcessFacts.Read(), new RaftLogJson(logDisk.Syncs, logDisk.WrittenBytes, log.Usage.Bytes), new DiskJson(disk.FreeBytes, disk.FloorBytes, disk.TakesPuts, isDiskStalled),
-            Release.Own, Cluster(), stall, sequence);
+            Release.Own, Cluster(), stall, sequence, security.Describe());
     }
 
     /// <summary>
@@ -100,6 +100,8 @@ internal sealed class NodeView(
 
     /// <summary>How many members are known to run another release than this node.</summary>
     public int PeersOfOtherRelease => controller.State.Members.Count(node => NodeOf(node).Release is { } release && release != Release.Own);
+
+    public string PeerScheme => security.PeerScheme;
 
     public string NodeName => identity.Name;
 

@@ -1,6 +1,7 @@
 using System.Net;
 using System.Net.Sockets;
 using RaftKv.Node.Options;
+using RaftKv.Node.Security;
 
 namespace RaftKv.Node.Sockets;
 
@@ -23,6 +24,8 @@ internal sealed class BoundPorts : IDisposable
 
     /// <summary>Answers on the client port while the start waits.</summary>
     public StartWait Wait { get; }
+
+    public NodeTls Tls => Wait.Tls;
 
     /// <summary>The address with its real port, also if port 0 was asked for.</summary>
     public IPEndPoint Client => (IPEndPoint)_client.LocalEndPoint!;

@@ -1,4 +1,5 @@
 using RaftKv.Net;
+using RaftKv.Node.Security;
 
 namespace RaftKv.Node.Sockets;
 
@@ -15,6 +16,9 @@ internal interface IFilteredConnection
     bool IsOutputLow { get; }
 
     ConnectionShares Shares { get; }
+
+    /// <summary>Null if the port has no TLS. Known before the filter gets the first byte.</summary>
+    Origin? Origin { get; }
 
     /// <summary>Another filter takes over with the next bytes.</summary>
     ConnectionFilter Filter { set; }

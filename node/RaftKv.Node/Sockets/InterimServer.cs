@@ -1,5 +1,6 @@
 using System.Net.Sockets;
 using RaftKv.MultiRaft.Wire;
+using RaftKv.Node.Security;
 
 namespace RaftKv.Node.Sockets;
 
@@ -13,8 +14,9 @@ internal sealed class InterimServer : IAsyncDisposable
     private readonly Task _served;
 
     /// <param name="limit">How long one connection may last.</param>
-    public InterimServer(Socket listener, TimeSpan limit, Func<NetworkStream, CancellationToken, Task> serve) =>
-        _served = Task.WhenAll(Enumerable.Range(0, MaxConnections).Select(_ => AcceptAsync(listener, limit, serve)));
+    /// <param name="serve">Gets no origin if the port has no TLS.</param>
+    public InterimServer(Socket listener, TlsPort? tls, TimeSpan limit, Func<Stream, Origin?, CancellationToken, Task> serve) =>
+        _served = Task.WhenAll(Enumerable.Range(0, MaxConnections).Select(_ => AcceptAsync(listener, tls, limit, serve)));
 
     public async ValueTask DisposeAsync()
     {
@@ -23,7 +25,7 @@ internal sealed class InterimServer : IAsyncDisposable
         _end.Dispose();
     }
 
-    private async Task AcceptAsync(Socket listener, TimeSpan limit, Func<NetworkStream, CancellationToken, Task> serve)
+    private async Task AcceptAsync(Socket listener, TlsPort? tls, TimeSpan limit, Func<Stream, Origin?, CancellationToken, Task> serve)
     {
         while (!_end.IsCancellationRequested)
         {
@@ -33,7 +35,16 @@ internal sealed class InterimServer : IAsyncDisposable
                 await using NetworkStream stream = new(socket);
                 using CancellationTokenSource deadline = CancellationTokenSource.CreateLinkedTokenSource(_end.Token);
                 deadline.CancelAfter(limit);
-                await serve(stream, deadline.Token);
+                (Stream decrypted, Origin? origin) = (stream, null);
+                if (tls is not null) (decrypted, origin) = await tls.AcceptAsync(stream, deadline.Token);
+                await using (decrypted)
+                {
+                    await serve(decrypted, origin, deadline.Token);
+
+                    // Closing with a part of the request unread would send a reset in place of the answer.
+                    socket.Shutdown(SocketShutdown.Send);
+                    await stream.CopyToAsync(Stream.Null, deadline.Token);
+                }
             }
             catch (Exception ended) when (ended is OperationCanceledException or IOException or SocketException or MalformedException)
             {

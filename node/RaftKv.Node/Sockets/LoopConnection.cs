@@ -1,5 +1,6 @@
 using System.Buffers;
 using System.IO.Pipelines;
+using System.Net;
 using System.Net.Sockets;
 using System.Runtime.CompilerServices;
 using System.Runtime.InteropServices;
@@ -7,6 +8,7 @@ using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Connections.Features;
 using RaftKv.Net;
 using RaftKv.Node.Native;
+using RaftKv.Node.Security;
 using RaftKv.Transport;
 
 namespace RaftKv.Node.Sockets;
@@ -38,6 +40,7 @@ internal sealed class LoopConnection
     private readonly CancellationTokenSource _inputEnded = new();
     private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Action _touch;
+    private readonly ConnectionTls? _tls;
     private ValueTaskAwaiter<ReadResult> _read;
     private ValueTaskAwaiter<FlushResult> _flush;
     private Timer? _lingering;
@@ -56,11 +59,14 @@ internal sealed class LoopConnection
     private bool _isClosed;
 
     public LoopConnection(
-        SocketLoop loop, Socket socket, MemoryPool<byte> pool, Func<IFilteredConnection, ConnectionFilter> filter, ConnectionShares shares)
+        SocketLoop loop, Socket socket, MemoryPool<byte> pool, Func<IFilteredConnection, ConnectionFilter> filter, ConnectionShares shares,
+        TlsPort? tls)
     {
         Shares = shares;
         (_loop, Socket, Descriptor) = (loop, socket, (int)socket.SafeHandle.DangerousGetHandle());
         (LocalEndPoint, RemoteEndPoint) = (socket.LocalEndPoint, socket.RemoteEndPoint);
+        Address = $"{(RemoteEndPoint as IPEndPoint)?.Address}";
+        if (tls is not null) Features.Set<IPeerIdentity>(_tls = new ConnectionTls(tls, this, Descriptor, Address, () => Decrypt([])));
         ReadScheduler reads = new();
         _toServer = new Pipe(OptionsOf(reads, PipeScheduler.Inline, MaxInputBytes));
         _touch = () => Post(this);
@@ -73,7 +79,7 @@ internal sealed class LoopConnection
         Features.Set<IMemoryPoolFeature>(this);
         Features.Set<IConnectionSocketFeature>(this);
         Features.Set<IInlineReads>(reads);
-        Post(new Work(() => loop.Add(this)));
+        Post(new LoopWork(() => loop.Add(this)));
     }
 
     public Socket Socket { get; }
@@ -81,6 +87,11 @@ internal sealed class LoopConnection
     public int Descriptor { get; }
 
     public ConnectionShares Shares { get; }
+
+    public Origin? Origin => _tls?.Origin;
+
+    /// <summary>Of the other side, without its port.</summary>
+    public string Address { get; }
 
     /// <summary>Kestrel needs its own kind: the default pool would give it empty buffers.</summary>
     public MemoryPool<byte> MemoryPool { get; }
@@ -100,11 +111,13 @@ internal sealed class LoopConnection
 
     PipeWriter IDuplexPipe.Output => _fromServer.Writer;
 
+    private bool HasRoom => !_isInputAtEnd && !_isFlushing && _unfiltered.Length < SocketLoop.ReceiveBytes && _tls is not { IsLent: true };
+
     /// <summary>No more output will come. A client that has ended widens no window, so answers that wait for one are lost.</summary>
     private bool IsOver => _hasClientEnded ? _hasServerEnded || Filter.IsBlocked : _hasServerEnded && !Filter.IsBusy;
 
     /// <summary>What the server has written before still leaves, if the socket takes it at once. It may tell the reason.</summary>
-    public override void Abort(ConnectionAbortedException abortReason) => Post(new Work(() =>
+    public override void Abort(ConnectionAbortedException abortReason) => Post(new LoopWork(() =>
     {
         if (_isReading && _read.IsCompleted) EndRead();
         Close(abortReason);
@@ -121,7 +134,7 @@ internal sealed class LoopConnection
 
     public void Post(ILoopWork work) => _loop.Post(this, work);
 
-    public ClientWait AwaitClient(long bytes, Action end) => Shares.Answers.BeginWait(bytes, () => Post(new Work(end)));
+    public ClientWait AwaitClient(long bytes, Action end) => Shares.Answers.BeginWait(bytes, () => Post(new LoopWork(end)));
 
     /// <summary>
     /// Until the result is disposed of, a client that ends its direction has gone. This is for a request that may wait without end, which
@@ -150,7 +163,8 @@ internal sealed class LoopConnection
 
         int count = SocketCalls.Receive(Descriptor, _loop.Received);
         Shares.Uploads.OnMoved(Math.Max(0, count));
-        if (count > 0) OnReceived(_loop.Received.AsSpan(0, count));
+        if (count > 0 && _tls is not null) Decrypt(_loop.Received.AsSpan(0, count));
+        else if (count > 0) OnReceived(_loop.Received.AsSpan(0, count));
         else if (count == 0) OnEndOfInput();
         else CloseUnlessWouldBlock(count);
     }
@@ -158,6 +172,7 @@ internal sealed class LoopConnection
     /// <summary>Moves on whatever can move now, and says what to wait for.</summary>
     public void EndTurn()
     {
+        if (!_isClosed && HasRoom && _tls is { HasInput: true }) Decrypt([]);
         if (_isClosed) return;
         if (_isFlushing && _flush.IsCompleted) EndFlush();
         if (_isReading && _read.IsCompleted) EndRead();
@@ -174,8 +189,9 @@ internal sealed class LoopConnection
         if (_isClosed) return;
         if (!_hasServerEnded && !_isReading && isOutputLow && !Filter.IsBlocked) BeginRead();
 
-        bool hasRoom = !_isInputAtEnd && !_isFlushing && _unfiltered.Length < SocketLoop.ReceiveBytes;
-        PollEvents wanted = (hasRoom ? PollEvents.Readable : 0) | (Output.Length > 0 ? PollEvents.Writable : 0);
+        bool hasRecords = _tls is { HasInput: true };
+        if (HasRoom && hasRecords) _touch();
+        PollEvents wanted = (HasRoom && !hasRecords ? PollEvents.Readable : 0) | (Output.Length > 0 || _tls is { HasOutput: true } ? PollEvents.Writable : 0);
         if (wanted != _polled) _loop.Poll.Change(Socket, _polled = wanted, Descriptor);
     }
 
@@ -184,6 +200,8 @@ internal sealed class LoopConnection
         if (_isClosed) return;
         _isClosed = true;
         _ = Send();
+        if (reason is null) _tls?.End();
+        _tls?.Dispose();
         _loop.Remove(this);
         // Kestrel aborts the streams of a client that has ended. That client has done nothing wrong, and expects no reset.
         if (reason is null || (_isInputAtEnd && Output.Length == 0)) Socket.Dispose();
@@ -205,6 +223,14 @@ internal sealed class LoopConnection
 
     private static PipeOptions OptionsOf(PipeScheduler reader, PipeScheduler writer, int maxBytes) =>
         new(pool: null, reader, writer, maxBytes, maxBytes / 2, useSynchronizationContext: false);
+
+    private void Decrypt(ReadOnlySpan<byte> bytes)
+    {
+        _loop.Decrypted.Clear();
+        bool hasEnded = !_tls!.TryDecrypt(bytes, _loop.Decrypted);
+        if (_loop.Decrypted.Length > 0 && !_isClosed) OnReceived(_loop.Decrypted.Waiting);
+        if (hasEnded) OnEndOfInput();
+    }
 
     private void OnReceived(ReadOnlySpan<byte> bytes)
     {
@@ -275,9 +301,10 @@ internal sealed class LoopConnection
 
     private int Send()
     {
-        if (Output.Length == 0) return 0;
-        int count = SocketCalls.Send(Descriptor, Output.Waiting);
-        Output.Take(Math.Max(0, count));
+        if (Output.Length == 0 && _tls is not { HasOutput: true }) return 0;
+        int count;
+        if (_tls is { IsPlain: false }) count = _tls.Send(Output);
+        else Output.Take(Math.Max(0, count = SocketCalls.Send(Descriptor, Output.Waiting)));
         Shares.Answers.OnMoved(Math.Max(0, count));
         Output.ReleaseIfEmpty();
         return count;
@@ -286,7 +313,7 @@ internal sealed class LoopConnection
     private void CloseOrLinger()
     {
         if (_hasClientEnded || !Filter.Lingers) Close(reason: null);
-        else _lingering ??= new Timer(_ => Post(new Work(() => Close(reason: null))), null, s_linger, Timeout.InfiniteTimeSpan);
+        else _lingering ??= new Timer(_ => Post(new LoopWork(() => Close(reason: null))), null, s_linger, Timeout.InfiniteTimeSpan);
     }
 
     private void CloseUnlessWouldBlock(int result)
@@ -332,11 +359,6 @@ internal sealed class LoopConnection
         if (_hasClientEnded) return;
         (_hasClientEnded, _isServerDeaf) = (true, true);
         _toServer.Writer.Complete(reason);
-    }
-
-    private sealed class Work(Action action) : ILoopWork
-    {
-        public void Run() => action();
     }
 
     private sealed class ReadScheduler : PipeScheduler, IInlineReads

@@ -3,12 +3,12 @@ using System.Net;
 using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
 using RaftKv.Contracts;
+using RaftKv.Node.Security;
 
 namespace RaftKv.Node.Sockets;
 
 /// <summary>Kestrel's transport in a node: accepts connections, and deals them out to the socket loops.</summary>
-/// <param name="socketOf">The socket that listens on an address.</param>
-internal sealed class LoopTransport(Func<EndPoint, Socket> socketOf, MemoryPool<byte> pool, ILogger<SocketLoop> logger)
+internal sealed class LoopTransport(BoundPorts ports, MemoryPool<byte> pool, ILogger<SocketLoop> logger)
     : IConnectionListenerFactory, IDisposable
 {
     private const int MaxLoops = 8;
@@ -24,7 +24,7 @@ internal sealed class LoopTransport(Func<EndPoint, Socket> socketOf, MemoryPool<
         new(Bind(endpoint, static connection => new ConnectionFilter(connection), _peers));
 
     public IConnectionListener Bind(EndPoint endpoint, Func<IFilteredConnection, ConnectionFilter> filter, ClientBudgets budgets) =>
-        new Listener(endpoint, socketOf(endpoint), _loops, pool, filter, budgets);
+        new Listener(endpoint, ports.SocketOf(endpoint), _loops, pool, filter, budgets, endpoint.Equals(ports.Client) ? ports.Tls.Client : ports.Tls.Peer);
 
     /// <summary>Call this when the server and the pumps have stopped.</summary>
     public void Dispose()
@@ -34,7 +34,7 @@ internal sealed class LoopTransport(Func<EndPoint, Socket> socketOf, MemoryPool<
 
     private sealed class Listener(
         EndPoint endpoint, Socket socket, SocketLoop[] loops, MemoryPool<byte> pool, Func<IFilteredConnection, ConnectionFilter> filter,
-        ClientBudgets budgets) : IConnectionListener
+        ClientBudgets budgets, TlsPort? tls) : IConnectionListener
     {
         private uint _accepted;
 
@@ -49,7 +49,7 @@ internal sealed class LoopTransport(Func<EndPoint, Socket> socketOf, MemoryPool<
                 {
                     accepted = await socket.AcceptAsync(cancellationToken);
                     accepted.NoDelay = true;
-                    return new LoopConnection(loops[_accepted++ % loops.Length], accepted, pool, filter, budgets.NewShares());
+                    return new LoopConnection(loops[_accepted++ % loops.Length], accepted, pool, filter, budgets.NewShares(), tls);
                 }
                 catch (ObjectDisposedException)
                 {

@@ -15,7 +15,7 @@ internal sealed class SharedPortEndPoint(IPEndPoint address, bool isHttp2) : End
 }
 
 /// <summary>
-/// Serves HTTP/1.1 and HTTP/2 on one port without TLS. Kestrel alone cannot, because it tells the versions apart by TLS. But an HTTP/2
+/// Serves HTTP/1.1 and HTTP/2 on one port. Kestrel alone cannot, because it tells the versions apart by a TLS of its own. But an HTTP/2
 /// connection begins with 24 fixed bytes. The accept loop looks at these bytes, leaves them in place, and hands the connection on.
 /// </summary>
 internal sealed class SharedPortTransport(Func<EndPoint, IConnectionListener> bind, ConnectionGate gate)

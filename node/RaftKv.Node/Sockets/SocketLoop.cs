@@ -11,6 +11,11 @@ internal interface ILoopWork
     void Run();
 }
 
+internal sealed class LoopWork(Action action) : ILoopWork
+{
+    public void Run() => action();
+}
+
 /// <summary>
 /// A thread that reads and writes many accepted sockets. A turn reads what has come, lets STEP take all of it at once, and sends each
 /// connection's answers together. Nothing that runs on it may block: the heartbeats of peers come through it too.
@@ -46,6 +51,9 @@ internal sealed partial class SocketLoop : IDisposable
 
     /// <summary>Shared by the connections, so that an idle one holds no buffer.</summary>
     public byte[] Received { get; } = new byte[ReceiveBytes];
+
+    /// <summary>The same for what TLS makes of those bytes.</summary>
+    public ByteQueue Decrypted { get; } = new();
 
     public void Post(LoopConnection connection, ILoopWork work)
     {

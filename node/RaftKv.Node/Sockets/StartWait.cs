@@ -2,6 +2,7 @@ using System.Net.Sockets;
 using System.Text;
 using RaftKv.Node.Native;
 using RaftKv.Node.Options;
+using RaftKv.Node.Security;
 
 namespace RaftKv.Node.Sockets;
 
@@ -10,7 +11,7 @@ namespace RaftKv.Node.Sockets;
 /// answers HTTP/1.1 on the client port, so that a liveness probe does not kill the node.
 /// </summary>
 /// <param name="problemOf">Makes the problem document with this detail that clients get meanwhile.</param>
-internal sealed partial class StartWait(NodeOptions options, Func<string, byte[]> problemOf, ILogger<StartWait> logger, CancellationToken stop)
+internal sealed partial class StartWait(NodeOptions options, NodeTls tls, Func<string, byte[]> problemOf, ILogger<StartWait> logger, CancellationToken stop)
 {
     private const long RepeatLogMicros = 30_000_000;
 
@@ -26,6 +27,8 @@ internal sealed partial class StartWait(NodeOptions options, Func<string, byte[]
     /// <summary>Null until it is bound.</summary>
     public Socket? ClientPort { get; set; }
 
+    public NodeTls Tls => tls;
+
     /// <summary>Fires at a signal to stop.</summary>
     public CancellationToken Stop => stop;
 
@@ -34,7 +37,7 @@ internal sealed partial class StartWait(NodeOptions options, Func<string, byte[]
     public async Task PauseAsync(string purpose, string reason)
     {
         _reason = $"waiting {purpose}: {reason}";
-        if (ClientPort is not null) _probes ??= new InterimServer(ClientPort, ConnectionLimit, AnswerAsync);
+        if (ClientPort is not null) _probes ??= new InterimServer(ClientPort, tls.Client, ConnectionLimit, AnswerAsync);
         if (!_loggedAt.TryGetValue(reason, out long last) || BootClock.NowMicros - last >= RepeatLogMicros)
         {
             _loggedAt[reason] = BootClock.NowMicros;
@@ -51,7 +54,7 @@ internal sealed partial class StartWait(NodeOptions options, Func<string, byte[]
         _probes = null;
     }
 
-    private async Task AnswerAsync(NetworkStream stream, CancellationToken cancel)
+    private async Task AnswerAsync(Stream stream, Origin? origin, CancellationToken cancel)
     {
         byte[] buffer = new byte[RequestBytes];
         int length = 0;
@@ -62,6 +65,7 @@ internal sealed partial class StartWait(NodeOptions options, Func<string, byte[]
 
         var (status, type, body) = path switch
         {
+            _ when origin is { IsRefusedAsPlain: true } => ("400 Bad Request", "text/plain", Encoding.UTF8.GetBytes(Origin.PlainClientRefusal + "\n")),
             "/livez" => ("200 OK", "text/plain", "ok\n"u8.ToArray()),
             "/readyz" => ("503 Service Unavailable", "text/plain", Encoding.UTF8.GetBytes($"not ready\n{_reason}\n")),
             _ => ("503 Service Unavailable", "application/problem+json", problemOf($"node {options.Name} is {_reason}")),
@@ -69,9 +73,6 @@ internal sealed partial class StartWait(NodeOptions options, Func<string, byte[]
         string head = $"HTTP/1.1 {status}\r\nContent-Type: {type}\r\nContent-Length: {body.Length}\r\nRaftKv-Node: {options.Name}\r\n"
             + "Cache-Control: no-store\r\nConnection: close\r\n\r\n";
         await stream.WriteAsync((byte[])[.. Encoding.ASCII.GetBytes(head), .. method == "HEAD" ? [] : body], cancel);
-        // Closing with a part of the request unread would send a reset in place of the answer.
-        stream.Socket.Shutdown(SocketShutdown.Send);
-        await stream.CopyToAsync(Stream.Null, cancel);
     }
 
     [LoggerMessage(1, LogLevel.Information, "Waiting {Purpose}: {Reason}")]

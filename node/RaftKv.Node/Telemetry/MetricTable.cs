@@ -13,6 +13,7 @@ internal static class MetricTable
     private const string Pump = "raftkv.pump";
     private const string Role = "raftkv.role";
     private const string Asleep = "raftkv.asleep";
+    private const string Port = "raftkv.port";
     private const string Member = "To";
     private const string AsEtcd = "As in etcd.";
 
@@ -35,6 +36,15 @@ internal static class MetricTable
         "Any growth: a client hangs, or its network is too slow for what it asks.");
     public static readonly MetricName Watchers = Gauge("raftkv.watchers", "{watcher}", "Open watches; a contender that waits for a lock has two", "Steady growth: a client does not cancel its watches.");
     public static readonly MetricName WatchHistoryReads = Counter("raftkv.watch.history.reads", "{read}", "Reads of the store for watchers whose events were not in memory", "Steady growth: clients read more slowly than keys change, or reconnect all the time.");
+
+    public static readonly MetricName SecurityAlarms = Gauge(
+        "raftkv.security.alarms", "{alarm}", "Alarms of this kind that are raised", "Above 0: `shardctl status` and the log say what to do.", "raftkv.kind");
+    public static readonly MetricName CertificateExpiry = Gauge(
+        "raftkv.tls.certificate.remaining", "s", "Time until the certificate of this port expires", "Below some weeks: renew it.", Port);
+    public static readonly MetricName FailedHandshakes = Counter(
+        "raftkv.tls.handshakes.failed", "{handshake}", "Handshakes that failed, or whose certificate was refused", "Any growth: the log names address and reason.", Port);
+    public static readonly MetricName PlainConnections = Gauge(
+        "raftkv.tls.plain_connections", "{connection}", "Open connections without TLS to a port that has it", "Above 0: `--allow-insecure` is still needed.", Port);
 
     public static readonly MetricName Write = Seconds("raftkv.write.duration", "A put or delete that a client sent to this node, from its hand-over to consensus until its answer is written", "Slow: the stages below tell where the time goes.");
     public static readonly MetricName Persist = Seconds("raftkv.write.persist.duration", "A leader's batch of one shard, from its proposal until it is on this node's disk", "Slow: the disk is. Compare `raftkv.log.sync.duration`.");
@@ -183,6 +193,7 @@ internal static class MetricTable
     public static IReadOnlyList<MetricSection> Sections { get; } =
     [
         new("Requests", [Requests, DirectRequests, Connections, ConnectionsRefused, OpenStreams, UntakenBytes, SlowClients, Watchers, WatchHistoryReads]),
+        new("Security", [SecurityAlarms, CertificateExpiry, FailedHandshakes, PlainConnections]),
         new("Writes, stage by stage", [Write, Persist, Commit, Apply, Reply]),
         new("The raft log", [SyncTime, Syncs, LogWritten, LogSize, LogBudget]),
         new("Stores and disk", [StoreSize, StoreLive, StoreMemory, DiskFree, DiskFloor, DiskFull, DiskStalled, ReplicasStopped]),

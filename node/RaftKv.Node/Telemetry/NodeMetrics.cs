@@ -2,6 +2,7 @@ using System.Diagnostics.Metrics;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Node.Cluster;
+using RaftKv.Node.Security;
 using RaftKv.Node.Sockets;
 using RaftKv.Node.Storage;
 using RaftKv.Raft;
@@ -133,6 +134,19 @@ internal sealed class NodeMetrics : IDisposable
         Gauge(MetricTable.UntakenBytes, () => clients.Answers.Used);
         Gauge(MetricTable.OpenStreams, () => clients.Streams.Used);
         Counter(MetricTable.SlowClients, () => clients.Answers.Ended + clients.Uploads.Ended);
+    }
+
+    public void Watch(NodeTls tls, SecurityAlarms alarms)
+    {
+        Gauges(MetricTable.SecurityAlarms, () => SecurityAlarm.Kinds.Select(
+            kind => new Measurement<long>(alarms.Raised.Count(alarm => alarm.Kind == kind), Tag("raftkv.kind", kind))));
+        Gauges(MetricTable.CertificateExpiry, () => OfPorts(port => (long)(port.Own.NotAfter - DateTimeOffset.UtcNow).TotalSeconds));
+        Gauges(MetricTable.PlainConnections, () => OfPorts(port => port.PlainConnections));
+        MetricName failed = MetricTable.FailedHandshakes;
+        _meter.CreateObservableCounter(failed.Name, () => OfPorts(port => port.FailedHandshakes), failed.Unit, failed.Description);
+
+        IEnumerable<Measurement<long>> OfPorts(Func<TlsPort, long> value) =>
+            tls.Ports.Select(port => new Measurement<long>(value(port), Tag("raftkv.port", port.Name)));
     }
 
     public void Watch(Func<long> watchers, Func<long> historyReads)

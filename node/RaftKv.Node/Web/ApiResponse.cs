@@ -48,6 +48,9 @@ internal static class ApiResponse
         // A 503 has none: a shard without a leader mostly gets one within milliseconds, and clients would wait for a whole second.
         if (error.HttpStatus is StatusCodes.Status429TooManyRequests or StatusCodes.Status507InsufficientStorage)
             headers.Set("Retry-After", 1);
+
+        // Not Basic: a browser would then ask for a password, keep it, and send it with the requests of any page.
+        if (error == ErrorCode.Unauthenticated) headers.Set("WWW-Authenticate", "Bearer");
         return new Answer(error.HttpStatus, ProblemType, ProblemOf(error, detail, limit, actual, operation));
     }
 

@@ -29,16 +29,18 @@ internal static class ClientFlow
         return memory;
     }
 
+    public static Identity Identity(this HttpContext http) => http.Features.GetRequiredFeature<Identity>();
+
     /// <summary>Its time begins now, and is that of the header RaftKv-Timeout. Throws <see cref="ApiException"/>.</summary>
     public static Caller Caller(this HttpContext http, Limits limits)
     {
         int timeoutMillis = KvParameters.ReadTimeoutMillis(http.Request.Headers, limits);
-        return new(Identity.Anonymous, timeoutMillis, BootClock.DeadlineIn(timeoutMillis), http.NewAnswerMemory(), http.RequestAborted);
+        return new(http.Identity(), timeoutMillis, BootClock.DeadlineIn(timeoutMillis), http.NewAnswerMemory(), http.RequestAborted);
     }
 
     /// <summary>For a call that does not read RaftKv-Timeout.</summary>
     public static Caller UntimedCaller(this HttpContext http, Limits limits) =>
-        new(Identity.Anonymous, limits.DefaultDeadlineMillis, Gone: http.RequestAborted);
+        new(http.Identity(), limits.DefaultDeadlineMillis, Gone: http.RequestAborted);
 
     /// <summary>False: there are too many HTTP/2 streams, and this one was reset as never begun.</summary>
     /// <remarks>Without a filter that counts it, a stream counts until its request ends.</remarks>

@@ -9,10 +9,10 @@ public enum LoadProtocol
     /// <summary>RaftKv over HTTP/1.1: one request at a time on a connection, so there are as many connections as clients.</summary>
     RaftKvHttp1,
 
-    /// <summary>RaftKv over HTTP/2 without TLS, with prior knowledge.</summary>
+    /// <summary>RaftKv over HTTP/2, with prior knowledge.</summary>
     RaftKvHttp2,
 
-    /// <summary>etcd's KV service over gRPC without TLS.</summary>
+    /// <summary>etcd's KV service over gRPC.</summary>
     EtcdGrpc,
 }
 
@@ -38,6 +38,9 @@ public sealed record LoadPlan
 
     /// <summary>At least one. Connections are spread over them in turn.</summary>
     public required ImmutableArray<ClientEndpoint> Endpoints { get; init; }
+
+    /// <summary>For the endpoints that speak TLS. Null: this machine's CAs, and no certificate.</summary>
+    public ClientTls? Tls { get; init; }
 
     /// <summary>1…<see cref="MaxClients"/>.</summary>
     public int Clients { get; init; } = 64;

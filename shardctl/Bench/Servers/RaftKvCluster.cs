@@ -2,6 +2,7 @@ using RaftKv.Bench.Meters;
 using RaftKv.Client;
 using RaftKv.Contracts;
 using RaftKv.Shardctl.Playground;
+using RaftKv.Shardctl.Security;
 
 namespace RaftKv.Shardctl.Bench.Servers;
 
@@ -62,7 +63,7 @@ internal sealed class RaftKvCluster : BenchCluster
     protected override Task<bool> IsReadyAsync(BenchServer server, CancellationToken cancellation) => _client.IsReadyAsync(server.Endpoint, cancellation);
 
     protected override Task WaitWritableAsync(CancellationToken cancellation) =>
-        ReadinessProbe.RunAsync([.. Servers.Select(server => server.Endpoint)], Map, WriteTimeout, _ => { }, cancellation);
+        ReadinessProbe.RunAsync(ClusterAccess.Open, [.. Servers.Select(server => server.Endpoint)], Map, WriteTimeout, _ => { }, cancellation);
 
     protected override async Task<bool> TryMakeLeaderAsync(BenchServer server, CancellationToken cancellation)
     {

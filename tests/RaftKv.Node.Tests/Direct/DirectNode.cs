@@ -1,12 +1,13 @@
 using System.Globalization;
 using Google.Protobuf;
+using RaftKv.CommandLine;
 using RaftKv.Contracts;
 using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Direct;
 
 /// <summary>One node with four socket loops, shared by the tests of the direct path; each uses keys of its own.</summary>
-public sealed class DirectNode : IAsyncLifetime
+public class DirectNode : IAsyncLifetime
 {
     internal const string GetLarge = "GET /v1/kv/large";
 
@@ -27,13 +28,16 @@ public sealed class DirectNode : IAsyncLifetime
 
     public async ValueTask InitializeAsync()
     {
-        Node.Start(before: ["env", "DOTNET_PROCESSOR_COUNT=8", $"RAFTKV_DIRECT_PATH={(HasDirectPath ? "true" : "false")}"]);
+        string[] variables = ["DOTNET_PROCESSOR_COUNT=8", $"RAFTKV_DIRECT_PATH={(HasDirectPath ? "true" : "false")}", .. Prepare(_cluster.DirectoryPath)];
+        Node.Start(before: ["env", .. variables]);
         await Node.WaitReadyAsync();
         Assert.Equal(200, (await RawHttp.OnceAsync(Port, "PUT", "/v1/kv/large", Large)).Status);
     }
 
     public async ValueTask DisposeAsync()
     {
+        GC.SuppressFinalize(this);
+        RawSocket.UseAt(Port, null);
         await _cluster.DisposeAsync();
         Assert.DoesNotContain("Exception", Node.Output, StringComparison.Ordinal);
     }
@@ -65,7 +69,26 @@ public sealed class DirectNode : IAsyncLifetime
         });
         return connection;
     }
+
+    /// <summary>Returns more variables for the node.</summary>
+    protected virtual string[] Prepare(string directory) => [];
 }
+
+/// <summary>The same, but connections that are written by hand speak TLS. Only those for readiness and metrics do not.</summary>
+public sealed class DirectTlsNode : DirectNode
+{
+    protected override string[] Prepare(string directory)
+    {
+        CertificateFolder folder = new(Path.Combine(directory, "certs"));
+        folder.AddAuthority();
+        folder.IssueNode(["n1"], []);
+        RawSocket.UseAt(Port, RawSocket.Tls(folder.AuthorityPath));
+        return [$"RAFTKV_TLS_DIR={folder.PathOf("n1")}", "RAFTKV_ALLOW_INSECURE=plain-clients,anonymous"];
+    }
+}
+
+[CollectionDefinition(nameof(DirectTlsNode))]
+public sealed class DirectTlsNodeTests : ICollectionFixture<DirectTlsNode>;
 
 [CollectionDefinition(nameof(DirectNode))]
 public sealed class DirectNodeTests : ICollectionFixture<DirectNode>;

@@ -4,8 +4,7 @@ using static RaftKv.Node.Tests.Direct.DirectNode;
 namespace RaftKv.Node.Tests.Direct;
 
 /// <summary>The socket loop and Kestrel agree where a request ends, and whose turn it is. A key's version counts its writes.</summary>
-[Collection(nameof(DirectNode))]
-public sealed class Http1SharingTests(DirectNode node)
+public abstract class Http1SharingTests(DirectNode node)
 {
     [Fact]
     public async Task A_put_that_is_cut_anywhere_is_applied_once_and_its_value_is_no_request()
@@ -70,3 +69,9 @@ public sealed class Http1SharingTests(DirectNode node)
         Assert.Equal(before + 1, await node.CountDirectAsync());
     }
 }
+
+[Collection(nameof(DirectNode))]
+public sealed class Http1SharingPlainTests(DirectNode node) : Http1SharingTests(node);
+
+[Collection(nameof(DirectTlsNode))]
+public sealed class Http1SharingTlsTests(DirectTlsNode node) : Http1SharingTests(node);

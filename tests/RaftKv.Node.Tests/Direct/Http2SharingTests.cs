@@ -10,8 +10,7 @@ using Exchange = RaftKv.Node.Tests.Support.RawHttp2.Exchange;
 namespace RaftKv.Node.Tests.Direct;
 
 /// <summary>To a client, the socket loop and Kestrel are one server of RFC 9113. A key's version counts its writes.</summary>
-[Collection(nameof(DirectNode))]
-public sealed class Http2SharingTests(DirectNode node)
+public abstract class Http2SharingTests(DirectNode node)
 {
     private const string Range = "POST /etcdserverpb.KV/Range";
     private static readonly byte[] s_rangeOfLarge = Framed(new RangeRequest { Key = ByteString.CopyFromUtf8("large") });
@@ -251,3 +250,9 @@ public sealed class Http2SharingTests(DirectNode node)
         Assert.Equal((put.Stream, error), client.GoAway);
     }
 }
+
+[Collection(nameof(DirectNode))]
+public sealed class Http2SharingPlainTests(DirectNode node) : Http2SharingTests(node);
+
+[Collection(nameof(DirectTlsNode))]
+public sealed class Http2SharingTlsTests(DirectTlsNode node) : Http2SharingTests(node);

@@ -7,8 +7,7 @@ using static RaftKv.Node.Tests.Direct.DirectNode;
 namespace RaftKv.Node.Tests.Sockets;
 
 /// <summary>A client ends its direction of the connection, and reads on.</summary>
-[Collection(nameof(DirectNode))]
-public sealed class HalfCloseTests(DirectNode node)
+public abstract class HalfCloseTests(DirectNode node)
 {
     [Theory]
     [InlineData(false, false)]
@@ -59,3 +58,9 @@ public sealed class HalfCloseTests(DirectNode node)
         Assert.True(WatchResponse.Parser.ParseFrom(watch.Body[5..].ToArray()).Created);
     }
 }
+
+[Collection(nameof(DirectNode))]
+public sealed class HalfClosePlainTests(DirectNode node) : HalfCloseTests(node);
+
+[Collection(nameof(DirectTlsNode))]
+public sealed class HalfCloseTlsTests(DirectTlsNode node) : HalfCloseTests(node);

@@ -11,8 +11,7 @@ using Exchange = RaftKv.Node.Tests.Support.RawHttp2.Exchange;
 namespace RaftKv.Node.Tests.Sockets;
 
 /// <summary>A connection that widens no window takes no answers.</summary>
-[Collection(nameof(DirectNode))]
-public sealed class SlowClientTests(DirectNode node)
+public abstract class SlowClientTests(DirectNode node)
 {
     private const string Range = "POST /etcdserverpb.KV/Range";
 
@@ -145,3 +144,9 @@ public sealed class SlowClientTests(DirectNode node)
         }
     }
 }
+
+[Collection(nameof(DirectNode))]
+public sealed class SlowClientPlainTests(DirectNode node) : SlowClientTests(node);
+
+[Collection(nameof(DirectTlsNode)), Trait("Stage", "long")]
+public sealed class SlowClientTlsTests(DirectTlsNode node) : SlowClientTests(node);

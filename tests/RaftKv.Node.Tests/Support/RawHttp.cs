@@ -1,5 +1,4 @@
 using System.Globalization;
-using System.Net.Sockets;
 using System.Text;
 using System.Text.Json;
 
@@ -15,12 +14,14 @@ internal sealed record RawResponse(int Status, IReadOnlyDictionary<string, strin
 }
 
 /// <summary>One connection on which requests are written by hand: the target goes out as it is given.</summary>
-internal sealed class RawHttp(int port) : IDisposable
+internal sealed class RawHttp(RawSocket socket) : IDisposable
 {
-    private readonly TcpClient _client = new("127.0.0.1", port) { NoDelay = true };
+    public RawHttp(int port)
+        : this(new RawSocket(port))
+    {
+    }
 
-    /// <summary>It is kept, because the client hands out none after its direction has ended.</summary>
-    private NetworkStream Stream => field ??= _client.GetStream();
+    private Stream Stream => socket.Stream;
 
     public static async Task<RawResponse> OnceAsync(int port, string method, string target, byte[]? body = null, params (string Name, string Value)[] headers)
     {
@@ -33,7 +34,7 @@ internal sealed class RawHttp(int port) : IDisposable
         StringBuilder head = new($"{method} {target} HTTP/1.1\r\nHost: test\r\n");
         foreach (var (name, value) in headers) head.Append(CultureInfo.InvariantCulture, $"{name}: {value}\r\n");
         if (body is not null && !headers.Any(header => header.Name == "Transfer-Encoding")) head.Append(CultureInfo.InvariantCulture, $"Content-Length: {body.Length}\r\n");
-        NetworkStream stream = _client.GetStream();
+        Stream stream = Stream;
         await stream.WriteAsync(Encoding.Latin1.GetBytes(head.Append("\r\n").ToString()));
         if (body is not null) await stream.WriteAsync(body);
         return await ReadResponseAsync(stream, hasBody: method != "HEAD");
@@ -47,12 +48,12 @@ internal sealed class RawHttp(int port) : IDisposable
     }
 
     /// <summary>Writes bytes as they are.</summary>
-    public async Task WriteAsync(string bytes) => await _client.GetStream().WriteAsync(Encoding.Latin1.GetBytes(bytes));
+    public async Task WriteAsync(string bytes) => await Stream.WriteAsync(Encoding.Latin1.GetBytes(bytes));
 
     /// <summary>Reads one response.</summary>
     public Task<RawResponse> ReadAsync() => ReadResponseAsync(Stream, hasBody: true);
 
-    public void EndSending() => Stream.Socket.Shutdown(SocketShutdown.Send);
+    public void EndSending() => socket.EndSending();
 
     /// <summary>All that comes until the node closes the connection.</summary>
     public async Task<string> ReadToEndAsync()
@@ -62,9 +63,9 @@ internal sealed class RawHttp(int port) : IDisposable
         return await reader.ReadToEndAsync(limit.Token);
     }
 
-    public void Dispose() => _client.Dispose();
+    public void Dispose() => socket.Dispose();
 
-    private static async Task<RawResponse> ReadResponseAsync(NetworkStream stream, bool hasBody)
+    private static async Task<RawResponse> ReadResponseAsync(Stream stream, bool hasBody)
     {
         using CancellationTokenSource limit = new(Wait.Limit);
         string[] lines = (await ReadUntilAsync(stream, "\r\n\r\n", limit.Token)).Split("\r\n", StringSplitOptions.RemoveEmptyEntries);
@@ -77,7 +78,7 @@ internal sealed class RawHttp(int port) : IDisposable
         return new RawResponse(status, headers, body);
     }
 
-    private static async Task<byte[]> ReadChunksAsync(NetworkStream stream, CancellationToken limit)
+    private static async Task<byte[]> ReadChunksAsync(Stream stream, CancellationToken limit)
     {
         List<byte> body = [];
         while (true)
@@ -91,7 +92,7 @@ internal sealed class RawHttp(int port) : IDisposable
     }
 
     /// <summary>What comes before <paramref name="end"/>, which is taken too.</summary>
-    private static async Task<string> ReadUntilAsync(NetworkStream stream, string end, CancellationToken limit)
+    private static async Task<string> ReadUntilAsync(Stream stream, string end, CancellationToken limit)
     {
         StringBuilder text = new();
         byte[] one = new byte[1];

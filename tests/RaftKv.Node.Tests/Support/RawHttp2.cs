@@ -1,6 +1,6 @@
 using System.Buffers.Binary;
 using System.Globalization;
-using System.Net.Sockets;
+using System.Net.Security;
 using System.Text;
 using RaftKv.Net;
 
@@ -16,7 +16,7 @@ internal sealed class RawHttp2 : IDisposable
     public const byte TableSizeSetting = 1;
     public const byte WindowSetting = 4;
 
-    private readonly TcpClient _client;
+    private readonly RawSocket _socket;
     private readonly BufferedStream _input;
     private readonly HeaderReader _reader = new();
     private readonly Dictionary<int, Exchange> _exchanges = [];
@@ -24,10 +24,10 @@ internal sealed class RawHttp2 : IDisposable
     private int _unacknowledged;
 
     /// <summary>Makes the first request, which is always Kestrel's.</summary>
-    public RawHttp2(int port, int streamWindow = FirstWindow)
+    public RawHttp2(int port, int streamWindow = FirstWindow, SslClientAuthenticationOptions? tls = null)
     {
-        _client = new TcpClient("127.0.0.1", port) { NoDelay = true, ReceiveTimeout = (int)Wait.Limit.TotalMilliseconds };
-        _input = new BufferedStream(_client.GetStream());
+        _socket = new RawSocket(port, tls);
+        _input = new BufferedStream(_socket.Stream);
         Output.Add("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"u8);
         Set(WindowSetting, streamWindow);
         Assert.Equal(200, Await(Ask("HEAD /livez")).Status);
@@ -108,11 +108,11 @@ internal sealed class RawHttp2 : IDisposable
     /// <summary>Sends the first bytes of the output.</summary>
     public void Send(int count)
     {
-        if (count > 0) _client.Client.Send(Output.Waiting[..count]);
+        if (count > 0) _socket.Stream.Write(Output.Waiting[..count]);
         Output.Take(count);
     }
 
-    public void EndSending() => _client.Client.Shutdown(SocketShutdown.Send);
+    public void EndSending() => _socket.EndSending();
 
     /// <summary>The trailers stand among the headers.</summary>
     public RawResponse Await(Exchange exchange)
@@ -134,7 +134,7 @@ internal sealed class RawHttp2 : IDisposable
     public void Dispose()
     {
         _input.Dispose();
-        _client.Dispose();
+        _socket.Dispose();
     }
 
     private void AwaitAcknowledgement(FrameType type, byte[] payload)

@@ -122,6 +122,7 @@ internal sealed class LoadConnection(LoadLoop loop, int number, LoadTarget[] tar
         int error = (int)_socket!.GetSocketOption(SocketOptionLevel.Socket, SocketOptionName.Error)!;
         if (error != 0) throw new SocketException(error);
         _isOpen = true;
+        (_wire as IDisposable)?.Dispose();
         _wire = targets[_target].MakeWire();
         _wire.Begin(_toSend);
     }
@@ -189,6 +190,7 @@ internal sealed class LoadConnection(LoadLoop loop, int number, LoadTarget[] tar
 
     private void Send()
     {
+        _wire!.Flush();
         if (_toSend.Length > 0)
         {
             int count = _socket!.Send(_toSend.Waiting, SocketFlags.None, out SocketError error);

@@ -1,5 +1,6 @@
 using System.Diagnostics;
 using System.Net;
+using System.Net.Security;
 using RaftKv.Bench.Wire;
 using RaftKv.Client;
 
@@ -134,10 +135,18 @@ internal sealed class LoadLoop : IDisposable
         {
             // The first ones get one more when the number does not divide evenly.
             int slots = (plan.Clients / plan.Connections) + (i < plan.Clients % plan.Connections ? 1 : 0);
-            LoadTarget[] targets = [.. Enumerable.Range(i, plan.Roams ? endpoints.Length : 1).Select(at => at % endpoints.Length).Select(at => new LoadTarget(endpoints[at], MakerOf(plan.Protocol, plan.Endpoints[at].ToString(), slots)))];
+            LoadTarget[] targets = [.. Enumerable.Range(i, plan.Roams ? endpoints.Length : 1).Select(at => at % endpoints.Length).Select(at => new LoadTarget(endpoints[at], MakerOf(plan, plan.Endpoints[at], slots)))];
             yield return new LoadConnection(this, i, targets, plan.Roams, client, [.. Enumerable.Range(client, slots).Select(one => start + (PaceTicks * one / plan.Clients))]);
             client += slots;
         }
+    }
+
+    private static Func<ClientWire> MakerOf(LoadPlan plan, ClientEndpoint endpoint, int slots)
+    {
+        Func<ClientWire> plain = MakerOf(plan.Protocol, endpoint.Address, slots);
+        ClientTls tls = plan.Tls ?? new ClientTls();
+        SslApplicationProtocol protocol = plan.Protocol == LoadProtocol.RaftKvHttp1 ? SslApplicationProtocol.Http11 : SslApplicationProtocol.Http2;
+        return endpoint.IsTls ? () => new TlsWire(plain(), stream => tls.AuthenticateAsync(stream, endpoint.Host, protocol)) : plain;
     }
 
     private static Func<ClientWire> MakerOf(LoadProtocol protocol, string authority, int slots) => protocol switch

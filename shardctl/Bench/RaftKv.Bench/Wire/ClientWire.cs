@@ -21,6 +21,11 @@ internal abstract class ClientWire
     /// <param name="slot">A slot without a request under way.</param>
     public abstract void Write(int slot, in Operation operation, ByteQueue to);
 
+    /// <summary>Writes what it has held back, to the queue that <see cref="Begin"/> got. Call this before sending.</summary>
+    public virtual void Flush()
+    {
+    }
+
     /// <summary>
     /// Reads the bytes that came, as far as they are complete, and returns how many it read. May write an answer to the peer to
     /// <paramref name="to"/>. Throws <see cref="WireException"/> when the connection cannot go on.

@@ -1,0 +1,104 @@
+using System.Net.Security;
+using System.Security.Authentication;
+using System.Security.Cryptography.X509Certificates;
+using RaftKv.Contracts.Tls;
+
+namespace RaftKv.Client;
+
+/// <summary>Whose certificates a client believes, and which one it shows. Thread-safe.</summary>
+/// <remarks>
+/// Files are read again for each new connection, so a renewal needs no restart. While they are unusable, what was read before stays.
+/// </remarks>
+public sealed class ClientTls
+{
+    private readonly (string? Authorities, string? Certificate, string? Key) _paths;
+    private volatile Loaded _loaded;
+
+    /// <param name="authorities">Null: the CAs of this machine.</param>
+    /// <param name="certificate">With its private key. Null: the client shows none.</param>
+    public ClientTls(X509Certificate2Collection? authorities = null, X509Certificate2? certificate = null, X509Certificate2Collection? intermediates = null) =>
+        _loaded = new Loaded(
+            default, authorities is null ? null : new TrustedAuthorities(authorities, "the client's CAs"),
+            certificate is null ? null : SslStreamCertificateContext.Create(certificate, intermediates, offline: true));
+
+    private ClientTls((string? Authorities, string? Certificate, string? Key) paths) => (_paths, _loaded) = (paths, Read(paths, known: null));
+
+    /// <summary>A folder with ca.crt, and with tls.crt and tls.key if the client has a certificate.</summary>
+    /// <exception cref="CertificateException">A file is unusable.</exception>
+    public static ClientTls FromDirectory(string directory)
+    {
+        (string certificate, string key) = (Path.Combine(directory, PemFile.CertificateName), Path.Combine(directory, PemFile.KeyName));
+        bool hasOwn = File.Exists(certificate) || File.Exists(key);
+        return FromFiles(Path.Combine(directory, PemFile.AuthorityName), hasOwn ? certificate : null, hasOwn ? key : null);
+    }
+
+    /// <param name="caFile">Null: the CAs of this machine.</param>
+    /// <param name="keyFile">Null: the key is in the certificate's file.</param>
+    /// <exception cref="CertificateException">A file is unusable.</exception>
+    public static ClientTls FromFiles(string? caFile, string? certificateFile = null, string? keyFile = null) =>
+        certificateFile is null && keyFile is not null
+            ? throw new CertificateException($"the key {keyFile} needs its certificate")
+            : new((caFile, certificateFile, keyFile ?? certificateFile));
+
+    /// <summary>Shakes hands, also for a client of another protocol. The message of its exception is one line.</summary>
+    /// <exception cref="AuthenticationException">The server speaks no TLS, or its certificate is not believed.</exception>
+    public async Task AuthenticateAsync(SslStream stream, string host, SslApplicationProtocol protocol, CancellationToken cancellation = default)
+    {
+        Loaded loaded = Reload();
+        string? refusal = null;
+        SslClientAuthenticationOptions options = new()
+        {
+            TargetHost = host,
+            ApplicationProtocols = [protocol],
+            ClientCertificateContext = loaded.Own,
+            CertificateChainPolicy = loaded.Authorities?.NewPolicy(),
+            AllowRenegotiation = false,
+            AllowTlsResume = false,
+            RemoteCertificateValidationCallback = (_, _, chain, errors) => (refusal = RefusalOf(loaded.Authorities, host, chain, errors)) is null,
+        };
+        try
+        {
+            await stream.AuthenticateAsClientAsync(options, cancellation).ConfigureAwait(false);
+        }
+        catch (Exception failure) when (failure is AuthenticationException or IOException)
+        {
+            throw new AuthenticationException(refusal ?? $"no handshake of TLS; does that port speak it? ({failure.GetBaseException().Message.TrimEnd('.')})");
+        }
+    }
+
+    private static string? RefusalOf(TrustedAuthorities? authorities, string host, X509Chain? chain, SslPolicyErrors errors)
+    {
+        if (chain is not { ChainElements: [var first, ..] }) return "the server has shown no certificate";
+        if (authorities?.Judge(chain, checksUsage: true).Refusal is { } refusal) return refusal;
+        if (authorities is not null) errors &= ~SslPolicyErrors.RemoteCertificateChainErrors;
+        if (errors == SslPolicyErrors.None) return null;
+        ShownCertificate shown = ShownCertificate.Of(first.Certificate);
+        return errors == SslPolicyErrors.RemoteCertificateNameMismatch ? $"{shown.Title} is not for the host {host}"
+            : shown.RefusalAt(DateTimeOffset.UtcNow) ?? $"{shown.Title} is from a CA that this machine does not trust; name the file of that CA";
+    }
+
+    private static Loaded Read((string? Authorities, string? Certificate, string? Key) paths, Loaded? known)
+    {
+        (PemFile? Authorities, PemFile? Certificate, PemFile? Key) files = (FileAt(paths.Authorities), FileAt(paths.Certificate), FileAt(paths.Key));
+        if (known is not null && known.Files == files) return known;
+        TrustedAuthorities? authorities = files.Authorities is { } file ? new TrustedAuthorities(file.Certificates(), file.Path) : null;
+        return new Loaded(files, authorities, files.Certificate?.WithKey(files.Key!));
+
+        static PemFile? FileAt(string? path) => path is null ? null : PemFile.Read(path);
+    }
+
+    private Loaded Reload()
+    {
+        try
+        {
+            return _loaded = Read(_paths, _loaded);
+        }
+        catch (CertificateException)
+        {
+            return _loaded; // The files are replaced one after the other.
+        }
+    }
+
+    private sealed record Loaded(
+        (PemFile? Authorities, PemFile? Certificate, PemFile? Key) Files, TrustedAuthorities? Authorities, SslStreamCertificateContext? Own);
+}

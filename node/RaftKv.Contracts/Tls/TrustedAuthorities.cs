@@ -1,0 +1,85 @@
+using System.Formats.Asn1;
+using System.Net.Security;
+using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
+
+namespace RaftKv.Contracts.Tls;
+
+/// <summary>The CAs whose certificates are believed. As in etcd, each counts by itself, also an intermediate one. Thread-safe.</summary>
+/// <param name="source">Where they come from, for messages.</param>
+public sealed class TrustedAuthorities(X509Certificate2Collection authorities, string source)
+{
+    private readonly HashSet<string> _keyIds = [.. authorities.Select(ShownCertificate.KeyIdOf)];
+
+    public bool Has(string keyId) => _keyIds.Contains(keyId);
+
+    /// <summary>It fetches nothing. Otherwise a stranger's certificate could make this process ask any URL.</summary>
+    public X509ChainPolicy NewPolicy()
+    {
+        X509ChainPolicy policy = new()
+        {
+            TrustMode = X509ChainTrustMode.CustomRootTrust,
+            RevocationMode = X509RevocationMode.NoCheck,
+            DisableCertificateDownloads = true,
+        };
+        policy.CustomTrustStore.AddRange(authorities);
+        return policy;
+    }
+
+    /// <summary>Judges one's own certificate as another node would.</summary>
+    public ShownCertificate Judge(SslStreamCertificateContext own)
+    {
+        using X509Chain chain = new() { ChainPolicy = NewPolicy() };
+        chain.ChainPolicy.ExtraStore.AddRange(own.IntermediateCertificates.ToArray());
+        chain.Build(own.TargetCertificate);
+        return Judge(chain, checksUsage: false);
+    }
+
+    /// <param name="chain">Built with <see cref="NewPolicy"/>.</param>
+    /// <param name="checksUsage">Whether a certificate that is only for servers is refused of a client, and the reverse.</param>
+    public ShownCertificate Judge(X509Chain chain, bool checksUsage)
+    {
+        try
+        {
+            return Judge([.. chain.ChainElements], checksUsage ? 0 : X509ChainStatusFlags.NotValidForUsage);
+        }
+        catch (Exception malformed) when (malformed is CryptographicException or AsnContentException or IndexOutOfRangeException)
+        {
+            return new ShownCertificate("", [], new string('0', 64), default, default) { Refusal = "the certificate is malformed" };
+        }
+    }
+
+    private ShownCertificate Judge(X509ChainElement[] chain, X509ChainStatusFlags ignored)
+    {
+        ShownCertificate shown = ShownCertificate.Of(chain[0].Certificate);
+        int anchor = Array.FindIndex(chain, link => authorities.Any(one => one.RawDataMemory.Span.SequenceEqual(link.Certificate.RawDataMemory.Span)));
+        if (anchor < 0)
+        {
+            string issuer = ShownCertificate.Printable(chain[^1].Certificate.Issuer);
+            return shown with { Refusal = $"{shown.Title} is from the CA '{issuer}', which is not in {source}" };
+        }
+
+        // The framework misses the root above a trusted intermediate.
+        ignored |= X509ChainStatusFlags.PartialChain;
+        foreach (X509ChainElement link in chain.AsSpan(..(anchor + 1)))
+        {
+            ShownCertificate one = ShownCertificate.Of(link.Certificate);
+            X509ChainStatusFlags faults = link.ChainElementStatus.Aggregate(X509ChainStatusFlags.NoError, (all, next) => all | next.Status) & ~ignored;
+            if (faults != 0) return shown with { Refusal = Explain(one, faults) };
+
+            // OpenSSL does not look at the dates of the top of a partial chain.
+            if (one.RefusalAt(DateTimeOffset.UtcNow) is { } untimely) return shown with { Refusal = untimely };
+            if (one.NotAfter < shown.NotAfter) shown = shown with { NotAfter = one.NotAfter };
+        }
+
+        return shown with { AuthorityKeyId = ShownCertificate.KeyIdOf(chain[anchor].Certificate) };
+    }
+
+    private static string Explain(ShownCertificate certificate, X509ChainStatusFlags faults) => faults switch
+    {
+        _ when faults.HasFlag(X509ChainStatusFlags.NotSignatureValid) => $"{certificate.Title} is not signed by the CA that it names",
+        _ when faults.HasFlag(X509ChainStatusFlags.NotTimeValid) && certificate.RefusalAt(DateTimeOffset.UtcNow) is { } why => why,
+        X509ChainStatusFlags.NotValidForUsage => $"{certificate.Title} has a key usage that forbids this use",
+        _ => $"{certificate.Title} is not valid: {faults}",
+    };
+}

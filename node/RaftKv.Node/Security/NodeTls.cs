@@ -1,0 +1,69 @@
+using System.Net;
+using RaftKv.Contracts.Tls;
+using RaftKv.Node.Options;
+using RaftKv.Transport;
+
+namespace RaftKv.Node.Security;
+
+/// <summary>The TLS of both ports.</summary>
+internal sealed class NodeTls : IPeerTls, IDisposable
+{
+    private readonly NodeOptions _options;
+
+    /// <summary>Throws <see cref="OptionException"/>.</summary>
+    public NodeTls(NodeOptions options, ILogger<TlsPort> logger)
+    {
+        _options = options;
+        try
+        {
+            if (options.PeerTls is { } peer) Peer = new TlsPort(peer, options.Name, options.Allowed.HasFlag(Insecure.PlainPeers), logger);
+            if (options.ClientTls is { } client) Client = new TlsPort(client, node: null, options.Allowed.HasFlag(Insecure.PlainClients), logger);
+        }
+        catch (CertificateException wrong)
+        {
+            Dispose();
+            throw new OptionException(wrong.Message);
+        }
+    }
+
+    /// <summary>Null: the port speaks no TLS.</summary>
+    public TlsPort? Client { get; }
+
+    /// <inheritdoc cref="Client"/>
+    public TlsPort? Peer { get; }
+
+    public IEnumerable<TlsPort> Ports => ((TlsPort?[])[Client, Peer]).OfType<TlsPort>();
+
+    public TransportOptions Transport => _options.ToTransportOptions(Peer is null ? null : this);
+
+    bool IPeerTls.AllowsPlain => Peer!.AllowsPlain;
+
+    /// <summary>A source of <see cref="SecurityAlarms"/>.</summary>
+    public IEnumerable<SecurityAlarm> Look()
+    {
+        string[] open =
+        [
+            .. from port in ((TlsPort? Tls, IPEndPoint Address, Insecure Exception)[])
+                   [(Client, _options.ListenClient, Insecure.PlainClients), (Peer, _options.ListenPeer, Insecure.PlainPeers)]
+               where port.Tls is null && !IPAddress.IsLoopback(port.Address.Address) && !_options.Allowed.HasFlag(port.Exception)
+               select port.Address.ToString(),
+        ];
+        List<SecurityAlarm> alarms = [.. Ports.SelectMany(static port => port.Look())];
+        string text = $"whoever reaches {string.Join(" or ", open)} can read and delete everything; set --tls-dir, or confirm with --allow-insecure";
+        if (open.Length > 0) alarms.Add(new SecurityAlarm(SecurityAlarm.Unprotected, text));
+        return alarms;
+    }
+
+    public void Dispose()
+    {
+        foreach (TlsPort port in Ports) port.Dispose();
+    }
+
+    async Task<(Stream Stream, IPeerIdentity Identity)> IPeerTls.ConnectAsync(Stream plain, Action close, CancellationToken cancel)
+    {
+        var (stream, origin) = await Peer!.ConnectAsync(plain, close, cancel);
+        if (origin.Refusal is not { } refusal) return (stream, origin);
+        await stream.DisposeAsync();
+        throw new PeerRefusedException(refusal);
+    }
+}

@@ -1,0 +1,33 @@
+using RaftKv.Contracts;
+using RaftKv.Contracts.Tls;
+using RaftKv.Raft;
+using RaftKv.Transport;
+
+namespace RaftKv.Node.Security;
+
+/// <summary>What the other side of a connection has shown to a port that has TLS.</summary>
+/// <param name="Certificate">Null if it has shown none.</param>
+internal sealed record Origin(TlsPort Port, bool IsTls, ShownCertificate? Certificate = null) : IPeerIdentity
+{
+    public const string PlainClientRefusal = "this port speaks only TLS: use https://";
+
+    public bool IsRefusedAsPlain => !IsTls && !Port.AllowsPlain;
+
+    /// <inheritdoc/>
+    public string? Refusal => (IsTls, Certificate) switch
+    {
+        (false, _) => Port.AllowsPlain ? null : "the peer port speaks only TLS, and the dialler has no --tls-dir",
+        (_, null) => "the dialler has shown no certificate",
+        (_, { Refusal: { } refusal }) => refusal,
+        _ => Certificate.Nodes.Count == 0 ? $"{Certificate.Title} is no node's: it lacks a URI {ShownCertificate.NodeUri}NAME" : null,
+    };
+
+    /// <inheritdoc/>
+    public string? RefusalOf(NodeId node, string name)
+    {
+        if (Refusal is not null || Certificate is null) return Refusal;
+        if (!NodeIdentity.IsValidName(name) || !Certificate.Nodes.Contains(name))
+            return $"{Certificate.Title} is of node {ShownCertificate.Printable(string.Join(", ", Certificate.Nodes))}, not of {ShownCertificate.Printable(name)}";
+        return NodeIdentity.IdOf(name) == node.Value ? null : $"node {name} has the id {new NodeId(NodeIdentity.IdOf(name))}, not {node}";
+    }
+}

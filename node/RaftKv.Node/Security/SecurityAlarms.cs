@@ -1,0 +1,54 @@
+namespace RaftKv.Node.Security;
+
+/// <param name="Kind">One of <see cref="Kinds"/>.</param>
+/// <param name="Text">What is wrong and what to do, in one line.</param>
+internal sealed record SecurityAlarm(string Kind, string Text)
+{
+    public const string Unprotected = "unprotected";
+    public const string BrokenCertificate = "certificate-broken";
+    public const string ExpiringCertificate = "certificate-expires";
+
+    public static IReadOnlyList<string> Kinds { get; } = [Unprotected, BrokenCertificate, ExpiringCertificate];
+}
+
+/// <summary>Asks its sources for alarms every five seconds, and logs each one when it appears. Any thread.</summary>
+internal sealed partial class SecurityAlarms(TimeSpan interval, ILogger<SecurityAlarms> logger) : IAsyncDisposable
+{
+    private readonly Lock _looking = new();
+    private readonly List<Func<IEnumerable<SecurityAlarm>>> _sources = [];
+    private volatile SecurityAlarm[] _raised = [];
+    private Timer? _timer;
+
+    public IReadOnlyList<SecurityAlarm> Raised => _raised;
+
+    /// <summary>The source may block on a disk. It is never called twice at once.</summary>
+    public void Add(Func<IEnumerable<SecurityAlarm>> source)
+    {
+        lock (_looking)
+        {
+            _sources.Add(source);
+            _timer ??= new Timer(_ => Look(), null, interval, interval);
+            Look();
+        }
+    }
+
+    public ValueTask DisposeAsync() => _timer?.DisposeAsync() ?? default;
+
+    private void Look()
+    {
+        if (!_looking.TryEnter()) return; // The last look hangs, and must not take a thread each time.
+        try
+        {
+            SecurityAlarm[] now = [.. _sources.SelectMany(static source => source()).Distinct()];
+            foreach (SecurityAlarm alarm in now.Except(_raised)) Raises(alarm.Kind, alarm.Text);
+            _raised = now;
+        }
+        finally
+        {
+            _looking.Exit();
+        }
+    }
+
+    [LoggerMessage(1, LogLevel.Warning, "Alarm {Kind}: {Text}")]
+    private partial void Raises(string kind, string text);
+}

@@ -1,0 +1,217 @@
+using System.Collections.Concurrent;
+using System.Net.Security;
+using System.Net.Sockets;
+using System.Security.Authentication;
+using RaftKv.Contracts.Tls;
+using RaftKv.Net;
+using RaftKv.Node.Options;
+using RaftKv.Transport;
+
+namespace RaftKv.Node.Security;
+
+/// <summary>The TLS of one port: its current certificates, and the connections that rely on them. Any thread.</summary>
+internal sealed partial class TlsPort : IDisposable
+{
+    private const SslProtocols Protocols = SslProtocols.Tls12 | SslProtocols.Tls13;
+
+    private readonly TlsFiles _files;
+    private readonly string? _node;
+    private readonly ILogger _logger;
+    private readonly LogLimiter _limiter = new(TimeSpan.FromSeconds(30), TimeProvider.System);
+    private readonly ConcurrentDictionary<Reliance, bool> _relying = [];
+    private volatile PortCertificates _current;
+    private int _plainConnections;
+    private long _failedHandshakes;
+
+    /// <summary>Throws <see cref="CertificateException"/>.</summary>
+    /// <param name="node">This node's name for the peer port, and null for the client port.</param>
+    public TlsPort(TlsFiles files, string? node, bool allowsPlain, ILogger logger)
+    {
+        (_files, _node, AllowsPlain, _logger) = (files, node, allowsPlain, logger);
+        _current = PortCertificates.Read(files, node);
+        Handshakes = new HandshakeThreads(node is null ? Math.Clamp(Environment.ProcessorCount / 4, 1, 4) : 1);
+    }
+
+    public string Name => _node is null ? "client" : "peer";
+
+    public bool AllowsPlain { get; }
+
+    public HandshakeThreads Handshakes { get; }
+
+    public ShownCertificate Own => _current.Own;
+
+    /// <summary>Accepted connections that speak no TLS.</summary>
+    public int PlainConnections => Volatile.Read(ref _plainConnections);
+
+    public long FailedHandshakes => Interlocked.Read(ref _failedHandshakes);
+
+    public void CountPlain(int more) => Interlocked.Add(ref _plainConnections, more);
+
+    /// <summary>
+    /// A handshake succeeds with any certificate and with none. .NET would close the connection without a word, and the other side could
+    /// not be told why.
+    /// </summary>
+    /// <param name="onShown">Gets the judgement of the other side's certificate, if it has one.</param>
+    public Task AcceptAsync(SslStream stream, Action<ShownCertificate> onShown, bool offersHttp2 = true, CancellationToken cancel = default)
+    {
+        PortCertificates own = _current;
+        SslServerAuthenticationOptions options = new()
+        {
+            ServerCertificateContext = own.Context,
+            EnabledSslProtocols = Protocols,
+            ApplicationProtocols = _node is null && offersHttp2 ? [SslApplicationProtocol.Http2, SslApplicationProtocol.Http11] : null,
+            AllowRenegotiation = false,
+            AllowTlsResume = false, // A resumed session shows no intermediates.
+            ClientCertificateRequired = _files.Authorities is not null,
+            CertificateChainPolicy = own.Authorities.NewPolicy(),
+            RemoteCertificateValidationCallback = JudgeBy(own, onShown),
+        };
+        return stream.AuthenticateAsServerAsync(options, cancel);
+    }
+
+    /// <summary>For a port that no loop serves yet. Throws <see cref="IOException"/>.</summary>
+    public async Task<(Stream Stream, Origin Origin)> AcceptAsync(NetworkStream plain, CancellationToken cancel)
+    {
+        byte[] begin = new byte[3];
+        int count = await plain.Socket.ReceiveAsync(begin, SocketFlags.Peek, cancel);
+        if (TlsLayer.Begins(begin.AsSpan(0, count)) == false) return (plain, new Origin(this, IsTls: false));
+        ShownCertificate? shown = null;
+        SslStream stream = await ShakeAsync(new SslStream(plain), stream => AcceptAsync(stream, judged => shown = judged, offersHttp2: false, cancel));
+        return (stream, new Origin(this, IsTls: true, shown));
+    }
+
+    /// <summary>Dials with this port's certificate. No host name is checked, because addresses change. Throws <see cref="IOException"/>.</summary>
+    public async Task<(Stream Stream, Origin Origin)> ConnectAsync(Stream plain, Action close, CancellationToken cancel)
+    {
+        PortCertificates own = _current;
+        ShownCertificate? shown = null;
+        SslClientAuthenticationOptions options = new()
+        {
+            TargetHost = "",
+            ClientCertificateContext = own.Context,
+            EnabledSslProtocols = Protocols,
+            AllowRenegotiation = false,
+            AllowTlsResume = false,
+            CertificateChainPolicy = own.Authorities.NewPolicy(),
+            RemoteCertificateValidationCallback = JudgeBy(own, judged => shown = judged),
+        };
+        RelyingStream stream = await ShakeAsync(new RelyingStream(plain), stream => stream.AuthenticateAsClientAsync(options, cancel));
+        stream.Reliance = Rely(shown!, close);
+        return (stream, new Origin(this, IsTls: true, shown));
+    }
+
+    /// <summary>Until the result is disposed of, <paramref name="close"/> is called when the certificate is no longer believed.</summary>
+    public IDisposable Rely(ShownCertificate certificate, Action close)
+    {
+        Reliance reliance = new(this, certificate, close);
+        _relying[reliance] = true;
+        return reliance;
+    }
+
+    /// <summary>It may block on the log.</summary>
+    public void OnHandshakeFailed(string remote, string reason)
+    {
+        Interlocked.Increment(ref _failedHandshakes);
+        if (_limiter.Allows(remote, reason)) HandshakeFailed(Name, remote, reason);
+    }
+
+    /// <summary>Reads the files again, and closes the connections whose certificates are no longer believed.</summary>
+    public List<SecurityAlarm> Look()
+    {
+        List<SecurityAlarm> alarms = [];
+        try
+        {
+            PortCertificates read = PortCertificates.Read(_files, _node, _current);
+            if (read != _current) Reloaded(Name, ShownCertificate.TextOf(read.Own.NotAfter));
+            _current = read;
+        }
+        catch (CertificateException broken)
+        {
+            alarms.Add(new SecurityAlarm(SecurityAlarm.BrokenCertificate, $"{broken.Message}; the certificates that were read before stay in use"));
+        }
+
+        (DateTimeOffset now, ShownCertificate own) = (DateTimeOffset.UtcNow, Own);
+        if (own.NotAfter - now < (own.NotAfter - own.NotBefore) / 10)
+        {
+            string text = $"{_files.Certificate} {(now > own.NotAfter ? "has expired" : "expires")} on {ShownCertificate.TextOf(own.NotAfter)}; renew it";
+            alarms.Add(new SecurityAlarm(SecurityAlarm.ExpiringCertificate, text));
+        }
+
+        foreach (Reliance reliance in _relying.Keys) reliance.Look(now);
+        return alarms;
+    }
+
+    public void Dispose() => Handshakes.Dispose();
+
+    private static async Task<T> ShakeAsync<T>(T stream, Func<T, Task> shake)
+        where T : SslStream
+    {
+        try
+        {
+            await shake(stream);
+            return stream;
+        }
+        catch (Exception failure)
+        {
+            await stream.DisposeAsync();
+            if (failure is OperationCanceledException) throw;
+            throw new IOException($"no handshake of TLS; does it run with --tls-dir, and is that its peer port? ({failure.GetBaseException().Message.TrimEnd('.')})");
+        }
+    }
+
+#pragma warning disable CA5359 // The judgement goes to onShown, and each user of the connection heeds it.
+    private RemoteCertificateValidationCallback JudgeBy(PortCertificates own, Action<ShownCertificate> onShown) => (_, certificate, chain, _) =>
+    {
+        if (certificate is not null) onShown(own.Authorities.Judge(chain!, checksUsage: _node is null));
+        return true;
+    };
+#pragma warning restore CA5359
+
+    /// <summary>Expiry alone ends no link between nodes: a forgotten renewal must not stop a cluster that runs.</summary>
+    private string? WhyWithdrawn(ShownCertificate certificate, DateTimeOffset now) =>
+        !_current.Authorities.Has(certificate.AuthorityKeyId) ? $"the CA of {certificate.Title} is no longer trusted"
+        : _node is null ? certificate.RefusalAt(now) : null;
+
+    [LoggerMessage(1, LogLevel.Information, "The {Port} port has new certificates; its own expires on {Expiry}")]
+    private partial void Reloaded(string port, string expiry);
+
+    [LoggerMessage(2, LogLevel.Warning, "TLS on the {Port} port with {Remote}: {Reason}")]
+    private partial void HandshakeFailed(string port, string remote, string reason);
+
+    [LoggerMessage(3, LogLevel.Information, "Closing connections of the {Port} port: {Reason}")]
+    private partial void Closes(string port, string reason);
+
+    private sealed class Reliance(TlsPort port, ShownCertificate certificate, Action close) : IDisposable
+    {
+        private int _looks;
+
+        /// <summary>A refused certificate gets time to be told why. Its next connection is judged anew, perhaps by other CAs.</summary>
+        public void Look(DateTimeOffset now)
+        {
+            string? reason = certificate.Refusal is null ? port.WhyWithdrawn(certificate, now) : ++_looks > 1 ? certificate.Refusal : null;
+            if (reason is null) return;
+            if (port._limiter.Allows("closing", reason)) port.Closes(port.Name, reason);
+            Dispose();
+            close();
+        }
+
+        public void Dispose() => port._relying.TryRemove(this, out _);
+    }
+
+    private sealed class RelyingStream(Stream plain) : SslStream(plain)
+    {
+        public IDisposable? Reliance { get; set; }
+
+        public override ValueTask DisposeAsync()
+        {
+            Reliance?.Dispose();
+            return base.DisposeAsync();
+        }
+
+        protected override void Dispose(bool disposing)
+        {
+            Reliance?.Dispose();
+            base.Dispose(disposing);
+        }
+    }
+}

@@ -1,0 +1,142 @@
+using System.CommandLine;
+using System.Security.Cryptography.X509Certificates;
+using RaftKv.Contracts.Tls;
+
+namespace RaftKv.Shardctl.Security;
+
+/// <param name="Kind">ca, node or user.</param>
+/// <param name="Names">Of the nodes or the user.</param>
+/// <param name="Issuer">The name of its CA.</param>
+internal sealed record CertificateOutput(string Path, string Kind, IReadOnlyList<string> Names, IReadOnlyList<string> Hosts, DateTime Expires, string Issuer, string KeyId);
+
+internal sealed record CertificatesOutput(IReadOnlyList<CertificateOutput> Certificates);
+
+/// <summary><c>shardctl cert</c>: a CA in a directory, and the certificates of nodes and users.</summary>
+internal static class CertVerb
+{
+    private const int MaxDays = 3650;
+
+    private static readonly Argument<string> s_directory = new Argument<string>("dir") { Description = "The directory of the CA." }.AsPath();
+    private static readonly Option<int> s_days = new("--days")
+    {
+        Description = "How long the certificates hold.",
+        HelpName = "N",
+        CustomParser = GlobalOptions.WholeNumber,
+        DefaultValueFactory = _ => 365,
+    };
+
+    public static Command Create(Screen screen)
+    {
+        Argument<string[]> nodes = Many("node", "NAME=HOST,… with the names and addresses by which clients reach it. NAME,NAME=… makes one for several nodes.");
+        Argument<string[]> users = Many("user", "A user's name.");
+        Argument<string[]> names = new("name") { Description = "Folders of the directory. [default: all]", Arity = ArgumentArity.ZeroOrMore };
+        return new Command("cert", "Make and renew the certificates of nodes and users.")
+        {
+            Verb(screen, new("init", "Make a CA, and a folder of certificates for each node and for root.") { s_directory, nodes, s_days }, (folder, line) =>
+            {
+                if (folder.HasAuthority) throw new CertificateException($"{line.GetValue(s_directory)} has a CA already; 'cert node' adds a node");
+                (string[] Names, string[] Hosts)[] wanted = NodesOf(line.GetValue(nodes)!, taken: [CertificateFolder.RootUser]);
+                folder.AddAuthority();
+                foreach (var node in wanted) folder.IssueNode(node.Names, node.Hosts);
+                folder.IssueUser(CertificateFolder.RootUser);
+                return $"Give each node its folder, and start it with --tls-dir. No node needs ca.key; keep it safe. Then:\n"
+                    + $"  export {ClusterAccess.DirectoryVariable}={ShellWord.Quote(Path.GetFullPath(folder.PathOf(CertificateFolder.RootUser)))}";
+            }),
+            Verb(screen, new("node", "Make the folders of further nodes.") { s_directory, nodes, s_days }, (folder, line) =>
+            {
+                foreach (var node in NodesOf(line.GetValue(nodes)!, taken: [])) folder.IssueNode(node.Names, node.Hosts);
+                return null;
+            }),
+            Verb(screen, new("user", "Make the folders of users.") { s_directory, users, s_days }, (folder, line) =>
+            {
+                foreach (string user in line.GetValue(users)!) folder.IssueUser(user);
+                return null;
+            }),
+            Verb(screen, new("renew", "Sign certificates anew, with the keys that they have.") { s_directory, names, s_days }, (folder, line) =>
+            {
+                foreach (string name in line.GetValue(names) is [_, ..] named ? named : folder.Names) folder.Renew(name);
+                return "Copy each tls.crt to its node or user. Nodes take it within five seconds.";
+            }),
+            Verb(screen, new("add-ca", "Make a new CA that signs from now on. The old one stays trusted.") { s_directory }, (folder, _) =>
+            {
+                folder.Authorities();
+                folder.AddAuthority();
+                return "Copy ca.crt to every node and user. Then run 'cert renew'.";
+            }),
+            Verb(screen, new("drop-ca", "Trust only the newest CA.") { s_directory }, (folder, _) =>
+            {
+                folder.DropOldAuthorities();
+                return "Copy ca.crt to every node and user. Nodes then close the connections of old certificates.";
+            }),
+            Verb(screen, new("list", "Show the certificates, and when they expire.") { s_directory }, (_, _) => null),
+        };
+    }
+
+    private static Argument<string[]> Many(string name, string description) => new(name) { Description = description, Arity = ArgumentArity.OneOrMore };
+
+    /// <summary>Refuses what is wrong before anything is written.</summary>
+    private static (string[] Names, string[] Hosts)[] NodesOf(string[] words, HashSet<string> taken) => Array.ConvertAll(words, word =>
+    {
+        string[] sides = word.Split('=', 2);
+        (string[] names, string[] hosts) = (sides[0].Split(','), sides.ElementAtOrDefault(1)?.Split(',', StringSplitOptions.RemoveEmptyEntries) ?? []);
+        CertificateFolder.NamesOf(names, hosts);
+        return taken.Add(names[0]) ? (names, hosts) : throw new CertificateException($"two folders would have the name {names[0]}");
+    });
+
+    /// <param name="change">Returns what to do next, if anything.</param>
+    private static Command Verb(Screen screen, Command command, Func<CertificateFolder, ParseResult, string?> change)
+    {
+        command.Options.Add(GlobalOptions.Output);
+        command.SetAction(line =>
+        {
+            (string directory, bool isJson) = (line.GetValue(s_directory)!, GlobalOptions.IsJson(line));
+            int days = command.Options.Contains(s_days) ? line.GetValue(s_days) : 1;
+            if (days is < 1 or > MaxDays) throw new CommandException(ExitCode.Usage, $"--days {days}: must be from 1 to {MaxDays}");
+            CertificateFolder folder = new(directory) { Life = TimeSpan.FromDays(days) };
+            try
+            {
+                string? advice = change(folder, line);
+                Show(screen, folder, isJson, advice);
+                return ExitCode.Ok;
+            }
+            catch (Exception failure) when (failure is CertificateException or IOException or UnauthorizedAccessException)
+            {
+                throw new CommandException(ExitCode.Usage, failure.Message);
+            }
+        });
+        return command;
+    }
+
+    private static void Show(Screen screen, CertificateFolder folder, bool isJson, string? advice)
+    {
+        CertificateOutput[] all =
+        [
+            .. folder.Authorities().Select(authority => Describe(folder.AuthorityPath, authority) with { Kind = "ca" }),
+            .. folder.Names.Select(name => Describe(folder.PathOf(name), folder.CertificateOf(name))),
+        ];
+        if (isJson)
+        {
+            screen.Line(OutputJson.Write(new CertificatesOutput(all), SecurityJson.Readable.CertificatesOutput));
+            return;
+        }
+
+        screen.Table(["path", "kind", "name", "expires", "issuer", "hosts"], [.. all.Select(Row)], "issuer", "hosts");
+        if (advice is not null) screen.Line($"\n{advice}");
+
+        static Cell[] Row(CertificateOutput one) =>
+        [
+            new(one.Path, "bold"), one.Kind, string.Join(' ', one.Names), new($"{one.Expires:yyyy-MM-dd}", one.Expires < DateTime.UtcNow ? "red" : null),
+            one.Issuer, string.Join(' ', one.Hosts),
+        ];
+    }
+
+    private static CertificateOutput Describe(string path, X509Certificate2 certificate)
+    {
+        ShownCertificate shown = ShownCertificate.Of(certificate);
+        X509SubjectAlternativeNameExtension? names = certificate.Extensions.OfType<X509SubjectAlternativeNameExtension>().FirstOrDefault();
+        return new CertificateOutput(
+            path, shown.Nodes.Count > 0 ? "node" : "user", shown.Nodes.Count > 0 ? shown.Nodes : [shown.CommonName],
+            names is null ? [] : [.. names.EnumerateIPAddresses().Select(address => $"{address}"), .. names.EnumerateDnsNames()],
+            shown.NotAfter.UtcDateTime, certificate.GetNameInfo(X509NameType.SimpleName, forIssuer: true), shown.KeyId);
+    }
+}

@@ -1,0 +1,141 @@
+using System.Net;
+using System.Net.Sockets;
+using System.Security.Cryptography.X509Certificates;
+using System.Text;
+using RaftKv.Contracts.Tls;
+using RaftKv.Node.Options;
+using RaftKv.Node.Security;
+
+namespace RaftKv.Node.Tests.Security;
+
+/// <summary>Files as others make them, and what is believed of them.</summary>
+public sealed class CertificateTests : IDisposable
+{
+    private const string OfNode = "subjectAltName=DNS:kv.example,URI:urn:raftkv:node:n1,IP:10.0.0.1,URI:urn:raftkv:node:N2";
+
+    private readonly OpenSsl _ssl = new();
+
+    public CertificateTests()
+    {
+        _ssl.Make("root", null, "/CN=Root", OpenSsl.Authority);
+        _ssl.Make("middle", "root", "/CN=Middle", OpenSsl.Authority);
+    }
+
+    public void Dispose() => _ssl.Dispose();
+
+    [Theory]
+    [InlineData("genrsa -traditional -out leaf.key 2048", "BEGIN RSA PRIVATE KEY")]
+    [InlineData("genpkey -algorithm RSA -out leaf.key", "BEGIN PRIVATE KEY")]
+    [InlineData("ecparam -genkey -name secp384r1 -out leaf.key", "BEGIN EC PARAMETERS")]
+    [InlineData("genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out leaf.key", "BEGIN PRIVATE KEY")]
+    public void A_chain_with_an_intermediate_is_read_with_each_form_of_key(string command, string form)
+    {
+        _ssl.Run(command.Split(' '));
+        _ssl.Make("leaf", "middle", "/O=Shop/CN=kv", OfNode);
+        Assert.Contains(form, File.ReadAllText(_ssl["leaf.key"]), StringComparison.Ordinal);
+        PortCertificates read = PortCertificates.Read(new(_ssl["root.crt"], _ssl.Join("leaf.crt", "middle.crt"), _ssl["leaf.key"]), "n1");
+        Assert.Equal(("kv", "n1 N2"), (read.Own.CommonName, string.Join(' ', read.Own.Nodes)));
+    }
+
+    [Fact]
+    public void Files_are_taken_as_people_save_them()
+    {
+        _ssl.Make("leaf", "middle", "/CN=kv", OfNode);
+        (string leaf, string middle, string key) = (File.ReadAllText(_ssl["leaf.crt"]), File.ReadAllText(_ssl["middle.crt"]), File.ReadAllText(_ssl["leaf.key"]));
+        (string Text, Encoding Encoding)[] variants =
+        [
+            ((leaf + middle + key).ReplaceLineEndings("\r\n"), Encoding.UTF8),
+            (leaf + middle + key, Encoding.Unicode),
+            (key.TrimEnd() + leaf.TrimEnd() + middle.TrimEnd(), Encoding.ASCII),
+            ($"subject=CN = kv\n{leaf}\n# the intermediate\n{middle}\n\n{key}", Encoding.ASCII),
+        ];
+        foreach (var (text, encoding) in variants)
+        {
+            File.WriteAllText(_ssl["all.pem"], text, encoding);
+            Assert.Equal("kv", PortCertificates.Read(new(_ssl["root.crt"], _ssl["all.pem"], _ssl["all.pem"]), "n1").Own.CommonName);
+        }
+    }
+
+    [Fact]
+    public void An_unusable_file_is_named_with_the_cause()
+    {
+        _ssl.Make("leaf", "root", "/CN=kv", OfNode);
+        _ssl.Run("pkey", "-in", "leaf.key", "-aes128", "-passout", "pass:secret", "-out", "locked.key");
+        _ssl.Run("x509", "-in", "leaf.crt", "-outform", "der", "-out", "leaf.der");
+        _ssl.Run("genpkey", "-algorithm", "ed25519", "-out", "edwards.key");
+        _ssl.Make("edwards", "root", "/CN=kv", OfNode);
+        File.WriteAllText(_ssl["cut.crt"], File.ReadAllText(_ssl["root.crt"]) + File.ReadAllText(_ssl["middle.crt"])[..200]);
+        (string Authorities, string Certificate, string Key, string Node, string Complaint)[] cases =
+        [
+            ("none.crt", "leaf.crt", "leaf.key", "n1", "none.crt: there is no such file"),
+            ("root.crt", ".", "leaf.key", "n1", ".: it is a directory"),
+            ("cut.crt", "leaf.crt", "leaf.key", "n1", "cut.crt holds a certificate that is damaged or cut off"),
+            ("root.crt", "leaf.der", "leaf.key", "n1", "leaf.der holds no certificate in PEM form"),
+            ("root.crt", "leaf.crt", "leaf.crt", "n1", "leaf.crt holds no private key"),
+            ("root.crt", "leaf.crt", "middle.key", "n1", "middle.key is not the key of the first certificate in"),
+            ("root.crt", "leaf.crt", "locked.key", "n1", "locked.key is locked with a passphrase"),
+            ("root.crt", "edwards.crt", "edwards.key", "n1", "edwards.crt is for a key that is neither RSA nor ECDSA"),
+            ("middle.crt", "leaf.crt", "leaf.key", "n1", "leaf.crt: the certificate 'kv' is from the CA 'CN=Root', which is not in"),
+            ("root.crt", "leaf.crt", "leaf.key", "n2", "leaf.crt: the certificate 'kv' lacks the URI urn:raftkv:node:n2"),
+        ];
+        Assert.All(cases, one => Assert.Contains(one.Complaint, Assert.Throws<CertificateException>(
+            () => PortCertificates.Read(new TlsFiles(_ssl[one.Authorities], _ssl[one.Certificate], _ssl[one.Key]), one.Node)).Message, StringComparison.Ordinal));
+    }
+
+    /// <summary>The framework finds no root here. It must check the signatures below the intermediate all the same.</summary>
+    [Fact]
+    public void A_trusted_intermediate_vouches_only_for_what_it_has_signed()
+    {
+        const string NoKeyIds = "authorityKeyIdentifier=none";
+        _ssl.Make("leaf", "middle", "/CN=root");
+        _ssl.Make("twin", null, "/CN=Middle", OpenSsl.Authority);
+        _ssl.Make("forged", "twin", "/CN=root", NoKeyIds);
+        _ssl.Make("sibling", "root", "/CN=root");
+        Assert.Null(Judge("middle.crt", "leaf.crt").Refusal);
+        Assert.Contains("is not signed by the CA that it names", Judge("middle.crt", "forged.crt").Refusal, StringComparison.Ordinal);
+        Assert.NotNull(Judge("middle.crt", "forged.crt", "middle.crt", "twin.crt").Refusal);
+        Assert.NotNull(Judge("middle.crt", "sibling.crt", "middle.crt", "root.crt").Refusal);
+    }
+
+    [Theory]
+    [InlineData("basicConstraints=CA:FALSE", "root.crt")]
+    [InlineData("basicConstraints=CA:FALSE", "middle.crt")]
+    [InlineData("keyUsage=digitalSignature", "middle.crt")]
+    public void A_users_certificate_cannot_sign_another(string extension, string trusted)
+    {
+        _ssl.Make("alice", "middle", "/CN=alice", extension);
+        _ssl.Make("made", "alice", "/CN=root");
+        Assert.Null(Judge(trusted, "alice.crt", "middle.crt").Refusal);
+        Assert.NotNull(Judge(trusted, "made.crt", "alice.crt", "middle.crt").Refusal);
+    }
+
+    [Theory]
+    [InlineData("/O=root/OU=root/emailAddress=root", "")]
+    [InlineData("/CN=first/O=x/CN=last", "last")]
+    public void Only_the_last_common_name_names_a_user(string subject, string user)
+    {
+        _ssl.Make("leaf", "root", subject);
+        Assert.Equal(user, Judge("root.crt", "leaf.crt").CommonName);
+    }
+
+    [Fact]
+    public void Nothing_is_fetched_from_where_a_certificate_points()
+    {
+        using TcpListener bait = new(IPAddress.Loopback, 0);
+        bait.Start();
+        string url = $"URI:http://{bait.LocalEndpoint}/";
+        _ssl.Make("leaf", "middle", "/CN=alice", $"authorityInfoAccess=caIssuers;{url},OCSP;{url}", $"crlDistributionPoints={url}");
+        Assert.NotNull(Judge("root.crt", "leaf.crt").Refusal);
+        Assert.False(bait.Pending());
+    }
+
+    private ShownCertificate Judge(string trusted, params string[] shown)
+    {
+        TrustedAuthorities authorities = new(PemFile.Read(_ssl[trusted]).Certificates(), trusted);
+        X509Certificate2Collection all = PemFile.Read(_ssl.Join(shown)).Certificates();
+        using X509Chain chain = new() { ChainPolicy = authorities.NewPolicy() };
+        chain.ChainPolicy.ExtraStore.AddRange(all);
+        chain.Build(all[0]);
+        return authorities.Judge(chain, checksUsage: true);
+    }
+}
