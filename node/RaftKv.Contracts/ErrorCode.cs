@@ -69,6 +69,8 @@ public sealed class ErrorCode
     public static readonly ErrorCode NoSuchShard = NotApplied("no-such-shard", 404, GrpcStatus.NotFound, "There is no shard of this id.");
     public static readonly ErrorCode NoSuchNode = NotApplied("no-such-node", 404, GrpcStatus.NotFound, "There is no node of this name, or it has no replica of the shard.");
     public static readonly ErrorCode NoSuchOperation = NotApplied("no-such-operation", 404, GrpcStatus.NotFound, "There is no operation of this id.");
+    public static readonly ErrorCode NoSuchUser = NotApplied("no-such-user", 404, GrpcStatus.NotFound, "There is no user of this name.");
+    public static readonly ErrorCode NoSuchRole = NotApplied("no-such-role", 404, GrpcStatus.NotFound, "There is no role of this name.");
     public static readonly ErrorCode LeaseNotFound = NotApplied("lease-not-found", 404, GrpcStatus.NotFound, "There is no such lease.");
     public static readonly ErrorCode NotHeld = Read("not-held", 404, GrpcStatus.NotFound, "Nobody holds the lock, or leads the election.");
     public static readonly ErrorCode MethodNotAllowed = NotApplied("method-not-allowed", 405, GrpcStatus.Unimplemented, "The path does not know this method.");
@@ -107,6 +109,7 @@ public sealed class ErrorCode
     // 503: refused before anything was appended, or proved not applied; another moment may do.
     public static readonly ErrorCode NoLeader = NotApplied("no-leader", 503, GrpcStatus.Unavailable, "No leader is known, or the leader has lost its quorum; nothing was appended.", retryable: true);
     public static readonly ErrorCode WrongShard = NotApplied("wrong-shard", 503, GrpcStatus.Unavailable, "The shard no longer owns the key's hash; nothing was applied.", retryable: true);
+    public static readonly ErrorCode RightsChanged = NotApplied("rights-changed", 503, GrpcStatus.Unavailable, "Rights have changed since the asked node has checked them.", retryable: true);
     public static readonly ErrorCode ShuttingDown = NotApplied("shutting-down", 503, GrpcStatus.Unavailable, "This node is stopping; ask another.", retryable: true);
 
     public static readonly ErrorCode UpgradeUnfinished = NotApplied("upgrade-unfinished", 503, GrpcStatus.Unavailable, "A node still runs a release that does not know this call.", retryable: true);
@@ -130,14 +133,14 @@ public sealed class ErrorCode
         BadArgument, KeyEmpty, KeyTooLong, BadKeyEncoding, UnknownParameter, BadRevision, BadCondition, BadTtl,
         BadConsistency, BadCursor, BadDeadline, BadIdempotencyKey, IdempotencyKeyAhead,
         Unauthenticated, PermissionDenied,
-        KeyNotFound, NoSuchRoute, NoSuchShard, NoSuchNode, NoSuchOperation, LeaseNotFound, NotHeld, MethodNotAllowed,
+        KeyNotFound, NoSuchRoute, NoSuchShard, NoSuchNode, NoSuchOperation, NoSuchUser, NoSuchRole, LeaseNotFound, NotHeld, MethodNotAllowed,
         SpansShards, ChangeRefused, ShardBusy, LeaseExists, LeaseElsewhere, LeaseFull, LockHeld, PlaceLost, Fenced, MarkedCorrupt,
         IdempotencyWindowPassed, RevisionCompacted, PreconditionFailed,
         ValueTooLarge, BatchTooLarge,
         UnsupportedEncoding,
         IdempotencyKeyReused,
         Overloaded, RateLimited, IdempotencyRecordsFull, TooManyLeases,
-        NoLeader, WrongShard, ShuttingDown, UpgradeUnfinished, TransferFailed,
+        NoLeader, WrongShard, RightsChanged, ShuttingDown, UpgradeUnfinished, TransferFailed,
         Deadline, OutcomeUnknown, TransferUnknown,
         OutOfSpace,
         Internal,

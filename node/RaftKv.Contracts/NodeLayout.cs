@@ -8,6 +8,7 @@ namespace RaftKv.Contracts;
 /// DIR/peers       NAME=HOST:PORT, one per line: where the founders were reached last, so that a restart needs no --initial-cluster
 /// DIR/peer-disks  which disk each peer was met with: see PeerDisks
 /// DIR/cluster     the newest state of the cluster that the node has seen: see StateFile
+/// DIR/access      the newest users, roles and token key that the node has seen: see AccessCodec. Only the owner may read it
 /// DIR/joined      empty; says that this disk came by --join, and founds nothing
 /// DIR/founding    the id of a disk that waits for the other founders, in hex; deleted once the raft log has it
 /// DIR/denied      why this disk may not start again: a peer knows its name by another disk
@@ -27,6 +28,8 @@ public sealed class NodeLayout(string directory)
     public string Peers => System.IO.Path.Combine(directory, "peers");
 
     public string Cluster => System.IO.Path.Combine(directory, "cluster");
+
+    public string Access => System.IO.Path.Combine(directory, "access");
 
     public string Joined => System.IO.Path.Combine(directory, "joined");
 

@@ -472,6 +472,24 @@ public enum Mutant
 
     /// <summary>The row of a lease of another shard runs out, and takes its keys along.</summary>
     GuestRunsOut,
+
+    /// <summary>A change of rights is applied although another one has come since it was decided.</summary>
+    AccessChangeOnOldStateApplied,
+
+    /// <summary>A change of rights is answered before the members have it.</summary>
+    AccessChangeAnsweredAtCommit,
+
+    /// <summary>A node confirms rights that a crash would take from it.</summary>
+    AccessConfirmedBeforeSaved,
+
+    /// <summary>A leader runs the request of a node that has missed a revocation.</summary>
+    ForwardOfOldRightsTaken,
+
+    /// <summary>A watcher goes on when its user has lost the right to read.</summary>
+    WatcherOutlivesItsRight,
+
+    /// <summary>A user can attach a key to another's lease, and revoke it.</summary>
+    LeaseOwnerIgnored,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

@@ -26,6 +26,9 @@ public sealed record ShownCertificate(string CommonName, IReadOnlyList<string> N
     /// <summary>For a message.</summary>
     public string Title => CommonName.Length > 0 ? $"the certificate '{Printable(CommonName)}'" : $"the certificate with the key {KeyId[..16]}";
 
+    /// <summary>Its <see cref="Refusal"/> if its key is revoked.</summary>
+    public string Revocation => $"{Title} is revoked";
+
     /// <summary>It judges nothing.</summary>
     public static ShownCertificate Of(X509Certificate2 certificate) => new(
         CommonNameIn(certificate.SubjectName), NodesIn(certificate), KeyIdOf(certificate), certificate.NotBefore.ToUniversalTime(),

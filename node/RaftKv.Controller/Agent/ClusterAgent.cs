@@ -47,12 +47,15 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         _history = new HistoryDriver(options, worker);
         _reporter = new Reporter(options, worker, front, _spanning, _driver, _peers, _links);
         _commands = new CommandClient(options, _links);
+        Access = new AccessAgent(options, worker, _links, front, () => _state);
         _vitals = Vitals.AtStart(state);
         Follow(state);
     }
 
     /// <summary>The newest state here. From any thread.</summary>
     public ClusterState State => _state;
+
+    public AccessAgent Access { get; }
 
     /// <summary>At most half a round old. From any thread.</summary>
     public Vitals Vitals => _vitals;
@@ -68,7 +71,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
     /// <inheritdoc/>
     public byte MaxFeatureLevel => _state.Version >= ClusterState.BudgetVersion ? FeatureLevel.WithBudget : FeatureLevel.WithEtcd;
 
-    public bool HasCalls => _front.HasCalls || _commands.HasCalls || _spanning.HasCalls;
+    public bool HasCalls => _front.HasCalls || _commands.HasCalls || _spanning.HasCalls || Access.HasCalls;
 
     /// <summary>
     /// Brings a command to the controller's leader. On the STEP thread, where <paramref name="onDone"/> is called too: once, by the
@@ -96,6 +99,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
 
     public void OnPeerFrame(long now, NodeId from, FrameKind kind, ReadOnlyMemory<byte> body)
     {
+        Access.Settle(now);
         if (kind == FrameKind.Control) OnControl(now, from, new ByteReader(body));
         else _front.OnPeerFrame(now, from, kind, body);
     }
@@ -131,6 +135,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         _history.OnTick(now, _state);
         _reporter.OnTick(now, _state);
         _commands.OnTick(now, _state);
+        Access.OnTick(now);
         _sequence.OnTick(now);
         _spanning.OnTick(now);
         _front.OnTick(now);
@@ -178,6 +183,9 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
                 break;
             case ControlKind.Adopted:
                 _leader?.OnAdopted(reader.Group(), reader.U64());
+                break;
+            case >= ControlKind.HasAccess and var kind:
+                Access.OnControl(now, from, kind, ref reader);
                 break;
             case var kind:
                 _sequence.OnControl(now, from, kind, ref reader);

@@ -40,6 +40,24 @@ internal enum ControlKind : byte
 
     /// <summary>shard u64 | revision u64: the shard takes numbers, and has counted no further by itself.</summary>
     Adopted = 11,
+
+    /// <summary>See <see cref="AccessPeers"/>. This kind and the following ones are the <see cref="AccessAgent"/>'s.</summary>
+    HasAccess = 12,
+
+    /// <summary>number u64: send your rights if they are newer.</summary>
+    AskAccess = 13,
+
+    /// <summary>A state: see <see cref="AccessCodec"/>.</summary>
+    Access = 14,
+
+    /// <summary>A change: see <see cref="AccessCodec"/>.</summary>
+    ChangeAccess = 15,
+
+    /// <summary>request id u64: which number have the newest rights?</summary>
+    AskNewestAccess = 16,
+
+    /// <summary>request id u64 | number u64</summary>
+    NewestAccess = 17,
 }
 
 /// <summary>Sends control frames, also to this node itself. On the STEP thread.</summary>
@@ -49,6 +67,9 @@ internal sealed class ControlLinks(NodeId own, GroupWorker worker, IPeerLinks li
     public bool Understands(NodeId node) => Speaks(node, Hello.ControllerProtocol);
 
     public bool Speaks(NodeId node, ushort protocol) => node == own || links.ProtocolOf(node) >= protocol;
+
+    /// <summary>0 if it is not known.</summary>
+    public ulong BootIdOf(NodeId node) => links.BootIdOf(node);
 
     /// <summary>The leader of shard 0 if the replica here knows it, else every node that may be.</summary>
     public IEnumerable<NodeId> Controllers(ClusterState state) => worker.LeaderNodeOf(GroupId.Controller) is { } leader

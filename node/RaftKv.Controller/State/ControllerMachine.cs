@@ -10,7 +10,8 @@ namespace RaftKv.Controller;
 /// <code>
 /// row 01: format u8 (128, 129) | applied u64 | applied term u64 | conf version u64 | configuration | state (see StateCodec)
 ///         | bound u64 (only in format 129, which is written if that is not 0)
-/// entry:  a change (see StateCodec), or: 128 u8 | bound u64
+/// row 02: users and roles (see AccessCodec); absent until their first change
+/// entry:  a change (see StateCodec, AccessCodec), or: 128 u8 | bound u64
 /// </code>
 /// </remarks>
 public sealed class ControllerMachine : IStateMachine
@@ -27,11 +28,14 @@ public sealed class ControllerMachine : IStateMachine
     public ControllerMachine(IOrderedStore store)
     {
         _store = store;
-        _row = Parse(store.Get(Key));
+        _row = Parse(store.Get(Key), store.Get(AccessKey));
     }
 
     /// <summary>From any thread.</summary>
     public ClusterState State => _row.State;
+
+    /// <summary>From any thread.</summary>
+    public AccessState Access => _row.Access;
 
     /// <summary>From any thread.</summary>
     public AppliedMembers Members => _row.Members;
@@ -64,6 +68,8 @@ public sealed class ControllerMachine : IStateMachine
 
     private static ReadOnlySpan<byte> Key => [1];
 
+    private static ReadOnlySpan<byte> AccessKey => [2];
+
     /// <summary>The payload of the entry that raises the bound to at least this.</summary>
     public static byte[] RaiseBound(ulong bound)
     {
@@ -95,6 +101,7 @@ public sealed class ControllerMachine : IStateMachine
             EntryKind.NoOp => row,
             EntryKind.Configuration => row with { Members = new AppliedMembers(next, Configuration.Parse(entry.Payload.Span, out _)) },
             EntryKind.Command when entry.Payload.Span[0] == BoundEntry => row with { Bound = Math.Max(row.Bound, new ByteReader(entry.Payload[1..]).U64()) },
+            EntryKind.Command when entry.Payload.Span[0] == AccessCodec.ChangeEntry => row with { Access = Access.With(AccessCodec.DecodeChange(entry.Payload)) },
             EntryKind.Command => row with { State = Changed(entry) },
             _ => throw new InvariantViolatedException($"shard 0: the entry at {entry.Index} is of kind {entry.Kind}"),
         };
@@ -138,10 +145,11 @@ public sealed class ControllerMachine : IStateMachine
         if (row.Bound != 0) writer.U64(row.Bound);
         WriteBatch batch = new();
         batch.Put(Key, writer.Written);
+        if (row.Access.Number > 0) batch.Put(AccessKey, row.Access.Encoded);
         store.Write(batch);
     }
 
-    private static Row Parse(byte[]? bytes)
+    private static Row Parse(byte[]? bytes, byte[]? access = null)
     {
         try
         {
@@ -153,13 +161,19 @@ public sealed class ControllerMachine : IStateMachine
                 new Term(reader.U64()),
                 new AppliedMembers(new ShardEpoch(1, reader.U64()), ConfigurationCodec.Read(ref reader)),
                 StateCodec.ReadState(ref reader),
-                format == WithBound ? reader.U64() : 0);
+                format == WithBound ? reader.U64() : 0)
+            {
+                Access = access is null ? AccessState.Empty : AccessCodec.Decode(access),
+            };
         }
         catch (MalformedException malformed)
         {
-            throw new StoreDamagedException($"shard 0: the row with the cluster's state: {malformed.Message}", malformed);
+            throw new StoreDamagedException($"shard 0: a row with the cluster's state: {malformed.Message}", malformed);
         }
     }
 
-    private sealed record Row(LogIndex Applied, Term Term, AppliedMembers Members, ClusterState State, ulong Bound = 0);
+    private sealed record Row(LogIndex Applied, Term Term, AppliedMembers Members, ClusterState State, ulong Bound = 0)
+    {
+        public AccessState Access { get; init; } = AccessState.Empty;
+    }
 }

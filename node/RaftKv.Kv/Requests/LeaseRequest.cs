@@ -21,7 +21,7 @@ public readonly record struct LeaseName(long Id, ulong Home)
 /// <param name="Leases">One; a renewal may have many. A list goes on behind this id, in the shard of this home.</param>
 /// <param name="TtlMillis">Of a grant.</param>
 /// <param name="WantsKeys">Of a read.</param>
-/// <remarks><code>ttl ms u64 | wants keys u8 | count u32 | count × (id i64 | home u64)</code></remarks>
+/// <remarks><code>ttl ms u64 | wants keys u8 | count u32 | count × (id i64 | home u64) | unless all are 0: count × user u64</code></remarks>
 public sealed record LeaseRequest(IReadOnlyList<LeaseName> Leases, ulong TtlMillis = 0, bool WantsKeys = false)
 {
     /// <summary>As in etcd.</summary>
@@ -29,6 +29,9 @@ public sealed record LeaseRequest(IReadOnlyList<LeaseName> Leases, ulong TtlMill
 
     /// <summary>Leases in one renewal, and in one answer to a list.</summary>
     public const int MaxLeases = 10_000;
+
+    /// <summary>Of a renewal: for each lease who asks, as in <see cref="KvRequest.User"/>. Empty: all are 0.</summary>
+    public IReadOnlyList<ulong> Users { get; init; } = [];
 
     public KvRequest As(KvOperation operation)
     {
@@ -42,6 +45,7 @@ public sealed record LeaseRequest(IReadOnlyList<LeaseName> Leases, ulong TtlMill
             writer.U64(lease.Home);
         }
 
+        foreach (ulong user in Users.Any(static user => user != 0) ? Users : []) writer.U64(user);
         return new KvRequest(operation, default, writer.WrittenMemory);
     }
 
@@ -52,20 +56,34 @@ public sealed record LeaseRequest(IReadOnlyList<LeaseName> Leases, ulong TtlMill
         (ulong ttl, bool wantsKeys) = (reader.U64(), reader.U8() != 0);
         LeaseName[] leases = new LeaseName[reader.Count(16)];
         for (int i = 0; i < leases.Length; i++) leases[i] = new LeaseName((long)reader.U64(), reader.U64());
+        ulong[] users = reader.Remaining > 0 && request.Operation == KvOperation.Renew ? new ulong[leases.Length] : [];
+        for (int i = 0; i < users.Length; i++) users[i] = reader.U64();
         reader.ExpectEnd();
         if (leases.Length == 0 || leases.Length > (request.Operation == KvOperation.Renew ? MaxLeases : 1))
             throw new MalformedException($"a {request.Operation} of {leases.Length} leases");
         if (request.Operation == KvOperation.Grant && (leases[0].Id == 0 || ttl is 0 or > MaxTtlSeconds * 1000))
             throw new MalformedException($"a grant of lease {leases[0].Id} for {ttl} ms");
-        return new LeaseRequest(leases, ttl, wantsKeys);
+        return new LeaseRequest(leases, ttl, wantsKeys) { Users = users };
     }
 }
 
 /// <param name="TtlMillis">As it was granted. 0 in the answer to a renewal: the lease is gone, or cannot be renewed.</param>
-public readonly record struct LeaseState(long Id, ulong TtlMillis, ulong RemainingMillis);
+/// <param name="Owner">0: none. The answer to a renewal names it only if that was another user's, and was refused.</param>
+public readonly record struct LeaseState(long Id, ulong TtlMillis, ulong RemainingMillis, ulong Owner = 0)
+{
+    public const string OfAnotherUser = "the lease belongs to another user";
+
+    /// <param name="user">See <see cref="KvRequest.User"/>.</param>
+    public static bool Excludes(ulong owner, ulong user) => owner != 0 && user != 0 && owner != user;
+}
 
 /// <summary>The value of the answer to a <see cref="LeaseRequest"/>.</summary>
-/// <remarks><code>count u32 | count × (id i64 | ttl ms u64 | remaining ms u64) | key count u32 | key (block)… | unless 0: spread u64</code></remarks>
+/// <remarks>
+/// <code>
+/// count u32 | count × (id i64 | ttl ms u64 | remaining ms u64) | key count u32 | key (block)… | spread u64 | count × owner u64
+/// </code>
+/// The owners are left out if all are 0, and then the spread too if it is 0.
+/// </remarks>
 public sealed record LeaseAnswer(IReadOnlyList<LeaseState> Leases, IReadOnlyList<ReadOnlyMemory<byte>> Keys)
 {
     /// <summary>Where the lease may have keys besides those of its tag: see <see cref="LeaseSpread"/>.</summary>
@@ -84,7 +102,9 @@ public sealed record LeaseAnswer(IReadOnlyList<LeaseState> Leases, IReadOnlyList
 
         writer.U32((uint)Keys.Count);
         foreach (ReadOnlyMemory<byte> key in Keys) writer.Block(key.Span);
-        if (Spread != 0) writer.U64(Spread);
+        bool hasOwners = Leases.Any(static lease => lease.Owner != 0);
+        if (Spread != 0 || hasOwners) writer.U64(Spread);
+        foreach (LeaseState lease in hasOwners ? Leases : []) writer.U64(lease.Owner);
         return writer.WrittenMemory;
     }
 
@@ -97,6 +117,7 @@ public sealed record LeaseAnswer(IReadOnlyList<LeaseState> Leases, IReadOnlyList
         ReadOnlyMemory<byte>[] keys = new ReadOnlyMemory<byte>[reader.Count(4)];
         for (int i = 0; i < keys.Length; i++) keys[i] = reader.Block();
         LeaseAnswer answer = new(leases, keys) { Spread = reader.Remaining > 0 ? reader.U64() : 0 };
+        for (int i = 0, owners = reader.Remaining > 0 ? leases.Length : 0; i < owners; i++) leases[i] = leases[i] with { Owner = reader.U64() };
         reader.ExpectEnd();
         return answer;
     }

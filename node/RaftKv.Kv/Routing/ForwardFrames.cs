@@ -14,6 +14,7 @@ namespace RaftKv.Kv;
 /// <remarks>
 /// <code>
 /// format u8 (1) | origin boot u64 | addressee boot u64 | number u64 | hops u8 | remaining µs u64 | group u64 | epoch version u64 | request (block)
+/// | unless 0: number of the rights u64
 /// </code>
 /// </remarks>
 internal readonly record struct ForwardFrame(
@@ -25,6 +26,9 @@ internal readonly record struct ForwardFrame(
     /// <summary>Format, both boot ids and the number.</summary>
     private const int HeadBytes = 25;
 
+    /// <inheritdoc cref="KvCall.AccessNumber"/>
+    public ulong AccessNumber { get; init; }
+
     /// <summary>The whole frame, ready to send.</summary>
     public ByteWriter ToFrame()
     {
@@ -34,6 +38,7 @@ internal readonly record struct ForwardFrame(
         frame.U64(Group.Value);
         frame.U64(EpochVersion);
         frame.Block(Request.Span);
+        if (AccessNumber != 0) frame.U64(AccessNumber);
         PeerFrame.Finish(frame);
         return frame;
     }
@@ -42,6 +47,7 @@ internal readonly record struct ForwardFrame(
     public static ForwardFrame Read(ref ByteReader reader)
     {
         ForwardFrame frame = new(reader.U64(), reader.U64(), reader.U64(), reader.U8(), reader.U64(), new GroupId(reader.U64()), reader.U64(), reader.Block());
+        if (reader.Remaining > 0) frame = frame with { AccessNumber = reader.U64() };
         reader.ExpectEnd();
         if (frame.Number == 0 || frame.Hops > MaxHops) throw new MalformedException($"forwarded request {frame.Number} after {frame.Hops} hops");
         return frame;

@@ -54,6 +54,16 @@ internal sealed class ForwardedRequests(Front front, ulong bootId, GroupWorker w
         isKept &= !Mutants.On(Mutant.LostAnswerAwaited);
 #endif
         if (isKept) _open.Add(now, attempt, now + (long)Math.Min(frame.RemainingMicros, LongestWaitMicros));
+        bool hasOldRights = frame.AccessNumber < front.LeastAccessNumber;
+#if MUTANTS
+        hasOldRights &= !Mutants.On(Mutant.ForwardOfOldRightsTaken);
+#endif
+        if (hasOldRights)
+        {
+            attempt.Refuse(KvResponse.Fail(ErrorCode.RightsChanged, $"node {front.NodeName} has newer rights than the request was checked against", front.NodeName));
+            return;
+        }
+
         byte knownLevel = FeatureLevel.Of(links.ProtocolOf(from));
         switch (runner.TryRun(now, group, request.Operation, request.Consistency, encoded, attempt, knownLevel))
         {

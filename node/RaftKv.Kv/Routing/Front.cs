@@ -116,6 +116,12 @@ public sealed class Front : IFront
     /// <summary>New calls are refused: the peers will soon refuse this node, and the outcome of a call under way would be unknown.</summary>
     public bool IsClosed { get; set; }
 
+    /// <summary>Of the rights that this node checks its clients against. On the STEP thread only.</summary>
+    public ulong AccessNumber { get; set; }
+
+    /// <summary>A forwarded request that was admitted under older rights is turned back. On the STEP thread only.</summary>
+    public ulong LeastAccessNumber { get; set; }
+
     /// <summary>On the STEP thread only.</summary>
     public RaisedAlarms Alarms { get; set; }
 
@@ -138,6 +144,7 @@ public sealed class Front : IFront
         switch (work)
         {
             case KvCall call:
+                call.AccessNumber ??= AccessNumber;
                 OnCall(now, call);
                 break;
             case Retry retry:
@@ -487,7 +494,10 @@ public sealed class Front : IFront
         call.MayBeAppended = call.HasEffects;
         _forwarded.Add(number, call);
         ulong remaining = (ulong)Math.Max(0, call.DeadlineMicros - now);
-        ForwardFrame frame = new(_options.BootId, addresseeBoot, number, Hops: 1, remaining, call.Group, call.RoutedVersion, request);
+        ForwardFrame frame = new(_options.BootId, addresseeBoot, number, Hops: 1, remaining, call.Group, call.RoutedVersion, request)
+        {
+            AccessNumber = call.AccessNumber ?? AccessNumber,
+        };
         SendStatus status = _links.Send(node, frame.ToFrame().Written);
         if (status != SendStatus.Queued) OnNotSent(call, node, status);
     }

@@ -20,9 +20,10 @@ public sealed record KvBatchPart(byte[] Request, KvOperation Operation, ulong Ha
 /// <param name="idempotencyKey">Names every write, together with its position; empty for none.</param>
 /// <param name="windowMillis">See <see cref="KvRequest.IdempotencyWindowMillis"/>; 0 without a key.</param>
 /// <param name="maxValueBytes">Of what the gets return together.</param>
+/// <param name="user">See <see cref="KvRequest.User"/>.</param>
 public sealed class KvBatchPlan(
     IReadOnlyList<KvRequest> items, ReadOnlyMemory<byte> idempotencyKey, uint windowMillis, LiveMap map, int maxValueBytes,
-    Fence? fence = null)
+    Fence? fence = null, ulong user = 0)
 {
     private readonly ulong _fingerprint = idempotencyKey.IsEmpty ? 0 : KvBatch.FingerprintOf(items);
     private readonly List<KvBatchPart> _writes = [];
@@ -111,7 +112,7 @@ public sealed class KvBatchPlan(
     {
         KvBatch batch = new(_fingerprint, [.. positions.Select(position => new KvBatchItem((uint)position, items[position]))]);
         KvRequest request = new(KvOperation.Batch, default, batch.Encode(), IdempotencyKey: idempotencyKey);
-        return PartOf(positions, request with { IdempotencyWindowMillis = windowMillis, Fence = fence });
+        return PartOf(positions, request with { IdempotencyWindowMillis = windowMillis, Fence = fence, User = user });
     }
 
     private KvBatchPart GetsOf(int[] positions, int bytes)

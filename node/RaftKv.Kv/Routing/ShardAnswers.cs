@@ -221,6 +221,7 @@ internal readonly struct ShardAnswers(Front front, ReadOnlyMemory<byte> request,
             return "the idempotency key names another request on this key, or another value, condition or ttl";
         if (refusal == ErrorCode.IdempotencyWindowPassed) return front.KeyClock.PassedDetail(request);
         if (refusal == ErrorCode.LeaseNotFound) return "the lease has expired, was revoked, or was never granted";
+        if (refusal == ErrorCode.PermissionDenied) return LeaseState.OfAnotherUser;
         if (refusal == ErrorCode.LeaseElsewhere) return new Conflict(ConflictKind.NoTicket).Refusal.Detail;
         if (refusal == ErrorCode.Fenced) return $"the lock is not held with token {KvRequest.Decode(request).Fence?.Token} any more";
         if (refusal == ErrorCode.SpansShards) return new Conflict(ConflictKind.Spans).Refusal.Detail;

@@ -127,6 +127,7 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
             PlannedVersion = version,
             Frame = at,
             IsExact = at != 0,
+            AccessNumber = request.Operation == KvOperation.Settle ? null : client?.AccessNumber,
             EndsWithoutLeader = client is { EndsWithoutLeader: true },
         }.Post();
         return answer;

@@ -87,7 +87,7 @@ internal sealed class TxnPlan(PlanCalls calls, Coordination shared, byte[] encod
     {
         for (ulong passed = 0; ; _id = _id with { Retries = _id.Retries + 1 })
         {
-            _tickets = await shared.Tickets.GetAsync(calls, _uses, NeedsTickets);
+            _tickets = await shared.Tickets.GetAsync(calls, _uses, NeedsTickets, _request.User);
             Division division = Divide(calls.Map);
             if (_etcd is not null && !division.IsWhole) new TxnReader(calls, encoded).ExpectShared(_etcd);
             long begunAt = calls.Host.Now;
@@ -186,7 +186,7 @@ internal sealed class TxnPlan(PlanCalls calls, Coordination shared, byte[] encod
         bool isWhole = division.IsWhole && shard.Id == division.Home.Id;
         KvRequest inner = division.IsWhole ? _request.Operation == KvOperation.Revoke ? _request : s_nothing
             : new KvRequest(_request.Operation, default, _etcd is not null ? EtcdParts.PartOf(_etcd, shard.Range) : TxnReader.PartOf(_txn!, shard.Range));
-        return new TxnPart(_id, shard.Epoch.Version, isWhole ? encoded : (inner with { Fence = _request.Fence }).Encode())
+        return new TxnPart(_id, shard.Epoch.Version, isWhole ? encoded : (inner with { Fence = _request.Fence, User = _request.User }).Encode())
         {
             Home = division.Home.Range.Contains(hash) ? hash : division.Home.Range.Start,
             IsWhole = isWhole,

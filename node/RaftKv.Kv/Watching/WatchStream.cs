@@ -24,6 +24,8 @@ public sealed class WatchStream(WatchHub hub, Action onReady)
 
     internal HistoryBudget Budget { get; } = new();
 
+    public int Count => _watchers.Count;
+
     public bool Has(long id) => _watchers.ContainsKey(id);
 
     /// <param name="start">The first revision wanted. It may lie ahead.</param>
@@ -46,6 +48,16 @@ public sealed class WatchStream(WatchHub hub, Action onReady)
         _notes.RemoveAll(note => note.Id == id);
         if (_progressAt is not null) Signal();
         return watcher.Feed.Next - 1;
+    }
+
+    /// <summary>Cancels the watchers whose keys may no longer be read. What waits for them is dropped.</summary>
+    public void CancelDenied(Func<EtcdRange, bool> mayRead)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.WatcherOutlivesItsRight)) return;
+#endif
+        foreach (Watcher watcher in _watchers.Values.Where(watcher => !mayRead(watcher.Query.Keys)).ToArray())
+            Cancel(watcher, new WatchEnd(ErrorCode.PermissionDenied, "the user may no longer read these keys", watcher.Next));
     }
 
     public void Close()

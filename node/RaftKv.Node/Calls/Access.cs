@@ -1,21 +1,25 @@
+using System.Collections.Concurrent;
 using RaftKv.Contracts;
+using RaftKv.Controller;
 using RaftKv.Kv;
+using RaftKv.Node.Native;
+using RaftKv.Node.Security;
 
 namespace RaftKv.Node.Calls;
 
 internal enum AccessAction
 {
-    /// <summary>Reads what every client needs to know: shards, nodes, limits, status, the description of the API.</summary>
+    /// <summary>Needs no right but to be a user: shards, nodes, limits, status, the description of the API, renewals.</summary>
     Describe,
 
     /// <summary>Reads or writes the keys of its footprint.</summary>
     Use,
 
-    /// <summary>Grants a lease, lists leases, or reads the time that one has left.</summary>
-    Lease,
-    Renew,
-    Revoke,
-    ListLeaseKeys,
+    /// <summary>Grants or revokes a lease.</summary>
+    WriteLease,
+
+    /// <summary>Lists leases, or reads one.</summary>
+    ReadLease,
 
     /// <summary>Reads metrics and the controller's view.</summary>
     Monitor,
@@ -23,31 +27,158 @@ internal enum AccessAction
     /// <summary>Changes nodes, shards and settings, or looks into a node.</summary>
     Operate,
 
+    /// <summary>Copies all keys, leases and users.</summary>
+    BackUp,
+
     /// <summary>Concerns all keys or all users: compaction, the hottest keys, users and roles.</summary>
     Administer,
 }
 
 /// <summary>The one place that sees every call of a client but for probes. Each service asks it before it does anything.</summary>
 /// <remarks>
-/// The dispatcher would be too late, because renewals and watches merge many clients into one request. Any thread. Hot path.
+/// The dispatcher would be too late, because renewals and watches merge many clients into one request. Any thread. Hot path. Every refusal
+/// is an <see cref="ApiException"/>.
 /// </remarks>
-/// <param name="allowsAnonymous">Whether a client of a port with TLS may come without a certificate.</param>
-internal class Access(bool allowsAnonymous = false)
+/// <param name="allowsAnonymous">Whether a client of a port with TLS may come without a certificate while authentication is off.</param>
+internal sealed class Access(AccessCopy copy, bool allowsAnonymous, Audit audit)
 {
-    /// <summary>Throws <see cref="ApiException"/> if the caller may not do this.</summary>
-    public void Check(in Caller caller, AccessAction action, in Footprint keys = default)
+    private readonly ConcurrentDictionary<ulong, Usage> _usages = [];
+
+    /// <summary>A request may begin only while this holds.</summary>
+    public bool IsCurrent => copy.IsCurrent && !IsTooOld;
+
+    public AccessState State => copy.State;
+
+    public AccessChanges Changes { get; } = new();
+
+    private bool IsTooOld => copy.State.Settings.MaxAgeMillis > 0 && copy.IsTooOld(BootClock.NowMicros);
+
+    /// <summary>Allows a call, and counts it against the user's limits. Returns its <see cref="KvRequest.User"/>.</summary>
+    public ulong Check(in Caller caller, AccessAction action, in Footprint keys = default)
     {
-        if (!ReferenceEquals(caller.Identity, Identity.Node)) Authorize(caller.Identity, action, keys);
+        if (ReferenceEquals(caller.Identity, Identity.Node)) return caller.LeaseUser;
+        Grants? grants = Demand(caller, action, keys);
+        if (caller.Identity.Usage is { } usage) Count(usage, action, keys);
+        bool isChange = action is AccessAction.Operate or AccessAction.BackUp or AccessAction.Administer && caller.Identity.Call?.Method is not ("GET" or "HEAD");
+        if (isChange || grants is { User.IsAudited: true }) audit.OnAllowed(caller.Identity, keys, isFlood: !isChange);
+        return grants?.LeaseUserFor(keys) ?? 0;
     }
 
-    /// <summary>There are no permissions yet, so a client with a certificate may do everything.</summary>
-    protected virtual void Authorize(Identity identity, AccessAction action, in Footprint keys)
+    /// <summary>For a step of a call: it neither counts, nor is it audited unless it is refused. Null: everything is allowed.</summary>
+    public Grants? Demand(in Caller caller, AccessAction action, in Footprint keys = default)
     {
-        if (identity.Origin is not { } origin) return;
-        if (origin.IsRefusedAsPlain) throw new ApiException(ErrorCode.BadArgument, Security.Origin.PlainClientRefusal);
-        if (origin.Certificate?.Refusal is { } refusal) throw new ApiException(ErrorCode.Unauthenticated, refusal);
-        if (allowsAnonymous) return;
-        if (origin.Certificate is null) throw new ApiException(ErrorCode.Unauthenticated, "this node needs a client certificate");
-        if (origin.Certificate.Nodes.Count > 0) throw new ApiException(ErrorCode.Unauthenticated, $"{origin.Certificate.Title} is a node's, not a user's");
+        if (ReferenceEquals(caller.Identity, Identity.Node)) return null;
+        try
+        {
+            Grants? grants = GrantsOf(caller.Identity);
+            if (grants is not null && RefusalOf(grants, action, keys) is { } refusal) throw refusal;
+            return grants;
+        }
+        catch (ApiException refusal)
+        {
+            audit.OnRefused(caller.Identity, refusal, keys);
+            throw;
+        }
+    }
+
+    /// <summary>Whether a request may take the direct path, as far as the identity and these keys tell.</summary>
+    public bool AllowsDirect(Identity identity, in Footprint keys = default)
+    {
+        try
+        {
+            return IsCurrent && (GrantsOf(identity) is not { } grants || (!grants.User.IsAudited && grants.LackFor(keys) is null));
+        }
+        catch (ApiException)
+        {
+            return false;
+        }
+    }
+
+    /// <summary>For a refusal that only a shard's answer has shown.</summary>
+    public ApiException Deny(in Caller caller, string why)
+    {
+        ApiException refusal = new(ErrorCode.PermissionDenied, why);
+        audit.OnRefused(caller.Identity, refusal);
+        return refusal;
+    }
+
+    /// <summary>Whether events may leave now. Otherwise <see cref="Changes"/> tells when newer rights have come.</summary>
+    public bool LetsEventsOut(in Caller caller) => copy.IsCurrent || ReferenceEquals(caller.Identity, Identity.Node);
+
+    /// <summary>Waits while <see cref="IsCurrent"/> does not hold. After that a copy that is only too old is left to <see cref="Demand"/>.</summary>
+    public async ValueTask AwaitCurrentAsync(CancellationToken gone)
+    {
+        const int HoldMillis = 2_000, LookMillis = 2;
+        for (long end = BootClock.DeadlineIn(HoldMillis); !IsCurrent && BootClock.NowMicros < end;) await Task.Delay(LookMillis, gone);
+        if (!copy.IsCurrent) throw new ApiException(ErrorCode.NoLeader, "this node waits for the cluster's newest users and roles");
+    }
+
+    /// <summary>Off the STEP thread, before this node confirms the state.</summary>
+    public void OnState(AccessState state)
+    {
+        foreach (var (user, usage) in _usages)
+            if (state.UserOf(user)?.Limits != usage.Limits) _usages.TryRemove(KeyValuePair.Create(user, usage));
+        Changes.Tell();
+    }
+
+    private static void Count(Usage usage, AccessAction action, in Footprint keys)
+    {
+        (int reads, int writes) = (action == AccessAction.ReadLease ? 1 : 0, action == AccessAction.WriteLease ? 1 : 0);
+        foreach (UsedRange used in keys.Uses)
+        {
+            if ((used.Use & KeyUse.Write) != 0) writes++;
+            else reads++;
+        }
+
+        if (reads + writes > 0) usage.Admit(reads, writes);
+    }
+
+    private static ApiException Unknown(AccessRefusal refusal, string why) => new(ErrorCode.Unauthenticated, why) { Refusal = refusal };
+
+    private ApiException? RefusalOf(Grants grants, AccessAction action, in Footprint keys)
+    {
+        // Root must be able to mend the cluster.
+        if (IsTooOld && !(grants.IsRoot && action is AccessAction.Describe or >= AccessAction.Monitor and not AccessAction.BackUp))
+            return new(ErrorCode.NoLeader, $"the controller has not confirmed this node's rights for {State.Settings.MaxAgeMillis} ms, their greatest age");
+        string? lack = action switch
+        {
+            AccessAction.Monitor when !grants.MayMonitor => $"the role {RoleRecord.Monitor}",
+            AccessAction.Operate when !grants.MayOperate => $"the role {RoleRecord.Operator}",
+            AccessAction.BackUp when !grants.MayBackUp => $"the role {RoleRecord.Backup}",
+            AccessAction.Administer when !grants.IsRoot => $"the role {RoleRecord.Root}",
+            _ => grants.LackFor(keys) is var (right, range) ? $"the right to {Audit.TextOf(right, range)}" : null,
+        };
+        return lack is null ? null : new(ErrorCode.PermissionDenied, $"the user '{grants.User.Name}' lacks {lack}");
+    }
+
+    private Grants? GrantsOf(Identity identity)
+    {
+        AccessState state = copy.State;
+        if (identity.Credential is { EndsCalls: true } token && token.Expires <= DateTime.UtcNow) throw Unknown(AccessRefusal.BadToken, "the token has expired");
+        if (identity.Standing is { } known && ReferenceEquals(known.State, state)) return known.Grants;
+        Grants? grants = Authenticate(identity, state);
+        identity.Standing = new Standing(state, grants, grants is null ? null : UsageOf(grants.User));
+        return grants;
+    }
+
+    private Usage? UsageOf(UserRecord user) => user.Limits is { Reads: 0, Writes: 0, Bytes: 0 } ? null
+        : _usages.AddOrUpdate(user.Id, _ => new Usage(user.Name, user.Limits), (_, old) => old.Limits == user.Limits ? old : new Usage(user.Name, user.Limits));
+
+    private Grants? Authenticate(Identity identity, AccessState state)
+    {
+        var (origin, certificate) = (identity.Origin, identity.Origin?.Certificate);
+        if (origin is { IsRefusedAsPlain: true }) throw new ApiException(ErrorCode.BadArgument, Origin.PlainClientRefusal);
+        if (certificate?.Refusal is { } refusal) throw Unknown(AccessRefusal.Other, refusal);
+        if (certificate is not null && state.Settings.RevokedKeys.Contains(certificate.KeyId)) throw Unknown(AccessRefusal.Other, certificate.Revocation);
+        if (state.Settings.IsEnabled && identity.Credential is { } credential)
+            return credential.GrantsIn(state) ?? throw Unknown(AccessRefusal.BadToken, "the credential stands for no user: user, password, binding or key have changed");
+        if (!state.Settings.IsEnabled && (origin is null || allowsAnonymous)) return null;
+        if (certificate is null && state.Settings.IsEnabled) throw Unknown(AccessRefusal.NoCredential, "authentication is on: send a password, a token or a client certificate");
+        if (certificate is null) throw Unknown(AccessRefusal.Other, "this node needs a client certificate");
+        if (certificate.Nodes.Count > 0) throw Unknown(AccessRefusal.Other, $"{certificate.Title} is a node's, not a user's");
+        if (!state.Settings.IsEnabled) return null;
+        return state.Users.TryGetValue(certificate.CommonName, out UserRecord? user)
+            ? state.GrantsOf(user)
+            : throw new ApiException(ErrorCode.PermissionDenied, $"{certificate.Title} names no user");
     }
 }

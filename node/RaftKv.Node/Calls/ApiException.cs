@@ -1,6 +1,7 @@
 using System.Text;
 using System.Text.Unicode;
 using RaftKv.Contracts;
+using RaftKv.Controller;
 using RaftKv.Kv;
 
 namespace RaftKv.Node.Calls;
@@ -20,6 +21,11 @@ internal sealed class ApiException(ErrorCode error, string detail, long? limit =
 
     /// <summary>Only for shard-busy: the id of the operation that is in the way.</summary>
     public ulong? Operation { get; init; }
+
+    /// <summary>Chooses etcd's text.</summary>
+    public AccessRefusal Refusal { get; init; }
+
+    public static ApiException Of(AccessRefusedException refused) => new(refused.Error, refused.Message) { Refusal = refused.Refusal };
 
     public static KvResponse ThrowIfFailed(KvResponse answer) =>
         answer.Error is { } error ? throw new ApiException(error, answer.Detail, answer.Exceeded?.Limit, answer.Exceeded?.Actual) : answer;

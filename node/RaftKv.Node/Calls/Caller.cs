@@ -23,6 +23,9 @@ internal readonly record struct Caller(
     /// <inheritdoc cref="Kv.KvCall.NeedsClusterRevision"/>
     public bool NeedsClusterRevision { get; init; }
 
+    /// <summary>For a step of the node's own: the <see cref="Kv.KvRequest.User"/> of the client that it is for.</summary>
+    public ulong LeaseUser { get; init; }
+
     /// <summary>When a question that is asked now must be answered.</summary>
     public long Deadline => Math.Min(Expiry, BootClock.DeadlineIn(TimeoutMillis));
 

@@ -1,39 +1,25 @@
-using System.Threading.Channels;
 using RaftKv.Controller;
-using RaftKv.MultiRaft.Ports;
 using RaftKv.Node.Storage;
 
 namespace RaftKv.Node.Cluster;
 
-/// <summary>
-/// Saves the newest state, and logs the operations that have begun or ended; both off the STEP thread. States that come during a save are
-/// skipped but for the last. An old copy is safe, so a save that fails is only logged and tried again.
-/// </summary>
+/// <summary>Saves the newest state, and logs the operations that have begun or ended; both off the STEP thread.</summary>
 internal sealed partial class StateKeeper : IAsyncDisposable
 {
-    private static readonly TimeSpan RetryPause = TimeSpan.FromSeconds(1);
-
-    private readonly Channel<ClusterState> _newest =
-        Channel.CreateBounded<ClusterState>(new BoundedChannelOptions(1) { FullMode = BoundedChannelFullMode.DropOldest });
-    private readonly Action<ClusterState> _save;
+    private readonly CopyKeeper<ClusterState> _copies;
     private readonly ILogger _logger;
-    private readonly Task _running;
 
     /// <param name="save">See <see cref="DataDirectory.WriteState"/>.</param>
     public StateKeeper(ClusterState saved, Action<ClusterState> save, ILogger<StateKeeper> logger)
     {
-        (_save, _logger) = (save, logger);
-        _running = RunAsync(saved);
+        _logger = logger;
+        _copies = new CopyKeeper<ClusterState>("The cluster's state", next => LogOperations(saved, saved = next), save, logger);
     }
 
-    public void OnState(ClusterState state) => _newest.Writer.TryWrite(state);
+    public void OnState(ClusterState state) => _copies.OnState(state);
 
     /// <summary>Saves what still waits.</summary>
-    public async ValueTask DisposeAsync()
-    {
-        _newest.Writer.TryComplete();
-        await _running;
-    }
+    public ValueTask DisposeAsync() => _copies.DisposeAsync();
 
     private static string TextOf(ClusterOperation operation, ClusterState state)
     {
@@ -54,31 +40,6 @@ internal sealed partial class StateKeeper : IAsyncDisposable
         };
     }
 
-    private async Task RunAsync(ClusterState state)
-    {
-        bool hasFailed = false;
-        while (hasFailed ? !_newest.Reader.Completion.IsCompleted : await _newest.Reader.WaitToReadAsync())
-        {
-            if (_newest.Reader.TryRead(out ClusterState? next))
-            {
-                LogOperations(state, next);
-                state = next;
-            }
-
-            try
-            {
-                _save(state);
-                hasFailed = false;
-            }
-            catch (Exception failure) when (failure is DiskFailedException or IOException or UnauthorizedAccessException)
-            {
-                if (!hasFailed) NotSaved(failure.Message);
-                hasFailed = true;
-                await Task.Delay(RetryPause);
-            }
-        }
-    }
-
     private void LogOperations(ClusterState before, ClusterState now)
     {
         foreach (ClusterOperation operation in now.Operations)
@@ -94,7 +55,4 @@ internal sealed partial class StateKeeper : IAsyncDisposable
 
     [LoggerMessage(1, LogLevel.Information, "Operation {Operation} {Step}: {What} ({Reason})")]
     private partial void Changed(ulong operation, string step, string what, string reason);
-
-    [LoggerMessage(2, LogLevel.Warning, "The cluster's state is not saved; this is tried again each second: {Reason}")]
-    private partial void NotSaved(string reason);
 }

@@ -24,7 +24,7 @@ namespace RaftKv.Node.Direct;
 /// <remarks>Any loop's thread. Hot path.</remarks>
 /// <param name="isOpen">False while every request must pass Kestrel, for example to be refused for want of a leader.</param>
 internal sealed class DirectApi(
-    Keys keys, KvAnswers answers, KvCalls etcd, NodeMetrics metrics, Limits limits, string nodeName, Func<bool> isOpen)
+    Keys keys, Access access, KvAnswers answers, KvCalls etcd, NodeMetrics metrics, Limits limits, string nodeName, Func<bool> isOpen)
 {
     /// <summary>As gRPC's server says it.</summary>
     public static readonly Status Late = new(StatusCode.DeadlineExceeded, "Deadline Exceeded");
@@ -35,13 +35,14 @@ internal sealed class DirectApi(
     /// <summary>Each may return a large value, which the loop would copy several times.</summary>
     private const int MaxTxnReads = 1;
 
-    public bool TryPrepare(RequestHead head, out DirectRequest request)
+    public bool TryPrepare(DirectFilter owner, RequestHead head, out DirectRequest request)
     {
         request = default;
         if (!head.IsPlain || !isOpen()) return false;
+        if (owner.IdentityOf(head, access.State.Settings.IsEnabled) is not { } identity || !access.AllowsDirect(identity)) return false;
         try
         {
-            return head.IsGrpc ? TryPrepareGrpc(head, out request) : TryPrepareHttp(head, out request);
+            return head.IsGrpc ? TryPrepareGrpc(head, identity, out request) : TryPrepareHttp(head, identity, out request);
         }
         catch (ApiException)
         {
@@ -150,7 +151,7 @@ internal sealed class DirectApi(
         return isLate ? Late : EtcdError.Of(error, response.Detail);
     }
 
-    private bool TryPrepareHttp(RequestHead head, out DirectRequest prepared)
+    private bool TryPrepareHttp(RequestHead head, Identity identity, out DirectRequest prepared)
     {
         prepared = default;
         RequestTarget target = RequestTarget.Parse(head.Target);
@@ -166,11 +167,11 @@ internal sealed class DirectApi(
         }
 
         long deadline = BootClock.DeadlineIn(KvParameters.ReadTimeoutMillis(head.Parameters, limits));
-        prepared = new DirectRequest(call, request, deadline, head.ContentLength);
+        prepared = new DirectRequest(call, request, deadline, head.ContentLength, identity);
         return true;
     }
 
-    private bool TryPrepareGrpc(RequestHead head, out DirectRequest prepared)
+    private bool TryPrepareGrpc(RequestHead head, Identity identity, out DirectRequest prepared)
     {
         KvOperation? operation = head.Target switch
         {
@@ -182,7 +183,7 @@ internal sealed class DirectApi(
         };
         long? named = BootClock.NowMicros + head.GrpcTimeoutMicros;
         long deadline = Caller.OfEtcd(Identity.Node, named, limits).Deadline;
-        prepared = new(Call.EtcdKv, new KvRequest(operation ?? default, default), deadline, head.ContentLength) { ClientDeadline = named };
+        prepared = new(Call.EtcdKv, new KvRequest(operation ?? default, default), deadline, head.ContentLength, identity) { ClientDeadline = named };
         return operation is not null && head.Method == "POST" && head.Parameters.Count == 0;
     }
 
@@ -195,7 +196,8 @@ internal sealed class DirectApi(
         {
             TxnRequest txn = TxnRequest.Parser.ParseFrom(message);
             Footprint named = etcd.Check(txn);
-            if (named is { Uses.Length: <= MaxTxnKeys, HasRanges: false } && named.Ranges(KeyUse.Read).Count() <= txn.Compare.Count + MaxTxnReads) rpc = txn;
+            bool isSmall = named is { Uses.Length: <= MaxTxnKeys, HasRanges: false } && named.Ranges(KeyUse.Read).Count() <= txn.Compare.Count + MaxTxnReads;
+            if (isSmall && access.AllowsDirect(asked.Identity, named)) rpc = txn;
             return null;
         }
 
@@ -206,14 +208,17 @@ internal sealed class DirectApi(
             KvOperation.Get => KvCalls.SingleOf(range = RangeRequest.Parser.ParseFrom(message)),
             _ => KvCalls.SingleOf(DeleteRangeRequest.Parser.ParseFrom(message)),
         };
-        if (single is null && range is not null && EtcdRows.IsPlain(range)) rpc = range;
+        if (single is null && range is not null && EtcdRows.IsPlain(range)
+            && access.AllowsDirect(asked.Identity, Footprint.Of(EtcdRange.Of(range.Key, range.RangeEnd), KeyUse.Read))) rpc = range;
         return single is { } request ? Begin(owner, asked, request, request.Encode(), range) : null;
     }
 
     private DirectCall Begin(DirectFilter owner, in DirectRequest asked, in KvRequest request, byte[] encoded, IMessage? message = null) => keys.Post(
-        new Caller(owner.Identity, int.MaxValue, asked.Deadline), request,
-        new DirectCall(owner, encoded, request.Operation, KeyHash.Of(request.Key.Span), asked.Deadline)
+        new DirectCall(
+            owner, keys.Admit(new Caller(asked.Identity, int.MaxValue, asked.Deadline), request, encoded), request.Operation, KeyHash.Of(request.Key.Span),
+            asked.Deadline)
         {
+            Usage = asked.Identity.Usage,
             Call = asked.Call,
             Key = request.Key,
             Message = message,

@@ -8,7 +8,7 @@ namespace RaftKv.Node.Direct;
 
 /// <summary>A request on one key that is served without Kestrel, as far as its head tells.</summary>
 /// <param name="Request">Without a value. Of a gRPC call only the operation is known yet.</param>
-internal readonly record struct DirectRequest(Call Call, KvRequest Request, long Deadline, int? ContentLength)
+internal readonly record struct DirectRequest(Call Call, KvRequest Request, long Deadline, int? ContentLength, Identity Identity)
 {
     /// <summary>The deadline that a gRPC client has named. It may be later than the longest one.</summary>
     public long? ClientDeadline { get; init; }

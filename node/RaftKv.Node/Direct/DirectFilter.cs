@@ -1,5 +1,6 @@
 using RaftKv.Kv;
 using RaftKv.Node.Calls;
+using RaftKv.Node.Security;
 using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Direct;
@@ -9,6 +10,7 @@ internal abstract class DirectFilter(IFilteredConnection connection) : Connectio
 {
     private const int ServerTurnMillis = 10_000;
     private long _serverTurnAt;
+    private Identity? _identity;
 
     /// <summary>
     /// Kestrel gets a connection's first request, and one every ten seconds. So its own timers tell an idle connection from a busy one.
@@ -17,10 +19,16 @@ internal abstract class DirectFilter(IFilteredConnection connection) : Connectio
 
     public BudgetShare AnswerShare => Connection.Shares.Answers;
 
-    public Identity Identity => field ??= new Identity(Connection.Origin);
-
     /// <summary>The filter for a new connection. Without <paramref name="api"/> it passes all bytes on as they are.</summary>
     public static ConnectionFilter Of(IFilteredConnection connection, DirectApi? api) => new Undecided(connection, api);
+
+    /// <summary>Null if the request has a credential that the server must verify first.</summary>
+    public Identity? IdentityOf(RequestHead head, bool isAuthEnabled)
+    {
+        Credential? credential = head.Credential.IsEmpty ? null : isAuthEnabled ? Connection.Credential : Credential.Ignored;
+        if (!head.Credential.IsEmpty && isAuthEnabled && credential?.Serves(head.Credential, head.IsGrpc) != true) return null;
+        return _identity is { } last && last.Credential == credential ? last : _identity = new Identity(Connection.Origin, credential);
+    }
 
     /// <summary>From any thread.</summary>
     public void Post(DirectCall call) => Connection.Post(call);

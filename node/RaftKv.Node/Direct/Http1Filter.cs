@@ -88,7 +88,7 @@ internal sealed class Http1Filter(IFilteredConnection connection, DirectApi api)
     private bool TryBegin(RequestHead head, ReadOnlySpan<byte> body)
     {
         if (Volatile.Read(ref _atServer) > 0 || !Connection.IsOutputIdle || IsServersTurn) return false;
-        _call = api.TryPrepare(head, out DirectRequest request) ? api.TryBegin(this, request, body, out _) : null;
+        _call = api.TryPrepare(this, head, out DirectRequest request) ? api.TryBegin(this, request, body, out _) : null;
         return _call is not null;
     }
 

@@ -182,7 +182,7 @@ internal sealed class Http2Filter(IFilteredConnection connection, DirectApi api)
     {
         bool isNew = stream > _lastStream;
         _lastStream = Math.Max(_lastStream, stream);
-        if (isNew && _output.HasRoom && _held.Count < MaxHeld && !IsServersTurn && api.TryPrepare(_head, out DirectRequest request))
+        if (isNew && _output.HasRoom && _held.Count < MaxHeld && !IsServersTurn && api.TryPrepare(this, _head, out DirectRequest request))
         {
             if (!isEnd) _held.Add(new Held(stream, request, _blockStart.._blocks.Length));
             if (!isEnd || TryBegin(stream, request, [], credit: 0)) return;
@@ -238,7 +238,7 @@ internal sealed class Http2Filter(IFilteredConnection connection, DirectApi api)
     private bool TryBegin(int stream, in DirectRequest request, ReadOnlySpan<byte> body, int credit)
     {
         IDirectStream? call = api.TryBegin(this, request, body, out IMessage? rpc);
-        if (rpc is not null && _output.TryAdmitRpc()) call = new DirectRpc(api, _output, AnswerShare, Identity, rpc, request.ClientDeadline);
+        if (rpc is not null && _output.TryAdmitRpc()) call = new DirectRpc(api, _output, AnswerShare, request.Identity, rpc, request.ClientDeadline);
         if (call is null) return false;
         call.Stream = stream;
         _output.Add(call);

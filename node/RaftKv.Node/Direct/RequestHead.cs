@@ -22,7 +22,7 @@ internal sealed class RequestHead
     [
         (Field.Method, ":method"), (Field.Scheme, ":scheme"), (Field.Path, ":path"), (Field.Authority, ":authority"), (Field.Host, "host"),
         (Field.Length, "content-length"), (Field.Type, "content-type"), (Field.Connection, "connection"), (Field.Te, "te"),
-        (Field.GrpcTimeout, "grpc-timeout"),
+        (Field.GrpcTimeout, "grpc-timeout"), (Field.Credential, "authorization token"),
         (Field.Parameter, "idempotency-key raftkv-idempotency-window raftkv-timeout raftkv-fence if-match if-none-match"),
         (Field.Ignored, "user-agent accept accept-encoding accept-language sec-fetch-mode traceparent tracestate via forwarded"),
         (Field.Ignored, "x-forwarded-for x-forwarded-proto x-forwarded-host x-real-ip x-request-id"),
@@ -31,6 +31,8 @@ internal sealed class RequestHead
 
     [ThreadStatic]
     private static RequestHead? t_shared;
+    private readonly byte[] _credential = new byte[MaxBytes];
+    private int _credentialLength;
     private bool _isHttp2;
     private bool _isUnderstood;
     private Field _seen;
@@ -52,8 +54,9 @@ internal sealed class RequestHead
         Connection = 128,
         Te = 256,
         GrpcTimeout = 512,
-        Parameter = 1024,
-        Ignored = 2048,
+        Credential = 1024,
+        Parameter = 2048,
+        Ignored = 4096,
     }
 
     public bool IsPlain => _isUnderstood && (_isHttp2 ? (_seen & Field.Pseudo) == Field.Pseudo : (_seen & Field.Host) != 0);
@@ -68,6 +71,9 @@ internal sealed class RequestHead
 
     public long? GrpcTimeoutMicros { get; private set; }
 
+    /// <summary>Empty if there is none.</summary>
+    public ReadOnlySpan<byte> Credential => _credential.AsSpan(0, _credentialLength);
+
     /// <summary>The headers that the API reads.</summary>
     public HeaderDictionary Parameters { get; } = [];
 
@@ -76,7 +82,7 @@ internal sealed class RequestHead
     {
         RequestHead head = t_shared ??= new RequestHead();
         (head._isHttp2, head._isUnderstood, head._seen, head._fields, head._bytes) = (isHttp2, true, Field.Unknown, 0, 0);
-        (head.ContentLength, head.IsGrpc, head.GrpcTimeoutMicros) = (null, false, null);
+        (head.ContentLength, head.IsGrpc, head.GrpcTimeoutMicros, head._credentialLength) = (null, false, null, 0);
         head.Parameters.Clear();
         return head;
     }
@@ -142,6 +148,10 @@ internal sealed class RequestHead
             case Field.Authority or Field.Ignored: return true;
             case Field.Length when TryReadLength(value, out int length):
                 ContentLength = length;
+                return true;
+            case Field.Credential:
+                value.CopyTo(_credential);
+                _credentialLength = value.Length;
                 return true;
             case Field.Type:
                 IsGrpc = _isHttp2 && (value.SequenceEqual("application/grpc"u8) || value.SequenceEqual("application/grpc+proto"u8));

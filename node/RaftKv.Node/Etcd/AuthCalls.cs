@@ -1,29 +1,84 @@
 using Grpc.Core;
+using RaftKv.Contracts.Admin;
 using RaftKv.Contracts.Etcd;
-using RaftKv.Node.Calls;
+using RaftKv.Controller;
+using RaftKv.Node.Services;
 
 namespace RaftKv.Node.Etcd;
 
-/// <summary>etcd's Auth service, as it answers where there are no users and authentication is off.</summary>
-internal sealed class AuthCalls(EtcdHeaders headers, Access access)
+/// <summary>etcd's Auth service.</summary>
+internal sealed class AuthCalls(EtcdHeaders headers, Users users, Logins logins)
 {
-    public Task<AuthStatusResponse> StatusAsync(AuthStatusRequest request, EtcdCall call) =>
-        Task.FromResult(new AuthStatusResponse { Header = headers.Of(), AuthRevision = 1 });
+    public Task<AuthStatusResponse> StatusAsync(AuthStatusRequest request, EtcdCall call)
+    {
+        var (isEnabled, revision) = users.Status;
+        return Task.FromResult(new AuthStatusResponse { Header = headers.Of(), Enabled = isEnabled, AuthRevision = revision });
+    }
 
-    public Task<AuthDisableResponse> DisableAsync(AuthDisableRequest request, EtcdCall call) =>
-        Task.FromResult(new AuthDisableResponse { Header = HeaderFor(call) });
+    public async Task<AuthenticateResponse> AuthenticateAsync(AuthenticateRequest request, EtcdCall call) =>
+        new() { Token = await logins.LoginAsync(call.Caller, request.Name, request.Password), Header = headers.Of() };
+
+    public async Task<AuthEnableResponse> EnableAsync(AuthEnableRequest request, EtcdCall call) => new() { Header = await AfterAsync(users.EnableAsync(call.Short)) };
+
+    public async Task<AuthDisableResponse> DisableAsync(AuthDisableRequest request, EtcdCall call) => new() { Header = await AfterAsync(users.DisableAsync(call.Short)) };
 
     public Task<AuthUserListResponse> UsersAsync(AuthUserListRequest request, EtcdCall call) =>
-        Task.FromResult(new AuthUserListResponse { Header = HeaderFor(call) });
+        Task.FromResult(new AuthUserListResponse { Users = { users.StateFor(call.Caller).Users.Keys }, Header = headers.Of() });
+
+    public Task<AuthUserGetResponse> UserAsync(AuthUserGetRequest request, EtcdCall call) =>
+        Task.FromResult(new AuthUserGetResponse { Roles = { users.User(call.Caller, request.Name).Roles }, Header = headers.Of() });
+
+    public async Task<AuthUserAddResponse> AddUserAsync(AuthUserAddRequest request, EtcdCall call) => new()
+    {
+        Header = await AfterAsync(users.AddUserAsync(call.Short, request.Name, request.Options is { NoPassword: true } ? null : Plain(request.Password, request.HashedPassword))),
+    };
+
+    public async Task<AuthUserChangePasswordResponse> ChangePasswordAsync(AuthUserChangePasswordRequest request, EtcdCall call) => new()
+    {
+        Header = await AfterAsync(users.ChangeUserAsync(call.Short, request.Name, new UserRequest(Plain(request.Password, request.HashedPassword)), keepsNoPassword: true)),
+    };
+
+    public async Task<AuthUserDeleteResponse> DeleteUserAsync(AuthUserDeleteRequest request, EtcdCall call) =>
+        new() { Header = await AfterAsync(users.DeleteUserAsync(call.Short, request.Name)) };
+
+    public async Task<AuthUserGrantRoleResponse> GrantRoleAsync(AuthUserGrantRoleRequest request, EtcdCall call) =>
+        new() { Header = await AfterAsync(users.GrantRoleAsync(call.Short, request.User, request.Role)) };
+
+    public async Task<AuthUserRevokeRoleResponse> RevokeRoleAsync(AuthUserRevokeRoleRequest request, EtcdCall call) =>
+        new() { Header = await AfterAsync(users.RevokeRoleAsync(call.Short, request.Name, request.Role)) };
 
     public Task<AuthRoleListResponse> RolesAsync(AuthRoleListRequest request, EtcdCall call) =>
-        Task.FromResult(new AuthRoleListResponse { Header = HeaderFor(call) });
+        Task.FromResult(new AuthRoleListResponse { Roles = { users.StateFor(call.Caller).Roles.Keys }, Header = headers.Of() });
 
-    public static RpcException NoUsers() => new(new Status(StatusCode.Unimplemented, "this release has no users and roles"));
-
-    private ResponseHeader HeaderFor(EtcdCall call)
+    public Task<AuthRoleGetResponse> RoleAsync(AuthRoleGetRequest request, EtcdCall call) => Task.FromResult(new AuthRoleGetResponse
     {
-        access.Check(call.Caller, AccessAction.Administer);
+        Perm = { users.Role(call.Caller, request.Role).Keys.Select(static one => new Permission { PermType = (Permission.Types.Type)(one.Rights - 1), Key = one.Key, RangeEnd = one.End }) },
+        Header = headers.Of(),
+    });
+
+    public async Task<AuthRoleAddResponse> AddRoleAsync(AuthRoleAddRequest request, EtcdCall call) =>
+        new() { Header = await AfterAsync(users.AddRoleAsync(call.Short, request.Name)) };
+
+    public async Task<AuthRoleDeleteResponse> DeleteRoleAsync(AuthRoleDeleteRequest request, EtcdCall call) =>
+        new() { Header = await AfterAsync(users.DeleteRoleAsync(call.Short, request.Role)) };
+
+    public async Task<AuthRoleGrantPermissionResponse> GrantKeysAsync(AuthRoleGrantPermissionRequest request, EtcdCall call)
+    {
+        if (request.Perm is not { } given) throw new RpcException(EtcdError.NoPermissionGiven);
+        if (!Enum.IsDefined(given.PermType)) throw new RpcException(new Status(StatusCode.InvalidArgument, $"permType {(int)given.PermType} is none of 0, 1 and 2"));
+        return new() { Header = await AfterAsync(users.GrantKeysAsync(call.Short, request.Name, new KeyRight((Rights)(given.PermType + 1), given.Key, given.RangeEnd))) };
+    }
+
+    public async Task<AuthRoleRevokePermissionResponse> RevokeKeysAsync(AuthRoleRevokePermissionRequest request, EtcdCall call) =>
+        new() { Header = await AfterAsync(users.RevokeKeysAsync(call.Short, request.Role, new KeyRight(Rights.ReadWrite, request.Key, request.RangeEnd))) };
+
+    /// <summary>A hash of the client's choice could cost each login hours.</summary>
+    private static string Plain(string password, string hashed) =>
+        hashed.Length == 0 ? password : throw new RpcException(new Status(StatusCode.InvalidArgument, "hashedPassword is not taken: send the password"));
+
+    private async Task<ResponseHeader> AfterAsync(Task change)
+    {
+        await change;
         return headers.Of();
     }
 }

@@ -8,7 +8,7 @@ using RaftKv.Node.Services;
 namespace RaftKv.Node.Etcd;
 
 /// <summary>etcd's Cluster service: the members are the nodes.</summary>
-internal sealed class ClusterCalls(EtcdHeaders headers, NodeView view, Administration administration)
+internal sealed class ClusterCalls(EtcdHeaders headers, NodeView view, Administration administration, Access access)
 {
     public async Task<MemberListResponse> ListAsync(MemberListRequest request, EtcdCall call)
     {
@@ -27,6 +27,7 @@ internal sealed class ClusterCalls(EtcdHeaders headers, NodeView view, Administr
     /// <summary>Begins the removal. The node stays a member until its replicas have moved away.</summary>
     public async Task<MemberRemoveResponse> RemoveAsync(MemberRemoveRequest request, EtcdCall call)
     {
+        access.Demand(call.Caller, AccessAction.Operate);
         NodeJson node = view.Nodes(call.Caller).Nodes.FirstOrDefault(known => NodeIdentity.IdOf(known.Name) == request.ID)
             ?? throw new RpcException(EtcdError.MemberNotFound);
         try
@@ -42,14 +43,18 @@ internal sealed class ClusterCalls(EtcdHeaders headers, NodeView view, Administr
         return new MemberRemoveResponse { Header = list.Header, Members = { list.Members.Where(member => member.ID != request.ID) } };
     }
 
-    public static Task<MemberAddResponse> AddAsync(MemberAddRequest request, EtcdCall call) =>
-        throw Refusal("a node adds itself: start it with --join and the peer address of any member");
+    public Task<MemberAddResponse> AddAsync(MemberAddRequest request, EtcdCall call) =>
+        throw Refusal(call, "a node adds itself: start it with --join and the peer address of any member");
 
-    public static Task<MemberUpdateResponse> UpdateAsync(MemberUpdateRequest request, EtcdCall call) =>
-        throw Refusal("a node tells its address itself: restart it with another --advertise-peer");
+    public Task<MemberUpdateResponse> UpdateAsync(MemberUpdateRequest request, EtcdCall call) =>
+        throw Refusal(call, "a node tells its address itself: restart it with another --advertise-peer");
 
-    public static Task<MemberPromoteResponse> PromoteAsync(MemberPromoteRequest request, EtcdCall call) =>
-        throw Refusal("the replicas of a node that was started with --join become voters by themselves");
+    public Task<MemberPromoteResponse> PromoteAsync(MemberPromoteRequest request, EtcdCall call) =>
+        throw Refusal(call, "the replicas of a node that was started with --join become voters by themselves");
 
-    private static RpcException Refusal(string why) => new(new Status(StatusCode.FailedPrecondition, why));
+    private RpcException Refusal(EtcdCall call, string why)
+    {
+        access.Demand(call.Caller, AccessAction.Operate);
+        return new(new Status(StatusCode.FailedPrecondition, why));
+    }
 }

@@ -71,7 +71,7 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, Caller
     /// <summary>What the client is told of an exception that is not yet in etcd's terms; null for any other.</summary>
     public RpcException? ErrorOf(Exception exception) => exception switch
     {
-        ApiException problem => EtcdError.From(problem),
+        ApiException problem => EtcdError.FromAdmitted(problem),
         OperationCanceledException when Stopping.IsCancellationRequested => new RpcException(EtcdError.Stopped),
         OperationCanceledException or IOException when Gone.IsCancellationRequested => new RpcException(Status.DefaultCancelled),
         OperationCanceledException or IOException => EtcdError.From(ErrorCode.OutcomeUnknown, exception.Message),

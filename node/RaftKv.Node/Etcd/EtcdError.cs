@@ -1,5 +1,6 @@
 using Grpc.Core;
 using RaftKv.Contracts;
+using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.Node.Calls;
 
@@ -25,10 +26,7 @@ internal static class EtcdError
     public static readonly Status TooLarge = new(StatusCode.InvalidArgument, Prefix + "request is too large");
     public static readonly Status MemberNotFound = new(StatusCode.NotFound, Prefix + "member not found");
     public static readonly Status BadTransferee = new(StatusCode.FailedPrecondition, Prefix + "bad leader transferee");
-    public static readonly Status AuthNotEnabled = new(StatusCode.FailedPrecondition, Prefix + "authentication is not enabled");
-    public static readonly Status NoRootUser = new(StatusCode.FailedPrecondition, Prefix + "root user does not exist");
-    public static readonly Status UserNotFound = new(StatusCode.FailedPrecondition, Prefix + "user name not found");
-    public static readonly Status RoleNotFound = new(StatusCode.FailedPrecondition, Prefix + "role name not found");
+    public static readonly Status NoPermissionGiven = new(StatusCode.InvalidArgument, Prefix + "permission not given");
     public static readonly Status TtlTooLarge = new(StatusCode.OutOfRange, Prefix + "too large lease TTL");
     public static readonly Status NotLeaderOfElection = new(StatusCode.Unknown, "election: not leader");
     public static readonly Status NoLeaderOfElection = new(StatusCode.Unknown, "election: no leader");
@@ -60,17 +58,47 @@ internal static class EtcdError
         if (error == ErrorCode.PlaceLost) return new(StatusCode.Unknown, "mutex: session is expired");
         if (error == ErrorCode.BadRevision) return new(StatusCode.OutOfRange, Prefix + "mvcc: required revision is a future revision");
         if (error == ErrorCode.RevisionCompacted) return new(StatusCode.OutOfRange, Prefix + "mvcc: required revision has been compacted");
-        if (error == ErrorCode.Overloaded) return new(StatusCode.ResourceExhausted, Prefix + "too many requests");
+        if (error == ErrorCode.PermissionDenied) return new(StatusCode.PermissionDenied, Prefix + "permission denied");
+        if (error == ErrorCode.Overloaded || error == ErrorCode.RateLimited) return new(StatusCode.ResourceExhausted, Prefix + "too many requests");
         if (error == ErrorCode.OutOfSpace) return new(StatusCode.ResourceExhausted, Prefix + "mvcc: database space exceeded");
         if (error == ErrorCode.MarkedCorrupt) return new(StatusCode.DataLoss, Prefix + "corrupt cluster");
-        if (error == ErrorCode.NoLeader) return new(StatusCode.Unavailable, Prefix + "no leader");
+        if (error == ErrorCode.NoLeader || error == ErrorCode.RightsChanged) return new(StatusCode.Unavailable, Prefix + "no leader");
         if (error == ErrorCode.ShuttingDown) return Stopped;
         if (error == ErrorCode.OutcomeUnknown || error == ErrorCode.TransferUnknown || error == ErrorCode.Deadline) return TimedOut;
         return new((StatusCode)(int)error.GrpcStatus, $"{error.Code}: {detail}");
     }
 
-    public static RpcException From(ApiException problem) => From(problem.Error, problem.Message);
+    /// <summary>Why a watcher is cancelled. etcd's text is that of an error of Go's gRPC.</summary>
+    public static string CancelReason(ErrorCode error, string detail) =>
+        error == ErrorCode.PermissionDenied ? $"rpc error: code = PermissionDenied desc = {Of(error, detail).Detail}" : $"{error.Code}: {detail}";
+
+    public static RpcException From(ApiException problem) => Of(problem.Refusal) is { } status ? new(status) : From(problem.Error, problem.Message);
+
+    /// <summary>For a call that was admitted. If its user is gone meanwhile, only UNAVAILABLE makes clients log in and open a stream again.</summary>
+    public static RpcException FromAdmitted(ApiException problem) => problem.Refusal is AccessRefusal.NoCredential or AccessRefusal.BadToken
+        ? new(new Status(StatusCode.Unavailable, From(problem).Status.Detail))
+        : From(problem);
 
     public static RpcException From(ErrorCode error, string detail) =>
         error.Outcome == ErrorOutcome.Unknown ? new(Of(error, detail), [NoRetry]) : new(Of(error, detail));
+
+    private static Status? Of(AccessRefusal refusal) => refusal switch
+    {
+        AccessRefusal.NoCredential or AccessRefusal.EmptyUserName => new(StatusCode.InvalidArgument, Prefix + "user name is empty"),
+        AccessRefusal.EmptyRoleName => new(StatusCode.InvalidArgument, Prefix + "role name is empty"),
+        AccessRefusal.WrongPassword => new(StatusCode.InvalidArgument, Prefix + "authentication failed, invalid user ID or password"),
+        AccessRefusal.Invalid => new(StatusCode.InvalidArgument, Prefix + "invalid auth management"),
+        AccessRefusal.BadToken => new(StatusCode.Unauthenticated, Prefix + "invalid auth token"),
+        AccessRefusal.NoPassword => new(StatusCode.Unknown, "auth: authentication failed, password was given for no password user"),
+        AccessRefusal.NotEnabled => new(StatusCode.FailedPrecondition, Prefix + "authentication is not enabled"),
+        AccessRefusal.UserExists => new(StatusCode.FailedPrecondition, Prefix + "user name already exists"),
+        AccessRefusal.RoleExists => new(StatusCode.FailedPrecondition, Prefix + "role name already exists"),
+        AccessRefusal.NoSuchUser => new(StatusCode.FailedPrecondition, Prefix + "user name not found"),
+        AccessRefusal.NoSuchRole => new(StatusCode.FailedPrecondition, Prefix + "role name not found"),
+        AccessRefusal.RoleNotGranted => new(StatusCode.FailedPrecondition, Prefix + "role is not granted to the user"),
+        AccessRefusal.RightNotGranted => new(StatusCode.FailedPrecondition, Prefix + "permission is not granted to the role"),
+        AccessRefusal.NoRootUser => new(StatusCode.FailedPrecondition, Prefix + "root user does not exist"),
+        AccessRefusal.NoRootRole => new(StatusCode.FailedPrecondition, Prefix + "root user does not have root role"),
+        _ => null,
+    };
 }

@@ -31,11 +31,16 @@ internal sealed class JsonGateway(EtcdMethods methods, BodyReader bodies)
         }
         catch (Exception exception) when (StatusOf(exception, call) is { } status)
         {
-            EtcdProblemJson problem = new((int)status.StatusCode, status.Detail, []);
-            if (http.Response.HasStarted) answers.WriteLine("error", JsonSerializer.Serialize(problem, ApiJson.Readable.EtcdProblemJson));
-            else await ApiResponse.WriteJsonAsync(http, problem, ApiJson.Readable.EtcdProblemJson, HttpStatusOf(status.StatusCode));
+            if (http.Response.HasStarted) answers.WriteLine("error", JsonSerializer.Serialize(ProblemOf(status), ApiJson.Readable.EtcdProblemJson));
+            else await AnswerAsync(http, status);
         }
     }
+
+    /// <summary>An error, before anything else was answered.</summary>
+    public static Task AnswerAsync(HttpContext http, Status status) =>
+        ApiResponse.WriteJsonAsync(http, ProblemOf(status), ApiJson.Readable.EtcdProblemJson, HttpStatusOf(status.StatusCode));
+
+    private static EtcdProblemJson ProblemOf(Status status) => new((int)status.StatusCode, status.Detail, []);
 
     private static Status? StatusOf(Exception exception, EtcdCall call) => exception switch
     {

@@ -2,6 +2,7 @@ using System.Threading.Channels;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
+using RaftKv.Node.Calls;
 using RaftKv.Node.Services;
 using RaftKv.Node.Sockets;
 using RaftKv.Node.Web;
@@ -30,7 +31,11 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
     private readonly HashSet<long> _repeating = [];
     private volatile bool _hasAllRequests;
 
-    public Task RunAsync(IAsyncEnumerable<LeaseKeepAliveRequest> requests) => Duplex.RunAsync(call, end => ReceiveAsync(requests, end), SendAsync);
+    public async Task RunAsync(IAsyncEnumerable<LeaseKeepAliveRequest> requests)
+    {
+        using HeldRight right = renewals.Hold(call.Caller);
+        await right.AwaitAsync(Duplex.RunAsync(call with { Caller = call.Caller with { Gone = right.End } }, end => ReceiveAsync(requests, end), SendAsync));
+    }
 
     public void Dispose()
     {
@@ -105,7 +110,7 @@ internal sealed class KeepAliveCall(EtcdHeaders headers, Renewals renewals, Etcd
         long id = renewal.Lease.Id;
         if (isRepetition) _repeating.Remove(id);
         if (answer.Error is null)
-            answers.Write(new LeaseKeepAliveResponse { Header = headers.OfLease(answer), ID = id, TTL = renewal.TtlSeconds });
+            answers.Write(new LeaseKeepAliveResponse { Header = headers.OfLease(answer), ID = id, TTL = renewals.TtlSecondsOf(call.Caller, renewal) });
         if (answer.Error is not null && _repeating.Add(id))
         {
             Add(renewals.Begin(call.Caller, renewal.Lease), isRepetition: true);

@@ -2,6 +2,7 @@ using Grpc.Core;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Controller;
+using RaftKv.Node.Calls;
 using RaftKv.Node.Services;
 using RaftKv.Raft;
 
@@ -9,7 +10,7 @@ namespace RaftKv.Node.Etcd;
 
 /// <summary>etcd's Maintenance service, as far as there is something to maintain here.</summary>
 /// <remarks>In a cluster of several shards the status shows raft's position in the first one.</remarks>
-internal sealed class MaintenanceCalls(EtcdHeaders headers, NodeView view, Maintenance maintenance, Administration administration)
+internal sealed class MaintenanceCalls(EtcdHeaders headers, NodeView view, Maintenance maintenance, Administration administration, Access access)
 {
     /// <summary>The release of etcd whose API this is. Clients look at it before they use what is newer.</summary>
     public const string EtcdVersion = "3.6.0";
@@ -72,10 +73,11 @@ internal sealed class MaintenanceCalls(EtcdHeaders headers, NodeView view, Maint
             : throw new RpcException(EtcdError.BadTransferee);
 
     /// <summary>A stream in etcd. Its refusal looks the same as that of a call with one answer, which the JSON gateway can give too.</summary>
-    public static Task<SnapshotResponse> SnapshotAsync(SnapshotRequest request, EtcdCall call) =>
-        throw new RpcException(new Status(StatusCode.Unimplemented, "a snapshot would be a file of etcd's own storage engine. `shardctl export` copies all keys"));
+    public Task<SnapshotResponse> SnapshotAsync(SnapshotRequest request, EtcdCall call) =>
+        throw Unimplemented(call, AccessAction.BackUp, "a snapshot would be a file of etcd's own storage engine. `shardctl export` copies all keys");
 
-    public static Task<DowngradeResponse> DowngradeAsync(DowngradeRequest request, EtcdCall call) => throw new RpcException(new Status(StatusCode.Unimplemented, "see the manual's page on upgrades for how to go back to an older release"));
+    public Task<DowngradeResponse> DowngradeAsync(DowngradeRequest request, EtcdCall call) =>
+        throw Unimplemented(call, AccessAction.Operate, "see the manual's page on upgrades for how to go back to an older release");
 
     /// <summary>As etcd's <c>Status</c> prints it, with the space at the end.</summary>
     private static string TextOf(AlarmMember alarm) =>
@@ -83,9 +85,16 @@ internal sealed class MaintenanceCalls(EtcdHeaders headers, NodeView view, Maint
 
     private static AlarmMember MemberOf(Alarm alarm) => new() { MemberID = alarm.Member, Alarm = (AlarmType)alarm.Kind };
 
+    private RpcException Unimplemented(EtcdCall call, AccessAction action, string why)
+    {
+        access.Demand(call.Caller, action);
+        return new(new Status(StatusCode.Unimplemented, why));
+    }
+
     /// <summary>Returns what etcd lists in its answer.</summary>
     private async Task<AlarmMember[]> SetAlarmAsync(AlarmRequest request, EtcdCall call)
     {
+        access.Demand(call.Caller, AccessAction.Operate);
         if (request.Alarm == AlarmType.None) return [];
         if (!Enum.IsDefined(request.Alarm) || !Enum.IsDefined(request.Action))
             throw new RpcException(new Status(StatusCode.InvalidArgument, $"action {(int)request.Action} on alarm {(int)request.Alarm}: each must be 0, 1 or 2"));

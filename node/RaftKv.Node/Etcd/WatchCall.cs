@@ -117,12 +117,12 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
     {
         try
         {
-            ChangesChunk head = await HeadAsync(KeysOf(create), end);
+            ChangesChunk head = await HeadAsync(call.Untimed, KeysOf(create), end);
             await InTurnAsync(() => CreateAll(head), end);
         }
-        catch (ApiException problem)
+        catch (ApiException problem) when (problem.Error != ErrorCode.Unauthenticated)
         {
-            await InTurnAsync(() => Refuse($"{problem.Error.Code}: {problem.Message}", 0), end);
+            await InTurnAsync(() => Refuse(EtcdError.CancelReason(problem.Error, problem.Message), 0), end);
         }
 
         void CreateAll(ChangesChunk head)
@@ -185,19 +185,19 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
     {
         foreach (EtcdRange keys in _subscription.With(static stream => stream.Shards.ToArray()))
         {
-            ChangesChunk head = await HeadAsync(watches.ProgressKeysOf(keys), end);
+            ChangesChunk head = await HeadAsync(call.Untimed with { Identity = Identity.Node }, watches.ProgressKeysOf(keys), end);
             _subscription.With(stream => stream.AskProgress(head));
         }
     }
 
     /// <summary>As in etcd a watch outlasts a time without a leader, unless the client has asked to be told.</summary>
-    private async Task<ChangesChunk> HeadAsync(EtcdRange keys, CancellationToken end)
+    private async Task<ChangesChunk> HeadAsync(Caller caller, EtcdRange keys, CancellationToken end)
     {
         while (true)
         {
             try
             {
-                (ChangesChunk head, _term) = await watches.HeadAsync(call.Untimed with { Gone = end }, keys);
+                (ChangesChunk head, _term) = await watches.HeadAsync(caller with { Gone = end }, keys);
                 return head;
             }
             catch (ApiException problem) when (problem.Error.Retryable)
@@ -254,6 +254,7 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
         _fragmenting.Remove(response.WatchId);
         response.Canceled = true;
         if (end.Error == ErrorCode.RevisionCompacted) (response.CompactRevision, response.Header.Revision) = ((long)end.ResumeAt, 0);
+        else if (end.Error == ErrorCode.PermissionDenied) response.CancelReason = EtcdError.CancelReason(end.Error, end.Detail);
         else response.CancelReason = $"{end.Error.Code}: {end.Detail}; go on at revision {end.ResumeAt}";
     }
 }

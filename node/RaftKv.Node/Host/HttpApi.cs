@@ -24,8 +24,8 @@ namespace RaftKv.Node.Host;
 /// </remarks>
 internal sealed partial class HttpApi(
     KvEndpoint kv, BatchEndpoint batch, TxnEndpoint txn, ListEndpoint list, WatchEndpoint watch, LeaseEndpoint leases, LockEndpoint locks,
-    ShardsEndpoint shards, TransferEndpoint transfer, AdminEndpoint admin, NodeEndpoint node, ProbeEndpoint probes, GrpcApi grpc,
-    JsonGateway etcdJson, RequestTelemetry telemetry, string nodeName, ILogger<HttpApi> logger)
+    ShardsEndpoint shards, TransferEndpoint transfer, AdminEndpoint admin, UsersEndpoint users, NodeEndpoint node, ProbeEndpoint probes, GrpcApi grpc,
+    JsonGateway etcdJson, Authentication authentication, RequestTelemetry telemetry, string nodeName, ILogger<HttpApi> logger)
 {
     private static readonly TimeSpan LongestDrain = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan Quiet = TimeSpan.FromMilliseconds(100);
@@ -70,7 +70,10 @@ internal sealed partial class HttpApi(
         try
         {
             using IDisposable? attention = call.MayWaitForEver(target) ? http.Features.Get<LoopConnection>()?.ForbidHalfClose() : null;
-            await AnswerAsync(http, target, route, call);
+            if (_isStopping && !call.IsProbe()) throw new ApiException(ErrorCode.ShuttingDown, $"node {nodeName} is stopping");
+            if (http.Features.GetRequiredFeature<LoopConnection>().Origin is { IsRefusedAsPlain: true })
+                throw new ApiException(ErrorCode.BadArgument, Origin.PlainClientRefusal);
+            if (await authentication.TryAdmitAsync(http, target.Path, call)) await AnswerAsync(http, target, route, call);
             await http.FlushRestAsync();
         }
         catch (ApiException) when (http.Response.HasStarted)
@@ -117,10 +120,6 @@ internal sealed partial class HttpApi(
 #pragma warning disable CS8524 // Without a default arm a case that is missing does not compile (CS8509). This warning is about numbers outside the enum.
     private ValueTask AnswerAsync(HttpContext http, RequestTarget target, Route? route, Call call)
     {
-        if (_isStopping && !call.IsProbe()) throw new ApiException(ErrorCode.ShuttingDown, $"node {nodeName} is stopping");
-        Origin? origin = http.Features.GetRequiredFeature<LoopConnection>().Origin;
-        if (origin is { IsRefusedAsPlain: true }) throw new ApiException(ErrorCode.BadArgument, Origin.PlainClientRefusal);
-        http.Features.Set(new Identity(origin));
         if (call != Call.None && !call.HasParameters()) target.Parameters([]);
         return call switch
         {
@@ -147,6 +146,8 @@ internal sealed partial class HttpApi(
                 or Call.SetLogLevel => new(node.HandleAsync(http, call, route!.ParameterOf(target.Path))),
             Call.TransferLeader => new(transfer.HandleAsync(http, route!.ParameterOf(target.Path))),
             >= Call.AdminNodes and <= Call.Cancel => new(admin.HandleAsync(http, target, route!, call)),
+            Call.Login => new(users.LoginAsync(http)),
+            Call.Users => new(users.HandleAsync(http, target, route!)),
             Call.Live => new(ProbeEndpoint.AnswerLiveAsync(http)),
             Call.Ready => new(probes.AnswerReadyAsync(http, _isDraining)),
             Call.Health => new(probes.AnswerHealthAsync(http, _isDraining)),

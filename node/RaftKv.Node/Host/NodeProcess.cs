@@ -59,6 +59,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     private readonly TcpPeerLinks _links;
     private readonly PeerMembership _membership;
     private readonly StateKeeper _keeper;
+    private readonly NodeSecurity _security;
     private readonly DescriptorPlan _files;
     private readonly HttpApi _api;
     private readonly WebApplication _web;
@@ -74,7 +75,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
 
     private NodeProcess(
         NodeOptions options, DescriptorPlan files, BoundPorts ports, DataDirectory directory, RocksEnvironment rocks, BootedNode node,
-        RocksShardStores stores, Access access, SecurityAlarms alarms, ILoggerFactory loggers, LogSwitch levels)
+        RocksShardStores stores, AuditLog? auditLog, SecurityAlarms alarms, ILoggerFactory loggers, LogSwitch levels)
     {
         _directory = directory;
         _rocks = rocks;
@@ -112,9 +113,13 @@ internal sealed partial class NodeProcess : IAsyncDisposable
             WallClock = TimeProvider.System,
             Initial = node.Initial,
             OnState = OnState,
+            Access = directory.ReadAccess(isFounder: node.Initial is not null) ?? (node.State.Version < ClusterState.BudgetVersion ? AccessState.Empty : null),
+            OnAccess = state => _security!.OnState(state),
         };
         ClusterAgent agent = new(agentOptions, node.State, front, _host.Worker, machines, _links);
         ControllerClient controller = new(agent, _host.Worker);
+        _security = new NodeSecurity(options, ports.Tls, alarms, auditLog, directory, agent.Access, controller, _host.Worker, _logger);
+        Access access = _security.Access;
         _host.Connect(agent, agent);
         _membership.Connect(_links, new StateExchange(node, controller, transport));
         receiver.Target = _host.Worker;
@@ -148,16 +153,17 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         (BodyReader bodies, KvAnswers answers, EtcdHeaders headers) = (new(limits), new(name, front.Map), new(identity, front.Map));
         KvCalls etcdKv = new(keys, transactions, lists, leases, headers, limits);
         EtcdMethods methods = new(
-            limits, etcdKv, new(headers, view, administration), new(headers, view, maintenance, administration), new(headers, access),
-            WatchCall.Of(headers, watches), new(headers, leases, renewals), new(headers, _locks, etcdKv), front);
+            limits, etcdKv, new(headers, view, administration, access), new(headers, view, maintenance, administration, access),
+            new(headers, _security.Users, _security.Logins), WatchCall.Of(headers, watches), new(headers, leases, renewals), new(headers, _locks, etcdKv), front);
         GrpcApi grpc = new(methods, new HealthCalls(view, limits, stopping), access);
         _api = new HttpApi(
             kv: new(keys, bodies, answers, limits), batch: new(keys, bodies, limits), txn: new(transactions, bodies, answers, limits),
             list: new(lists, answers, limits), watch: new(watches, limits, name, stopping), leases: new(leases, renewals, bodies, limits),
             locks: new(_locks, bodies, limits, name, stopping), shards: new(view, limits), transfer: new(administration, bodies, answers, limits),
-            admin: new(administration, bodies, limits), node: new(view, diagnostics, access, bodies, limits), probes: new(view, limits), grpc,
-            new JsonGateway(methods, bodies), new(_metrics, loggers.CreateLogger<RequestTelemetry>()), name, loggers.CreateLogger<HttpApi>());
-        DirectApi? direct = options.DirectPath ? new(keys, answers, etcdKv, _metrics, limits, name, () => !_api.WantsAll && !front.HasNoLeader) : null;
+            admin: new(administration, bodies, limits), users: new(_security.Users, _security.Logins, bodies, limits),
+            node: new(view, diagnostics, access, bodies, limits), probes: new(view, limits), grpc, new JsonGateway(methods, bodies),
+            new Authentication(access, _security.Logins), new(_metrics, loggers.CreateLogger<RequestTelemetry>()), name, loggers.CreateLogger<HttpApi>());
+        DirectApi? direct = options.DirectPath ? new(keys, access, answers, etcdKv, _metrics, limits, name, () => !_api.WantsAll && !front.HasNoLeader) : null;
         _web = WebHost.Build(ports, limits, clients, _api, grpc, direct, new PeerConnectionHandler(_links), gate, loggers);
         if (files.Connections < options.Limits.MaxConnections) FewConnections(files.Connections, options.Limits.MaxConnections, files.Limit);
         Starts(identity.Name, NodeIdentity.FormatId(identity.ClusterId), Release.Own, _host.Machines.OfType<KvStateMachine>().Count(), ports.Client.ToString(), ports.Peer.ToString());
@@ -172,12 +178,12 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     /// </summary>
     public static async Task<NodeProcess> StartAsync(
         NodeOptions options, DescriptorPlan files, BoundPorts ports, DataDirectory directory, Joiner? joiner,
-        Access access, SecurityAlarms alarms, ILoggerFactory loggers, LogSwitch levels)
+        AuditLog? auditLog, SecurityAlarms alarms, ILoggerFactory loggers, LogSwitch levels)
     {
         RocksEnvironment rocks = new(BlockCacheBytes);
         RocksShardStores stores = new(directory.Shards, rocks, RocksStoreOptions.Default with { MaxOpenFiles = files.TableFilesPerStore }, options.Limits);
         BootedNode node = await NodeBoot.RunAsync(options, ports, directory, stores, joiner);
-        NodeProcess process = new(options, files, ports, directory, rocks, node, stores, access, alarms, loggers, levels);
+        NodeProcess process = new(options, files, ports, directory, rocks, node, stores, auditLog, alarms, loggers, levels);
         process._pumps.Start();
         process._links.Start();
         await process._web.StartAsync();
@@ -199,6 +205,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _pumps.Stop();
         _web.Services.GetRequiredService<LoopTransport>().Dispose();
         await _keeper.DisposeAsync();
+        await _security.DisposeAsync();
         foreach (KvStateMachine machine in _host.Machines.OfType<KvStateMachine>()) FlushUnlessDamaged(machine);
         _exporters.Dispose();
         _metrics.Dispose();

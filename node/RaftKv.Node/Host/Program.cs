@@ -2,7 +2,6 @@ using System.Runtime.InteropServices;
 using System.Security.Cryptography;
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
-using RaftKv.Node.Calls;
 using RaftKv.Node.Cluster;
 using RaftKv.Node.Native;
 using RaftKv.Node.Options;
@@ -71,12 +70,12 @@ internal static class Program
         using PosixSignalRegistration interrupt = OnSignal(PosixSignal.SIGINT, stop, deadline);
 
         ProgramFiles.OpenAll();
-        await ServeAsync(options, new Access(options.Allowed.HasFlag(Insecure.Anonymous)), () => deadline.Change(StopTimeout, Timeout.InfiniteTimeSpan), stop.Token);
+        await ServeAsync(options, () => deadline.Change(StopTimeout, Timeout.InfiniteTimeSpan), stop.Token);
         return Stopped;
     }
 
     /// <summary>Runs a node until <paramref name="stop"/>, or until it is removed from its cluster.</summary>
-    internal static async Task ServeAsync(NodeOptions options, Access access, Action onRemoved, CancellationToken stop)
+    private static async Task ServeAsync(NodeOptions options, Action onRemoved, CancellationToken stop)
     {
         // Everything that can refuse the start without leaving a trace comes first.
         RocksDbLibrary.Probe();
@@ -90,6 +89,7 @@ internal static class Program
         using NodeTls tls = new(options, loggers.CreateLogger<TlsPort>());
         await using SecurityAlarms alarms = new(TimeSpan.FromMicroseconds(options.ScaledMicros(LookMillis)), loggers.CreateLogger<SecurityAlarms>());
         alarms.Add(tls.Look);
+        await using AuditLog? auditLog = options.AuditLog is { } path ? new(path) : null;
         StartWait wait = new(options, tls, static why => ApiResponse.ProblemOf(ErrorCode.NoLeader, why), loggers.CreateLogger<StartWait>(), stop);
         using BoundPorts ports = await BoundPorts.BindAsync(options, wait);
         Joiner? joiner = options.Join is { } members ? new(options, members, wait) : null;
@@ -97,7 +97,7 @@ internal static class Program
             await joiner.CheckAsync(OwnFacts.PeerAddressOf(options, ports.Peer, options.InitialCluster ?? [], listenedAt: null));
 
         using DataDirectory directory = DataDirectory.Open(options.DataDirectory);
-        NodeProcess node = await NodeProcess.StartAsync(options, files, ports, directory, joiner, access, alarms, loggers, levels);
+        NodeProcess node = await NodeProcess.StartAsync(options, files, ports, directory, joiner, auditLog, alarms, loggers, levels);
         await Task.WhenAny(node.Removed, Task.Delay(Timeout.Infinite, stop));
         if (!stop.IsCancellationRequested) onRemoved();
         if (node.Removed.IsCompleted) Complain(PeerMembership.RemovalOf(options.Name), Stopped);

@@ -49,6 +49,13 @@ internal sealed record GrantJson([property: Required] long? Ttl, string? Tag);
 [JsonSerializable(typeof(SplitRequest))]
 [JsonSerializable(typeof(MoveRequest))]
 [JsonSerializable(typeof(ConfigRequest))]
+[JsonSerializable(typeof(LoginRequest))]
+[JsonSerializable(typeof(AuthRequest))]
+[JsonSerializable(typeof(OidcIssuer))]
+[JsonSerializable(typeof(NewUserRequest))]
+[JsonSerializable(typeof(UserRequest))]
+[JsonSerializable(typeof(RoleRequest))]
+[JsonSerializable(typeof(KeyAccess))]
 internal sealed partial class RequestJson : JsonSerializerContext
 {
     /// <summary>Editors on Windows put it before the text. The parser would take it for a part of the document.</summary>

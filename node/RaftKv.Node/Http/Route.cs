@@ -49,6 +49,20 @@ internal sealed class Route
         Admin("operations", ("GET", Call.Operations)),
         Admin("operations/{id}", ("GET", Call.Operation)),
         Admin("operations/{id}/cancel", ("POST", Call.Cancel)),
+        new("/v1/login", ("POST", Call.Login)),
+        new("/v1/whoami", ("GET", Call.Users)),
+        Users("auth", "GET", "PATCH"),
+        Users("auth/rotate-key", "POST"),
+        Users("auth/oidc", "PUT", "DELETE"),
+        Users("auth/revoked/{id}", "PUT", "DELETE"),
+        Users("users", "GET", "POST"),
+        Users("users/{name}", "GET", "PATCH", "DELETE"),
+        Users("users/{name}/grant", "POST"),
+        Users("users/{name}/revoke", "POST"),
+        Users("roles", "GET", "POST"),
+        Users("roles/{name}", "GET", "DELETE"),
+        Users("roles/{name}/grant", "POST"),
+        Users("roles/{name}/revoke", "POST"),
         new("/openapi/v1.json", ("GET", Call.OpenApi)),
         new("/livez", ("GET", Call.Live)),
         new("/readyz", ("GET", Call.Ready)),
@@ -115,6 +129,8 @@ internal sealed class Route
 
     private static Route Admin(string path, params (string Method, Call Call)[] calls) =>
         new("/v1/admin/" + path, calls) { HasOneSegment = true };
+
+    private static Route Users(string path, params string[] methods) => Admin(path, [.. methods.Select(static method => (method, Call.Users))]);
 
     private bool Matches(string path)
     {

@@ -59,6 +59,10 @@ internal sealed class WatchEndpoint(Watches watches, Limits limits, string nodeN
             if (subscription.With(static watch => watch.LastProgress()) is [{ } progress]) sent = progress.Revision;
             stream.Cancel(sent, ErrorCode.ShuttingDown, $"node {nodeName} is stopping: go on at another", sent + 1);
         }
+        catch (ApiException problem)
+        {
+            stream.Cancel(sent, problem.Error, problem.Message, sent + 1);
+        }
     }
 
     private static async ValueTask WriteAsync(EventStream stream, WatchNote note)

@@ -40,6 +40,10 @@ internal sealed record NodeOptions
 
     public Insecure Allowed { get; init; }
 
+    public string? AuditLog { get; init; }
+
+    public int TokenSeconds { get; init; } = 3_600;
+
     /// <summary>Of the URL that this node advertises.</summary>
     public string ClientScheme => ClientTls is null || Allowed.HasFlag(Insecure.PlainClients) ? "http" : "https";
 

@@ -54,6 +54,8 @@ internal static class OptionParser
                 read, read.Path(OptionTable.TlsDirectory) is { } certificates ? TlsFiles.In(certificates) : null,
                 OptionTable.ListenPeer, OptionTable.AdvertisePeer, OptionTable.InitialCluster, OptionTable.Join),
             Allowed = CheckInsecure(read),
+            AuditLog = read.Path(OptionTable.AuditLog),
+            TokenSeconds = (int)(read.Number(OptionTable.TokenLife) ?? defaults.TokenSeconds),
             AdvertisePeer = CheckAdvertisePeer(read, name),
             InitialCluster = CheckCluster(read),
             WaitForFounders = read.IsTrue(OptionTable.WaitForFounders),

@@ -36,21 +36,21 @@ internal sealed class NodeTls : IPeerTls, IDisposable
 
     public TransportOptions Transport => _options.ToTransportOptions(Peer is null ? null : this);
 
+    public bool AllowsPlainPeers => Peer?.AllowsPlain ?? true;
+
+    /// <summary>Whoever reaches the peer port would bypass every right, and the operator has not said that this is known.</summary>
+    public bool IsPeerPortOpen => IsOpen(Peer, _options.ListenPeer, Insecure.PlainPeers);
+
     bool IPeerTls.AllowsPlain => Peer!.AllowsPlain;
 
     /// <summary>A source of <see cref="SecurityAlarms"/>.</summary>
     public IEnumerable<SecurityAlarm> Look()
     {
-        string[] open =
-        [
-            .. from port in ((TlsPort? Tls, IPEndPoint Address, Insecure Exception)[])
-                   [(Client, _options.ListenClient, Insecure.PlainClients), (Peer, _options.ListenPeer, Insecure.PlainPeers)]
-               where port.Tls is null && !IPAddress.IsLoopback(port.Address.Address) && !_options.Allowed.HasFlag(port.Exception)
-               select port.Address.ToString(),
-        ];
+        List<IPEndPoint> open = IsOpen(Client, _options.ListenClient, Insecure.PlainClients) ? [_options.ListenClient] : [];
+        if (IsPeerPortOpen) open.Add(_options.ListenPeer);
         List<SecurityAlarm> alarms = [.. Ports.SelectMany(static port => port.Look())];
         string text = $"whoever reaches {string.Join(" or ", open)} can read and delete everything; set --tls-dir, or confirm with --allow-insecure";
-        if (open.Length > 0) alarms.Add(new SecurityAlarm(SecurityAlarm.Unprotected, text));
+        if (open.Count > 0) alarms.Add(new SecurityAlarm(SecurityAlarm.Unprotected, text));
         return alarms;
     }
 
@@ -58,6 +58,9 @@ internal sealed class NodeTls : IPeerTls, IDisposable
     {
         foreach (TlsPort port in Ports) port.Dispose();
     }
+
+    private bool IsOpen(TlsPort? tls, IPEndPoint address, Insecure exception) =>
+        tls is null && !IPAddress.IsLoopback(address.Address) && !_options.Allowed.HasFlag(exception);
 
     async Task<(Stream Stream, IPeerIdentity Identity)> IPeerTls.ConnectAsync(Stream plain, Action close, CancellationToken cancel)
     {

@@ -7,8 +7,14 @@ internal sealed record SecurityAlarm(string Kind, string Text)
     public const string Unprotected = "unprotected";
     public const string BrokenCertificate = "certificate-broken";
     public const string ExpiringCertificate = "certificate-expires";
+    public const string FailedLogins = "failed-logins";
+    public const string UnconfirmedRights = "rights-unconfirmed";
+    public const string ExposedKey = "key-exposed";
+    public const string IssuerAway = "issuer-away";
+    public const string AuditLost = "audit-lost";
 
-    public static IReadOnlyList<string> Kinds { get; } = [Unprotected, BrokenCertificate, ExpiringCertificate];
+    public static IReadOnlyList<string> Kinds { get; } =
+        [Unprotected, BrokenCertificate, ExpiringCertificate, FailedLogins, UnconfirmedRights, ExposedKey, IssuerAway, AuditLost];
 }
 
 /// <summary>Asks its sources for alarms every five seconds, and logs each one when it appears. Any thread.</summary>

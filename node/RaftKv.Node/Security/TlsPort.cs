@@ -20,6 +20,7 @@ internal sealed partial class TlsPort : IDisposable
     private readonly LogLimiter _limiter = new(TimeSpan.FromSeconds(30), TimeProvider.System);
     private readonly ConcurrentDictionary<Reliance, bool> _relying = [];
     private volatile PortCertificates _current;
+    private volatile IReadOnlySet<string> _revoked = new HashSet<string>();
     private int _plainConnections;
     private long _failedHandshakes;
 
@@ -108,6 +109,14 @@ internal sealed partial class TlsPort : IDisposable
         return reliance;
     }
 
+    /// <summary>Refuses the certificates of these keys from now on, and closes their connections.</summary>
+    public void Revoke(IReadOnlySet<string> keyIds)
+    {
+        if (_revoked.SetEquals(keyIds)) return;
+        _revoked = keyIds;
+        foreach (Reliance reliance in _relying.Keys) reliance.Look(DateTimeOffset.UtcNow);
+    }
+
     /// <summary>It may block on the log.</summary>
     public void OnHandshakeFailed(string remote, string reason)
     {
@@ -162,7 +171,9 @@ internal sealed partial class TlsPort : IDisposable
 #pragma warning disable CA5359 // The judgement goes to onShown, and each user of the connection heeds it.
     private RemoteCertificateValidationCallback JudgeBy(PortCertificates own, Action<ShownCertificate> onShown) => (_, certificate, chain, _) =>
     {
-        if (certificate is not null) onShown(own.Authorities.Judge(chain!, checksUsage: _node is null));
+        if (certificate is null) return true;
+        ShownCertificate shown = own.Authorities.Judge(chain!, checksUsage: _node is null);
+        onShown(_revoked.Contains(shown.KeyId) ? shown with { Refusal = shown.Revocation } : shown);
         return true;
     };
 #pragma warning restore CA5359
@@ -170,6 +181,7 @@ internal sealed partial class TlsPort : IDisposable
     /// <summary>Expiry alone ends no link between nodes: a forgotten renewal must not stop a cluster that runs.</summary>
     private string? WhyWithdrawn(ShownCertificate certificate, DateTimeOffset now) =>
         !_current.Authorities.Has(certificate.AuthorityKeyId) ? $"the CA of {certificate.Title} is no longer trusted"
+        : _revoked.Contains(certificate.KeyId) ? certificate.Revocation
         : _node is null ? certificate.RefusalAt(now) : null;
 
     [LoggerMessage(1, LogLevel.Information, "The {Port} port has new certificates; its own expires on {Expiry}")]

@@ -10,6 +10,12 @@ namespace RaftKv.Node.Services;
 [JsonSerializable(typeof(HotKeys))]
 [JsonSerializable(typeof(ClusterConfig))]
 [JsonSerializable(typeof(OperationInfos))]
+[JsonSerializable(typeof(LoginAnswer))]
+[JsonSerializable(typeof(CallerInfo))]
+[JsonSerializable(typeof(AuthInfo))]
+[JsonSerializable(typeof(AccessChanged))]
+[JsonSerializable(typeof(UserInfos))]
+[JsonSerializable(typeof(RoleInfos))]
 [JsonSourceGenerationOptions(GenerationMode = JsonSourceGenerationMode.Metadata)]
 internal sealed partial class AdminJson : JsonSerializerContext
 {

@@ -10,27 +10,21 @@ internal sealed class Keys(RequestDispatcher dispatcher, Access access, LiveMap 
 {
     /// <summary>The answer may be an error.</summary>
     /// <param name="request">On the key with this hash, or the transaction that stands for its condition. A put's value may be left out.</param>
-    public PendingCall Begin(in Caller caller, in KvRequest request, byte[] encoded, ulong hash)
-    {
-        access.Check(caller, AccessAction.Use, Footprint.Of(request));
-        return dispatcher.Begin(caller, encoded, request.Operation, hash);
-    }
+    public PendingCall Begin(in Caller caller, in KvRequest request, byte[] encoded, ulong hash) =>
+        dispatcher.Begin(caller, Admit(caller, request, encoded), request.Operation, hash);
 
-    /// <summary>For a call that delivers its answer itself.</summary>
-    /// <param name="request">What the call has encoded. Its value may be left out.</param>
-    public T Post<T>(in Caller caller, in KvRequest request, T call)
-        where T : DispatchedCall
-    {
-        access.Check(caller, AccessAction.Use, Footprint.Of(request));
-        return dispatcher.Post(call);
-    }
+    /// <summary>Checks the caller's rights, and returns what to send.</summary>
+    /// <param name="request">Its value may be left out.</param>
+    public byte[] Admit(in Caller caller, in KvRequest request, byte[] encoded) =>
+        access.Check(caller, AccessAction.Use, Footprint.Of(request)) is > 0 and var user ? (KvRequest.Decode(encoded) with { User = user }).Encode() : encoded;
+
+    /// <summary>For a call that delivers its answer itself. Its request is from <see cref="Admit"/>.</summary>
+    public T Post<T>(T call)
+        where T : DispatchedCall => dispatcher.Post(call);
 
     /// <summary>Throws <see cref="ApiException"/> for an answer that is an error.</summary>
-    public Task<KvResponse> AskAsync(in Caller caller, in KvRequest request)
-    {
-        access.Check(caller, AccessAction.Use, Footprint.Of(request));
-        return dispatcher.AskAsync(caller, request, KeyHash.Of(request.Key.Span));
-    }
+    public Task<KvResponse> AskAsync(in Caller caller, in KvRequest request) =>
+        dispatcher.AskAsync(caller, request with { User = access.Check(caller, AccessAction.Use, Footprint.Of(request)) }, KeyHash.Of(request.Key.Span));
 
     /// <inheritdoc cref="RequestDispatcher.OnAnswered"/>
     public void OnAnswered(DispatchedCall call, KvResponse written) => dispatcher.OnAnswered(call, written);
@@ -38,8 +32,8 @@ internal sealed class Keys(RequestDispatcher dispatcher, Access access, LiveMap 
     /// <summary>Sends the items to their shards. Each has a result of its own, in their order.</summary>
     public async Task<KvResponse[]> BatchAsync(Caller caller, KvRequest[] items, byte[] idempotencyKey, uint windowMillis, Fence? fence)
     {
-        access.Check(caller, AccessAction.Use, Footprint.Of(items) with { Fence = fence });
-        KvBatchPlan plan = new(items, idempotencyKey, windowMillis, map, dispatcher.Limits.MaxBatchBytes, fence);
+        ulong user = access.Check(caller, AccessAction.Use, Footprint.Of(items) with { Fence = fence });
+        KvBatchPlan plan = new(items, idempotencyKey, windowMillis, map, dispatcher.Limits.MaxBatchBytes, fence, user);
         for (IReadOnlyList<KvBatchPart> parts = plan.TakeParts(); parts.Count > 0; parts = plan.TakeParts())
         {
             PendingCall[] calls = [.. parts.Select(part => dispatcher.Begin(caller, part.Request, part.Operation, part.Hash))];

@@ -47,11 +47,13 @@ internal sealed class ListReader(RequestDispatcher dispatcher, KvListPlan plan, 
         KvListItem item;
         while (!plan.TryTake(out item))
             if (!await AskAsync(Math.Max(0, wanted) + 1)) return null;
+        caller.Identity.Usage?.OnServed(item.Row.Key.Length + item.Row.Value.Length, listedKeys: 1);
         if (!item.Row.IsValueLeftOut) return item;
 
         // Values this large are left out of a chunk. This one is read now, as it was when the shard was listed.
         KvRequest get = new(KvOperation.Get, item.Row.Key, Revision: item.AsOf);
         KvResponse found = await dispatcher.CallAsync(get.Encode(), get.Operation, KeyHash.Of(item.Row.Key.Span), NextDeadline());
+        caller.Identity.Usage?.OnServed(found.ValueBytes);
         if (found.Error is null) return item with { Row = item.Row with { Value = found.Value, IsValueLeftOut = false } };
         plan.OnLost(found);
         return null;

@@ -13,7 +13,11 @@ namespace RaftKv.Node.Services;
 internal sealed record Holding(KeyValue? Holder, long Waiting, ResponseHeader At);
 
 /// <param name="Fence">Of another lock. The contender takes a place only while that lock is held.</param>
-internal sealed record Contender(LockQueue Queue, long Lease, ByteString Value, Fence? Fence);
+internal sealed record Contender(LockQueue Queue, long Lease, ByteString Value, Fence? Fence)
+{
+    /// <inheritdoc cref="KvRequest.User"/>
+    public ulong User { get; init; }
+}
 
 /// <summary>
 /// Locks and elections for both APIs: it runs the transactions of a <see cref="LockQueue"/>, and waits between them. An election is a lock
@@ -53,13 +57,16 @@ internal sealed class Locks(
     /// <param name="wait">For others to let go; may be infinite.</param>
     public async Task<Holding> AcquireAsync(Caller caller, Contender contender, TimeSpan wait)
     {
-        Check(caller, contender.Queue, KeyUse.Read | KeyUse.Write, contender.Fence);
+        Footprint keys = Footprint.Of(contender.Queue.Keys, KeyUse.Read | KeyUse.Write) with { Fence = contender.Fence, Leases = [LeaseName.Of(contender.Lease)] };
+        contender = contender with { User = access.Check(caller, AccessAction.Use, keys) };
         if (contender.Lease == 0) contender = contender with { Lease = (await leases.GrantAsync(caller, 0, contender.Queue.Keys.Hash, DefaultTtlSeconds)).Id };
-        using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(caller.Gone, stopping);
+        using HeldRight right = new(access, caller, keys, caller.Gone);
+        using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(right.End, stopping);
         Task<Holding> contending = ContendAsync(contender, wait, caller.Deadline, end.Token);
         _contending[contending] = true;
         try
         {
+            await right.AwaitAsync(contending);
             return await contending;
         }
         catch (OperationCanceledException) when (stopping.IsCancellationRequested)
@@ -94,6 +101,19 @@ internal sealed class Locks(
     public async IAsyncEnumerable<Holding> ObserveAsync(Caller caller, LockQueue queue, [EnumeratorCancellation] CancellationToken gone)
     {
         Check(caller, queue, KeyUse.Read);
+        using HeldRight right = new(access, caller, Footprint.Of(queue.Keys, KeyUse.Read), gone);
+        await using IAsyncEnumerator<Holding> holdings = HoldingsAsync(queue, right.End).GetAsyncEnumerator(right.End);
+        while (true)
+        {
+            await right.AwaitAsync(holdings.MoveNextAsync().AsTask());
+            await right.ConfirmAsync();
+            yield return holdings.Current;
+        }
+    }
+
+    /// <summary>It never ends by itself.</summary>
+    private async IAsyncEnumerable<Holding> HoldingsAsync(LockQueue queue, [EnumeratorCancellation] CancellationToken gone)
+    {
         for (long told = -1; ;)
         {
             Holding holding = await HoldingAsync(Caller.OfNode(Deadline), queue);
@@ -135,8 +155,8 @@ internal sealed class Locks(
     private void Check(in Caller caller, LockQueue queue, KeyUse use, Fence? fence = null) =>
         access.Check(caller, AccessAction.Use, Footprint.Of(queue.Keys, use) with { Fence = fence });
 
-    private Task<TxnResponse> RunAsync(TxnRequest txn, long deadline, Fence? fence = null) =>
-        transactions.RunAsync(Caller.OfNode(deadline), txn, fence, isResolved: true);
+    private Task<TxnResponse> RunAsync(TxnRequest txn, long deadline, Fence? fence = null, ulong user = 0) =>
+        transactions.RunAsync(Caller.OfNode(deadline) with { LeaseUser = user }, txn, fence, isResolved: true);
 
     private async Task<Holding> ContendAsync(Contender contender, TimeSpan wait, long deadline, CancellationToken gone)
     {
@@ -174,7 +194,7 @@ internal sealed class Locks(
         {
             try
             {
-                TxnResponse entered = await RunAsync(queue.Enter(lease, value), deadline, fence);
+                TxnResponse entered = await RunAsync(queue.Enter(lease, value), deadline, fence, contender.User);
                 KeyValue own = new(LockQueue.KeyIn(entered)) { Value = value };
                 if (!entered.Succeeded) return own;
 

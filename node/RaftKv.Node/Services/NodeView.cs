@@ -40,7 +40,7 @@ internal sealed class NodeView(
             new SnapshotsJson(host.Snapshots.Sent, host.Snapshots.Installed, host.Snapshots.Failed, host.Snapshots.WaitForRoom),
             [.. groups.Select(group => group.Group with { Store = StoreOf(group.Machine) })], stopped,
             ProcessFacts.Read(), new RaftLogJson(logDisk.Syncs, logDisk.WrittenBytes, log.Usage.Bytes), new DiskJson(disk.FreeBytes, disk.FloorBytes, disk.TakesPuts, isDiskStalled),
-            Release.Own, Cluster(), stall, sequence, security.Describe());
+            Release.Own, Cluster(), stall, sequence, security.Describe(access.State.Settings.IsEnabled));
     }
 
     /// <summary>
@@ -65,6 +65,7 @@ internal sealed class NodeView(
     {
         try
         {
+            await access.AwaitCurrentAsync(CancellationToken.None);
             return await AskStepAsync(timeoutMillis, now => host.Worker.Groups.Select(WhyNotReady)
                 .Prepend(host.Worker.IsDiskStalled ? "the raft log's disk stands still" : null)
                 .Prepend(StallAt(now) is { } stall ? $"shard {stall.Shard}: APPLY has stood still at index {stall.Index} for {stall.Millis / 1000} s" : null)

@@ -67,6 +67,7 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
             if (isLarge) LargePieces!.Release();
         }
 
+        _caller.Identity.Usage?.OnServed(bytes: 0, _wanted == 0 ? (long)piece.Chunk.Count : Math.Min(_wanted, (long)piece.Chunk.Count));
         if (Counts is not null && _count >= _wanted && !piece.Rows.IsEmpty) _lastKey = EtcdWire.LastKeyOf(piece.Rows).ToArray();
         return piece;
     }

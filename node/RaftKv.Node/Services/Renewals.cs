@@ -21,12 +21,13 @@ internal sealed class Renewals(RequestDispatcher dispatcher, Access access, Live
     /// <summary>Throws <see cref="ApiException"/>.</summary>
     public Renewal Begin(in Caller caller, LeaseName lease)
     {
-        access.Check(caller, AccessAction.Renew, new Footprint { Leases = [lease] });
+        ulong user = access.Check(caller, AccessAction.Describe, new Footprint { Leases = [lease] });
         ulong shard = map.Current.ByHash(lease.Home).Id;
         lock (_lock)
         {
             if (!_byShard.TryGetValue(shard, out RenewalBatch? batch)) _byShard[shard] = batch = new RenewalBatch();
             batch.Leases.Add(lease);
+            batch.Users.Add(user);
             if (batch.Leases.Count == LeaseRequest.MaxLeases && _byShard.Remove(shard)) Send(shard, batch);
             if (!_isSending) _ = Task.Run(SendAllAsync);
             _isSending = true;
@@ -43,9 +44,17 @@ internal sealed class Renewals(RequestDispatcher dispatcher, Access access, Live
             KvResponse answer = await renewal.Batch.Answer.Task.WaitAsync(cancellation);
             if (answer.Error == ErrorCode.WrongShard) continue; // A split has parted the batch. The map shows that by now.
             ApiException.ThrowIfFailed(answer);
-            return renewal.TtlSeconds;
+            return TtlSecondsOf(caller, renewal);
         }
     }
+
+    /// <summary>When its batch was answered without an error. 0: the lease is gone. Throws <see cref="ApiException"/>.</summary>
+    public long TtlSecondsOf(in Caller caller, Renewal renewal) => renewal.Batch.States[renewal.Position] is { Owner: 0 } renewed
+        ? (long)renewed.TtlMillis / 1000
+        : throw access.Deny(caller, LeaseState.OfAnotherUser);
+
+    /// <summary>For a stream of renewals, which ends when its user is gone.</summary>
+    public HeldRight Hold(Caller caller) => new(access, caller, keys: default, caller.Gone);
 
     private async Task SendAllAsync()
     {
@@ -74,7 +83,7 @@ internal sealed class Renewals(RequestDispatcher dispatcher, Access access, Live
 
     private async Task SendAsync(RenewalBatch batch, Task earlier)
     {
-        byte[] request = new LeaseRequest(batch.Leases).As(KvOperation.Renew).Encode();
+        byte[] request = new LeaseRequest(batch.Leases) { Users = batch.Users }.As(KvOperation.Renew).Encode();
         long deadline = BootClock.DeadlineIn(dispatcher.Limits.DefaultDeadlineMillis);
         KvResponse answer = await dispatcher.CallAsync(request, KvOperation.Renew, batch.Leases[0].Home, deadline);
         if (answer.Error is null) batch.States = LeaseAnswer.Decode(answer.Value).Leases;
@@ -88,6 +97,8 @@ internal sealed class RenewalBatch
 {
     public List<LeaseName> Leases { get; } = [];
 
+    public List<ulong> Users { get; } = [];
+
     public TaskCompletionSource<KvResponse> Answer { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
 
     public IReadOnlyList<LeaseState> States { get; set; } = [];
@@ -97,7 +108,4 @@ internal sealed class RenewalBatch
 internal readonly record struct Renewal(RenewalBatch Batch, int Position)
 {
     public LeaseName Lease => Batch.Leases[Position];
-
-    /// <summary>When its batch was answered without an error. 0: the lease is gone.</summary>
-    public long TtlSeconds => (long)Batch.States[Position].TtlMillis / 1000;
 }

@@ -1,33 +1,38 @@
 using System.Threading.Channels;
-using RaftKv.Contracts;
+using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.Node.Calls;
 
 namespace RaftKv.Node.Services;
 
-/// <summary>A <see cref="WatchStream"/> that a request can await. Thread-safe.</summary>
+/// <summary>A <see cref="WatchStream"/> that a request can await, and that tells only what its user may read now. Thread-safe.</summary>
 internal sealed class Subscription : IDisposable
 {
     private readonly Channel<bool> _ready = Channel.CreateBounded<bool>(1);
-    private readonly WatchHub _hub;
     private readonly Lock _lock;
-    private readonly int _maxWatchers;
-    private readonly Action<EtcdRange> _checkAccess;
+    private readonly WatcherCounts _counts;
+    private readonly Access _access;
+    private readonly Caller _caller;
     private readonly WatchStream _stream;
+    private readonly IDisposable? _listening;
     private Timer? _progress;
 
-    public Subscription(WatchHub hub, Lock hubLock, int maxWatchers, Action<EtcdRange> checkAccess)
+    /// <summary>That all watchers were checked against last.</summary>
+    private Grants? _grants;
+    private (ulong User, int Watchers) _counted;
+
+    public Subscription(WatchHub hub, Lock hubLock, WatcherCounts counts, Access access, Caller caller)
     {
-        (_hub, _lock, _maxWatchers, _checkAccess) = (hub, hubLock, maxWatchers, checkAccess);
-        _stream = new WatchStream(hub, () => _ready.Writer.TryWrite(true));
+        (_lock, _counts, _access, _caller) = (hubLock, counts, access, caller);
+        _stream = new WatchStream(hub, Wake);
+        _listening = access.Changes.Listen(caller.Identity, Wake);
     }
 
-    /// <summary>Throws <see cref="ApiException"/> when the caller may not read the keys, or the node has too many watchers.</summary>
+    /// <summary>Throws <see cref="ApiException"/> when the caller may not read the keys, or there are too many watchers.</summary>
     public void Add(long id, WatchQuery query, ulong start, ChangesChunk head) => With(stream =>
     {
-        _checkAccess(query.Keys);
-        if (_hub.Watchers is var count && count >= _maxWatchers)
-            throw new ApiException(ErrorCode.Overloaded, $"this node has {count} watchers, the limit is {_maxWatchers}", _maxWatchers, count);
+        _access.Check(_caller, AccessAction.Use, Footprint.Of(query.Keys, KeyUse.Read));
+        _counts.Admit(_caller.Identity.Standing?.Grants?.User);
         stream.Add(id, query, start, head);
     });
 
@@ -37,7 +42,16 @@ internal sealed class Subscription : IDisposable
     /// <summary>Waits until there may be notes.</summary>
     public ValueTask<bool> WaitAsync(CancellationToken cancellation) => _ready.Reader.ReadAsync(cancellation);
 
-    public List<WatchNote> Take() => With(static stream => stream.Take());
+    /// <summary>Throws <see cref="ApiException"/> when the caller is a user no longer.</summary>
+    /// <remarks>The rights are read under the hub's lock. So no event that has come after a revocation meets the rights from before.</remarks>
+    public List<WatchNote> Take() => With(stream =>
+    {
+        if (!_access.LetsEventsOut(_caller)) return [];
+        Grants? grants = _access.Demand(_caller, AccessAction.Use);
+        if (grants is not null && grants != _grants) stream.CancelDenied(grants.MayRead);
+        _grants = grants;
+        return stream.Take();
+    });
 
     /// <summary>At least one note.</summary>
     public async ValueTask<List<WatchNote>> NextAsync(CancellationToken cancellation)
@@ -51,17 +65,38 @@ internal sealed class Subscription : IDisposable
 
     public T With<T>(Func<WatchStream, T> ask)
     {
-        lock (_lock) return ask(_stream);
+        lock (_lock)
+        {
+            T answer = ask(_stream);
+            Count();
+            return answer;
+        }
     }
 
     public void With(Action<WatchStream> change)
     {
-        lock (_lock) change(_stream);
+        lock (_lock)
+        {
+            change(_stream);
+            Count();
+        }
     }
 
     public void Dispose()
     {
         _progress?.Dispose();
+        _listening?.Dispose();
         With(static stream => stream.Close());
+    }
+
+    private void Wake() => _ready.Writer.TryWrite(true);
+
+    private void Count()
+    {
+        (ulong User, int Watchers) now = (_caller.Identity.Standing?.Grants?.User.Id ?? 0, _stream.Count);
+        if (now == _counted) return;
+        _counts.Add(_counted.User, -_counted.Watchers);
+        _counts.Add(now.User, now.Watchers);
+        _counted = now;
     }
 }

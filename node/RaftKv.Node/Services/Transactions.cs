@@ -14,11 +14,11 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
     /// <summary>A transaction of the HTTP API. A shard's refusal is returned, not thrown.</summary>
     public async Task<KvResponse> RunAsync(Caller caller, KvTxn txn, byte[] idempotencyKey, uint windowMillis, Fence? fence)
     {
-        access.Check(caller, AccessAction.Use, Footprint.Of(txn) with { Fence = fence });
+        ulong user = access.Check(caller, AccessAction.Use, Footprint.Of(txn) with { Fence = fence });
 
         // A transaction without writes is a read. It may be repeated at will, so it needs no idempotency key.
         KvRequest request = new(txn.HasWrites ? KvOperation.Txn : KvOperation.ReadTxn, default, txn.Encode());
-        if (txn.HasWrites) request = request with { IdempotencyKey = idempotencyKey, IdempotencyWindowMillis = windowMillis, Fence = fence };
+        if (txn.HasWrites) request = request with { IdempotencyKey = idempotencyKey, IdempotencyWindowMillis = windowMillis, Fence = fence, User = user };
         (byte[] encoded, ulong hash, bool wasUnknown) = (request.Encode(), KeyHash.Of(txn.SmallestKey.Span), false);
         ApiException? spanning = SpanOf(txn);
         if (spanning is null)
@@ -45,10 +45,10 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
     public async Task<TxnResponse> RunAsync(Caller caller, TxnRequest txn, Fence? fence = null, bool isResolved = false)
     {
         Footprint keys = Footprint.Of(txn) with { Fence = fence };
-        access.Check(caller, AccessAction.Use, keys);
-        if (fence is null && EtcdTxn.AsConditionalPut(txn) is { } put && await TryPutAsync(caller, put) is { } written) return written;
+        ulong user = access.Check(caller, AccessAction.Use, keys);
+        if (fence is null && EtcdTxn.AsConditionalPut(txn) is { } put && await TryPutAsync(caller, put with { User = user }) is { } written) return written;
         KvRequest request = EtcdTxn.HasWrites(txn)
-            ? new(KvOperation.EtcdTxn, default, txn.ToByteArray()) { Fence = fence }
+            ? new(KvOperation.EtcdTxn, default, txn.ToByteArray()) { Fence = fence, User = user }
             : new(KvOperation.EtcdRead, default, txn.ToByteArray(), Consistency: RangeReader.ConsistencyOf(EtcdTxn.IsSerializable(txn)));
         KvResponse answer = isResolved
             ? await dispatcher.AskAsync(caller, request, ShardResolver.FirstHashOf(keys.Ranges()))

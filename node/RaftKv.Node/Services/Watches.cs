@@ -14,25 +14,26 @@ internal sealed class Watches
     private readonly Access _access;
     private readonly ShardResolver _shards;
     private readonly WatchHub _hub;
+    private readonly WatcherCounts _counts;
     private readonly Lock _lock = new();
 
     public Watches(RequestDispatcher dispatcher, Access access, ShardResolver shards, LiveMap map, WatchOptions options)
     {
         (_dispatcher, _access, _shards) = (dispatcher, access, shards);
         _hub = new WatchHub(options, map, (request, hash, timeout, then) => _ = ReadAsync(request, hash, timeout, then), then => _ = LaterAsync(then));
+        _counts = new WatcherCounts(_hub, dispatcher.Limits.MaxWatchers);
     }
 
     public int Count => _hub.Watchers;
 
     public long HistoryReads => _hub.HistoryReads;
 
-    public Subscription Subscribe(Caller caller) =>
-        new(_hub, _lock, _dispatcher.Limits.MaxWatchers, keys => _access.Check(caller, AccessAction.Use, Footprint.Of(keys, KeyUse.Read)));
+    public Subscription Subscribe(Caller caller) => new(_hub, _lock, _counts, _access, caller);
 
     /// <summary>Where the shard of these keys stands, by a linearizable read. Throws <see cref="ApiException"/>.</summary>
     public async Task<(ChangesChunk Head, ulong Term)> HeadAsync(Caller caller, EtcdRange keys)
     {
-        _access.Check(caller, AccessAction.Use, Footprint.Of(keys, KeyUse.Read));
+        _access.Demand(caller, AccessAction.Use, Footprint.Of(keys, KeyUse.Read));
         ApiException.ThrowIf(KeyRefusal.Of(keys, _dispatcher.Limits));
         _shards.Resolve(keys.Hash, count =>
             $"the keys from {ApiException.Show(keys.Start.Span)} on may be in any of {count} shards. Watch one key, or give the keys the "

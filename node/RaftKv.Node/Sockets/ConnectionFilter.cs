@@ -20,6 +20,9 @@ internal interface IFilteredConnection
     /// <summary>Null if the port has no TLS. Known before the filter gets the first byte.</summary>
     Origin? Origin { get; }
 
+    /// <summary>The last one that was verified for a request of this connection.</summary>
+    Credential? Credential { get; }
+
     /// <summary>Another filter takes over with the next bytes.</summary>
     ConnectionFilter Filter { set; }
 

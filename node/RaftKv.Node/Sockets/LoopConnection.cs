@@ -90,6 +90,8 @@ internal sealed class LoopConnection
 
     public Origin? Origin => _tls?.Origin;
 
+    public Credential? Credential { get; set; }
+
     /// <summary>Of the other side, without its port.</summary>
     public string Address { get; }
 

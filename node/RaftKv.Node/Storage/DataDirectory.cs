@@ -114,6 +114,26 @@ internal sealed class DataDirectory : IDisposable
     /// <summary>Durably. After a failure the file is the old one or the new one.</summary>
     public void WriteState(ClusterState state, ulong diskId) => Replace(_layout.Cluster, StateFile.Encode(state, diskId));
 
+    /// <summary>Null if the node must ask the cluster: its copy is damaged, or it has joined and has none yet.</summary>
+    public AccessState? ReadAccess(bool isFounder)
+    {
+        try
+        {
+            return File.Exists(_layout.Access) ? AccessCodec.FromFile(File.ReadAllBytes(_layout.Access)) : isFounder ? AccessState.Empty : null;
+        }
+        catch (MalformedException)
+        {
+            return null;
+        }
+    }
+
+    /// <summary>Durably. The log and the store of shard 0 have the same secrets, so others lose the whole directory, if this process owns it.</summary>
+    public void WriteAccess(AccessState state)
+    {
+        if (state.Number > 0) TryKeepToOwner(Path, UnixFileMode.UserExecute);
+        Replace(_layout.Access, AccessCodec.ToFile(state), isSecret: true);
+    }
+
     public string? ReadListenedAt() => File.Exists(_layout.ListenedAt) ? File.ReadAllText(_layout.ListenedAt).Trim() : null;
 
     /// <summary>A loss of it in a crash is mended by the next start at the same address.</summary>
@@ -130,13 +150,26 @@ internal sealed class DataDirectory : IDisposable
 
     public void Dispose() => _lock.Dispose();
 
-    private void Replace(string path, byte[] bytes)
+    private static void TryKeepToOwner(string path, UnixFileMode more = UnixFileMode.None)
+    {
+        try
+        {
+            if (!OperatingSystem.IsWindows()) File.SetUnixFileMode(path, UnixFileMode.UserRead | UnixFileMode.UserWrite | more);
+        }
+        catch (UnauthorizedAccessException)
+        {
+            // A volume that another user owns, or a file system without modes.
+        }
+    }
+
+    private void Replace(string path, byte[] bytes, bool isSecret = false)
     {
         string next = path + ".new";
         File.Delete(next);
-        _disk ??= PosixDisk.OpenDirectory(Path);
+        LazyInitializer.EnsureInitialized(ref _disk, () => PosixDisk.OpenDirectory(Path));
         using (IDiskFile file = _disk.Create(System.IO.Path.GetFileName(next)))
         {
+            if (isSecret) TryKeepToOwner(next);
             file.Write(0, bytes);
             file.Sync();
         }

@@ -65,4 +65,8 @@ internal enum Call
     EtcdJson,
     LogLevel,
     SetLogLevel,
+    Login,
+
+    /// <summary>Shows or changes users, roles or authentication.</summary>
+    Users,
 }

@@ -28,6 +28,9 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     /// <summary>Of the entry that is being applied. <see cref="LacksTicket"/> has accepted them.</summary>
     public List<LeaseTicket> Tickets { get; set; } = [];
 
+    /// <summary>The <see cref="KvRequest.User"/> of the entry that is being applied.</summary>
+    public ulong User { get; set; }
+
     /// <summary>The leases that wait for the transaction that ends them. A split may have given the homes of some to another shard.</summary>
     public IReadOnlyList<LeaseTicket> Due => _table.Due;
 
@@ -61,13 +64,21 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     {
         if (_table.Find(name.Id) is not null) return new(ErrorCode.LeaseExists);
         if (RefusalOfAnother() is { } full) return full;
-        _table.Add(name.Id, new LeaseRow(name.Home, ttlMillis, shard.Meta.ShardTimeMillis + ttlMillis, 0, false));
+        _table.Add(name.Id, new LeaseRow(name.Home, ttlMillis, shard.Meta.ShardTimeMillis + ttlMillis, 0, false) { Owner = User });
         return null;
     }
 
-    public LeaseState Renew(LeaseName name)
+    /// <summary>Null unless this shard is the lease's home, and it is another user's. For other shards the plan compares the ticket's owner.</summary>
+    public ShardRefusal? RefusalOfUser(long id) =>
+#if MUTANTS
+        !Mutants.On(Mutant.LeaseOwnerIgnored) &&
+#endif
+        User != 0 && LeaseState.Excludes(Find(id)?.Owner ?? 0, User) ? new(ErrorCode.PermissionDenied) : null;
+
+    public LeaseState Renew(LeaseName name, ulong user)
     {
         if (Find(name.Id) is not { IsDue: false } lease || IsParted(lease)) return new LeaseState(name.Id, 0, 0);
+        if (LeaseState.Excludes(lease.Owner, user)) return new LeaseState(name.Id, 0, 0, lease.Owner);
         LeaseState renewed = new(name.Id, lease.TtlMillis, lease.TtlMillis);
 #if MUTANTS
         if (Mutants.On(Mutant.RenewalKeepsDeadline)) return renewed;
@@ -92,7 +103,7 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
         if (RowOf(wanted.Lease) is not { } lease || IsParted(lease)) return shard.Answer(new(ErrorCode.LeaseNotFound));
         _table.Set(id, lease = lease with { Spread = lease.Spread | wanted.Spread });
         shard.Revisions.Take();
-        return shard.Answer(null, leases: new([], []) { Spread = SpreadOf(lease) });
+        return shard.Answer(null, leases: new(lease.Owner == 0 ? [] : [new LeaseState(id, 0, 0, lease.Owner)], []) { Spread = SpreadOf(lease) });
     }
 
     /// <summary>Whether a put needs a ticket, or a newer one. A ticket that says that the lease is gone will do.</summary>
@@ -146,6 +157,7 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     public ShardRefusal? RefusalOfPut(ReadOnlySpan<byte> key, long id)
     {
         if (id == 0) return null;
+        if (RefusalOfUser(id) is { } foreign) return foreign;
         bool isAtHome = shard.Meta.IsNumbered || shard.Meta.Range.IsFull
             || (Find(id)?.Home ?? LeaseName.Of(id).Home) == LeaseName.HomeOf(KeyHash.Of(key));
         if (!isAtHome) return new(ErrorCode.LeaseElsewhere);
@@ -251,5 +263,5 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     }
 
     private LeaseState StateOf(long id, in LeaseRow lease, ulong nowMillis) =>
-        new(id, lease.TtlMillis, lease.IsDue ? 0 : lease.DeadlineMillis - Math.Min(lease.DeadlineMillis, Math.Max(nowMillis, shard.Meta.ShardTimeMillis)));
+        new(id, lease.TtlMillis, lease.IsDue ? 0 : lease.DeadlineMillis - Math.Min(lease.DeadlineMillis, Math.Max(nowMillis, shard.Meta.ShardTimeMillis)), lease.Owner);
 }

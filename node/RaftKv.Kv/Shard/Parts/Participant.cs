@@ -88,7 +88,7 @@ internal sealed class Participant(
     private object? RefusalOf(TxnPart part, ParsedWrite inner, IEnumerable<HashRange>? covered)
     {
         if (part.Version != shard.Meta.Epoch.Version) return shard.Answer(new(ErrorCode.WrongShard));
-        leases.Tickets = part.Tickets;
+        (leases.Tickets, leases.User) = (part.Tickets, inner.Request.User);
         return guard.ConflictOf(inner, part.Id, part.Tickets, covered);
     }
 

@@ -10,8 +10,9 @@ namespace RaftKv.Kv;
 /// feature level 2 are not in it.</param>
 /// <remarks>
 /// <code>
-/// home u64 | ttl ms u64 | deadline ms u64 | keys u32 | flags u8 (1 loose, 2 guest, 4 due) | end bytes u64 (absent: 0) | spread u64 (absent: 0)
+/// home u64 | ttl ms u64 | deadline ms u64 | keys u32 | flags u8 (1 loose, 2 guest, 4 due) | end bytes u64 | spread u64 | owner u64
 /// </code>
+/// Of the last three, those at the end that are 0 are left out.
 /// </remarks>
 internal readonly record struct LeaseRow(ulong Home, ulong TtlMillis, ulong DeadlineMillis, uint Keys, bool IsLoose, long EndBytes = 0)
 {
@@ -21,13 +22,16 @@ internal readonly record struct LeaseRow(ulong Home, ulong TtlMillis, ulong Dead
     /// <summary>See <see cref="LeaseSpread"/>. Bits are never cleared.</summary>
     public ulong Spread { get; init; }
 
+    /// <summary>The id of the only user who may use it besides root. 0: anybody may.</summary>
+    public ulong Owner { get; init; }
+
     /// <summary>It counts this shard's keys of a lease that lives in another one, and never runs out.</summary>
     public bool IsGuest { get; init; }
 
     /// <summary>It has run out, and a transaction over its spread must end it.</summary>
     public bool IsDue { get; init; }
 
-    public static bool Parses(ReadOnlySpan<byte> row) => row.Length is Bytes or Bytes - sizeof(long) or Bytes + sizeof(ulong);
+    public static bool Parses(ReadOnlySpan<byte> row) => row.Length is Bytes or Bytes - sizeof(long) or Bytes + sizeof(ulong) or Bytes + (2 * sizeof(ulong));
 
     public static LeaseRow Read(byte[] row)
     {
@@ -36,6 +40,7 @@ internal readonly record struct LeaseRow(ulong Home, ulong TtlMillis, ulong Dead
         return new LeaseRow(home, ttl, deadline, keys, (flags & 1) != 0, reader.Remaining > 0 ? reader.I64() : 0)
         {
             Spread = reader.Remaining > 0 ? reader.U64() : 0,
+            Owner = reader.Remaining > 0 ? reader.U64() : 0,
             IsGuest = (flags & 2) != 0,
             IsDue = (flags & 4) != 0,
         };
@@ -51,7 +56,8 @@ internal readonly record struct LeaseRow(ulong Home, ulong TtlMillis, ulong Dead
         writer.U64(DeadlineMillis);
         writer.U32(Keys);
         writer.U8((byte)((IsLoose ? 1 : 0) | (IsGuest ? 2 : 0) | (IsDue ? 4 : 0)));
-        if (EndBytes != 0 || Spread != 0) writer.I64(EndBytes);
-        if (Spread != 0) writer.U64(Spread);
+        if (EndBytes != 0 || Spread != 0 || Owner != 0) writer.I64(EndBytes);
+        if (Spread != 0 || Owner != 0) writer.U64(Spread);
+        if (Owner != 0) writer.U64(Owner);
     }
 }

@@ -56,8 +56,10 @@ internal sealed class KeyWriter(ShardBatch shard, VersionStore versions, TtlInde
         if (new Footprint { Leases = asked.Leases }.RefusalBy(shard.Meta.Range) is { } elsewhere) return shard.Answer(new(elsewhere));
         if (RefusalOf(request.Fence) is { } fenced) return shard.Answer(fenced);
         if (request.Operation == KvOperation.Grant) return shard.Answer(leases.Grant(asked.Leases[0], asked.TtlMillis));
-        if (request.Operation == KvOperation.Renew) return shard.Answer(null, leases: new([.. asked.Leases.Select(leases.Renew)], []));
+        if (request.Operation == KvOperation.Renew)
+            return shard.Answer(null, leases: new([.. asked.Leases.Select((lease, i) => leases.Renew(lease, asked.Users.ElementAtOrDefault(i)))], []));
         if (leases.Find(asked.Leases[0].Id) is null) return shard.Answer(new(ErrorCode.LeaseNotFound));
+        if (leases.RefusalOfUser(asked.Leases[0].Id) is { } foreign) return shard.Answer(foreign);
         EndLease(asked.Leases[0].Id);
         return shard.Answer(null);
     }

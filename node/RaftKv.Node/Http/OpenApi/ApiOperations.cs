@@ -12,7 +12,7 @@ namespace RaftKv.Node.Http;
 internal static class ApiOperations
 {
     public static (string Topic, ApiOperation[] Operations)[] ByTopic() =>
-        [("keys", Keys()), ("watches", [Watch()]), ("leases", Leases()), ("locks", Locks()), ("cluster", Views()), ("admin", Admin())];
+        [("keys", Keys()), ("watches", [Watch()]), ("leases", Leases()), ("locks", Locks()), ("cluster", Views()), ("admin", Admin()), ("users", Users())];
 
     private static ApiOperation[] Keys() =>
     [
@@ -130,6 +130,35 @@ internal static class ApiOperations
         Of<OperationInfo>("GET /v1/admin/operations/{id}", "getOperation", "One operation and its progress", OperationId),
         Order<ChangeRequest>("POST /v1/admin/operations/{id}/cancel", "cancelOperation", "Take back a move, drain or removal", OperationId),
     ];
+
+    private static ApiOperation[] Users() =>
+    [
+        Of<LoginAnswer>("POST /v1/login", "login", "Get a token for a password") with { Request = Json<LoginRequest>() },
+        Of<CallerInfo>("GET /v1/whoami", "whoAmI", "Who the node takes the caller for"),
+        Of<AuthInfo>("GET /v1/admin/auth", "getAuth", "The settings of authentication"),
+        Change<AuthRequest>("PATCH /v1/admin/auth", "setAuth", "Enable or disable authentication, or set the greatest age of rights"),
+        Of<AccessChanged>("POST /v1/admin/auth/rotate-key", "rotateKey", "End all of the cluster's tokens"),
+        Change<OidcIssuer>("PUT /v1/admin/auth/oidc", "setOidc", "Take the tokens of an OIDC issuer"),
+        Of<AccessChanged>("DELETE /v1/admin/auth/oidc", "deleteOidc", "Take no OIDC tokens"),
+        Of<AccessChanged>("PUT /v1/admin/auth/revoked/{id}", "revokeCertificates", "Refuse the certificates of a key", KeyId),
+        Of<AccessChanged>("DELETE /v1/admin/auth/revoked/{id}", "restoreCertificates", "Take the certificates of a key again", KeyId),
+        Of<UserInfos>("GET /v1/admin/users", "listUsers", "All users"),
+        Change<NewUserRequest>("POST /v1/admin/users", "addUser", "Add a user"),
+        Of<UserInfo>("GET /v1/admin/users/{name}", "getUser", "One user", UserName),
+        Change<UserRequest>("PATCH /v1/admin/users/{name}", "changeUser", "Change the members that are given", UserName),
+        Of<AccessChanged>("DELETE /v1/admin/users/{name}", "deleteUser", "Delete a user", UserName),
+        Change<RoleRequest>("POST /v1/admin/users/{name}/grant", "grantRole", "Give the user a role", UserName),
+        Change<RoleRequest>("POST /v1/admin/users/{name}/revoke", "revokeRole", "Take a role from the user", UserName),
+        Of<RoleInfos>("GET /v1/admin/roles", "listRoles", "All roles that were added"),
+        Change<RoleRequest>("POST /v1/admin/roles", "addRole", "Add a role"),
+        Of<RoleInfo>("GET /v1/admin/roles/{name}", "getRole", "One role", RoleName),
+        Of<AccessChanged>("DELETE /v1/admin/roles/{name}", "deleteRole", "Delete a role, and take it from its users", RoleName),
+        Change<KeyAccess>("POST /v1/admin/roles/{name}/grant", "grantKeys", "Give the role a right on keys", RoleName),
+        Change<KeyAccess>("POST /v1/admin/roles/{name}/revoke", "revokeKeys", "Take the right on exactly these keys from the role", RoleName),
+    ];
+
+    private static ApiOperation Change<TRequest>(string line, string id, string summary, params ApiParameter[] parameters) =>
+        Of<AccessChanged>(line, id, summary, parameters) with { Request = Json<TRequest>() };
 
     private static ApiOperation Of<TAnswer>(string line, string id, string summary, params ApiParameter[] parameters) =>
         new(line, id, summary, Json<TAnswer>()) { Parameters = parameters };

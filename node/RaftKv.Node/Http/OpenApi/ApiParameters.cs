@@ -16,6 +16,9 @@ internal static class ApiParameters
     public static readonly ApiParameter LeaseId = InPath("id", HexId, "The lease.");
     public static readonly ApiParameter LockName = InPath("name", Text, "Any bytes. On several shards with revisions=shard it needs the {tag} of its lease.");
     public static readonly ApiParameter NodeName = InPath("name", Text, "The node.");
+    public static readonly ApiParameter UserName = InPath("name", Text, "The user.");
+    public static readonly ApiParameter RoleName = InPath("name", Text, "The role.");
+    public static readonly ApiParameter KeyId = InPath("id", Text, "The SHA-256 of the certificate's public key, in hex.");
     public static readonly ApiParameter ShardId = InPath("id", Whole, "The shard.");
     public static readonly ApiParameter OperationId = InPath("id", Positive, "The operation.");
     public static readonly ApiParameter Contender = Query("lease", HexId, "The contender's lease.") with { IsRequired = true };

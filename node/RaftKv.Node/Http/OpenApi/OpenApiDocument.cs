@@ -40,7 +40,13 @@ internal sealed class OpenApiDocument
             ["openapi"] = "3.1.0",
             ["info"] = new JsonObject { ["title"] = "RaftKv", ["version"] = "1", ["description"] = About },
             ["paths"] = paths,
-            ["components"] = new JsonObject { ["responses"] = new JsonObject { ["Problem"] = problem }, ["schemas"] = _schemas.Named },
+            ["security"] = JsonNode.Parse("""[{},{"token":[]},{"password":[]}]"""),
+            ["components"] = new JsonObject
+            {
+                ["responses"] = new JsonObject { ["Problem"] = problem },
+                ["schemas"] = _schemas.Named,
+                ["securitySchemes"] = JsonNode.Parse("""{"token":{"type":"http","scheme":"bearer"},"password":{"type":"http","scheme":"basic"}}"""),
+            },
         }.ToJsonString(new(ApiJson.Readable.Options) { WriteIndented = true });
     }
 

@@ -26,7 +26,7 @@ internal sealed class SchemaSet
         if (type == typeof(int)) return new() { ["type"] = "integer", ["format"] = "int32" };
         if (type == typeof(long)) return new() { ["type"] = "integer", ["format"] = "int64" };
         if (type == typeof(ulong) || type == typeof(uint)) return new() { ["type"] = "integer", ["format"] = "int64", ["minimum"] = 0 };
-        if (type == typeof(DateTimeOffset)) return new() { ["type"] = "string", ["format"] = "date-time" };
+        if (type == typeof(DateTimeOffset) || type == typeof(DateTime)) return new() { ["type"] = "string", ["format"] = "date-time" };
         if (type.IsValueType) throw new NotSupportedException($"there is no schema for {type}");
         if ((type.GetElementType() ?? type.GenericTypeArguments.SingleOrDefault()) is { } item)
             return new() { ["type"] = "array", ["items"] = Of(item, isRequest) };

@@ -1,0 +1,160 @@
+using Google.Protobuf;
+using RaftKv.Contracts.Admin;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Controller;
+
+/// <summary>The bytes of <see cref="AccessState"/> and its changes. Reading throws <see cref="MalformedException"/>.</summary>
+/// <remarks>
+/// <code>
+/// file:     CRC-32C of the rest u32 | state
+/// state:    format u8 (1) | number u64 | ids of the last changes (list of u64) | settings | users (list) | roles (list)
+/// change:   129 u8 | basis u64 | id u64 | settings | users (list) | roles (list) | deleted users, deleted roles (lists of text)
+/// settings: enabled u8 | revision u64 | last user u64 | token key (block) | exposed u8 | max age ms i64
+///           | issuer, audience, claim (texts; optional) | revoked keys (list of text)
+/// user:     id u64 | name, password hash (texts) | generation u64 | roles (list of text) | audited u8 | binding (text) | limits 4 × i64
+/// role:     name (text) | list of: rights u8 | key (block) | end (block)
+/// </code>
+/// </remarks>
+public static class AccessCodec
+{
+    /// <summary>The first byte of a change. No other entry of shard 0 begins with it.</summary>
+    internal const byte ChangeEntry = 129;
+
+    private const byte Format = 1;
+
+    public static byte[] ToFile(AccessState state)
+    {
+        ByteWriter writer = new(4 + state.Encoded.Length);
+        writer.U32(Crc32C.Of(state.Encoded));
+        writer.Raw(state.Encoded);
+        return writer.ToArray();
+    }
+
+    public static AccessState FromFile(byte[] file)
+    {
+        ByteReader reader = new(file);
+        return reader.U32() == Crc32C.Of(reader.Rest.Span) ? Decode(reader.Rest) : throw new MalformedException("its checksum is wrong");
+    }
+
+    internal static byte[] Encode(AccessState state)
+    {
+        ByteWriter writer = new();
+        writer.U8(Format);
+        writer.U64(state.Number);
+        writer.List(state.LastChanges, static (to, id) => to.U64(id));
+        Write(writer, state.Settings, [.. state.Users.Values], [.. state.Roles.Values]);
+        return writer.ToArray();
+    }
+
+    internal static AccessState Decode(ReadOnlyMemory<byte> bytes)
+    {
+        ByteReader reader = new(bytes);
+        if (reader.U8() is var format && format != Format) throw new MalformedException($"rights of format {format}, this build knows {Format}");
+        AccessState state = new(
+            reader.U64(), [.. reader.List(static (ref from) => from.U64())], ReadSettings(ref reader),
+            AccessState.Empty.Users.SetItems(reader.List(ReadUser).Select(static user => KeyValuePair.Create(user.Name, user))),
+            AccessState.Empty.Roles.SetItems(reader.List(ReadRole).Select(static role => KeyValuePair.Create(role.Name, role))));
+        reader.ExpectEnd();
+        return state;
+    }
+
+    internal static byte[] Encode(AccessChange change)
+    {
+        ByteWriter writer = new();
+        writer.U8(ChangeEntry);
+        writer.U64(change.Basis);
+        writer.U64(change.Id);
+        Write(writer, change.Settings, change.Users, change.Roles);
+        writer.List(change.DeletedUsers, WriteText);
+        writer.List(change.DeletedRoles, WriteText);
+        return writer.ToArray();
+    }
+
+    internal static AccessChange DecodeChange(ReadOnlyMemory<byte> bytes)
+    {
+        ByteReader reader = new(bytes);
+        if (reader.U8() != ChangeEntry) throw new MalformedException("it is no change of rights");
+        (ulong basis, ulong id) = (reader.U64(), reader.U64());
+        AccessChange change = new(basis, ReadSettings(ref reader))
+        {
+            Id = id,
+            Users = reader.List(ReadUser),
+            Roles = reader.List(ReadRole),
+            DeletedUsers = reader.List(ReadText),
+            DeletedRoles = reader.List(ReadText),
+        };
+        reader.ExpectEnd();
+        return change;
+    }
+
+    private static void Write(ByteWriter writer, AccessSettings settings, IReadOnlyList<UserRecord> users, IReadOnlyList<RoleRecord> roles)
+    {
+        writer.Flag(settings.IsEnabled);
+        writer.U64(settings.Revision);
+        writer.U64(settings.LastUserId);
+        writer.Block(settings.TokenKey.Span);
+        writer.Flag(settings.IsKeyExposed);
+        writer.I64(settings.MaxAgeMillis);
+        writer.Optional(settings.Oidc, static (to, oidc) => Array.ForEach([oidc.Issuer, oidc.Audience, oidc.Claim], to.Text));
+        writer.List(settings.RevokedKeys, WriteText);
+        writer.List(users, Write);
+        writer.List(roles, Write);
+    }
+
+    private static AccessSettings ReadSettings(ref ByteReader reader) => new()
+    {
+        IsEnabled = reader.Flag(),
+        Revision = reader.U64(),
+        LastUserId = reader.U64(),
+        TokenKey = ReadBytes(ref reader),
+        IsKeyExposed = reader.Flag(),
+        MaxAgeMillis = reader.I64(),
+        Oidc = reader.Optional(static (ref from) => new OidcIssuer(from.Text(), from.Text(), from.Text())),
+        RevokedKeys = ReadNames(ref reader),
+    };
+
+    private static void Write(ByteWriter writer, UserRecord user)
+    {
+        writer.U64(user.Id);
+        writer.Text(user.Name);
+        writer.Text(user.PasswordHash);
+        writer.U64(user.Generation);
+        writer.List(user.Roles, WriteText);
+        writer.Flag(user.IsAudited);
+        writer.Text(user.Binding);
+        foreach (long limit in (ReadOnlySpan<long>)[user.Limits.Reads, user.Limits.Writes, user.Limits.Bytes, user.Limits.Watchers]) writer.I64(limit);
+    }
+
+    private static UserRecord ReadUser(ref ByteReader reader) => new(reader.U64(), reader.Text())
+    {
+        PasswordHash = reader.Text(),
+        Generation = reader.U64(),
+        Roles = ReadNames(ref reader),
+        IsAudited = reader.Flag(),
+        Binding = reader.Text(),
+        Limits = new UserLimits(reader.I64(), reader.I64(), reader.I64(), reader.I64()),
+    };
+
+    private static void Write(ByteWriter writer, RoleRecord role)
+    {
+        writer.Text(role.Name);
+        writer.List(role.Keys, static (to, right) =>
+        {
+            to.U8((byte)right.Rights);
+            to.Block(right.Key.Span);
+            to.Block(right.End.Span);
+        });
+    }
+
+    private static RoleRecord ReadRole(ref ByteReader reader) =>
+        new(reader.Text(), [.. reader.List(static (ref from) => new KeyRight(from.OneOf<Rights>(), ReadBytes(ref from), ReadBytes(ref from)))]);
+
+    private static void WriteText(ByteWriter writer, string text) => writer.Text(text);
+
+    private static string ReadText(ref ByteReader reader) => reader.Text();
+
+    private static ImmutableSortedSet<string> ReadNames(ref ByteReader reader) => reader.List(ReadText).ToImmutableSortedSet(StringComparer.Ordinal);
+
+    private static ByteString ReadBytes(ref ByteReader reader) => ByteString.CopyFrom(reader.Block().Span);
+}

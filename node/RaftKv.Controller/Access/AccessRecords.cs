@@ -1,0 +1,102 @@
+using Google.Protobuf;
+using RaftKv.Contracts.Admin;
+using RaftKv.Kv;
+
+namespace RaftKv.Controller;
+
+/// <summary>The numbers are on the wire.</summary>
+[Flags]
+public enum Rights : byte
+{
+    Read = 1,
+    Write = 2,
+    ReadWrite = Read | Write,
+}
+
+/// <param name="End">As in etcd: empty for one key, and one zero byte for no end.</param>
+public sealed record KeyRight(Rights Rights, ByteString Key, ByteString End)
+{
+    public static KeyRight All { get; } = new(Rights.ReadWrite, ByteString.Empty, ByteString.CopyFrom(0));
+
+    public EtcdRange Keys => EtcdRange.Of(Key, End);
+}
+
+/// <param name="Keys">In the order of their first keys.</param>
+public sealed record RoleRecord(string Name, ImmutableArray<KeyRight> Keys)
+{
+    /// <summary>Allows everything. As in etcd it can be granted whether it was added or not.</summary>
+    public const string Root = "root";
+
+    /// <summary>The roles of this beginning are built in, and unlisted.</summary>
+    public const string BuiltIn = "raftkv:";
+    public const string Monitor = BuiltIn + "monitor";
+    public const string Operator = BuiltIn + "operator";
+    public const string Backup = BuiltIn + "backup";
+
+    public static bool IsBuiltIn(string name) => name is Monitor or Operator or Backup;
+}
+
+/// <param name="Id">Never 0, and never used again. Tokens and leases name it.</param>
+public sealed record UserRecord(ulong Id, string Name)
+{
+    public const string Root = "root";
+
+    /// <summary>Of bcrypt. Empty: the user has no password.</summary>
+    public string PasswordHash { get; init; } = "";
+
+    /// <summary>Rises with each change of the password, which ends the user's tokens.</summary>
+    public ulong Generation { get; init; }
+
+    public ImmutableSortedSet<string> Roles { get; init; } = ImmutableSortedSet.Create<string>(StringComparer.Ordinal);
+
+    public bool IsAudited { get; init; }
+
+    /// <summary>The value of the OIDC claim that stands for this user. Empty: none does.</summary>
+    public string Binding { get; init; } = "";
+
+    public UserLimits Limits { get; init; } = new();
+
+    public override string ToString() => Name;
+}
+
+/// <summary>All of <see cref="AccessState"/> but users and roles.</summary>
+public sealed record AccessSettings
+{
+    public bool IsEnabled { get; init; }
+
+    /// <summary>etcd's auth revision. Every change raises it, except enabling.</summary>
+    public ulong Revision { get; init; } = 1;
+
+    public ulong LastUserId { get; init; }
+
+    /// <summary>Signs tokens. Empty while authentication is off.</summary>
+    public ByteString TokenKey { get; init; } = ByteString.Empty;
+
+    /// <summary>The key was made while links between nodes could be plain.</summary>
+    public bool IsKeyExposed { get; init; }
+
+    /// <inheritdoc cref="AuthInfo.MaxAgeMillis"/>
+    public long MaxAgeMillis { get; init; }
+
+    public OidcIssuer? Oidc { get; init; }
+
+    /// <inheritdoc cref="AuthInfo.RevokedKeys"/>
+    public ImmutableSortedSet<string> RevokedKeys { get; init; } = ImmutableSortedSet.Create<string>(StringComparer.Ordinal);
+}
+
+/// <summary>An entry of shard 0. It takes effect only on the state that it was decided on, and so at most once.</summary>
+/// <param name="Basis">The number of that state.</param>
+public sealed record AccessChange(ulong Basis, AccessSettings Settings)
+{
+    /// <summary>Tells the deciding node whether its change or another one has followed the basis.</summary>
+    public ulong Id { get; init; }
+
+    public IReadOnlyList<UserRecord> Users { get; init; } = [];
+
+    public IReadOnlyList<RoleRecord> Roles { get; init; } = [];
+
+    public IReadOnlyList<string> DeletedUsers { get; init; } = [];
+
+    /// <summary>Their users lose them.</summary>
+    public IReadOnlyList<string> DeletedRoles { get; init; } = [];
+}

@@ -1,0 +1,227 @@
+using System.Text;
+using Google.Protobuf;
+using RaftKv.Contracts.Admin;
+
+namespace RaftKv.Controller;
+
+/// <summary>Why a caller or a change is refused. etcd has a text for each but the first.</summary>
+public enum AccessRefusal
+{
+    Other,
+    NoCredential,
+    BadToken,
+    WrongPassword,
+    NoPassword,
+    NotEnabled,
+    EmptyUserName,
+    EmptyRoleName,
+    UserExists,
+    RoleExists,
+    NoSuchUser,
+    NoSuchRole,
+    RoleNotGranted,
+    RightNotGranted,
+    NoRootUser,
+    NoRootRole,
+    Invalid,
+}
+
+public sealed class AccessRefusedException(ErrorCode error, AccessRefusal refusal, string detail) : Exception(detail)
+{
+    public ErrorCode Error => error;
+
+    public AccessRefusal Refusal => refusal;
+}
+
+/// <summary>
+/// Decides changes of users and roles, by etcd's rules. Each method returns null if the state is as wanted already, and throws
+/// <see cref="AccessRefusedException"/>.
+/// </summary>
+public sealed class AccessRules(AccessState state)
+{
+    public const int MaxNameBytes = 256;
+    public const int MaxRevokedKeys = 10_000;
+    private const int MaxUrlBytes = 2 * Limits.Kibi;
+    private const long MinAgeMillis = 1_000, MaxAgeMillis = 365 * 86_400_000L;
+    private const long MaxLimit = 1_000_000_000_000;
+
+    private AccessSettings Settings => state.Settings;
+
+    public UserRecord User(string name) => state.Users.GetValueOrDefault(name)
+        ?? throw new AccessRefusedException(ErrorCode.NoSuchUser, AccessRefusal.NoSuchUser, $"there is no user {Shown(name)}");
+
+    /// <summary>As it is shown.</summary>
+    public RoleRecord Role(string name) => RoleRecord.IsBuiltIn(name) ? new(name, [])
+        : name == RoleRecord.Root ? AddedRole(name) with { Keys = [KeyRight.All] } : AddedRole(name);
+
+    /// <param name="isExposed">See <see cref="AccessSettings.IsKeyExposed"/>.</param>
+    public AccessChange? Enable(ByteString tokenKey, bool isExposed)
+    {
+        if (Settings.IsEnabled) return null;
+        if (!state.Users.TryGetValue(UserRecord.Root, out UserRecord? root)) throw Refused(AccessRefusal.NoRootUser, "there is no user 'root'; add it first");
+        if (!root.Roles.Contains(RoleRecord.Root)) throw Refused(AccessRefusal.NoRootRole, "the user 'root' lacks the role 'root'; grant it first");
+        return new AccessChange(state.Number, Settings with { IsEnabled = true, TokenKey = tokenKey, IsKeyExposed = isExposed });
+    }
+
+    public AccessChange? Disable() => Set(Settings with { IsEnabled = false, TokenKey = ByteString.Empty, IsKeyExposed = false });
+
+    public AccessChange? RotateKey(ByteString tokenKey, bool isExposed) => Settings.IsEnabled
+        ? Set(Settings with { TokenKey = tokenKey, IsKeyExposed = isExposed })
+        : throw Refused(AccessRefusal.NotEnabled, "authentication is off, so there is no key");
+
+    public AccessChange? SetMaxAge(long millis) => millis is 0 or (>= MinAgeMillis and <= MaxAgeMillis)
+        ? Set(Settings with { MaxAgeMillis = millis })
+        : throw Bad($"maxAgeMillis {millis} is neither 0 nor from {MinAgeMillis} to {MaxAgeMillis}");
+
+    public AccessChange? SetOidc(OidcIssuer? oidc)
+    {
+        if (oidc is null) return Set(Settings with { Oidc = null });
+        CheckText("issuer", oidc.Issuer, MaxUrlBytes);
+        CheckText("audience", oidc.Audience, MaxUrlBytes);
+        CheckText("claim", oidc.Claim, MaxNameBytes);
+        bool isSafe = Uri.TryCreate(oidc.Issuer, UriKind.Absolute, out Uri? url) && url is { Query: "", Fragment: "", UserInfo: "" }
+            && (url.Scheme == Uri.UriSchemeHttps || (url.Scheme == Uri.UriSchemeHttp && url.IsLoopback));
+        return isSafe ? Set(Settings with { Oidc = oidc }) : throw Bad($"issuer {Shown(oidc.Issuer)} is not a URL of https:// without a query");
+    }
+
+    public AccessChange? SetRevoked(string keyId, bool isRevoked)
+    {
+        if (keyId.Length != 64 || !keyId.All(char.IsAsciiHexDigitLower)) throw Bad($"{Shown(keyId)} is not the id of a key, which has 64 of 0-9 a-f");
+        if (isRevoked && Settings.RevokedKeys.Count >= MaxRevokedKeys)
+            throw Refused(AccessRefusal.Other, $"{MaxRevokedKeys} keys are revoked, which is the limit; change the CA, and take the old ones off the list");
+        return Set(Settings with { RevokedKeys = isRevoked ? Settings.RevokedKeys.Add(keyId) : Settings.RevokedKeys.Remove(keyId) });
+    }
+
+    /// <param name="passwordHash">Empty: the user has no password.</param>
+    public AccessChange AddUser(string name, string passwordHash)
+    {
+        CheckText("the user's name", name, MaxNameBytes, AccessRefusal.EmptyUserName);
+        if (state.Users.ContainsKey(name)) throw Refused(AccessRefusal.UserExists, $"there is a user {Shown(name)} already");
+        ulong id = Settings.LastUserId + 1;
+        return Fitting(Next(Settings with { LastUserId = id }) with { Users = [new UserRecord(id, name) { PasswordHash = passwordHash }] });
+    }
+
+    public AccessChange DeleteUser(string name)
+    {
+        KeepRoot(name == UserRecord.Root);
+        return Next(Settings) with { DeletedUsers = [User(name).Name] };
+    }
+
+    /// <summary>Null leaves a member as it is.</summary>
+    public AccessChange? ChangeUser(string name, string? passwordHash = null, bool? isAudited = null, string? binding = null, UserLimits? limits = null)
+    {
+        UserRecord old = User(name);
+        if (binding is { Length: > 0 }) CheckText("binding", binding, MaxUrlBytes);
+        if (binding is not null && state.UserBoundTo(binding) is { } other && other.Id != old.Id)
+            throw Refused(AccessRefusal.Other, $"{Shown(binding)} is bound to the user {Shown(other.Name)}");
+        if (limits is not null) CheckLimits(limits);
+        UserRecord user = old with { IsAudited = isAudited ?? old.IsAudited, Binding = binding ?? old.Binding, Limits = limits ?? old.Limits };
+        if (passwordHash is not null) user = user with { PasswordHash = passwordHash, Generation = old.Generation + 1 };
+        return user == old ? null : Put(user);
+    }
+
+    public AccessChange? GrantRole(string name, string role)
+    {
+        UserRecord user = User(name);
+        if (role != RoleRecord.Root) Role(role);
+        return user.Roles.Contains(role) ? null : Put(user with { Roles = user.Roles.Add(role) });
+    }
+
+    public AccessChange RevokeRole(string name, string role)
+    {
+        KeepRoot(name == UserRecord.Root && role == RoleRecord.Root);
+        UserRecord user = User(name);
+        return user.Roles.Contains(role)
+            ? Put(user with { Roles = user.Roles.Remove(role) })
+            : throw Refused(AccessRefusal.RoleNotGranted, $"the user {Shown(name)} does not have the role {Shown(role)}");
+    }
+
+    public AccessChange AddRole(string name)
+    {
+        CheckText("the role's name", name, MaxNameBytes, AccessRefusal.EmptyRoleName);
+        KeepBuiltIn(name);
+        return state.Roles.ContainsKey(name) ? throw Refused(AccessRefusal.RoleExists, $"there is a role {Shown(name)} already") : Put(new RoleRecord(name, []));
+    }
+
+    public AccessChange DeleteRole(string name)
+    {
+        KeepRoot(name == RoleRecord.Root);
+        return Next(Settings) with { DeletedRoles = [AddedRole(name).Name] };
+    }
+
+    /// <summary>It replaces a right on the same range.</summary>
+    public AccessChange GrantKeys(string name, KeyRight right)
+    {
+        if (right.Key.IsEmpty || right.Keys.IsEmpty)
+            throw new AccessRefusedException(ErrorCode.BadArgument, AccessRefusal.Invalid, "the key is empty, or the end is not above it");
+        RoleRecord role = AddedRole(name);
+        ImmutableArray<KeyRight> keys = role.Keys;
+        int same = IndexOf(role, right.Key, right.End);
+        int before = keys.Count(one => one.Key.Span.SequenceCompareTo(right.Key.Span) <= 0);
+        return Put(role with { Keys = same >= 0 ? keys.SetItem(same, right) : keys.Insert(before, right) });
+    }
+
+    public AccessChange RevokeKeys(string name, ByteString key, ByteString end)
+    {
+        RoleRecord role = AddedRole(name);
+        return IndexOf(role, key, end) is >= 0 and var found
+            ? Put(role with { Keys = role.Keys.RemoveAt(found) })
+            : throw Refused(AccessRefusal.RightNotGranted, $"the role {Shown(name)} has no right on exactly these keys");
+    }
+
+    private static int IndexOf(RoleRecord role, ByteString key, ByteString end) => role.Keys.ToList().FindIndex(one => one.Key == key && one.End == end);
+
+    private static void CheckText(string what, string? text, int maxBytes, AccessRefusal ifEmpty = AccessRefusal.Other)
+    {
+        if (string.IsNullOrEmpty(text)) throw new AccessRefusedException(ErrorCode.BadArgument, ifEmpty, $"{what} is empty");
+        if (Encoding.UTF8.GetByteCount(text) is var bytes && bytes > maxBytes) throw Bad($"{what} has {bytes} bytes, the limit is {maxBytes}");
+        if (text.Any(char.IsControl)) throw Bad($"{what} {Shown(text)} has a control character");
+    }
+
+    private static void CheckLimits(UserLimits limits)
+    {
+        foreach (var (name, value) in ((string, long)[])[("reads", limits.Reads), ("writes", limits.Writes), ("bytes", limits.Bytes), ("watchers", limits.Watchers)])
+            if (value is < 0 or > MaxLimit) throw Bad($"{name} {value} is not from 0 to {MaxLimit}");
+    }
+
+    private static void KeepBuiltIn(string name)
+    {
+        if (name.StartsWith(RoleRecord.BuiltIn, StringComparison.Ordinal))
+            throw Refused(AccessRefusal.Invalid, $"roles that begin with '{RoleRecord.BuiltIn}' are built in, and can only be granted");
+    }
+
+    private static string Shown(string text) => $"'{Contracts.Tls.ShownCertificate.Printable(text)}'";
+
+    private static AccessRefusedException Refused(AccessRefusal refusal, string why) => new(ErrorCode.ChangeRefused, refusal, why);
+
+    private static AccessRefusedException Bad(string why) => new(ErrorCode.BadArgument, AccessRefusal.Other, why);
+
+    private RoleRecord AddedRole(string name)
+    {
+        if (RoleRecord.IsBuiltIn(name)) KeepBuiltIn(name);
+        return state.Roles.GetValueOrDefault(name)
+            ?? throw new AccessRefusedException(ErrorCode.NoSuchRole, AccessRefusal.NoSuchRole, $"there is no role {Shown(name)}");
+    }
+
+    private void KeepRoot(bool isAtStake)
+    {
+        if (isAtStake && Settings.IsEnabled) throw Refused(AccessRefusal.Invalid, "while authentication is on, the user 'root' must keep the role 'root'");
+    }
+
+    private AccessChange Next(AccessSettings settings) => new(state.Number, settings with { Revision = Settings.Revision + 1 });
+
+    private AccessChange? Set(AccessSettings settings) => settings == Settings ? null : Next(settings);
+
+    private AccessChange Put(UserRecord user) => Fitting(Next(Settings) with { Users = [user] });
+
+    private AccessChange Put(RoleRecord role) => Fitting(Next(Settings) with { Roles = [role] });
+
+    /// <summary>A full state still takes changes that add nothing to users and roles, such as a revocation or a new password.</summary>
+    private AccessChange Fitting(AccessChange change)
+    {
+        int bytes = state.With(change).Encoded.Length;
+        return bytes <= AccessState.MaxBytes || bytes <= state.Encoded.Length + sizeof(ulong)
+            ? change
+            : throw Refused(AccessRefusal.Other, $"users and roles would have {bytes} bytes, the limit is {AccessState.MaxBytes}");
+    }
+}

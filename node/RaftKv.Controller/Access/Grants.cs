@@ -1,0 +1,58 @@
+using RaftKv.Kv;
+
+namespace RaftKv.Controller;
+
+/// <summary>What all roles of a user allow together. Immutable. Hot path.</summary>
+public sealed class Grants
+{
+    private readonly KeySet _readable;
+    private readonly KeySet _writable;
+
+    internal Grants(UserRecord user, AccessState state)
+    {
+        User = user;
+        IsRoot = user.Roles.Contains(RoleRecord.Root);
+        MayOperate = IsRoot || user.Roles.Contains(RoleRecord.Operator);
+        MayMonitor = MayOperate || user.Roles.Contains(RoleRecord.Monitor);
+        MayBackUp = IsRoot || user.Roles.Contains(RoleRecord.Backup);
+        KeyRight[] rights = IsRoot ? [KeyRight.All] : [.. user.Roles.SelectMany(role => state.Roles.GetValueOrDefault(role)?.Keys ?? [])];
+        _readable = new KeySet(MayBackUp ? [KeyRight.All.Keys] : rights.Where(static one => one.Rights.HasFlag(Rights.Read)).Select(static one => one.Keys));
+        _writable = new KeySet(rights.Where(static one => one.Rights.HasFlag(Rights.Write)).Select(static one => one.Keys));
+    }
+
+    /// <summary>Of whoever can read a node's disk. It is root also if no user is.</summary>
+    public static Grants Recovery { get; } =
+        new(new UserRecord(0, UserRecord.Root) { Roles = [RoleRecord.Root], IsAudited = true }, AccessState.Empty);
+
+    public UserRecord User { get; }
+
+    public bool IsRoot { get; }
+
+    public bool MayOperate { get; }
+
+    public bool MayMonitor { get; }
+
+    public bool MayBackUp { get; }
+
+    public bool MayRead(EtcdRange keys) => _readable.Covers(keys);
+
+    /// <summary>The first right that a request needs and the user lacks; null if there is none.</summary>
+    public (Rights Right, EtcdRange Keys)? LackFor(in Footprint request)
+    {
+        foreach (UsedRange used in request.Uses)
+        {
+            if ((used.Use & KeyUse.Write) != 0 && !_writable.Covers(used.Keys)) return (Rights.Write, used.Keys);
+            if ((used.Use & KeyUse.Read) != 0 && !_readable.Covers(used.Keys)) return (Rights.Read, used.Keys);
+        }
+
+        return request.Fence is { } fence && new EtcdRange(fence.Key, null) is var key && !_readable.Covers(key) ? (Rights.Read, key) : null;
+    }
+
+    /// <summary>The <see cref="KvRequest.User"/> of a request. Root may use every lease.</summary>
+    public ulong LeaseUserFor(in Footprint request)
+    {
+        bool hasLease = request.Leases.Count > 0;
+        foreach (UsedRange used in request.Uses) hasLease |= used.Lease != 0;
+        return hasLease && !IsRoot ? User.Id : 0;
+    }
+}

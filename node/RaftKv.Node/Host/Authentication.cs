@@ -1,0 +1,59 @@
+using Grpc.Core;
+using Microsoft.AspNetCore.Http;
+using Microsoft.AspNetCore.Http.Features;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Etcd;
+using RaftKv.Node.Security;
+using RaftKv.Node.Services;
+using RaftKv.Node.Sockets;
+using RaftKv.Node.Telemetry;
+using RaftKv.Node.Web;
+
+namespace RaftKv.Node.Host;
+
+/// <summary>Finds who makes a request, and refuses a stranger before a body is read or a stream begins.</summary>
+internal sealed class Authentication(Access access, Logins logins)
+{
+    /// <summary>False: the request is refused in the terms of etcd's API. Throws <see cref="ApiException"/> for any other.</summary>
+    public async ValueTask<bool> TryAdmitAsync(HttpContext http, string path, Call call)
+    {
+        LoopConnection connection = http.Features.GetRequiredFeature<LoopConnection>();
+        Identity identity = new(connection.Origin, credential: null, connection.Address, (http.Request.Method, path));
+        try
+        {
+            if (!IsOpen(path, call))
+            {
+                if (!access.IsCurrent) await access.AwaitCurrentAsync(http.RequestAborted);
+                if (HeaderOf(http.Request.Headers) is { } header)
+                {
+                    Credential credential = await logins.VerifyAsync(identity, header, connection.Credential, GrpcApi.IsGrpc(http), http.RequestAborted);
+                    identity = new Identity(identity.Origin, connection.Credential = credential, identity.Address, identity.Call);
+                }
+
+                access.Demand(new Caller(identity, TimeoutMillis: 0), AccessAction.Describe);
+            }
+
+            http.Features.Set(identity);
+            return true;
+        }
+        catch (ApiException refusal) when (call == Call.EtcdJson || GrpcApi.IsGrpc(http))
+        {
+            Status status = EtcdError.From(refusal).Status;
+            await (call == Call.EtcdJson ? JsonGateway.AnswerAsync(http, status) : GrpcApi.AnswerAsync(http, status));
+            return false;
+        }
+    }
+
+    /// <summary>These need nothing, not even a certificate.</summary>
+    private static bool IsOpen(string path, Call call) => call switch
+    {
+        Call.None or Call.Live or Call.Ready or Call.Health or Call.Version or Call.Login => true,
+        Call.Grpc => path is "/etcdserverpb.Auth/Authenticate" or "/etcdserverpb.Auth/AuthStatus" || path.StartsWith("/grpc.health.", StringComparison.Ordinal),
+        Call.EtcdJson => path is "/v3/auth/authenticate" or "/v3/auth/status" or "/v3beta/auth/authenticate" or "/v3beta/auth/status",
+        _ => false,
+    };
+
+    /// <summary>As in etcd, the header token counts first.</summary>
+    private static string? HeaderOf(IHeaderDictionary headers) =>
+        (headers.TryGetValue("token", out var token) ? token : headers.Authorization).ToString() is { Length: > 0 } header ? header : null;
+}

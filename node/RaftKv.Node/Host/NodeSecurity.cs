@@ -1,0 +1,61 @@
+using RaftKv.Controller;
+using RaftKv.MultiRaft;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Cluster;
+using RaftKv.Node.Options;
+using RaftKv.Node.Security;
+using RaftKv.Node.Services;
+using RaftKv.Node.Storage;
+
+namespace RaftKv.Node.Host;
+
+/// <summary>Makes the parts that deal with users, and keeps them up with the cluster's rights.</summary>
+internal sealed class NodeSecurity : IAsyncDisposable
+{
+    private const int IssuerPauseMillis = 5_000;
+
+    private readonly Passwords _passwords = new();
+    private readonly CopyKeeper<AccessState> _keeper;
+
+    public NodeSecurity(
+        NodeOptions options, NodeTls tls, SecurityAlarms alarms, AuditLog? auditLog, DataDirectory directory, AccessAgent agent,
+        ControllerClient controller, GroupWorker worker, ILogger logger)
+    {
+        (AccessClient cluster, Audit audit) = (new(agent, worker), new(auditLog));
+        IssuerKeys issuerKeys = new(TimeSpan.FromMicroseconds(options.ScaledMicros(IssuerPauseMillis)));
+        Access = new Access(agent.Copy, options.Allowed.HasFlag(Insecure.Anonymous), audit);
+        Logins = new Logins(Access, _passwords, new Tokens(TimeSpan.FromSeconds(options.TokenSeconds), issuerKeys), audit);
+        Users = new Users(cluster, controller, Access, _passwords, tls, audit);
+        _keeper = new CopyKeeper<AccessState>("The copy of users and roles", Install, Save, logger);
+        Install(cluster.State);
+        alarms.Add(() => [.. Users.Look(), .. _passwords.Look(cluster.State), .. issuerKeys.Look(cluster.State.Settings.Oidc?.Issuer), .. auditLog?.Look() ?? []]);
+
+        void Install(AccessState state)
+        {
+            foreach (TlsPort port in tls.Ports) port.Revoke(state.Settings.RevokedKeys);
+            Access.OnState(state);
+        }
+
+        void Save(AccessState state)
+        {
+            directory.WriteAccess(state);
+            cluster.OnSaved(state.Number);
+        }
+    }
+
+    public Access Access { get; }
+
+    public Logins Logins { get; }
+
+    public Users Users { get; }
+
+    /// <summary>On the STEP thread.</summary>
+    public void OnState(AccessState state) => _keeper.OnState(state);
+
+    public async ValueTask DisposeAsync()
+    {
+        await _keeper.DisposeAsync();
+        _passwords.Dispose();
+        Users.Dispose();
+    }
+}

@@ -1,0 +1,148 @@
+using System.Text.Encodings.Web;
+using System.Text.Json;
+using System.Threading.Channels;
+using RaftKv.Node.Native;
+using RaftKv.Node.Options;
+
+namespace RaftKv.Node.Security;
+
+/// <summary>One line of the audit log. It never has a value, a password or a token.</summary>
+/// <param name="Result">allowed, done, or the code of an error.</param>
+internal sealed record AuditEvent(string? User, CredentialKind Credential, string Address, string Call, string Result)
+{
+    public DateTime Time { get; } = DateTime.UtcNow;
+
+    public string? Detail { get; init; }
+
+    /// <summary>The keys that the call names, and what it does with them.</summary>
+    public IReadOnlyList<string> Keys { get; init; } = [];
+}
+
+/// <summary>Appends events to a file as JSON lines. It never blocks its callers: what cannot be written is counted. Any thread.</summary>
+internal sealed class AuditLog : IAsyncDisposable
+{
+    private const int MaxWaiting = 10_000;
+
+    /// <summary>Strangers can cause refusals. They must neither fill the disk at once, nor crowd out other lines.</summary>
+    private const int MaxRefusalsPerSecond = 200;
+
+    private readonly string _path;
+    private readonly Channel<AuditEvent> _waiting = Channel.CreateBounded<AuditEvent>(MaxWaiting);
+    private readonly Rate _refusals = new();
+    private readonly Task _writing;
+    private long _lost;
+    private long _lostAt;
+    private long _toldLost;
+    private volatile string? _failure;
+
+    /// <summary>Throws <see cref="OptionException"/>.</summary>
+    public AuditLog(string path)
+    {
+        _path = path;
+        if (TryAppend([]) is { } failure) throw new OptionException($"{OptionTable.AuditLog.Flag}: {failure}");
+        _writing = Task.Run(WriteAsync);
+    }
+
+    /// <param name="isFlood">A stranger or a user without special rights may cause any number of these.</param>
+    public void Add(AuditEvent line, bool isFlood)
+    {
+        bool hasRoom = !isFlood || _waiting.Reader.Count < MaxWaiting / 2;
+        if (!hasRoom || !_waiting.Writer.TryWrite(line)) Lose(1);
+    }
+
+    public void AddRefusal(AuditEvent line)
+    {
+        long now = BootClock.NowMicros;
+        if (!_refusals.HasRoom(now))
+        {
+            Lose(1);
+            return;
+        }
+
+        _refusals.Take(now, 1, MaxRefusalsPerSecond);
+        Add(line, isFlood: true);
+    }
+
+    /// <summary>A source of <see cref="SecurityAlarms"/>.</summary>
+    public IEnumerable<SecurityAlarm> Look() => Volatile.Read(ref _lostAt) is > 0 and var at && BootClock.NowMicros - at < TimeSpan.MicrosecondsPerMinute
+        ? [new SecurityAlarm(SecurityAlarm.AuditLost, $"lines of the audit log {_path} were lost: {_failure ?? "too many came"}")]
+        : [];
+
+    public async ValueTask DisposeAsync()
+    {
+        _waiting.Writer.TryComplete();
+        await _writing;
+    }
+
+    private static void Write(Utf8JsonWriter json, AuditEvent line)
+    {
+        json.WriteString("time", line.Time);
+        json.WriteString("user", line.User);
+        json.WriteString("credential", JsonNamingPolicy.CamelCase.ConvertName(line.Credential.ToString()));
+        json.WriteString("address", line.Address);
+        json.WriteString("call", line.Call);
+        if (line.Keys.Count > 0) json.WriteStartArray("keys");
+        foreach (string keys in line.Keys) json.WriteStringValue(keys);
+        if (line.Keys.Count > 0) json.WriteEndArray();
+        json.WriteString("result", line.Result);
+        if (line.Detail is not null) json.WriteString("detail", line.Detail);
+    }
+
+    private static void WriteLine(Stream to, Action<Utf8JsonWriter> members)
+    {
+        using (Utf8JsonWriter json = new(to, new JsonWriterOptions { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping }))
+        {
+            json.WriteStartObject();
+            members(json);
+            json.WriteEndObject();
+        }
+
+        to.WriteByte((byte)'\n');
+    }
+
+    private void Lose(long lines)
+    {
+        Interlocked.Add(ref _lost, lines);
+        Volatile.Write(ref _lostAt, BootClock.NowMicros);
+    }
+
+    private async Task WriteAsync()
+    {
+        for (bool hasMore = true; hasMore;)
+        {
+            hasMore = await _waiting.Reader.WaitToReadAsync();
+            await Task.Delay(10); // Lines gather, and share a write.
+            using MemoryStream lines = new();
+            (int count, long lost) = (0, Interlocked.Read(ref _lost));
+            for (; count < MaxWaiting && _waiting.Reader.TryRead(out AuditEvent? line); count++) WriteLine(lines, json => Write(json, line));
+            if (lost > _toldLost)
+            {
+                WriteLine(lines, json =>
+                {
+                    json.WriteString("time", DateTime.UtcNow);
+                    json.WriteNumber("lost", lost - _toldLost);
+                });
+            }
+
+            if ((_failure = TryAppend(lines.GetBuffer().AsSpan(0, (int)lines.Length))) is null) _toldLost = lost;
+            else Lose(count);
+        }
+    }
+
+    /// <summary>Returns why not. It opens the file each time, so a rotation needs no signal.</summary>
+    private string? TryAppend(ReadOnlySpan<byte> lines)
+    {
+        FileStreamOptions options = new() { Mode = FileMode.Append, Access = FileAccess.Write, Share = FileShare.ReadWrite, BufferSize = 0 };
+        if (!OperatingSystem.IsWindows()) options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+        try
+        {
+            using FileStream file = new(_path, options);
+            file.Write(lines);
+            return null;
+        }
+        catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
+        {
+            return failure.Message;
+        }
+    }
+}

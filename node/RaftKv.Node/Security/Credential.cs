@@ -1,0 +1,58 @@
+using System.Security.Cryptography;
+using Google.Protobuf;
+using RaftKv.Contracts.Admin;
+using RaftKv.Controller;
+
+namespace RaftKv.Node.Security;
+
+internal enum CredentialKind
+{
+    None,
+    Certificate,
+    Password,
+    Token,
+    Oidc,
+    Recovery,
+}
+
+/// <summary>A password or token that was verified. It holds no rights, and counts only while what it was verified against stays. Immutable.</summary>
+internal sealed class Credential(CredentialKind kind)
+{
+    /// <summary>It came while authentication was off, and was not looked at. It stands for nobody.</summary>
+    public static Credential Ignored { get; } = new(CredentialKind.None);
+
+    public CredentialKind Kind => kind;
+
+    /// <summary>The header's value.</summary>
+    public byte[] Text { get; init; } = [];
+
+    /// <summary>Of a password, and of the cluster's own token.</summary>
+    public (ulong Id, ulong Generation) User { get; init; }
+
+    /// <summary>That has signed it, if the cluster has.</summary>
+    public ByteString? Key { get; init; }
+
+    public (OidcIssuer Issuer, string Claim)? Foreign { get; init; }
+
+    /// <summary>UTC.</summary>
+    public DateTime Expires { get; init; } = DateTime.MaxValue;
+
+    /// <summary>Whether its expiry also ends calls that have begun.</summary>
+    public bool EndsCalls => kind is CredentialKind.Oidc or CredentialKind.Recovery;
+
+    /// <summary>Whether a further request of its connection may rely on it. Hot path.</summary>
+    /// <param name="isGrpc">The cluster's own token stays good there, because some of etcd's clients log in only once.</param>
+    public bool Serves(ReadOnlySpan<byte> text, bool isGrpc) =>
+        CryptographicOperations.FixedTimeEquals(text, Text) && ((isGrpc && !EndsCalls) || DateTime.UtcNow < Expires);
+
+    /// <summary>Null if it counts no longer.</summary>
+    public Grants? GrantsIn(AccessState state)
+    {
+        if (Key is not null && Key != state.Settings.TokenKey) return null;
+        if (kind == CredentialKind.Recovery) return Grants.Recovery;
+        UserRecord? user = Foreign is var (issuer, claim)
+            ? issuer == state.Settings.Oidc ? state.UserBoundTo(claim) : null
+            : state.UserOf(User.Id) is { } own && own.Generation == User.Generation ? own : null;
+        return user is null ? null : state.GrantsOf(user);
+    }
+}

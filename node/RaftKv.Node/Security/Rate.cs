@@ -1,0 +1,22 @@
+namespace RaftKv.Node.Security;
+
+/// <summary>
+/// A token bucket that holds a second's worth, and can go into debt: what a list costs is known only afterwards. Times are µs. Any thread.
+/// </summary>
+internal sealed class Rate
+{
+    private const long NanosPerSecond = 1_000_000_000;
+
+    /// <summary>When all that was taken is paid for, in ns.</summary>
+    private long _paidAt;
+
+    public bool HasRoom(long now) => Volatile.Read(ref _paidAt) - (now * 1000) < NanosPerSecond;
+
+    /// <param name="perSecond">0: there is no limit.</param>
+    public void Take(long now, long count, long perSecond)
+    {
+        if (perSecond == 0 || count == 0) return;
+        long cost = (long)Math.Min((double)count * NanosPerSecond / perSecond, 3_600.0 * NanosPerSecond);
+        for (long seen = _paidAt; Interlocked.CompareExchange(ref _paidAt, Math.Max(seen, now * 1000) + cost, seen) is var found && found != seen;) seen = found;
+    }
+}

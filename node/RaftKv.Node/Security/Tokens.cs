@@ -1,0 +1,95 @@
+using System.Globalization;
+using System.Security.Cryptography;
+using System.Text;
+using Google.Protobuf;
+using Microsoft.IdentityModel.JsonWebTokens;
+using Microsoft.IdentityModel.Tokens;
+using RaftKv.Controller;
+
+namespace RaftKv.Node.Security;
+
+/// <summary>Makes the cluster's tokens, and verifies those and an OIDC issuer's. All are JWTs (RFC 7519). Any thread.</summary>
+/// <remarks>The cluster's own have the claims sub (a user's id, or "recovery"), gen (of the password) and exp.</remarks>
+internal sealed class Tokens(TimeSpan life, IssuerKeys issuerKeys)
+{
+    private const int KeyBytes = 32;
+    private const string Recovery = "recovery";
+
+    /// <summary>An issuer's clock may be so far ahead of this node's.</summary>
+    private static readonly TimeSpan s_skew = TimeSpan.FromMinutes(1);
+
+    public TimeSpan Life => life;
+
+    private JsonWebTokenHandler Handler => field ??= new JsonWebTokenHandler();
+
+    public static ByteString NewKey() => ByteString.CopyFrom(RandomNumberGenerator.GetBytes(KeyBytes));
+
+    public string Make(UserRecord user, ByteString key) => Handler.CreateToken(
+        string.Create(CultureInfo.InvariantCulture, $$"""{"sub":"{{user.Id}}","gen":{{user.Generation}},"exp":{{(DateTimeOffset.UtcNow + life).ToUnixTimeSeconds()}}}"""),
+        new SigningCredentials(new SymmetricSecurityKey(key.ToByteArray()), SecurityAlgorithms.HmacSha256));
+
+    /// <summary>Throws <see cref="AccessRefusedException"/>. The library's own messages are never passed on: they may quote the token.</summary>
+    /// <param name="header">The token as it was sent.</param>
+    public async Task<Credential> VerifyAsync(string token, string header, AccessSettings settings, CancellationToken gone)
+    {
+        JsonWebToken jwt = Parse(token) ?? throw Bad("the token is no JWT");
+        byte[] text = Encoding.UTF8.GetBytes(header);
+        if (jwt.Alg == SecurityAlgorithms.HmacSha256)
+        {
+            await ValidateAsync(jwt, [new SymmetricSecurityKey(settings.TokenKey.ToByteArray())], "the cluster's current key");
+            bool isUsers = ulong.TryParse(jwt.Subject, CultureInfo.InvariantCulture, out ulong id);
+            return new Credential(!isUsers && jwt.Subject == Recovery ? CredentialKind.Recovery : CredentialKind.Token)
+            {
+                Text = text,
+                User = (id, jwt.TryGetPayloadValue("gen", out long generation) ? (ulong)generation : 0),
+                Key = settings.TokenKey,
+                Expires = jwt.ValidTo,
+            };
+        }
+
+        if (settings.Oidc is not { } oidc || jwt.Issuer != oidc.Issuer) throw Bad("the token is from an issuer that the cluster does not know");
+        if (jwt.Alg is not (SecurityAlgorithms.RsaSha256 or SecurityAlgorithms.EcdsaSha256)) throw Bad("the token is signed by neither RS256 nor ES256");
+        await ValidateAsync(jwt, await issuerKeys.GetAsync(oidc.Issuer, jwt.Kid).WaitAsync(gone), "a key of its issuer");
+        if (!jwt.Audiences.Contains(oidc.Audience)) throw Bad($"the token is not for the audience '{oidc.Audience}'");
+        if (!jwt.TryGetPayloadValue(oidc.Claim, out object? claim) || claim is not string value) throw Bad($"the token has no text in the claim '{oidc.Claim}'");
+
+        // Many issuers let a user type in any address.
+        if (oidc.Claim == "email" && jwt.TryGetPayloadValue("email_verified", out object? isVerified) && isVerified is not (true or "true"))
+            throw Bad("the token's email is not verified");
+        return new Credential(CredentialKind.Oidc) { Text = text, Foreign = (oidc, value), Expires = jwt.ValidTo };
+    }
+
+    private static AccessRefusedException Bad(string why) => new(Contracts.ErrorCode.Unauthenticated, AccessRefusal.BadToken, why);
+
+    /// <summary>The library parses claims when they are first read, so that happens here.</summary>
+    private static JsonWebToken? Parse(string token)
+    {
+        try
+        {
+            JsonWebToken jwt = new(token);
+            _ = (jwt.Alg, jwt.Kid, jwt.Issuer, jwt.Subject, jwt.ValidFrom, jwt.ValidTo, jwt.Audiences);
+            return jwt.IsEncrypted ? null : jwt;
+        }
+        catch (Exception malformed) when (malformed is not OutOfMemoryException)
+        {
+            return null;
+        }
+    }
+
+    private async Task ValidateAsync(JsonWebToken jwt, IEnumerable<SecurityKey> keys, string signer)
+    {
+#pragma warning disable CA5404 // These are checked here and by the caller, with messages of our own.
+        TokenValidationParameters rules = new()
+        {
+            IssuerSigningKeys = keys,
+            ValidAlgorithms = [jwt.Alg],
+            ValidateIssuer = false,
+            ValidateAudience = false,
+            ValidateLifetime = false,
+        };
+#pragma warning restore CA5404
+        if (!(await Handler.ValidateTokenAsync(jwt, rules)).IsValid) throw Bad($"the token is not signed by {signer}");
+        if (jwt.ValidTo <= DateTime.UtcNow) throw Bad("the token has expired, or names no end");
+        if (jwt.ValidFrom > DateTime.UtcNow + s_skew) throw Bad("the token is not valid yet");
+    }
+}

@@ -1,0 +1,94 @@
+using System.Text;
+using System.Text.Unicode;
+using RaftKv.Contracts;
+using RaftKv.Controller;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Security;
+
+namespace RaftKv.Node.Services;
+
+/// <summary>Verifies passwords and tokens, and makes tokens. It writes nothing, so it needs no leader. Throws <see cref="ApiException"/>.</summary>
+internal sealed class Logins(Access access, Passwords passwords, Tokens tokens, Audit audit)
+{
+    private const string Basic = "Basic ", Bearer = "Bearer ";
+
+    public TimeSpan TokenLife => tokens.Life;
+
+    /// <summary>Returns a token.</summary>
+    public async Task<string> LoginAsync(Caller caller, string name, string password)
+    {
+        await access.AwaitCurrentAsync(caller.Gone);
+        AccessState state = access.State;
+        if (!state.Settings.IsEnabled) throw new ApiException(ErrorCode.ChangeRefused, "authentication is off") { Refusal = AccessRefusal.NotEnabled };
+        if (caller.Identity.Origin?.Certificate?.Refusal is { } refusal) throw new ApiException(ErrorCode.Unauthenticated, refusal);
+        return tokens.Make(await UserOfAsync(caller.Identity, state, name, password, caller.Gone), state.Settings.TokenKey);
+    }
+
+    /// <param name="unverified">The request, as far as it is known without the header.</param>
+    /// <param name="header">Basic and a password, Bearer and a token, or a token alone.</param>
+    /// <param name="known">The connection's last credential.</param>
+    public async ValueTask<Credential> VerifyAsync(Identity unverified, string header, Credential? known, bool isGrpc, CancellationToken gone)
+    {
+        AccessState state = access.State;
+        if (!state.Settings.IsEnabled) return Credential.Ignored;
+        byte[] text = Encoding.UTF8.GetBytes(header);
+        if (known is not null && known.Serves(text, isGrpc) && known.GrantsIn(state) is not null) return known;
+        if (header.StartsWith(Basic, StringComparison.OrdinalIgnoreCase))
+        {
+            var (name, password) = ReadBasic(header[Basic.Length..].Trim());
+            UserRecord user = await UserOfAsync(unverified, state, name, password, gone);
+            return new Credential(CredentialKind.Password) { Text = text, User = (user.Id, user.Generation) };
+        }
+
+        try
+        {
+            string token = header.StartsWith(Bearer, StringComparison.OrdinalIgnoreCase) ? header[Bearer.Length..].Trim() : header;
+            return await tokens.VerifyAsync(token, header, state.Settings, gone);
+        }
+        catch (AccessRefusedException refused)
+        {
+            ApiException refusal = ApiException.Of(refused);
+            audit.OnRefused(new Identity(unverified.Origin, new Credential(CredentialKind.Token), unverified.Address, unverified.Call), refusal);
+            throw refusal;
+        }
+    }
+
+    /// <summary>RFC 7617. Some clients send Latin-1.</summary>
+    private static (string Name, string Password) ReadBasic(string base64)
+    {
+        byte[] buffer = new byte[base64.Length];
+        ReadOnlySpan<byte> bytes = Convert.TryFromBase64String(base64, buffer, out int length) ? buffer.AsSpan(0, length) : [];
+        return (Utf8.IsValid(bytes) ? Encoding.UTF8 : Encoding.Latin1).GetString(bytes).Split(':', 2) is [var name, var password]
+            ? (name, password)
+            : throw new ApiException(ErrorCode.Unauthenticated, "Basic must be followed by the base64 of NAME:PASSWORD") { Refusal = AccessRefusal.BadToken };
+    }
+
+    private async Task<UserRecord> UserOfAsync(Identity identity, AccessState state, string name, string password, CancellationToken gone)
+    {
+        UserRecord? user = state.Users.GetValueOrDefault(name);
+        Task<bool> check;
+        try
+        {
+            check = passwords.IsRightAsync(name, user, password, identity.Address);
+        }
+        catch (AccessRefusedException refused)
+        {
+            audit.OnLogin(identity, user, refused.Error);
+            throw ApiException.Of(refused);
+        }
+
+        // A guesser that does not wait for its answer is in the log too.
+        if (await AuditAsync().WaitAsync(gone)) return user!;
+        throw new ApiException(ErrorCode.Unauthenticated, "the name or the password is wrong")
+        {
+            Refusal = user is { PasswordHash: "" } ? AccessRefusal.NoPassword : AccessRefusal.WrongPassword,
+        };
+
+        async Task<bool> AuditAsync()
+        {
+            bool isRight = await check;
+            audit.OnLogin(identity, user, isRight ? null : ErrorCode.Unauthenticated);
+            return isRight;
+        }
+    }
+}

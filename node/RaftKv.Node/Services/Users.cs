@@ -1,0 +1,198 @@
+using RaftKv.Contracts;
+using RaftKv.Contracts.Admin;
+using RaftKv.Contracts.Tls;
+using RaftKv.Controller;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Cluster;
+using RaftKv.Node.Native;
+using RaftKv.Node.Security;
+
+namespace RaftKv.Node.Services;
+
+/// <summary>Shows and changes users, roles and authentication, for both APIs. Every method throws <see cref="ApiException"/>.</summary>
+/// <remarks>Reads come from this node's copy: a change is answered when all nodes have it.</remarks>
+internal sealed class Users(AccessClient cluster, ControllerClient controller, Access access, Passwords passwords, NodeTls tls, Audit audit) : IDisposable
+{
+    /// <summary>Of a call's time, for its answer.</summary>
+    private const long MarginMicros = 100_000;
+
+    /// <summary>Changes that are decided on the same state would void each other.</summary>
+    private readonly SemaphoreSlim _turn = new(1);
+
+    /// <summary>Anybody may know these two.</summary>
+    public (bool IsEnabled, ulong Revision) Status => access.State.Settings is var settings ? (settings.IsEnabled, settings.Revision) : default;
+
+    public AccessState StateFor(in Caller caller)
+    {
+        access.Check(caller, AccessAction.Administer);
+        return access.State;
+    }
+
+    public CallerInfo Describe(in Caller caller)
+    {
+        access.Check(caller, AccessAction.Describe);
+        UserRecord? user = caller.Identity.Standing?.Grants?.User;
+        string? certified = caller.Identity.Origin?.Certificate?.CommonName;
+        CredentialKind kind = user is not null ? caller.Identity.Kind : certified is null ? CredentialKind.None : CredentialKind.Certificate;
+        return new CallerInfo(user is not null, user?.Name ?? certified, AdminJson.WordOf(kind), [.. user?.Roles ?? []]);
+    }
+
+    /// <summary>Users may read themselves.</summary>
+    public UserRecord User(in Caller caller, string name) => Read(caller, own => own.Name == name, rules => rules.User(name));
+
+    /// <summary>Users may read their own roles.</summary>
+    public RoleRecord Role(in Caller caller, string name) => Read(caller, own => own.Roles.Contains(name), rules => rules.Role(name));
+
+    /// <param name="password">Null: none.</param>
+    public async Task<AccessChanged> AddUserAsync(Caller caller, string name, string? password)
+    {
+        string hash = await HashAsync(caller, password);
+        return await ChangeAsync(caller, $"add the user {Shown(name)}", rules => rules.AddUser(name, hash));
+    }
+
+    /// <param name="keepsNoPassword">As in etcd, a user without a password gets none.</param>
+    public async Task<AccessChanged> ChangeUserAsync(Caller caller, string name, UserRequest change, bool keepsNoPassword = false)
+    {
+        string? hash = change.Password is { Length: > 0 } password ? await HashAsync(caller, password) : change.Password;
+        string?[] members = [hash is null ? null : "password", change.Audit is null ? null : "audit", change.Binding is null ? null : "binding", change.Limits is null ? null : "limits"];
+        return await ChangeAsync(
+            caller, $"change {string.Join(", ", members.OfType<string>())} of the user {Shown(name)}",
+            rules => rules.ChangeUser(name, keepsNoPassword && rules.User(name).PasswordHash.Length == 0 ? "" : hash, change.Audit, change.Binding, change.Limits));
+    }
+
+    public Task<AccessChanged> DeleteUserAsync(Caller caller, string name) => ChangeAsync(caller, $"delete the user {Shown(name)}", rules => rules.DeleteUser(name));
+
+    public Task<AccessChanged> GrantRoleAsync(Caller caller, string name, string role) =>
+        ChangeAsync(caller, $"grant the role {Shown(role)} to {Shown(name)}", rules => rules.GrantRole(name, role));
+
+    public Task<AccessChanged> RevokeRoleAsync(Caller caller, string name, string role) =>
+        ChangeAsync(caller, $"revoke the role {Shown(role)} from {Shown(name)}", rules => rules.RevokeRole(name, role));
+
+    public Task<AccessChanged> AddRoleAsync(Caller caller, string name) => ChangeAsync(caller, $"add the role {Shown(name)}", rules => rules.AddRole(name));
+
+    public Task<AccessChanged> DeleteRoleAsync(Caller caller, string name) => ChangeAsync(caller, $"delete the role {Shown(name)}", rules => rules.DeleteRole(name));
+
+    public Task<AccessChanged> GrantKeysAsync(Caller caller, string role, KeyRight right) =>
+        ChangeAsync(caller, $"let the role {Shown(role)} {Audit.TextOf(right.Rights, right.Keys)}", rules => rules.GrantKeys(role, right));
+
+    public Task<AccessChanged> RevokeKeysAsync(Caller caller, string role, KeyRight right) => ChangeAsync(
+        caller, $"no longer let the role {Shown(role)} {Audit.TextOf(Rights.ReadWrite, right.Keys)}", rules => rules.RevokeKeys(role, right.Key, right.End));
+
+    /// <summary>A node that misses this would stay open to everybody, so all must be up.</summary>
+    public async Task<AccessChanged> EnableAsync(Caller caller)
+    {
+        access.Demand(caller, AccessAction.Administer);
+        IReadOnlyList<string> silent = await cluster.SilentAsync();
+        string? obstacle = tls.IsPeerPortOpen ? "whoever reaches the peer port would bypass every right; start the nodes with --tls-dir, or confirm with --allow-insecure plain-peers"
+            : silent.Count > 0 ? $"every node must be up, and nothing is heard from {string.Join(", ", silent)}; start or remove them" : null;
+        return await ChangeAsync(caller, "enable authentication", rules =>
+            rules.Enable(Tokens.NewKey(), tls.AllowsPlainPeers) is var change && (change is null || obstacle is null) ? change : throw Refused(obstacle!));
+    }
+
+    public Task<AccessChanged> DisableAsync(Caller caller) => ChangeAsync(caller, "disable authentication", static rules => rules.Disable());
+
+    public Task<AccessChanged> RotateKeyAsync(Caller caller) =>
+        ChangeAsync(caller, "rotate the key of the tokens", rules => rules.RotateKey(Tokens.NewKey(), tls.AllowsPlainPeers));
+
+    public Task<AccessChanged> SetMaxAgeAsync(Caller caller, long millis) =>
+        ChangeAsync(caller, $"set the greatest age of rights to {millis} ms", rules => rules.SetMaxAge(millis));
+
+    public Task<AccessChanged> SetOidcAsync(Caller caller, OidcIssuer? oidc) =>
+        ChangeAsync(caller, oidc is null ? "take no OIDC tokens" : $"take the OIDC tokens of {Shown(oidc.Issuer)}", rules => rules.SetOidc(oidc));
+
+    public Task<AccessChanged> SetRevokedAsync(Caller caller, string keyId, bool isRevoked) =>
+        ChangeAsync(caller, $"{(isRevoked ? "revoke" : "restore")} the certificates of the key {Shown(keyId)}", rules =>
+        {
+            if (isRevoked && caller.Identity.Origin?.Certificate?.KeyId == keyId) throw Refused("this is the caller's own certificate; use another one to revoke it");
+            if (isRevoked && tls.Peer?.Own.KeyId == keyId) throw Refused("this is the certificate of the node that was asked; give it a new one, or ask another node");
+            return rules.SetRevoked(keyId, isRevoked);
+        });
+
+    /// <summary>A source of <see cref="SecurityAlarms"/>.</summary>
+    public IEnumerable<SecurityAlarm> Look()
+    {
+        if (cluster.Unconfirmed is { Count: > 0 } nodes)
+            yield return new(SecurityAlarm.UnconfirmedRights, $"{string.Join(", ", nodes)} may go by old rights: the last change of users and roles is not confirmed there");
+        if (access.State.Settings.IsKeyExposed && !tls.AllowsPlainPeers)
+            yield return new(SecurityAlarm.ExposedKey, "the key of the tokens may have crossed a plain link; run 'shardctl auth rotate-key'");
+    }
+
+    public void Dispose() => _turn.Dispose();
+
+    private static string Shown(string? name) => $"'{ShownCertificate.Printable(name ?? "")}'";
+
+    private static ApiException Refused(string why) => new(ErrorCode.ChangeRefused, why);
+
+    private static T Decide<T>(AccessState state, Func<AccessRules, T> decide)
+    {
+        try
+        {
+            return decide(new AccessRules(state));
+        }
+        catch (AccessRefusedException refused)
+        {
+            throw ApiException.Of(refused);
+        }
+    }
+
+    private T Read<T>(in Caller caller, Func<UserRecord, bool> isOwn, Func<AccessRules, T> read)
+    {
+        access.Check(caller, access.Demand(caller, AccessAction.Describe) is { } grants && isOwn(grants.User) ? AccessAction.Describe : AccessAction.Administer);
+        return Decide(access.State, read);
+    }
+
+    private Task<string> HashAsync(Caller caller, string? password)
+    {
+        access.Demand(caller, AccessAction.Administer);
+        return password is null ? Task.FromResult("") : Decide(access.State, _ => passwords.HashAsync(password, caller.Identity.Address));
+    }
+
+    private async Task<AccessChanged> ChangeAsync(Caller caller, string what, Func<AccessRules, AccessChange?> decide)
+    {
+        string? user = access.Demand(caller, AccessAction.Administer)?.User.Name;
+        long deadline = caller.Deadline - MarginMicros;
+        try
+        {
+            AccessState state = await CommitAsync(caller, decide, deadline);
+            audit.OnChange(caller.Identity, user, what, failure: null);
+            return new AccessChanged(state.Settings.Revision, await cluster.SpreadAsync(state.Number, deadline));
+        }
+        catch (ApiException failure)
+        {
+            audit.OnChange(caller.Identity, user, what, failure.Error);
+            throw;
+        }
+    }
+
+    /// <summary>Returns the first state that is as wanted. The caller's right is checked against the state that the change is decided on.</summary>
+    private async Task<AccessState> CommitAsync(Caller caller, Func<AccessRules, AccessChange?> decide, long deadline)
+    {
+        if (controller.State.Version < ClusterState.BudgetVersion)
+        {
+            if (Decide(access.State, decide) is null) return access.State;
+            await controller.AskAsync(new Command(CommandKind.Look), caller.RemainingMillis / 2); // It may only be about to raise the version.
+            if (controller.State.Version < ClusterState.BudgetVersion)
+                throw new ApiException(ErrorCode.UpgradeUnfinished, "not every node is known to run a release with users");
+        }
+
+        if (!await _turn.WaitAsync(TimeSpan.FromMicroseconds(Math.Max(0, deadline - BootClock.NowMicros)), caller.Gone))
+            throw new ApiException(ErrorCode.Deadline, "earlier changes of rights have taken all the time");
+        try
+        {
+            while (true)
+            {
+                if (!await cluster.RefreshAsync(deadline)) throw new ApiException(ErrorCode.NoLeader, "the controller has not answered, and rights cannot change without it");
+                AccessState state = access.State;
+                access.Demand(caller, AccessAction.Administer);
+                if (Decide(state, decide) is not { } change) return state;
+                AccessOutcome outcome = await cluster.ChangeAsync(change, deadline);
+                if (outcome == AccessOutcome.Applied) return state.With(change);
+                if (outcome == AccessOutcome.Unknown) throw new ApiException(ErrorCode.OutcomeUnknown, "the controller has not confirmed the change; it may yet take effect");
+            }
+        }
+        finally
+        {
+            _turn.Release();
+        }
+    }
+}
