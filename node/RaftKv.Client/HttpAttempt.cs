@@ -22,6 +22,9 @@ internal sealed record HttpAttempt(AttemptResult Result, ClientEndpoint Endpoint
     public static HttpAttempt Failed(ClientEndpoint endpoint, AttemptResult result, string why) =>
         new(result, endpoint, result == AttemptResult.Lost ? RequestError.NoAnswer : RequestError.CannotConnect, why);
 
+    public static HttpAttempt WithoutCredential(ClientEndpoint endpoint, string why) =>
+        new(AttemptResult.Refused, endpoint, RequestError.NoCredential, why);
+
     public static HttpAttempt Answered(ClientEndpoint endpoint, HttpResponseMessage answer, byte[] body)
     {
         int status = (int)answer.StatusCode;
@@ -40,11 +43,16 @@ internal sealed record HttpAttempt(AttemptResult Result, ClientEndpoint Endpoint
     /// <summary>The open answer to an <see cref="EventRequest"/>. Whoever made the request disposes of it.</summary>
     public HttpResponseMessage? Events { get; init; }
 
+    /// <summary>The credential that it has shown.</summary>
+    public Proof? Proof { get; init; }
+
+    public bool IsUnauthenticated => Status == HttpStatusCode.Unauthorized && Result == AttemptResult.Refused;
+
     /// <summary>It failed, and the same request may pass elsewhere or later.</summary>
     public bool MayPassLater => Result is not (AttemptResult.Answered or AttemptResult.Refused or AttemptResult.Settled);
 
     /// <summary>A node's own words say most, then a connection without an answer, then an endpoint that took no request.</summary>
-    private int Weight => Result is AttemptResult.NotSent or AttemptResult.NoConnection ? 0 : Status == 0 ? 1 : 2;
+    private int Weight => Result is AttemptResult.NotSent or AttemptResult.NoConnection ? 0 : Status == 0 && MayPassLater ? 1 : 2;
 
     /// <summary>
     /// This attempt or an earlier one, whichever tells better why the request fails. What an endpoint has said is out of date when it

@@ -20,6 +20,9 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
 
     public ClientTls? Tls => tls;
 
+    /// <inheritdoc cref="RaftKvClientOptions.Credential"/>
+    public ClientCredential? Credential { get; init; }
+
     public Task<NodeStatus> StatusAsync(ClientEndpoint node, CancellationToken cancellation = default) => AskAsync(node, "v1/status", ClientJson.Default.NodeStatus, cancellation);
 
     public Task<NodeList> NodesAsync(ClientEndpoint node, CancellationToken cancellation = default) => AskAsync(node, "v1/nodes", ClientJson.Default.NodeList, cancellation);
@@ -45,7 +48,7 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
     {
         try
         {
-            using HttpResponseMessage answer = await GetAsync(node, "readyz", cancellation);
+            using HttpResponseMessage answer = await GetAsync(node, "readyz", proof: null, cancellation);
             return answer.IsSuccessStatusCode;
         }
         catch (NodeUnreachableException)
@@ -59,13 +62,14 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
     private async Task<T> AskAsync<T>(ClientEndpoint node, string path, JsonTypeInfo<T> type, CancellationToken cancellation)
         where T : class
     {
-        using HttpResponseMessage answer = await GetAsync(node, path, cancellation);
+        using HttpResponseMessage answer = await GetAsUserAsync(node, path, mayRenew: true, cancellation);
         if (!answer.IsSuccessStatusCode)
         {
-            string? detail = HttpAttempt.TryReadProblem(await answer.Content.ReadAsByteArrayAsync(cancellation))?.Detail;
+            ProblemDocument? problem = HttpAttempt.TryReadProblem(await answer.Content.ReadAsByteArrayAsync(cancellation));
             bool isDenied = answer.StatusCode is HttpStatusCode.Unauthorized or HttpStatusCode.Forbidden;
-            string why = detail is not null && (isDenied || answer.StatusCode == HttpStatusCode.BadRequest) ? detail : $"/{path} answers {(int)answer.StatusCode}";
-            throw new NodeUnreachableException(node, why, isListening: true) { IsDenied = isDenied };
+            bool isExplained = isDenied || answer.StatusCode is HttpStatusCode.BadRequest or HttpStatusCode.TooManyRequests;
+            string why = isExplained && problem?.Detail is { } detail ? detail : $"/{path} answers {(int)answer.StatusCode}";
+            throw new NodeUnreachableException(node, why, isListening: true) { IsDenied = isDenied, Code = problem?.Code };
         }
 
         try
@@ -78,13 +82,27 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
         }
     }
 
-    private async Task<HttpResponseMessage> GetAsync(ClientEndpoint node, string path, CancellationToken cancellation)
+    private async Task<HttpResponseMessage> GetAsUserAsync(ClientEndpoint node, string path, bool mayRenew, CancellationToken cancellation)
     {
+        Proof? proof = Credential is null ? null : await Credential.GetAsync(timeout, TimeProvider.System).WaitAsync(cancellation);
+        if (proof?.Failure is { } why) throw new NodeUnreachableException(node, why, isListening: false) { Code = RequestError.NoCredential };
+        HttpResponseMessage answer = await GetAsync(node, path, proof, cancellation);
+        if (proof is null || answer.StatusCode != HttpStatusCode.Unauthorized) return answer;
+        Credential!.OnRefused(proof);
+        if (!mayRenew || !Credential.CanRenew) return answer;
+        answer.Dispose();
+        return await GetAsUserAsync(node, path, mayRenew: false, cancellation);
+    }
+
+    private async Task<HttpResponseMessage> GetAsync(ClientEndpoint node, string path, Proof? proof, CancellationToken cancellation)
+    {
+        using HttpRequestMessage request = new(HttpMethod.Get, new Uri((tls is null ? node : node with { IsTls = true }).Url, path));
+        proof?.AddTo(request);
         using CancellationTokenSource limited = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         limited.CancelAfter(timeout);
         try
         {
-            return await _http.GetAsync(new Uri((tls is null ? node : node with { IsTls = true }).Url, path), limited.Token);
+            return await _http.SendAsync(request, limited.Token);
         }
         catch (Exception exception) when (HttpConnections.IsFailure(exception))
         {
@@ -102,4 +120,7 @@ public sealed class NodeUnreachableException(ClientEndpoint node, string why, bo
 
     /// <summary>The node runs, and refuses this client's credentials or rights.</summary>
     public bool IsDenied { get; init; }
+
+    /// <summary>As <see cref="RequestError.Code"/>, if the node has named one.</summary>
+    public string? Code { get; init; }
 }

@@ -31,7 +31,10 @@ public sealed record NodeStatus(
 }
 
 /// <param name="Clients">Null if the port has no TLS, and so is <paramref name="Peers"/>.</param>
-public sealed record SecurityStatus(ImmutableArray<SecurityAlarmStatus> Alarms, TlsStatus? Clients = null, TlsStatus? Peers = null);
+public sealed record SecurityStatus(ImmutableArray<SecurityAlarmStatus> Alarms, TlsStatus? Clients = null, TlsStatus? Peers = null)
+{
+    public bool AuthEnabled { get; init; }
+}
 
 /// <param name="Text">For people: what is wrong, and what to do.</param>
 public sealed record SecurityAlarmStatus(string Kind, string Text);

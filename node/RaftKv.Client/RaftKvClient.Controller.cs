@@ -11,6 +11,9 @@ public sealed partial class RaftKvClient
 {
     private const string AdminPath = "v1/admin/";
 
+    /// <summary>Users, roles and authentication.</summary>
+    public UserAdmin Users => new(this);
+
     public Task<AdminResult<NodeInfos>> ListNodesAsync(CancellationToken cancellation = default) =>
         LookAsync("nodes", AdminJson.Default.NodeInfos, cancellation);
 
@@ -87,7 +90,7 @@ public sealed partial class RaftKvClient
         };
     }
 
-    private async Task<AdminResult<T>> AskAsync<T>(
+    internal async Task<AdminResult<T>> AskAsync<T>(
         RequestKind kind, Func<HttpRequestMessage> makeRequest, JsonTypeInfo<T> type, CancellationToken cancellation)
         where T : class
     {

@@ -16,7 +16,8 @@ public sealed partial class RaftKvClient
         {
             for (; ; _preferred++)
             {
-                if (await ReadAsync("v1/nodes", disposed) is { Outcome: RequestOutcome.Applied } nodes
+                if (!HasWrongCredential
+                    && await ReadAsync("v1/nodes", disposed) is { Outcome: RequestOutcome.Applied } nodes
                     && Read(nodes.Last, ClientJson.Default.NodeList) is { } members
                     && await ReadAsync("v1/shards", disposed) is { Outcome: RequestOutcome.Applied } shards
                     && Read(shards.Last, ClientJson.Default.ShardList) is { } map)

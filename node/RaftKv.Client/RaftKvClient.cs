@@ -152,9 +152,10 @@ public sealed partial class RaftKvClient : IDisposable
     /// <param name="options">Null: those of the client.</param>
     /// <param name="first">The endpoint to begin with; null: the one that answered last.</param>
     /// <param name="key">Of a request on one key: if the map is known, it goes to the nodes of that key's shard.</param>
+    /// <param name="mayRenew">Whether a refused token is replaced, once.</param>
     private async Task<Run> RunAsync(
         RequestKind kind, Func<HttpRequestMessage> makeRequest, CancellationToken cancellation, WriteKey? writeKey = null,
-        RequestPlanOptions? options = null, int? first = null, ReadOnlyMemory<byte> key = default)
+        RequestPlanOptions? options = null, int? first = null, ReadOnlyMemory<byte> key = default, bool mayRenew = true)
     {
         Route[] any = _routes.Any;
         ArgumentOutOfRangeException.ThrowIfZero(any.Length, nameof(RaftKvClientOptions.Endpoints));
@@ -165,6 +166,7 @@ public sealed partial class RaftKvClient : IDisposable
         if (options.Endpoints != routes.Length) options = options with { Endpoints = routes.Length };
         RequestPlan plan = new(kind, options, ofShard is null ? begin : 0, Interlocked.Increment(ref _seed));
         PlanStep step = plan.Start(NowMicros);
+        long deadline = NowMicros + options.TimeoutMicros;
         HttpAttempt? last = null;
         HttpAttempt? telling = null;
         (int Endpoint, long AtMicros) sent = default;
@@ -173,11 +175,20 @@ public sealed partial class RaftKvClient : IDisposable
             TimeSpan wait = TimeSpan.FromMicroseconds(step.SendAtMicros - NowMicros);
             if (wait > TimeSpan.Zero) await Task.Delay(wait, _time, cancellation);
             if (step.NeedsNewKey) writeKey!.Replace(_serverClock.Now);
+            var (proof, hasWaited) = await ProveAsync(deadline, cancellation);
+            if (hasWaited && proof!.Header is not null)
+                (step, proof) = plan.Repeat(NowMicros) is { Outcome: null } later ? (later, proof) : (step, Proof.Late);
             using HttpRequestMessage request = makeRequest();
             writeKey?.AddTo(request);
             sent = (step.Endpoint, NowMicros);
-            last = await TryAsync(request, routes[step.Endpoint], step, cancellation);
-            routes[step.Endpoint].IsSuspect = last.Status is 0 or >= HttpStatusCode.InternalServerError;
+            last = await TryAsync(request, routes[step.Endpoint], step, proof, cancellation);
+            if (proof?.Failure is null) routes[step.Endpoint].IsSuspect = last.Status is 0 or >= HttpStatusCode.InternalServerError;
+            if (last.IsUnauthenticated && mayRenew && _options.Credential is { CanRenew: true })
+            {
+                (step, telling, mayRenew) = (plan.Repeat(NowMicros), null, false);
+                continue;
+            }
+
             if (last.Result == AttemptResult.Answered && ofShard is null) _preferred = step.Endpoint;
             if (writeKey is { IsOwn: true } && AttemptClassifier.IsMistimed(last.Error?.Code)) last = last with { Result = AttemptResult.Mistimed, Error = WithClock(last.Error!) };
             step = plan.OnAttempt(last.Result, NowMicros, last.RetryAfterMicros);
@@ -199,7 +210,34 @@ public sealed partial class RaftKvClient : IDisposable
         return string.Create(CultureInfo.InvariantCulture, $"the clock of this machine is {number:0} {unit} {(ahead > TimeSpan.Zero ? "ahead of" : "behind")} the server's");
     }
 
-    private async Task<HttpAttempt> TryAsync(HttpRequestMessage request, Route route, PlanStep step, CancellationToken cancellation)
+    /// <summary>The credential for the next attempt; null if the client has none.</summary>
+    private async ValueTask<(Proof? Proof, bool HasWaited)> ProveAsync(long deadline, CancellationToken cancellation)
+    {
+        if (_options.Credential?.GetAsync(_options.Timeout, _time) is not { } asking) return default;
+        if (asking.IsCompleted) return (await asking, false);
+        try
+        {
+            return (await asking.WaitAsync(TimeSpan.FromMicroseconds(Math.Max(0, deadline - NowMicros)), _time, cancellation), true);
+        }
+        catch (TimeoutException)
+        {
+            return (Proof.Late, true);
+        }
+    }
+
+    private async Task<HttpAttempt> TryAsync(
+        HttpRequestMessage request, Route route, PlanStep step, Proof? proof, CancellationToken cancellation)
+    {
+        if (proof is null) return await SendAsync(request, route, step, cancellation);
+        if (proof.Failure is { } why) return HttpAttempt.WithoutCredential(route.Endpoint, why);
+        proof.AddTo(request);
+        HttpAttempt attempt = await SendAsync(request, route, step, cancellation);
+        if (attempt.IsUnauthenticated) _options.Credential!.OnRefused(proof);
+        else if (attempt.Error is null) _options.Credential!.OnAccepted();
+        return attempt with { Proof = proof };
+    }
+
+    private async Task<HttpAttempt> SendAsync(HttpRequestMessage request, Route route, PlanStep step, CancellationToken cancellation)
     {
         ClientEndpoint endpoint = route.Endpoint;
         request.RequestUri = new Uri(endpoint.Url, request.RequestUri!.OriginalString);

@@ -9,6 +9,9 @@ public sealed record RaftKvClientOptions
     /// <summary>With this, every endpoint is spoken to with TLS. Without it only those of <c>https://</c> are, by this machine's CAs.</summary>
     public ClientTls? Tls { get; init; }
 
+    /// <summary>A password or tokens. Null: the client is the user that its certificate names, or nobody.</summary>
+    public ClientCredential? Credential { get; init; }
+
     /// <summary>For a whole request with all its attempts. Up to 60 s.</summary>
     public TimeSpan Timeout { get; init; } = TimeSpan.FromSeconds(5);
 

@@ -177,6 +177,13 @@ public sealed class RequestPlan
         return Retry(now + Math.Max(NextWait(), retryAfterMicros));
     }
 
+    /// <summary>The step's endpoint again, from <paramref name="now"/>. Nothing was applied there: the client needed a new token.</summary>
+    internal PlanStep Repeat(long now)
+    {
+        _askedInRound--;
+        return Retry(now);
+    }
+
     private static PlanStep Done(RequestOutcome outcome) => new(outcome);
 
     /// <summary>Not applied, unless an attempt may have been: a refusal speaks of one attempt only.</summary>
@@ -196,8 +203,7 @@ public sealed class RequestPlan
     {
         if (_wasLost || _kind != RequestKind.KeyedWrite || _keyedBy == _endpoint) return Fail();
         _keyedBy = _endpoint;
-        _askedInRound--;
-        return Retry(now) with { NeedsNewKey = true };
+        return Repeat(now) with { NeedsNewKey = true };
     }
 
     /// <summary>

@@ -38,6 +38,9 @@ public sealed record RequestError(string Code, int Status, string Detail, Client
     /// <summary>The server that answered is no RaftKv node.</summary>
     public const string NotRaftKv = "not-raftkv";
 
+    /// <summary>The token callback of <see cref="ClientCredential"/> has failed; this attempt was not sent.</summary>
+    public const string NoCredential = "no-credential";
+
     /// <summary>With the code <c>shard-busy</c>: the id of the operation that is in the way.</summary>
     public ulong? Operation { get; init; }
 

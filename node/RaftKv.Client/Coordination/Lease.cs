@@ -29,8 +29,8 @@ public sealed class Lease : IAsyncDisposable
     public TimeSpan Ttl { get; }
 
     /// <summary>
-    /// Fires when the lease can no longer be relied on: a node says that it has ended, or it is disposed, or nine tenths of its ttl have
-    /// passed since the last acknowledged renewal was sent. It is not renewed after that.
+    /// Fires when the lease can no longer be relied on: a node says that it has ended or refuses the client's password, or it is disposed,
+    /// or nine tenths of its ttl have passed since the last acknowledged renewal was sent. It is not renewed after that.
     /// </summary>
     public CancellationToken Lost => _lost.Token;
 
@@ -67,7 +67,11 @@ public sealed class Lease : IAsyncDisposable
                 }
                 catch (RaftKvException failure) when (failure.Error.Code != Contracts.ErrorCode.LeaseNotFound.Code)
                 {
-                    await _client.PauseAsync(Lost);
+                    // A wrong password stays wrong, and repeating it would slow down the user's logins from this host.
+                    bool isUnknown = failure.Error.Code == Contracts.ErrorCode.Unauthenticated.Code;
+                    if (isUnknown && _client.HasWrongCredential) throw;
+                    if (isUnknown || failure.Error.Code == RequestError.NoCredential) await Task.Delay(Until(_client.NowMicros + (_ttlMicros / 10)), _client.Time, Lost);
+                    else await _client.PauseAsync(Lost);
                 }
             }
         }

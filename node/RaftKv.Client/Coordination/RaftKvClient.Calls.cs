@@ -5,6 +5,8 @@ namespace RaftKv.Client;
 /// <content>What watches, leases and locks share.</content>
 public sealed partial class RaftKvClient
 {
+    internal bool HasWrongCredential => _options.Credential is { IsWrong: true };
+
     internal static byte[] BytesOf(string text) => s_strict.GetBytes(text);
 
     internal static string TextOf(byte[] bytes) => s_strict.GetString(bytes);

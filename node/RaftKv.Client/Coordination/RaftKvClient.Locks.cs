@@ -94,6 +94,7 @@ public sealed partial class RaftKvClient
     private async Task<Fence?> ContendAsync(Contender contender, string path, long deadline, CancellationToken cancellation)
     {
         HttpAttempt? telling = null;
+        long? refusedAt = null;
         for (int position = _preferred; ; position++)
         {
             long waitMicros = Math.Clamp(deadline - NowMicros, 0, MaxWaitMicros);
@@ -102,6 +103,13 @@ public sealed partial class RaftKvClient
             if (error.Code == ErrorCode.LockHeld.Code && waitMicros < MaxWaitMicros) return null;
             if (error.Code == ErrorCode.LeaseNotFound.Code) contender.Lease.GiveUp();
             bool mayPass = answer.MayPassLater || error.Code == ErrorCode.PlaceLost.Code || error.Code == ErrorCode.LockHeld.Code;
+            if (answer.IsUnauthenticated && _options.Credential is not null)
+            {
+                // A token may expire again and again while the contender waits. Two refusals in a short time are final.
+                mayPass = refusedAt is null || NowMicros - refusedAt > _plan.TimeoutMicros;
+                refusedAt = NowMicros;
+            }
+
             telling = answer.OrMoreTelling(telling, mayBeApplied: false);
             if (!mayPass || NowMicros - deadline >= _plan.TimeoutMicros) throw new RaftKvException(RequestOutcome.Rejected, telling.Error!);
             await Task.Delay(TimeSpan.FromMicroseconds(answer.RetryAfterMicros), _time, cancellation);
@@ -116,13 +124,14 @@ public sealed partial class RaftKvClient
     private async Task<HttpAttempt> AwaitTurnAsync(
         Contender contender, string path, Route route, long waitMicros, CancellationToken cancellation)
     {
+        var (proof, _) = await ProveAsync(NowMicros + _plan.TimeoutMicros, cancellation);
         string target = string.Create(CultureInfo.InvariantCulture, $"{path}?lease={contender.Lease.Id}&wait={waitMicros / 1e6:0.###}");
         PlanStep step = new RequestPlan(RequestKind.KeyedWrite, _plan, firstEndpoint: 0, seed: 0).Start(NowMicros);
         using HttpRequestMessage request = Writing(HttpMethod.Post, target, contender.Value);
         using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         Task<HttpAttempt>[] both =
         [
-            TryAsync(request, route, step with { AbandonAtMicros = step.AbandonAtMicros + waitMicros }, end.Token),
+            TryAsync(request, route, step with { AbandonAtMicros = step.AbandonAtMicros + waitMicros }, proof, end.Token),
             CheckQueueAsync(contender, path, route, end.Token),
         ];
         Task<HttpAttempt> first = await Task.WhenAny(both);

@@ -8,9 +8,12 @@ public sealed partial class RaftKvClient
 {
     /// <summary>
     /// The changes of a key or a prefix: in order, each once, without a gap. The watch begins when the enumeration does. If its node fails,
-    /// stops, loses the leader or falls silent, it goes on at another one, however long that takes.
+    /// stops, loses the leader or falls silent, it goes on at another one, however long that takes. If a node ends it because its
+    /// token is no longer good, it goes on with a new one.
     /// </summary>
-    /// <exception cref="WatchEndedException">The history was compacted, or a split has parted the keys.</exception>
+    /// <exception cref="WatchEndedException">
+    /// The history was compacted, a split has parted the keys, the user has lost the right, or the new credential is refused too.
+    /// </exception>
     /// <exception cref="RaftKvException">The watch could not begin within the client's timeout.</exception>
     public async IAsyncEnumerable<WatchChange> WatchAsync(
         WatchQuery query, [EnumeratorCancellation] CancellationToken cancellation = default)
@@ -20,9 +23,10 @@ public sealed partial class RaftKvClient
         string keys = $"{(query.IsPrefix ? "prefix" : "key")}={PercentEncode(query.Key.Span)}";
         string target = $"v1/watch?{keys}&progress={progress}{(query.WithPrevious ? "&prev" : "")}";
         ulong? seen = query.StartRevision == 0 ? null : query.StartRevision - 1;
+        bool isRenewed = false;
         for (int? next = null; ; await PauseAsync(end.Token))
         {
-            Run run = await RunAsync(RequestKind.Read, () => new EventRequest(target, seen), end.Token, first: next);
+            Run run = await RunAsync(RequestKind.Read, () => new EventRequest(target, seen), end.Token, first: next, mayRenew: !isRenewed);
             bool isFirst = next is null;
             next = run.Endpoint + 1;
             ClientEndpoint endpoint = run.Last.Endpoint;
@@ -32,6 +36,7 @@ public sealed partial class RaftKvClient
                 RaftKvException failure = FailureOf(run);
                 if (isFirst && failure.Error.Code != ErrorCode.RevisionCompacted.Code) throw failure;
                 if (!failure.MayPassLater) throw Ended(failure.Error, (ulong)(HttpAttempt.TryReadProblem(run.Last.Body)?.Limit ?? 0));
+                isRenewed = false; // The new token may expire before a node is back.
                 Reconnecting(failure.Error);
                 continue;
             }
@@ -45,9 +50,13 @@ public sealed partial class RaftKvClient
                 {
                     canceled = new RequestError(error.Code, error.Status, error.Detail, endpoint);
                     if (error.Retryable) break;
-                    throw Ended(canceled, data.ResumeAt);
+                    if (error.Code != ErrorCode.Unauthenticated.Code || isRenewed) throw Ended(canceled, data.ResumeAt);
+                    if (run.Last.Proof is { } stale) _options.Credential!.OnRefused(stale);
+                    isRenewed = true;
+                    break;
                 }
 
+                isRenewed = false;
                 if (name == "created") query.OnStatus?.Invoke(new WatchStatus(WatchState.Live, id, endpoint, null));
                 if (data.Events is { } events) yield return new WatchChange(id, [.. events.Select(change => change.ToEvent())]);
                 else if (query.WithProgress) yield return new WatchChange(id, []);

@@ -1,0 +1,125 @@
+using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
+using RaftKv.Contracts.Admin;
+
+namespace RaftKv.Client;
+
+/// <summary>Users, roles and authentication: <see cref="RaftKvClient.Users"/>. Most calls need the role root. Thread-safe.</summary>
+/// <remarks>
+/// A change whose answer is lost is Unknown, and is not repeated. An Applied one may name nodes that still go by the old rights, in
+/// <see cref="AccessChanged.Unconfirmed"/>.
+/// </remarks>
+public sealed class UserAdmin
+{
+    private const string Auth = "v1/admin/auth", Users = "v1/admin/users", Roles = "v1/admin/roles";
+
+    private readonly RaftKvClient _client;
+
+    internal UserAdmin(RaftKvClient client) => _client = client;
+
+    /// <summary>Gets a token for a password. It needs no credential.</summary>
+    public Task<AdminResult<LoginAnswer>> LoginAsync(string name, string password, CancellationToken cancellation = default)
+    {
+        byte[] body = JsonSerializer.SerializeToUtf8Bytes(new LoginRequest(name, password), AdminJson.Default.LoginRequest);
+        return _client.AskAsync(RequestKind.Read, () => Request(HttpMethod.Post, "v1/login", body), AdminJson.Default.LoginAnswer, cancellation);
+    }
+
+    /// <summary>Who a node takes this client for. Any user may ask.</summary>
+    public Task<AdminResult<CallerInfo>> WhoAmIAsync(CancellationToken cancellation = default) =>
+        LookAsync("v1/whoami", AdminJson.Default.CallerInfo, cancellation);
+
+    public Task<AdminResult<AuthInfo>> GetAuthAsync(CancellationToken cancellation = default) =>
+        LookAsync(Auth, AdminJson.Default.AuthInfo, cancellation);
+
+    /// <summary>Needs the user root with the role root, and every node up.</summary>
+    public Task<AdminResult<AccessChanged>> EnableAuthAsync(CancellationToken cancellation = default) =>
+        ChangeAsync(HttpMethod.Patch, Auth, new AuthRequest(Enabled: true), AdminJson.Default.AuthRequest, cancellation);
+
+    public Task<AdminResult<AccessChanged>> DisableAuthAsync(CancellationToken cancellation = default) =>
+        ChangeAsync(HttpMethod.Patch, Auth, new AuthRequest(Enabled: false), AdminJson.Default.AuthRequest, cancellation);
+
+    /// <summary>A node refuses users when no leader has confirmed its copy of the rights for so long. Zero: never.</summary>
+    public Task<AdminResult<AccessChanged>> SetMaxAgeAsync(TimeSpan age, CancellationToken cancellation = default) => ChangeAsync(
+        HttpMethod.Patch, Auth, new AuthRequest(MaxAgeMillis: (long)Math.Ceiling(age.TotalMilliseconds)), AdminJson.Default.AuthRequest, cancellation);
+
+    /// <summary>Ends all of the cluster's own tokens.</summary>
+    public Task<AdminResult<AccessChanged>> RotateKeyAsync(CancellationToken cancellation = default) =>
+        ChangeAsync(HttpMethod.Post, $"{Auth}/rotate-key", [], cancellation);
+
+    /// <param name="issuer">Null: the cluster takes no OIDC tokens.</param>
+    public Task<AdminResult<AccessChanged>> SetOidcAsync(OidcIssuer? issuer, CancellationToken cancellation = default) => issuer is null
+        ? ChangeAsync(HttpMethod.Delete, $"{Auth}/oidc", [], cancellation)
+        : ChangeAsync(HttpMethod.Put, $"{Auth}/oidc", issuer, AdminJson.Default.OidcIssuer, cancellation);
+
+    /// <summary>Refuses every certificate of a key, also later ones.</summary>
+    /// <param name="keyId">As <see cref="Contracts.Tls.ShownCertificate.KeyId"/> has it.</param>
+    public Task<AdminResult<AccessChanged>> RevokeCertificatesAsync(string keyId, CancellationToken cancellation = default) =>
+        ChangeAsync(HttpMethod.Put, PathOf($"{Auth}/revoked", keyId), [], cancellation);
+
+    public Task<AdminResult<AccessChanged>> RestoreCertificatesAsync(string keyId, CancellationToken cancellation = default) =>
+        ChangeAsync(HttpMethod.Delete, PathOf($"{Auth}/revoked", keyId), [], cancellation);
+
+    public Task<AdminResult<UserInfos>> ListUsersAsync(CancellationToken cancellation = default) =>
+        LookAsync(Users, AdminJson.Default.UserInfos, cancellation);
+
+    /// <summary>Users may read themselves.</summary>
+    public Task<AdminResult<UserInfo>> GetUserAsync(string name, CancellationToken cancellation = default) =>
+        LookAsync(PathOf(Users, name), AdminJson.Default.UserInfo, cancellation);
+
+    /// <param name="password">Null: the user comes only by certificate or OIDC.</param>
+    public Task<AdminResult<AccessChanged>> AddUserAsync(string name, string? password, CancellationToken cancellation = default) =>
+        ChangeAsync(HttpMethod.Post, Users, new NewUserRequest(name, password), AdminJson.Default.NewUserRequest, cancellation);
+
+    public Task<AdminResult<AccessChanged>> ChangeUserAsync(string name, UserRequest change, CancellationToken cancellation = default) =>
+        ChangeAsync(HttpMethod.Patch, PathOf(Users, name), change, AdminJson.Default.UserRequest, cancellation);
+
+    public Task<AdminResult<AccessChanged>> DeleteUserAsync(string name, CancellationToken cancellation = default) =>
+        ChangeAsync(HttpMethod.Delete, PathOf(Users, name), [], cancellation);
+
+    public Task<AdminResult<AccessChanged>> GrantRoleAsync(string user, string role, CancellationToken cancellation = default) =>
+        ChangeAsync(HttpMethod.Post, $"{PathOf(Users, user)}/grant", new RoleRequest(role), AdminJson.Default.RoleRequest, cancellation);
+
+    public Task<AdminResult<AccessChanged>> RevokeRoleAsync(string user, string role, CancellationToken cancellation = default) =>
+        ChangeAsync(HttpMethod.Post, $"{PathOf(Users, user)}/revoke", new RoleRequest(role), AdminJson.Default.RoleRequest, cancellation);
+
+    /// <summary>The roles that were added. The built-in ones are not listed.</summary>
+    public Task<AdminResult<RoleInfos>> ListRolesAsync(CancellationToken cancellation = default) =>
+        LookAsync(Roles, AdminJson.Default.RoleInfos, cancellation);
+
+    /// <summary>Users may read their own roles.</summary>
+    public Task<AdminResult<RoleInfo>> GetRoleAsync(string name, CancellationToken cancellation = default) =>
+        LookAsync(PathOf(Roles, name), AdminJson.Default.RoleInfo, cancellation);
+
+    public Task<AdminResult<AccessChanged>> AddRoleAsync(string name, CancellationToken cancellation = default) =>
+        ChangeAsync(HttpMethod.Post, Roles, new RoleRequest(name), AdminJson.Default.RoleRequest, cancellation);
+
+    /// <summary>Also takes it from its users.</summary>
+    public Task<AdminResult<AccessChanged>> DeleteRoleAsync(string name, CancellationToken cancellation = default) =>
+        ChangeAsync(HttpMethod.Delete, PathOf(Roles, name), [], cancellation);
+
+    /// <summary>Replaces the role's right on exactly these keys, if it has one.</summary>
+    public Task<AdminResult<AccessChanged>> GrantKeysAsync(string role, KeyAccess right, CancellationToken cancellation = default) =>
+        ChangeAsync(HttpMethod.Post, $"{PathOf(Roles, role)}/grant", right, AdminJson.Default.KeyAccess, cancellation);
+
+    /// <summary>The keys must be exactly those of a grant.</summary>
+    public Task<AdminResult<AccessChanged>> RevokeKeysAsync(string role, KeyAccess keys, CancellationToken cancellation = default) =>
+        ChangeAsync(HttpMethod.Post, $"{PathOf(Roles, role)}/revoke", keys, AdminJson.Default.KeyAccess, cancellation);
+
+    /// <summary>These three names would make it the path of another call.</summary>
+    private static string PathOf(string folder, string name) => name is "" or "." or ".."
+        ? throw new ArgumentException($"the name '{name}' must not be empty, '.' or '..'")
+        : $"{folder}/{Uri.EscapeDataString(name)}";
+
+    private static HttpRequestMessage Request(HttpMethod method, string target, byte[] body) =>
+        new(method, target) { Content = new WriteContent(body) { Headers = { ContentType = new("application/json") } } };
+
+    private Task<AdminResult<T>> LookAsync<T>(string target, JsonTypeInfo<T> type, CancellationToken cancellation)
+        where T : class => _client.AskAsync(RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, target), type, cancellation);
+
+    private Task<AdminResult<AccessChanged>> ChangeAsync<T>(
+        HttpMethod method, string target, T change, JsonTypeInfo<T> type, CancellationToken cancellation) =>
+        ChangeAsync(method, target, JsonSerializer.SerializeToUtf8Bytes(change, type), cancellation);
+
+    private Task<AdminResult<AccessChanged>> ChangeAsync(HttpMethod method, string target, byte[] body, CancellationToken cancellation) =>
+        _client.AskAsync(RequestKind.Write, () => Request(method, target, body), AdminJson.Default.AccessChanged, cancellation);
+}
