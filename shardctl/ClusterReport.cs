@@ -25,7 +25,7 @@ internal static class ClusterReport
     {
         IReadOnlyList<EndpointAnswer> answers = await AskAsync(client, endpoints, cancellation);
         ClientEndpoint node = answers.First(answer => answer.Status is not null).Endpoint;
-        StatusOutput status = Compose(answers) with { Operations = await TryAskOperationsAsync(client, node, cancellation) };
+        StatusOutput status = await WithOperationsAsync(Compose(answers), client, node, cancellation);
         if (status.Operations is null) return status;
 
         using RaftKvClient controller = ClusterAccess.Of(client).Connect([node], ControllerTimeout);
@@ -80,6 +80,8 @@ internal static class ClusterReport
         return new StatusOutput(statuses.Values.First().ClusterId, problems.IsEmpty, problems, nodes, shards, diagnosis.Warnings())
         {
             Sequence = SequenceOf(statuses, shards),
+            AuthEnabled = statuses.Values.All(status => status.Security is { AuthEnabled: true }),
+            HasTls = statuses.Values.Any(status => status.Security?.Clients is not null),
         };
     }
 
@@ -95,17 +97,17 @@ internal static class ClusterReport
     private static IEnumerable<NodeMember> MembersIn(IEnumerable<EndpointAnswer> answers) =>
         answers.SelectMany(answer => answer.Nodes?.Nodes ?? []);
 
-    /// <summary>Null for a node of a release without the controller.</summary>
-    private static async Task<IReadOnlyList<OperationInfo>?> TryAskOperationsAsync(
-        NodeClient client, ClientEndpoint node, CancellationToken cancellation)
+    /// <summary>They stay null for a node of a release without the controller, and for a user who may not monitor.</summary>
+    private static async Task<StatusOutput> WithOperationsAsync(
+        StatusOutput status, NodeClient client, ClientEndpoint node, CancellationToken cancellation)
     {
         try
         {
-            return (await client.OpenOperationsAsync(node, cancellation)).Operations;
+            return status with { Operations = (await client.OpenOperationsAsync(node, cancellation)).Operations };
         }
-        catch (NodeUnreachableException)
+        catch (NodeUnreachableException failure)
         {
-            return null;
+            return status with { Denial = failure.IsDenied ? failure.Message : null };
         }
     }
 

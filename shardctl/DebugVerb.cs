@@ -31,7 +31,7 @@ internal static class DebugVerb
     private static async Task<int> RunAsync(Screen screen, ParseResult result, ulong shard, CancellationToken cancellation)
     {
         bool isJson = GlobalOptions.IsJson(result);
-        using NodeClient client = GlobalOptions.NodeClientOf(result);
+        using NodeClient client = await GlobalOptions.NodeClientOfAsync(result);
         IReadOnlyList<EndpointAnswer> answers = await ClusterReport.AskAsync(client, GlobalOptions.EndpointsOf(result), cancellation);
         string[] holders = HoldersOf(answers, shard);
         if (holders.Length == 0) throw new CommandException(ExitCode.NotFound, $"there is no shard {shard}");
@@ -64,7 +64,7 @@ internal static class DebugVerb
         }
         catch (NodeUnreachableException exception)
         {
-            return new DebugNodeOutput(node, null, exception.Message);
+            return exception.IsDenied ? throw new CommandException(ExitCode.Denied, exception.Message) : new DebugNodeOutput(node, null, exception.Message);
         }
         catch (JsonException)
         {

@@ -38,7 +38,8 @@ internal static class GlobalOptions
         DefaultValueFactory = _ => 5,
     };
 
-    public static readonly IReadOnlyList<Option> All = [Endpoints, ClusterAccess.TlsDirectory, Output, Seconds];
+    public static readonly IReadOnlyList<Option> All =
+        [Endpoints, ClusterAccess.TlsDirectory, Login.UserName, Login.PasswordFile, Login.TokenFile, Output, Seconds];
 
     public static void AddTo(Command command)
     {
@@ -97,4 +98,16 @@ internal static class GlobalOptions
 
     /// <summary>Asks single nodes, as the options say.</summary>
     public static NodeClient NodeClientOf(ParseResult result) => ClusterAccess.Of(result).NewNodeClient(TimeoutOf(result));
+
+    /// <summary>The same for a verb that asks all nodes. One node judges a password first, so that a wrong one does not go to all.</summary>
+    public static async Task<NodeClient> NodeClientOfAsync(ParseResult result)
+    {
+        if (Invocation.Of(result).Login is { User: not null })
+        {
+            using RaftKvClient client = KeyArgument.Connect(result, EndpointsOf(result));
+            if (await client.Users.WhoAmIAsync() is { Error: { Status: 401 } refusal }) throw new CommandException(ExitCode.Denied, $"{refusal}");
+        }
+
+        return NodeClientOf(result);
+    }
 }

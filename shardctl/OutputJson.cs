@@ -51,7 +51,16 @@ internal sealed record DeleteOutput(string? Key, string? KeyBase64, bool Deleted
 /// <param name="Operations">The open ones. Null if the node that was asked does not say.</param>
 internal sealed record StatusOutput(
     string? ClusterId, bool Healthy, ImmutableArray<string> Problems, ImmutableArray<NodeOutput> Nodes, ImmutableArray<ShardOutput> Shards,
-    ImmutableArray<string> Warnings, IReadOnlyList<OperationInfo>? Operations = null, SequenceOutput? Sequence = null);
+    ImmutableArray<string> Warnings, IReadOnlyList<OperationInfo>? Operations = null, SequenceOutput? Sequence = null)
+{
+    /// <summary>True only if every node that answers says so.</summary>
+    public bool AuthEnabled { get; init; }
+
+    internal bool HasTls { get; init; }
+
+    /// <summary>Why the user may not see the operations; null if it may.</summary>
+    internal string? Denial { get; init; }
+}
 
 /// <summary>Only of a cluster whose shards share one sequence of revisions.</summary>
 internal sealed record SequenceOutput(string? Sequencer, ulong Revision);

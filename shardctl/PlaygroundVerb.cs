@@ -13,7 +13,7 @@ internal static class PlaygroundVerb
     private static readonly Option<int> s_shards = new("--shards") { CustomParser = GlobalOptions.WholeNumber, Description = "Into how many shards the keys are divided. [default: 1]", HelpName = "N" };
     private static readonly Option<int> s_replicas = new("--replicas") { CustomParser = GlobalOptions.WholeNumber, Description = "How many nodes keep a copy of each shard. [default: 3, or the number of nodes]", HelpName = "N" };
     private static readonly Option<int> s_clientPort = new("--client-port") { CustomParser = GlobalOptions.WholeNumber, Description = "The first node's port for clients; each further node is 10 above, peers one above clients. [default: 2379]", HelpName = "PORT" };
-    private static readonly Option<bool> s_secure = new("--secure") { Description = "Make certificates, and speak only TLS." };
+    private static readonly Option<bool> s_secure = new("--secure") { Description = "Make certificates and the user root, speak only TLS, and turn authentication on." };
     private static readonly Option<string> s_dataDirectory = new Option<string>("--data-dir") { Description = "Where the nodes keep their data. What is there already is resumed, with the flags it was made with.", HelpName = "DIR", DefaultValueFactory = _ => ".data" }.AsPath();
 
     public static Command Create(Screen screen)

@@ -35,6 +35,8 @@ internal static class Program
             bool mayTakeKey = verb.Arguments.Count > 0 && !verb.Options.Contains(Change.Wait);
             string hint = Spelling.Suggest(unknown, OptionsOf(verb))
                 + (mayTakeKey ? " A key or value that begins with '-' stands after '--'." : "");
+            if (unknown.StartsWith("--password=", StringComparison.Ordinal) || unknown.StartsWith("--token=", StringComparison.Ordinal))
+                unknown = unknown.Split('=')[0]; // The rest is a secret.
             screen.Complain($"Unrecognized option '{unknown}'.{hint} See {PathOf(verb)} --help.");
             return ExitCode.Usage;
         }
@@ -47,7 +49,7 @@ internal static class Program
 
         try
         {
-            return await result.InvokeAsync(new InvocationConfiguration { EnableDefaultExceptionHandler = false, ProcessTerminationTimeout = null, Output = screen.Out, Error = screen.Error });
+            return await result.InvokeAsync(new Invocation(screen, result) { EnableDefaultExceptionHandler = false, ProcessTerminationTimeout = null, Output = screen.Out, Error = screen.Error });
         }
         catch (CommandException exception)
         {
@@ -93,6 +95,9 @@ internal static class Program
         root.Subcommands.Add(ConfigVerb.Create(screen));
         root.Subcommands.Add(OperationVerb.Create(screen));
         root.Subcommands.Add(CertVerb.Create(screen));
+        root.Subcommands.Add(UserVerb.Create(screen));
+        root.Subcommands.Add(RoleVerb.Create(screen));
+        root.Subcommands.Add(AuthVerb.Create(screen));
         root.Subcommands.Add(DebugVerb.Create(screen));
         foreach (Command command in (Command[])[InspectVerb.Create(screen), VerifyVerb.Create(screen)])
         {

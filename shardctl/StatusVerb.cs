@@ -22,7 +22,7 @@ internal static class StatusVerb
     {
         bool isJson = GlobalOptions.IsJson(result);
         IReadOnlyList<ClientEndpoint> endpoints = GlobalOptions.EndpointsOf(result);
-        using NodeClient client = GlobalOptions.NodeClientOf(result);
+        using NodeClient client = await GlobalOptions.NodeClientOfAsync(result);
         if (result.GetValue(Watch))
         {
             using StopSignals signals = new();
@@ -53,6 +53,7 @@ internal static class StatusVerb
         string unasked = string.Join(", ", status.Nodes.Where(node => node.State == ClusterReport.Unknown).Select(node => node.Name));
         if (unasked.Length > 0)
             screen.Line($"\nNot asked: {unasked}. Name all nodes in --endpoints or {GlobalOptions.EndpointsVariable} to see them.");
+        if (status.Denial is { } denial) screen.Line($"\nOpen operations and the controller's view of the nodes are not shown: {denial}");
         foreach (string warning in status.Warnings) screen.Line($"\nWarning: {warning}", "yellow");
     }
 
@@ -68,6 +69,8 @@ internal static class StatusVerb
             [.. status.Shards.Select(ShardRow)],
             "epoch", "on disk", "revision", "term", "data", "replicas");
         if (status.Sequence is { } sequence) screen.Line($"\nAll shards share one sequence, at revision {sequence.Revision}. Sequencer: {sequence.Sequencer ?? "none"}.");
+        if (status.AuthEnabled) screen.Line("\nAuthentication is on.");
+        else if (status.HasTls) screen.Line("\nAuthentication is off: every client that the nodes admit may do everything. 'shardctl auth enable' turns it on.");
         if (status.Operations is not { Count: > 0 } open) return;
         screen.Line();
         OperationText.DrawTable(screen, open);

@@ -79,7 +79,7 @@ public sealed class ClientCredential
         using CancellationTokenSource patience = new(timeout, time);
         try
         {
-            string? header = BearerOf(await _getToken!(patience.Token).WaitAsync(patience.Token));
+            string? header = BearerOf(await Task.Run(() => _getToken!(patience.Token)).WaitAsync(patience.Token));
             return new Proof(header, header is null ? $"the callback's token {BadToken}" : null);
         }
         catch (Exception failure) when (failure is not OutOfMemoryException)

@@ -1,4 +1,6 @@
 using System.CommandLine;
+using RaftKv.Client;
+using RaftKv.Contracts.Admin;
 
 namespace RaftKv.Shardctl.Cluster;
 
@@ -17,8 +19,20 @@ internal static class NodeVerb
             Session.Verb(screen, list, ListAsync),
             Change.Verb(screen, drain, (session, isDryRun) => session.Client.DrainNodeAsync(session.Line.GetValue(node)!, isDryRun)),
             Change.Verb(screen, undrain, (session, isDryRun) => session.Client.UndrainNodeAsync(session.Line.GetValue(node)!, isDryRun)),
-            Change.Verb(screen, remove, (session, isDryRun) => session.Client.RemoveNodeAsync(session.Line.GetValue(node)!, isDryRun)),
+            Change.Verb(screen, remove, (session, isDryRun) => RemoveAsync(session, session.Line.GetValue(node)!, isDryRun)),
         };
+    }
+
+    /// <summary>A removed node keeps its certificate and the key of the tokens. Ask first, because it may be the only endpoint.</summary>
+    private static async Task<AdminResult<OperationInfo>> RemoveAsync(Session session, string node, bool isDryRun)
+    {
+        bool hasKey = (await session.Client.Users.WhoAmIAsync()).Value is { AuthEnabled: true };
+        AdminResult<OperationInfo> removal = await session.Client.RemoveNodeAsync(node, isDryRun);
+        if (removal.Value is null) return removal;
+        if (session.Endpoints.Any(endpoint => endpoint.IsTls))
+            session.Screen.Error.WriteLine($"{node} keeps its certificate. Once it is removed, run 'shardctl cert revoke DIR/{node}', unless other nodes share it.");
+        if (hasKey) session.Screen.Error.WriteLine($"{node} keeps the key of the tokens. Once it is removed, run 'shardctl auth rotate-key'.");
+        return removal;
     }
 
     private static async Task ListAsync(Session session) =>

@@ -39,6 +39,7 @@ internal sealed class OperationWait(Session session, NodeInfos cluster) : IDispo
                 AdminResult<OperationInfo> seen = await _client.GetOperationAsync(last.Id, end.Token);
                 (last, error) = (seen.Value ?? last, seen.Error);
                 if (error?.Code == ErrorCode.NoSuchOperation.Code) return (last, error.Detail);
+                if (error is { Status: 401 or 403 }) return (last, $"operation {last.Id} goes on, but cannot be followed: {error.Detail}");
             }
 
             return (last, null);

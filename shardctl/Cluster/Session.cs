@@ -32,8 +32,10 @@ internal sealed class Session(Screen screen, ParseResult line) : IDisposable
     }
 
     /// <summary>Throws <see cref="CommandException"/> if there is no answer.</summary>
-    public T ValueOf<T>(AdminResult<T> result)
-        where T : class => result.Value ?? throw Failure(result.Outcome, result.Error!);
+    /// <param name="look">The verb that shows whether a change was made.</param>
+    /// <param name="feature">What a release lacks that does not know the call.</param>
+    public T ValueOf<T>(AdminResult<T> result, string look = "op list", string feature = "the controller")
+        where T : class => result.Value ?? throw Failure(result.Outcome, result.Error!, look, feature);
 
     /// <summary>Writes the document with <c>-o json</c>, and else lets <paramref name="draw"/> show it.</summary>
     public void Show<T>(T document, JsonTypeInfo<T> type, Action<Screen, T> draw)
@@ -44,14 +46,14 @@ internal sealed class Session(Screen screen, ParseResult line) : IDisposable
 
     public void Dispose() => Client.Dispose();
 
-    private CommandException Failure(RequestOutcome outcome, RequestError error)
+    private CommandException Failure(RequestOutcome outcome, RequestError error, string look, string feature)
     {
         Command command = line.CommandResult.Command;
         string verb = $"{command.Parents.First().Name} {command.Name}";
         if (outcome == RequestOutcome.Unknown)
-            return new(ExitCode.OutcomeUnknown, $"{verb}: outcome unknown ({error}); look at 'shardctl op list' before you repeat it");
+            return new(ExitCode.OutcomeUnknown, $"{verb}: outcome unknown ({error}); look at 'shardctl {look}' before you repeat it");
         return error.Code == ErrorCode.NoSuchRoute.Code
-            ? new(ExitCode.Unhealthy, $"{verb}: {error.Endpoint} runs a release without the controller; upgrade all nodes first")
+            ? new(ExitCode.Unhealthy, $"{verb}: {error.Endpoint} runs a release without {feature}; upgrade all nodes first")
             : Outcomes.Failure(outcome, error, verb, Endpoints);
     }
 }

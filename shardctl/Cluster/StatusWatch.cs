@@ -14,7 +14,7 @@ internal sealed class StatusWatch(Screen screen, NodeClient client, IReadOnlyLis
     private StatusOutput? _last;
     private string _shown = "";
 
-    /// <summary>Throws <see cref="CommandException"/> if no node answers the first time. Later it waits for one to come back.</summary>
+    /// <summary>Throws <see cref="CommandException"/> if it is denied, or no node answers the first time. Later it waits for one to come back.</summary>
     public async Task RunAsync(CancellationToken stop)
     {
         using PeriodicTimer timer = new(LookEvery);
@@ -35,7 +35,7 @@ internal sealed class StatusWatch(Screen screen, NodeClient client, IReadOnlyLis
         {
             _last = await LookAsync(stop);
         }
-        catch (CommandException silence) when (_last is not null)
+        catch (CommandException silence) when (_last is not null && silence.ExitCode != ExitCode.Denied)
         {
             if (IsNews(silence.Message)) screen.Complain(silence.Message);
             return;
@@ -73,7 +73,7 @@ internal sealed class StatusWatch(Screen screen, NodeClient client, IReadOnlyLis
         {
             return await ClusterReport.LookAsync(client, endpoints, stop);
         }
-        catch (CommandException) when (_last is not null)
+        catch (CommandException silence) when (_last is not null && silence.ExitCode != ExitCode.Denied)
         {
             ClientEndpoint[] others = [.. ClusterReport.EndpointsOf(_last.Nodes.Select(node => node.ClientUrl)).Except(endpoints)];
             if (others.Length == 0) throw;
@@ -93,6 +93,7 @@ internal sealed class StatusWatch(Screen screen, NodeClient client, IReadOnlyLis
         .. status.Nodes.Select(node => $"{node.Name} {node.State} {StatusVerb.StateOf(node).Text} {node.Replicas} {node.Release}"),
         .. status.Shards.Select(shard => $"{shard.Id} {shard.Version}.{shard.ConfVersion} {shard.Leader}"),
         .. (status.Operations ?? []).Select(operation => $"{operation.Id} {operation.State} {OperationText.Progress(operation)}"),
+        $"{status.AuthEnabled}",
         .. status.Problems,
         .. status.Warnings,
     ]);

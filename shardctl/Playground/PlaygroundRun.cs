@@ -42,6 +42,7 @@ internal sealed class PlaygroundRun(
                 await WaitUntilReadyAsync(
                     taken => say($"{starting}: {taken} of {PlaygroundSettings.Plural(settings.Shards, "shard")} ready"),
                     screen.IsTerminal ? say : text.Waiting, signals.Stop);
+                if (settings.Secure) await PlaygroundRoot.EnableAsync(access, [.. nodes.Select(node => node.Client)], StartPatience, signals.Stop);
                 return true;
             });
             text.Welcome(_clock.Elapsed, nodes.Select(node => (node, IsUp: _started.Any(started => started.Node == node && !started.Exited.IsCompleted))));

@@ -27,7 +27,14 @@ internal sealed class PlaygroundText(Screen screen, PlaygroundSettings settings,
         screen.Line();
         screen.Line("Let shardctl know all nodes, so that it still works when one is down:");
         Command($"export SHARDCTL_ENDPOINTS={string.Join(',', nodes.Select(node => node.Node.Client))}");
-        if (settings.Secure) Command($"export {ClusterAccess.DirectoryVariable}={ShellWord.Quote(root)}");
+        if (settings.Secure)
+        {
+            Command($"export {ClusterAccess.DirectoryVariable}={ShellWord.Quote(root)}");
+            screen.Line();
+            screen.Line("Authentication is on, and that certificate makes you root. To add a user with a password:");
+            Command("shardctl user add alice; shardctl role add app --readwrite app/; shardctl user grant alice app");
+        }
+
         screen.Line();
         screen.Line("Ctrl-C stops the nodes. What happens to them is shown here.");
     }

@@ -44,6 +44,9 @@ public sealed class Screen
 
     public bool IsTerminal => _terminal is not null;
 
+    /// <summary>Asks a question, and reads the answer without echo. Null if standard input is no terminal.</summary>
+    public Func<string, string>? AskSecret { get; init; }
+
     private bool IsOfProcess { get; init; }
 
     /// <summary>Whether nobody reads standard output any more, so that long work for it can end. Writing does not tell.</summary>
@@ -58,6 +61,7 @@ public sealed class Screen
         !Console.IsErrorRedirected && AnsiConsole.Console.Profile.Capabilities.ColorSystem != ColorSystem.NoColors)
     {
         IsOfProcess = true,
+        AskSecret = Console.IsInputRedirected ? null : SecretPrompt.Ask,
     };
 
     /// <summary>Writes a line and never wraps it, so that a command in it can be copied.</summary>

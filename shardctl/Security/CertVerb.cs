@@ -30,7 +30,7 @@ internal static class CertVerb
         Argument<string[]> nodes = Many("node", "NAME=HOST,… with the names and addresses by which clients reach it. NAME,NAME=… makes one for several nodes.");
         Argument<string[]> users = Many("user", "A user's name.");
         Argument<string[]> names = new("name") { Description = "Folders of the directory. [default: all]", Arity = ArgumentArity.ZeroOrMore };
-        return new Command("cert", "Make and renew the certificates of nodes and users.")
+        return new Command("cert", "Make, renew and revoke the certificates of nodes and users.")
         {
             Verb(screen, new("init", "Make a CA, and a folder of certificates for each node and for root.") { s_directory, nodes, s_days }, (folder, line) =>
             {
@@ -69,6 +69,7 @@ internal static class CertVerb
                 return "Copy ca.crt to every node and user. Nodes then close the connections of old certificates.";
             }),
             Verb(screen, new("list", "Show the certificates, and when they expire.") { s_directory }, (_, _) => null),
+            RevokeVerb.Create(screen),
         };
     }
 

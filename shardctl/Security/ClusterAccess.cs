@@ -5,7 +5,7 @@ using RaftKv.Contracts.Tls;
 namespace RaftKv.Shardctl.Security;
 
 /// <summary>How shardctl proves to a cluster who it is, and the cluster to it.</summary>
-internal sealed record ClusterAccess(ClientTls? Tls)
+internal sealed record ClusterAccess(ClientTls? Tls, ClientCredential? Credential = null)
 {
     public const string DirectoryVariable = "SHARDCTL_TLS_DIR";
     private const string AuthorityVariable = "SHARDCTL_CACERT", CertificateVariable = "SHARDCTL_CERT", KeyVariable = "SHARDCTL_KEY";
@@ -23,18 +23,24 @@ internal sealed record ClusterAccess(ClientTls? Tls)
         : Array.Find([AuthorityVariable, CertificateVariable, KeyVariable, DirectoryVariable], name => Variable(name) is not null);
 
     /// <summary>Throws <see cref="CommandException"/>.</summary>
-    public static ClusterAccess Of(ParseResult line)
+    public static ClusterAccess Of(ParseResult line) => new(TlsIn(line), Invocation.Of(line).Login?.Credential);
+
+    /// <summary>The value of the header Authorization; null without a password or token. Throws <see cref="CommandException"/>.</summary>
+    public static string? AuthorizationIn(ParseResult line) => Invocation.Of(line).Login?.Authorization;
+
+    /// <summary>Throws <see cref="CommandException"/>.</summary>
+    public static ClientTls? TlsIn(ParseResult line)
     {
         string? source = TlsSourceIn(line);
         try
         {
-            return new(source switch
+            return source switch
             {
                 null => null,
                 AuthorityVariable or CertificateVariable or KeyVariable =>
                     ClientTls.FromFiles(Variable(AuthorityVariable), Variable(CertificateVariable), Variable(KeyVariable)),
                 _ => ClientTls.FromDirectory(line.GetValue(TlsDirectory) ?? Variable(DirectoryVariable)!),
-            });
+            };
         }
         catch (CertificateException wrong)
         {
@@ -42,15 +48,16 @@ internal sealed record ClusterAccess(ClientTls? Tls)
         }
     }
 
-    public static ClusterAccess Of(NodeClient client) => new(client.Tls);
+    public static ClusterAccess Of(NodeClient client) => new(client.Tls, client.Credential);
 
-    public NodeClient NewNodeClient(TimeSpan timeout) => new(timeout, Tls);
+    public NodeClient NewNodeClient(TimeSpan timeout) => new(timeout, Tls) { Credential = Credential };
 
-    public RaftKvClientOptions OptionsFor(IReadOnlyList<ClientEndpoint> endpoints, TimeSpan timeout) => new() { Endpoints = endpoints, Timeout = timeout, Tls = Tls };
+    public RaftKvClientOptions OptionsFor(IReadOnlyList<ClientEndpoint> endpoints, TimeSpan timeout) =>
+        new() { Endpoints = endpoints, Timeout = timeout, Tls = Tls, Credential = Credential };
 
     /// <summary>The client does not wait for a cluster that is not there.</summary>
     public RaftKvClient Connect(IReadOnlyList<ClientEndpoint> endpoints, TimeSpan timeout) => new(OptionsFor(endpoints, timeout) with { FailWhenNoneListens = true });
 
     /// <summary>A script that passes on an unset variable makes an empty one.</summary>
-    private static string? Variable(string name) => Environment.GetEnvironmentVariable(name) is { Length: > 0 } value ? value : null;
+    public static string? Variable(string name) => Environment.GetEnvironmentVariable(name) is { Length: > 0 } value ? value : null;
 }

@@ -135,6 +135,29 @@ public sealed class PlaygroundTests : IDisposable
         Assert.Equal(0, await second.EndAsync());
     }
 
+    [Fact, Trait("Stage", "long")]
+    public async Task A_secure_one_has_root_and_authentication_sees_a_node_come_back_and_resumes()
+    {
+        int port = Shardctl.PlaygroundPort();
+        string[] root = ["--endpoints", $"https://127.0.0.1:{port + 10}", "--tls-dir", Path.Combine(_directory, "certs", "root")];
+        using Job first = Playground("--client-port", $"{port}", "--shards", "2", "--secure");
+        await first.LineAsync($"export SHARDCTL_TLS_DIR={root[^1]}");
+        Assert.Contains("Authentication is on.", (await RunAsync(["status", .. root])).Out, StringComparison.Ordinal);
+        Assert.Equal(0, (await RunAsync(["put", "greeting", "hello", .. root])).ExitCode);
+
+        using Job killed = Shell($"kill -9 {ProcessIdOf(1)}");
+        using Job restarted = Shell($"{(await first.LineAsync("--name n1")).Trim()} wait");
+        await first.LineAsync("n1 is back");
+        using Job interrupt = Shell($"kill -INT {first.Id}; kill {ProcessIdOf(1)}");
+        Assert.Equal((0, 0), (await first.EndAsync(), await restarted.EndAsync()));
+
+        using Job second = Playground();
+        await second.LineAsync("Authentication is on");
+        Assert.Equal((0, "hello"), await RunAsync(["get", "greeting", .. root]));
+        using Job terminate = Shell($"kill -TERM {second.Id}");
+        Assert.Equal(0, await second.EndAsync());
+    }
+
     private int ProcessIdOf(int node) => int.Parse(File.ReadAllText(Path.Combine(_directory, $"n{node}", "node.pid")), CultureInfo.InvariantCulture);
 
     /// <summary>

@@ -12,11 +12,14 @@ internal static class Shardctl
 
     public static Task<Ended> RunAsync(params string[] arguments) => RunAsync("", arguments);
 
-    public static async Task<Ended> RunAsync(string input, string[] arguments)
+    /// <param name="typed">The answers to its prompts. Without any, standard input is no terminal.</param>
+    public static async Task<Ended> RunAsync(string input, string[] arguments, string[]? typed = null)
     {
+        Queue<string> answers = new(typed ?? []);
         using MemoryStream output = new();
         using MemoryStream error = new();
-        int exitCode = await Program.RunAsync(arguments, new Screen("shardctl", new MemoryStream(Encoding.UTF8.GetBytes(input)), output, error));
+        Screen screen = new("shardctl", new MemoryStream(Encoding.UTF8.GetBytes(input)), output, error) { AskSecret = answers.Count == 0 ? null : _ => answers.Dequeue() };
+        int exitCode = await Program.RunAsync(arguments, screen);
         return new Ended(exitCode, Encoding.UTF8.GetString(output.ToArray()), Encoding.UTF8.GetString(error.ToArray()));
     }
 

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using RaftKv.Client;
 using RaftKv.Node.Tests.Support;
 
@@ -39,16 +40,37 @@ public sealed class TlsTests
     }
 
     [Fact, Trait("Stage", "long")]
-    public async Task A_plain_cluster_moves_to_TLS_grows_and_changes_its_CA_without_a_failed_request()
+    public async Task A_plain_cluster_of_release_1_1_moves_to_TLS_and_users_grows_and_changes_its_CA_without_a_failed_request()
     {
-        await using TestCluster cluster = await TestCluster.StartAsync(3, 2);
+        string released = await BuildRelease11Async();
+        await using TestCluster cluster = TestCluster.Make(3, 2);
+        foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: released);
+        await cluster.WaitReadyAsync();
         SecureCluster secure = new(cluster);
         RaftKvClientOptions options = new() { Endpoints = secure.Endpoints, Timeout = TimeSpan.FromSeconds(15) };
         await using (Counter plain = new(options, "plain")) await RestartAllAsync(plain, "--allow-insecure", "plain-clients,plain-peers,anonymous");
         Assert.Contains("plain text from peers is still allowed on n1, n2, n3; such connections now: 0", (await secure.RunAsAsync("root", "status")).Out, StringComparison.Ordinal);
 
         await using Counter load = new(options with { Tls = secure.Root, FollowMap = true }, "secure");
+        await RootAsync("user add alice --password-stdin", input: "of alice");
+        await RootAsync("role add app --readwrite app/");
+        await RootAsync("user grant alice app");
+        RaftKvClientOptions alice = options with { Tls = ClientTls.FromFiles(secure.Folder.AuthorityPath) };
+        await using Counter byPassword = new(alice with { Credential = ClientCredential.FromPassword("alice", "of alice") }, "app/password");
+        await byPassword.MoreAsync();
+        await RootAsync("auth enable");
+        using RaftKvClient stranger = new(options);
+        Assert.Equal("unauthenticated", (await stranger.GetAsync("plain")).Error?.Code);
+        using RaftKvClient login = new(alice);
+        ClientCredential tokens = ClientCredential.FromTokens(async stop => (await login.Users.LoginAsync("alice", "of alice", stop)).Value!.Token);
+        await using Counter byToken = new(alice with { Credential = tokens }, "app/token");
+
         await RestartAllAsync(load);
+        await WaitForAlarmAsync(isRaised: true);
+        await RootAsync("auth rotate-key");
+        await WaitForAlarmAsync(isRaised: false);
+        await byToken.MoreAsync();
+
         await using NodeUnderTest joiner = cluster.Outsider("n4");
         secure.Folder.IssueNode(["n4"], []);
         secure.Start(joiner, "--join", $"127.0.0.1:{cluster.Nodes[0].PeerPort}");
@@ -59,8 +81,21 @@ public sealed class TlsTests
         await ChangeAsync(2, () => secure.Folder.Names.ToList().ForEach(secure.Folder.Renew));
         await ChangeAsync(3, () => secure.Folder.DropOldAuthorities());
         Assert.Contains(nodes, node => node.Output.Contains("Closing connections of the peer port: the CA of the certificate", StringComparison.Ordinal));
-        await load.MoreAsync();
-        Assert.DoesNotContain("Warning", (await secure.RunAsAsync("root", "status")).Out, StringComparison.Ordinal);
+        await Task.WhenAll(load.MoreAsync(), byPassword.MoreAsync(), byToken.MoreAsync());
+        Assert.DoesNotContain("Warning", (await RootAsync("status")).Out, StringComparison.Ordinal);
+        Assert.Matches("(?s)'shardctl cert revoke DIR/n4'.*'shardctl auth rotate-key'", (await RootAsync("node remove n4")).Error);
+
+        async Task<Shardctl.Ended> RootAsync(string line, string input = "")
+        {
+            string[] access = ["--endpoints", string.Join(',', secure.Endpoints.AsEnumerable()), "--tls-dir", secure.Folder.PathOf("root")];
+            Shardctl.Ended ended = await Shardctl.RunAsync(input, [.. line.Split(' '), .. access]);
+            Assert.True(ended.ExitCode == 0, $"{line}: {ended}");
+            return ended;
+        }
+
+        Task WaitForAlarmAsync(bool isRaised) => Wait.UntilAsync(
+            $"the alarm of the key is raised: {isRaised}",
+            async () => (await secure.RunAsAsync("root", "status")).Out.Contains("run 'shardctl auth rotate-key'", StringComparison.Ordinal) == isRaised);
 
         async Task RestartAllAsync(Counter counter, params string[] exceptions)
         {
@@ -81,6 +116,16 @@ public sealed class TlsTests
             await Wait.UntilAsync($"reload {reloads}", () => Task.FromResult(nodes.All(node => node.Output.AsSpan().Count("The peer port has new certificates") >= reloads)));
             await load.MoreAsync();
         }
+    }
+
+    /// <summary>The last release without TLS. It is built from git, once.</summary>
+    private static async Task<string> BuildRelease11Async()
+    {
+        using Process build = Process.Start(new ProcessStartInfo(DocumentExamples.PathOf("build/released-node.sh"), ["d19a109"]) { RedirectStandardOutput = true })!;
+        string? program = await build.StandardOutput.ReadLineAsync();
+        await build.WaitForExitAsync();
+        Assert.Equal(0, build.ExitCode);
+        return program!;
     }
 
     /// <summary>Writes one key again and again under its revision, so a write that fails, is lost or is doubled shows.</summary>

@@ -1,0 +1,96 @@
+using System.CommandLine;
+using RaftKv.Client;
+using RaftKv.Contracts.Admin;
+using RaftKv.Shardctl.Cluster;
+
+namespace RaftKv.Shardctl.Security;
+
+/// <summary><c>shardctl auth …</c>.</summary>
+internal static class AuthVerb
+{
+    private static readonly Argument<string> s_user = new("user") { Description = "[default: that of --user]", Arity = ArgumentArity.ZeroOrOne };
+    private static readonly Argument<string> s_age = new("duration") { Description = "Such as 30s or 5m. 0: never." };
+    private static readonly Argument<string> s_directory = new Argument<string>("data-dir") { Description = "Of any node. It may be running." }.AsPath();
+    private static readonly Option<string> s_issuer = new("--issuer") { Description = "As its tokens name it.", HelpName = "URL" };
+    private static readonly Option<string> s_audience = new("--audience") { Description = "Whom the tokens must be for.", HelpName = "TEXT" };
+    private static readonly Option<string> s_claim = new("--claim") { Description = "The claim whose value 'user bind' names. [default: sub]", HelpName = "NAME" };
+    private static readonly Option<bool> s_off = new("--off") { Description = "Take no OIDC tokens." };
+
+    public static Command Create(Screen screen)
+    {
+        Command login = new("login", $"Print a token for a password, for {Login.TokenVariable}.") { s_user };
+        GlobalOptions.AddTo(login);
+        login.SetAction((line, _) => LoginAsync(screen, line));
+        Command recover = new("recover", "Print a token of root for ten minutes, made from a node's disk.") { s_directory, GlobalOptions.Output };
+        recover.SetAction(line => Show(screen, GlobalOptions.IsJson(line), RecoveryToken.From(line.GetValue(s_directory)!)));
+        return new Command("auth", "Turn authentication on and off, log in, and change its settings.")
+        {
+            Session.Verb(screen, new("status", "Show the settings of authentication."), async session =>
+                session.Show(await session.AskAsync(users => users.GetAuthAsync()), SecurityJson.Readable.AuthInfo, Draw)),
+            Session.Verb(screen, new("enable", "Turn authentication on. It adds the user root if that is missing.") { Secrets.FromInput }, AuthEnabling.RunAsync),
+            Session.Verb(screen, new("disable", "Turn authentication off. Users and roles are kept."), session =>
+                session.ChangeAsync("authentication is off: every client that the nodes admit may do everything", users => users.DisableAuthAsync())),
+            Session.Verb(screen, new("whoami", "Show who the cluster takes you for."), async session =>
+                session.Show(await session.AskAsync(users => users.WhoAmIAsync()), SecurityJson.Readable.CallerInfo, Draw)),
+            login,
+            Session.Verb(screen, new("rotate-key", "Replace the key that signs tokens, which ends them all."), session =>
+                session.ChangeAsync("the key is new, and all tokens of the old one have ended", users => users.RotateKeyAsync())),
+            Session.Verb(screen, new("oidc", "Take the tokens of an OIDC issuer.") { s_issuer, s_audience, s_claim, s_off }, SetOidcAsync),
+            Session.Verb(screen, new("max-age", "Let a node refuse users when the controller has not confirmed its rights for so long.") { s_age }, SetMaxAgeAsync),
+            recover,
+        };
+    }
+
+    /// <summary>It shows no credential: the token in the environment may be the one that has expired.</summary>
+    private static async Task<int> LoginAsync(Screen screen, ParseResult line)
+    {
+        GlobalOptions.Refuse(line, "auth login", Login.TokenFile);
+        (bool isJson, IReadOnlyList<ClientEndpoint> endpoints) = (GlobalOptions.IsJson(line), GlobalOptions.EndpointsOf(line));
+        string user = line.GetValue(s_user) ?? Login.UserIn(line) ?? throw new CommandException(ExitCode.Usage, "auth login needs the name of a user");
+        using RaftKvClient client = new ClusterAccess(ClusterAccess.TlsIn(line)).Connect(endpoints, GlobalOptions.TimeoutOf(line));
+        AdminResult<LoginAnswer> answer = await client.Users.LoginAsync(user, Login.PasswordOf(screen, line, user));
+        return Show(screen, isJson, answer.Value ?? throw new RaftKvException(answer.Outcome, answer.Error!));
+    }
+
+    private static int Show(Screen screen, bool isJson, LoginAnswer answer)
+    {
+        screen.Line(isJson ? OutputJson.Write(answer, SecurityJson.Readable.LoginAnswer) : answer.Token);
+        return ExitCode.Ok;
+    }
+
+    private static Task SetOidcAsync(Session session) =>
+        (session.Line.GetValue(s_issuer), session.Line.GetValue(s_audience), session.Line.GetValue(s_claim), session.Line.GetValue(s_off)) switch
+        {
+            (null, null, null, true) => session.ChangeAsync("no OIDC tokens are taken", users => users.SetOidcAsync(null)),
+            ({ } issuer, { } audience, var claim, false) => session.ChangeAsync(
+                $"tokens of {issuer} are taken; 'shardctl user bind' says whom they stand for", users => users.SetOidcAsync(new(issuer, audience, claim ?? "sub"))),
+            _ => throw new CommandException(ExitCode.Usage, "auth oidc needs --issuer and --audience, or only --off"),
+        };
+
+    private static Task SetMaxAgeAsync(Session session)
+    {
+        const long Second = 1_000, Year = 365 * TimeSpan.MillisecondsPerDay;
+        string text = session.Line.GetValue(s_age)!;
+        if ((text == "0" ? 0 : Quantity.Millis.TryParse(text)) is not ({ } millis and (0 or (>= Second and <= Year))))
+            throw new CommandException(ExitCode.Usage, $"duration {text}: must be 0, or from 1s to 365d with its unit");
+        return session.ChangeAsync(
+            millis == 0 ? "nodes go by their rights, however old those are" : $"nodes refuse users when their rights are older than {Quantity.Millis.Format(millis)}",
+            users => users.SetMaxAgeAsync(TimeSpan.FromMilliseconds(millis)));
+    }
+
+    private static void Draw(Screen screen, AuthInfo auth) => screen.Table(
+        ["setting", "value"],
+        [
+            ["authentication", auth.Enabled ? new Cell("on", "green") : new Cell("off", "yellow")],
+            ["revision", $"{auth.Revision}"],
+            ["max-age", auth.MaxAgeMillis == 0 ? "none" : Quantity.Millis.Format(auth.MaxAgeMillis)],
+            ["oidc", auth.Oidc is { } oidc ? $"{oidc.Issuer}, audience {oidc.Audience}, claim {oidc.Claim}" : "none"],
+            .. auth.RevokedKeys.DefaultIfEmpty("none").Select(key => (Cell[])["revoked", key]),
+        ]);
+
+    private static void Draw(Screen screen, CallerInfo caller)
+    {
+        screen.Table(["user", "credential", "roles"], [[new(caller.User ?? "-", "bold"), caller.Credential, string.Join(',', caller.Roles.DefaultIfEmpty("-"))]]);
+        if (!caller.AuthEnabled) screen.Line("\nAuthentication is off, so you may do everything.");
+    }
+}

@@ -1,0 +1,45 @@
+using System.CommandLine;
+using System.Security.Cryptography.X509Certificates;
+using RaftKv.Contracts.Tls;
+using RaftKv.Shardctl.Cluster;
+
+namespace RaftKv.Shardctl.Security;
+
+/// <summary><c>shardctl cert revoke</c>. Unlike the other verbs on certificates, it asks a cluster.</summary>
+internal static class RevokeVerb
+{
+    private const int KeyIdChars = 64;
+
+    private static readonly Argument<string> s_certificate =
+        new Argument<string>("certificate") { Description = "Its folder, its file, or the id of its key." }.AsPath();
+
+    private static readonly Option<bool> s_undo = new("--undo") { Description = "Take the certificates of this key again." };
+
+    public static Command Create(Screen screen) =>
+        Session.Verb(screen, new("revoke", "Let the cluster refuse a certificate, and all others of its key.") { s_certificate, s_undo }, session =>
+        {
+            var (title, keyId) = Identify(session.Line.GetValue(s_certificate)!);
+            return session.Line.GetValue(s_undo)
+                ? session.ChangeAsync($"{title} is not revoked", users => users.RestoreCertificatesAsync(keyId))
+                : session.ChangeAsync(
+                    $"{title} is revoked\nA renewal keeps the key, so its holder needs a new folder: remove the old one, and run 'cert user' or 'cert node'.",
+                    users => users.RevokeCertificatesAsync(keyId));
+        });
+
+    private static (string Title, string KeyId) Identify(string word)
+    {
+        if (word.Length == KeyIdChars && word.All(char.IsAsciiHexDigit) && !Path.Exists(word)) return ($"the key {word}", word.ToLowerInvariant());
+        try
+        {
+            using X509Certificate2 certificate = PemFile.Read(Directory.Exists(word) ? Path.Combine(word, PemFile.CertificateName) : word).Certificates()[0];
+            if (certificate.Extensions.OfType<X509BasicConstraintsExtension>().Any(basic => basic.CertificateAuthority))
+                throw new CertificateException($"{word} is the certificate of a CA; 'cert add-ca' and 'cert drop-ca' replace one");
+            ShownCertificate shown = ShownCertificate.Of(certificate);
+            return ($"the key {shown.KeyId} of {shown.Title}", shown.KeyId);
+        }
+        catch (CertificateException wrong)
+        {
+            throw new CommandException(ExitCode.Usage, wrong.Message);
+        }
+    }
+}

@@ -1,0 +1,111 @@
+using System.CommandLine;
+using System.Globalization;
+using RaftKv.Contracts.Admin;
+using RaftKv.Shardctl.Cluster;
+
+namespace RaftKv.Shardctl.Security;
+
+/// <summary><c>shardctl user …</c>.</summary>
+internal static class UserVerb
+{
+    private static readonly Argument<string> s_user = AccessSession.Name("user", "The user's name.");
+    private static readonly Argument<string> s_role = AccessSession.Name("role", "One of role list, or root, raftkv:monitor, raftkv:operator, raftkv:backup.");
+    private static readonly Argument<string> s_value = new("value") { Description = "The value of the OIDC claim.", Arity = ArgumentArity.ZeroOrOne };
+    private static readonly Option<bool> s_audit = new("--audit") { Description = "Write all calls of the user to the audit log." };
+    private static readonly Option<bool> s_off = new("--off") { Description = "End it." };
+    private static readonly Option<long?> s_reads = Limit("--reads", "Keys read in a second."), s_writes = Limit("--writes", "Keys written in a second.");
+    private static readonly Option<long?> s_bytes = Limit("--bytes", "Bytes in a second, such as 10M.", isSize: true), s_watchers = Limit("--watchers", "Open watches.");
+
+    public static Command Create(Screen screen) => new("user", "Add and change users, and give them roles.")
+    {
+        Session.Verb(screen, new("add", "Add a user. The password is asked for.") { s_user, Secrets.FromInput, Secrets.None, s_audit }, AddAsync),
+        Verb(screen, new("delete", "Delete a user, and end its tokens and watches.") { s_user }, (session, user) =>
+            session.ChangeAsync($"the user {user} is deleted", users => users.DeleteUserAsync(user))),
+        Session.Verb(screen, new("list", "Show all users."), async session =>
+            session.Show(await session.AskAsync(users => users.ListUsersAsync()), SecurityJson.Readable.UserInfos, (page, all) => Draw(page, all.Users))),
+        Verb(screen, new("get", "Show one user.") { s_user }, async (session, user) =>
+            session.Show(await session.AskAsync(users => users.GetUserAsync(user)), SecurityJson.Readable.UserInfo, (page, one) => Draw(page, [one]))),
+        Verb(screen, new("passwd", "Change a user's password, and end its tokens.") { s_user, Secrets.FromInput, Secrets.None }, (session, user) =>
+            Secrets.NewPassword(screen, session.Line, user) is { } password
+                ? SetAsync(session, user, new(Password: password), "has a new password")
+                : SetAsync(session, user, new(Password: ""), "has no password")),
+        Verb(screen, new("grant", "Give a user a role.") { s_user, s_role }, (session, user) =>
+            session.ChangeAsync($"the user {user} has the role {RoleOf(session)}", users => users.GrantRoleAsync(user, RoleOf(session)))),
+        Verb(screen, new("revoke", "Take a role from a user.") { s_user, s_role }, (session, user) =>
+            session.ChangeAsync($"the user {user} has lost the role {RoleOf(session)}", users => users.RevokeRoleAsync(user, RoleOf(session)))),
+        Verb(screen, new("bind", "Let OIDC tokens whose claim has this value stand for a user.") { s_user, s_value, s_off }, BindAsync),
+        Verb(screen, new("limit", "Limit what a user may do at each node. 0 ends a limit.") { s_user, s_reads, s_writes, s_bytes, s_watchers }, LimitAsync),
+        Verb(screen, new("audit", "Write all calls of a user to the nodes' audit logs.") { s_user, s_off }, (session, user) => session.Line.GetValue(s_off)
+            ? SetAsync(session, user, new(Audit: false), "is not audited")
+            : SetAsync(session, user, new(Audit: true), "is audited on the nodes that have --audit-log")),
+    };
+
+    private static Command Verb(Screen screen, Command command, Func<Session, string, Task> work) =>
+        Session.Verb(screen, command, session => work(session, session.Line.GetValue(s_user)!));
+
+    private static string RoleOf(Session session) => session.Line.GetValue(s_role)!;
+
+    private static Task SetAsync(Session session, string user, UserRequest change, string done) =>
+        session.ChangeAsync($"the user {user} {done}", users => users.ChangeUserAsync(user, change));
+
+    private static Task AddAsync(Session session)
+    {
+        string user = session.Line.GetValue(s_user)!;
+        string? password = Secrets.NewPassword(session.Screen, session.Line, user);
+        List<AccessStep> steps = [users => users.AddUserAsync(user, password)];
+        if (session.Line.GetValue(s_audit)) steps.Add(users => users.ChangeUserAsync(user, new(Audit: true)));
+        return session.ChangeAsync($"the user {user} is added", steps);
+    }
+
+    private static Task BindAsync(Session session, string user) => (session.Line.GetValue(s_value), session.Line.GetValue(s_off)) switch
+    {
+        ({ Length: > 0 } value, false) => SetAsync(session, user, new(Binding: value), $"is bound to {value}"),
+        (null, true) => SetAsync(session, user, new(Binding: ""), "is bound to nothing"),
+        _ => throw new CommandException(ExitCode.Usage, $"user bind needs either a value or {s_off.Name}"),
+    };
+
+    /// <summary>Limits that are not named stay.</summary>
+    private static async Task LimitAsync(Session session, string user)
+    {
+        ParseResult line = session.Line;
+        var (reads, writes, bytes, watchers) = (line.GetValue(s_reads), line.GetValue(s_writes), line.GetValue(s_bytes), line.GetValue(s_watchers));
+        if ((reads ?? writes ?? bytes ?? watchers) is null)
+            throw new CommandException(ExitCode.Usage, "user limit needs one of --reads, --writes, --bytes and --watchers");
+        UserLimits old = (await session.AskAsync(users => users.GetUserAsync(user))).Limits;
+        UserLimits limits = new(reads ?? old.Reads, writes ?? old.Writes, bytes ?? old.Bytes, watchers ?? old.Watchers);
+        await SetAsync(session, user, new(Limits: limits), TextOf(limits) is { } text ? $"has these limits at each node: {text}" : "has no limits");
+    }
+
+    private static Option<long?> Limit(string name, string description, bool isSize = false) => new(name)
+    {
+        Description = description,
+        HelpName = isSize ? "SIZE" : "N",
+        CustomParser = argument =>
+        {
+            string text = argument.Tokens[0].Value;
+            long? limit = isSize ? Quantity.Bytes.TryParse(text) : long.TryParse(text, NumberStyles.None, CultureInfo.InvariantCulture, out long count) ? count : null;
+            if (limit is null) argument.AddError($"{name} {text}: must be {(isSize ? "a size such as 10M" : "a whole number")}, or 0 for no limit.");
+            return limit;
+        },
+    };
+
+    /// <summary>Null if there are none.</summary>
+    private static string? TextOf(UserLimits limits)
+    {
+        string?[] parts =
+        [
+            limits.Reads > 0 ? $"reads={limits.Reads}/s" : null, limits.Writes > 0 ? $"writes={limits.Writes}/s" : null,
+            limits.Bytes > 0 ? $"bytes={Quantity.Bytes.Format(limits.Bytes)}/s" : null, limits.Watchers > 0 ? $"watchers={limits.Watchers}" : null,
+        ];
+        return limits == new UserLimits() ? null : string.Join(',', parts.OfType<string>());
+    }
+
+    private static void Draw(Screen screen, IReadOnlyList<UserInfo> users) =>
+        screen.Table(["user", "roles", "password", "audit", "binding", "limits"], [.. users.Select(Row)]);
+
+    private static Cell[] Row(UserInfo user) =>
+    [
+        new(user.Name, "bold"), user.Roles.Count == 0 ? "-" : string.Join(',', user.Roles), user.HasPassword ? "yes" : "no", user.Audit ? "yes" : "no",
+        user.Binding ?? "-", TextOf(user.Limits) ?? "-",
+    ];
+}
