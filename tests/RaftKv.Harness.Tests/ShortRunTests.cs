@@ -10,7 +10,7 @@ public sealed class ShortRunTests : IDisposable
 
     public void Dispose() => _directory.Delete(recursive: true);
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public Task Registers_stay_linearizable_while_leaders_are_killed_and_the_network_is_parted() => RunAsync("register", "kill-leader,partition");
 
     [Fact, Trait("Stage", "long")]

@@ -259,6 +259,7 @@ internal sealed partial record SimOptions
         $"network {NetworkBaseMicros}+{NetworkSpreadMicros} µs, drop {DropChance}, duplicate {DuplicateChance}, replay {ReplayChance}, corrupt {CorruptChance} ppm; " +
         $"sync {SyncMicros} µs, slow {SlowDiskChance} ppm, apply {ApplyMicros} µs; append {MaxAppendBytes} B, cache {MaxCachedBytes} B, uncommitted {MaxUncommittedBytes} B, segment {SegmentBytes} B × {LogBudgetSegments}, log {SnapshotEntries} entries and {CatchUpEntries}, chunk {SnapshotChunkBytes} B; " +
         (Watches is null ? "" : $"watches, leases and locks with {Watches}; ") +
+        (HasUsers ? "users; " : "") +
         (HasSequence ? $"one sequence{(FirstScope is null ? " later" : "")}{(IsUntagged ? ", no tags" : "")}; " : "") +
         (Settings is null ? "" : $"a controller with {Settings}, {Spares} spares, {Zones} zones, rounds of {RoundMillis} ms; ") +
         $"clock ±{ClockRateSpreadPerMille} ‰{(HasLeases ? ", leases" : "")}{(IsUpgraded ? ", upgraded" : "")}{(HasRelease11 ? ", upgraded from 1.1" : "")}{(HasBulkClient ? ", long keys" : "")}; assassin {AssassinChance} ppm; a fault every {FaultIntervalMicros / 1000} ms of " +

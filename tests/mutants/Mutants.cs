@@ -490,6 +490,12 @@ public enum Mutant
 
     /// <summary>A user can attach a key to another's lease, and revoke it.</summary>
     LeaseOwnerIgnored,
+
+    /// <summary>A user can attach a key in another shard to another's lease.</summary>
+    TicketOwnerIgnored,
+
+    /// <summary>A node that has joined serves before it has asked for the rights.</summary>
+    NodeWithoutCopyServes,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

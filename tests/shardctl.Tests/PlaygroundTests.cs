@@ -59,7 +59,7 @@ public sealed class PlaygroundTests : IDisposable
         Assert.Empty(Directory.GetFiles(_directory, "node.pid", SearchOption.AllDirectories));
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task The_client_and_shardctl_do_everything_they_know_on_a_real_cluster()
     {
         int port = Shardctl.PlaygroundPort();

@@ -61,14 +61,11 @@ public sealed class AccessAgent
     /// <summary>Makes the copy show every change that was committed before now. False: the controller has not answered.</summary>
     public void Refresh(long now, long deadline, Action<bool> onDone)
     {
-        ulong id = _ids.Next();
-        Begin(now, new Call(deadline, () => onDone(false))
+        Begin(now, new Call(_ids.Next(), deadline, () => onDone(false))
         {
-            Id = id,
-            Send = () => _links.Send(_links.Controllers(_cluster()), ControlKind.AskNewestAccess, writer => writer.U64(id)),
             TryEnd = (_, newest) =>
             {
-                if (newest is not { } number || Copy.State.Number < number) return false;
+                if (newest is not var (number, _) || Copy.State.Number < number) return false;
                 bool wasKnown = Copy.IsKnown;
                 Copy.OnConfirmed(now);
                 if (!wasKnown) _options.OnAccess(Copy.State);
@@ -82,10 +79,9 @@ public sealed class AccessAgent
     public void Change(long now, AccessChange change, long deadline, Action<AccessOutcome> onDone)
     {
         change = change with { Id = _ids.Next() };
-        byte[] entry = AccessCodec.Encode(change);
-        Begin(now, new Call(deadline, () => onDone(AccessOutcome.Unknown))
+        Begin(now, new Call(change.Id, deadline, () => onDone(AccessOutcome.Unknown))
         {
-            Send = () => _links.Send(_links.Controllers(_cluster()), ControlKind.ChangeAccess, writer => writer.Raw(entry)),
+            Entry = AccessCodec.Encode(change),
             TryEnd = (_, _) =>
             {
                 if (Copy.State.Number <= change.Basis) return false;
@@ -102,13 +98,15 @@ public sealed class AccessAgent
     public void AwaitSpread(long now, ulong number, long deadline, Action<IReadOnlyList<string>> onDone)
     {
         (Dictionary<NodeId, long> confirmedAt, long last) = ([], now);
-        Begin(now, new Call(Math.Min(deadline, now + (SpreadRounds * RoundMicros)), () => onDone(NamesOf(node => !HasSettled(node))))
+        Begin(now, new Call(_ids.Next(), Math.Min(deadline, now + (SpreadRounds * RoundMicros)), () => onDone(NamesOf(node => !HasSettled(node))))
         {
-            TryEnd = (at, _) =>
+            TryEnd = (at, newest) =>
             {
                 last = at;
                 foreach (NodeRecord node in _cluster().Members.Where(node => _peers.NumberOf(node.Id) >= number)) confirmedAt.TryAdd(node.Id, at);
-                bool isEverywhere = _cluster().Members.All(node => confirmedAt.ContainsKey(node.Id));
+
+                // A node may have joined just before the change, unknown to this one.
+                bool isEverywhere = _cluster().Number >= newest?.Cluster && _cluster().Members.All(node => confirmedAt.ContainsKey(node.Id));
 #if MUTANTS
                 isEverywhere |= Mutants.On(Mutant.AccessChangeAnsweredAtCommit);
 #endif
@@ -171,9 +169,9 @@ public sealed class AccessAgent
                 _leader.OnAskNewest(now, from, reader.U64());
                 break;
             case ControlKind.NewestAccess:
-                (ulong id, ulong newest) = (reader.U64(), reader.U64());
+                var (id, newest) = (reader.U64(), (Access: reader.U64(), Cluster: reader.U64()));
                 if (_calls.Find(call => call.Id == id) is { } answered) answered.Newest ??= newest;
-                Hear(newest);
+                Hear(newest.Access);
                 break;
         }
 
@@ -229,7 +227,9 @@ public sealed class AccessAgent
             _calls.Add(call);
             if (call.Newest is not null || now < call.SendAt) continue;
             call.SendAt = now + (RoundMicros / 4);
-            call.Send?.Invoke();
+            IEnumerable<NodeId> controllers = _links.Controllers(_cluster());
+            if (call.Entry is { } entry) _links.Send(controllers, ControlKind.ChangeAccess, writer => writer.Raw(entry));
+            else _links.Send(controllers, ControlKind.AskNewestAccess, writer => writer.U64(call.Id));
         }
     }
 
@@ -247,17 +247,15 @@ public sealed class AccessAgent
 #endif
     }
 
-    private sealed record Call(long Deadline, Action OnLate)
+    private sealed record Call(ulong Id, long Deadline, Action OnLate)
     {
-        public ulong Id { get; init; }
-
-        public Action? Send { get; init; }
+        /// <summary>For the leader to append. Null: the call asks it for the newest numbers.</summary>
+        public byte[]? Entry { get; init; }
 
         /// <summary>Gets the time, and <see cref="Newest"/>. True: it has ended.</summary>
-        public required Func<long, ulong?, bool> TryEnd { get; init; }
+        public required Func<long, (ulong Access, ulong Cluster)?, bool> TryEnd { get; init; }
 
-        /// <summary>The leader's answer, if it has asked for one.</summary>
-        public ulong? Newest { get; set; }
+        public (ulong Access, ulong Cluster)? Newest { get; set; }
 
         public long SendAt { get; set; }
     }

@@ -12,7 +12,11 @@ public sealed class AccessCopy(AccessState? saved)
     public AccessState State => _state;
 
     /// <summary>False while a newer state is known to exist, or none is known. Requests and events must wait then.</summary>
-    public bool IsCurrent => _isKnown && !IsBehind;
+    public bool IsCurrent =>
+#if MUTANTS
+        Mutants.On(Mutant.NodeWithoutCopyServes) ? !IsBehind :
+#endif
+        _isKnown && !IsBehind;
 
     internal bool IsKnown => _isKnown;
 

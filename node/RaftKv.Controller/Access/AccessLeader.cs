@@ -35,11 +35,10 @@ internal sealed class AccessLeader(GroupWorker worker, ControlLinks links, Actio
 
         public void Serve(IStateMachine machine, GroupId group, Term term, bool isByLease)
         {
-            ulong number = ((ControllerMachine)machine).Access.Number;
+            (ulong access, ulong cluster) = (((ControllerMachine)machine).Access.Number, ((ControllerMachine)machine).State.Number);
             worker.PostCompletion((Action<long>)(_ => links.Send([from], ControlKind.NewestAccess, writer =>
             {
-                writer.U64(id);
-                writer.U64(number);
+                foreach (ulong number in (ReadOnlySpan<ulong>)[id, access, cluster]) writer.U64(number);
             })));
         }
 

@@ -56,7 +56,7 @@ internal enum ControlKind : byte
     /// <summary>request id u64: which number have the newest rights?</summary>
     AskNewestAccess = 16,
 
-    /// <summary>request id u64 | number u64</summary>
+    /// <summary>request id u64 | number of the rights u64 | number of the cluster's state u64</summary>
     NewestAccess = 17,
 }
 

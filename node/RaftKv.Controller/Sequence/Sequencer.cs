@@ -50,6 +50,6 @@ public sealed class Sequencer(ulong bound, ulong? since)
         ulong newest = known.Base == Position.Base ? known.Newest : 0;
         List<Mark> changed = [];
         for (LinkedListNode<Mark>? mark = _marks.Last; mark?.Value.Number > newest; mark = mark.Previous) changed.Add(mark.Value);
-        return new SequenceFrame(Position, since, changed);
+        return new SequenceFrame(Position, since, changed, newest);
     }
 }

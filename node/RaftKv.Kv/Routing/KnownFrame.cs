@@ -35,6 +35,9 @@ internal sealed class KnownFrame(LiveMap map, long repeatMicros)
     public IEnumerable<KvCall> Take(SequenceFrame frame)
     {
         if (frame.Position.Base < Position.Base) return [];
+
+        // It was made for an earlier life of this node, and lacks marks that this one has never had.
+        if (frame.After > (frame.Position.Base == Position.Base ? Position.Newest : 0)) return [];
         FollowSplits();
         if (frame.Position.Base > Position.Base) (_marks, Position, Since) = ([], frame.Position, null);
         (Position, Since) = (Position with { Newest = Math.Max(Position.Newest, frame.Position.Newest) }, Since ?? frame.Since);

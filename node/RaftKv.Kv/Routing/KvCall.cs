@@ -45,8 +45,8 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>Whether it was handed to a plan over several shards, which completes it.</summary>
     public bool IsSpanning { get; internal set; }
 
-    /// <summary>Of the rights that it was admitted under. Null: those that the node has now.</summary>
-    internal ulong? AccessNumber { get; set; }
+    /// <summary>Of the rights that it was admitted under. Null: those that the node has when the call reaches STEP.</summary>
+    public ulong? AccessNumber { get; set; }
 
     /// <summary>Of the epoch of the shard that it is meant for. At another one it is refused. 0: it follows its hash.</summary>
     internal ulong PlannedVersion { get; init; }

@@ -45,6 +45,9 @@ internal sealed class TicketCache
         if (_byLease.Count == MaxKept) _byLease.Clear();
         LeaseAnswer admitted = LeaseAnswer.Decode(answer.Value);
         (ticket, ulong owner) = _byLease[id] = (ticket with { Number = answer.Revision, Spread = admitted.Spread }, admitted.Leases is [var lease] ? lease.Owner : 0);
+#if MUTANTS
+        if (Mutants.On(Mutant.TicketOwnerIgnored)) return ticket;
+#endif
         return LeaseState.Excludes(owner, user) ? throw calls.Failure(ErrorCode.PermissionDenied, LeaseState.OfAnotherUser) : ticket;
     }
 }

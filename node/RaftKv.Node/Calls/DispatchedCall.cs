@@ -17,8 +17,8 @@ internal abstract class DispatchedCall(byte[] request, KvOperation operation, ul
     /// <summary>It reads a part of an answer that has begun, so it is never refused for memory.</summary>
     public bool IsAdmitted { get; init; }
 
-    /// <summary>Pays for the bytes of request and answer.</summary>
-    public Usage? Usage { get; init; }
+    /// <summary>Of the client. A read may be a late step of a long list, which a change of other rights must not end.</summary>
+    public Standing? Standing { get; init => (field, AccessNumber) = (value, IsWrite ? value?.State.Number : null); }
 
     /// <summary>What the answer has taken of the share.</summary>
     public long CountedBytes { get; private set; }
@@ -35,7 +35,7 @@ internal abstract class DispatchedCall(byte[] request, KvOperation operation, ul
     protected override void OnCompleted(KvResponse response)
     {
         CompletedAt = BootClock.NowMicros;
-        Usage?.OnServed(Request.Length + response.ValueBytes);
+        Standing?.Usage?.OnServed(Request.Length + response.ValueBytes);
         Deliver(Counted(response));
     }
 

@@ -14,7 +14,7 @@ internal sealed class PendingCall : DispatchedCall, IValueTaskSource<KvResponse>
         : base(request, operation, hash, caller.Deadline, caller.Memory?.Share)
     {
         (_memory, EndsWithoutLeader, NeedsClusterRevision) = (caller.Memory, caller.EndsWithoutLeader, caller.NeedsClusterRevision);
-        Usage = caller.Identity.Usage;
+        Standing = caller.Identity.Standing;
         if (caller.AbandonsWhenGone) _abandonment = caller.Gone.UnsafeRegister(static call => ((PendingCall)call!).Abandon(), this);
     }
 

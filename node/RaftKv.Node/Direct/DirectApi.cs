@@ -218,7 +218,7 @@ internal sealed class DirectApi(
             owner, keys.Admit(new Caller(asked.Identity, int.MaxValue, asked.Deadline), request, encoded), request.Operation, KeyHash.Of(request.Key.Span),
             asked.Deadline)
         {
-            Usage = asked.Identity.Usage,
+            Standing = asked.Identity.Standing,
             Call = asked.Call,
             Key = request.Key,
             Message = message,

@@ -7,7 +7,6 @@ using RaftKv.Node.Security;
 using RaftKv.Node.Services;
 using RaftKv.Node.Sockets;
 using RaftKv.Node.Telemetry;
-using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Host;
 
@@ -26,7 +25,7 @@ internal sealed class Authentication(Access access, Logins logins)
                 if (!access.IsCurrent) await access.AwaitCurrentAsync(http.RequestAborted);
                 if (HeaderOf(http.Request.Headers) is { } header)
                 {
-                    Credential credential = await logins.VerifyAsync(identity, header, connection.Credential, GrpcApi.IsGrpc(http), http.RequestAborted);
+                    Credential credential = await logins.VerifyAsync(identity, header, connection.Credential, call is Call.Grpc or Call.EtcdKv, http.RequestAborted);
                     identity = new Identity(identity.Origin, connection.Credential = credential, identity.Address, identity.Call);
                 }
 

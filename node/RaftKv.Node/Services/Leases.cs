@@ -72,8 +72,9 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
             IReadOnlyList<LeaseState> leases = LeaseAnswer.Decode(answer.Value).Leases;
             if (shard.Range.Last < next.Hashes.Last) left.Push((new HashRange(shard.Range.End, next.Hashes.End), next.After));
             if (leases.Count == LeaseRequest.MaxLeases) left.Push((shard.Range, leases[^1].Id));
-            caller.Identity.Usage?.OnServed(answer.ValueBytes, leases.Count);
-            yield return (own is null ? leases : [.. leases.Where(lease => lease.Owner == own)], answer);
+            if (own is not null) leases = [.. leases.Where(lease => lease.Owner == own)];
+            caller.Identity.Usage?.OnServed(bytes: 0, leases.Count);
+            yield return (leases, answer);
         }
     }
 

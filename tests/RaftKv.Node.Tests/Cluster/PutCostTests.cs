@@ -23,7 +23,7 @@ public sealed class PutCostTests(ITestOutputHelper output)
     /// <summary>What ticks and heartbeats may cost in a second. It is taken off, because a busy machine has more of them a put.</summary>
     private static readonly Cost s_ticks = new(AllocatedBytes: 50_000, Syncs: 0, Messages: 40, Switches: 200);
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task A_put_stays_within_its_counts_and_the_slow_ways_exceed_them()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3);

@@ -12,7 +12,7 @@ public sealed class KilledLeaderTests
     /// <summary>Far more than the heartbeats that gather in the sockets of a stopped node.</summary>
     private const int ValueBytes = 12_000;
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public Task The_clients_for_Go_and_dotnet_do_not_repeat_a_write_that_the_dead_leader_has_replicated() => RunAsync(kills: 1);
 
     [Fact(Explicit = true)]

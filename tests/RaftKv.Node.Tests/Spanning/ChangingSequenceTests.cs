@@ -8,7 +8,7 @@ namespace RaftKv.Node.Tests.Spanning;
 /// <summary>Shards adopt the sequence while they serve, and the sequencer dies.</summary>
 public sealed class ChangingSequenceTests
 {
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task No_watch_lease_or_lock_notices_the_first_split()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1);
@@ -30,7 +30,7 @@ public sealed class ChangingSequenceTests
         Assert.Equal(next, (await waiting).Member("lease"));
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task A_list_of_leases_follows_splits()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1, shards: 2);

@@ -114,7 +114,7 @@ public sealed class RefusedStartTests
         Assert.Equal(Outcome.Applied, await Client.PutAsync(first.Url, "a", "1"));
     }
 
-    [Fact]
+    [Fact, Trait("Stage", "long")]
     public async Task A_directory_of_another_node_or_cluster_is_refused_and_stays_as_it_is()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1);

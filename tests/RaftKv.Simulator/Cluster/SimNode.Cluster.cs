@@ -13,6 +13,9 @@ internal sealed partial class SimNode
     private ClusterState? _saved;
     private bool _isFounder;
 
+    /// <summary>Null on a disk that has joined, until it has saved a copy.</summary>
+    private AccessState? _savedAccess = AccessState.Empty;
+
     /// <summary>It has not joined yet, or was removed.</summary>
     public bool IsOutside { get; private set; }
 
@@ -20,6 +23,9 @@ internal sealed partial class SimNode
 
     /// <summary>The newest state that it has; null if its release or its world has no controller.</summary>
     public ClusterState? Known => IsOfFirstRelease ? null : IsRunning ? _agent?.State : _saved;
+
+    /// <summary>Null while the process is down.</summary>
+    public AccessAgent? Access => IsRunning ? _agent?.Access : null;
 
     /// <summary>An operator's command. Nobody hears of its end if the process dies.</summary>
     public void Ask(Command command, Action<CommandResult> onDone)
@@ -39,7 +45,7 @@ internal sealed partial class SimNode
     public void Admit(ClusterState state)
     {
         _world.Trace(() => $"{Name} has joined at {state.Number}");
-        (IsOutside, _saved) = (false, state);
+        (IsOutside, _saved, _savedAccess) = (false, state, _world.Rights is null ? AccessState.Empty : null);
         Start();
     }
 
@@ -77,6 +83,8 @@ internal sealed partial class SimNode
                 number = state.Number;
                 OnState(state);
             },
+            Access = _savedAccess,
+            OnAccess = OnAccess,
         };
         _agent = new ClusterAgent(options, _saved, front, Host!.Worker, machines, this);
         Host.Connect(_agent, _agent);
@@ -91,6 +99,18 @@ internal sealed partial class SimNode
             if (life != _life || state.Number < _saved!.Number) return;
             _saved = state;
             if (Admission.HasRemoved(state, Facts)) LeaveDiskBehind();
+        });
+    }
+
+    private void OnAccess(AccessState state)
+    {
+        (long life, AccessAgent agent) = (_life, _agent!.Access);
+        _world.Rights!.OnCopy(this, state);
+        _world.After(1 + _random.Below(_random.Chance(200_000) ? 600_000 : 20_000), () =>
+        {
+            if (life != _life || state.Number < _savedAccess?.Number) return;
+            _savedAccess = state;
+            Host!.Worker.PostCompletion((Action<long>)(now => agent.OnSaved(now, state.Number)));
         });
     }
 

@@ -34,6 +34,9 @@ internal sealed partial record SimOptions
     /// <summary>Clients of transactions, watches, leases and locks use no tags, and so wait until calls may span shards.</summary>
     public bool IsUntagged { get; private init; }
 
+    /// <summary>See <see cref="RightsOracle"/>.</summary>
+    public bool HasUsers { get; private init; }
+
     private SimOptions WithSequence(SimTheme theme, SplitMix random)
     {
         SimOptions world = this with
@@ -48,6 +51,20 @@ internal sealed partial record SimOptions
         };
         if (theme is SimTheme.Adoption or SimTheme.FirstSplit) return world;
         world = world with { FirstScope = RevisionScope.Cluster, IsUpgraded = false, HasRelease11 = false };
+        if (theme == SimTheme.Rights)
+        {
+            return (random.Chance(500_000) ? world : world.Swift()) with
+            {
+                HasUsers = true,
+                IsCalm = false,
+                RoundMillis = 250,
+                FaultIntervalMicros = Pick(random, 700_000, 2_000_000),
+                FaultWeights = Only(
+                    (Fault.IsolateNode, 3), (Fault.PartitionOneWay, 2), (Fault.PartitionBridge, 1), (Fault.Pause, 2), (Fault.RestartAtOnce, 3),
+                    (Fault.KillLeader, 1), (Fault.CutPowerOfAll, 1), (Fault.WipeDisk, 2)),
+            };
+        }
+
         return theme == SimTheme.Spanning ? world : world.Swift() with
         {
             IsCalm = false,

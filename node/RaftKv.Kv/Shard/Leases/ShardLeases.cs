@@ -49,6 +49,8 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
         if (request.Operation == KvOperation.ListLeases) return shard.Answer(null, leases: new(ListAfter(id, nowMillis), []));
         if ((isOfGuest ? RowOf(asked.Leases[0]) : Find(id)) is not { } lease) return shard.Answer(new(ErrorCode.LeaseNotFound));
 
+        // Under another home the other shards would not find its keys, and a list without them would pass a check of rights.
+        if (asked.WantsKeys && lease.Home != home && SpreadOf(lease) != 0) return shard.Answer(new(ErrorCode.LeaseNotFound));
         List<ReadOnlyMemory<byte>> keys = [];
         long bytes = 0;
         foreach (byte[] key in asked.WantsKeys ? KeysOf(id) : [])
