@@ -9,6 +9,7 @@ using RaftKv.Shardctl.Tests.Coordination;
 namespace RaftKv.Shardctl.Tests.Security;
 
 /// <summary>The verbs on users, roles and authentication, and the C# client's credentials, at a real node.</summary>
+[Trait("Stage", "long")]
 public sealed partial class UserVerbTests(GuardedNode node) : IClassFixture<GuardedNode>
 {
     private const string Password = GuardedNode.Password;
