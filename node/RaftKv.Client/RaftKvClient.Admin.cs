@@ -20,6 +20,6 @@ public sealed partial class RaftKvClient
             ? new TransferResult(run.Outcome, leader, transferred.Term, null) { Operation = transferred.Operation }
             : new TransferResult(RequestOutcome.Unknown, null, 0, NotRaftKv(run.Last));
 
-        HttpRequestMessage Request() => new(HttpMethod.Post, target) { Content = new WriteContent(document) { Headers = { ContentType = s_json } } };
+        HttpRequestMessage Request() => JsonRequest(HttpMethod.Post, target, document);
     }
 }

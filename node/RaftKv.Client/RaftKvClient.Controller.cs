@@ -84,10 +84,7 @@ public sealed partial class RaftKvClient
         byte[] body = JsonSerializer.SerializeToUtf8Bytes(change, type);
         return AskAsync(change.DryRun ? RequestKind.Read : RequestKind.Write, Request, AdminJson.Default.OperationInfo, cancellation);
 
-        HttpRequestMessage Request() => new(method, AdminPath + path)
-        {
-            Content = new WriteContent(body) { Headers = { ContentType = s_json } },
-        };
+        HttpRequestMessage Request() => JsonRequest(method, AdminPath + path, body);
     }
 
     internal async Task<AdminResult<T>> AskAsync<T>(

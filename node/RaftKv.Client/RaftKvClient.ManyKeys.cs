@@ -86,11 +86,11 @@ public sealed partial class RaftKvClient
     {
         WriteKey? writeKey = hasWrites ? MakeKey() : null;
         RequestKind kind = !hasWrites ? RequestKind.Read : writeKey is null ? RequestKind.Write : RequestKind.KeyedWrite;
-        return RunAsync(kind, () => Fenced(JsonPost(target, document)), cancellation, writeKey, plan);
+        return RunAsync(kind, () => Fenced(JsonRequest(HttpMethod.Post, target, document)), cancellation, writeKey, plan);
     }
 
-    private static HttpRequestMessage JsonPost(string target, ReadOnlyMemory<byte> document) =>
-        new(HttpMethod.Post, target) { Content = new WriteContent(document) { Headers = { ContentType = s_json } } };
+    internal static HttpRequestMessage JsonRequest(HttpMethod method, string target, ReadOnlyMemory<byte> document) =>
+        new(method, target) { Content = new WriteContent(document) { Headers = { ContentType = s_json } } };
 
     /// <summary>The document of a successful answer; null if the call has no such answer.</summary>
     private static T? Read<T>(HttpAttempt attempt, JsonTypeInfo<T> type)

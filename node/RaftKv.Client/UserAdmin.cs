@@ -21,7 +21,7 @@ public sealed class UserAdmin
     public Task<AdminResult<LoginAnswer>> LoginAsync(string name, string password, CancellationToken cancellation = default)
     {
         byte[] body = JsonSerializer.SerializeToUtf8Bytes(new LoginRequest(name, password), AdminJson.Default.LoginRequest);
-        return _client.AskAsync(RequestKind.Read, () => Request(HttpMethod.Post, "v1/login", body), AdminJson.Default.LoginAnswer, cancellation);
+        return _client.AskAsync(RequestKind.Read, () => RaftKvClient.JsonRequest(HttpMethod.Post, "v1/login", body), AdminJson.Default.LoginAnswer, cancellation);
     }
 
     /// <summary>Who a node takes this client for. Any user may ask.</summary>
@@ -110,9 +110,6 @@ public sealed class UserAdmin
         ? throw new ArgumentException($"the name '{name}' must not be empty, '.' or '..'")
         : $"{folder}/{Uri.EscapeDataString(name)}";
 
-    private static HttpRequestMessage Request(HttpMethod method, string target, byte[] body) =>
-        new(method, target) { Content = new WriteContent(body) { Headers = { ContentType = new("application/json") } } };
-
     private Task<AdminResult<T>> LookAsync<T>(string target, JsonTypeInfo<T> type, CancellationToken cancellation)
         where T : class => _client.AskAsync(RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, target), type, cancellation);
 
@@ -121,5 +118,5 @@ public sealed class UserAdmin
         ChangeAsync(method, target, JsonSerializer.SerializeToUtf8Bytes(change, type), cancellation);
 
     private Task<AdminResult<AccessChanged>> ChangeAsync(HttpMethod method, string target, byte[] body, CancellationToken cancellation) =>
-        _client.AskAsync(RequestKind.Write, () => Request(method, target, body), AdminJson.Default.AccessChanged, cancellation);
+        _client.AskAsync(RequestKind.Write, () => RaftKvClient.JsonRequest(method, target, body), AdminJson.Default.AccessChanged, cancellation);
 }

@@ -25,9 +25,6 @@ internal sealed record ClusterAccess(ClientTls? Tls, ClientCredential? Credentia
     /// <summary>Throws <see cref="CommandException"/>.</summary>
     public static ClusterAccess Of(ParseResult line) => new(TlsIn(line), Invocation.Of(line).Login?.Credential);
 
-    /// <summary>The value of the header Authorization; null without a password or token. Throws <see cref="CommandException"/>.</summary>
-    public static string? AuthorizationIn(ParseResult line) => Invocation.Of(line).Login?.Authorization;
-
     /// <summary>Throws <see cref="CommandException"/>.</summary>
     public static ClientTls? TlsIn(ParseResult line)
     {

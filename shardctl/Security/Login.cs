@@ -1,5 +1,4 @@
 using System.CommandLine;
-using System.Text;
 using RaftKv.Client;
 
 namespace RaftKv.Shardctl.Security;
@@ -31,10 +30,6 @@ internal sealed class Login(string? user, string secret, ClientCredential creden
     public string Secret => secret;
 
     public ClientCredential Credential => credential;
-
-    /// <summary>The value of the header Authorization, for a client that is not ours.</summary>
-    public string Authorization =>
-        user is null ? $"Bearer {secret.Trim()}" : $"Basic {Convert.ToBase64String(Encoding.UTF8.GetBytes($"{user}:{secret}"))}";
 
     public static Login? Read(Screen screen, ParseResult line)
     {

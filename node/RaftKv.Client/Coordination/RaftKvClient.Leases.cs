@@ -81,6 +81,6 @@ public sealed partial class RaftKvClient
     private Task<Run> GrantAsync(TimeSpan ttl, string? tag, CancellationToken cancellation)
     {
         byte[] body = JsonSerializer.SerializeToUtf8Bytes(new GrantRequest(WholeSeconds(ttl), tag), CoordinationJson.Default.GrantRequest);
-        return RunAsync(RequestKind.Read, () => JsonPost("v1/leases", body), cancellation);
+        return RunAsync(RequestKind.Read, () => JsonRequest(HttpMethod.Post, "v1/leases", body), cancellation);
     }
 }

@@ -169,6 +169,9 @@ public sealed class AccessRules(AccessState state)
             : throw Refused(AccessRefusal.RightNotGranted, $"the role {Shown(name)} has no right on exactly these keys");
     }
 
+    /// <summary>A caller's text, as a message quotes it.</summary>
+    public static string Shown(string text) => $"'{Contracts.Tls.ShownCertificate.Printable(text)}'";
+
     private static int IndexOf(RoleRecord role, ByteString key, ByteString end) => role.Keys.ToList().FindIndex(one => one.Key == key && one.End == end);
 
     private static void CheckText(string what, string? text, int maxBytes, AccessRefusal ifEmpty = AccessRefusal.Other)
@@ -189,8 +192,6 @@ public sealed class AccessRules(AccessState state)
         if (name.StartsWith(RoleRecord.BuiltIn, StringComparison.Ordinal))
             throw Refused(AccessRefusal.Invalid, $"roles that begin with '{RoleRecord.BuiltIn}' are built in, and can only be granted");
     }
-
-    private static string Shown(string text) => $"'{Contracts.Tls.ShownCertificate.Printable(text)}'";
 
     private static AccessRefusedException Refused(AccessRefusal refusal, string why) => new(ErrorCode.ChangeRefused, refusal, why);
 

@@ -56,7 +56,7 @@ internal sealed class Access(AccessCopy copy, bool allowsAnonymous, Audit audit)
     /// <summary>Allows a call, and counts it against the user's limits. Returns its <see cref="KvRequest.User"/>.</summary>
     public ulong Check(in Caller caller, AccessAction action, in Footprint keys = default)
     {
-        if (ReferenceEquals(caller.Identity, Identity.Node)) return caller.LeaseUser;
+        if (caller.Identity.IsNode) return caller.LeaseUser;
         Grants? grants = Demand(caller, action, keys);
         if (caller.Identity.Usage is { } usage) Count(usage, action, keys);
         bool isChange = action is AccessAction.Operate or AccessAction.BackUp or AccessAction.Administer && caller.Identity.Call?.Method is not ("GET" or "HEAD");
@@ -67,7 +67,7 @@ internal sealed class Access(AccessCopy copy, bool allowsAnonymous, Audit audit)
     /// <summary>For a step of a call: it neither counts, nor is it audited unless it is refused. Null: everything is allowed.</summary>
     public Grants? Demand(in Caller caller, AccessAction action, in Footprint keys = default)
     {
-        if (ReferenceEquals(caller.Identity, Identity.Node)) return null;
+        if (caller.Identity.IsNode) return null;
         try
         {
             Grants? grants = GrantsOf(caller.Identity);
@@ -103,7 +103,7 @@ internal sealed class Access(AccessCopy copy, bool allowsAnonymous, Audit audit)
     }
 
     /// <summary>Whether events may leave now. Otherwise <see cref="Changes"/> tells when newer rights have come.</summary>
-    public bool LetsEventsOut(in Caller caller) => copy.IsCurrent || ReferenceEquals(caller.Identity, Identity.Node);
+    public bool LetsEventsOut(in Caller caller) => copy.IsCurrent || caller.Identity.IsNode;
 
     /// <summary>Waits while <see cref="IsCurrent"/> does not hold. After that a copy that is only too old is left to <see cref="Demand"/>.</summary>
     public async ValueTask AwaitCurrentAsync(CancellationToken gone)

@@ -57,7 +57,7 @@ internal sealed class Audit(AuditLog? log)
     {
         if (identity.Call is not var (method, path)) return null;
         string? certified = identity is { Credential: null, Origin.Certificate: { Refusal: null } shown } ? ShownCertificate.Printable(shown.CommonName) : null;
-        return new AuditEvent(identity.Standing?.Grants?.User.Name ?? certified, identity.Kind, identity.Address, ShownCertificate.Printable($"{method} {path}"), result);
+        return new AuditEvent(identity.Grants?.User.Name ?? certified, identity.Kind, identity.Address, ShownCertificate.Printable($"{method} {path}"), result);
     }
 
     private static List<string> TextsOf(in Footprint keys)

@@ -12,6 +12,8 @@ internal sealed class Identity(Origin? origin, Credential? credential, string ad
     /// <summary>This node: for its probes, and for the steps of a call that <see cref="Access"/> has allowed as a whole.</summary>
     public static Identity Node { get; } = new(null, null);
 
+    public bool IsNode => ReferenceEquals(this, Node);
+
     public Origin? Origin => origin;
 
     public Credential? Credential => credential;
@@ -24,6 +26,9 @@ internal sealed class Identity(Origin? origin, Credential? credential, string ad
 
     /// <summary>What <see cref="Access"/> has found last.</summary>
     public Standing? Standing { get; set; }
+
+    /// <summary>Null while authentication is off.</summary>
+    public Grants? Grants => Standing?.Grants;
 
     /// <summary>Null if the user has no limits.</summary>
     public Usage? Usage => Standing?.Usage;

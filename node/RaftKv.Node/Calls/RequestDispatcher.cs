@@ -29,7 +29,7 @@ internal sealed class RequestDispatcher(string nodeName, Limits limits, GroupWor
         KvResponse answer = await call.Completion;
         if (answer.IsMisrouted) onMisrouted?.Invoke();
         ApiException.ThrowIfFailed(answer);
-        if (call.IsWrite && !ReferenceEquals(caller.Identity, Identity.Node)) OnAnswered(call, answer);
+        if (call.IsWrite && !caller.Identity.IsNode) OnAnswered(call, answer);
         return answer;
     }
 

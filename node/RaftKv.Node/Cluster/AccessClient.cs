@@ -12,25 +12,18 @@ internal sealed class AccessClient(AccessAgent agent, GroupWorker worker)
     public IReadOnlyList<string> Unconfirmed => agent.Unconfirmed;
 
     /// <inheritdoc cref="AccessAgent.Refresh"/>
-    public Task<bool> RefreshAsync(long deadline) => OnStepAsync<bool>((now, done) => agent.Refresh(now, deadline, done));
+    public Task<bool> RefreshAsync(long deadline) => worker.OnStepAsync<bool>((now, done) => agent.Refresh(now, deadline, done));
 
     public Task<AccessOutcome> ChangeAsync(AccessChange change, long deadline) =>
-        OnStepAsync<AccessOutcome>((now, done) => agent.Change(now, change, deadline, done));
+        worker.OnStepAsync<AccessOutcome>((now, done) => agent.Change(now, change, deadline, done));
 
     /// <inheritdoc cref="AccessAgent.AwaitSpread"/>
     public Task<IReadOnlyList<string>> SpreadAsync(ulong number, long deadline) =>
-        OnStepAsync<IReadOnlyList<string>>((now, done) => agent.AwaitSpread(now, number, deadline, done));
+        worker.OnStepAsync<IReadOnlyList<string>>((now, done) => agent.AwaitSpread(now, number, deadline, done));
 
     /// <inheritdoc cref="AccessAgent.Silent"/>
-    public Task<IReadOnlyList<string>> SilentAsync() => OnStepAsync<IReadOnlyList<string>>((now, done) => done(agent.Silent(now)));
+    public Task<IReadOnlyList<string>> SilentAsync() => worker.OnStepAsync<IReadOnlyList<string>>((now, done) => done(agent.Silent(now)));
 
     /// <inheritdoc cref="AccessAgent.OnSaved"/>
     public void OnSaved(ulong number) => worker.PostCompletion((Action<long>)(now => agent.OnSaved(now, number)));
-
-    private Task<T> OnStepAsync<T>(Action<long, Action<T>> begin)
-    {
-        TaskCompletionSource<T> answer = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        worker.PostCompletion((Action<long>)(now => begin(now, answer.SetResult)));
-        return answer.Task;
-    }
 }

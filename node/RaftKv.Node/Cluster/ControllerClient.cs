@@ -53,12 +53,7 @@ internal sealed class ControllerClient(ClusterAgent agent, GroupWorker worker)
         while (!await OnStepAsync(now => now >= end || agent.HasSpread(now, number))) await Task.Delay(20);
     }
 
-    private Task<bool> OnStepAsync(Predicate<long> question)
-    {
-        TaskCompletionSource<bool> answer = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        worker.PostCompletion((Action<long>)(now => answer.SetResult(question(now))));
-        return answer.Task;
-    }
+    private Task<bool> OnStepAsync(Predicate<long> question) => worker.OnStepAsync<bool>((now, done) => done(question(now)));
 
     private sealed class StateRead(ControllerClient client) : IReadOwner
     {

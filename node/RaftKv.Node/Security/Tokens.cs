@@ -1,6 +1,5 @@
 using System.Globalization;
 using System.Security.Cryptography;
-using System.Text;
 using Google.Protobuf;
 using Microsoft.IdentityModel.JsonWebTokens;
 using Microsoft.IdentityModel.Tokens;
@@ -29,16 +28,15 @@ internal sealed class Tokens(TimeSpan life, IssuerKeys issuerKeys)
         new SigningCredentials(new SymmetricSecurityKey(key.ToByteArray()), SecurityAlgorithms.HmacSha256));
 
     /// <summary>Throws <see cref="AccessRefusedException"/>. The library's own messages are never passed on: they may quote the token.</summary>
-    /// <param name="header">The token as it was sent.</param>
-    public async Task<Credential> VerifyAsync(string token, string header, AccessSettings settings, CancellationToken gone)
+    /// <param name="text">The header as it was sent.</param>
+    public async Task<Credential> VerifyAsync(string token, byte[] text, AccessSettings settings, CancellationToken gone)
     {
         JsonWebToken jwt = Parse(token) ?? throw Bad("the token is no JWT");
-        byte[] text = Encoding.UTF8.GetBytes(header);
         if (jwt.Alg == SecurityAlgorithms.HmacSha256)
         {
             await ValidateAsync(jwt, [new SymmetricSecurityKey(settings.TokenKey.ToByteArray())], "the cluster's current key");
-            bool isUsers = ulong.TryParse(jwt.Subject, CultureInfo.InvariantCulture, out ulong id);
-            return new Credential(!isUsers && jwt.Subject == Recovery ? CredentialKind.Recovery : CredentialKind.Token)
+            ulong id = ulong.TryParse(jwt.Subject, CultureInfo.InvariantCulture, out ulong number) ? number : 0;
+            return new Credential(jwt.Subject == Recovery ? CredentialKind.Recovery : CredentialKind.Token)
             {
                 Text = text,
                 User = (id, jwt.TryGetPayloadValue("gen", out long generation) ? (ulong)generation : 0),

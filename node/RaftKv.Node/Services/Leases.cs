@@ -17,7 +17,7 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
     public async Task<(long Id, long TtlSeconds, KvResponse Answer)> GrantAsync(Caller caller, long id, ulong? tagHash, long ttlSeconds)
     {
         access.Check(caller, AccessAction.WriteLease);
-        ulong owner = caller.Identity.Standing?.Grants?.User.Id ?? 0;
+        ulong owner = caller.Identity.Grants?.User.Id ?? 0;
         shards.Resolve(tagHash, static count =>
             $"this cluster has {count} shards, and a lease lives in the shard of its keys. Give them the same {{tag}}, and name it in the "
             + "grant: as the member \"tag\" over HTTP, as the metadata raftkv-tag in etcd's API. Or set revisions=cluster");
@@ -54,7 +54,7 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
     public async IAsyncEnumerable<(IReadOnlyList<LeaseState> Leases, KvResponse Answer)> ListAsync(Caller caller)
     {
         access.Check(caller, AccessAction.ReadLease);
-        ulong? own = SeesAll(caller) ? null : caller.Identity.Standing!.Grants!.User.Id;
+        ulong? own = SeesAll(caller) ? null : caller.Identity.Grants!.User.Id;
         for (Stack<(HashRange Hashes, long After)> left = new([(HashRange.Full, 0)]); left.TryPop(out var next);)
         {
             KvRequest list = new LeaseRequest([new LeaseName(next.After, next.Hashes.Start)]).As(KvOperation.ListLeases);
@@ -78,7 +78,7 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
         }
     }
 
-    private static bool SeesAll(in Caller caller) => caller.Identity.Standing?.Grants is null or Grants { MayBackUp: true };
+    private static bool SeesAll(in Caller caller) => caller.Identity.Grants is null or Grants { MayBackUp: true };
 
     private ValueTask<KvResponse> AskAsync(in Caller caller, LeaseName lease, bool wantsKeys) =>
         dispatcher.Begin(caller, new LeaseRequest([lease], WantsKeys: wantsKeys).As(KvOperation.ReadLease).Encode(), KvOperation.ReadLease, lease.Home).Completion;

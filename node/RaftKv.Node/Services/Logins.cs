@@ -43,7 +43,7 @@ internal sealed class Logins(Access access, Passwords passwords, Tokens tokens, 
         try
         {
             string token = header.StartsWith(Bearer, StringComparison.OrdinalIgnoreCase) ? header[Bearer.Length..].Trim() : header;
-            return await tokens.VerifyAsync(token, header, state.Settings, gone);
+            return await tokens.VerifyAsync(token, text, state.Settings, gone);
         }
         catch (AccessRefusedException refused)
         {

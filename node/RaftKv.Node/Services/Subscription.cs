@@ -32,7 +32,7 @@ internal sealed class Subscription : IDisposable
     public void Add(long id, WatchQuery query, ulong start, ChangesChunk head) => With(stream =>
     {
         _access.Check(_caller, AccessAction.Use, Footprint.Of(query.Keys, KeyUse.Read));
-        _counts.Admit(_caller.Identity.Standing?.Grants?.User);
+        _counts.Admit(_caller.Identity.Grants?.User);
         stream.Add(id, query, start, head);
     });
 
@@ -93,7 +93,7 @@ internal sealed class Subscription : IDisposable
 
     private void Count()
     {
-        (ulong User, int Watchers) now = (_caller.Identity.Standing?.Grants?.User.Id ?? 0, _stream.Count);
+        (ulong User, int Watchers) now = (_caller.Identity.Grants?.User.Id ?? 0, _stream.Count);
         if (now == _counted) return;
         _counts.Add(_counted.User, -_counted.Watchers);
         _counts.Add(now.User, now.Watchers);

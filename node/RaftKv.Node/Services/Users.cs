@@ -1,6 +1,5 @@
 using RaftKv.Contracts;
 using RaftKv.Contracts.Admin;
-using RaftKv.Contracts.Tls;
 using RaftKv.Controller;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Cluster;
@@ -20,7 +19,14 @@ internal sealed class Users(AccessClient cluster, ControllerClient controller, A
     private readonly SemaphoreSlim _turn = new(1);
 
     /// <summary>Anybody may know these two.</summary>
-    public (bool IsEnabled, ulong Revision) Status => access.State.Settings is var settings ? (settings.IsEnabled, settings.Revision) : default;
+    public (bool IsEnabled, ulong Revision) Status
+    {
+        get
+        {
+            AccessSettings settings = access.State.Settings;
+            return (settings.IsEnabled, settings.Revision);
+        }
+    }
 
     public AccessState StateFor(in Caller caller)
     {
@@ -31,7 +37,7 @@ internal sealed class Users(AccessClient cluster, ControllerClient controller, A
     public CallerInfo Describe(in Caller caller)
     {
         access.Check(caller, AccessAction.Describe);
-        UserRecord? user = caller.Identity.Standing?.Grants?.User;
+        UserRecord? user = caller.Identity.Grants?.User;
         string? certified = caller.Identity.Origin?.Certificate?.CommonName;
         CredentialKind kind = user is not null ? caller.Identity.Kind : certified is null ? CredentialKind.None : CredentialKind.Certificate;
         return new CallerInfo(user is not null, user?.Name ?? certified, AdminJson.WordOf(kind), [.. user?.Roles ?? []]);
@@ -119,7 +125,7 @@ internal sealed class Users(AccessClient cluster, ControllerClient controller, A
 
     public void Dispose() => _turn.Dispose();
 
-    private static string Shown(string? name) => $"'{ShownCertificate.Printable(name ?? "")}'";
+    private static string Shown(string? name) => AccessRules.Shown(name ?? "");
 
     private static ApiException Refused(string why) => new(ErrorCode.ChangeRefused, why);
 

@@ -28,7 +28,7 @@ public sealed class EtcdCallTests
     private static Caller CallerOf(DateTime deadline)
     {
         DefaultHttpContext http = new();
-        http.Features.Set(RaftKv.Node.Calls.Identity.Node);
+        http.Features.Set(Identity.Node);
         http.Features.Set(new ClientBudgets(Limits.Default).NewShares());
         return EtcdCall.Of(http, deadline, Limits.Default).Caller;
     }
