@@ -16,7 +16,7 @@ export DOTNET_CLI_TELEMETRY_OPTOUT = 1
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z][a-z-]*:.*## / { printf "%-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
-up: ## Build what it takes and start three nodes in the foreground, with one shard or SHARDS=8 at the first start; SECURE=1 with TLS
+up: ## Build what it takes and start three nodes in the foreground, with one shard or SHARDS=8 at the first start; SECURE=1 with TLS and users
 	@tests/deps.sh run
 	@build/build.sh programs
 	@exec bin/shardctl playground $(if $(SHARDS),--shards $(SHARDS)) $(if $(filter-out 0,$(SECURE)),--secure)

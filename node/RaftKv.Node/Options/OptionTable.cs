@@ -56,7 +56,7 @@ internal static class OptionTable
     public static readonly OptionName CertificateFile = new("cert-file", "FILE", "tls.crt of that folder", null, "The certificate of the client port, followed by its intermediates.");
     public static readonly OptionName KeyFile = new("key-file", "FILE", "tls.key of that folder", null, "The key of that certificate.");
     public static readonly OptionName AuthorityFile = new("trusted-ca-file", "FILE", "ca.crt of that folder", null, "The CAs of the clients' certificates.");
-    public static readonly OptionName AuditLog = new("audit-log", "FILE", null, null, "Gets a JSON line for each login, refusal and change of rights or of the cluster.");
+    public static readonly OptionName AuditLog = new("audit-log", "FILE", "none", null, "Gets a JSON line for each login, refusal and change of rights or of the cluster.");
     public static readonly OptionName TokenLife = OptionName.Number("token-ttl", "SECONDS", 3_600, 1, 30 * 86_400, "How long the tokens last that this node makes.");
     public static readonly OptionName AllowInsecure = new(
         "allow-insecure", "NAME,…", "none", "plain-clients, plain-peers and anonymous",
