@@ -9,11 +9,12 @@ internal sealed record PlaygroundRequest(int? Nodes, int? Shards, int? Replicas,
 
 /// <summary>
 /// What a playground consists of. It is kept in <c>DIR/playground.json</c>, so that nobody has to repeat the options to go on:
-/// <code>{ "nodes": 3, "shards": 8, "replicas": 3, "clientPort": 2379, "secure": false }</code>
+/// <code>{ "nodes": 3, "shards": 8, "replicas": 3, "clientPort": 2379, "secure": true }</code>
 /// Invariants: 1 ≤ Nodes ≤ <see cref="MaxNodes"/>, Nodes ≠ 2; 1 ≤ Replicas ≤ Nodes; 1 ≤ Shards ≤ <see cref="MaxShards"/>; all ports are
 /// below 65536.
 /// </summary>
-internal sealed record PlaygroundSettings(int Nodes, int Shards, int Replicas, int ClientPort, bool Secure = false)
+internal sealed record PlaygroundSettings(
+    int Nodes, int Shards, int Replicas, int ClientPort, [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Secure = false)
 {
     public const int MaxNodes = 25;
     public const int MaxShards = 4096;
