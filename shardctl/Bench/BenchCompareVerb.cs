@@ -46,6 +46,8 @@ internal static class BenchCompareVerb
             HasPeer: false, ScaleOutSuite.RunAsync, ScaleOutSuite.WhyMissing, IsUsual: false),
         new(LargeSuite.Name, "puts, pages, watches and memory with 10 GiB beside 1 GiB; runs only if named",
             HasPeer: false, LargeSuite.RunAsync, IsUsual: false),
+        new(SecureSuite.Name, "puts and gets with TLS and tokens, beside etcd's and beside plain text; needs etcd 3.5, and runs only if named",
+            HasPeer: true, SecureSuite.RunAsync, IsUsual: false),
     ];
 
     private static readonly Argument<string[]> s_benches = new("bench")

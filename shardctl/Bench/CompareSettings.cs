@@ -36,7 +36,7 @@ internal sealed record CompareSettings(
 
     /// <param name="name">The cluster's name in the tables; unique.</param>
     public RaftKvCluster NewRaftKv(int shards, string name = RaftKv, int members = BenchCluster.Members, params string[] options) =>
-        new(name, NodeProgram, Path.Combine(Directory, name.Replace(' ', '-')), shards, members, options);
+        new(name, NodeProgram, Path.Combine(Directory, name.Replace(' ', '-')), shards, members, root: null, options);
 
     public BenchCluster? NewPeer() => Peer?.NewCluster(Path.Combine(Directory, Peer.Name));
 

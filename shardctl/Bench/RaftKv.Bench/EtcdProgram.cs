@@ -1,3 +1,6 @@
+using RaftKv.Client;
+using RaftKv.Contracts.Tls;
+
 namespace RaftKv.Bench;
 
 /// <summary>The command lines of etcd.</summary>
@@ -26,11 +29,28 @@ public static class EtcdProgram
     /// </summary>
     /// <param name="listenPeer">Where it listens for the others.</param>
     /// <param name="cluster">Names of all members, this one included, and the addresses at which they find each other.</param>
-    public static string[] Command(string program, string name, string dataDirectory, string client, string listenPeer, IReadOnlyList<(string Name, string Address)> cluster) =>
+    /// <param name="scheme">With https, add <see cref="TlsOptions"/>.</param>
+    public static string[] Command(
+        string program, string name, string dataDirectory, string client, string listenPeer, IReadOnlyList<(string Name, string Address)> cluster,
+        string scheme = "http") =>
     [
         program, "--name", name, "--data-dir", dataDirectory, "--quota-backend-bytes", QuotaBytes,
-        "--listen-client-urls", $"http://{client}", "--advertise-client-urls", $"http://{client}",
-        "--listen-peer-urls", $"http://{listenPeer}", "--initial-advertise-peer-urls", $"http://{cluster.First(member => member.Name == name).Address}",
-        "--initial-cluster", string.Join(',', cluster.Select(member => $"{member.Name}=http://{member.Address}")), "--initial-cluster-token", "raftkv-bench",
+        "--listen-client-urls", $"{scheme}://{client}", "--advertise-client-urls", $"{scheme}://{client}",
+        "--listen-peer-urls", $"{scheme}://{listenPeer}", "--initial-advertise-peer-urls", $"{scheme}://{cluster.First(member => member.Name == name).Address}",
+        "--initial-cluster", string.Join(',', cluster.Select(member => $"{member.Name}={scheme}://{member.Address}")), "--initial-cluster-token", "raftkv-bench",
     ];
+
+    /// <summary>TLS for clients, who need no certificate, and mutual TLS for peers. It needs etcd 3.5.</summary>
+    /// <param name="folder">Holds ca.crt, tls.crt and tls.key.</param>
+    /// <param name="http">Where it serves health and metrics. On a port of TLS that serves HTTP too, gRPC would take a slower way.</param>
+    public static string[] TlsOptions(string folder, ClientEndpoint http)
+    {
+        (string certificate, string key) = (Path.Combine(folder, PemFile.CertificateName), Path.Combine(folder, PemFile.KeyName));
+        return
+        [
+            "--cert-file", certificate, "--key-file", key, "--listen-client-http-urls", $"http://{http.Address}",
+            "--peer-cert-file", certificate, "--peer-key-file", key,
+            "--peer-client-cert-auth", "--peer-trusted-ca-file", Path.Combine(folder, PemFile.AuthorityName),
+        ];
+    }
 }

@@ -33,6 +33,7 @@ public sealed record LoadPlan
     public const int MaxValueBytes = 16 * 1024 * 1024;
     public const int MaxKeys = 100_000_000;
     public const double MaxSeconds = 24 * 3600;
+    public const int MaxTokenChars = 8192;
 
     public required LoadProtocol Protocol { get; init; }
 
@@ -41,6 +42,9 @@ public sealed record LoadPlan
 
     /// <summary>For the endpoints that speak TLS. Null: this machine's CAs, and no certificate.</summary>
     public ClientTls? Tls { get; init; }
+
+    /// <summary>Every request carries it. One word of ASCII, up to <see cref="MaxTokenChars"/> long. Null: none.</summary>
+    public string? Token { get; init; }
 
     /// <summary>1…<see cref="MaxClients"/>.</summary>
     public int Clients { get; init; } = 64;
@@ -106,6 +110,8 @@ public sealed record LoadPlan
         Range("--connections", Connections, 1, Clients);
         Range("--value-bytes", ValueBytes, 0, MaxValueBytes);
         Range("--keys", Keys, 1, MaxKeys);
+        if (Token?.Length > MaxTokenChars) throw new LoadException($"the token has {Token.Length} characters: must be at most {MaxTokenChars}");
+        if (Token is "" || Token.AsSpan().ContainsAnyExceptInRange('!', '~')) throw new LoadException("the token must be one word of ASCII");
         if (ReadShare is not (>= 0 and <= 1)) throw new LoadException($"reads {ReadShare}: must be from 0 to 1");
         if (Duration <= TimeSpan.Zero || Duration.TotalSeconds > MaxSeconds) throw new LoadException($"--seconds {Duration.TotalSeconds}: must be above 0 and at most {MaxSeconds}");
         if (WarmUp < TimeSpan.Zero || WarmUp.TotalSeconds > MaxSeconds) throw new LoadException($"--warm-up {WarmUp.TotalSeconds}: must be from 0 to {MaxSeconds}");

@@ -28,6 +28,7 @@ public static class LoadRun
         foreach (ClientEndpoint endpoint in plan.Endpoints.Distinct()) await TryConnectAsync(endpoint, cancellation);
         if (plan.FillsFirst) await FillAsync(plan, say, cancellation);
         await using Load load = Load.Start(plan, workload);
+        await load.WaitForHandshakesAsync(say, cancellation);
         await load.WaitAsync(plan.WarmUp, left => say($"warming up, {left} s left"), cancellation);
 
         IReadOnlyList<ServerSample> before = await meter.SampleAsync(cancellation);
@@ -136,6 +137,13 @@ public sealed class Load : IAsyncDisposable
         }
 
         if (HasEnded) await _loop.Ended;
+    }
+
+    /// <summary>Under TLS, returns when each connection has had its first answers, or has failed. Otherwise it returns at once.</summary>
+    internal async Task WaitForHandshakesAsync(Action<string> say, CancellationToken cancellation)
+    {
+        if (_loop.IsShakingHands) say("shaking hands");
+        await Task.WhenAny(_loop.Ended, _loop.HandshakesOver).WaitAsync(cancellation);
     }
 
     /// <summary>Waits for the requests that are under way, up to a limit.</summary>

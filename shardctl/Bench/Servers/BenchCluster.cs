@@ -1,12 +1,16 @@
+using System.Net.Security;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
+using RaftKv.Client;
+using RaftKv.Shardctl.Playground;
 
 namespace RaftKv.Shardctl.Bench.Servers;
 
 /// <summary>
 /// Servers with loopback ports and a directory of their own. Disposing it ends the servers and deletes the directory.
 /// </summary>
-internal abstract class BenchCluster(string name, string directory) : IAsyncDisposable
+/// <param name="root">Root's certificate, from <see cref="Certify"/>. Null: the servers speak plain text.</param>
+internal abstract class BenchCluster(string name, string directory, ClientTls? root = null) : IAsyncDisposable
 {
     /// <summary>How many servers it has, unless a bench asks for another number.</summary>
     public const int Members = 3;
@@ -38,7 +42,17 @@ internal abstract class BenchCluster(string name, string directory) : IAsyncDisp
     /// <summary>Measures what the servers use.</summary>
     public abstract IServerMeter Meter { get; }
 
-    protected HttpClient Http { get; } = new(new SocketsHttpHandler { UseProxy = false }) { Timeout = AskTimeout };
+    /// <summary>Null when the servers speak plain text.</summary>
+    public ClientTls? Root => root;
+
+    /// <summary>For a client that believes the servers and shows no certificate. Null when they speak plain text.</summary>
+    public ClientTls? Guest => root is null ? null : ClientTls.FromFiles(PlaygroundCertificates.In(directory).AuthorityPath);
+
+    protected HttpClient Http { get; } = new(HttpProbe.NewHandler(root, SslApplicationProtocol.Http11)) { Timeout = AskTimeout };
+
+    /// <summary>Makes the certificates of a secure cluster of <see cref="Members"/> servers in its directory, and returns root's.</summary>
+    public static ClientTls Certify(string directory) =>
+        PlaygroundCertificates.Prepare(directory, PlaygroundNode.All(new PlaygroundSettings(Members, 1, Members, 0), directory)).Tls!;
 
     /// <summary>Returns when every server is ready. Throws <see cref="CommandException"/> when that takes too long.</summary>
     public async Task StartAsync(CancellationToken cancellation)

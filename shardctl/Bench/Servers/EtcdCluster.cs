@@ -1,6 +1,7 @@
 using System.Diagnostics;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
+using RaftKv.Client;
 using RaftKv.Shardctl.Playground;
 
 namespace RaftKv.Shardctl.Bench.Servers;
@@ -10,12 +11,13 @@ internal sealed class EtcdCluster : BenchCluster
 {
     /// <param name="program">etcd.</param>
     /// <param name="directory">Is created here.</param>
-    public EtcdCluster(string name, string program, string directory, int members = Members) : base(name, directory)
+    public EtcdCluster(string name, string program, string directory, int members = Members, ClientTls? root = null)
+        : base(name, directory, root)
     {
-        PlaygroundNode[] nodes = PlaygroundNode.All(new PlaygroundSettings(members, 1, members, BenchPorts.First(members)), directory);
+        PlaygroundNode[] nodes = PlaygroundNode.All(new PlaygroundSettings(members, 1, members, BenchPorts.First(members), Secure: root is not null), directory);
         (string Name, string Address)[] cluster = [.. nodes.Select(node => (node.Name, node.Peer))];
         Servers = [.. nodes.Select(node => new BenchServer(node.Name, node.Client, node.LogFile, () => Start(program, node, cluster)))];
-        Meter = new EtcdMeter(Http, () => [.. Servers.Select(server => new EtcdMember(server.Name, server.Endpoint, server.ProcessId))]);
+        Meter = new EtcdMeter(Http, () => [.. Servers.Select(server => new EtcdMember(server.Name, HttpOf(server.Endpoint), server.ProcessId))]);
     }
 
     public override LoadProtocol OwnProtocol => LoadProtocol.EtcdGrpc;
@@ -33,18 +35,24 @@ internal sealed class EtcdCluster : BenchCluster
         await EtcdProgram.VersionAsync(program, cancellation) ?? throw new CommandException(ExitCode.Usage, $"--etcd {program}: this is no etcd; install Debian's package etcd-server, or name the program");
 
     protected override async Task<bool> IsReadyAsync(BenchServer server, CancellationToken cancellation) =>
-        (await HttpProbe.TryGetAsync(Http, server.Endpoint, "health", cancellation) ?? "").Contains("\"true\"", StringComparison.Ordinal);
+        (await HttpProbe.TryGetAsync(Http, HttpOf(server.Endpoint), "health", cancellation) ?? "").Contains("\"true\"", StringComparison.Ordinal);
 
     protected override async Task<BenchServer?> LookForLeaderAsync(CancellationToken cancellation)
     {
         foreach (BenchServer server in Servers)
-            if (await EtcdMeter.MetricAsync(Http, server.Endpoint, "etcd_server_is_leader", cancellation) == 1) return server;
+            if (await EtcdMeter.MetricAsync(Http, HttpOf(server.Endpoint), "etcd_server_is_leader", cancellation) == 1) return server;
         return null;
     }
+
+    /// <summary>Where a member serves health and metrics. Under TLS that is the spare port above its peer port.</summary>
+    private static ClientEndpoint HttpOf(ClientEndpoint client) => client.IsTls ? new ClientEndpoint(client.Host, client.Port + 2) : client;
 
     private static Process Start(string program, PlaygroundNode node, IReadOnlyList<(string Name, string Address)> cluster)
     {
         Directory.CreateDirectory(node.Directory);
-        return LoggedProcess.Start(node.LogFile, EtcdProgram.Command(program, node.Name, Path.Combine(node.Directory, "data"), node.Client.ToString(), node.Peer, cluster));
+        string[] command = EtcdProgram.Command(
+            program, node.Name, Path.Combine(node.Directory, "data"), node.Client.Address, node.Peer, cluster, node.Client.Url.Scheme);
+        string[] tls = node.TlsDirectory is { } folder ? EtcdProgram.TlsOptions(folder, HttpOf(node.Client)) : [];
+        return LoggedProcess.Start(node.LogFile, [.. command, .. tls]);
     }
 }

@@ -1,3 +1,4 @@
+using RaftKv.Bench;
 using RaftKv.Bench.Meters;
 using RaftKv.Client;
 using RaftKv.Contracts;
@@ -10,17 +11,18 @@ namespace RaftKv.Shardctl.Bench.Servers;
 internal sealed class RaftKvCluster : BenchCluster
 {
     private static readonly TimeSpan WriteTimeout = TimeSpan.FromSeconds(30);
-    private readonly NodeClient _client = new(AskTimeout);
+    private readonly NodeClient _client;
     private readonly PlaygroundSettings _settings;
     private readonly ulong _shard;
 
     /// <param name="program">raftkv-node.</param>
     /// <param name="directory">The nodes create it.</param>
     /// <param name="options">More options of every node.</param>
-    public RaftKvCluster(string name, string program, string directory, int shards, int members = Members, params string[] options)
-        : base(name, directory)
+    public RaftKvCluster(string name, string program, string directory, int shards, int members = Members, ClientTls? root = null, params string[] options)
+        : base(name, directory, root)
     {
-        _settings = new PlaygroundSettings(members, shards, Math.Min(members, Members), BenchPorts.First(members));
+        _client = new NodeClient(AskTimeout, root);
+        _settings = new PlaygroundSettings(members, shards, Math.Min(members, Members), BenchPorts.First(members), Secure: root is not null);
         PlaygroundNode[] nodes = PlaygroundNode.All(_settings, directory);
         NodeProgram starter = new(program, _settings, nodes);
         Servers = [.. nodes.Select(node => new BenchServer(node.Name, node.Client, node.LogFile, () => starter.Start(node, options)))];
@@ -54,6 +56,10 @@ internal sealed class RaftKvCluster : BenchCluster
         return sum;
     }
 
+    /// <summary>A server's metrics in Prometheus' text format. Empty when it does not tell them.</summary>
+    public async Task<string> MetricsAsync(ClientEndpoint server, CancellationToken cancellation) =>
+        await HttpProbe.TryGetAsync(Http, server, "metrics", cancellation) ?? "";
+
     public override async ValueTask DisposeAsync()
     {
         await base.DisposeAsync();
@@ -63,12 +69,12 @@ internal sealed class RaftKvCluster : BenchCluster
     protected override Task<bool> IsReadyAsync(BenchServer server, CancellationToken cancellation) => _client.IsReadyAsync(server.Endpoint, cancellation);
 
     protected override Task WaitWritableAsync(CancellationToken cancellation) =>
-        ReadinessProbe.RunAsync(ClusterAccess.Open, [.. Servers.Select(server => server.Endpoint)], Map, WriteTimeout, _ => { }, cancellation);
+        ReadinessProbe.RunAsync(new ClusterAccess(Root), [.. Servers.Select(server => server.Endpoint)], Map, WriteTimeout, _ => { }, cancellation);
 
     protected override async Task<bool> TryMakeLeaderAsync(BenchServer server, CancellationToken cancellation)
     {
         if (Map.Shards.Length > 1) return false; // The scheduler places their leaders.
-        using RaftKvClient client = new(new RaftKvClientOptions { Endpoints = [server.Endpoint], Timeout = AskTimeout });
+        using RaftKvClient client = new(new RaftKvClientOptions { Endpoints = [server.Endpoint], Timeout = AskTimeout, Tls = Root });
         return (await client.TransferLeaderAsync(_shard, server.Name, cancellation)).Error is null;
     }
 

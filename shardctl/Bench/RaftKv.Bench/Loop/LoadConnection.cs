@@ -29,6 +29,8 @@ internal sealed class LoadConnection(LoadLoop loop, int number, LoadTarget[] tar
     private ClientWire? _wire;
     private PollEvents _waitsFor;
     private bool _isOpen;
+    private bool _hasAsked;
+    private bool _isHandshakeOver;
     private int _target;
 
     /// <summary>How many targets in a row have failed.</summary>
@@ -66,7 +68,9 @@ internal sealed class LoadConnection(LoadLoop loop, int number, LoadTarget[] tar
                 return;
             }
 
-            StartDue(now);
+            if (_hasAsked && UnderWay == 0) EndHandshake();
+            if (!_hasAsked || !loop.IsShakingHands) StartDue(now);
+            _hasAsked = true;
             Send();
         }
         catch (WireException broken)
@@ -125,6 +129,12 @@ internal sealed class LoadConnection(LoadLoop loop, int number, LoadTarget[] tar
         (_wire as IDisposable)?.Dispose();
         _wire = targets[_target].MakeWire();
         _wire.Begin(_toSend);
+    }
+
+    private void EndHandshake()
+    {
+        if (!_isHandshakeOver && loop.IsShakingHands) loop.OnHandshakeOver();
+        _isHandshakeOver = true;
     }
 
     private void Receive(long now)
@@ -235,6 +245,7 @@ internal sealed class LoadConnection(LoadLoop loop, int number, LoadTarget[] tar
 
     private void Close(bool isFailure)
     {
+        EndHandshake();
         _socket?.Dispose();
         _socket = null;
         _isOpen = false;

@@ -21,7 +21,10 @@ internal sealed class LoadLoop : IDisposable
     private readonly IAnswerObserver? _observer;
     private readonly Thread _thread;
     private readonly TaskCompletionSource _ended = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    private readonly TaskCompletionSource _handshakesOver = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly int _turnMillis;
+    private int _handshakes;
+    private long _nextTurn;
     private volatile Tally? _tally;
     private volatile bool _isDraining;
     private long _drainUntil;
@@ -34,11 +37,21 @@ internal sealed class LoadLoop : IDisposable
         PaceTicks = (long)(plan.Pace.TotalSeconds * Stopwatch.Frequency);
         _turnMillis = plan.Pace > TimeSpan.Zero ? 1 : (int)Math.Clamp(plan.RequestTimeout.TotalMilliseconds / 10, 1, 100);
         _connections = [.. Connections(plan)];
+        if (plan.Endpoints.Any(endpoint => endpoint.IsTls)) _handshakes = _connections.Length;
+        else _handshakesOver.SetResult();
         _thread = new Thread(Run) { Name = "load", IsBackground = true };
     }
 
     /// <summary>Completes when the loop has ended or failed.</summary>
     public Task Ended => _ended.Task;
+
+    /// <summary>
+    /// Completes when each connection under TLS has had its first answers, or has failed. Until then none makes further requests, so a
+    /// handshake neither competes with the load nor counts in a latency.
+    /// </summary>
+    public Task HandshakesOver => _handshakesOver.Task;
+
+    public bool IsShakingHands => !HandshakesOver.IsCompleted;
 
     /// <summary>Open connections that were lost since the start, by reason. Read it after the loop has ended.</summary>
     public SortedDictionary<string, long> LostConnections { get; } = new(StringComparer.Ordinal);
@@ -85,6 +98,13 @@ internal sealed class LoadLoop : IDisposable
         _tally?.Record(isRead, answer, ticks * 1_000_000 / Stopwatch.Frequency);
     }
 
+    internal void OnHandshakeOver()
+    {
+        if (--_handshakes != 0) return;
+        _nextTurn = 0;
+        _handshakesOver.SetResult();
+    }
+
     internal void OnLost(string reason, bool wasOpen)
     {
         SortedDictionary<string, long> counts = wasOpen ? LostConnections : FailedConnects;
@@ -95,7 +115,6 @@ internal sealed class LoadLoop : IDisposable
     {
         try
         {
-            long nextTurn = 0;
             while (!IsOver())
             {
                 int ready = Poll.Wait(_turnMillis);
@@ -106,8 +125,8 @@ internal sealed class LoadLoop : IDisposable
                 }
 
                 long now = Stopwatch.GetTimestamp();
-                if (now < nextTurn) continue;
-                nextTurn = now + (_turnMillis * Stopwatch.Frequency / 1000);
+                if (now < _nextTurn) continue;
+                _nextTurn = now + (_turnMillis * Stopwatch.Frequency / 1000);
                 foreach (LoadConnection connection in _connections) connection.OnTime(now);
             }
 
@@ -143,17 +162,17 @@ internal sealed class LoadLoop : IDisposable
 
     private static Func<ClientWire> MakerOf(LoadPlan plan, ClientEndpoint endpoint, int slots)
     {
-        Func<ClientWire> plain = MakerOf(plan.Protocol, endpoint.Address, slots);
+        Func<ClientWire> plain = PlainMakerOf(plan, endpoint, slots);
         ClientTls tls = plan.Tls ?? new ClientTls();
         SslApplicationProtocol protocol = plan.Protocol == LoadProtocol.RaftKvHttp1 ? SslApplicationProtocol.Http11 : SslApplicationProtocol.Http2;
         return endpoint.IsTls ? () => new TlsWire(plain(), stream => tls.AuthenticateAsync(stream, endpoint.Host, protocol)) : plain;
     }
 
-    private static Func<ClientWire> MakerOf(LoadProtocol protocol, string authority, int slots) => protocol switch
+    private static Func<ClientWire> PlainMakerOf(LoadPlan plan, ClientEndpoint endpoint, int slots) => plan.Protocol switch
     {
-        LoadProtocol.RaftKvHttp1 => () => new RaftKvHttp1(authority),
-        LoadProtocol.RaftKvHttp2 => () => new RaftKvHttp2(authority, slots),
-        _ => () => new EtcdGrpc(authority, slots),
+        LoadProtocol.RaftKvHttp1 => () => new RaftKvHttp1(endpoint.Address, plan.Token),
+        LoadProtocol.RaftKvHttp2 => () => new RaftKvHttp2(endpoint.Address, slots, endpoint.IsTls, plan.Token),
+        _ => () => new EtcdGrpc(endpoint.Address, slots, endpoint.IsTls, plan.Token),
     };
 
     private static IPEndPoint Resolve(ClientEndpoint endpoint)

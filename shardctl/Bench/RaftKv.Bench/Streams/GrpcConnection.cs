@@ -2,6 +2,7 @@ using System.Buffers.Binary;
 using System.Diagnostics;
 using System.Net;
 using System.Net.Http.Headers;
+using System.Net.Security;
 using System.Threading.Channels;
 using Google.Protobuf;
 using RaftKv.Bench.Wire;
@@ -13,13 +14,14 @@ namespace RaftKv.Bench.Streams;
 internal delegate bool AnswerReader(ReadOnlySpan<byte> message, long arrival);
 
 /// <summary>gRPC calls and streams on one connection of HttpClient. A failure is a <see cref="LoadException"/>. Thread-safe.</summary>
-internal sealed class GrpcConnection(ClientEndpoint server, int windowBytes = GrpcConnection.LargestWindowBytes) : IDisposable
+internal sealed class GrpcConnection(ClientEndpoint server, int windowBytes = GrpcConnection.LargestWindowBytes, ClientTls? tls = null)
+    : IDisposable
 {
     /// <summary>The largest that HttpClient allows, so that a server seldom waits for the client.</summary>
     public const int LargestWindowBytes = 16 * 1024 * 1024;
     public const int SmallestWindowBytes = 65_535;
     private const int ReadBytes = 64 * 1024;
-    private readonly HttpClient _http = new(new SocketsHttpHandler { UseProxy = false, InitialHttp2StreamWindowSize = windowBytes });
+    private readonly HttpClient _http = new(HandlerOf(tls, windowBytes));
 
     public async Task<T> CallAsync<T>(string path, IMessage message, MessageParser<T> parser, CancellationToken end) where T : IMessage<T>
     {
@@ -105,6 +107,13 @@ internal sealed class GrpcConnection(ClientEndpoint server, int windowBytes = Gr
         }
 
         return true;
+    }
+
+    private static SocketsHttpHandler HandlerOf(ClientTls? tls, int windowBytes)
+    {
+        SocketsHttpHandler handler = HttpProbe.NewHandler(tls, SslApplicationProtocol.Http2);
+        handler.InitialHttp2StreamWindowSize = windowBytes;
+        return handler;
     }
 
     private static bool IsOfWire(Exception failure) =>

@@ -9,14 +9,14 @@ namespace RaftKv.Bench.Wire;
 /// <code>0  compressed u8, 0 | 1 length u32 big-endian | 5 message</code>
 /// </summary>
 /// <param name="authority">The endpoint, as <c>host:port</c>.</param>
-internal sealed class EtcdGrpc(string authority, int slots) : Http2Wire(slots)
+internal sealed class EtcdGrpc(string authority, int slots, bool isTls = false, string? token = null)
+    : Http2Wire(slots, isTls, token is null ? null : HeaderField.Of("token", token))
 {
     public const string RangePath = "/etcdserverpb.KV/Range";
     public const string PutPath = "/etcdserverpb.KV/Put";
     public const string TxnPath = "/etcdserverpb.KV/Txn";
     public const int PrefixBytes = 5;
     private static readonly HeaderField s_post = HeaderField.Of(":method", "POST");
-    private static readonly HeaderField s_scheme = HeaderField.Of(":scheme", "http");
     private static readonly HeaderField s_range = HeaderField.Of(":path", RangePath);
     private static readonly HeaderField s_put = HeaderField.Of(":path", PutPath);
     private static readonly HeaderField s_txn = HeaderField.Of(":path", TxnPath);
@@ -40,7 +40,7 @@ internal sealed class EtcdGrpc(string authority, int slots) : Http2Wire(slots)
     protected override void WriteRequest(in Operation operation, ByteQueue block, ByteQueue body)
     {
         Headers.AddRepeated(block, s_post);
-        Headers.AddRepeated(block, s_scheme);
+        Headers.AddRepeated(block, Scheme);
         Headers.AddRepeated(block, operation.IsRead ? s_range : operation.IsTransaction ? s_txn : s_put);
         Headers.AddRepeated(block, _authority);
         Headers.AddRepeated(block, s_contentType);

@@ -3,8 +3,8 @@ using System.Buffers.Binary;
 namespace RaftKv.Bench.Wire;
 
 /// <summary>
-/// The client's half of HTTP/2 (RFC 9113) without TLS, with prior knowledge. It has as many requests under way as there are slots, and does
-/// flow control, but neither priorities nor pushes. Subclasses say what requests and answers look like.
+/// The client's half of HTTP/2 (RFC 9113). It has as many requests under way as there are slots, and does flow control, but neither
+/// priorities nor pushes. Subclasses say what requests and answers look like.
 /// </summary>
 internal abstract class Http2Wire : ClientWire
 {
@@ -16,6 +16,9 @@ internal abstract class Http2Wire : ClientWire
     private const int OwnWindow = int.MaxValue;
     private const int RefillAt = OwnWindow / 2;
 
+    /// <summary>A larger credential could evict other fields from the peer's table, so it is sent in full each time.</summary>
+    private const int MaxIndexedBytes = HeaderTable.DefaultBytes / 2;
+
     private const int SettingHeaderTableSize = 1;
     private const int SettingEnablePush = 2;
     private const int SettingMaxStreams = 3;
@@ -23,6 +26,7 @@ internal abstract class Http2Wire : ClientWire
     private const int ErrorRefusedStream = 7;
 
     private readonly Http2Exchange[] _exchanges;
+    private readonly HeaderField? _credential;
     private readonly Dictionary<int, int> _slotOf = [];
     private readonly HeaderReader _headerReader = new();
     private readonly ByteQueue _ownBlock = new();
@@ -37,14 +41,19 @@ internal abstract class Http2Wire : ClientWire
     private long _initialSendWindow = InitialWindow;
     private int _receivedSinceRefill;
 
-    protected Http2Wire(int slots)
+    /// <param name="credential">Every request ends with this field.</param>
+    protected Http2Wire(int slots, bool isTls, HeaderField? credential)
     {
+        Scheme = HeaderField.Of(":scheme", isTls ? "https" : "http");
+        _credential = credential;
         _exchanges = new Http2Exchange[slots];
         for (int i = 0; i < slots; i++) _exchanges[i] = new Http2Exchange();
     }
 
     /// <summary>The fields of a request are added to a block.</summary>
     protected HeaderWriter Headers { get; } = new();
+
+    protected HeaderField Scheme { get; }
 
     /// <summary>Adds the header fields of a request, pseudo fields first, to one queue, and its body to another.</summary>
     protected abstract void WriteRequest(in Operation operation, ByteQueue block, ByteQueue body);
@@ -75,6 +84,8 @@ internal abstract class Http2Wire : ClientWire
         _ownBlock.Clear();
         Headers.Begin(_ownBlock);
         WriteRequest(operation, _ownBlock, exchange.Unsent);
+        if (_credential is { Size: > MaxIndexedBytes }) HeaderWriter.AddOnce(_ownBlock, _credential.Name, _credential.Value);
+        else if (_credential is not null) Headers.AddRepeated(_ownBlock, _credential);
         bool hasBody = exchange.Unsent.Length > 0;
         Http2Frame.Add(to, FrameType.Headers, (byte)(Http2Frame.EndHeaders | (hasBody ? 0 : Http2Frame.EndStream)), exchange.Stream, _ownBlock.Waiting);
         if (hasBody) SendBody(exchange, to);

@@ -5,13 +5,14 @@ namespace RaftKv.Bench.Wire;
 
 /// <summary>RaftKv's key-value calls over HTTP/1.1: one slot, no pipelining.</summary>
 /// <param name="host">The value of the header Host.</param>
-internal sealed class RaftKvHttp1(string host) : ClientWire
+internal sealed class RaftKvHttp1(string host, string? token = null) : ClientWire
 {
     /// <summary>A node's headers take some 400 bytes.</summary>
     private const int MaxHeadBytes = 32 * 1024;
     private static readonly byte[] s_afterIdempotencyKey =
         Encoding.ASCII.GetBytes($"\r\nRaftKv-Idempotency-Window: {Operation.IdempotencyWindow}\r\n");
-    private readonly byte[] _afterKey = Encoding.ASCII.GetBytes($" HTTP/1.1\r\nHost: {host}\r\n");
+    private readonly byte[] _afterKey =
+        Encoding.ASCII.GetBytes($" HTTP/1.1\r\nHost: {host}\r\n{(token is null ? "" : $"Authorization: Bearer {token}\r\n")}");
     private bool _isUnderWay;
 
     private static ReadOnlySpan<byte> EndOfLine => "\r\n"u8;

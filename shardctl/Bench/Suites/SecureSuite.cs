@@ -1,0 +1,117 @@
+using System.Collections.Immutable;
+using System.Security.Cryptography;
+using RaftKv.Bench;
+using RaftKv.Bench.Meters;
+using RaftKv.Client;
+using RaftKv.Shardctl.Bench.Servers;
+
+namespace RaftKv.Shardctl.Bench.Suites;
+
+/// <summary>Puts and gets over gRPC with TLS on both ports and a user's token: beside etcd with both, and beside RaftKv with neither.</summary>
+internal sealed class SecureSuite(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
+{
+    public const string Name = "secure";
+    public const string Plain = "raftkv plain";
+    private const string User = "bench";
+    private const double OwnGoalToEtcd = 3, SharedGoalToEtcd = 4, TailGoalToEtcd = 0.5, OwnGoalToPlain = 0.6, SharedGoalToPlain = 0.8;
+
+    /// <summary>A node reads its two counters one after the other, so equal shares may differ a little.</summary>
+    private const double DirectGoal = 0.99;
+    private static readonly TimeSpan s_authTimeout = TimeSpan.FromSeconds(30);
+
+    private readonly BenchRounds _rounds = new(settings, progress, cancellation);
+    private readonly string _password = RandomNumberGenerator.GetHexString(32);
+
+    /// <summary>The share of requests on the direct path, by the seed of the run.</summary>
+    private readonly Dictionary<int, double?> _direct = [];
+
+    public static Task<BenchOutput> RunAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation) =>
+        new SecureSuite(settings.ForEtcdApi(), progress, cancellation).RunAsync();
+
+    internal static BenchOutput Report(ImmutableArray<CaseOutput> cases, Func<LoadOutput, double?> directShare)
+    {
+        List<FindingOutput> findings = [];
+        List<FigureOutput> figures = [];
+        foreach (CaseOutput one in cases.Where(one => one.System == CompareSettings.RaftKv))
+        {
+            CaseOutput plain = cases.Single(other => other.System == Plain && other.Load == one.Load);
+            bool isShared = one.Rounds[0].Connections < one.Rounds[0].Clients;
+            if (one.ComparedWith is not null)
+                findings.AddRange(Findings.ThroughputAndTail(one, isShared ? SharedGoalToEtcd : OwnGoalToEtcd, TailGoalToEtcd));
+            Compare("ops/s", load => load.OperationsPerSecond, isShared ? SharedGoalToPlain : OwnGoalToPlain);
+            Compare("p99 ms", load => (load.Puts ?? load.Gets)?.P99Micros / 1000.0, goal: null);
+            Compare("share on the direct path", directShare, DirectGoal);
+
+            void Compare(string what, Func<LoadOutput, double?> figure, double? goal)
+            {
+                figures.AddRange(FigureOutput.Pair($"{one.Load}: {what}", (one.System, one.Rounds), (Plain, plain.Rounds), figure));
+                if (goal is { } least) findings.Add(Findings.AtLeast($"{one.Load}: {what} to {Plain}", figures[^1].Ratio?.Median, least));
+            }
+        }
+
+        findings.Add(Findings.None("failed requests", cases.Sum(one => one.Failures)));
+        return new BenchOutput(
+            Name, "puts and linearizable gets over gRPC with TLS on both ports and a user's token, one shard, at the leader", [.. findings],
+            [.. cases.GroupBy(one => one.Load).SelectMany(load => load)], Figures: [.. figures]);
+    }
+
+    private async Task<BenchOutput> RunAsync()
+    {
+        await using BenchCluster? etcd = NewEtcd();
+        await using RaftKvCluster plain = settings.NewRaftKv(shards: 1, Plain);
+        string directory = Path.Combine(settings.Directory, CompareSettings.RaftKv);
+        await using RaftKvCluster secure = new(CompareSettings.RaftKv, settings.NodeProgram, directory, shards: 1, root: BenchCluster.Certify(directory));
+        foreach (BenchCluster cluster in new[] { plain, secure, etcd }.OfType<BenchCluster>()) await PrepareAsync(cluster);
+
+        // A change of cluster takes seconds, so each has all its loads in a row. The secure one runs between those it is compared with.
+        BenchCase[] others = etcd is null ? [] : CasesOf(etcd);
+        IEnumerable<BenchCase> own = CasesOf(secure).Select((one, at) => one with { ComparedWith = others.ElementAtOrDefault(at) });
+        return Report(await _rounds.RunAsync([.. others, .. own, .. CasesOf(plain)]), load => _direct[load.Seed]);
+    }
+
+    private EtcdCluster? NewEtcd()
+    {
+        if (settings.Peer is not { } peer) return null;
+        if (Version.TryParse(peer.Version.Split(' ')[^1], out Version? version) && version < new Version(3, 5))
+            throw new CommandException(ExitCode.Usage, $"--etcd {peer.Settings} is etcd {version}: the bench {Name} needs 3.5 or later");
+        string directory = Path.Combine(settings.Directory, peer.Name);
+        return new EtcdCluster(peer.Name, peer.Settings, directory, root: BenchCluster.Certify(directory));
+    }
+
+    private async Task PrepareAsync(BenchCluster cluster)
+    {
+        await _rounds.StartAsync(cluster);
+        ClientEndpoint leader = (await cluster.LeaderAsync(cancellation)).Endpoint;
+        if (cluster.Root is not null)
+        {
+            using EtcdAuth auth = new(leader, cluster.Root, s_authTimeout, cancellation);
+            await auth.EnableAsync(User, _password);
+        }
+
+        await _rounds.FillAsync(cluster, await LoginAsync(cluster, Loads.Shared(LoadProtocol.EtcdGrpc, clients: 256) with { Endpoints = [leader] }));
+    }
+
+    private BenchCase[] CasesOf(BenchCluster cluster) =>
+    [
+        .. from shape in Loads.Of(cluster, settings.Choice.Shapes(64, 256))
+           from one in new[] { shape.OverGrpc("puts"), shape.OverGrpc("gets", readShare: 1) }
+           select one with { Run = async plan => await MeasureAsync(cluster, await LoginAsync(cluster, plan)) },
+    ];
+
+    /// <summary>Each run has a login of its own, because etcd forgets a token that was not used for five minutes.</summary>
+    private async Task<LoadPlan> LoginAsync(BenchCluster cluster, LoadPlan plan)
+    {
+        if (cluster.Guest is not { } tls) return plan;
+        using EtcdAuth auth = new(plan.Endpoints[0], tls, s_authTimeout, cancellation);
+        return plan with { Tls = tls, Token = await auth.LoginAsync(User, _password) };
+    }
+
+    private async Task<LoadResult> MeasureAsync(BenchCluster cluster, LoadPlan plan)
+    {
+        if (cluster is not RaftKvCluster own) return await _rounds.RunAsync(cluster, plan);
+        DirectPathMeter meter = new(own.Meter, limit => own.MetricsAsync(plan.Endpoints[0], limit));
+        LoadResult result = await LoadRun.RunAsync(plan, meter, BlockDevice.Under(settings.Directory), progress.Detail, cancellation);
+        _direct[plan.Seed] = meter.Share;
+        return result;
+    }
+}
