@@ -1,5 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
+using RaftKv.Bench.Loop;
 using RaftKv.Client;
 
 namespace RaftKv.Bench.Tests.Loop;
