@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using System.Globalization;
 using System.Security.Cryptography;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
@@ -15,7 +16,7 @@ internal sealed class SecureSuite(CompareSettings settings, StepProgress progres
     private const string User = "bench";
     private const double OwnGoalToEtcd = 3, SharedGoalToEtcd = 4, TailGoalToEtcd = 0.5, OwnGoalToPlain = 0.6, SharedGoalToPlain = 0.8;
 
-    /// <summary>A node reads its two counters one after the other, so equal shares may differ a little.</summary>
+    /// <summary>A connection's first request never takes the direct path, and that weighs more in the slower run.</summary>
     private const double DirectGoal = 0.99;
     private static readonly TimeSpan s_authTimeout = TimeSpan.FromSeconds(30);
 
@@ -53,6 +54,16 @@ internal sealed class SecureSuite(CompareSettings settings, StepProgress progres
         return new BenchOutput(
             Name, "puts and linearizable gets over gRPC with TLS on both ports and a user's token, one shard, at the leader", [.. findings],
             [.. cases.GroupBy(one => one.Load).SelectMany(load => load)], Figures: [.. figures]);
+    }
+
+    /// <summary>Of the gRPC calls between two texts of a node's metrics. Null when one is missing, or there was no call.</summary>
+    internal static double? DirectShare(string before, string after)
+    {
+        return Calls(after) - Calls(before) is > 0 and var calls ? (Direct(after) - Direct(before)) / calls : null;
+
+        static double? Direct(string text) => EtcdMeter.MetricIn(text, "raftkv_server_requests_direct_total");
+        static double Calls(string text) => text.Split('\n').Where(line => line.StartsWith("grpc_server_handled_total{", StringComparison.Ordinal))
+            .Sum(line => double.Parse(line.AsSpan(line.LastIndexOf(' ')), CultureInfo.InvariantCulture));
     }
 
     private async Task<BenchOutput> RunAsync()
@@ -109,9 +120,10 @@ internal sealed class SecureSuite(CompareSettings settings, StepProgress progres
     private async Task<LoadResult> MeasureAsync(BenchCluster cluster, LoadPlan plan)
     {
         if (cluster is not RaftKvCluster own) return await _rounds.RunAsync(cluster, plan);
-        DirectPathMeter meter = new(own.Meter, limit => own.MetricsAsync(plan.Endpoints[0], limit));
-        LoadResult result = await LoadRun.RunAsync(plan, meter, BlockDevice.Under(settings.Directory), progress.Detail, cancellation);
-        _direct[plan.Seed] = meter.Share;
+        // A node reads its counters one after the other, so they agree only while there is no load.
+        string before = await own.MetricsAsync(plan.Endpoints[0], cancellation);
+        LoadResult result = await _rounds.RunAsync(cluster, plan);
+        _direct[plan.Seed] = DirectShare(before, await own.MetricsAsync(plan.Endpoints[0], cancellation));
         return result;
     }
 }
