@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using Grpc.Core;
 using RaftKv.Contracts.Admin;
 using RaftKv.Contracts.Etcd;
@@ -33,10 +34,12 @@ internal sealed class AuthCalls(EtcdHeaders headers, Users users, Logins logins)
         Header = await AfterAsync(users.AddUserAsync(call.Short, request.Name, request.Options is { NoPassword: true } ? null : Plain(request.Password, request.HashedPassword))),
     };
 
-    public async Task<AuthUserChangePasswordResponse> ChangePasswordAsync(AuthUserChangePasswordRequest request, EtcdCall call) => new()
+    /// <summary>After an empty password no login succeeds, as in etcd. Removing the password would keep the user from getting a new one.</summary>
+    public async Task<AuthUserChangePasswordResponse> ChangePasswordAsync(AuthUserChangePasswordRequest request, EtcdCall call)
     {
-        Header = await AfterAsync(users.ChangeUserAsync(call.Short, request.Name, new UserRequest(Plain(request.Password, request.HashedPassword)), keepsNoPassword: true)),
-    };
+        string password = Plain(request.Password, request.HashedPassword) is { Length: > 0 } given ? given : RandomNumberGenerator.GetHexString(64);
+        return new() { Header = await AfterAsync(users.ChangeUserAsync(call.Short, request.Name, new UserRequest(password), keepsNoPassword: true)) };
+    }
 
     public async Task<AuthUserDeleteResponse> DeleteUserAsync(AuthUserDeleteRequest request, EtcdCall call) =>
         new() { Header = await AfterAsync(users.DeleteUserAsync(call.Short, request.Name)) };

@@ -25,7 +25,8 @@ internal sealed class Authentication(Access access, Logins logins)
                 if (!access.IsCurrent) await access.AwaitCurrentAsync(http.RequestAborted);
                 if (HeaderOf(http.Request.Headers) is { } header)
                 {
-                    Credential credential = await logins.VerifyAsync(identity, header, connection.Credential, call is Call.Grpc or Call.EtcdKv, http.RequestAborted);
+                    bool isEtcd = call is Call.Grpc or Call.EtcdKv or Call.EtcdJson;
+                    Credential credential = await logins.VerifyAsync(identity, header, connection.Credential, isEtcd, http.RequestAborted);
                     identity = new Identity(identity.Origin, connection.Credential = credential, identity.Address, identity.Call);
                 }
 

@@ -41,9 +41,9 @@ internal sealed class Credential(CredentialKind kind)
     public bool EndsCalls => kind is CredentialKind.Oidc or CredentialKind.Recovery;
 
     /// <summary>Whether a further request of its connection may rely on it. Hot path.</summary>
-    /// <param name="isGrpc">The cluster's own token stays good there, because some of etcd's clients log in only once.</param>
-    public bool Serves(ReadOnlySpan<byte> text, bool isGrpc) =>
-        CryptographicOperations.FixedTimeEquals(text, Text) && ((isGrpc && !EndsCalls) || DateTime.UtcNow < Expires);
+    /// <param name="isEtcd">Over gRPC and the JSON gateway the cluster's own token stays good, because some of etcd's clients log in only once.</param>
+    public bool Serves(ReadOnlySpan<byte> text, bool isEtcd) =>
+        CryptographicOperations.FixedTimeEquals(text, Text) && ((isEtcd && !EndsCalls) || DateTime.UtcNow < Expires);
 
     /// <summary>Null if it counts no longer.</summary>
     public Grants? GrantsIn(AccessState state)

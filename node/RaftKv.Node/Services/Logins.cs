@@ -27,12 +27,12 @@ internal sealed class Logins(Access access, Passwords passwords, Tokens tokens, 
     /// <param name="unverified">The request, as far as it is known without the header.</param>
     /// <param name="header">Basic and a password, Bearer and a token, or a token alone.</param>
     /// <param name="known">The connection's last credential.</param>
-    public async ValueTask<Credential> VerifyAsync(Identity unverified, string header, Credential? known, bool isGrpc, CancellationToken gone)
+    public async ValueTask<Credential> VerifyAsync(Identity unverified, string header, Credential? known, bool isEtcd, CancellationToken gone)
     {
         AccessState state = access.State;
         if (!state.Settings.IsEnabled) return Credential.Ignored;
         byte[] text = Encoding.UTF8.GetBytes(header);
-        if (known is not null && known.Serves(text, isGrpc) && known.GrantsIn(state) is not null) return known;
+        if (known is not null && known.Serves(text, isEtcd) && known.GrantsIn(state) is not null) return known;
         if (header.StartsWith(Basic, StringComparison.OrdinalIgnoreCase))
         {
             var (name, password) = ReadBasic(header[Basic.Length..].Trim());

@@ -35,6 +35,13 @@ public sealed class JsonGatewayTests
         ("auth/authenticate", """{"name":"root","password":"x"}"""),
         ("auth/user/get", """{"name":"nobody"}"""),
         ("auth/role/get", """{"role":"none"}"""),
+        ("auth/role/add", """{"name":"app"}"""),
+        ("auth/role/grant", """{"name":"app","perm":{"permType":"READWRITE","key":"YQ==","range_end":"Yg=="}}"""),
+        ("auth/role/get", """{"role":"app"}"""),
+        ("auth/user/add", """{"name":"alice","options":{"no_password":true}}"""),
+        ("auth/user/grant", """{"user":"alice","role":"app"}"""),
+        ("auth/user/get", """{"name":"alice"}"""),
+        ("auth/user/list", "{}"),
         ("maintenance/transfer-leadership", """{"targetID":"7"}"""),
     ];
 
@@ -73,6 +80,28 @@ public sealed class JsonGatewayTests
         await ExpectRefusalAsync(ours, "cluster/member/remove", "{}", 404, "code=5");
     }
 
+    /// <summary>Patroni renews its lease with the token that it has, and does not log in again when that is refused.</summary>
+    [Fact, Trait("Stage", "long")]
+    public async Task A_token_stays_good_on_a_connection_that_has_used_it()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(1, 1, "--token-ttl", "3");
+        using HttpClient http = new() { BaseAddress = cluster.Nodes[0].Url };
+        await PostAsync(http, "auth/user/add", """{"name":"root","password":"secret"}""");
+        await PostAsync(http, "auth/user/grant", """{"user":"root","role":"root"}""");
+        await PostAsync(http, "auth/enable", "{}");
+        string token = (string)JsonNode.Parse((await PostAsync(http, "auth/authenticate", """{"name":"root","password":"secret"}""")).Answer)!["token"]!;
+        http.DefaultRequestHeaders.TryAddWithoutValidation("Authorization", token);
+        Assert.Equal(200, (await PostAsync(http, "lease/grant", """{"ID":7,"TTL":3600}""")).Status);
+
+        await Wait.UntilAsync("a new connection is refused", async () =>
+        {
+            using HttpClient other = new() { BaseAddress = http.BaseAddress };
+            other.DefaultRequestHeaders.TryAddWithoutValidation("Authorization", token);
+            return (await PostAsync(other, "lease/leases", "{}")).Status == 401;
+        });
+        Assert.Contains("\"TTL\":\"3600\"", (await PostAsync(http, "lease/keepalive", """{"ID":7}""")).Answer, StringComparison.Ordinal);
+    }
+
     private static async Task<string> StreamAsync(HttpClient http, string path, string body, int lines)
     {
         using HttpRequestMessage request = new(HttpMethod.Post, $"/v3/{path}") { Content = new StringContent(body) };
@@ -95,12 +124,12 @@ public sealed class JsonGatewayTests
         Assert.True(told.Status == status && told.Answer.Contains(text, StringComparison.Ordinal), $"{path} {body}: {told}");
     }
 
-    /// <summary>Without ids and terms, and without the fields of an error in which etcd 3.4 and 3.6 differ.</summary>
+    /// <summary>Without ids, terms and the revision of an Auth call, and without the fields of an error in which etcd 3.4 and 3.6 differ.</summary>
     private static async Task<(int Status, string Answer)> PostAsync(HttpClient http, string path, string body)
     {
         using HttpResponseMessage response = await http.PostAsync($"/v3/{path}", new StringContent(body));
         JsonObject answer = JsonNode.Parse(await response.Content.ReadAsStringAsync())!.AsObject();
-        if (answer["header"] is { } header) answer["header"] = header["revision"]?.DeepClone();
+        if (answer["header"] is { } header) answer["header"] = path.StartsWith("auth/", StringComparison.Ordinal) ? null : header["revision"]?.DeepClone();
         return ((int)response.StatusCode, response.IsSuccessStatusCode ? answer.ToJsonString() : $"code={answer["code"]} {answer["message"]}");
     }
 }
