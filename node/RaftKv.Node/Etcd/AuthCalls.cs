@@ -67,6 +67,7 @@ internal sealed class AuthCalls(EtcdHeaders headers, Users users, Logins logins)
 
     public async Task<AuthRoleGrantPermissionResponse> GrantKeysAsync(AuthRoleGrantPermissionRequest request, EtcdCall call)
     {
+        if (request.Perm is null) _ = users.StateFor(call.Caller); // As in etcd, a lack of rights is the first refusal.
         if (request.Perm is not { } given) throw new RpcException(EtcdError.NoPermissionGiven);
         if (!Enum.IsDefined(given.PermType)) throw new RpcException(new Status(StatusCode.InvalidArgument, $"permType {(int)given.PermType} is none of 0, 1 and 2"));
         return new() { Header = await AfterAsync(users.GrantKeysAsync(call.Short, request.Name, new KeyRight((Rights)(given.PermType + 1), given.Key, given.RangeEnd))) };

@@ -38,7 +38,7 @@ internal sealed class JsonGateway(EtcdMethods methods, BodyReader bodies)
 
     /// <summary>An error, before anything else was answered.</summary>
     public static Task AnswerAsync(HttpContext http, Status status) =>
-        ApiResponse.WriteJsonAsync(http, ProblemOf(status), ApiJson.Readable.EtcdProblemJson, HttpStatusOf(status.StatusCode));
+        ApiResponse.WriteJsonAsync(http, ProblemOf(status) with { Error = status.Detail }, ApiJson.Readable.EtcdProblemJson, HttpStatusOf(status.StatusCode));
 
     private static EtcdProblemJson ProblemOf(Status status) => new((int)status.StatusCode, status.Detail, []);
 

@@ -100,7 +100,8 @@ internal sealed record TransferJson(ulong Shard, string Leader, ulong Term, ulon
 
 /// <summary>An error as etcd's JSON gateway shows it.</summary>
 /// <param name="Code">Of gRPC.</param>
-internal sealed record EtcdProblemJson(int Code, string Message, string[] Details);
+/// <param name="Error">The message again, as up to etcd 3.5. Older releases of Patroni read only this. Left out in a stream.</param>
+internal sealed record EtcdProblemJson(int Code, string Message, string[] Details, string? Error = null);
 
 [JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase, DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingNull)]
 [JsonSerializable(typeof(ProblemJson))]

@@ -68,7 +68,7 @@ internal sealed class ComparedServers(int seed, EtcdClient theirs, EtcdClient ou
     {
         string[] answers = ranks is null
             ? await Task.WhenAll(theirs.CallAsync(call), ours.CallAsync(call))
-            : [await theirs.CallAsync(call), await ours.CallAsync(ranks.ToOurs(call), answer => RankedAnswer(call, answer))];
+            : [await theirs.CallAsync(call), await ours.CallAsync(ranks.ToOurs(call), answer => ranks.AnswerToTheirs(call, answer, theirs.Revision, ours.Revision))];
         _trace.Add($"{call.Descriptor.Name} {EtcdClient.Show(call)}\n  {answers[0]}");
         if (answers[0] != answers[1]) Fail($"RaftKv answered\n  {answers[1]}");
         if (call is CompactionRequest compaction && answers[0].StartsWith('{')) Compacted = compaction.Revision;
@@ -78,22 +78,6 @@ internal sealed class ComparedServers(int seed, EtcdClient theirs, EtcdClient ou
     }
 
     private WatchResponse Ranked(WatchResponse told) => ranks?.ToTheirs(told) ?? told;
-
-    /// <summary>A serializable read of one shard names that shard's revision, which may be older.</summary>
-    private IMessage RankedAnswer(IMessage call, IMessage answer)
-    {
-        ranks!.OnAnswered(theirs.Revision, ours.Revision);
-        answer = ranks.ToTheirs(answer);
-        if (call is RangeRequest { Serializable: true } || (call is TxnRequest txn && !EtcdTxn.HasWrites(txn) && EtcdTxn.IsSerializable(txn))) Renew(answer);
-        return answer;
-
-        void Renew(IMessage? part)
-        {
-            ResponseHeader? header = (part as RangeResponse)?.Header ?? (part as TxnResponse)?.Header;
-            if (header?.Revision > 0) header.Revision = Math.Max(header.Revision, theirs.Revision);
-            foreach (ResponseOp inner in (part as TxnResponse)?.Responses ?? []) Renew(inner.ResponseRange ?? (IMessage?)inner.ResponseTxn);
-        }
-    }
 
     /// <summary>etcd's check for duplicate keys misses a put that a later nested transaction deletes.</summary>
     private static bool DeletesOwnPut(TxnRequest txn, TxnResponse answer, List<ByteString> put)

@@ -1,4 +1,6 @@
+using System.Net.Security;
 using Google.Protobuf;
+using Google.Protobuf.Reflection;
 using Grpc.Core;
 using Grpc.Net.Client;
 using RaftKv.Contracts.Etcd;
@@ -6,13 +8,26 @@ using RaftKv.Contracts.Etcd;
 namespace RaftKv.Node.Tests.Etcd;
 
 /// <summary>Speaks etcd's API to one server. An answer is a text: the message, or the code and text of the error.</summary>
-internal sealed class EtcdClient(Uri url, params (string Name, string Value)[] metadata) : IDisposable
+internal sealed class EtcdClient(Uri url, SslClientAuthenticationOptions tls, params (string Name, string Value)[] metadata) : IDisposable
 {
     public const string Lock = "v3lockpb.Lock";
     public const string Election = "v3electionpb.Election";
 
     private static readonly JsonFormatter s_formatter = new(JsonFormatter.Settings.Default.WithPreserveProtoFieldNames(true));
-    private readonly GrpcChannel _channel = GrpcChannel.ForAddress(url, new GrpcChannelOptions { MaxReceiveMessageSize = null, DisposeHttpClient = true });
+    private readonly GrpcChannel _channel = GrpcChannel.ForAddress(url, new GrpcChannelOptions
+    {
+        MaxReceiveMessageSize = null,
+        DisposeHttpClient = true,
+        HttpHandler = new SocketsHttpHandler { EnableMultipleHttp2Connections = true, SslOptions = tls },
+    });
+
+    public EtcdClient(Uri url, params (string Name, string Value)[] metadata)
+        : this(url, new SslClientAuthenticationOptions(), metadata)
+    {
+    }
+
+    /// <summary>Goes with the calls that begin from now on.</summary>
+    public string? Token { get; set; }
 
     /// <summary>Of the last answer that was made a text.</summary>
     public long Revision { get; private set; } = 1;
@@ -21,7 +36,7 @@ internal sealed class EtcdClient(Uri url, params (string Name, string Value)[] m
 
     public static string Show(IMessage message) => s_formatter.Format(message);
 
-    /// <summary>Sends one of the requests of the services KV, Lease, Lock and Election.</summary>
+    /// <summary>Sends one of the requests of the services KV, Lease, Lock, Election and Auth.</summary>
     /// <param name="translate">Changes an answer before it is made a text.</param>
     public async Task<string> CallAsync(IMessage request, Func<IMessage, IMessage>? translate = null)
     {
@@ -46,7 +61,7 @@ internal sealed class EtcdClient(Uri url, params (string Name, string Value)[] m
                 ProclaimRequest proclaim => await CallAsync<ProclaimRequest, ProclaimResponse>(Election, "Proclaim", proclaim),
                 LeaderRequest leader => await CallAsync<LeaderRequest, LeaderResponse>(Election, "Leader", leader),
                 ResignRequest resign => await CallAsync<ResignRequest, ResignResponse>(Election, "Resign", resign),
-                _ => throw new ArgumentException($"no call takes a {request.GetType().Name}", nameof(request)),
+                _ => await CallAuthAsync(request),
             };
             Mask(response);
             return s_formatter.Format(translate?.Invoke(response) ?? response);
@@ -109,8 +124,25 @@ internal sealed class EtcdClient(Uri url, params (string Name, string Value)[] m
 
     private static string NameOf(string service) => service.Contains('.', StringComparison.Ordinal) ? service : $"etcdserverpb.{service}";
 
-    private CallOptions OptionsOf(TimeSpan? patience) =>
-        new([.. metadata.Select(one => new Metadata.Entry(one.Name, one.Value))], DateTime.UtcNow + (patience ?? TimeSpan.FromSeconds(30)));
+    private async Task<IMessage> CallAuthAsync(IMessage request)
+    {
+        MethodDescriptor method = AuthEnableRequest.Descriptor.File.Services.Single().Methods.Single(one => one.InputType == request.Descriptor);
+        Marshaller<IMessage> marshaller = Marshallers.Create<IMessage>(message => message.ToByteArray(), method.OutputType.Parser.ParseFrom);
+        Method<IMessage, IMessage> called = new(MethodType.Unary, method.Service.FullName, method.Name, marshaller, marshaller);
+        using AsyncUnaryCall<IMessage> call = _channel.CreateCallInvoker().AsyncUnaryCall(called, null, OptionsOf(null), request);
+        IMessage response = await call;
+
+        // RaftKv names no revision in calls that touch no key.
+        response.Descriptor.FindFieldByName("header").Accessor.Clear(response);
+        return response;
+    }
+
+    private CallOptions OptionsOf(TimeSpan? patience)
+    {
+        Metadata headers = [.. metadata.Select(one => new Metadata.Entry(one.Name, one.Value))];
+        if (Token is not null) headers.Add("token", Token);
+        return new(headers, DateTime.UtcNow + (patience ?? TimeSpan.FromSeconds(30)));
+    }
 
     /// <summary>Ids, terms and the time that has passed are each server's own. etcd lists leases and their keys in any order.</summary>
     private void Mask(IMessage response)

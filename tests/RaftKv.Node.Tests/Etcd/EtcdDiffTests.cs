@@ -35,6 +35,27 @@ public sealed class EtcdDiffTests
     public Task Many_random_calls_are_answered_as_etcd_answers_them() => CompareAsync(
         Number("ETCD_DIFF_START", 1), Number("ETCD_DIFF_SEEDS", 2_000), Number("SHARDS", 1), splitsEvery: Number("SHARDS", 1) == 1 ? 0 : 50);
 
+    /// <summary>A twentieth of the sequences, because each hashes a dozen passwords.</summary>
+    [Fact(Explicit = true)]
+    public async Task Users_are_allowed_and_refused_what_etcd_allows_and_refuses()
+    {
+        var (first, count, shards) = (Number("ETCD_DIFF_START", 1), Math.Max(1, Number("ETCD_DIFF_SEEDS", 2_000) / 20), Number("SHARDS", 1));
+        await using EtcdServer etcd = await EtcdServer.StartAsync();
+        using EtcdClient theirs = new(etcd.Url);
+        string version = (await theirs.CallAsync<StatusRequest, StatusResponse>("Maintenance", "Status", new())).Version;
+        Assert.SkipUnless(version == AuthDifferences.EtcdVersion, $"users are compared with etcd {AuthDifferences.EtcdVersion}, and the etcd on PATH is {version}");
+        await using TestCluster cluster = await TestCluster.StartAsync(1, shards);
+        using EtcdClient ours = new(cluster.Nodes[0].Url);
+        ComparedUsers servers = new(theirs, ours, shards == 1 ? null : new());
+        for (int seed = first; seed < first + count; seed++)
+        {
+            await servers.RunAsync(seed, new RandomUsers(seed, servers.Known, () => theirs.Revision).Sequence(CallsOfSequence));
+            TestContext.Current.TestOutputHelper?.WriteLine($"seed {seed}: the same");
+        }
+
+        foreach (var (outcome, times) in servers.Outcomes) TestContext.Current.TestOutputHelper?.WriteLine($"{times,6} {outcome}");
+    }
+
     private static int Number(string variable, int otherwise) => Environment.GetEnvironmentVariable(variable) is { Length: > 0 } text ? int.Parse(text, CultureInfo.InvariantCulture) : otherwise;
 
     /// <param name="splitsEvery">A shard splits during every so many sequences; 0: never.</param>

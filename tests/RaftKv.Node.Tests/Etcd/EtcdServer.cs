@@ -20,6 +20,7 @@ internal sealed class EtcdServer : IAsyncDisposable
         [
             "--data-dir", _directory.FullName, "--name", "e1", "--listen-client-urls", Url.ToString().TrimEnd('/'), "--advertise-client-urls", Url.ToString().TrimEnd('/'),
             "--listen-peer-urls", peerUrl, "--initial-advertise-peer-urls", peerUrl, "--initial-cluster", $"e1={peerUrl}", "--unsafe-no-fsync", "--log-level", "error",
+            "--bcrypt-cost", "4",
         ];
         _process = Process.Start(new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true })!;
         _process.BeginOutputReadLine();

@@ -124,12 +124,12 @@ public sealed class JsonGatewayTests
         Assert.True(told.Status == status && told.Answer.Contains(text, StringComparison.Ordinal), $"{path} {body}: {told}");
     }
 
-    /// <summary>Without ids, terms and the revision of an Auth call, and without the fields of an error in which etcd 3.4 and 3.6 differ.</summary>
+    /// <summary>Without ids, terms and the revision of an Auth call, and without the details of an error, which etcd 3.4 lacks.</summary>
     private static async Task<(int Status, string Answer)> PostAsync(HttpClient http, string path, string body)
     {
         using HttpResponseMessage response = await http.PostAsync($"/v3/{path}", new StringContent(body));
         JsonObject answer = JsonNode.Parse(await response.Content.ReadAsStringAsync())!.AsObject();
         if (answer["header"] is { } header) answer["header"] = path.StartsWith("auth/", StringComparison.Ordinal) ? null : header["revision"]?.DeepClone();
-        return ((int)response.StatusCode, response.IsSuccessStatusCode ? answer.ToJsonString() : $"code={answer["code"]} {answer["message"]}");
+        return ((int)response.StatusCode, response.IsSuccessStatusCode ? answer.ToJsonString() : $"code={answer["code"]} {answer["message"]} {answer["error"]}");
     }
 }

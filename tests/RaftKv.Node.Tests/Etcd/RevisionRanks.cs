@@ -2,6 +2,7 @@ using System.Collections;
 using Google.Protobuf;
 using Google.Protobuf.Reflection;
 using RaftKv.Contracts.Etcd;
+using RaftKv.Kv;
 
 namespace RaftKv.Node.Tests.Etcd;
 
@@ -14,9 +15,20 @@ internal sealed class RevisionRanks
     private readonly List<long> _ours = [1];
 
     /// <summary>Both servers have answered the same call. If etcd has made a revision of it, so has the cluster.</summary>
-    public void OnAnswered(long theirs, long ours)
+    /// <remarks>A serializable read of one shard names that shard's revision, which may be older.</remarks>
+    public IMessage AnswerToTheirs(IMessage call, IMessage answer, long theirs, long ours)
     {
         if (theirs > _ours.Count) _ours.Add(ours);
+        answer = ToTheirs(answer);
+        if (call is RangeRequest { Serializable: true } || (call is TxnRequest txn && !EtcdTxn.HasWrites(txn) && EtcdTxn.IsSerializable(txn))) Renew(answer);
+        return answer;
+
+        void Renew(IMessage? part)
+        {
+            ResponseHeader? header = (part as RangeResponse)?.Header ?? (part as TxnResponse)?.Header;
+            if (header?.Revision > 0) header.Revision = Math.Max(header.Revision, theirs);
+            foreach (ResponseOp inner in (part as TxnResponse)?.Responses ?? []) Renew(inner.ResponseRange ?? (IMessage?)inner.ResponseTxn);
+        }
     }
 
     /// <summary>The request as the cluster must get it.</summary>
