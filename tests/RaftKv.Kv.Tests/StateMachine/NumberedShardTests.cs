@@ -104,6 +104,18 @@ public sealed class NumberedShardTests : IDisposable
     }
 
     [Fact]
+    public void A_lease_with_keys_elsewhere_is_not_ended_under_the_name_of_another_home()
+    {
+        LeaseName lease = LeaseName.Make(0, 1), misnamed = lease with { Home = LeaseName.HomeOf(Cut - 1) };
+        _shard.Apply(new LeaseRequest([lease], 60_000).As(KvOperation.Grant).Encode());
+        _shard.Apply(new LeaseTicket(lease, 0, LeaseSpread.BitOf(Cut)).ToAdmit().Encode(), 10);
+        Assert.Equal(ErrorCode.LeaseNotFound, Assert.IsType<EtcdApplied>(Revoke(misnamed, 11)).Error);
+        Assert.Equal(ConflictKind.Spread, KindOf(Revoke(lease, 12)));
+
+        object? Revoke(LeaseName name, ulong number) => _shard.Apply(new LeaseRequest([name]).As(KvOperation.Revoke).Encode(), number);
+    }
+
+    [Fact]
     public void The_keys_of_a_guest_outlast_any_time_without_its_home()
     {
         Attach(s_own[0], ticket: 5, number: 10);

@@ -37,6 +37,12 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     /// <summary>Null unless this shard is the lease's home.</summary>
     public LeaseRow? Find(long id) => _table.Find(id) is { } lease && shard.Meta.Range.Contains(lease.Home) ? lease : null;
 
+    /// <summary>
+    /// Also null if a client names another home, and the lease may have keys in other shards. Those would not know it by that name: a
+    /// revocation would leave their keys, and a list without them would pass a check of rights.
+    /// </summary>
+    public LeaseRow? Find(LeaseName name) => Find(name.Id) is { } lease && (lease.Home == name.Home || SpreadOf(lease) == 0) ? lease : null;
+
     /// <summary>Serves a ReadLease, ListLeases or ListAttached, between batches.</summary>
     /// <param name="nowMillis">The leader's shard time. The last stamp may be a minute old.</param>
     public EtcdApplied Read(in KvRequest request, ulong nowMillis)
@@ -47,10 +53,7 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
         if (!isOfGuest && !shard.Meta.Range.Contains(home)) return shard.Answer(new(ErrorCode.WrongShard));
         shard.WriteHeld();
         if (request.Operation == KvOperation.ListLeases) return shard.Answer(null, leases: new(ListAfter(id, nowMillis), []));
-        if ((isOfGuest ? RowOf(asked.Leases[0]) : Find(id)) is not { } lease) return shard.Answer(new(ErrorCode.LeaseNotFound));
-
-        // Under another home the other shards would not find its keys, and a list without them would pass a check of rights.
-        if (asked.WantsKeys && lease.Home != home && SpreadOf(lease) != 0) return shard.Answer(new(ErrorCode.LeaseNotFound));
+        if ((isOfGuest ? RowOf(asked.Leases[0]) : Find(asked.Leases[0])) is not { } lease) return shard.Answer(new(ErrorCode.LeaseNotFound));
         List<ReadOnlyMemory<byte>> keys = [];
         long bytes = 0;
         foreach (byte[] key in asked.WantsKeys ? KeysOf(id) : [])

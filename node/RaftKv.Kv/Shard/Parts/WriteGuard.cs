@@ -38,7 +38,7 @@ internal sealed class WriteGuard(ShardBatch shard, ShardLeases leases, Parts par
             if (used.Lease != 0 && shard.Owns(key) && leases.LacksTicket(key, used.Lease, tickets)) return Refuse(ConflictKind.NoTicket);
         }
 
-        if (request.Operation == KvOperation.Revoke && covered is not null && leases.Find(write.Footprint.Leases[0].Id) is { } lease)
+        if (request.Operation == KvOperation.Revoke && covered is not null && leases.Find(write.Footprint.Leases[0]) is { } lease)
         {
             bool isCovered = LeaseSpread.IsWithin(leases.SpreadOf(lease), covered);
 #if MUTANTS

@@ -58,7 +58,7 @@ internal sealed class KeyWriter(ShardBatch shard, VersionStore versions, TtlInde
         if (request.Operation == KvOperation.Grant) return shard.Answer(leases.Grant(asked.Leases[0], asked.TtlMillis));
         if (request.Operation == KvOperation.Renew)
             return shard.Answer(null, leases: new([.. asked.Leases.Select((lease, i) => leases.Renew(lease, asked.Users.ElementAtOrDefault(i)))], []));
-        if (leases.Find(asked.Leases[0].Id) is null) return shard.Answer(new(ErrorCode.LeaseNotFound));
+        if (leases.Find(asked.Leases[0]) is null) return shard.Answer(new(ErrorCode.LeaseNotFound));
         if (leases.RefusalOfUser(asked.Leases[0].Id) is { } foreign) return shard.Answer(foreign);
         EndLease(asked.Leases[0].Id);
         return shard.Answer(null);
