@@ -308,7 +308,7 @@ internal sealed class PeerLink(
             if (_hint.CurrentCount > 0) _hint.Wait(0, CancellationToken.None); // the link is up, so there is nothing to hurry for
         }
 
-        _queue.Open();
+        _queue.Open(IsOnDemand ? null : () => options.Greeting(Handshake.Protocol(own, hello)));
         if (!IsOnDemand) log.LinkUp(_peer, Handshake.Protocol(own, hello), hello.BootId);
         if (_wasUp) metrics.Reconnected(_peer.Name, channel);
         _wasUp = true;

@@ -11,6 +11,9 @@ public sealed record TransportOptions
     /// <summary>Null: peers are dialled in plain text.</summary>
     public IPeerTls? Tls { get; init; }
 
+    /// <summary>Makes the first frame of a connection, or none, for the protocol that both sides speak. Snapshots' connections have none.</summary>
+    public Func<ushort, byte[]> Greeting { get; init; } = static _ => [];
+
     /// <summary>How many frames may wait for one peer or be on their way to it. Further ones are dropped.</summary>
     public int MaxQueuedFrames { get; init; } = 4096;
 

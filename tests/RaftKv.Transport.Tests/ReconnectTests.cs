@@ -31,6 +31,25 @@ public sealed class ReconnectTests
     }
 
     [Fact]
+    public async Task Each_connection_begins_with_the_greeting_of_its_time()
+    {
+        byte greetings = 0;
+        await using TestNode first = await TestNode.ListenAsync(1);
+        int port = 0;
+        for (byte life = 1; life <= 2; life++)
+        {
+            await using TestNode second = await TestNode.ListenAsync(2, port);
+            second.Start(null, first.Address);
+            if (life == 1) first.Start(TestNode.Quick with { Greeting = _ => Frames.Make(FrameKind.RaftMessages, [++greetings]) }, second.Address);
+            port = second.Port;
+            await first.UpAsync(second, times: life);
+            first.Send(second, [9]);
+            await second.Inbox.Frames.UntilCountAsync(2);
+            Assert.Equal([life, 9], second.Inbox.Frames.All.Select(frame => frame.Body.Single()));
+        }
+    }
+
+    [Fact]
     public async Task A_connection_from_a_peer_that_was_down_ends_the_wait_for_it()
     {
         TransportOptions patient = new() { MinBackoff = TimeSpan.FromHours(1), MaxBackoff = TimeSpan.FromHours(1) };

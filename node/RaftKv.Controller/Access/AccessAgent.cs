@@ -58,6 +58,12 @@ public sealed class AccessAgent
 
     private long RoundMicros => _options.RoundMicros;
 
+    /// <summary>
+    /// The frame that a new connection to a peer must begin with; empty in a cluster without users. A node that was away thus hears of newer
+    /// rights before it hears of any write. From any thread.
+    /// </summary>
+    public byte[] Greeting() => _peers.Greeting();
+
     /// <summary>Makes the copy show every change that was committed before now. False: the controller has not answered.</summary>
     public void Refresh(long now, long deadline, Action<bool> onDone)
     {

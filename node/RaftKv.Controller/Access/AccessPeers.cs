@@ -13,7 +13,10 @@ internal sealed class AccessPeers(AgentOptions options, GroupWorker worker, Cont
     private readonly Dictionary<NodeId, Peer> _peers = [];
     private long _tellAt;
 
-    public ulong Saved { get; private set; } = saved;
+    public ulong Saved { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); } = saved;
+
+    /// <inheritdoc cref="AccessAgent.Greeting"/>
+    public byte[] Greeting() => Saved == 0 ? [] : ControlLinks.FrameOf(ControlKind.HasAccess, writer => Write(writer, 0, isAnswer: false)).ToArray();
 
     public ulong NumberOf(NodeId node) => node == options.Own.Id ? Saved : _peers.GetValueOrDefault(node)?.Number ?? 0;
 
@@ -43,11 +46,13 @@ internal sealed class AccessPeers(AgentOptions options, GroupWorker worker, Cont
         return _peers.TryGetValue(node, out Peer? known) && (boot == known.Boot || boot == 0) ? known : _peers[node] = new Peer(boot);
     }
 
-    private void Send(NodeId node, bool isAnswer) => links.Send([node], ControlKind.HasAccess, writer =>
+    private void Send(NodeId node, bool isAnswer) => links.Send([node], ControlKind.HasAccess, writer => Write(writer, NumberOf(node), isAnswer));
+
+    private void Write(ByteWriter writer, ulong addressees, bool isAnswer)
     {
-        foreach (ulong number in (ReadOnlySpan<ulong>)[options.BootId, Saved, NumberOf(node)]) writer.U64(number);
+        foreach (ulong number in (ReadOnlySpan<ulong>)[options.BootId, Saved, addressees]) writer.U64(number);
         writer.Flag(isAnswer);
-    });
+    }
 
     private sealed record Peer(ulong Boot)
     {

@@ -81,13 +81,19 @@ internal sealed class ControlLinks(NodeId own, GroupWorker worker, IPeerLinks li
         state.Shards[GroupId.Controller].Members.Members.Select(member => member.Node)
             .Union(state.OpenOn(GroupId.Controller) is { } move ? [move.To] : []).Where(node => node != default);
 
-    public void Send(IEnumerable<NodeId> nodes, ControlKind kind, Action<ByteWriter> writeBody)
+    public static ByteWriter FrameOf(ControlKind kind, Action<ByteWriter> writeBody)
     {
         ByteWriter frame = new();
         PeerFrame.Begin(frame, FrameKind.Control);
         frame.U8((byte)kind);
         writeBody(frame);
         PeerFrame.Finish(frame);
+        return frame;
+    }
+
+    public void Send(IEnumerable<NodeId> nodes, ControlKind kind, Action<ByteWriter> writeBody)
+    {
+        ByteWriter frame = FrameOf(kind, writeBody);
         foreach (NodeId node in nodes)
         {
             if (node == own) worker.OnFrame(own, FrameKind.Control, frame.Written[PeerFrame.HeaderBytes..].ToArray());

@@ -122,6 +122,7 @@ internal static class NodeBoot
 
         directory.BeginDisk(isJoined: false);
         directory.WritePeers(members);
+        directory.WriteAccess(AccessState.Empty);
         return NodeBirth.Run(identity, map, log, stores);
     }
 

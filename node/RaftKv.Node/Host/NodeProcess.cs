@@ -93,7 +93,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
             Release = Release.Own,
         };
         AddressBook addresses = new(node.Hints);
-        TransportOptions transport = ports.Tls.Transport;
+        AccessAgent? rights = null; // The links start when it is there.
+        TransportOptions transport = ports.Tls.Transport with { Greeting = protocol => protocol >= Hello.BudgetProtocol ? rights!.Greeting() : [] };
         _membership = new PeerMembership(node, directory, PeerDisks.Open(PosixDisk.OpenDirectory(directory.Path)), addresses);
         _keeper = new StateKeeper(node.State, state => directory.WriteState(state, identity.DiskId), loggers.CreateLogger<StateKeeper>());
         _links = new TcpPeerLinks(hello, [], receiver, loggers.CreateLogger<TcpPeerLinks>(), transport, membership: _membership);
@@ -106,6 +107,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         NodeMachines machines = new(stores, _shardMachines);
         _host = MultiRaftHost.Start(hostOptions, node.Recovered, node.Log, machines, _links, BootClock.NowMicros);
         Front front = new(FrontOptionsOf(options, identity, bootId), node.Map, _host.Worker, _links);
+        AccessState? savedRights = directory.ReadAccess();
+        bool isBeforeUsers = savedRights is null && node.State.Version < ClusterState.BudgetVersion;
         AgentOptions agentOptions = new(node.Own, bootId)
         {
             Pace = options.Pace,
@@ -113,12 +116,14 @@ internal sealed partial class NodeProcess : IAsyncDisposable
             WallClock = TimeProvider.System,
             Initial = node.Initial,
             OnState = OnState,
-            Access = directory.ReadAccess(isFounder: node.Initial is not null) ?? (node.State.Version < ClusterState.BudgetVersion ? AccessState.Empty : null),
+            Access = isBeforeUsers ? AccessState.Empty : savedRights,
             OnAccess = state => _security!.OnState(state),
         };
         ClusterAgent agent = new(agentOptions, node.State, front, _host.Worker, machines, _links);
         ControllerClient controller = new(agent, _host.Worker);
-        _security = new NodeSecurity(options, ports.Tls, alarms, auditLog, directory, agent.Access, controller, _host.Worker, _logger);
+        rights = agent.Access;
+        _security = new NodeSecurity(options, ports.Tls, alarms, auditLog, directory, rights, controller, _host.Worker, _logger);
+        if (isBeforeUsers) _security.OnState(AccessState.Empty); // Saves it: after the upgrade, a start without a copy needs the controller.
         Access access = _security.Access;
         _host.Connect(agent, agent);
         _membership.Connect(_links, new StateExchange(node, controller, transport));

@@ -114,12 +114,12 @@ internal sealed class DataDirectory : IDisposable
     /// <summary>Durably. After a failure the file is the old one or the new one.</summary>
     public void WriteState(ClusterState state, ulong diskId) => Replace(_layout.Cluster, StateFile.Encode(state, diskId));
 
-    /// <summary>Null if the node must ask the cluster: its copy is damaged, or it has joined and has none yet.</summary>
-    public AccessState? ReadAccess(bool isFounder)
+    /// <summary>Null if the node must ask the cluster: its copy is damaged or lost, or it has joined and has none yet.</summary>
+    public AccessState? ReadAccess()
     {
         try
         {
-            return File.Exists(_layout.Access) ? AccessCodec.FromFile(File.ReadAllBytes(_layout.Access)) : isFounder ? AccessState.Empty : null;
+            return File.Exists(_layout.Access) ? AccessCodec.FromFile(File.ReadAllBytes(_layout.Access)) : null;
         }
         catch (MalformedException)
         {
