@@ -196,6 +196,7 @@ internal sealed class SimCall : KvCall
         if (response.Group != _group) (_group, _floor) = (response.Group, _world.FloorOf(response.Group, _begunAt));
         if (response.Error is null && !IsSpanning && Operation is not (KvOperation.Batch or KvOperation.GetMany or KvOperation.List))
             cluster.Splits.OnServed(response.Group, response.Index, Hash);
+        if (response.Error is null && Operation == KvOperation.Put && _world.Options.HasSequence) cluster.Marks.OnPut(Hash, response.Revision);
 
         bool needsTag = response.Error == ErrorCode.SpansShards || response.Error == ErrorCode.LeaseElsewhere;
         Invariant.Holds(!needsTag || !_world.Options.IsUntagged, $"a {Operation} is refused for its tags: {response.Detail}");

@@ -250,6 +250,7 @@ internal sealed partial record SimOptions
         SplitMix sequence = new SplitMix(seed).Fork(45);
         SplitMix kinds = new SplitMix(seed).Fork(49);
         SimTheme? spanning = theme >= SimTheme.Spanning ? theme : theme is null && kinds.Below(2) == 0 ? SimTheme.Spanning + (int)kinds.Below(4) : null;
+        if (theme is null && spanning == SimTheme.Spanning && kinds.Below(3) == 0) spanning = SimTheme.Rights;
         world = world.WithController(spanning is null ? theme : null, new SplitMix(seed).Fork(18));
         return spanning is { } kind ? world.WithSequence(kind, sequence) : world;
     }

@@ -68,7 +68,7 @@ internal enum SimTheme
     /// <summary>As <see cref="Spanning"/>, on a swift network whose nodes and leaders are killed and cut off all the time.</summary>
     Coordinators = 29,
 
-    /// <summary>Only asked for: as <see cref="Spanning"/>, while a right comes and goes, and nodes are cut off, killed and replaced.</summary>
+    /// <summary>As <see cref="Spanning"/>, while a right comes and goes, and nodes are cut off, killed and replaced.</summary>
     Rights = 30,
 }
 

@@ -473,6 +473,12 @@ public enum Mutant
     /// <summary>The row of a lease of another shard runs out, and takes its keys along.</summary>
     GuestRunsOut,
 
+    /// <summary>A node that has restarted takes a frame which lacks the marks that its last life had.</summary>
+    FrameOfEarlierLifeTaken,
+
+    /// <summary>A range at a past revision is served by replicas that have not applied an answered compaction.</summary>
+    PastReadMissesCompaction,
+
     /// <summary>A change of rights is applied although another one has come since it was decided.</summary>
     AccessChangeOnOldStateApplied,
 

@@ -544,9 +544,10 @@ public sealed class Front : IFront
         }
 
         bool isLost = response.Error == ErrorCode.OutcomeUnknown;
+        bool hasRun = !isLost && response.Error != ErrorCode.Overloaded && response.Error != ErrorCode.RightsChanged;
         if (call.IsWrite) _ownWrites.Of(call.Group).OnAnswered(response);
         if (call.IsTransfer) _leaders.OnHint(call.Group, default); // Whoever led has just given that up.
-        else if (call is { IsStaleRead: false, IsAtMark: false } && !isLost && response.Error != ErrorCode.Overloaded) _leaders.OnHint(call.Group, from); // It leads, or it would have refused.
+        else if (call is { IsStaleRead: false, IsAtMark: false } && hasRun) _leaders.OnHint(call.Group, from); // It leads, or it would have refused.
         Complete(now, call, isLost && call.IsTransfer ? response with { Error = ErrorCode.TransferUnknown } : response);
     }
 

@@ -37,7 +37,11 @@ internal sealed class KnownFrame(LiveMap map, long repeatMicros)
         if (frame.Position.Base < Position.Base) return [];
 
         // It was made for an earlier life of this node, and lacks marks that this one has never had.
-        if (frame.After > (frame.Position.Base == Position.Base ? Position.Newest : 0)) return [];
+        bool lacksMarks = frame.After > (frame.Position.Base == Position.Base ? Position.Newest : 0);
+#if MUTANTS
+        lacksMarks &= !Mutants.On(Mutant.FrameOfEarlierLifeTaken);
+#endif
+        if (lacksMarks) return [];
         FollowSplits();
         if (frame.Position.Base > Position.Base) (_marks, Position, Since) = ([], frame.Position, null);
         (Position, Since) = (Position with { Newest = Math.Max(Position.Newest, frame.Position.Newest) }, Since ?? frame.Since);

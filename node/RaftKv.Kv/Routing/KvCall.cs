@@ -54,6 +54,9 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>The revision of the cluster that it is read at; 0 until it has one.</summary>
     internal ulong Frame { get; set; }
 
+    /// <summary>A later revision that the replica must have reached too. A compaction up to there may forbid the read.</summary>
+    internal ulong Horizon { get; init; }
+
     /// <summary>It shows the state at <see cref="Frame"/>, and no later one.</summary>
     internal bool IsExact { get; init; }
 

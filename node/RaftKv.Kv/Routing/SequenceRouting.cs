@@ -7,12 +7,13 @@ namespace RaftKv.Kv;
 /// <summary>What the node's part of the controller tells its front of the sequence, and asks it. On the STEP thread.</summary>
 public sealed class SequenceRouting
 {
+    private readonly LiveMap _map;
     private readonly Action<long, KvCall> _resume;
 
     /// <param name="resume">Routes a call again that has waited for a frame.</param>
     internal SequenceRouting(FrontOptions options, GroupWorker worker, LiveMap map, Action<long, KvCall> resume)
     {
-        _resume = resume;
+        (_map, _resume) = (map, resume);
         Frame = new KnownFrame(map, repeatMicros: options.RetryMicros / 2);
         Gate = new NumberGate(options, worker, Frame, OnFrame);
         Claims = new LockClaims(lifeMicros: options.RetryMicros / 2);
@@ -33,6 +34,12 @@ public sealed class SequenceRouting
 
     /// <summary>Some call has needed the sequencer since it was last asked.</summary>
     public bool IsNeeded => Gate.HasCalls;
+
+    /// <inheritdoc cref="KnownFrame.Newest"/>
+    public ulong Newest => Frame.Newest;
+
+    /// <summary>No number up to <see cref="Newest"/> that was given for this hash is higher.</summary>
+    public ulong MarkOf(ulong hash) => Frame.MarkOf(_map.Current.ByHash(hash));
 
     /// <summary>For how long the sequencer has owed this node an answer, in µs.</summary>
     public long WaitedMicros(long now) => Gate.WaitedMicros(now);
@@ -71,7 +78,8 @@ public sealed class SequenceRouting
     }
 
     /// <summary>What a replica must have reached to serve a call that has its frame.</summary>
-    internal ReadMark MarkFor(KvCall call, ShardDescription shard) => new(Math.Min(call.Frame, Frame.MarkOf(shard)), call.Frame, call.IsExact);
+    internal ReadMark MarkFor(KvCall call, ShardDescription shard) =>
+        new(Math.Min(Math.Max(call.Frame, call.Horizon), Frame.MarkOf(shard)), call.Frame, call.IsExact);
 
     /// <summary>A sequencer that has not seen the adoption end gives no frame. The call then asks again.</summary>
     private void OnFrame(long now, KvCall call)

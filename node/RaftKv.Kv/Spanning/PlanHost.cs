@@ -69,6 +69,12 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
 
     public long DeadlineMicros => deadlineMicros;
 
+    /// <inheritdoc cref="KvCall.Horizon"/>
+    public ulong Horizon { get; set; }
+
+    /// <summary>Its write has taken effect. Rights that change now must not keep the answer from the client.</summary>
+    public bool HasWritten { get; set; }
+
     /// <summary>The deadline has passed, or the client has gone.</summary>
     public bool IsOver => host.Now >= deadlineMicros || client is { IsCompleted: true };
 
@@ -126,8 +132,9 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
         {
             PlannedVersion = version,
             Frame = at,
+            Horizon = Horizon,
             IsExact = at != 0,
-            AccessNumber = request.Operation == KvOperation.Settle ? null : client?.AccessNumber,
+            AccessNumber = request.Operation == KvOperation.Settle || HasWritten ? null : client?.AccessNumber,
             EndsWithoutLeader = client is { EndsWithoutLeader: true },
         }.Post();
         return answer;

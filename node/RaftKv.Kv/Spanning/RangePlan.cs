@@ -19,6 +19,10 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest asked)
         ulong newest = isStale && asked.Revision != 0 && asked.Revision <= calls.Frame.Newest ? calls.Frame.Newest : await calls.FrameAsync();
         _at = asked.Revision == 0 ? newest : asked.Revision;
         calls.ExpectShared(_at, newest);
+        calls.Horizon = isStale ? 0 : newest;
+#if MUTANTS
+        if (Mutants.On(Mutant.PastReadMissesCompaction)) calls.Horizon = 0;
+#endif
         try
         {
             EtcdPiece? piece = null;

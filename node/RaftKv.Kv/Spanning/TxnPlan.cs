@@ -214,6 +214,7 @@ internal sealed class TxnPlan(PlanCalls calls, Coordination shared, byte[] encod
     /// <summary>The transaction has taken effect. Reads what its answer lacks.</summary>
     private async Pending<KvResponse> CompleteAsync(KvResponse decided)
     {
+        calls.HasWritten = true;
         TxnReader reader = new(calls, encoded);
         KvResponse read;
         try

@@ -33,6 +33,8 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
 
     public SplitOracle Splits { get; } = new(world);
 
+    public MarkOracle Marks { get; } = new(world);
+
     public IEnumerable<ClusterOperation> Operations => _operations.Values;
 
     public void OnFrame(SimNode from, SimNode to, FrameKind kind)

@@ -27,6 +27,9 @@ internal sealed partial class SimNode
     /// <summary>Null while the process is down.</summary>
     public AccessAgent? Access => IsRunning ? _agent?.Access : null;
 
+    /// <summary>Null while no process runs.</summary>
+    public SequenceRouting? Sequence { get => IsRunning ? field : null; private set; }
+
     /// <summary>An operator's command. Nobody hears of its end if the process dies.</summary>
     public void Ask(Command command, Action<CommandResult> onDone)
     {
@@ -64,6 +67,7 @@ internal sealed partial class SimNode
     private void Connect(Front front, NodeMachines machines)
     {
         StartHub(front);
+        Sequence = front.Sequence;
         if (_saved is null || IsOfFirstRelease)
         {
             Host!.Connect(front);
