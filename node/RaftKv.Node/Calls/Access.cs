@@ -51,6 +51,10 @@ internal sealed class Access(AccessCopy copy, bool allowsAnonymous, Audit audit)
 
     public AccessChanges Changes { get; } = new();
 
+    /// <summary>Why this node refuses users for the age of its copy; null if it does not.</summary>
+    public string? WhyTooOld =>
+        IsTooOld ? $"the controller has not confirmed this node's rights for {State.Settings.MaxAgeMillis} ms, their greatest age" : null;
+
     private bool IsTooOld => copy.State.Settings.MaxAgeMillis > 0 && copy.IsTooOld(BootClock.NowMicros);
 
     /// <summary>Allows a call, and counts it against the user's limits. Returns its <see cref="KvRequest.User"/>.</summary>
@@ -138,8 +142,8 @@ internal sealed class Access(AccessCopy copy, bool allowsAnonymous, Audit audit)
     private ApiException? RefusalOf(Grants grants, AccessAction action, in Footprint keys)
     {
         // Root must be able to mend the cluster.
-        if (IsTooOld && !(grants.IsRoot && action is AccessAction.Describe or >= AccessAction.Monitor and not AccessAction.BackUp))
-            return new(ErrorCode.NoLeader, $"the controller has not confirmed this node's rights for {State.Settings.MaxAgeMillis} ms, their greatest age");
+        if (WhyTooOld is { } tooOld && !(grants.IsRoot && action is AccessAction.Describe or >= AccessAction.Monitor and not AccessAction.BackUp))
+            return new(ErrorCode.NoLeader, tooOld);
         string? lack = action switch
         {
             AccessAction.Monitor when !grants.MayMonitor => $"the role {RoleRecord.Monitor}",

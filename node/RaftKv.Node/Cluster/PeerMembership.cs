@@ -30,6 +30,7 @@ internal sealed class PeerMembership(BootedNode node, DataDirectory directory, P
     private volatile string? _denial;
     private TcpPeerLinks? _links;
     private StateExchange? _exchange;
+    private PeerPorts? _ports;
 
     /// <summary>Completes when this node learns that it was removed.</summary>
     public Task Removed => _removed.Task;
@@ -46,9 +47,9 @@ internal sealed class PeerMembership(BootedNode node, DataDirectory directory, P
         $"node {name} was removed from its cluster; to add it again, empty its data directory and start it with --join";
 
     /// <summary>Call this before the links start and the peer port is served.</summary>
-    public void Connect(TcpPeerLinks links, StateExchange exchange)
+    public void Connect(TcpPeerLinks links, StateExchange exchange, PeerPorts ports)
     {
-        (_links, _exchange) = (links, exchange);
+        (_links, _exchange, _ports) = (links, exchange, ports);
         Relink();
     }
 
@@ -94,6 +95,7 @@ internal sealed class PeerMembership(BootedNode node, DataDirectory directory, P
     {
         await Task.Yield(); // The thread that has read the question also reads the frames of peers.
         if (FounderState.Question.SequenceEqual(question)) return StateForFounders().Encode();
+        if (PeerPorts.Question.SequenceEqual(question)) return _ports!.Answer();
         Question asked = Question.Decode(question);
         if (asked.Joiner is { } joiner && asker?.RefusalOf(joiner.Id, joiner.Name) is { } refusal) throw new PeerRefusedException(refusal);
         return (await _exchange!.AnswerAsync(asked)).Encode();

@@ -21,7 +21,18 @@ internal abstract record EtcdMethod(string Service, string Name, string? JsonPat
     public abstract Task AnswerAsync(ReadOnlyMemory<byte> json, EtcdAnswers answers, EtcdCall call);
 
     protected static T Parse<T>(ReadOnlyMemory<byte> json)
-        where T : IMessage, new() => json.IsEmpty ? new T() : s_json.Parse<T>(Encoding.UTF8.GetString(json.Span));
+        where T : IMessage, new()
+    {
+        try
+        {
+            return json.IsEmpty ? new T() : s_json.Parse<T>(Encoding.UTF8.GetString(json.Span));
+        }
+        catch (InvalidJsonException) when (new T().Descriptor.FindFieldByName("password") is not null)
+        {
+            // The parser's message quotes the text that it has stopped at.
+            throw new RpcException(new Status(StatusCode.InvalidArgument, "the body is no JSON; the password must be a string in quotation marks"));
+        }
+    }
 
     protected static async Task StreamAsync<T>(EtcdStream<T> answer, T request, EtcdCall call)
     {

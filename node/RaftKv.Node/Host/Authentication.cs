@@ -53,7 +53,7 @@ internal sealed class Authentication(Access access, Logins logins)
         _ => false,
     };
 
-    /// <summary>As in etcd, the header token counts first.</summary>
+    /// <summary>As in etcd, the header token counts first. An empty header is none.</summary>
     private static string? HeaderOf(IHeaderDictionary headers) =>
-        (headers.TryGetValue("token", out var token) ? token : headers.Authorization).ToString() is { Length: > 0 } header ? header : null;
+        headers["token"].ToString() is { Length: > 0 } token ? token : headers.Authorization.ToString() is { Length: > 0 } header ? header : null;
 }

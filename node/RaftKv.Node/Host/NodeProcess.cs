@@ -122,11 +122,12 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         ClusterAgent agent = new(agentOptions, node.State, front, _host.Worker, machines, _links);
         ControllerClient controller = new(agent, _host.Worker);
         rights = agent.Access;
-        _security = new NodeSecurity(options, ports.Tls, alarms, auditLog, directory, rights, controller, _host.Worker, _logger);
+        PeerPorts peerPorts = new(identity.Name, ports.Tls, controller, addresses);
+        _security = new NodeSecurity(options, ports.Tls, alarms, auditLog, directory, rights, controller, peerPorts, _host.Worker, _logger);
         if (isBeforeUsers) _security.OnState(AccessState.Empty); // Saves it: after the upgrade, a start without a copy needs the controller.
         Access access = _security.Access;
         _host.Connect(agent, agent);
-        _membership.Connect(_links, new StateExchange(node, controller, transport));
+        _membership.Connect(_links, new StateExchange(node, controller, transport), peerPorts);
         receiver.Target = _host.Worker;
         _pumps = new PumpThreads(_host);
         _space = new DiskSpaceWatch(directory.Path, options.Limits, _host.Worker, loggers.CreateLogger<DiskSpaceWatch>());

@@ -19,13 +19,13 @@ internal sealed class NodeSecurity : IAsyncDisposable
 
     public NodeSecurity(
         NodeOptions options, NodeTls tls, SecurityAlarms alarms, AuditLog? auditLog, DataDirectory directory, AccessAgent agent,
-        ControllerClient controller, GroupWorker worker, ILogger logger)
+        ControllerClient controller, PeerPorts peerPorts, GroupWorker worker, ILogger logger)
     {
         (AccessClient cluster, Audit audit) = (new(agent, worker), new(auditLog));
         IssuerKeys issuerKeys = new(TimeSpan.FromMicroseconds(options.ScaledMicros(IssuerPauseMillis)));
         Access = new Access(agent.Copy, options.Allowed.HasFlag(Insecure.Anonymous), audit);
         Logins = new Logins(Access, _passwords, new Tokens(TimeSpan.FromSeconds(options.TokenSeconds), issuerKeys), audit);
-        Users = new Users(cluster, controller, Access, _passwords, tls, audit);
+        Users = new Users(cluster, controller, peerPorts, Access, _passwords, tls, audit);
         _keeper = new CopyKeeper<AccessState>("The copy of users and roles", Install, Save, logger);
         Install(cluster.State);
         alarms.Add(() => [.. Users.Look(), .. _passwords.Look(cluster.State), .. issuerKeys.Look(cluster.State.Settings.Oidc?.Issuer), .. auditLog?.Look() ?? []]);

@@ -9,6 +9,9 @@ internal sealed class LogSwitch(LogLevel level)
     /// </summary>
     private const string RequestAccounts = "Microsoft.AspNetCore.Hosting.Diagnostics";
 
+    /// <summary>Its lines quote a malformed header, which may hold a password or a token. So it stays off.</summary>
+    private const string BadRequests = "Microsoft.AspNetCore.Server.Kestrel.BadRequests";
+
     private volatile LogLevel _level = level;
 
     /// <summary>Never <see cref="LogLevel.None"/>.</summary>
@@ -30,7 +33,7 @@ internal sealed class LogSwitch(LogLevel level)
     public bool IsEnabled(string category, LogLevel level)
     {
         LogLevel least = _level;
-        if (level == LogLevel.None || level < least) return false;
+        if (level == LogLevel.None || level < least || category == BadRequests) return false;
         // Below warnings, the frameworks log several lines for each connection, and one for each error that a gRPC client gets. They would
         // hide our own.
         bool isOurs = !category.StartsWith("Microsoft", StringComparison.Ordinal) && !category.StartsWith("Grpc", StringComparison.Ordinal);

@@ -4,6 +4,7 @@ namespace RaftKv.Node.Security;
 /// Counts the failed logins of each name at each address, and slows down further ones. No account is ever locked, or anybody could lock
 /// root out. Times are µs. Not thread-safe.
 /// </summary>
+/// <remarks>Each entry has cost a hash within the last minute. One thread hashes, so there are some hundreds at most.</remarks>
 internal sealed class LoginThrottle
 {
     private const int FreeFailures = 5;
@@ -12,35 +13,36 @@ internal sealed class LoginThrottle
     private const long PauseMicros = 1_000_000;
     private const long MinuteMicros = 60_000_000;
 
-    // Further names of an address share one count, and so do further addresses.
-    private const int MaxNamesPerAddress = 32;
-    private const int MaxAddresses = 4_096;
-
-    private readonly Dictionary<string, Dictionary<string, Failures>> _byAddress = [];
+    private readonly Dictionary<(string Address, string Name), Attempts> _attempts = [];
 
     /// <summary>False: it must wait. Ask this before anything tells whether the password is right.</summary>
     public bool TryBegin(long now, string address, string name)
     {
-        if (NamesAt(address) is not { } names || !names.TryGetValue(KeyIn(names, name), out Failures? failures) || failures.Count < FreeFailures) return true;
-        if (now < failures.NextAt) return false;
-        failures.NextAt = now + PauseMicros;
+        if (!_attempts.TryGetValue((address, name), out Attempts? attempts) || attempts.Count < FreeFailures) return true;
+        if (now < attempts.NextAt) return false;
+        attempts.NextAt = now + PauseMicros;
         return true;
     }
 
-    /// <summary>An attempt counts as failed from when its hashing begins, so that many at once gain nothing.</summary>
+    /// <summary>An attempt slows down others from when it waits to be hashed, so that many at once gain nothing.</summary>
+    public void OnQueued(long now, string address, string name)
+    {
+        Attempts attempts = AttemptsOf(address, name);
+        (attempts.Count, attempts.NextAt) = (attempts.Count + 1, now + PauseMicros);
+    }
+
+    /// <summary>Only a password that has proved wrong counts for an alarm.</summary>
     public void OnFailed(long now, string address, string name)
     {
-        Dictionary<string, Failures> names = NamesAt(address) ?? (_byAddress[_byAddress.Count < MaxAddresses ? address : ""] = []);
-        if (!names.TryGetValue(name = KeyIn(names, name), out Failures? failures)) names[name] = failures = new Failures();
-        (failures.Count, failures.NextAt) = (failures.Count + 1, now + PauseMicros);
-        failures.Times.Enqueue(now);
-        if (failures.Times.Count > AlarmingFailures) failures.Times.Dequeue();
+        Queue<long> times = AttemptsOf(address, name).FailedAt;
+        times.Enqueue(now);
+        if (times.Count > AlarmingFailures) times.Dequeue();
     }
 
     /// <param name="wasHashed">Without hashing only a pause ends. Otherwise each login of a program would clear the count of a guesser beside it.</param>
     public void OnSucceeded(string address, string name, bool wasHashed)
     {
-        if (NamesAt(address) is { } names && names.TryGetValue(name, out Failures? failures) && (wasHashed || failures.Count >= FreeFailures)) names.Remove(name);
+        if (wasHashed || _attempts.GetValueOrDefault((address, name))?.Count >= FreeFailures) _attempts.Remove((address, name));
     }
 
     /// <summary>Forgets what is older than a minute, and returns the alarms.</summary>
@@ -48,17 +50,12 @@ internal sealed class LoginThrottle
     public List<SecurityAlarm> Look(long now, Func<string, bool> isUser)
     {
         Dictionary<string, int> counts = [];
-        foreach (var (address, names) in _byAddress)
+        foreach (var ((address, name), attempts) in _attempts)
         {
-            foreach (var (name, failures) in names)
-            {
-                int recent = failures.Times.Count(at => now - at < MinuteMicros);
-                if (recent == 0) names.Remove(name);
-                if (address.Length > 0) Count($"from {address}", recent);
-                if (isUser(name)) Count($"of the user '{name}'", recent);
-            }
-
-            if (names.Count == 0) _byAddress.Remove(address);
+            int recent = attempts.FailedAt.Count(at => now - at < MinuteMicros);
+            if (recent == 0 && now - attempts.NextAt >= MinuteMicros) _attempts.Remove((address, name));
+            Count($"from {address}", recent);
+            if (isUser(name)) Count($"of the user '{name}'", recent);
         }
 
         return
@@ -70,18 +67,17 @@ internal sealed class LoginThrottle
         void Count(string who, int more) => counts[who] = counts.GetValueOrDefault(who) + more;
     }
 
-    private static string KeyIn(Dictionary<string, Failures> names, string name) => names.Count < MaxNamesPerAddress || names.ContainsKey(name) ? name : "";
+    private Attempts AttemptsOf(string address, string name) =>
+        _attempts.GetValueOrDefault((address, name)) ?? (_attempts[(address, name)] = new Attempts());
 
-    private Dictionary<string, Failures>? NamesAt(string address) =>
-        _byAddress.GetValueOrDefault(address) ?? (_byAddress.Count < MaxAddresses ? null : _byAddress.GetValueOrDefault(""));
-
-    private sealed class Failures
+    private sealed class Attempts
     {
+        /// <summary>Those that have failed, or wait to be hashed.</summary>
         public int Count { get; set; }
 
         public long NextAt { get; set; }
 
         /// <summary>Of the last ones.</summary>
-        public Queue<long> Times { get; } = [];
+        public Queue<long> FailedAt { get; } = [];
     }
 }

@@ -18,7 +18,6 @@ internal sealed class Passwords : IDisposable
 
     private const int Cost = 10;
     private const int MaxWaiting = 32;
-    private const int MaxWaitingPerAddress = MaxWaiting / 2;
     private const int MaxRemembered = 100_000;
 
     /// <summary>No password has it. Unknown users are checked against it, so that they take as long.</summary>
@@ -64,8 +63,9 @@ internal sealed class Passwords : IDisposable
             }
 
             if (_checking.TryGetValue(id, out Task<bool>? same)) return same;
-            _throttle.OnFailed(now, address, name);
-            return _checking[id] = Enqueue(address, Check);
+            Task<bool> check = _checking[id] = Enqueue(address, Check);
+            _throttle.OnQueued(now, address, name);
+            return check;
         }
 
         bool Check()
@@ -74,7 +74,12 @@ internal sealed class Passwords : IDisposable
             lock (_lock)
             {
                 _checking.Remove(id);
-                if (!isRight) return false;
+                if (!isRight)
+                {
+                    _throttle.OnFailed(BootClock.NowMicros, address, name);
+                    return false;
+                }
+
                 if (_right.Count == MaxRemembered) _right.Clear();
                 _right[user!.Id] = digest;
                 _throttle.OnSucceeded(address, name, wasHashed: true);
@@ -91,10 +96,10 @@ internal sealed class Passwords : IDisposable
 
     public void Dispose() => _queue.CompleteAdding();
 
-    /// <summary>Under the lock.</summary>
+    /// <summary>Under the lock. An address gets a place only while it has fewer than are free, so a few addresses cannot take them all.</summary>
     private Task<T> Enqueue<T>(string address, Func<T> work)
     {
-        if (_waitingAddresses.Count >= MaxWaiting || _waitingAddresses.Count(one => one == address) >= MaxWaitingPerAddress)
+        if (_waitingAddresses.Count(one => one == address) >= MaxWaiting - _waitingAddresses.Count)
             throw new AccessRefusedException(ErrorCode.RateLimited, AccessRefusal.Other, $"{_waitingAddresses.Count} passwords wait to be hashed");
         if (_thread is null) (_thread = FatalError.GuardedThread("PASSWORDS", Run)).Start();
         TaskCompletionSource<T> done = new(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -19,6 +19,7 @@ internal sealed class ListReader(RequestDispatcher dispatcher, KvListPlan plan, 
     public async Task<ulong> CountAsync()
     {
         while (await AskAsync(long.MaxValue)) caller.Gone.ThrowIfCancellationRequested();
+        caller.Identity.Usage?.OnServed(bytes: 0, (long)plan.Count);
         return (ulong)plan.Count;
     }
 

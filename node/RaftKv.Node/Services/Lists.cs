@@ -24,7 +24,7 @@ internal sealed class Lists(RequestDispatcher dispatcher, Access access, ShardRe
     /// <param name="revision">0: the newest one.</param>
     public async Task<KvListQuery> PinAsync(Caller caller, KvListQuery query, ulong revision)
     {
-        access.Check(caller, AccessAction.Use, Footprint.Of(new EtcdRange(query.Start, query.End), KeyUse.Read));
+        access.Demand(caller, AccessAction.Use, Footprint.Of(new EtcdRange(query.Start, query.End), KeyUse.Read));
         shards.Resolve(hash: null, static count =>
             $"this cluster has {count} shards, each with revisions of its own. List without a revision, or set revisions=cluster");
         if (revision != 0 && shards.Since is { } since && revision < since)

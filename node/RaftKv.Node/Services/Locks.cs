@@ -199,12 +199,15 @@ internal sealed class Locks(
                 if (!entered.Succeeded) return own;
 
                 // An earlier call has taken the place, and its client has lost the connection. A write keeps that call from withdrawing it.
+                // A user's call writes also if the lock is held, because only a put with the lease compares its owner.
                 unknown = PlaceMayRemain();
                 Fence place = LockQueue.PlaceOf(own);
                 TxnResponse kept = await RunAsync(queue.Look(place), deadline);
-                if (LockQueue.KeyIn(kept) is not null)
+                if (LockQueue.KeyIn(kept) is not null || contender.User != 0)
                 {
-                    kept = await RunAsync(LockQueue.Proclaim(place, value), deadline);
+                    TxnRequest write = LockQueue.Proclaim(place, value);
+                    if (contender.User != 0) write.Success[0].RequestPut = new PutRequest { Key = own.Key, Value = value, Lease = lease };
+                    kept = await RunAsync(write, deadline, fence: null, contender.User);
                     own.ModRevision = kept.Header.Revision;
                 }
 

@@ -40,7 +40,7 @@ internal sealed class NodeView(
             new SnapshotsJson(host.Snapshots.Sent, host.Snapshots.Installed, host.Snapshots.Failed, host.Snapshots.WaitForRoom),
             [.. groups.Select(group => group.Group with { Store = StoreOf(group.Machine) })], stopped,
             ProcessFacts.Read(), new RaftLogJson(logDisk.Syncs, logDisk.WrittenBytes, log.Usage.Bytes), new DiskJson(disk.FreeBytes, disk.FloorBytes, disk.TakesPuts, isDiskStalled),
-            Release.Own, Cluster(), stall, sequence, security.Describe(access.State.Settings.IsEnabled));
+            Release.Own, Cluster(), stall, sequence, security.Describe(access.State.Settings.IsEnabled, caller.Identity.Grants));
     }
 
     /// <summary>
@@ -59,10 +59,11 @@ internal sealed class NodeView(
 
     /// <summary>
     /// For probes. Why this node is not ready: a shard here knows no leader, or has applied nothing of its leader's term; the disk or APPLY hangs; STEP
-    /// does not answer; it has no voter and hears nobody. An empty list means that it is ready.
+    /// does not answer; it has no voter and hears nobody; its rights are missing or too old. An empty list means that it is ready.
     /// </summary>
     public async Task<IReadOnlyList<string>> WhyNotReadyAsync(int timeoutMillis)
     {
+        if (access.WhyTooOld is { } tooOld) return [tooOld];
         try
         {
             await access.AwaitCurrentAsync(CancellationToken.None);

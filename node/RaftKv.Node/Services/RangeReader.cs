@@ -115,6 +115,7 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
         }
 
         await CountAsync(_range.End!.Value);
+        if (asked.CountOnly) _caller.Identity.Usage?.OnServed(bytes: 0, _count);
         bool hasMore = !asked.CountOnly && _wanted > 0 && _count > _wanted;
         if (hasMore && _lastKey is null) Counts?.Keep(_range, _at, _count);
         else if (hasMore) Counts?.Keep(_range with { Start = _lastKey }, _at, _count - _wanted + 1, isKey: true);

@@ -1,3 +1,4 @@
+using RaftKv.Controller;
 using RaftKv.Node.Security;
 
 namespace RaftKv.Node.Services;
@@ -15,7 +16,10 @@ internal sealed class SecurityView(NodeTls tls, SecurityAlarms alarms)
 {
     public string PeerScheme => tls.Peer is null ? "http" : "https";
 
-    public SecurityJson Describe(bool isAuthEnabled) => new(isAuthEnabled, Describe(tls.Client), Describe(tls.Peer), [.. alarms.Raised]);
+    /// <summary>Alarms name users, addresses and weak spots, so they are for monitors.</summary>
+    /// <param name="caller">Null while authentication is off.</param>
+    public SecurityJson Describe(bool isAuthEnabled, Grants? caller) =>
+        new(isAuthEnabled, Describe(tls.Client), Describe(tls.Peer), caller is { MayMonitor: false } ? [] : [.. alarms.Raised]);
 
     private static TlsJson? Describe(TlsPort? port) => port is null ? null : new(port.Own.NotAfter.UtcDateTime, port.AllowsPlain, port.PlainConnections);
 }

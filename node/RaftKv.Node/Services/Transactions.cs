@@ -55,8 +55,17 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
             : await dispatcher.AskAsync(caller, request, shards.HashOf(keys.Ranges()), onMisrouted: () => shards.HashOf(keys.Ranges()));
         TxnResponse response = TxnResponse.Parser.ParseFrom(answer.Value.Span);
         response.Header = new ResponseHeader { Revision = (long)answer.Revision, RaftTerm = answer.Term.Value };
+        caller.Identity.Usage?.OnServed(bytes: 0, FurtherKeysIn(response));
         return response;
     }
+
+    /// <summary>The keys that its ranges have listed or counted, but for the first of each: that was paid for beforehand.</summary>
+    private static long FurtherKeysIn(TxnResponse response) => response.Responses.Sum(static one => one switch
+    {
+        { ResponseRange: { } range } => Math.Max(0, (range.Kvs.Count > 0 ? range.Kvs.Count : range.Count) - 1),
+        { ResponseTxn: { } nested } => FurtherKeysIn(nested),
+        _ => 0,
+    });
 
     /// <summary>Null: nothing was written, and the transaction itself must find out why.</summary>
     private async ValueTask<TxnResponse?> TryPutAsync(Caller caller, KvRequest put)

@@ -10,7 +10,8 @@ namespace RaftKv.Node.Services;
 
 /// <summary>Shows and changes users, roles and authentication, for both APIs. Every method throws <see cref="ApiException"/>.</summary>
 /// <remarks>Reads come from this node's copy: a change is answered when all nodes have it.</remarks>
-internal sealed class Users(AccessClient cluster, ControllerClient controller, Access access, Passwords passwords, NodeTls tls, Audit audit) : IDisposable
+internal sealed class Users(
+    AccessClient cluster, ControllerClient controller, PeerPorts peerPorts, Access access, Passwords passwords, NodeTls tls, Audit audit) : IDisposable
 {
     /// <summary>Of a call's time, for its answer.</summary>
     private const long MarginMicros = 100_000;
@@ -89,7 +90,11 @@ internal sealed class Users(AccessClient cluster, ControllerClient controller, A
     {
         access.Demand(caller, AccessAction.Administer);
         IReadOnlyList<string> silent = await cluster.SilentAsync();
-        string? obstacle = tls.IsPeerPortOpen ? "whoever reaches the peer port would bypass every right; start the nodes with --tls-dir, or confirm with --allow-insecure plain-peers"
+        string[] open = [];
+        if (silent.Count == 0) (open, silent) = await peerPorts.AskAsync(Math.Max(1, caller.RemainingMillis / 2));
+        string? obstacle = open.Length > 0
+            ? $"whoever reaches the peer port of {string.Join(", ", open)} would bypass every right; "
+                + "start the nodes with --tls-dir, or confirm with --allow-insecure plain-peers"
             : silent.Count > 0 ? $"every node must be up, and nothing is heard from {string.Join(", ", silent)}; start or remove them" : null;
         return await ChangeAsync(caller, "enable authentication", rules =>
             rules.Enable(Tokens.NewKey(), tls.AllowsPlainPeers) is var change && (change is null || obstacle is null) ? change : throw Refused(obstacle!));
