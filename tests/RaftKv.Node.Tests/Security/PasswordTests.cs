@@ -1,0 +1,61 @@
+using RaftKv.Controller;
+using RaftKv.Node.Security;
+
+namespace RaftKv.Node.Tests.Security;
+
+/// <summary>What slows down logins, and what does not. The hashes here have bcrypt's lowest cost.</summary>
+public sealed class PasswordTests
+{
+    private const string Address = "192.0.2.1";
+    private const long Second = 1_000_000;
+
+    private static readonly string s_hash = BCrypt.Net.BCrypt.HashPassword("right", 4);
+
+    [Fact]
+    public async Task A_login_that_finds_the_queue_full_has_not_failed_and_other_addresses_find_a_place()
+    {
+        using Passwords passwords = new();
+        List<Task<bool>> admitted = [];
+        foreach (string address in (string[])[Address, "192.0.2.2"])
+        {
+            for (int refusals = 0; refusals < 10;)
+            {
+                Exception? refusal = Record.Exception(() => admitted.Add(Login(address)));
+                if (refusal is not null) Assert.EndsWith("passwords wait to be hashed", refusal.Message, StringComparison.Ordinal);
+                refusals = refusal is null ? 0 : refusals + 1;
+            }
+        }
+
+        admitted.Add(Login("192.0.2.3"));
+        Assert.Empty(passwords.Look(AccessState.Empty));
+        Assert.DoesNotContain(false, await Task.WhenAll(admitted));
+
+        Task<bool> Login(string address)
+        {
+            UserRecord user = new((ulong)admitted.Count + 1, $"user-{admitted.Count}") { PasswordHash = s_hash };
+            return passwords.IsRightAsync(user.Name, user, "right", address);
+        }
+    }
+
+    [Fact]
+    public void Failures_slow_down_only_their_name_at_their_address_and_are_forgotten_after_a_minute()
+    {
+        LoginThrottle throttle = new();
+        foreach (string name in Enumerable.Range(0, 100).Select(i => $"junk-{i}").Concat(Enumerable.Repeat("pat", 5))) Fail(name);
+        Assert.False(throttle.TryBegin(Second - 1, Address, "pat"));
+        Assert.True(throttle.TryBegin(0, Address, "sam"));
+        Assert.True(throttle.TryBegin(0, "192.0.2.2", "pat"));
+        Assert.Equal((true, false), (throttle.TryBegin(Second, Address, "pat"), throttle.TryBegin(Second, Address, "pat")));
+        Assert.Equal($"10 or more logins from {Address} have failed within a minute", Assert.Single(throttle.Look(Second, name => name == "pat")).Text);
+
+        Assert.Empty(throttle.Look(62 * Second, name => name == "pat"));
+        Assert.Equal((true, true), (throttle.TryBegin(62 * Second, Address, "pat"), throttle.TryBegin(62 * Second, Address, "pat")));
+
+        void Fail(string name)
+        {
+            Assert.True(throttle.TryBegin(0, Address, name));
+            throttle.OnQueued(0, Address, name);
+            throttle.OnFailed(0, Address, name);
+        }
+    }
+}
