@@ -19,6 +19,8 @@ public sealed class BadInputTests : IDisposable
     [InlineData("nodes 99: must be from 1 to 9", "run", "register", "--nodes", "99")]
     [InlineData("concurrency 0: must be from 1 to 1000", "run", "register", "--concurrency", "0")]
     [InlineData("revisions node: must be cluster or shard", "run", "register", "--revisions", "node")]
+    [InlineData("fault 'corrupt' needs a cluster without TLS", "run", "register", "--secure", "--faults", "corrupt")]
+    [InlineData("fault 'overload' needs a cluster without TLS", "run", "register", "--faults", "rotate-ca,overload")]
     [InlineData("'soon' is no time", "run", "register", "--time", "soon")]
     [InlineData("--time 5s: too short for 1 process faults", "run", "register", "--time", "5s", "--faults", "kill")]
     [InlineData("no-such.json: Could not find file", "run", "no-such.json")]

@@ -58,6 +58,21 @@ public sealed class JudgeTests
     [Fact]
     public void Without_a_final_read_it_is_unknown() => Assert.Equal((RunVerdict.Unknown, 1), Decide(hasFinalRead: false));
 
+    [Theory]
+    [InlineData("rotate-ca", CallKind.Put, OutcomeKind.Unknown, true)]
+    [InlineData("rotate-ca", CallKind.Get, OutcomeKind.Failed, true)]
+    [InlineData("rotate-ca", CallKind.Put, OutcomeKind.Refused, false)]
+    [InlineData("rotate-ca", CallKind.Watch, OutcomeKind.Failed, false)]
+    [InlineData("rotate-ca,kill", CallKind.Put, OutcomeKind.Unknown, false)]
+    public void A_failed_call_makes_it_invalid_if_only_the_CA_was_changed(string faults, CallKind kind, OutcomeKind outcome, bool isInvalid)
+    {
+        string[] names = faults.Split(',');
+        (RunVerdict verdict, _) = Judge.Decide(
+            [], [.. s_enough, Call(kind, 20) with { Outcome = outcome }], s_workload, Seconds, [.. names.Select(name => s_planned[0] with { Name = name })],
+            [.. names.Select(name => s_bitten[0] with { Name = name })], hasFinalRead: true, [], []);
+        Assert.Equal(isInvalid ? RunVerdict.Invalid : RunVerdict.Valid, verdict);
+    }
+
     private static (RunVerdict, int) Decide(CheckVerdict[]? checks = null, ClientCall[]? history = null, FaultRecord[]? faults = null, bool hasFinalRead = true, string[]? surprises = null, string[]? hitches = null)
     {
         (RunVerdict verdict, ImmutableArray<string> reasons) = Judge.Decide(checks ?? [new CheckVerdict("set", 1, null)], history ?? s_enough, s_workload, Seconds, s_planned, faults ?? s_bitten, hasFinalRead, surprises ?? [], hitches ?? []);

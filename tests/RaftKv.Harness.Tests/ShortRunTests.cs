@@ -39,11 +39,15 @@ public sealed class ShortRunTests : IDisposable
         Assert.DoesNotContain(Directory.EnumerateFileSystemEntries("/sys/class/net").Concat(Directory.EnumerateFileSystemEntries("/run/netns")), path => Path.GetFileName(path).StartsWith($"js{Environment.ProcessId}", StringComparison.Ordinal));
     }
 
-    private async Task RunAsync(string workload, string faults, int nodes = 3, string revisions = "cluster")
+    [Fact, Trait("Stage", "long")]
+    public Task No_call_fails_while_all_certificates_and_the_CA_are_replaced() => RunAsync("register", "rotate-ca", seconds: 25, once: true);
+
+    private async Task RunAsync(string workload, string faults, int nodes = 3, string revisions = "cluster", int seconds = 13, bool once = false)
     {
-        (int exitCode, string output, string error) = await JepsenStyle.RunAsync(
-            "run", workload, "--nodes", $"{nodes}", "--faults", faults, "--time", "13s", "--rate", "200", "--concurrency", "8",
-            "--shards", "2", "--revisions", revisions, "--seed", "11", "--out", _directory.FullName);
+        (int exitCode, string output, string error) = await JepsenStyle.RunAsync([
+            "run", workload, "--nodes", $"{nodes}", "--faults", faults, "--time", $"{seconds}s", "--rate", "200", "--concurrency", "8",
+            "--shards", "2", "--revisions", revisions, "--seed", "11", "--out", _directory.FullName,
+            .. once ? ["--fault-time", $"{seconds - 8}s"] : Array.Empty<string>()]);
         Assert.True(exitCode == ExitCode.Valid, output + error);
         Assert.Contains("VALID: ", output, StringComparison.Ordinal);
 

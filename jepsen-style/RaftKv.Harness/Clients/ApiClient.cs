@@ -22,11 +22,13 @@ internal sealed class ApiClient : IDisposable
 
     /// <param name="endpoints">It asks the first one first. With a single one it never asks another node.</param>
     /// <param name="hasKeys">Whether its writes carry idempotency keys, and are retried when an attempt was lost.</param>
-    public ApiClient(IReadOnlyList<ClientEndpoint> endpoints, bool hasKeys, TimeSpan timeout, int seed, Recorder recorder, ProcessNumbers processes)
+    public ApiClient(
+        IReadOnlyList<ClientEndpoint> endpoints, bool hasKeys, TimeSpan timeout, int seed, Recorder recorder, ProcessNumbers processes,
+        ClientAccess? access = null)
     {
         (_recorder, _processes) = (recorder, processes);
         Process = processes.Next();
-        _client = new RaftKvClient(new RaftKvClientOptions
+        _client = (access ?? ClientAccess.Open).Connect(new RaftKvClientOptions
         {
             Endpoints = endpoints,
             Timeout = timeout,

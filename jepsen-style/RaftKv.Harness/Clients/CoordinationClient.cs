@@ -8,14 +8,14 @@ using ClientEndpoint = RaftKv.Client.ClientEndpoint;
 namespace RaftKv.Harness.Clients;
 
 /// <summary>
-/// Makes and records the calls of watches, leases and locks, over plain HTTP. It never retries, renews or resumes by itself, so the history
+/// Makes and records the calls of watches, leases and locks, over bare HTTP. It never retries, renews or resumes by itself, so the history
 /// has exactly what the nodes answered. After a call that a node could not serve it goes on at the next node.
 /// </summary>
 /// <remarks>Owned by one worker. Only <see cref="WatchAsync"/> may run beside another call.</remarks>
-internal sealed class CoordinationClient(IReadOnlyList<ClientEndpoint> nodes, TimeSpan timeout, Recorder recorder, ProcessNumbers processes)
-    : IDisposable
+internal sealed class CoordinationClient(
+    IReadOnlyList<ClientEndpoint> nodes, TimeSpan timeout, Recorder recorder, ProcessNumbers processes, ClientAccess access) : IDisposable
 {
-    private readonly HttpClient _http = new(new SocketsHttpHandler { UseProxy = false, MaxResponseDrainSize = 0 }) { Timeout = timeout };
+    private readonly HttpClient _http = access.NewHttp(timeout);
     private int? _process;
     private int _node;
 

@@ -5,7 +5,7 @@ namespace RaftKv.Harness.Cluster;
 /// <summary>Reads what a node itself says about the time.</summary>
 internal sealed class ClockWitness(HarnessNode node) : IDisposable
 {
-    private readonly NodeClient _asker = new(TimeSpan.FromSeconds(2));
+    private readonly NodeClient _asker = node.Access.NewAsker(TimeSpan.FromSeconds(2));
 
     /// <summary>
     /// How far its wall clock is ahead of ours, to within some milliseconds. The node reports a change of role by that clock, and how long

@@ -2,6 +2,7 @@ using System.Diagnostics;
 using System.Globalization;
 using RaftKv.Client;
 using RaftKv.CommandLine.Native;
+using RaftKv.Harness.Clients;
 
 namespace RaftKv.Harness.Cluster;
 
@@ -32,6 +33,9 @@ internal sealed class HarnessNode(int index, string name, ClientEndpoint client,
     public string Name => name;
 
     public ClientEndpoint Client => client;
+
+    /// <summary>How the harness itself asks it.</summary>
+    public ClientAccess Access { get; init; } = ClientAccess.Open;
 
     public string Directory => directory;
 
@@ -171,7 +175,7 @@ internal sealed class HarnessNode(int index, string name, ClientEndpoint client,
     /// <summary>Whether it serves, which means that it has recovered its log.</summary>
     public async Task<bool> AnswersAsync()
     {
-        using NodeClient asker = new(s_patience);
+        using NodeClient asker = Access.NewAsker(s_patience);
         try
         {
             await asker.StatusAsync(Client);
@@ -186,7 +190,7 @@ internal sealed class HarnessNode(int index, string name, ClientEndpoint client,
     /// <summary>Whether it says that it is ready, which means that it knows leaders.</summary>
     public async Task<bool> IsReadyAsync()
     {
-        using NodeClient asker = new(s_patience);
+        using NodeClient asker = Access.NewAsker(s_patience);
         return await asker.IsReadyAsync(Client);
     }
 

@@ -13,7 +13,7 @@ internal sealed class LeaderWatch : IAsyncDisposable
     private static readonly TimeSpan Interval = TimeSpan.FromMilliseconds(200);
     private readonly TestedCluster _cluster;
     private readonly RunClock _clock;
-    private readonly NodeClient _asker = new(TimeSpan.FromMilliseconds(300));
+    private readonly NodeClient _asker;
     private readonly CancellationTokenSource _stop = new();
     private readonly Task _watching;
     private readonly Lock _lock = new();
@@ -24,6 +24,7 @@ internal sealed class LeaderWatch : IAsyncDisposable
     public LeaderWatch(TestedCluster cluster, RunClock clock)
     {
         (_cluster, _clock) = (cluster, clock);
+        _asker = cluster.Access.NewAsker(TimeSpan.FromMilliseconds(300));
         _watching = WatchAsync();
     }
 

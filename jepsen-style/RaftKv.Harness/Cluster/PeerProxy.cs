@@ -7,7 +7,7 @@ namespace RaftKv.Harness.Cluster;
 /// <summary>
 /// Stands between a node that connects and the peer port of another node. So the network between nodes on one machine can fail without any
 /// privilege. Each connection has two streams of frames, and the <see cref="Link"/> of a direction decides what happens to its frames. For
-/// another system's protocol, each piece that is read counts as a frame. Such links can only be cut or slowed down.
+/// TLS or another system's protocol, each piece that is read counts as a frame. Such links can only be cut or slowed down.
 /// </summary>
 internal sealed class PeerProxy : IAsyncDisposable
 {
@@ -29,12 +29,6 @@ internal sealed class PeerProxy : IAsyncDisposable
 
     /// <summary>The open connections, each with the link from the node that opened it.</summary>
     private readonly Dictionary<Socket, Link> _open = [];
-
-    /// <param name="forth">The link from the node that connects to the node that listens.</param>
-    public PeerProxy(IPEndPoint place, IPEndPoint target, Link forth, Link back)
-        : this(place, target, _ => (forth, back), hasOurFrames: true)
-    {
-    }
 
     /// <param name="linksOf">Finds the links by the port from which a node connected. Null when the port belongs to no node; then nothing
     /// is forwarded.</param>

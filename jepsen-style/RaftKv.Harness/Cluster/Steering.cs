@@ -79,5 +79,5 @@ internal sealed class Steering(IEnumerable<HarnessNode> nodes, TimeSpan grace, C
     }
 
     private static RaftKvClient ClientOf(HarnessNode node) =>
-        new(new RaftKvClientOptions { Endpoints = [node.Client], Timeout = TimeSpan.FromSeconds(2), FailWhenNoneListens = true });
+        node.Access.Connect(new RaftKvClientOptions { Endpoints = [node.Client], Timeout = TimeSpan.FromSeconds(2), FailWhenNoneListens = true });
 }

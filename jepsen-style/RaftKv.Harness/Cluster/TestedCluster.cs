@@ -1,5 +1,6 @@
 using RaftKv.Client;
 using RaftKv.Contracts;
+using RaftKv.Harness.Clients;
 using RaftKv.Harness.Faults;
 using RaftKv.Harness.Plans;
 
@@ -37,6 +38,8 @@ internal sealed class TestedCluster : IAsyncDisposable
         Addresses = new ClusterAddresses(count, network?.Block, new FreePorts().Next);
         IEnumerable<string> options = plan.NodeOptions.Concat(SmallDiskOptions.Where(option => hasImages && !plan.NodeOptions.Any(own => own.StartsWith(option[..(option.IndexOf('=', StringComparison.Ordinal) + 1)], StringComparison.Ordinal))));
         string[] names = [.. Enumerable.Range(1, count).Select(number => $"n{number}")];
+        if (plan.Secure || needs.HasFlag(FaultNeeds.Secure))
+            Security = new RunSecurity(Path.Combine(directory, "certs"), names.Select((name, node) => (name, Addresses.Client(node).Address)));
         Replicas = Math.Min(3, count);
         HashSet<string> holders = ShardMap.Initial(names, plan.Shards, Replicas).Shards.SelectMany(shard => shard.Replicas).Select(replica => replica.Node).ToHashSet(StringComparer.Ordinal);
         _links = new Link[count, count];
@@ -53,7 +56,8 @@ internal sealed class TestedCluster : IAsyncDisposable
             {
                 if (other != own)
                 {
-                    PeerProxy proxy = new(Addresses.Proxy(own, other), Addresses.Peer(other), _links[own, other], _links[other, own]);
+                    (Link Forth, Link Back) links = (_links[own, other], _links[other, own]);
+                    PeerProxy proxy = new(Addresses.Proxy(own, other), Addresses.Peer(other), _ => links, hasOurFrames: Security is null);
                     _proxies.Add(proxy);
                     _proxiesOf[own].Add(proxy);
                     _proxiesOf[other].Add(proxy);
@@ -67,8 +71,10 @@ internal sealed class TestedCluster : IAsyncDisposable
             [
                 .. network?.Enter(own) ?? [], program, "--name", names[own], "--data-dir", Path.Combine(home, hasImages ? "disk" : "", Data), "--listen-client", $"{Addresses.Client(own)}", "--listen-peer", $"{Addresses.Peer(own)}",
                 "--initial-cluster", string.Join(',', members), "--initial-shards", $"{plan.Shards}", "--replicas", $"{Replicas}", .. options.SelectMany(option => option.Split('=', 2)),
+                .. Security?.OptionsOf(names[own]) ?? [],
             ];
-            Nodes[own] = new HarnessNode(own, names[own], new ClientEndpoint($"{Addresses.Client(own).Address}", Addresses.Client(own).Port), home, Path.Combine(home, "node.log"), command, made);
+            ClientEndpoint client = new($"{Addresses.Client(own).Address}", Addresses.Client(own).Port) { IsTls = Security is not null };
+            Nodes[own] = new HarnessNode(own, names[own], client, home, Path.Combine(home, "node.log"), command, made) { Access = Access };
             Nodes[own].HasReplicas = holders.Contains(names[own]);
             _proxies.Add(new PeerProxy(Addresses.DeadEnd(own), Addresses.Peer(own), linksOf: _ => null, hasOurFrames: true));
             if (needs.HasFlag(FaultNeeds.Clock)) Nodes[own].Clock = new NodeClock(Path.Combine(home, "clock"), bendsAll: (own + plan.Seed) % 2 == 0, TimeProvider.System);
@@ -76,6 +82,12 @@ internal sealed class TestedCluster : IAsyncDisposable
     }
 
     public HarnessNode[] Nodes { get; }
+
+    /// <summary>Null for a cluster without TLS and users.</summary>
+    public RunSecurity? Security { get; }
+
+    /// <summary>How the harness itself asks the nodes.</summary>
+    public ClientAccess Access => Security?.Root ?? ClientAccess.Open;
 
     /// <summary>The replicas of each shard.</summary>
     public int Replicas { get; }
@@ -149,6 +161,9 @@ internal sealed class TestedCluster : IAsyncDisposable
                 foreach (HarnessNode node in cluster.Nodes) node.Disk = await DiskImage.CreateAsync(Path.Combine(directory, $"{node.Name}.img"), Path.Combine(node.Directory, "disk"), ImageBytes, made);
             foreach (HarnessNode node in cluster.Nodes) node.Start();
             await cluster.WaitUntilReadyAsync(StartPatience, stop);
+            if (cluster.Security is null) return cluster;
+            await cluster.WaitForControllerAsync(stop);
+            await cluster.Security.EnableAsync([.. cluster.Nodes.Select(node => node.Client)], stop);
             return cluster;
         }
         catch
@@ -226,7 +241,7 @@ internal sealed class TestedCluster : IAsyncDisposable
 
     private async Task WaitUntilReadyAsync(TimeSpan patience, CancellationToken stop)
     {
-        using NodeClient asker = new(TimeSpan.FromSeconds(1));
+        using NodeClient asker = Access.NewAsker(TimeSpan.FromSeconds(1));
         long deadline = Environment.TickCount64 + (long)patience.TotalMilliseconds;
         foreach (HarnessNode node in Nodes)
         {

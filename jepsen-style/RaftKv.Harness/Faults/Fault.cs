@@ -20,6 +20,7 @@ internal enum FaultTrack
     Members,
     Split,
     Move,
+    Certificates,
 }
 
 /// <summary>What the machine or the cluster must have for a fault.</summary>
@@ -44,6 +45,9 @@ internal enum FaultNeeds
 
     /// <summary>Each node has its own clock: libfaketime.</summary>
     Clock = 64,
+
+    /// <summary>TLS on both ports, and users.</summary>
+    Secure = 128,
 }
 
 /// <summary>
@@ -61,6 +65,12 @@ internal abstract class Fault(string name, FaultTrack track, string summary, Fau
 
     /// <summary>What the fault does to nodes' clocks. Checkers of promises about time need it.</summary>
     public virtual ClockError Clocks => ClockError.None;
+
+    /// <summary>Whether it can be injected into a secure cluster. A bent clock would make nodes refuse good certificates.</summary>
+    public virtual bool FitsSecure => !needs.HasFlag(FaultNeeds.Clock);
+
+    public bool GoesWith(Fault other) =>
+        (FitsSecure || !other.Needs.HasFlag(FaultNeeds.Secure)) && (other.FitsSecure || !needs.HasFlag(FaultNeeds.Secure));
 
     /// <summary>Null if the fault can be injected into a cluster of this many nodes. Otherwise the reason why not.</summary>
     public virtual string? UnfitFor(int nodes) => null;

@@ -79,12 +79,13 @@ internal static class FaultCatalog
         new HugeValuesFault(),
         new KilledClientsFault(),
         new SlowReadersFault(),
+        new RotateCaFault(),
     ];
 
     /// <summary>Faults that need something RaftKv or this harness does not have yet: the name, and what is missing.</summary>
     public static IReadOnlyList<(string Name, string Missing)> NotYet { get; } =
     [
-        ("merge", "shards that merge"), ("upgrade, downgrade", "a second release"), ("tls", "TLS"), ("auth", "users and roles"),
+        ("merge", "shards that merge"), ("upgrade, downgrade", "a second release"),
         ("old-disk-votes", "nodes that know how far a peer's disk had come: today an old one of the right id votes, and acknowledged writes can be lost"),
     ];
 

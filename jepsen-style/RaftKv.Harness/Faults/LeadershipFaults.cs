@@ -20,7 +20,7 @@ internal sealed class TransferStormFault() : Fault("transfer-storm", FaultTrack.
         int asked = 0;
         int done = 0;
         TimeSpan end = scene.Clock.Now + duration;
-        using RaftKvClient client = new(new RaftKvClientOptions { Endpoints = [.. scene.Cluster.Nodes.Select(node => node.Client)], Timeout = TimeSpan.FromSeconds(1), ConnectTimeout = TimeSpan.FromMilliseconds(300) });
+        using RaftKvClient client = scene.Cluster.Access.Connect(new RaftKvClientOptions { Endpoints = [.. scene.Cluster.Nodes.Select(node => node.Client)], Timeout = TimeSpan.FromSeconds(1), ConnectTimeout = TimeSpan.FromMilliseconds(300) });
         while (scene.Clock.Now < (done > 0 ? end : end + s_patience) && !stop.IsCancellationRequested)
         {
             ulong[] shards = scene.Leaders.Shards();

@@ -15,6 +15,9 @@ internal abstract class LoadFault(string name, string summary) : Fault(name, Fau
 {
     protected const string Prefix = "~load-";
 
+    /// <summary>These clients speak plain text.</summary>
+    public override bool FitsSecure => false;
+
     /// <summary>A connection breaks when another fault ends its node. Then it does not count.</summary>
     protected static bool IsBroken(Exception exception) => exception is SocketException or ObjectDisposedException or HttpRequestException or OperationCanceledException;
 

@@ -77,6 +77,9 @@ internal sealed class FlappingFault() : Fault("flapping", FaultTrack.Network, "r
 /// <param name="counter">The counter that shows it.</param>
 internal sealed class WorseLinksFault(string name, string summary, string evidence, LinkState state, Func<LinkCounters, long> counter) : Fault(name, FaultTrack.Network, summary)
 {
+    /// <summary>The proxies see no frames under TLS. They can only slow bytes down.</summary>
+    public override bool FitsSecure => state.Delay > TimeSpan.Zero || state.BytesPerSecond > 0;
+
     /// <inheritdoc/>
     public override string? UnfitFor(int nodes) => nodes < 2 ? $"{Name} needs 2 nodes" : null;
 

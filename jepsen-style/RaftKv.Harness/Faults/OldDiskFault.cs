@@ -29,7 +29,7 @@ internal sealed class OldDiskFault() : Fault(
     {
         if (scene.AnyNode() is not { } node) return FaultBite.Missed("no node ran");
         DiskImage disk = node.Disk!;
-        using NodeClient asker = new(TimeSpan.FromSeconds(1));
+        using NodeClient asker = node.Access.NewAsker(TimeSpan.FromSeconds(1));
         string old = await CopyAsync(disk);
         GroupStatus[] then = await LookAsync(scene, asker, node, TimeSpan.Zero, groups => groups.Length > 0, stop);
         GroupStatus[] before = await LookAsync(scene, asker, node, duration / 2, groups => Behind(then, groups) > 0, stop);
@@ -114,7 +114,7 @@ internal sealed class OldDiskFault() : Fault(
     /// </summary>
     private static async Task<int> ReadAsync(HarnessNode node)
     {
-        using RaftKvClient client = new(new RaftKvClientOptions { Endpoints = [node.Client], Timeout = TimeSpan.FromSeconds(1) });
+        using RaftKvClient client = node.Access.Connect(new RaftKvClientOptions { Endpoints = [node.Client], Timeout = TimeSpan.FromSeconds(1) });
         GetResult[] results = await Task.WhenAll(Enumerable.Range(0, Reads).Select(number => client.GetAsync((byte[])[(byte)'~', (byte)('a' + number)], cancellation: CancellationToken.None)));
         return results.Count(result => result.Outcome == RequestOutcome.Applied);
     }

@@ -100,6 +100,9 @@ internal sealed class DescriptorsFault() : Fault("descriptors", FaultTrack.Proce
     private const int Spare = 3;
     private const int Clients = 32;
 
+    /// <summary>Its clients speak plain text.</summary>
+    public override bool FitsSecure => false;
+
     /// <inheritdoc/>
     public override async Task<FaultBite> BiteAsync(FaultScene scene, TimeSpan duration, CancellationToken stop)
     {

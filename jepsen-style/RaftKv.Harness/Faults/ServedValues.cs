@@ -29,7 +29,7 @@ internal static class ServedValues
     /// <summary>The cluster's first keys in a random order, with their shards. Null while a shard has no leader.</summary>
     public static async Task<(byte[] Key, ulong Shard)[]?> KeysAsync(FaultScene scene)
     {
-        using RaftKvClient client = new(new RaftKvClientOptions { Endpoints = [.. scene.Cluster.Nodes.Select(node => node.Client)], Timeout = TimeSpan.FromSeconds(2) });
+        using RaftKvClient client = scene.Cluster.Access.Connect(new RaftKvClientOptions { Endpoints = [.. scene.Cluster.Nodes.Select(node => node.Client)], Timeout = TimeSpan.FromSeconds(2) });
         List<(byte[], ulong)> keys = [];
         try
         {
@@ -55,11 +55,11 @@ internal static class ServedValues
     /// </summary>
     public static async Task<Dictionary<string, ServedValue>?> ReadAsync(FaultScene scene, HarnessNode node, (byte[] Key, ulong Shard)[] keys)
     {
-        using NodeClient asker = new(s_timeout);
+        using NodeClient asker = node.Access.NewAsker(s_timeout);
         for (TimeSpan start = scene.Clock.Now; !await HasAppliedAllAsync(asker, node); await Task.Delay(s_look))
             if (!node.IsRunning || scene.Clock.Now - start > s_patience) return null;
 
-        using RaftKvClient client = new(new RaftKvClientOptions { Endpoints = [node.Client], Timeout = s_timeout });
+        using RaftKvClient client = node.Access.Connect(new RaftKvClientOptions { Endpoints = [node.Client], Timeout = s_timeout });
         ConcurrentDictionary<string, ServedValue> values = [];
         ConcurrentDictionary<ulong, bool> silent = []; // Shards of which the node has no replica, or a stopped one.
         TimeSpan end = scene.Clock.Now + s_time;

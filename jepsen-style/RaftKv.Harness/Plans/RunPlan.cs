@@ -18,10 +18,11 @@ namespace RaftKv.Harness.Plans;
 /// <param name="Namespaces">Gives each node its own network namespace, even if no fault needs it.</param>
 /// <param name="FaultSeconds">How long each fault is active. Null: some seconds, at random.</param>
 /// <param name="Revisions"><c>cluster</c> or <c>shard</c>. Plans from before the setting lack it, and mean <c>shard</c>.</param>
+/// <param name="Secure">TLS on both ports, and clients that are a user, even if no fault needs it.</param>
 internal sealed record RunPlan(
     string Workload, int Nodes = 3, int Shards = 4, ImmutableArray<string> Faults = default, double Seconds = 60, double Rate = 300, int Concurrency = 10, int Seed = 1,
     int TimeoutMillis = 2_000, ImmutableArray<string> NodeOptions = default, bool Namespaces = false, double? FaultSeconds = null,
-    string Revisions = RunPlan.OwnRevisions)
+    string Revisions = RunPlan.OwnRevisions, bool Secure = false)
 {
     public const string SharedRevisions = "cluster";
     public const string OwnRevisions = "shard";
@@ -79,6 +80,7 @@ internal sealed record RunPlan(
         if (TimeoutMillis != 2_000) words.Add(FormattableString.Invariant($"--timeout-ms {TimeoutMillis}"));
         words.AddRange(NodeOptions.Select(option => $"--node-option {option}"));
         if (Namespaces) words.Add("--namespaces");
+        if (Secure) words.Add("--secure");
         if (FaultSeconds is { } each) words.Add(FormattableString.Invariant($"--fault-time {each}s"));
         return string.Join(' ', words);
     }

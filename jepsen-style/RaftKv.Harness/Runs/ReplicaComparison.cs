@@ -62,7 +62,7 @@ internal static class ReplicaComparison
     /// <summary>Whether the nodes hold just the replicas of the map, every shard has enough, and all have applied the same entries.</summary>
     private static async Task<bool> AreLevelAsync(TestedCluster cluster)
     {
-        using NodeClient asker = new(TimeSpan.FromSeconds(2));
+        using NodeClient asker = cluster.Access.NewAsker(TimeSpan.FromSeconds(2));
         try
         {
             NodeStatus[] all = await Task.WhenAll(cluster.Nodes.Select(node => asker.StatusAsync(node.Client)));

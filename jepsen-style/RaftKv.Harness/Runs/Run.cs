@@ -39,6 +39,9 @@ internal sealed class Run(RunPlan plan, string program, string directory, Action
         foreach (Fault fault in faults)
             if ((FaultCatalog.MissingFor(fault) is { } missing ? $"fault '{fault.Name}' {missing}" : fault.UnfitFor(plan.Nodes)) is { } why) throw new CommandException(ExitCode.Usage, why);
         if (plan.Namespaces && FaultCatalog.MissingFor(FaultNeeds.Root | FaultNeeds.Namespaces) is { } lacking) throw new CommandException(ExitCode.Usage, $"--namespaces {lacking}");
+        bool isSecure = plan.Secure || faults.Any(fault => fault.Needs.HasFlag(FaultNeeds.Secure));
+        if (isSecure && faults.FirstOrDefault(fault => !fault.FitsSecure) is { } plain)
+            throw new CommandException(ExitCode.Usage, $"fault '{plain.Name}' needs a cluster without TLS: leave out --secure and {RotateCaFault.Title}");
         TimeSpan time = TimeSpan.FromSeconds(plan.Seconds);
         IReadOnlyList<PlannedFault> schedule = FaultSchedule.Draw(faults, time, plan.Seed, plan.FaultSeconds);
 
@@ -134,7 +137,7 @@ internal sealed class Run(RunPlan plan, string program, string directory, Action
         {
             return await TestedCluster.StartAsync(plan, program, directory, needs, made, stop, keepsData: true);
         }
-        catch (Exception failure) when (failure is NodeDiedException or ToolFailedException)
+        catch (Exception failure) when (failure is NodeDiedException or ToolFailedException or TimeoutException)
         {
             throw new CommandException(ExitCode.Usage, failure.Message);
         }
@@ -163,10 +166,11 @@ internal sealed class Run(RunPlan plan, string program, string directory, Action
         ClientEndpoint[] endpoints = roams ? [.. all[home..], .. all[..home]] : [all[home]];
         int seed = Seeds.Of(plan.Seed, 1_000 + index);
         bool hasKeys = index % 4 < 2;
-        CoordinationClient coordination = new(endpoints, TimeSpan.FromMilliseconds(plan.TimeoutMillis), recorder, _processes);
+        ClientAccess access = cluster.Security?.OfWorker(index) ?? ClientAccess.Open;
+        CoordinationClient coordination = new(endpoints, TimeSpan.FromMilliseconds(plan.TimeoutMillis), recorder, _processes, access);
         return new Worker(index, ClientOf(endpoints), [.. all.Select(node => ClientOf([node]))], coordination, new Random(seed));
 
-        ApiClient ClientOf(ClientEndpoint[] nodes) => new(nodes, hasKeys, TimeSpan.FromMilliseconds(plan.TimeoutMillis), seed, recorder, _processes);
+        ApiClient ClientOf(ClientEndpoint[] nodes) => new(nodes, hasKeys, TimeSpan.FromMilliseconds(plan.TimeoutMillis), seed, recorder, _processes, access);
     }
 
     /// <summary>Makes steps at the client's share of the rate, on average. A client that was held up does not catch up.</summary>

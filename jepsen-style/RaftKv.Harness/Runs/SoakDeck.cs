@@ -45,14 +45,17 @@ internal sealed class SoakDeck(int seed, double seconds, IReadOnlyList<Fault> fa
     }
 
     /// <summary>
-    /// Deals the next cards that fit: no fault twice, and at most two thirds from one track. The others keep their place.
+    /// Deals the next cards that fit: no fault twice, none that excludes another, and at most two thirds from one track. The others
+    /// keep their place.
     /// </summary>
     private IEnumerable<string> Deal(int count, int nodes)
     {
         List<Fault> dealt = [];
         while (dealt.Count < count)
         {
-            int next = _deck.FindIndex(fault => fault.UnfitFor(nodes) is null && !dealt.Contains(fault) && dealt.Count(other => other.Track == fault.Track) < count * 2 / 3);
+            int next = _deck.FindIndex(fault =>
+                fault.UnfitFor(nodes) is null && !dealt.Contains(fault) && dealt.TrueForAll(fault.GoesWith)
+                && dealt.Count(other => other.Track == fault.Track) < count * 2 / 3);
             if (next < 0)
             {
                 Fault[] cards = [.. faults];

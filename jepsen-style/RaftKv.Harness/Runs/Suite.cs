@@ -28,7 +28,7 @@ internal sealed partial class SuiteJson : JsonSerializerContext;
 /// <summary>Many runs, one after the other. Finished runs are stored, so that a suite that was stopped goes on where it was.</summary>
 internal static class Suite
 {
-    /// <summary>Every workload once, each with faults of its own, and a cluster that changes. It takes some 15 minutes.</summary>
+    /// <summary>Every workload once, each with faults of its own, a cluster that changes, and a secure one. It takes some 15 minutes.</summary>
     public static IReadOnlyList<(string Name, RunPlan Plan)> Tour(int seed)
     {
         string[][] faults =
@@ -44,7 +44,11 @@ internal static class Suite
             Seconds = 90,
             Seed = seed,
         };
-        return [.. WorkloadCatalog.All.Select((row, i) => (row.Name, PlanOf(row.Name, i))), ("register under changes", changes)];
+        RunPlan secure = RunPlan.Of("register") with { Faults = [RotateCaFault.Title, "kill"], Seconds = 45, Seed = seed };
+        return
+        [
+            .. WorkloadCatalog.All.Select((row, i) => (row.Name, PlanOf(row.Name, i))), ("register under changes", changes), ("register, secure", secure),
+        ];
 
         RunPlan PlanOf(string workload, int i) =>
             RunPlan.Of(workload) with { Faults = [.. faults[i % faults.Length]], Seconds = 45, Seed = Seeds.Of(seed, i) };

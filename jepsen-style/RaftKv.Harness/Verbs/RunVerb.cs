@@ -28,9 +28,10 @@ internal static class RunVerb
         Option<int?> timeout = Number("--timeout-ms", $"Of each call. [default: {s_defaults.TimeoutMillis}]");
         Option<string[]> nodeOptions = new("--node-option") { Description = "A further flag of every node, such as --snapshot-entries=100. May be given several times.", HelpName = "FLAG=VALUE", AllowMultipleArgumentsPerToken = false };
         Option<bool> namespaces = new("--namespaces") { Description = "Each node in a network namespace of its own, also if no fault needs that. Needs root." };
+        Option<bool> secure = new("--secure") { Description = "TLS on both ports, and clients with credentials, also if no fault needs that." };
         Option<string> output = new("--out") { Description = "A directory for the run's is made in it.", HelpName = "DIR", DefaultValueFactory = _ => "out" };
         Option<bool> keep = new("--keep") { Description = "Keep the nodes' data also when the run is valid." };
-        Command command = new("run", "Start a cluster, let clients work on it under faults, and check every answer.") { what, nodes, shards, revisions, faults, time, faultTime, rate, concurrency, seed, timeout, nodeOptions, namespaces, output, keep };
+        Command command = new("run", "Start a cluster, let clients work on it under faults, and check every answer.") { what, nodes, shards, revisions, faults, time, faultTime, rate, concurrency, seed, timeout, nodeOptions, namespaces, secure, output, keep };
         command.SetAction(async (result, _) =>
         {
             RunPlan plan = result.GetValue(what)!.EndsWith(".json", StringComparison.Ordinal) ? RunPlan.Read(result.GetValue(what)!) : s_defaults with { Workload = result.GetValue(what)!, Seed = Random.Shared.Next(1, 1_000_000) };
@@ -48,6 +49,7 @@ internal static class RunVerb
                 TimeoutMillis = result.GetValue(timeout) ?? plan.TimeoutMillis,
                 NodeOptions = result.GetValue(nodeOptions) is { Length: > 0 } flags ? [.. flags] : plan.NodeOptions,
                 Namespaces = result.GetValue(namespaces) || plan.Namespaces,
+                Secure = result.GetValue(secure) || plan.Secure,
             };
             return await RunAsync(screen, plan.Checked(), result.GetValue(output)!, result.GetValue(keep));
         });
