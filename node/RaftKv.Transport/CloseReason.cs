@@ -22,6 +22,9 @@ internal static class CloseReason
     /// <summary>The peer has dialled again, so it no longer uses this connection.</summary>
     public const string Superseded = "superseded";
 
+    /// <summary>This node has dialled again with newer certificates. No frame is lost.</summary>
+    public const string Replaced = "replaced";
+
     /// <summary>The peer was restarted. Its old process was at the other end of this connection.</summary>
     public const string PeerRestarted = "peer_restarted";
 

@@ -13,9 +13,10 @@ internal sealed class LinkDrain(string peer, PeerChannel channel, SendQueue queu
     private byte[] _batch = new byte[SendQueue.InitialBytes];
 
     /// <summary>
-    /// Returns when the queue is closed or the connection says that it has ended. Any other end is an exception of the connection.
+    /// Returns true when the queue is closed or paused, and false when the connection says that it has ended. Any other end is an exception
+    /// of the connection.
     /// </summary>
-    public async Task RunAsync(PipeWriter output)
+    public async Task<bool> RunAsync(PipeWriter output)
     {
         while (await queue.WaitAsync())
         {
@@ -23,11 +24,13 @@ internal sealed class LinkDrain(string peer, PeerChannel channel, SendQueue queu
             for (int at = 0; at < bytes; at += FlushBytes)
             {
                 FlushResult result = await output.WriteAsync(_batch.AsMemory(at, Math.Min(FlushBytes, bytes - at)));
-                if (result.IsCompleted) return;
+                if (result.IsCompleted) return false;
             }
 
             queue.Release(frames, bytes); // all at once, because the buffer is in use until then
             metrics.Sent(peer, channel, frames, bytes);
         }
+
+        return true;
     }
 }

@@ -23,6 +23,9 @@ internal sealed class PeerConnection(IDuplexPipe pipe, string remote, Action abo
     /// <summary>Null if the other side need not prove who it is.</summary>
     public IPeerIdentity? Identity { get; init; }
 
+    /// <summary>Completes when a dialled connection should be replaced for its certificates. Null if it has none.</summary>
+    public Task? Outdated { get; init; }
+
     /// <summary>Null if the transport has no such feature.</summary>
     public IInlineReads? InlineReads { get; init; }
 

@@ -20,8 +20,9 @@ internal static class PeerDialer
         if (options.Tls is not { } tls) return new PeerConnection(new StreamPipes(plain), remote, plain.Dispose);
         try
         {
-            var (stream, identity) = await tls.ConnectAsync(plain, plain.Dispose, cancel);
-            return new PeerConnection(new StreamPipes(stream), remote, plain.Dispose) { Identity = identity };
+            TaskCompletionSource outdated = new(TaskCreationOptions.RunContinuationsAsynchronously);
+            var (stream, identity) = await tls.ConnectAsync(plain, () => outdated.TrySetResult(), plain.Dispose, cancel);
+            return new PeerConnection(new StreamPipes(stream), remote, plain.Dispose) { Identity = identity, Outdated = outdated.Task };
         }
         catch (IOException failure) when (tls.AllowsPlain && failure is not PeerRefusedException)
         {

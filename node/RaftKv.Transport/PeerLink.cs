@@ -33,6 +33,7 @@ internal sealed class PeerLink(
     private Hello? _dialledHello;
     private Hello? _acceptedHello;
     private PeerConnection? _accepted;
+    private TaskCompletionSource? _acceptedEnded;
     private ulong _bootId;
     private volatile ushort _protocol;
     private volatile string _clientUrl = "";
@@ -80,8 +81,9 @@ internal sealed class PeerLink(
         {
             if (IsOnDemand && !await IsWantedAsync(ended.Token)) return;
             await Task.Yield(); // A pump may have ended that wait.
-            if (await TryOpenAnyAsync(ended.Token) is var (connection, hello)) await UseAsync(connection, hello, ended.Token);
-            else GiveUpWaiting();
+            var opened = await TryOpenAnyAsync(ended.Token);
+            if (opened is null) GiveUpWaiting();
+            while (opened is var (connection, hello)) opened = await UseAsync(connection, hello, ended.Token);
             await PauseAsync(ended.Token);
         }
     }
@@ -107,6 +109,23 @@ internal sealed class PeerLink(
     {
         _retired.Cancel();
         CloseUnwanted();
+    }
+
+    /// <summary>
+    /// A peer that replaces its connection closes the old one after its last frame. This waits for that, so that no frame is lost or
+    /// overtaken. Call it before <see cref="OnAccepted"/>. False: the other connection is still open.
+    /// </summary>
+    public async Task<bool> AwaitHandOverAsync(Hello hello)
+    {
+        Task ended;
+        lock (_gate)
+        {
+            if (_accepted is null || _acceptedHello!.BootId != hello.BootId) return true;
+            ended = (_acceptedEnded ??= new TaskCompletionSource(TaskCreationOptions.RunContinuationsAsynchronously)).Task;
+        }
+
+        await ended.WaitAsync(options.HandOverTimeout).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return ended.IsCompleted;
     }
 
     /// <summary>
@@ -143,7 +162,8 @@ internal sealed class PeerLink(
         lock (_gate)
         {
             if (_accepted != connection) return false;
-            _accepted = null;
+            _acceptedEnded?.SetResult();
+            (_accepted, _acceptedEnded) = (null, null);
             return true;
         }
     }
@@ -271,28 +291,47 @@ internal sealed class PeerLink(
         return false;
     }
 
-    private async Task UseAsync(PeerConnection connection, Hello hello, CancellationToken stopping)
+    /// <summary>Returns the connection that takes over, if one was dialled meanwhile.</summary>
+    private async Task<(PeerConnection Connection, Hello Hello)?> UseAsync(PeerConnection connection, Hello hello, CancellationToken stopping)
     {
         long opened = time.GetTimestamp();
         Up(connection, hello);
         CloseUnwanted();
         string reason;
+        (PeerConnection Connection, Hello Hello)? successor;
         using (CancellationTokenSource ended = new())
         using (stopping.UnsafeRegister(static state => ((PeerConnection)state!).Abort(CloseReason.Stopping), connection))
         {
             List<Task<string>> running = [DrainAsync(connection), WatchAsync(connection)];
             if (IsOnDemand) running.Add(IdleAsync(ended.Token));
-            reason = await await Task.WhenAny(running);
-            connection.Abort(reason);
-            _queue.Close();
+            var replacing = ReplaceAsync(connection, ended.Token);
+            connection.Abort(await await Task.WhenAny(running));
+            reason = connection.AbortReason!;
+            if (reason != CloseReason.Replaced) _queue.Close();
             await ended.CancelAsync();
             await Task.WhenAll(running);
+            successor = await replacing;
         }
 
-        reason = connection.AbortReason ?? reason;
         Down(connection, reason);
         await connection.EndAsync(reason);
         if (time.GetElapsedTime(opened) >= options.MaxBackoff) _backoff.Reset();
+        return successor;
+    }
+
+    /// <summary>Dials when the connection is outdated, and then ends its drain loop. The connection stays in use while dialling fails.</summary>
+    private async Task<(PeerConnection Connection, Hello Hello)?> ReplaceAsync(PeerConnection connection, CancellationToken ended)
+    {
+        if (connection.Outdated is not { } outdated) return null;
+        await outdated.WaitAsync(ended).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        for (; !ended.IsCancellationRequested; await PauseAsync(ended))
+        {
+            if (await TryOpenAsync(ended) is not { } successor) continue;
+            _queue.Pause();
+            return successor;
+        }
+
+        return null;
     }
 
     private void Up(PeerConnection connection, Hello hello)
@@ -318,8 +357,8 @@ internal sealed class PeerLink(
     private void Down(PeerConnection connection, string reason)
     {
         lock (_gate) _dialled = null;
-        if (reason is not (CloseReason.Stopping or CloseReason.Idle)) log.LinkDown(_peer, reason);
-        metrics.Dropped(_peer.Name, channel, DropReason.LinkLost, _queue.Discard());
+        if (reason is not (CloseReason.Stopping or CloseReason.Idle or CloseReason.Replaced)) log.LinkDown(_peer, reason);
+        if (reason != CloseReason.Replaced) metrics.Dropped(_peer.Name, channel, DropReason.LinkLost, _queue.Discard());
         metrics.Closed(_peer.Name, channel, Direction.Dialled, reason);
     }
 
@@ -327,8 +366,9 @@ internal sealed class PeerLink(
     {
         try
         {
-            await (_drain ??= new LinkDrain(_peer.Name, channel, _queue, metrics)).RunAsync(connection.Output);
-            return CloseReason.ClosedByPeer;
+            _drain ??= new LinkDrain(_peer.Name, channel, _queue, metrics);
+            // If the queue is closed and not paused, the connection has its reason already.
+            return await _drain.RunAsync(connection.Output) ? CloseReason.Replaced : CloseReason.ClosedByPeer;
         }
         catch (Exception exception)
         {

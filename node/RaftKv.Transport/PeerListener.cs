@@ -195,6 +195,7 @@ internal sealed class PeerListener(
                 return (null, false);
             }
 
+            if (connection.Identity is not null && !await link!.AwaitHandOverAsync(hello) && IsAbandoned(connection)) return (null, false);
             TellBegin(link!, connection, hello);
             metrics.Opened(link!.Peer.Name, link.Channel, Direction.Accepted);
             return (link, false);
@@ -210,6 +211,18 @@ internal sealed class PeerListener(
         {
             lock (_gate) _handshaking--;
         }
+    }
+
+    /// <summary>
+    /// A dialler gives up on a node that starts slowly, and dials again. That node then reads both Hellos, in any order. The dead connection
+    /// must not supersede the live one.
+    /// </summary>
+    private static bool IsAbandoned(PeerConnection connection)
+    {
+        if (!connection.Input.TryRead(out ReadResult read)) return false;
+        bool isAbandoned = read.IsCompleted && read.Buffer.IsEmpty;
+        connection.Input.AdvanceTo(read.Buffer.Start);
+        return isAbandoned;
     }
 
     private void Refuse(PeerConnection connection, Hello hello, string reason, string refusal)

@@ -41,6 +41,9 @@ public sealed record TransportOptions
     /// <summary>How long it may take to resolve a name and to connect, with the handshake of TLS.</summary>
     public TimeSpan ConnectTimeout { get; init; } = TimeSpan.FromSeconds(2);
 
+    /// <summary>With TLS, how long a peer's new connection waits for the last frames of the one that it replaces.</summary>
+    public TimeSpan HandOverTimeout { get; init; } = TimeSpan.FromMilliseconds(500);
+
     /// <summary>The wait after the first failure. It doubles with each further one.</summary>
     public TimeSpan MinBackoff { get; init; } = TimeSpan.FromMilliseconds(50);
 

@@ -23,7 +23,11 @@ internal sealed class TestNode : IAsyncDisposable
         (Hello, Port) = (hello, port);
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
         builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel =>
-            kestrel.Listen(IPAddress.Loopback, port, listen => listen.Run(connection => _handler!.OnConnectedAsync(connection))));
+            kestrel.Listen(IPAddress.Loopback, port, listen => listen.Run(connection =>
+            {
+                connection.Features.Set(Identity);
+                return _handler!.OnConnectedAsync(connection);
+            })));
         _host = builder.Build();
     }
 
@@ -40,6 +44,9 @@ internal sealed class TestNode : IAsyncDisposable
     public JumpingClock Clock { get; } = new();
 
     public IMembership? Membership { get; set; }
+
+    /// <summary>What those who dial it have proved. Null: its port has no TLS.</summary>
+    public IPeerIdentity? Identity { get; set; }
 
     public TcpPeerLinks Links => _links!;
 

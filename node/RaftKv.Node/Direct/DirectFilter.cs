@@ -14,8 +14,9 @@ internal abstract class DirectFilter(IFilteredConnection connection) : Connectio
 
     /// <summary>
     /// Kestrel gets a connection's first request, and one every ten seconds. So its own timers tell an idle connection from a busy one.
+    /// It gets all requests of a connection that drains, because it tells the client so.
     /// </summary>
-    protected bool IsServersTurn => Environment.TickCount64 >= _serverTurnAt;
+    protected bool IsServersTurn => Environment.TickCount64 >= _serverTurnAt || Connection.Draining.IsCancellationRequested;
 
     public BudgetShare AnswerShare => Connection.Shares.Answers;
 

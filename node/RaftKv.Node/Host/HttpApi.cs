@@ -59,7 +59,9 @@ internal sealed partial class HttpApi(
 
     public async Task HandleAsync(HttpContext http)
     {
-        if (_isDraining) CloseAfterAnswer(http);
+        LoopConnection connection = http.Features.GetRequiredFeature<LoopConnection>();
+        if (_isDraining) Interlocked.Increment(ref _drained);
+        if (_isDraining || connection.Draining.IsCancellationRequested) CloseAfterAnswer(http);
         http.Response.Headers["RaftKv-Node"] = nodeName;
         http.Response.Headers.CacheControl = ApiResponse.NoStore;
         RequestTarget target = RequestTarget.Parse(http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget);
@@ -69,10 +71,9 @@ internal sealed partial class HttpApi(
         bool isClientGone = false;
         try
         {
-            using IDisposable? attention = call.MayWaitForEver(target) ? http.Features.Get<LoopConnection>()?.ForbidHalfClose() : null;
+            using IDisposable? attention = call.MayWaitForEver(target) ? connection.ForbidHalfClose() : null;
             if (_isStopping && !call.IsProbe()) throw new ApiException(ErrorCode.ShuttingDown, $"node {nodeName} is stopping");
-            if (http.Features.GetRequiredFeature<LoopConnection>().Origin is { IsRefusedAsPlain: true })
-                throw new ApiException(ErrorCode.BadArgument, Origin.PlainClientRefusal);
+            if (connection.Origin is { IsRefusedAsPlain: true }) throw new ApiException(ErrorCode.BadArgument, Origin.PlainClientRefusal);
             if (await authentication.TryAdmitAsync(http, target.Path, call)) await AnswerAsync(http, target, route, call);
             await http.FlushRestAsync();
         }
@@ -109,9 +110,8 @@ internal sealed partial class HttpApi(
         }
     }
 
-    private void CloseAfterAnswer(HttpContext http)
+    private static void CloseAfterAnswer(HttpContext http)
     {
-        Interlocked.Increment(ref _drained);
         // HTTP/2 has a frame for this, GOAWAY. The connection's other streams are still answered.
         if (HttpProtocol.IsHttp2(http.Request.Protocol)) http.Features.GetRequiredFeature<IConnectionLifetimeNotificationFeature>().RequestClose();
         else http.Response.Headers.Connection = "close";

@@ -1,6 +1,8 @@
 using Microsoft.AspNetCore.Builder;
 using Microsoft.AspNetCore.Connections;
+using Microsoft.AspNetCore.Connections.Features;
 using Microsoft.AspNetCore.Hosting;
+using Microsoft.AspNetCore.Http.Features;
 using Microsoft.AspNetCore.Server.Kestrel.Core;
 using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
@@ -61,6 +63,8 @@ internal static class WebHost
             if (protocol == HttpProtocols.Http1) connection.Transport = new HalfClosedInput(connection.Transport);
             try
             {
+                // HTTP/1.1 must wait for an answer to say so: a close could cross a request, whose outcome would be unknown.
+                using CancellationTokenRegistration goAway = protocol == HttpProtocols.Http2 ? GoAwayWhenDraining(connection.Features) : default;
                 await next(connection);
             }
             finally
@@ -70,6 +74,10 @@ internal static class WebHost
             }
         });
     }
+
+    private static CancellationTokenRegistration GoAwayWhenDraining(IFeatureCollection connection) =>
+        connection.GetRequiredFeature<LoopConnection>().Draining
+            .Register(connection.GetRequiredFeature<IConnectionLifetimeNotificationFeature>().RequestClose);
 
     private static void Limit(KestrelServerLimits kestrel, Limits limits)
     {

@@ -62,9 +62,10 @@ internal sealed class NodeTls : IPeerTls, IDisposable
     private bool IsOpen(TlsPort? tls, IPEndPoint address, Insecure exception) =>
         tls is null && !IPAddress.IsLoopback(address.Address) && !_options.Allowed.HasFlag(exception);
 
-    async Task<(Stream Stream, IPeerIdentity Identity)> IPeerTls.ConnectAsync(Stream plain, Action close, CancellationToken cancel)
+    async Task<(Stream Stream, IPeerIdentity Identity)> IPeerTls.ConnectAsync(
+        Stream plain, Action replace, Action close, CancellationToken cancel)
     {
-        var (stream, origin) = await Peer!.ConnectAsync(plain, close, cancel);
+        var (stream, origin) = await Peer!.ConnectAsync(plain, replace, close, cancel);
         if (origin.Refusal is not { } refusal) return (stream, origin);
         await stream.DisposeAsync();
         throw new PeerRefusedException(refusal);

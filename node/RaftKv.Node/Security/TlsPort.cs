@@ -14,6 +14,9 @@ internal sealed partial class TlsPort : IDisposable
 {
     private const SslProtocols Protocols = SslProtocols.Tls12 | SslProtocols.Tls13;
 
+    /// <summary>A connection that is told to end is cut so many looks later.</summary>
+    private const int DrainLooks = 3;
+
     private readonly TlsFiles _files;
     private readonly string? _node;
     private readonly ILogger _logger;
@@ -82,7 +85,7 @@ internal sealed partial class TlsPort : IDisposable
     }
 
     /// <summary>Dials with this port's certificate. No host name is checked, because addresses change. Throws <see cref="IOException"/>.</summary>
-    public async Task<(Stream Stream, Origin Origin)> ConnectAsync(Stream plain, Action close, CancellationToken cancel)
+    public async Task<(Stream Stream, Origin Origin)> ConnectAsync(Stream plain, Action drain, Action close, CancellationToken cancel)
     {
         PortCertificates own = _current;
         ShownCertificate? shown = null;
@@ -97,14 +100,17 @@ internal sealed partial class TlsPort : IDisposable
             RemoteCertificateValidationCallback = JudgeBy(own, judged => shown = judged),
         };
         RelyingStream stream = await ShakeAsync(new RelyingStream(plain), stream => stream.AuthenticateAsClientAsync(options, cancel));
-        stream.Reliance = Rely(shown!, close);
+        stream.Reliance = Rely(shown!, drain, close, dialledAs: own.Own);
         return (stream, new Origin(this, IsTls: true, shown));
     }
 
-    /// <summary>Until the result is disposed of, <paramref name="close"/> is called when the certificate is no longer believed.</summary>
-    public IDisposable Rely(ShownCertificate certificate, Action close)
+    /// <summary>Watches the other side's certificate until the result is disposed of.</summary>
+    /// <param name="drain">The connection is to end in good order: the certificate has expired, or its CA has gone. It may be called again.</param>
+    /// <param name="close">That has taken too long, or the certificate is revoked.</param>
+    /// <param name="dialledAs">This port's own certificate. The connection is also drained when its key or CA is replaced.</param>
+    public IDisposable Rely(ShownCertificate certificate, Action drain, Action close, ShownCertificate? dialledAs = null)
     {
-        Reliance reliance = new(this, certificate, close);
+        Reliance reliance = new(this, certificate, drain, close, dialledAs);
         _relying[reliance] = true;
         return reliance;
     }
@@ -114,7 +120,7 @@ internal sealed partial class TlsPort : IDisposable
     {
         if (_revoked.SetEquals(keyIds)) return;
         _revoked = keyIds;
-        foreach (Reliance reliance in _relying.Keys) reliance.Look(DateTimeOffset.UtcNow);
+        foreach (Reliance reliance in _relying.Keys) reliance.CloseIfRevoked();
     }
 
     /// <summary>It may block on the log.</summary>
@@ -124,7 +130,7 @@ internal sealed partial class TlsPort : IDisposable
         if (_limiter.Allows(remote, reason)) HandshakeFailed(Name, remote, reason);
     }
 
-    /// <summary>Reads the files again, and closes the connections whose certificates are no longer believed.</summary>
+    /// <summary>Reads the files again, and ends the connections whose certificates are no longer believed.</summary>
     public List<SecurityAlarm> Look()
     {
         List<SecurityAlarm> alarms = [];
@@ -181,7 +187,6 @@ internal sealed partial class TlsPort : IDisposable
     /// <summary>Expiry alone ends no link between nodes: a forgotten renewal must not stop a cluster that runs.</summary>
     private string? WhyWithdrawn(ShownCertificate certificate, DateTimeOffset now) =>
         !_current.Authorities.Has(certificate.AuthorityKeyId) ? $"the CA of {certificate.Title} is no longer trusted"
-        : _revoked.Contains(certificate.KeyId) ? certificate.Revocation
         : _node is null ? certificate.RefusalAt(now) : null;
 
     [LoggerMessage(1, LogLevel.Information, "The {Port} port has new certificates; its own expires on {Expiry}")]
@@ -193,21 +198,36 @@ internal sealed partial class TlsPort : IDisposable
     [LoggerMessage(3, LogLevel.Information, "Closing connections of the {Port} port: {Reason}")]
     private partial void Closes(string port, string reason);
 
-    private sealed class Reliance(TlsPort port, ShownCertificate certificate, Action close) : IDisposable
+    private sealed class Reliance(TlsPort port, ShownCertificate certificate, Action drain, Action close, ShownCertificate? dialledAs)
+        : IDisposable
     {
+        /// <summary>How many looks in a row have found the certificate bad.</summary>
         private int _looks;
 
         /// <summary>A refused certificate gets time to be told why. Its next connection is judged anew, perhaps by other CAs.</summary>
         public void Look(DateTimeOffset now)
         {
-            string? reason = certificate.Refusal is null ? port.WhyWithdrawn(certificate, now) : ++_looks > 1 ? certificate.Refusal : null;
-            if (reason is null) return;
+            CloseIfRevoked();
+            string? reason = certificate.Refusal ?? port.WhyWithdrawn(certificate, now);
+            _looks = reason is null ? 0 : _looks + 1;
+            bool isOwnOld = dialledAs is not null && (dialledAs.KeyId, dialledAs.AuthorityKeyId) != (port.Own.KeyId, port.Own.AuthorityKeyId);
+            if (_looks > (certificate.Refusal is null ? DrainLooks : 1)) Close(reason!);
+            else if (certificate.Refusal is null && (reason is not null || isOwnOld)) drain();
+        }
+
+        public void CloseIfRevoked()
+        {
+            if (certificate.Refusal is null && port._revoked.Contains(certificate.KeyId)) Close(certificate.Revocation);
+        }
+
+        public void Dispose() => port._relying.TryRemove(this, out _);
+
+        private void Close(string reason)
+        {
             if (port._limiter.Allows("closing", reason)) port.Closes(port.Name, reason);
             Dispose();
             close();
         }
-
-        public void Dispose() => port._relying.TryRemove(this, out _);
     }
 
     private sealed class RelyingStream(Stream plain) : SslStream(plain)

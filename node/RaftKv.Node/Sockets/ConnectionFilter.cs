@@ -23,6 +23,9 @@ internal interface IFilteredConnection
     /// <summary>The last one that was verified for a request of this connection.</summary>
     Credential? Credential { get; }
 
+    /// <summary>Cancelled when the client should move to a new connection, because the certificate of this one is out of date.</summary>
+    CancellationToken Draining { get; }
+
     /// <summary>Another filter takes over with the next bytes.</summary>
     ConnectionFilter Filter { set; }
 

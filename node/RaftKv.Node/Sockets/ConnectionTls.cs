@@ -15,7 +15,8 @@ namespace RaftKv.Node.Sockets;
 /// On the loop's thread, except while it is lent to a handshake thread. The loop then neither reads nor writes the socket. Hot path.
 /// </remarks>
 /// <param name="resume">Runs on the loop's thread when the handshake is done. Data may have come with its last step.</param>
-internal sealed class ConnectionTls(TlsPort port, IFilteredConnection connection, int socket, string remote, Action resume)
+/// <param name="drain">See <see cref="TlsPort.Rely"/>. Runs on any thread.</param>
+internal sealed class ConnectionTls(TlsPort port, IFilteredConnection connection, int socket, string remote, Action resume, Action drain)
     : IPeerIdentity, ILoopWork, IDisposable
 {
     /// <summary>One read may bring ten thousand tiny records. They must not keep the loop from its other connections.</summary>
@@ -183,7 +184,7 @@ internal sealed class ConnectionTls(TlsPort port, IFilteredConnection connection
     {
         _late!.Dispose();
         _origin = new Origin(port, IsTls: true, _shown);
-        if (_shown is not null) _reliance = port.Rely(_shown, () => Abort("its certificate is no longer believed"));
+        if (_shown is not null) _reliance = port.Rely(_shown, drain, () => Abort("its certificate is no longer believed"));
         resume();
     }
 

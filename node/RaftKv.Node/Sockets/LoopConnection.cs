@@ -38,6 +38,7 @@ internal sealed class LoopConnection
     private readonly ByteQueue _unfiltered = new();
     private readonly CancellationTokenSource _gone = new();
     private readonly CancellationTokenSource _inputEnded = new();
+    private readonly CancellationTokenSource _draining = new();
     private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Action _touch;
     private readonly ConnectionTls? _tls;
@@ -66,7 +67,8 @@ internal sealed class LoopConnection
         (_loop, Socket, Descriptor) = (loop, socket, (int)socket.SafeHandle.DangerousGetHandle());
         (LocalEndPoint, RemoteEndPoint) = (socket.LocalEndPoint, socket.RemoteEndPoint);
         Address = $"{(RemoteEndPoint as IPEndPoint)?.Address}";
-        if (tls is not null) Features.Set<IPeerIdentity>(_tls = new ConnectionTls(tls, this, Descriptor, Address, () => Decrypt([])));
+        if (tls is not null) _tls = new ConnectionTls(tls, this, Descriptor, Address, () => Decrypt([]), () => _ = _draining.CancelAsync());
+        Features.Set<IPeerIdentity>(_tls);
         ReadScheduler reads = new();
         _toServer = new Pipe(OptionsOf(reads, PipeScheduler.Inline, MaxInputBytes));
         _touch = () => Post(this);
@@ -91,6 +93,8 @@ internal sealed class LoopConnection
     public Origin? Origin => _tls?.Origin;
 
     public Credential? Credential { get; set; }
+
+    public CancellationToken Draining => _draining.Token;
 
     /// <summary>Of the other side, without its port.</summary>
     public string Address { get; }

@@ -5,6 +5,7 @@ using Google.Protobuf;
 using RaftKv.CommandLine;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Contracts.Tls;
+using RaftKv.Net;
 using RaftKv.Node.Tests.Support;
 using static RaftKv.Node.Tests.Direct.DirectNode;
 
@@ -105,20 +106,50 @@ public sealed class ClientPortTests(TlsNode node)
     [Fact]
     public async Task A_connection_ends_when_its_CA_goes_or_its_certificate_expires()
     {
-        string trusted = Path.Combine(node.Folder.PathOf("n1"), PemFile.AuthorityName), foreign = node.Foreign.PathOf("root");
-        string own = await File.ReadAllTextAsync(trusted);
-        await File.AppendAllTextAsync(trusted, await File.ReadAllTextAsync(node.Foreign.AuthorityPath));
-        await Wait.UntilAsync("the other CA is trusted", async () => (await node.AskAsync(foreign, "/v1/limits")).Status == 200);
+        string foreign = node.Foreign.PathOf("root");
+        await TrustAsync(node.Folder, node.Foreign);
         using RawHttp staying = new(new RawSocket(node.Port, node.As("root")));
         using RawSocket ofOtherCa = new(node.Port, node.As(foreign));
         new CertificateFolder(node.Directory) { Life = TimeSpan.FromSeconds(2) }.IssueUser("brief");
         using RawSocket brief = new(node.Port, node.As("brief"));
         foreach (RawSocket watcher in (RawSocket[])[ofOtherCa, brief]) await watcher.Stream.WriteAsync("GET /v1/watch?key=k HTTP/1.1\r\nHost: t\r\n\r\n"u8.ToArray());
 
-        await File.WriteAllTextAsync(trusted, own);
+        await TrustAsync(node.Folder);
         await Task.WhenAll(EndOfAsync(ofOtherCa.Stream), EndOfAsync(brief.Stream));
         Assert.Equal(401, (await node.AskAsync(foreign, "/v1/limits")).Status);
         Assert.Equal(200, (await staying.SendAsync("GET", "/v1/limits")).Status);
+    }
+
+    [Fact]
+    public async Task When_its_CA_goes_a_client_is_told_to_connect_again_and_loses_no_request()
+    {
+        await TrustAsync(node.Folder, node.Foreign);
+        SslClientAuthenticationOptions foreign = node.As(node.Foreign.PathOf("root"));
+        using RawHttp http1 = new(new RawSocket(node.Port, foreign));
+        using RawHttp2 http2 = new(node.Port, tls: foreign);
+        Assert.Equal(200, (await http1.SendAsync("PUT", "/v1/kv/drained", [1])).Status); // The next one could take the direct path.
+        RawHttp2.Exchange underWay = http2.Begin("PUT /v1/kv/drained", endsStream: false);
+        http2.Ping();
+
+        await TrustAsync(node.Folder);
+        http2.ReadUntil(() => http2.GoAway is not null);
+        http2.AddData(underWay, [2], Http2Frame.EndStream);
+        Assert.Equal((200, 0), (http2.Await(underWay).Status, http2.GoAway!.Value.Error));
+        RawResponse last = await http1.SendAsync("PUT", "/v1/kv/drained", [3]);
+        Assert.Equal((200, "close"), (last.Status, last.Headers["Connection"]));
+    }
+
+    [Fact]
+    public async Task A_revoked_certificate_gets_no_further_request_served()
+    {
+        node.Folder.IssueUser("revoked");
+        using RawHttp connection = new(new RawSocket(node.Port, node.As("revoked")));
+        Assert.Equal(200, (await connection.SendAsync("GET", "/v1/limits")).Status);
+        string keyId = ShownCertificate.Of(node.Folder.CertificateOf("revoked")).KeyId;
+        await Wait.UntilAsync("the revocation", async () => (await node.AskAsync("root", $"/v1/admin/auth/revoked/{keyId}", "PUT", [])).Status == 200);
+        await Assert.ThrowsAnyAsync<IOException>(() => connection.SendAsync("PUT", "/v1/kv/revoked", [1]));
+        Assert.Equal(401, (await node.AskAsync("revoked", "/v1/kv/revoked", "PUT", [1])).Status);
+        Assert.Equal(404, (await node.AskAsync("root", "/v1/kv/revoked")).Status);
     }
 
     [Fact]
@@ -160,6 +191,15 @@ public sealed class ClientPortTests(TlsNode node)
         {
             // A reset is an end too.
         }
+    }
+
+    /// <summary>With two CAs, it returns when the node trusts both.</summary>
+    private async Task TrustAsync(params CertificateFolder[] folders)
+    {
+        string trusted = Path.Combine(node.Folder.PathOf("n1"), PemFile.AuthorityName);
+        await File.WriteAllTextAsync(trusted, string.Concat(folders.Select(folder => File.ReadAllText(folder.AuthorityPath))));
+        if (folders is [_, var other])
+            await Wait.UntilAsync("the other CA is trusted", async () => (await node.AskAsync(other.PathOf("root"), "/v1/limits")).Status == 200);
     }
 
     private sealed class Dribble(Socket socket) : NetworkStream(socket)
