@@ -2,6 +2,7 @@ using System.Net;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text;
+using RaftKv.CommandLine.Native;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Tls;
 
@@ -13,8 +14,8 @@ namespace RaftKv.CommandLine;
 /// ca.crt, ca.key                          the trusted CAs, and the key of the one that signs
 /// NAME/ca.crt, NAME/tls.crt, NAME/tls.key what a node or user gets
 /// </code>
-/// Each file is replaced as a whole, so nodes may run on these folders. The methods throw <see cref="CertificateException"/>, and what
-/// writing files throws.
+/// Each file is replaced as a whole, so nodes may run on these folders. Each is on the disk before the next is written: no certificate
+/// outlives the key that has signed it in a power failure. The methods throw <see cref="CertificateException"/>, and what writing files throws.
 /// </remarks>
 public sealed class CertificateFolder(string directory)
 {
@@ -79,7 +80,7 @@ public sealed class CertificateFolder(string directory)
         request.CertificateExtensions.Add(X509BasicConstraintsExtension.CreateForCertificateAuthority());
         using X509Certificate2 authority =
             request.Create(request.SubjectName, X509SignatureGenerator.CreateForECDsa(key), Now - s_skew, Now.AddDays(AuthorityDays), NewSerial());
-        Directory.CreateDirectory(directory);
+        if (!Directory.Exists(directory)) Durable.SyncNameOf(Directory.CreateDirectory(directory).FullName);
         Trust([.. HasAuthority ? Authorities() : [], authority]);
         Write(KeyPath, key.ExportPkcs8PrivateKeyPem(), isSecret: true);
     }
@@ -133,7 +134,9 @@ public sealed class CertificateFolder(string directory)
         if (isSecret && !OperatingSystem.IsWindows()) options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
         File.Delete(path + ".new");
         using (FileStream file = new(path + ".new", options)) file.Write(Encoding.ASCII.GetBytes(text + "\n"));
+        Durable.Sync(path + ".new");
         File.Move(path + ".new", path, overwrite: true);
+        Durable.SyncNameOf(path);
     }
 
     private void Trust(X509Certificate2Collection authorities)
@@ -149,7 +152,7 @@ public sealed class CertificateFolder(string directory)
             throw new CertificateException($"{folder} has a certificate already; renew that, or delete the folder for a new key");
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         string certificate = Sign(name, new PublicKey(key), names);
-        Directory.CreateDirectory(folder);
+        Durable.SyncNameOf(Directory.CreateDirectory(folder).FullName);
         Write(Path.Combine(folder, PemFile.AuthorityName), Authorities().ExportCertificatePems());
         Write(Path.Combine(folder, PemFile.KeyName), key.ExportPkcs8PrivateKeyPem(), isSecret: true);
         Write(Path.Combine(folder, PemFile.CertificateName), certificate);

@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Runtime.Versioning;
 using System.Text.Json;
 
@@ -25,6 +26,24 @@ public sealed class CertVerbTests : IDisposable
         Shardctl.Complained(await Shardctl.RunAsync("cert", "init", Certs, "n1"), ExitCode.Usage, "has a CA already");
         Shardctl.Complained(await Shardctl.RunAsync("cert", "user", Certs, "n1"), ExitCode.Usage, "has a certificate already");
         Shardctl.Complained(await Shardctl.RunAsync("cert", "user", Certs, "../x"), ExitCode.Usage, "cannot name a folder");
+    }
+
+    [Fact]
+    public async Task A_new_key_of_the_CA_that_cannot_be_synced_does_not_replace_the_old_one()
+    {
+        string strace = Prerequisites.Program("strace", "strace"), key = Path.Combine(Certs, "ca.key");
+        await RunAsync("init", "n1");
+        string before = await File.ReadAllTextAsync(key);
+        string[] arguments =
+        [
+            "-f", "--seccomp-bpf", "-qq", "-o", $"{Certs}.trace", "-P", $"{key}.new", "-e", "trace=fsync", "-e", "inject=fsync:error=EIO",
+            Path.Combine(AppContext.BaseDirectory, "../../shardctl/release/shardctl"), "cert", "add-ca", Certs,
+        ];
+        using Process add = Process.Start(new ProcessStartInfo(strace, arguments) { RedirectStandardOutput = true, RedirectStandardError = true })!;
+        Assert.Contains("ca.key.new: fsync failed: Input/output error", await add.StandardError.ReadToEndAsync(), StringComparison.Ordinal);
+        await add.WaitForExitAsync();
+        Assert.NotEqual(ExitCode.Ok, add.ExitCode);
+        Assert.Equal(before, await File.ReadAllTextAsync(key));
     }
 
     [Fact]
