@@ -118,6 +118,8 @@ internal static class Handshake
         if (hello.ClientUrl.Length > MaxUrlLength || hello.ClientUrl.Any(char.IsControl)) throw new MalformedException("a client url that is too long or not printable");
         if (hello.PeerAddress.Length > MaxUrlLength || hello.PeerAddress.Any(char.IsControl))
             throw new MalformedException("a peer address that is too long or not printable");
+        if (hello.Release.Length > MaxUrlLength || hello.Release.Any(char.IsControl))
+            throw new MalformedException("a release that is too long or not printable");
         return hello;
     }
 }
