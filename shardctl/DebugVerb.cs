@@ -12,12 +12,12 @@ internal static class DebugVerb
     private const int MaxRoleChangesShown = 20;
     private static readonly Cell s_unknown = "?";
 
-    public static Command Create(Screen screen)
+    public static Command Create()
     {
         Argument<ulong> shard = new("id") { Description = "The shard's number.", CustomParser = ShardNumber };
         Command group = new("group", "Show a shard's group as every node that holds it sees it, and why replicas changed their roles. Exit code 5 if one of these nodes does not answer.") { shard };
         GlobalOptions.AddTo(group);
-        group.SetAction((result, cancellation) => RunAsync(screen, result, result.GetValue(shard), cancellation));
+        group.SetAction((result, cancellation) => RunAsync(result.Screen, result, result.GetValue(shard), cancellation));
         return new Command("debug", "Look inside.") { group };
     }
 

@@ -10,7 +10,7 @@ namespace RaftKv.Shardctl;
 /// <summary><c>shardctl del KEY|--prefix P</c>: deletes a key or all keys of a prefix. Exit code 4 if there was nothing to delete.</summary>
 internal static class DeleteVerb
 {
-    public static Command Create(Screen screen)
+    public static Command Create()
     {
         Option<ulong> ifRevision = KeyArgument.IfRevision("Delete it");
         Option<string?> prefix = new("--prefix")
@@ -30,7 +30,7 @@ internal static class DeleteVerb
             if (result.GetValue(prefix) is not { } start)
             {
                 GlobalOptions.Refuse(result, "del without --prefix", dryRun);
-                return RunAsync(screen, result, key.Read(result).Key, result.GetValue(ifRevision), cancellation);
+                return RunAsync(result.Screen, result, key.Read(result).Key, result.GetValue(ifRevision), cancellation);
             }
 
             if (key.IsGiven(result)) throw new CommandException(ExitCode.Usage, "del takes either a key or --prefix");
@@ -38,7 +38,7 @@ internal static class DeleteVerb
             if (start.Length == 0) throw new CommandException(ExitCode.Usage, "--prefix is empty, which would delete every key");
             GlobalOptions.Refuse(result, "del --prefix", ifRevision);
             byte[] bytes = Encoding.UTF8.GetBytes(start);
-            return result.GetValue(dryRun) ? CountAsync(screen, result, bytes, cancellation) : DeleteAllAsync(screen, result, bytes);
+            return result.GetValue(dryRun) ? CountAsync(result.Screen, result, bytes, cancellation) : DeleteAllAsync(result.Screen, result, bytes);
         });
         return command;
     }

@@ -6,7 +6,7 @@ namespace RaftKv.Shardctl;
 /// <summary><c>shardctl get KEY</c>: writes the value as it is, unless it would steer a terminal.</summary>
 internal static class GetVerb
 {
-    public static Command Create(Screen screen)
+    public static Command Create()
     {
         Option<ulong> revision = KeyArgument.Revision("--revision", "Read the key as it was at this revision.");
         Option<string> consistency = new("--consistency")
@@ -17,7 +17,7 @@ internal static class GetVerb
         };
         Command command = new("get", "Read a key: its value as it is, or with its revision as JSON.") { revision, consistency };
         KeyInput key = new(command);
-        command.SetAction((result, cancellation) => RunAsync(screen, result, key.Read(result).Key, new GetOptions(ConsistencyOf(result.GetValue(consistency)!), result.GetValue(revision)), cancellation));
+        command.SetAction((result, cancellation) => RunAsync(result.Screen, result, key.Read(result).Key, new GetOptions(ConsistencyOf(result.GetValue(consistency)!), result.GetValue(revision)), cancellation));
         return command;
     }
 

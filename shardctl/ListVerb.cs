@@ -10,7 +10,7 @@ internal static class ListVerb
     private const int DefaultLimit = 1_000;
     private const int ShownValueChars = 60;
 
-    public static Command Create(Screen screen)
+    public static Command Create()
     {
         KeyRange range = new();
         Option<int> limit = new("--limit") { Description = "So many keys at most.", HelpName = "KEYS", CustomParser = GlobalOptions.WholeNumber, DefaultValueFactory = _ => DefaultLimit };
@@ -22,7 +22,7 @@ internal static class ListVerb
         {
             ListQuery query = range.Read(result) with { KeysOnly = result.GetValue(keysOnly) };
             if (result.GetValue(countOnly) && query.Cursor is not null) throw new CommandException(ExitCode.Usage, "--count-only counts from the front; it does not know --cursor");
-            return result.GetValue(countOnly) ? CountAsync(screen, result, query, cancellation) : ListAsync(screen, result, query, LimitOf(result.GetValue(limit)), cancellation);
+            return result.GetValue(countOnly) ? CountAsync(result.Screen, result, query, cancellation) : ListAsync(result.Screen, result, query, LimitOf(result.GetValue(limit)), cancellation);
         });
         return command;
     }

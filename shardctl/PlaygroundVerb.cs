@@ -16,14 +16,14 @@ internal static class PlaygroundVerb
     private static readonly Option<bool> s_secure = new("--secure") { Description = "Make certificates and the user root, speak only TLS, and turn authentication on." };
     private static readonly Option<string> s_dataDirectory = new Option<string>("--data-dir") { Description = "Where the nodes keep their data. What is there already is resumed, with the flags it was made with.", HelpName = "DIR", DefaultValueFactory = _ => ".data" }.AsPath();
 
-    public static Command Create(Screen screen)
+    public static Command Create()
     {
         Command command = new("playground", "Start a cluster on this machine and show what happens to it, until Ctrl-C.") { s_nodes, s_shards, s_replicas, s_clientPort, s_secure, s_dataDirectory };
         command.SetAction(async (result, _) =>
         {
             GlobalOptions.Refuse(result, "playground", GlobalOptions.All);
             PlaygroundRequest request = new(Given(result, s_nodes), Given(result, s_shards), Given(result, s_replicas), Given(result, s_clientPort), result.GetValue(s_secure));
-            await RunAsync(screen, request, result.GetValue(s_dataDirectory)!);
+            await RunAsync(result.Screen, request, result.GetValue(s_dataDirectory)!);
             return ExitCode.Ok;
         });
         return command;

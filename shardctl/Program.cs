@@ -14,6 +14,9 @@ namespace RaftKv.Shardctl;
 /// <summary>The program shardctl. <see cref="ExitCode"/> lists what it ends with.</summary>
 internal static class Program
 {
+    /// <summary>Every verb with its options. It is made once: an option that verbs share remembers each that it is added to.</summary>
+    internal static RootCommand Root { get; } = CreateRoot();
+
     public static Task<int> Main(string[] arguments)
     {
         Screen screen = Screen.OfProcess("shardctl");
@@ -24,11 +27,10 @@ internal static class Program
 
     public static async Task<int> RunAsync(string[] arguments, Screen screen)
     {
-        RootCommand root = CreateRoot(screen);
         // A key may begin with @, which would otherwise name a response file.
         ParserConfiguration parser = new() { ResponseFileTokenReplacer = null };
-        ParseResult result = root.Parse(arguments, parser);
-        if (result.CommandResult.Command.Options.Contains(Change.Wait)) result = root.Parse(Change.WithWaitValue(arguments), parser);
+        ParseResult result = Root.Parse(arguments, parser);
+        if (result.CommandResult.Command.Options.Contains(Change.Wait)) result = Root.Parse(Change.WithWaitValue(arguments), parser);
         if (UnknownOptionOf(result) is { } unknown)
         {
             Command verb = result.CommandResult.Command;
@@ -58,7 +60,7 @@ internal static class Program
         }
         catch (RaftKvException exception)
         {
-            string verb = PathOf(result.CommandResult.Command)[(root.Name.Length + 1)..];
+            string verb = PathOf(result.CommandResult.Command)[(Root.Name.Length + 1)..];
             CommandException failure = Outcomes.Failure(exception, verb, GlobalOptions.EndpointsOf(result));
             screen.Complain(failure.Message);
             return failure.ExitCode;
@@ -71,35 +73,34 @@ internal static class Program
         }
     }
 
-    /// <summary>Every verb with its options.</summary>
-    internal static RootCommand CreateRoot(Screen screen)
+    private static RootCommand CreateRoot()
     {
         RootCommand root = new("Reads, writes and looks after a RaftKv cluster.");
         root.Directives.Clear(); // A key may be in brackets, which would otherwise be a directive.
         GlobalOptions.AddTo(root);
-        root.Subcommands.Add(PlaygroundVerb.Create(screen));
+        root.Subcommands.Add(PlaygroundVerb.Create());
         foreach (Command command in (Command[])[
-            GetVerb.Create(screen), PutVerb.Create(screen), ListVerb.Create(screen), DeleteVerb.Create(screen), ExportVerb.Create(screen), ImportVerb.Create(screen), StatusVerb.Create(screen), BenchVerb.Create(screen)])
+            GetVerb.Create(), PutVerb.Create(), ListVerb.Create(), DeleteVerb.Create(), ExportVerb.Create(), ImportVerb.Create(), StatusVerb.Create(), BenchVerb.Create()])
         {
             GlobalOptions.AddTo(command);
             root.Subcommands.Add(command);
         }
 
-        root.Subcommands.Add(WatchVerb.Create(screen));
-        root.Subcommands.Add(LockVerb.Create(screen));
-        root.Subcommands.Add(LeaseVerb.Create(screen));
-        root.Subcommands.Add(NodeVerb.Create(screen));
-        root.Subcommands.Add(ShardVerb.Create(screen));
-        root.Subcommands.Add(WhyVerb.Create(screen));
-        root.Subcommands.Add(TopVerb.Create(screen));
-        root.Subcommands.Add(ConfigVerb.Create(screen));
-        root.Subcommands.Add(OperationVerb.Create(screen));
-        root.Subcommands.Add(CertVerb.Create(screen));
-        root.Subcommands.Add(UserVerb.Create(screen));
-        root.Subcommands.Add(RoleVerb.Create(screen));
-        root.Subcommands.Add(AuthVerb.Create(screen));
-        root.Subcommands.Add(DebugVerb.Create(screen));
-        foreach (Command command in (Command[])[InspectVerb.Create(screen), VerifyVerb.Create(screen)])
+        root.Subcommands.Add(WatchVerb.Create());
+        root.Subcommands.Add(LockVerb.Create());
+        root.Subcommands.Add(LeaseVerb.Create());
+        root.Subcommands.Add(NodeVerb.Create());
+        root.Subcommands.Add(ShardVerb.Create());
+        root.Subcommands.Add(WhyVerb.Create());
+        root.Subcommands.Add(TopVerb.Create());
+        root.Subcommands.Add(ConfigVerb.Create());
+        root.Subcommands.Add(OperationVerb.Create());
+        root.Subcommands.Add(CertVerb.Create());
+        root.Subcommands.Add(UserVerb.Create());
+        root.Subcommands.Add(RoleVerb.Create());
+        root.Subcommands.Add(AuthVerb.Create());
+        root.Subcommands.Add(DebugVerb.Create());
+        foreach (Command command in (Command[])[InspectVerb.Create(), VerifyVerb.Create()])
         {
             command.Options.Add(GlobalOptions.Output);
             root.Subcommands.Add(command);

@@ -16,7 +16,7 @@ internal static class PutVerb
     /// <summary>More than a thousand years. The client can still count them in a TimeSpan.</summary>
     public const long MaxTtlSeconds = 100_000_000_000;
 
-    public static Command Create(Screen screen)
+    public static Command Create()
     {
         Argument<string?> value = new("value") { Description = "The value; '-' reads it from standard input, up to its end.", Arity = ArgumentArity.ZeroOrOne };
         Option<bool> ifAbsent = new("--if-absent") { Description = "Store it only if the key has no value." };
@@ -27,7 +27,7 @@ internal static class PutVerb
         command.Options.Add(CoordinationOptions.Lease);
         command.Options.Add(CoordinationOptions.Fence);
         KeyInput key = new(command, value);
-        command.SetAction((result, cancellation) => RunAsync(screen, result, key.Read(result, result.GetValue(file) is null ? null : File), result.GetValue(file), ConditionOf(result.GetValue(ifAbsent), result.GetValue(ifRevision)), result.GetValue(ttl), cancellation));
+        command.SetAction((result, cancellation) => RunAsync(result.Screen, result, key.Read(result, result.GetValue(file) is null ? null : File), result.GetValue(file), ConditionOf(result.GetValue(ifAbsent), result.GetValue(ifRevision)), result.GetValue(ttl), cancellation));
         return command;
     }
 

@@ -10,11 +10,11 @@ internal static class StatusVerb
 {
     private static readonly Option<bool> Watch = new("--watch") { Description = "Look again every second, until Ctrl-C." };
 
-    public static Command Create(Screen screen)
+    public static Command Create()
     {
         Command command = new("status", "Show nodes, releases, shards, leaders, terms, sizes, lag and open operations. Asks every endpoint; exit code 5 if something has failed or is missing.");
         command.Options.Add(Watch);
-        command.SetAction((result, cancellation) => RunAsync(screen, result, cancellation));
+        command.SetAction((result, cancellation) => RunAsync(result.Screen, result, cancellation));
         return command;
     }
 

@@ -95,7 +95,7 @@ internal static class BenchCompareVerb
     private static readonly Option<string> s_charts =
         new Option<string>("--charts") { Description = "Where to write an SVG of each bench of throughput.", HelpName = "DIR" }.AsPath();
 
-    public static Command Create(Screen screen)
+    public static Command Create()
     {
         Command command = new(
             "compare",
@@ -108,7 +108,7 @@ internal static class BenchCompareVerb
             s_seed, GlobalOptions.Output,
         };
         command.SetAction((result, _) => BenchVerb.RunUntilStoppedAsync(
-            stop => RunAsync(screen, result, stop), "stopped; what was started has been ended, and its data deleted"));
+            stop => RunAsync(result.Screen, result, stop), "stopped; what was started has been ended, and its data deleted"));
         return command;
     }
 

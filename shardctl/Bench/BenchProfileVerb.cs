@@ -20,14 +20,14 @@ internal static class BenchProfileVerb
     private static readonly Option<bool> s_spread = new("--spread") { Description = "Load all shards, through the nodes of the first." };
 
     /// <param name="loadOptions">The options of bench that describe the load.</param>
-    public static Command Create(Screen screen, params IEnumerable<Option> loadOptions)
+    public static Command Create(params IEnumerable<Option> loadOptions)
     {
         Command command = new("profile", "Put load on a running playground, and show with perf where its nodes spend their CPU time.")
         {
             s_dataDirectory, s_out, s_seconds, s_warmUp, s_spread,
         };
         foreach (Option option in loadOptions) command.Options.Add(option);
-        command.SetAction((result, _) => BenchVerb.RunUntilStoppedAsync(stop => RunAsync(screen, result, stop), "stopped"));
+        command.SetAction((result, _) => BenchVerb.RunUntilStoppedAsync(stop => RunAsync(result.Screen, result, stop), "stopped"));
         return command;
     }
 

@@ -30,16 +30,16 @@ internal static class BenchVerb
     };
     private static readonly Option<string> s_serverPids = new("--server-pids") { Description = "Processes of this machine whose use to show, instead of what the servers say themselves.", HelpName = "PID,..." };
 
-    public static Command Create(Screen screen)
+    public static Command Create()
     {
         Command command = new("bench", "Put load on a running cluster and measure it; connections go to the endpoints in turn. 'shardctl bench compare' starts clusters of its own, of RaftKv and of etcd.")
         {
             s_target, s_protocol, s_clients, s_connections, s_valueBytes, s_keys, s_reads, s_seconds, s_warmUp, s_seed, s_fill, s_idempotencyKeys, s_serverPids,
         };
-        command.Subcommands.Add(BenchCompareVerb.Create(screen));
+        command.Subcommands.Add(BenchCompareVerb.Create());
         command.Subcommands.Add(BenchProfileVerb.Create(
-            screen, s_target, s_protocol, s_clients, s_connections, s_valueBytes, s_keys, s_reads, s_seed, s_fill, s_idempotencyKeys));
-        command.SetAction((result, cancellation) => RunAsync(screen, result, cancellation));
+            s_target, s_protocol, s_clients, s_connections, s_valueBytes, s_keys, s_reads, s_seed, s_fill, s_idempotencyKeys));
+        command.SetAction((result, cancellation) => RunAsync(result.Screen, result, cancellation));
         return command;
     }
 

@@ -24,11 +24,11 @@ internal static class Change
     public delegate Task<AdminResult<OperationInfo>> Send(Session session, bool isDryRun);
 
     /// <param name="goal">The state in which the operation should end.</param>
-    public static Command Verb(Screen screen, Command command, Send send, string goal = OperationStates.Done)
+    public static Command Verb(Command command, Send send, string goal = OperationStates.Done)
     {
         command.Options.Add(DryRun);
         command.Options.Add(Wait);
-        return Session.Verb(screen, command, session => RunAsync(session, send, goal));
+        return Session.Verb(command, session => RunAsync(session, send, goal));
     }
 
     /// <summary>Gives a bare <c>--wait</c> its value. Otherwise the parser would take the node or shard behind it for a timeout.</summary>

@@ -42,7 +42,7 @@ internal static class ConfigVerb
 
     private static IEnumerable<string> Names => s_settings.Select(setting => setting.Name);
 
-    public static Command Create(Screen screen)
+    public static Command Create()
     {
         Argument<string?> name = new("name") { Description = "Print only this setting's value.", Arity = ArgumentArity.ZeroOrOne };
         Argument<string[]> pairs = new("name=value")
@@ -54,8 +54,8 @@ internal static class ConfigVerb
         Option<bool> confirm = new("--confirm") { Description = "Let several shards share one sequence of revisions. It cannot be undone." };
         return new Command("config", "Show and change the cluster's settings.")
         {
-            Session.Verb(screen, new("get", "Show the settings.") { name }, session => GetAsync(session, session.Line.GetValue(name))),
-            Change.Verb(screen, new("set", "Change settings, all of them or none.") { pairs, confirm }, (session, isDryRun) =>
+            Session.Verb(new("get", "Show the settings.") { name }, session => GetAsync(session, session.Line.GetValue(name))),
+            Change.Verb(new("set", "Change settings, all of them or none.") { pairs, confirm }, (session, isDryRun) =>
                 session.Client.SetConfigAsync(Parse(session.Line.GetValue(pairs)!) with { DryRun = isDryRun, Confirm = session.Line.GetValue(confirm) })),
         };
     }

@@ -7,7 +7,7 @@ namespace RaftKv.Shardctl.Cluster;
 /// <summary><c>shardctl node …</c>. A node is added by starting it with <c>--join</c>, so there is no verb for that.</summary>
 internal static class NodeVerb
 {
-    public static Command Create(Screen screen)
+    public static Command Create()
     {
         Argument<string> node = Subjects.Node();
         Command list = new("list", "Show each node's state, zone, disk, replicas, leaders, load and lag.");
@@ -16,10 +16,10 @@ internal static class NodeVerb
         Command remove = new("remove", "Empty a node, running or gone, and take it out of the cluster for good.") { node };
         return new Command("node", "List, drain and remove nodes. To add one, start it with --join.")
         {
-            Session.Verb(screen, list, ListAsync),
-            Change.Verb(screen, drain, (session, isDryRun) => session.Client.DrainNodeAsync(session.Line.GetValue(node)!, isDryRun)),
-            Change.Verb(screen, undrain, (session, isDryRun) => session.Client.UndrainNodeAsync(session.Line.GetValue(node)!, isDryRun)),
-            Change.Verb(screen, remove, (session, isDryRun) => RemoveAsync(session, session.Line.GetValue(node)!, isDryRun)),
+            Session.Verb(list, ListAsync),
+            Change.Verb(drain, (session, isDryRun) => session.Client.DrainNodeAsync(session.Line.GetValue(node)!, isDryRun)),
+            Change.Verb(undrain, (session, isDryRun) => session.Client.UndrainNodeAsync(session.Line.GetValue(node)!, isDryRun)),
+            Change.Verb(remove, (session, isDryRun) => RemoveAsync(session, session.Line.GetValue(node)!, isDryRun)),
         };
     }
 

@@ -6,7 +6,7 @@ namespace RaftKv.Shardctl.Cluster;
 /// <summary><c>shardctl op list|show|cancel</c>: the changes that operators and the controller have begun.</summary>
 internal static class OperationVerb
 {
-    public static Command Create(Screen screen)
+    public static Command Create()
     {
         Argument<ulong> id = Subjects.Operation();
         Option<bool> open = new("--open") { Description = "Only those that have not ended." };
@@ -15,10 +15,10 @@ internal static class OperationVerb
         Command cancel = new("cancel", "Take back a move, a drain or a removal that has not ended.") { id };
         return new Command("op", "Follow and cancel operations: moves, splits, drains and removals.")
         {
-            Session.Verb(screen, list, session => ListAsync(session, session.Line.GetValue(open))),
-            Session.Verb(screen, show, session =>
+            Session.Verb(list, session => ListAsync(session, session.Line.GetValue(open))),
+            Session.Verb(show, session =>
                 Change.FollowAsync(session, () => session.Client.GetOperationAsync(session.Line.GetValue(id)), OperationStates.Done)),
-            Change.Verb(screen, cancel, (session, isDryRun) =>
+            Change.Verb(cancel, (session, isDryRun) =>
                 session.Client.CancelOperationAsync(session.Line.GetValue(id), isDryRun), OperationStates.Undone),
         };
     }

@@ -19,12 +19,12 @@ internal sealed class Session(Screen screen, ParseResult line) : IDisposable
     public RaftKvClient Client { get; } = KeyArgument.Connect(line, GlobalOptions.EndpointsOf(line));
 
     /// <summary>Gives a command the global options and its work. Work that fails throws <see cref="CommandException"/>.</summary>
-    public static Command Verb(Screen screen, Command command, Func<Session, Task> work)
+    public static Command Verb(Command command, Func<Session, Task> work)
     {
         GlobalOptions.AddTo(command);
         command.SetAction(async (parsed, _) =>
         {
-            using Session session = new(screen, parsed);
+            using Session session = new(parsed.Screen, parsed);
             await work(session);
             return ExitCode.Ok;
         });

@@ -8,12 +8,12 @@ namespace RaftKv.Shardctl.Cluster;
 /// <summary><c>shardctl shard …</c>: what is done to one shard.</summary>
 internal static class ShardVerb
 {
-    public static Command Create(Screen screen) => new("shard", "Split or move one shard, or hand it over; status shows them all.")
+    public static Command Create() => new("shard", "Split or move one shard, or hand it over; status shows them all.")
     {
-        CreateSplit(screen), CreateMove(screen), TransferVerb.Create(screen),
+        CreateSplit(), CreateMove(), TransferVerb.Create(),
     };
 
-    private static Command CreateSplit(Screen screen)
+    private static Command CreateSplit()
     {
         Argument<ulong> shard = Subjects.Shard();
         Option<string> at = new("--at")
@@ -29,7 +29,7 @@ internal static class ShardVerb
         {
             if (line.GetResult(at) is not null && line.GetValue(byLoad)) line.AddError("--at and --by-load both say where to cut.");
         });
-        return Change.Verb(screen, command, (session, isDryRun) =>
+        return Change.Verb(command, (session, isDryRun) =>
         {
             ParseResult line = session.Line;
             SplitRequest split = new(line.GetValue(at), line.GetValue(byLoad), line.GetValue(confirm)) { DryRun = isDryRun };
@@ -37,13 +37,13 @@ internal static class ShardVerb
         });
     }
 
-    private static Command CreateMove(Screen screen)
+    private static Command CreateMove()
     {
         Argument<ulong> shard = Subjects.Shard();
         Option<string> from = new("--from") { Description = "The node that gives up its replica.", HelpName = "NODE", Required = true };
         Option<string> to = new("--to") { Description = "The node that gets one.", HelpName = "NODE", Required = true };
         Command command = new("move", "Move one of a shard's replicas to another node.") { shard, from, to };
-        return Change.Verb(screen, command, (session, isDryRun) =>
+        return Change.Verb(command, (session, isDryRun) =>
         {
             MoveRequest move = new(session.Line.GetValue(from)!, session.Line.GetValue(to)!) { DryRun = isDryRun };
             return session.Client.MoveShardAsync(session.Line.GetValue(shard), move);

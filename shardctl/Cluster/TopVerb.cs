@@ -18,10 +18,10 @@ internal static class TopVerb
         DefaultValueFactory = _ => 20,
     };
 
-    public static Command Create(Screen screen) => new("top", "Show the hottest shards or keys.")
+    public static Command Create() => new("top", "Show the hottest shards or keys.")
     {
-        Session.Verb(screen, new("shards", "Show the shards with the most requests in the last second.") { Writes, Limit }, ShardsAsync),
-        Session.Verb(screen, new("keys", "Show the keys with the most requests, estimated from a sample.") { Writes, Limit }, KeysAsync),
+        Session.Verb(new("shards", "Show the shards with the most requests in the last second.") { Writes, Limit }, ShardsAsync),
+        Session.Verb(new("keys", "Show the keys with the most requests, estimated from a sample.") { Writes, Limit }, KeysAsync),
     };
 
     private static async Task ShardsAsync(Session session)

@@ -17,7 +17,7 @@ internal static class TransferVerb
 
     private static readonly TimeSpan LookEvery = TimeSpan.FromMilliseconds(100);
 
-    public static Command Create(Screen screen)
+    public static Command Create()
     {
         Argument<ulong> shard = Subjects.Shard();
         Argument<string?> node = new("node")
@@ -29,7 +29,7 @@ internal static class TransferVerb
         {
             shard, node, Change.DryRun, Change.Wait,
         };
-        return Session.Verb(screen, command, session => session.Line.GetValue(Change.DryRun)
+        return Session.Verb(command, session => session.Line.GetValue(Change.DryRun)
             ? PlanAsync(session, session.Line.GetValue(shard), session.Line.GetValue(node))
             : TransferAsync(session, session.Line.GetValue(shard), session.Line.GetValue(node)));
     }

@@ -6,7 +6,7 @@ namespace RaftKv.Shardctl.Cluster;
 /// <summary><c>shardctl why shard|node</c>: the scheduler's reasons, in words.</summary>
 internal static class WhyVerb
 {
-    public static Command Create(Screen screen)
+    public static Command Create()
     {
         Argument<ulong> id = Subjects.Shard();
         Argument<string> name = Subjects.Node();
@@ -14,9 +14,9 @@ internal static class WhyVerb
         Command node = new("node", "Say why a node holds and leads what it does.") { name };
         return new Command("why", "Explain the placement of a shard, or what a node holds.")
         {
-            Session.Verb(screen, shard, async session => session.Show(
+            Session.Verb(shard, async session => session.Show(
                 session.ValueOf(await session.Client.GetShardAsync(session.Line.GetValue(id))), ClusterJson.Readable.ShardInfo, Draw)),
-            Session.Verb(screen, node, async session => session.Show(
+            Session.Verb(node, async session => session.Show(
                 session.ValueOf(await session.Client.GetNodeAsync(session.Line.GetValue(name)!)), ClusterJson.Readable.NodeInfo, Draw)),
         };
     }

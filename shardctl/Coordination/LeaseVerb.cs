@@ -8,7 +8,7 @@ namespace RaftKv.Shardctl.Coordination;
 /// <summary><c>shardctl lease grant|show|list|renew|revoke</c>.</summary>
 internal static class LeaseVerb
 {
-    public static Command Create(Screen screen)
+    public static Command Create()
     {
         Argument<long> ttl = new("ttl") { Description = "In seconds; at least 2 are granted.", CustomParser = PutVerb.TtlOf };
         Argument<LeaseId> id = new("id") { Description = "As 'lease grant' prints it.", CustomParser = CoordinationOptions.LeaseOf };
@@ -16,15 +16,15 @@ internal static class LeaseVerb
         Command grant = new("grant", "Make a lease, and print its id.") { ttl, tag };
         return new Command("lease", "Grant, renew and revoke leases. A key that is put with a lease goes when the lease ends.")
         {
-            Session.Verb(screen, grant, session => GrantAsync(session, session.Line.GetValue(ttl), session.Line.GetValue(tag))),
+            Session.Verb(grant, session => GrantAsync(session, session.Line.GetValue(ttl), session.Line.GetValue(tag))),
             OnLease("show", "Show the time that a lease has left, and its keys.", ShowAsync),
-            Session.Verb(screen, new Command("list", "Show the leases of all shards."), ListAsync),
+            Session.Verb(new Command("list", "Show the leases of all shards."), ListAsync),
             OnLease("renew", "Give a lease its whole ttl again.", RenewAsync),
             OnLease("revoke", "End a lease, and delete its keys.", RevokeAsync),
         };
 
         Command OnLease(string name, string description, Func<Session, LeaseId, Task> work) =>
-            Session.Verb(screen, new Command(name, description) { id }, session => work(session, session.Line.GetValue(id)));
+            Session.Verb(new Command(name, description) { id }, session => work(session, session.Line.GetValue(id)));
     }
 
     private static async Task GrantAsync(Session session, long seconds, string? tag)

@@ -13,7 +13,7 @@ internal static class LockVerb
     /// <summary>A shell reports an end by a signal as this plus the signal's number.</summary>
     private const int Signalled = 128;
 
-    public static Command Create(Screen screen)
+    public static Command Create()
     {
         Argument<string> name = new("name") { Description = "The lock. On several shards with revisions=shard its name needs a {tag}." };
         Argument<string[]> words = new("command") { Description = "After '--': the program and its arguments." };
@@ -43,7 +43,7 @@ internal static class LockVerb
             string[] program = line.GetValue(words) ?? [];
             if (program.Length == 0 || line.Tokens.SkipWhile(token => token.Type != TokenType.DoubleDash).Count() <= program.Length)
                 throw Usage("the command stands after '--': shardctl lock NAME -- COMMAND");
-            using Session session = new(screen, line);
+            using Session session = new(line.Screen, line);
             return await RunAsync(session, line.GetValue(name)!, program, TimeSpan.FromSeconds(line.GetValue(ttl)), line.GetValue(wait));
         });
         return command;

@@ -10,7 +10,7 @@ internal static class WatchVerb
     /// <summary>Each progress is also the moment to notice that nobody reads the output any more.</summary>
     private static readonly TimeSpan Progress = TimeSpan.FromSeconds(2);
 
-    public static Command Create(Screen screen)
+    public static Command Create()
     {
         Option<string?> prefix = new("--prefix") { Description = "In place of the key: all keys that begin so.", HelpName = "TEXT" };
         Option<ulong> revision = KeyArgument.Revision("--revision", "Begin with this revision, and not with the next change.");
@@ -24,7 +24,7 @@ internal static class WatchVerb
         };
         Command command = new("watch", "Print the changes of a key or a prefix, until Ctrl-C.") { prefix, revision, previous, limit };
         KeyInput key = new(command);
-        return Session.Verb(screen, command, async session =>
+        return Session.Verb(command, async session =>
         {
             ParseResult line = session.Line;
             string? start = line.GetValue(prefix);
@@ -37,7 +37,7 @@ internal static class WatchVerb
                 WithPrevious = line.GetValue(previous),
                 WithProgress = true,
                 ProgressInterval = Progress,
-                OnStatus = Reporter(screen),
+                OnStatus = Reporter(session.Screen),
             };
             using StopSignals signals = new();
             try

@@ -14,7 +14,7 @@ internal static class ExportVerb
     /// <summary>So many bytes are gathered before they are written.</summary>
     private const int ChunkBytes = 256 * 1024;
 
-    public static Command Create(Screen screen)
+    public static Command Create()
     {
         Argument<string> file = new Argument<string>("file")
         {
@@ -28,7 +28,7 @@ internal static class ExportVerb
         KeyRange range = new();
         Command command = new("export", "Write keys with their values as JSON lines, one key a line, for import to read.") { file, endMark };
         range.AddTo(command);
-        command.SetAction((result, _) => RunAsync(screen, result, result.GetValue(file)!, range, result.GetValue(endMark)));
+        command.SetAction((result, _) => RunAsync(result.Screen, result, result.GetValue(file)!, range, result.GetValue(endMark)));
         return command;
     }
 

@@ -8,7 +8,7 @@ namespace RaftKv.Shardctl.JsonLines;
 /// <summary><c>shardctl import FILE</c>: stores the keys of JSON lines, as <c>export</c> writes them.</summary>
 internal static class ImportVerb
 {
-    public static Command Create(Screen screen)
+    public static Command Create()
     {
         Argument<string> file = new Argument<string>("file") { Description = "The file to read; '-' is standard input." }.AsPath();
         Option<long> from = new("--from") { Description = "Begin with this line, where an import was stopped.", HelpName = "LINE", CustomParser = LineNumber, DefaultValueFactory = _ => 1 };
@@ -17,7 +17,7 @@ internal static class ImportVerb
             Description = "Fail unless the input ends as a complete export --end-mark does. Use it in a pipe.",
         };
         Command command = new("import", "Store keys from JSON lines such as {\"key\":\"a\",\"value\":\"b\"}, one key a line, as export writes them. Values that are there are replaced.") { file, from, requireEndMark };
-        command.SetAction((result, _) => RunAsync(screen, result, result.GetValue(file)!, result.GetValue(from), result.GetValue(requireEndMark)));
+        command.SetAction((result, _) => RunAsync(result.Screen, result, result.GetValue(file)!, result.GetValue(from), result.GetValue(requireEndMark)));
         return command;
     }
 

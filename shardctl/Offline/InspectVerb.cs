@@ -12,11 +12,11 @@ namespace RaftKv.Shardctl.Offline;
 /// <summary><c>shardctl inspect DIR</c>: shows what a stopped node's directory holds.</summary>
 internal static class InspectVerb
 {
-    public static Command Create(Screen screen)
+    public static Command Create()
     {
         Argument<string> directory = Directory();
         Command command = new("inspect", "Show what a stopped node's data directory holds: who it is, its raft log and its groups. Changes nothing.") { directory };
-        command.SetAction(result => Run(screen, result, result.GetValue(directory)!));
+        command.SetAction(result => Run(result.Screen, result, result.GetValue(directory)!));
         return command;
     }
 

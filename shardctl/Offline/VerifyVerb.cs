@@ -7,11 +7,11 @@ namespace RaftKv.Shardctl.Offline;
 /// </summary>
 internal static class VerifyVerb
 {
-    public static Command Create(Screen screen)
+    public static Command Create()
     {
         Argument<string> directory = InspectVerb.Directory();
         Command command = new("verify", "Check every checksum and invariant of a stopped node's data directory, without changing it; exit code 1 if there is a problem.") { directory };
-        command.SetAction(result => Run(screen, result, result.GetValue(directory)!));
+        command.SetAction(result => Run(result.Screen, result, result.GetValue(directory)!));
         return command;
     }
 

@@ -16,27 +16,27 @@ internal static class AuthVerb
     private static readonly Option<string> s_claim = new("--claim") { Description = "The claim whose value 'user bind' names. [default: sub]", HelpName = "NAME" };
     private static readonly Option<bool> s_off = new("--off") { Description = "Take no OIDC tokens." };
 
-    public static Command Create(Screen screen)
+    public static Command Create()
     {
         Command login = new("login", $"Print a token for a password, for {Login.TokenVariable}.") { s_user };
         GlobalOptions.AddTo(login);
-        login.SetAction((line, _) => LoginAsync(screen, line));
+        login.SetAction((line, _) => LoginAsync(line.Screen, line));
         Command recover = new("recover", "Print a token of root for ten minutes, made from a node's disk.") { s_directory, GlobalOptions.Output };
-        recover.SetAction(line => Show(screen, GlobalOptions.IsJson(line), RecoveryToken.From(line.GetValue(s_directory)!)));
+        recover.SetAction(line => Show(line.Screen, GlobalOptions.IsJson(line), RecoveryToken.From(line.GetValue(s_directory)!)));
         return new Command("auth", "Turn authentication on and off, log in, and change its settings.")
         {
-            Session.Verb(screen, new("status", "Show the settings of authentication."), async session =>
+            Session.Verb(new("status", "Show the settings of authentication."), async session =>
                 session.Show(await session.AskAsync(users => users.GetAuthAsync()), SecurityJson.Readable.AuthInfo, Draw)),
-            Session.Verb(screen, new("enable", "Turn authentication on. It adds the user root if that is missing.") { Secrets.FromInput }, AuthEnabling.RunAsync),
-            Session.Verb(screen, new("disable", "Turn authentication off. Users and roles are kept."), session =>
+            Session.Verb(new("enable", "Turn authentication on. It adds the user root if that is missing.") { Secrets.FromInput }, AuthEnabling.RunAsync),
+            Session.Verb(new("disable", "Turn authentication off. Users and roles are kept."), session =>
                 session.ChangeAsync("authentication is off: every client that the nodes admit may do everything", users => users.DisableAuthAsync())),
-            Session.Verb(screen, new("whoami", "Show who the cluster takes you for."), async session =>
+            Session.Verb(new("whoami", "Show who the cluster takes you for."), async session =>
                 session.Show(await session.AskAsync(users => users.WhoAmIAsync()), SecurityJson.Readable.CallerInfo, Draw)),
             login,
-            Session.Verb(screen, new("rotate-key", "Replace the key that signs tokens, which ends them all."), session =>
+            Session.Verb(new("rotate-key", "Replace the key that signs tokens, which ends them all."), session =>
                 session.ChangeAsync("the key is new, and all tokens of the old one have ended", users => users.RotateKeyAsync())),
-            Session.Verb(screen, new("oidc", "Take the tokens of an OIDC issuer.") { s_issuer, s_audience, s_claim, s_off }, SetOidcAsync),
-            Session.Verb(screen, new("max-age", "Let a node refuse users when the controller has not confirmed its rights for so long.") { s_age }, SetMaxAgeAsync),
+            Session.Verb(new("oidc", "Take the tokens of an OIDC issuer.") { s_issuer, s_audience, s_claim, s_off }, SetOidcAsync),
+            Session.Verb(new("max-age", "Let a node refuse users when the controller has not confirmed its rights for so long.") { s_age }, SetMaxAgeAsync),
             recover,
         };
     }

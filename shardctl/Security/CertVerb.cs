@@ -25,14 +25,14 @@ internal static class CertVerb
         DefaultValueFactory = _ => 365,
     };
 
-    public static Command Create(Screen screen)
+    public static Command Create()
     {
         Argument<string[]> nodes = Many("node", "NAME=HOST,… with the names and addresses by which clients reach it. NAME,NAME=… makes one for several nodes.");
         Argument<string[]> users = Many("user", "A user's name.");
         Argument<string[]> names = new("name") { Description = "Folders of the directory. [default: all]", Arity = ArgumentArity.ZeroOrMore };
         return new Command("cert", "Make, renew and revoke the certificates of nodes and users.")
         {
-            Verb(screen, new("init", "Make a CA, and a folder of certificates for each node and for root.") { s_directory, nodes, s_days }, (folder, line) =>
+            Verb(new("init", "Make a CA, and a folder of certificates for each node and for root.") { s_directory, nodes, s_days }, (folder, line) =>
             {
                 if (folder.HasAuthority) throw new CertificateException($"{line.GetValue(s_directory)} has a CA already; 'cert node' adds a node");
                 (string[] Names, string[] Hosts)[] wanted = NodesOf(line.GetValue(nodes)!, taken: [CertificateFolder.RootUser]);
@@ -42,34 +42,34 @@ internal static class CertVerb
                 return $"Give each node its folder, and start it with --tls-dir. No node needs ca.key; keep it safe. Then:\n"
                     + $"  export {ClusterAccess.DirectoryVariable}={ShellWord.Quote(Path.GetFullPath(folder.PathOf(CertificateFolder.RootUser)))}";
             }),
-            Verb(screen, new("node", "Make the folders of further nodes.") { s_directory, nodes, s_days }, (folder, line) =>
+            Verb(new("node", "Make the folders of further nodes.") { s_directory, nodes, s_days }, (folder, line) =>
             {
                 foreach (var node in NodesOf(line.GetValue(nodes)!, taken: [])) folder.IssueNode(node.Names, node.Hosts);
                 return null;
             }),
-            Verb(screen, new("user", "Make the folders of users.") { s_directory, users, s_days }, (folder, line) =>
+            Verb(new("user", "Make the folders of users.") { s_directory, users, s_days }, (folder, line) =>
             {
                 foreach (string user in line.GetValue(users)!) folder.IssueUser(user);
                 return null;
             }),
-            Verb(screen, new("renew", "Sign certificates anew, with the keys that they have.") { s_directory, names, s_days }, (folder, line) =>
+            Verb(new("renew", "Sign certificates anew, with the keys that they have.") { s_directory, names, s_days }, (folder, line) =>
             {
                 foreach (string name in line.GetValue(names) is [_, ..] named ? named : folder.Names) folder.Renew(name);
                 return "Copy each tls.crt to its node or user. Nodes take it within five seconds.";
             }),
-            Verb(screen, new("add-ca", "Make a new CA that signs from now on. The old one stays trusted.") { s_directory }, (folder, _) =>
+            Verb(new("add-ca", "Make a new CA that signs from now on. The old one stays trusted.") { s_directory }, (folder, _) =>
             {
                 folder.Authorities();
                 folder.AddAuthority();
                 return "Copy ca.crt to every node and user. Then run 'cert renew'.";
             }),
-            Verb(screen, new("drop-ca", "Trust only the newest CA.") { s_directory }, (folder, _) =>
+            Verb(new("drop-ca", "Trust only the newest CA.") { s_directory }, (folder, _) =>
             {
                 folder.DropOldAuthorities();
                 return "Copy ca.crt to every node and user. Nodes then close the connections of old certificates.";
             }),
-            Verb(screen, new("list", "Show the certificates, and when they expire.") { s_directory }, (_, _) => null),
-            RevokeVerb.Create(screen),
+            Verb(new("list", "Show the certificates, and when they expire.") { s_directory }, (_, _) => null),
+            RevokeVerb.Create(),
         };
     }
 
@@ -85,7 +85,7 @@ internal static class CertVerb
     });
 
     /// <param name="change">Returns what to do next, if anything.</param>
-    private static Command Verb(Screen screen, Command command, Func<CertificateFolder, ParseResult, string?> change)
+    private static Command Verb(Command command, Func<CertificateFolder, ParseResult, string?> change)
     {
         command.Options.Add(GlobalOptions.Output);
         command.SetAction(line =>
@@ -97,7 +97,7 @@ internal static class CertVerb
             try
             {
                 string? advice = change(folder, line);
-                Show(screen, folder, isJson, advice);
+                Show(line.Screen, folder, isJson, advice);
                 return ExitCode.Ok;
             }
             catch (Exception failure) when (failure is CertificateException or IOException or UnauthorizedAccessException)

@@ -15,8 +15,8 @@ internal static class RevokeVerb
 
     private static readonly Option<bool> s_undo = new("--undo") { Description = "Take the certificates of this key again." };
 
-    public static Command Create(Screen screen) =>
-        Session.Verb(screen, new("revoke", "Let the cluster refuse a certificate, and all others of its key.") { s_certificate, s_undo }, session =>
+    public static Command Create() =>
+        Session.Verb(new("revoke", "Let the cluster refuse a certificate, and all others of its key.") { s_certificate, s_undo }, session =>
         {
             var (title, keyId) = Identify(session.Line.GetValue(s_certificate)!);
             return session.Line.GetValue(s_undo)

@@ -18,16 +18,16 @@ internal static class RoleVerb
     private static readonly Option<string> s_end = new("--end") { Description = "It is no prefix, but the first key of a range that ends before this one.", HelpName = "KEY" };
     private static readonly Option<bool> s_all = new("--all") { Description = "Confirm an empty prefix, which is all keys, or an empty end, which is none." };
 
-    public static Command Create(Screen screen) => new("role", "Add and change roles, which have rights on keys.")
+    public static Command Create() => new("role", "Add and change roles, which have rights on keys.")
     {
-        Session.Verb(screen, WithKeys("add", "Add a role, with rights on prefixes."), AddAsync),
-        Session.Verb(screen, WithKeys("grant", "Give a role rights on prefixes, keys or a range."), session => ChangeAsync(session, isGrant: true)),
-        Session.Verb(screen, WithKeys("revoke", "Take rights from a role. Name the keys as they were granted."), session => ChangeAsync(session, isGrant: false)),
-        Session.Verb(screen, new("delete", "Delete a role, and take it from its users.") { s_role }, session =>
+        Session.Verb(WithKeys("add", "Add a role, with rights on prefixes."), AddAsync),
+        Session.Verb(WithKeys("grant", "Give a role rights on prefixes, keys or a range."), session => ChangeAsync(session, isGrant: true)),
+        Session.Verb(WithKeys("revoke", "Take rights from a role. Name the keys as they were granted."), session => ChangeAsync(session, isGrant: false)),
+        Session.Verb(new("delete", "Delete a role, and take it from its users.") { s_role }, session =>
             session.ChangeAsync($"the role {NameOf(session)} is deleted", users => users.DeleteRoleAsync(NameOf(session)))),
-        Session.Verb(screen, new("list", "Show all roles that were added, with their rights."), async session =>
+        Session.Verb(new("list", "Show all roles that were added, with their rights."), async session =>
             session.Show(await session.AskAsync(users => users.ListRolesAsync()), SecurityJson.Readable.RoleInfos, (page, all) => Draw(page, all.Roles))),
-        Session.Verb(screen, new("get", "Show one role.") { s_role }, async session =>
+        Session.Verb(new("get", "Show one role.") { s_role }, async session =>
             session.Show(await session.AskAsync(users => users.GetRoleAsync(NameOf(session))), SecurityJson.Readable.RoleInfo, (page, one) => Draw(page, [one]))),
     };
 

@@ -16,32 +16,32 @@ internal static class UserVerb
     private static readonly Option<long?> s_reads = Limit("--reads", "Keys read in a second."), s_writes = Limit("--writes", "Keys written in a second.");
     private static readonly Option<long?> s_bytes = Limit("--bytes", "Bytes in a second, such as 10M.", isSize: true), s_watchers = Limit("--watchers", "Open watches.");
 
-    public static Command Create(Screen screen) => new("user", "Add and change users, and give them roles.")
+    public static Command Create() => new("user", "Add and change users, and give them roles.")
     {
-        Session.Verb(screen, new("add", "Add a user. The password is asked for.") { s_user, Secrets.FromInput, Secrets.None, s_audit }, AddAsync),
-        Verb(screen, new("delete", "Delete a user, and end its tokens and watches.") { s_user }, (session, user) =>
+        Session.Verb(new("add", "Add a user. The password is asked for.") { s_user, Secrets.FromInput, Secrets.None, s_audit }, AddAsync),
+        Verb(new("delete", "Delete a user, and end its tokens and watches.") { s_user }, (session, user) =>
             session.ChangeAsync($"the user {user} is deleted", users => users.DeleteUserAsync(user))),
-        Session.Verb(screen, new("list", "Show all users."), async session =>
+        Session.Verb(new("list", "Show all users."), async session =>
             session.Show(await session.AskAsync(users => users.ListUsersAsync()), SecurityJson.Readable.UserInfos, (page, all) => Draw(page, all.Users))),
-        Verb(screen, new("get", "Show one user.") { s_user }, async (session, user) =>
+        Verb(new("get", "Show one user.") { s_user }, async (session, user) =>
             session.Show(await session.AskAsync(users => users.GetUserAsync(user)), SecurityJson.Readable.UserInfo, (page, one) => Draw(page, [one]))),
-        Verb(screen, new("passwd", "Change a user's password, and end its tokens.") { s_user, Secrets.FromInput, Secrets.None }, (session, user) =>
-            Secrets.NewPassword(screen, session.Line, user) is { } password
+        Verb(new("passwd", "Change a user's password, and end its tokens.") { s_user, Secrets.FromInput, Secrets.None }, (session, user) =>
+            Secrets.NewPassword(session.Screen, session.Line, user) is { } password
                 ? SetAsync(session, user, new(Password: password), "has a new password")
                 : SetAsync(session, user, new(Password: ""), "has no password")),
-        Verb(screen, new("grant", "Give a user a role.") { s_user, s_role }, (session, user) =>
+        Verb(new("grant", "Give a user a role.") { s_user, s_role }, (session, user) =>
             session.ChangeAsync($"the user {user} has the role {RoleOf(session)}", users => users.GrantRoleAsync(user, RoleOf(session)))),
-        Verb(screen, new("revoke", "Take a role from a user.") { s_user, s_role }, (session, user) =>
+        Verb(new("revoke", "Take a role from a user.") { s_user, s_role }, (session, user) =>
             session.ChangeAsync($"the user {user} has lost the role {RoleOf(session)}", users => users.RevokeRoleAsync(user, RoleOf(session)))),
-        Verb(screen, new("bind", "Let OIDC tokens whose claim has this value stand for a user.") { s_user, s_value, s_off }, BindAsync),
-        Verb(screen, new("limit", "Limit what a user may do at each node. 0 ends a limit.") { s_user, s_reads, s_writes, s_bytes, s_watchers }, LimitAsync),
-        Verb(screen, new("audit", "Write all calls of a user to the nodes' audit logs.") { s_user, s_off }, (session, user) => session.Line.GetValue(s_off)
+        Verb(new("bind", "Let OIDC tokens whose claim has this value stand for a user.") { s_user, s_value, s_off }, BindAsync),
+        Verb(new("limit", "Limit what a user may do at each node. 0 ends a limit.") { s_user, s_reads, s_writes, s_bytes, s_watchers }, LimitAsync),
+        Verb(new("audit", "Write all calls of a user to the nodes' audit logs.") { s_user, s_off }, (session, user) => session.Line.GetValue(s_off)
             ? SetAsync(session, user, new(Audit: false), "is not audited")
             : SetAsync(session, user, new(Audit: true), "is audited on the nodes that have --audit-log")),
     };
 
-    private static Command Verb(Screen screen, Command command, Func<Session, string, Task> work) =>
-        Session.Verb(screen, command, session => work(session, session.Line.GetValue(s_user)!));
+    private static Command Verb(Command command, Func<Session, string, Task> work) =>
+        Session.Verb(command, session => work(session, session.Line.GetValue(s_user)!));
 
     private static string RoleOf(Session session) => session.Line.GetValue(s_role)!;
 

@@ -52,7 +52,7 @@ public sealed partial class ReadmeTests
     public void Every_verb_has_its_row()
     {
         string[] rows = [.. DocumentExamples.Read(SharedPage).Split('\n').Where(line => line.StartsWith('|'))];
-        string[] verbs = [.. VerbsOf(Program.CreateRoot(new Screen("shardctl", Stream.Null, Stream.Null, Stream.Null)), "")];
+        string[] verbs = [.. VerbsOf(Program.Root, "")];
         Assert.Contains("shard transfer-leader", verbs);
         Assert.All(verbs, verb => Assert.Contains(rows, row => row.Contains($"`{verb}`", StringComparison.Ordinal)));
     }
