@@ -34,6 +34,9 @@ internal sealed class Daemon : IAsyncDisposable
     /// <summary>The last lines of its output.</summary>
     public string Tail => $"--- {Name}\n{string.Join('\n', File.Exists(_log) ? File.ReadLines(_log).TakeLast(20) : [])}";
 
+    /// <summary>The lines of its output that have this text.</summary>
+    public string[] LinesWith(string text) => [.. File.ReadLines(_log).Where(line => line.Contains(text, StringComparison.Ordinal))];
+
     /// <summary>kill -9, and the process is gone on return.</summary>
     public async Task KillAsync()
     {

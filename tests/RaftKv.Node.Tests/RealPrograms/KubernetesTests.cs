@@ -3,16 +3,19 @@ using System.Net.Http.Headers;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Nodes;
+using RaftKv.Contracts.Etcd;
+using RaftKv.Node.Tests.Etcd;
 using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.RealPrograms;
 
-/// <summary>There is no kubelet, so pods stay pending.</summary>
+/// <summary>The API server has kubeadm's certificate, and rights on its own keys only. There is no kubelet, so pods stay pending.</summary>
 public sealed class KubernetesTests : RealProgramTest
 {
     private const string ConfigMaps = "/api/v1/namespaces/default/configmaps";
     private const string Deployments = "/apis/apps/v1/namespaces/default/deployments";
     private const string Pods = "/api/v1/namespaces/default/pods";
+    private const string Denied = "etcdserver: permission denied";
     private const int LastCount = 60;
 
     private const string Deployment = """
@@ -22,14 +25,15 @@ public sealed class KubernetesTests : RealProgramTest
 
     private readonly int _port = FreePorts.Next();
     private readonly string _token = Guid.NewGuid().ToString("N");
+    private Daemon? _apiServer;
 
     [Fact(Explicit = true)]
     public async Task The_API_server_and_its_controllers_lose_nothing_when_the_leader_of_the_store_dies()
     {
         string apiServer = Scenario.CondaProgram("kube-apiserver", "kubernetes-server");
         string controllerManager = Scenario.CondaProgram("kube-controller-manager", "kubernetes-server");
-        Store store = await Store.StartAsync(Scenario);
-        using HttpClient api = StartApiServer(apiServer, store);
+        var (store, tls) = await StartStoreAsync(onCompactKey: Permission.Types.Type.Readwrite);
+        using HttpClient api = StartApiServer(apiServer, store, tls, compactEvery: "10s");
         await Scenario.UntilAsync("the API server is ready", () => api.IsOkAsync("GET /readyz"));
         StartControllerManager(controllerManager);
         await Scenario.UntilAsync("the default namespace is there", () => api.IsOkAsync("GET /api/v1/namespaces/default"));
@@ -47,6 +51,18 @@ public sealed class KubernetesTests : RealProgramTest
 
         await api.JsonAsync($"PATCH {Deployments}/web", """{"spec":{"replicas":7}}""", "application/merge-patch+json");
         await HasPodsAsync(api, 7);
+
+        // Only Compact needs root. Older releases of etcd let everybody call it.
+        long counted = long.Parse((string)counter["metadata"]!["resourceVersion"]!);
+        if (!Store.IsEtcd)
+        {
+            await Scenario.UntilAsync("a compaction is refused", () => Task.FromResult(_apiServer!.LinesWith(Denied).Length > 0));
+            Assert.All(_apiServer!.LinesWith(Denied), line => Assert.Contains("compact", line, StringComparison.OrdinalIgnoreCase));
+            Assert.False(await store.IsCompactedAsync(counted));
+        }
+
+        await store.ChangeAsync(new AuthUserGrantRoleRequest { User = KubeadmFiles.User, Role = "root" });
+        await Scenario.UntilAsync("the store is compacted", () => store.IsCompactedAsync(counted));
         await Scenario.UntilAsync("an old page is compacted", async () =>
             (await api.AskAsync($"GET {Pods}?limit=1&continue={oldPage}")).Status == HttpStatusCode.Gone);
         await api.JsonAsync($"DELETE {Deployments}/web");
@@ -57,8 +73,8 @@ public sealed class KubernetesTests : RealProgramTest
     public async Task The_API_server_lists_nothing_again_when_a_shard_splits()
     {
         string apiServer = Scenario.CondaProgram("kube-apiserver", "kubernetes-server");
-        Store store = await Store.StartAsync(Scenario);
-        using HttpClient api = StartApiServer(apiServer, store);
+        var (store, tls) = await StartStoreAsync(onCompactKey: Permission.Types.Type.Read);
+        using HttpClient api = StartApiServer(apiServer, store, tls, compactEvery: "0");
         await Scenario.UntilAsync("the API server is ready", () => api.IsOkAsync("GET /readyz"));
         await Scenario.UntilAsync("the default namespace is there", () => api.IsOkAsync("GET /api/v1/namespaces/default"));
         JsonNode counter = await api.JsonAsync($"POST {ConfigMaps}", """{"metadata":{"name":"counter"},"data":{"n":"0"}}""");
@@ -72,6 +88,17 @@ public sealed class KubernetesTests : RealProgramTest
         await api.JsonAsync($"GET {Pods}"); // A cache that has seen no event must still learn how far the store has come.
         Assert.NotEmpty(before);
         Assert.Subset((await CacheFillsAsync(api)).ToHashSet(), before.ToHashSet());
+        Assert.Empty(_apiServer!.LinesWith(Denied));
+    }
+
+    /// <param name="onCompactKey">API servers agree on compactions through this key, and follow it also if they do not compact.</param>
+    private async Task<(Store Store, KubeadmFiles Tls)> StartStoreAsync(Permission.Types.Type onCompactKey)
+    {
+        KubeadmFiles tls = await KubeadmFiles.MakeAsync(Scenario);
+        Store store = await Store.StartAsync(Scenario, tls);
+        Permission compactKey = new() { PermType = onCompactKey, Key = EtcdClient.Bytes("compact_rev_key") };
+        await store.EnableAuthAsync(KubeadmFiles.User, password: null, Store.Below("/registry"), compactKey);
+        return (store, tls);
     }
 
     /// <summary>For each kind of object: how often the API server has listed it to fill its cache.</summary>
@@ -126,7 +153,7 @@ public sealed class KubernetesTests : RealProgramTest
 
     private static int CountOf(JsonNode counter) => int.Parse((string)counter["data"]!["n"]!);
 
-    private HttpClient StartApiServer(string program, Store store)
+    private HttpClient StartApiServer(string program, Store store, KubeadmFiles tls, string compactEvery)
     {
         using RSA key = RSA.Create(2048);
         CertificateRequest request = new("CN=kubernetes", key, HashAlgorithmName.SHA256, RSASignaturePadding.Pkcs1);
@@ -135,9 +162,9 @@ public sealed class KubernetesTests : RealProgramTest
         request.CertificateExtensions.Add(names.Build());
         using X509Certificate2 certificate = request.CreateSelfSigned(DateTimeOffset.UtcNow.AddDays(-1), DateTimeOffset.UtcNow.AddDays(1));
         string keyFile = Scenario.Write("server.key", key.ExportRSAPrivateKeyPem());
-        Scenario.Start("kube-apiserver",
+        _apiServer = Scenario.Start("kube-apiserver",
         [
-            program, $"--etcd-servers={string.Join(',', store.Urls)}", "--etcd-compaction-interval=10s",
+            program, $"--etcd-servers={string.Join(',', store.Urls)}", $"--etcd-compaction-interval={compactEvery}", .. tls.ApiServerOptions,
             "--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", $"--secure-port={_port}",
             $"--tls-cert-file={Scenario.Write("server.crt", certificate.ExportCertificatePem())}", $"--tls-private-key-file={keyFile}",
             $"--token-auth-file={Scenario.Write("tokens.csv", $"{_token},admin,1,system:masters")}", "--authorization-mode=RBAC",

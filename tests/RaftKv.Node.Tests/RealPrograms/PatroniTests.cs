@@ -4,6 +4,7 @@ using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.RealPrograms;
 
+/// <summary>Patroni logs in with a password, and has rights on the keys of its cluster only.</summary>
 public sealed class PatroniTests : RealProgramTest
 {
     private const string DebianVersions = "/usr/lib/postgresql";
@@ -12,6 +13,7 @@ public sealed class PatroniTests : RealProgramTest
     private static readonly string? s_user = Environment.IsPrivilegedProcess ? "nobody" : null;
 
     private readonly List<Server> _servers = [];
+    private readonly string _password = Guid.NewGuid().ToString("N");
     private string _programs = "";
 
     [Fact(Explicit = true)]
@@ -20,6 +22,7 @@ public sealed class PatroniTests : RealProgramTest
         string patroni = Prerequisites.Program("patroni", "patroni python3-etcd");
         _programs = FindPostgres();
         Store store = await Store.StartAsync(Scenario);
+        await store.EnableAuthAsync("patroni", _password, Store.Below("/service/shop"));
         if (s_user is not null) await RunAsync("chown", s_user, Scenario.DirectoryPath);
         Server first = Start(patroni, "pg1", store);
         await IsAsync(first, "primary");
@@ -101,6 +104,9 @@ public sealed class PatroniTests : RealProgramTest
             name: {{name}}
             etcd3:
               hosts: {{string.Join(',', store.Addresses)}}
+              username: patroni
+              password: "{{_password}}"
+              use_proxies: true # Otherwise it asks for the members before it logs in.
             restapi:
               listen: 127.0.0.1:{{api}}
               connect_address: 127.0.0.1:{{api}}

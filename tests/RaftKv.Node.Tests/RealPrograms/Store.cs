@@ -1,4 +1,7 @@
+using System.Net.Http.Headers;
+using System.Net.Security;
 using System.Text.Json.Nodes;
+using Google.Protobuf;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Tests.Etcd;
 using RaftKv.Node.Tests.Support;
@@ -10,13 +13,17 @@ internal sealed class Store
 {
     private readonly Scenario _scenario;
     private readonly (Daemon Process, int Port)[] _members;
+    private readonly KubeadmFiles? _tls;
 
-    private Store(Scenario scenario, (Daemon, int)[] members) => (_scenario, _members) = (scenario, members);
+    /// <summary>Root's, once authentication is on. It beats the certificate.</summary>
+    private string? _token;
+
+    private Store(Scenario scenario, (Daemon, int)[] members, KubeadmFiles? tls) => (_scenario, _members, _tls) = (scenario, members, tls);
 
     /// <summary>HOST:PORT of each member, dead or alive.</summary>
     public string[] Addresses => [.. _members.Select(member => $"127.0.0.1:{member.Port}")];
 
-    public string[] Urls => [.. Addresses.Select(address => $"http://{address}")];
+    public string[] Urls => [.. _members.Select(member => UrlOf(member.Port, _tls))];
 
     public static bool IsEtcd => Environment.GetEnvironmentVariable("STORE") switch
     {
@@ -27,20 +34,58 @@ internal sealed class Store
 
     private static string Shards => Environment.GetEnvironmentVariable("SHARDS") is { Length: > 0 } shards ? shards : "1";
 
-    public static async Task<Store> StartAsync(Scenario scenario)
+    /// <param name="tls">Of the client ports. Null: they speak plain text.</param>
+    public static async Task<Store> StartAsync(Scenario scenario, KubeadmFiles? tls = null)
     {
-        Func<Member, Member[], string[]> command = IsEtcd ? EtcdCommand : RaftKvCommand;
+        Func<Member, Member[], KubeadmFiles?, string[]> command = IsEtcd ? EtcdCommand : RaftKvCommand;
         Member[] all = [.. Enumerable.Range(1, 3).Select(i => new Member($"n{i}", FreePorts.Next(), FreePorts.Next()))];
-        Store store = new(scenario, [.. all.Select(member => (scenario.Start(member.Name, command(member, all)), member.ClientPort))]);
+        Store store = new(scenario, [.. all.Select(member => (scenario.Start(member.Name, command(member, all, tls)), member.ClientPort))], tls);
         await store.ServesAsync();
         return store;
+    }
+
+    /// <summary>The right to read and write the keys below <c>folder/</c>.</summary>
+    public static Permission Below(string folder) =>
+        new() { PermType = Permission.Types.Type.Readwrite, Key = EtcdClient.Bytes(folder + "/"), RangeEnd = EtcdClient.Bytes(folder + "0") };
+
+    /// <summary>Turns authentication on, with root and one user who has just these rights.</summary>
+    /// <param name="password">Null: the user comes with a certificate.</param>
+    public async Task EnableAuthAsync(string user, string? password, params Permission[] rights)
+    {
+        AuthenticateRequest root = new() { Name = "root", Password = Guid.NewGuid().ToString("N") };
+        await ChangeAsync(
+        [
+            new AuthUserAddRequest { Name = root.Name, Password = root.Password },
+            new AuthUserGrantRoleRequest { User = root.Name, Role = "root" },
+            new AuthUserAddRequest { Name = user, Password = password ?? "", Options = new() { NoPassword = password is null } },
+            new AuthRoleAddRequest { Name = user },
+            .. rights.Select(right => new AuthRoleGrantPermissionRequest { Name = user, Perm = right }),
+            new AuthUserGrantRoleRequest { User = user, Role = user },
+            new AuthEnableRequest(),
+        ]);
+        using EtcdClient client = LivingClient();
+        _token = (await client.CallAsync<AuthenticateRequest, AuthenticateResponse>("Auth", "Authenticate", root)).Token;
+    }
+
+    /// <summary>Sends calls of the Auth service, which must succeed.</summary>
+    public async Task ChangeAsync(params IMessage[] changes)
+    {
+        using EtcdClient client = LivingClient();
+        foreach (IMessage change in changes) Assert.Equal("{ }", await client.CallAsync(change));
+    }
+
+    public async Task<bool> IsCompactedAsync(long revision)
+    {
+        using EtcdClient client = LivingClient();
+        string answer = await client.CallAsync(new RangeRequest { Key = EtcdClient.Bytes("any"), Revision = revision });
+        return answer.EndsWith("has been compacted", StringComparison.Ordinal);
     }
 
     /// <summary>Splits shard 1, which may be the only one. etcd has nothing to split, and shows what a program does without it.</summary>
     public async Task SplitAsync()
     {
         if (IsEtcd) return;
-        using HttpClient admin = new(new SocketsHttpHandler { UseProxy = false }) { BaseAddress = new Uri(Urls[0]) };
+        using HttpClient admin = AdminClient();
         JsonNode split = await admin.JsonAsync("POST /v1/admin/shards/1/split", """{"confirm":true}""");
         await _scenario.UntilAsync("a shard has split", async () =>
             (string?)(await admin.JsonAsync($"GET /v1/admin/operations/{split["id"]}"))["state"] == "done");
@@ -59,9 +104,10 @@ internal sealed class Store
                 if (status.Leader == status.Header.MemberId) leader = process;
             }
 
-            if (!IsEtcd && await Client.GetJsonAsync(new Uri(Urls[0]), "/v1/admin/shards") is var all && all.GetProperty("shards").GetArrayLength() > 2)
+            using HttpClient admin = AdminClient();
+            if (!IsEtcd && (await admin.JsonAsync("GET /v1/admin/shards"))["shards"] is JsonArray { Count: > 2 } shards)
             {
-                string? sequencer = all.GetProperty("shards")[0].GetProperty("leader").GetString();
+                string? sequencer = (string?)shards[0]!["leader"];
                 leader = _members.Select(member => member.Process).FirstOrDefault(process => process.Name == sequencer);
             }
 
@@ -101,21 +147,32 @@ internal sealed class Store
 
     private EtcdClient LivingClient() => ClientOf(_members.First(member => !member.Process.WasKilled).Port);
 
-    private static EtcdClient ClientOf(int port) => new(new Uri($"http://127.0.0.1:{port}"));
+    private EtcdClient ClientOf(int port) => new(new Uri(UrlOf(port, _tls)), ClientTls()) { Token = _token };
 
-    private static string[] RaftKvCommand(Member member, Member[] all) =>
+    private HttpClient AdminClient() => new(new SocketsHttpHandler { UseProxy = false, SslOptions = ClientTls() })
+    {
+        BaseAddress = new Uri(Urls[0]),
+        DefaultRequestHeaders = { Authorization = _token is null ? null : new AuthenticationHeaderValue("Bearer", _token) },
+    };
+
+    private SslClientAuthenticationOptions ClientTls() => _tls?.ClientOptions() ?? new();
+
+    private static string UrlOf(int port, KubeadmFiles? tls) => $"{(tls is null ? "http" : "https")}://127.0.0.1:{port}";
+
+    private static string[] RaftKvCommand(Member member, Member[] all, KubeadmFiles? tls) =>
     [
         NodeUnderTest.Program, "--name", member.Name, "--data-dir", member.Name, "--initial-shards", Shards,
         "--listen-client", $"127.0.0.1:{member.ClientPort}", "--listen-peer", $"127.0.0.1:{member.PeerPort}",
-        "--initial-cluster", string.Join(',', all.Select(one => $"{one.Name}=127.0.0.1:{one.PeerPort}")),
+        "--initial-cluster", string.Join(',', all.Select(one => $"{one.Name}=127.0.0.1:{one.PeerPort}")), .. tls?.StoreOptions ?? [],
     ];
 
-    private static string[] EtcdCommand(Member member, Member[] all) =>
+    private static string[] EtcdCommand(Member member, Member[] all, KubeadmFiles? tls) =>
     [
         Prerequisites.Program("etcd", "etcd-server"), "--name", member.Name, "--data-dir", member.Name,
-        "--listen-client-urls", $"http://127.0.0.1:{member.ClientPort}", "--advertise-client-urls", $"http://127.0.0.1:{member.ClientPort}",
+        "--listen-client-urls", UrlOf(member.ClientPort, tls), "--advertise-client-urls", UrlOf(member.ClientPort, tls),
         "--listen-peer-urls", $"http://127.0.0.1:{member.PeerPort}", "--initial-advertise-peer-urls", $"http://127.0.0.1:{member.PeerPort}",
         "--initial-cluster", string.Join(',', all.Select(one => $"{one.Name}=http://127.0.0.1:{one.PeerPort}")),
+        $"--client-cert-auth={tls is not null}", .. tls?.StoreOptions ?? [],
     ];
 
     private sealed record Member(string Name, int ClientPort, int PeerPort);

@@ -1,0 +1,60 @@
+using System.Diagnostics;
+using System.Net.Security;
+using System.Security.Cryptography.X509Certificates;
+using RaftKv.Contracts.Tls;
+
+namespace RaftKv.Node.Tests.RealPrograms;
+
+/// <summary>The certificates that kubeadm makes for etcd's client port and for the API server.</summary>
+internal sealed class KubeadmFiles(string directory)
+{
+    /// <summary>The common name of the API server's certificate.</summary>
+    public const string User = "kube-apiserver-etcd-client";
+
+    public string[] StoreOptions =>
+        ["--cert-file", $"{directory}/etcd/server.crt", "--key-file", $"{directory}/etcd/server.key", "--trusted-ca-file", Authority];
+
+    public string[] ApiServerOptions => [$"--etcd-cafile={Authority}", $"--etcd-certfile={Client}.crt", $"--etcd-keyfile={Client}.key"];
+
+    private string Authority => $"{directory}/etcd/ca.crt";
+
+    private string Client => $"{directory}/apiserver-etcd-client";
+
+    public static async Task<KubeadmFiles> MakeAsync(Scenario scenario)
+    {
+        string kubeadm = Scenario.CondaProgram("kubeadm", "kubernetes-server");
+        string directory = Path.Combine(scenario.DirectoryPath, "pki");
+
+        // Without a version, kubeadm would ask the internet for the newest.
+        string configuration = scenario.Write("kubeadm.yml", $$"""
+            apiVersion: kubeadm.k8s.io/v1beta4
+            kind: InitConfiguration
+            localAPIEndpoint: { advertiseAddress: 192.0.2.1 }
+            nodeRegistration: { name: store, criSocket: "unix://{{directory}}/none.sock" }
+            ---
+            apiVersion: kubeadm.k8s.io/v1beta4
+            kind: ClusterConfiguration
+            kubernetesVersion: {{await RunAsync(kubeadm, "version", "--output=short")}}
+            certificatesDir: {{directory}}
+            """);
+        foreach (string phase in (string[])["etcd-ca", "etcd-server", "apiserver-etcd-client"])
+            await RunAsync(kubeadm, "init", "phase", "certs", phase, $"--config={configuration}");
+        return new KubeadmFiles(directory);
+    }
+
+    public SslClientAuthenticationOptions ClientOptions() => new()
+    {
+        CertificateChainPolicy = new TrustedAuthorities(PemFile.Read(Authority).Certificates(), Authority).NewPolicy(),
+        ClientCertificateContext =
+            SslStreamCertificateContext.Create(X509Certificate2.CreateFromPemFile($"{Client}.crt", $"{Client}.key"), null, offline: true),
+    };
+
+    private static async Task<string> RunAsync(string program, params string[] arguments)
+    {
+        using Process process = Process.Start(new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true })!;
+        string[] printed = await Task.WhenAll(process.StandardOutput.ReadToEndAsync(), process.StandardError.ReadToEndAsync());
+        await process.WaitForExitAsync();
+        Assert.True(process.ExitCode == 0, $"kubeadm {string.Join(' ', arguments)}: {printed[1]}");
+        return printed[0].Trim();
+    }
+}
