@@ -85,7 +85,7 @@ internal sealed class AuthDifferences(KnownUsers known, EtcdClient theirs, Func<
         _ when IsMalformed(call) => new("a stranger is refused before the request is read", refusal),
         WatchCreateRequest => new("a stranger is refused before a stream begins", refusal),
         TxnRequest or CompactionRequest or LeaseGrantRequest or LeaseRevokeRequest or LeaseKeepAliveRequest or LeaseTimeToLiveRequest or LeaseLeasesRequest =>
-            new("3.7: every call needs a user, also one that names no key", refusal),
+            new("every call needs a user, also one that names no key", refusal),
         _ => null,
     };
 
