@@ -1,4 +1,6 @@
 using System.Diagnostics;
+using System.Text.Json;
+using RaftKv.CommandLine;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
@@ -10,7 +12,7 @@ using RaftKv.Storage;
 
 namespace RaftKv.Node.Tests.Upgrade;
 
-/// <summary>What docs/operating/upgrade.md promises, with real nodes of the last release: <c>make upgrade-test</c>.</summary>
+/// <summary>What upgrade.md and tls.md of docs/operating promise, with real nodes of the last release: <c>make upgrade-test</c>.</summary>
 public sealed class UpgradeTests
 {
     private const string LastRelease = "d19a109"; // 1.1
@@ -112,6 +114,82 @@ public sealed class UpgradeTests
         await data.ExpectHistoryAndETagsAsync(n1);
         await data.ExpectLeaseToSpreadAndEndAsync(n2);
         await ExpectCallsOverShardsAsync(cluster);
+    }
+
+    /// <summary>The steps of "Move a running cluster to TLS", of which the first is the upgrade.</summary>
+    [Fact(Explicit = true)]
+    public async Task A_plain_cluster_of_the_last_release_moves_to_TLS_and_authentication_under_load()
+    {
+        string old = await BuildLastReleaseAsync();
+        await using TestCluster cluster = TestCluster.Make(3, shards: 2);
+        (NodeUnderTest[] nodes, NodeUnderTest n1) = (cluster.Nodes, cluster.Nodes[0]);
+        CertificateFolder certs = new(Path.Combine(cluster.DirectoryPath, "certs"));
+        certs.AddAuthority();
+        certs.IssueUser("root");
+        foreach (NodeUnderTest node in nodes) certs.IssueNode([node.Name], []);
+        foreach (NodeUnderTest node in nodes) node.Start(program: old);
+        await cluster.WaitReadyAsync();
+        await n1.ControlledAsync();
+        using NodeClients plain = new(nodes), stranger = new(nodes, RawSocket.Tls(certs.AuthorityPath));
+        using NodeClients root = new(nodes, RawSocket.Tls(certs.AuthorityPath, certs.PathOf("root")));
+        using NodeClients alice = new(nodes, RawSocket.Tls(certs.AuthorityPath), "alice:secret");
+        await using SteadyClients load = new(nodes, plain.At);
+        await using (EtcdTraffic traffic = await EtcdTraffic.StartAsync(nodes, compacts: false))
+        {
+            await load.MoreAsync();
+            await RestartAllAsync("--allow-insecure", "plain-clients,plain-peers,anonymous");
+            await traffic.MoreAsync(10);
+            await traffic.CheckAsync();
+        }
+
+        await load.UseAsync(alice.At);
+        plain.Dispose();
+        await UntilAllAsync("no client speaks plain text", security => security.GetProperty("clients").GetProperty("plainConnections").GetInt32() == 0);
+
+        await root.DoAsync(n1, "POST /v1/admin/roles", """{"role":"app"}""");
+        await root.DoAsync(n1, "POST /v1/admin/roles/app/grant", """{"access":"readwrite","prefix":"app/"}""");
+        foreach ((string user, string role, string password) in (List<(string, string, string)>)[("alice", "app", "secret"), ("root", "root", "other")])
+        {
+            await root.DoAsync(n1, "POST /v1/admin/users", $$"""{"name":"{{user}}","password":"{{password}}"}""");
+            await root.DoAsync(n1, $"POST /v1/admin/users/{user}/grant", $$"""{"role":"{{role}}"}""");
+        }
+
+        await root.DoAsync(n1, "PATCH /v1/admin/auth", """{"enabled":true}""");
+        foreach (NodeUnderTest node in nodes) Assert.Equal(401, (await stranger.AskAsync(node, "GET /v1/kv/app/0-1")).Status);
+        await load.MoreAsync();
+
+        await RestartAllAsync();
+        await UntilAllAsync("the key is called exposed", security => $"{security.GetProperty("alarms")}".Contains("key-exposed", StringComparison.Ordinal));
+        await root.DoAsync(n1, "POST /v1/admin/auth/rotate-key");
+        await UntilAllAsync("no alarm is left", security => security.GetProperty("alarms").GetArrayLength() == 0);
+        await load.CheckAsync();
+        foreach (NodeUnderTest node in nodes)
+        {
+            Assert.Equal(400, (await RawHttp.OnceAsync(node.ClientPort, "GET", "/v1/kv/app/0-1")).Status);
+            Assert.Equal(401, (await stranger.AskAsync(node, "GET /v1/kv/app/0-1")).Status);
+            Assert.Equal(403, (await alice.AskAsync(node, "GET /v1/kv/other")).Status);
+            Assert.DoesNotContain("http://", $"{await root.DoAsync(node, "GET /v1/nodes")}", StringComparison.Ordinal);
+        }
+
+        async Task RestartAllAsync(params string[] options)
+        {
+            foreach (NodeUnderTest node in nodes)
+            {
+                await load.ExcuseAsync(node, async () =>
+                {
+                    await node.TerminateAsync();
+                    node.Start(arguments: [.. node.Arguments, "--tls-dir", certs.PathOf(node.Name), .. options]);
+                    await Wait.UntilAsync($"{node.Name} is ready", async () => (await stranger.AskAsync(node, "GET /readyz")).Status == 200, () => node.Output);
+                });
+            }
+        }
+
+        async Task UntilAllAsync(string what, Func<JsonElement, bool> holds)
+        {
+            JsonElement security = default;
+            foreach (NodeUnderTest node in nodes)
+                await Wait.UntilAsync(what, async () => holds(security = (await root.DoAsync(node, "GET /v1/status")).GetProperty("security")), () => $"{security}");
+        }
     }
 
     /// <summary>One shard adopts by its first split, several by the setting.</summary>
