@@ -479,6 +479,9 @@ public enum Mutant
     /// <summary>A range at a past revision is served by replicas that have not applied an answered compaction.</summary>
     PastReadMissesCompaction,
 
+    /// <summary>The feed of all shards reads no more after wrong-shard, as if its watchers had moved on.</summary>
+    FeedEndsAtAnySplit,
+
     /// <summary>A change of rights is applied although another one has come since it was decided.</summary>
     AccessChangeOnOldStateApplied,
 

@@ -83,10 +83,24 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
         {
             if (number != _reads) return;
             if (chunk is not null) OnChunk(error, chunk, waits);
-            else if (error == ErrorCode.WrongShard && !hub.Map.Current.ByHash(shard.Start).Range.Contains(shard)) OnSplit();
-            else if (waits) Read(waits: false);
-            else OnUnconfirmed(error!, number);
+            else OnFailure(error!, number, waits);
         });
+    }
+
+    /// <summary>A read of all shards ends with wrong-shard too, if one splits at its deadline. Watchers stay then, and need the next read.</summary>
+    private void OnFailure(ErrorCode error, long number, bool hasWaited)
+    {
+        if (error == ErrorCode.WrongShard && !hub.Map.Current.ByHash(shard.Start).Range.Contains(shard))
+        {
+            OnSplit();
+#if MUTANTS
+            if (Raft.Mutants.On(Raft.Mutant.FeedEndsAtAnySplit)) return;
+#endif
+        }
+
+        if (_watchers.IsEmpty) return;
+        if (hasWaited) Read(waits: false);
+        else OnUnconfirmed(error, number);
     }
 
     private void OnChunk(ErrorCode? error, ChangesChunk chunk, bool hasWaited)

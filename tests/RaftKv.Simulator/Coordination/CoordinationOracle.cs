@@ -35,8 +35,8 @@ internal sealed class CoordinationOracle
     /// <summary>The key that only the lock's holder may write.</summary>
     public ByteString Guarded { get; }
 
-    /// <summary>Clients that still wait for a lease to end, or for a watch to catch up.</summary>
-    public int Unsettled { get; set; }
+    /// <summary>Clients that still wait for a lease to end, or for a watch to catch up. Each says for what.</summary>
+    public List<object> Unsettled { get; } = [];
 
     public CoordinationCounts Counts { get; private set; }
 

@@ -26,6 +26,8 @@ internal sealed class LeaseClient(World world, CoordinationOracle oracle, SplitM
 
     public void Start() => world.After(random.Below(300_000), Grant);
 
+    public override string ToString() => $"lease {_lease.Id:x} still has {_keys.Count} keys";
+
     private void Grant()
     {
         if (world.IsQuiet) return;
@@ -51,7 +53,7 @@ internal sealed class LeaseClient(World world, CoordinationOracle oracle, SplitM
         SimCall.SendNew(world, random, new KvRequest(KvOperation.EtcdTxn, default, puts.ToByteArray()), hash, attached =>
         {
             if (attached.Error is not null) _keys.Clear();
-            oracle.Unsettled++;
+            oracle.Unsettled.Add(this);
             Later();
         });
     }
@@ -81,7 +83,7 @@ internal sealed class LeaseClient(World world, CoordinationOracle oracle, SplitM
 
     private void End()
     {
-        oracle.Unsettled--;
+        oracle.Unsettled.Remove(this);
         Start();
     }
 

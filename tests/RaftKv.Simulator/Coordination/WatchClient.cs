@@ -21,16 +21,19 @@ internal sealed class WatchClient(World world, CoordinationOracle oracle, SplitM
 
     public void Start()
     {
-        oracle.Unsettled++;
+        oracle.Unsettled.Add(this);
         Step();
     }
+
+    public override string ToString() =>
+        $"at {_link?.Node.Name}, {string.Join(", ", _watches.Where(watch => !(watch.Last >= watch.Goal)).Select(watch => $"watch {watch.Id} is at {watch.Last} of {watch.Goal}"))}";
 
     private void Step()
     {
         if (world.IsQuiet && _watches.TrueForAll(watch => watch.Last >= watch.Goal))
         {
             Disconnect();
-            oracle.Unsettled--;
+            oracle.Unsettled.Remove(this);
             return;
         }
 
