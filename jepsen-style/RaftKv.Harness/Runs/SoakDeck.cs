@@ -35,7 +35,9 @@ internal sealed class SoakDeck(int seed, double seconds, IReadOnlyList<Fault> fa
         {
             Random random = new(Seeds.Of(seed, number));
             string workload = workloads[(number - 1) % workloads.Length];
-            int nodes = random.Next(3) == 0 ? ManyNodes : FewNodes;
+
+            // A card that needs many nodes would otherwise wait for luck, and come less often than the others.
+            int nodes = random.Next(4) == 0 || _deck.FirstOrDefault()?.UnfitFor(FewNodes) is not null ? ManyNodes : FewNodes;
             RunPlan plan = new(
                 workload, nodes, Shards: random.Next(1, MostShards + 1), Faults: [.. Deal(random.Next(LeastFaults, MostFaults + 1), nodes)], Seconds: seconds, Rate: s_rates[random.Next(s_rates.Length)],
                 Concurrency: random.Next(5, 31), Seed: random.Next(1, 1_000_000), NodeOptions: random.Next(3) == 0 ? [.. s_smallLogs] : [],
