@@ -57,6 +57,22 @@ public sealed class WatchHubTests : IDisposable
     }
 
     [Fact]
+    public void A_feed_of_all_shards_reads_on_when_a_split_has_failed_its_read()
+    {
+        _hub = NewHub(s_options, new LiveMap(ShardMap.Initial(["n1"], 2, 1, false)) { Since = 0 });
+        WatchStream stream = Watch(s_all);
+        for (int failures = 0; failures < 2; failures++)
+        {
+            Action<KvResponse> onAnswer = Assert.Single(_reads).OnAnswer;
+            _reads.Clear();
+            onAnswer(KvResponse.Fail(ErrorCode.WrongShard, "the shard has split"));
+        }
+
+        _shard.Put("a");
+        Assert.Equal(1UL, Assert.Single(Drain(stream)).Revision);
+    }
+
+    [Fact]
     public void A_feed_reads_only_the_watched_prefixes_until_single_keys_are_watched_too()
     {
         WatchStream[] streams = [Watch(Below("k/a/")), Watch(Below("k/c/")), Watch(Below("k/a/x"))];
@@ -246,8 +262,8 @@ public sealed class WatchHubTests : IDisposable
         return quiet;
     }
 
-    private WatchHub NewHub(WatchOptions options) => new(
-        options, new LiveMap(ShardMap.Initial(["n1"], 1, 1, false)),
+    private WatchHub NewHub(WatchOptions options, LiveMap? map = null) => new(
+        options, map ?? new LiveMap(ShardMap.Initial(["n1"], 1, 1, false)),
         (request, _, _, then) => _reads.Add((AsReceived(request.Encode()), then)), _paused.Enqueue);
 
     private ChangesRequest AsReceived(byte[] encoded) =>
