@@ -4,7 +4,10 @@ namespace RaftKv.Node.Security;
 /// Counts the failed logins of each name at each address, and slows down further ones. No account is ever locked, or anybody could lock
 /// root out. Times are µs. Not thread-safe.
 /// </summary>
-/// <remarks>Each entry has cost a hash within the last minute. One thread hashes, so there are some hundreds at most.</remarks>
+/// <remarks>
+/// Each entry has cost a hash within the last minute, or is of a user who has logged in. One thread hashes, so invented names make some
+/// hundreds at most.
+/// </remarks>
 internal sealed class LoginThrottle
 {
     private const int FreeFailures = 5;
@@ -25,7 +28,7 @@ internal sealed class LoginThrottle
     }
 
     /// <summary>An attempt slows down others from when it waits to be hashed, so that many at once gain nothing.</summary>
-    public void OnQueued(long now, string address, string name)
+    public void OnTried(long now, string address, string name)
     {
         Attempts attempts = AttemptsOf(address, name);
         (attempts.Count, attempts.NextAt) = (attempts.Count + 1, now + PauseMicros);

@@ -56,16 +56,18 @@ internal sealed class Passwords : IDisposable
             long now = BootClock.NowMicros;
             if (!_throttle.TryBegin(now, address, name))
                 throw new AccessRefusedException(ErrorCode.RateLimited, AccessRefusal.Other, "too many logins under this name have failed; one a second is tried");
-            if (mayBeRight && _right.TryGetValue(user!.Id, out byte[]? right) && CryptographicOperations.FixedTimeEquals(right, digest))
+            byte[]? right = mayBeRight ? _right.GetValueOrDefault(user!.Id) : null;
+            if (right is not null && CryptographicOperations.FixedTimeEquals(right, digest))
             {
                 _throttle.OnSucceeded(address, name, wasHashed: false);
                 return Task.FromResult(true);
             }
 
             if (_checking.TryGetValue(id, out Task<bool>? same)) return same;
-            Task<bool> check = _checking[id] = Enqueue(address, Check);
-            _throttle.OnQueued(now, address, name);
-            return check;
+
+            // Where the right password is remembered, even a refusal for lack of room tells that this one is wrong.
+            if (right is not null || HasRoom(address)) _throttle.OnTried(now, address, name);
+            return _checking[id] = Enqueue(address, Check);
         }
 
         bool Check()
@@ -97,9 +99,11 @@ internal sealed class Passwords : IDisposable
     public void Dispose() => _queue.CompleteAdding();
 
     /// <summary>Under the lock. An address gets a place only while it has fewer than are free, so a few addresses cannot take them all.</summary>
+    private bool HasRoom(string address) => _waitingAddresses.Count(one => one == address) < MaxWaiting - _waitingAddresses.Count;
+
     private Task<T> Enqueue<T>(string address, Func<T> work)
     {
-        if (_waitingAddresses.Count(one => one == address) >= MaxWaiting - _waitingAddresses.Count)
+        if (!HasRoom(address))
             throw new AccessRefusedException(ErrorCode.RateLimited, AccessRefusal.Other, $"{_waitingAddresses.Count} passwords wait to be hashed");
         if (_thread is null) (_thread = FatalError.GuardedThread("PASSWORDS", Run)).Start();
         TaskCompletionSource<T> done = new(TaskCreationOptions.RunContinuationsAsynchronously);

@@ -38,6 +38,25 @@ public sealed class PasswordTests
     }
 
     [Fact]
+    public async Task A_full_queue_gives_no_free_guesses_at_a_remembered_password()
+    {
+        using Passwords passwords = new();
+        UserRecord alice = new(1, "alice") { PasswordHash = s_hash };
+        Assert.True(await passwords.IsRightAsync(alice.Name, alice, "right", Address));
+        List<string?> refusals = [];
+        for (int guess = 0, junk = 0; guess < 6; guess++)
+        {
+            while (RefusalOf($"junk-{junk++}", null, "x") is null) continue;
+            refusals.Add(RefusalOf(alice.Name, alice, $"guess-{guess}"));
+        }
+
+        Assert.Contains(refusals, refusal => refusal?.StartsWith("too many logins", StringComparison.Ordinal) == true);
+
+        string? RefusalOf(string name, UserRecord? user, string password) =>
+            Record.Exception(() => { _ = passwords.IsRightAsync(name, user, password, Address); })?.Message;
+    }
+
+    [Fact]
     public void Failures_slow_down_only_their_name_at_their_address_and_are_forgotten_after_a_minute()
     {
         LoginThrottle throttle = new();
@@ -54,7 +73,7 @@ public sealed class PasswordTests
         void Fail(string name)
         {
             Assert.True(throttle.TryBegin(0, Address, name));
-            throttle.OnQueued(0, Address, name);
+            throttle.OnTried(0, Address, name);
             throttle.OnFailed(0, Address, name);
         }
     }
