@@ -107,8 +107,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         NodeMachines machines = new(stores, _shardMachines);
         _host = MultiRaftHost.Start(hostOptions, node.Recovered, node.Log, machines, _links, BootClock.NowMicros);
         Front front = new(FrontOptionsOf(options, identity, bootId), node.Map, _host.Worker, _links);
-        AccessState? savedRights = directory.ReadAccess();
-        bool isBeforeUsers = savedRights is null && node.State.Version < ClusterState.BudgetVersion;
+        bool isBeforeUsers = !directory.HasAccess && node.State.Version < ClusterState.BudgetVersion;
         AgentOptions agentOptions = new(node.Own, bootId)
         {
             Pace = options.Pace,
@@ -116,7 +115,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
             WallClock = TimeProvider.System,
             Initial = node.Initial,
             OnState = OnState,
-            Access = isBeforeUsers ? AccessState.Empty : savedRights,
+            Access = isBeforeUsers ? AccessState.Empty : directory.ReadAccess(),
             OnAccess = state => _security!.OnState(state),
         };
         ClusterAgent agent = new(agentOptions, node.State, front, _host.Worker, machines, _links);

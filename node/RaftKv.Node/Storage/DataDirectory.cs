@@ -34,6 +34,9 @@ internal sealed class DataDirectory : IDisposable
     /// <summary>Whether this disk came by --join.</summary>
     public bool IsJoined => File.Exists(_layout.Joined);
 
+    /// <summary>Whether there is a copy of the rights, whole or damaged.</summary>
+    public bool HasAccess => File.Exists(_layout.Access);
+
     /// <summary>Whether a node has begun to live in <paramref name="path"/>.</summary>
     public static bool IsInhabited(string path) => new NodeLayout(path).IsInhabited;
 
@@ -72,7 +75,7 @@ internal sealed class DataDirectory : IDisposable
     /// <summary>Call this before the disk gets its identity. It durably clears what an earlier disk has left here.</summary>
     public void BeginDisk(bool isJoined)
     {
-        string[] left = Array.FindAll([_layout.Joined, _layout.Cluster, _layout.Peers, _layout.ListenedAt, _layout.Denied], File.Exists);
+        string[] left = Array.FindAll([_layout.Joined, _layout.Cluster, _layout.Access, _layout.Peers, _layout.ListenedAt, _layout.Denied], File.Exists);
         Array.ForEach(left, File.Delete);
         if (isJoined) Replace(_layout.Joined, []);
         else if (left.Length > 0) PosixDisk.SyncDirectory(Path);
@@ -119,7 +122,7 @@ internal sealed class DataDirectory : IDisposable
     {
         try
         {
-            return File.Exists(_layout.Access) ? AccessCodec.FromFile(File.ReadAllBytes(_layout.Access)) : null;
+            return HasAccess ? AccessCodec.FromFile(File.ReadAllBytes(_layout.Access)) : null;
         }
         catch (MalformedException)
         {
