@@ -73,6 +73,15 @@ public sealed class WatchHubTests : IDisposable
     }
 
     [Fact]
+    public void A_watcher_of_one_key_with_a_head_from_before_the_first_split_does_not_stand_for_all_shards()
+    {
+        _hub = NewHub(s_options, new LiveMap(ShardMap.Initial(["n1"], 2, 1, false)) { Since = 0 });
+        WatchStream stream = Watch(One("a"));
+        stream.Add(1, s_all, 1, Head);
+        Assert.Equal([false, true], stream.Shards.Select(keys => keys.Hashes.IsFull));
+    }
+
+    [Fact]
     public void A_feed_reads_only_the_watched_prefixes_until_single_keys_are_watched_too()
     {
         WatchStream[] streams = [Watch(Below("k/a/")), Watch(Below("k/c/")), Watch(Below("k/a/x"))];
