@@ -3,6 +3,7 @@ using RaftKv.Bench;
 using RaftKv.Bench.Meters;
 using RaftKv.Client;
 using RaftKv.Shardctl.Bench.Profile;
+using RaftKv.Shardctl.Security;
 
 namespace RaftKv.Shardctl.Bench;
 
@@ -36,12 +37,12 @@ internal static class BenchProfileVerb
         GlobalOptions.Refuse(result, "profile", GlobalOptions.Endpoints, GlobalOptions.Output);
         LoadPlan plan = PlanOf(result);
         string playground = result.GetValue(s_dataDirectory)!;
-        using NodeClient client = new(plan.RequestTimeout, plan.Tls);
+        using NodeClient client = ClusterAccess.Of(result).NewNodeClient(plan.RequestTimeout);
         ProfileTarget target = await ProfileTarget.FindAsync(playground, client, cancellation);
         if (Perf.Program.WhyMissing() is { } why) throw new CommandException(ExitCode.Usage, why);
         string directory = BenchVerb.OutputDirectory(result, s_out)!;
         bool isSpread = result.GetValue(s_spread);
-        plan = isSpread ? plan with { Endpoints = target.Nodes } : target.Aim(plan);
+        plan = await BenchVerb.LoginAsync(isSpread ? plan with { Endpoints = target.Nodes } : target.Aim(plan), result, cancellation);
         RaftKvMeter meter = new(client, target.Nodes);
         ProfileResult profile = await screen.WithSpinnerAsync(
             "starting", say => new ProfileRun(target, meter, new StepProgress(screen, say), cancellation).RunAsync(plan));

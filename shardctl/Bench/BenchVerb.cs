@@ -51,6 +51,7 @@ internal static class BenchVerb
         IServerMeter meter = MeterOf(result, plan, nodes);
         try
         {
+            plan = await LoginAsync(plan, result, cancellation);
             LoadResult load = await screen.WithSpinnerAsync("starting", say => LoadRun.RunAsync(plan, meter, null, say, cancellation));
             LoadOutput output = LoadOutput.Of(plan, load);
             if (isJson) screen.Line(OutputJson.Write(output, OutputJson.OfCluster.LoadOutput));
@@ -87,6 +88,27 @@ internal static class BenchVerb
             FillsFirst = result.GetValue(s_fill),
             HasIdempotencyKeys = result.GetValue(s_idempotencyKeys),
         };
+    }
+
+    /// <summary>A password is traded for a token, by etcd's API, which both systems have. Throws <see cref="LoadException"/>.</summary>
+    internal static async Task<LoadPlan> LoginAsync(LoadPlan plan, ParseResult result, CancellationToken cancellation)
+    {
+        Login? login = Invocation.Of(result).Login;
+        if (login?.User is not { } user) return plan with { Token = login?.Secret.Trim() };
+        plan.Check();
+        using EtcdAuth auth = new(plan.Endpoints[0], plan.Tls, plan.RequestTimeout, cancellation);
+        try
+        {
+            return plan with { Token = await auth.LoginAsync(user, login.Secret) };
+        }
+        catch (LoadException off) when (off.Message.Contains("authentication is not enabled", StringComparison.Ordinal))
+        {
+            return plan;
+        }
+        catch (LoadException refused) when (refused.Message.Contains("authentication failed", StringComparison.Ordinal))
+        {
+            throw new CommandException(ExitCode.Denied, refused.Message);
+        }
     }
 
     private static LoadProtocol ProtocolOf(ParseResult result) => (result.GetValue(s_target), result.GetValue(s_protocol)) switch

@@ -47,6 +47,17 @@ public sealed partial class UserVerbTests(GuardedNode node) : IClassFixture<Guar
     }
 
     [Fact]
+    public async Task A_load_runs_as_its_user()
+    {
+        const string Load = "bench --clients 2 --keys 9 --seconds 0.3 --warm-up 0";
+        await node.RootAsync("role grant app --readwrite bench-");
+        foreach (string protocol in (string[])["--protocol http1", "--protocol http2", "--target etcd"])
+            Assert.Contains("no request failed", (await AliceAsync($"{Load} {protocol}")).Out, StringComparison.Ordinal);
+        Shardctl.Complained(await node.RunAsAsync("bare", $"{Load} --user alice", "wrong"), ExitCode.Denied, "authentication failed");
+        await node.RootAsync("role revoke app --readwrite bench-");
+    }
+
+    [Fact]
     public async Task A_user_is_changed_member_by_member()
     {
         await node.RootAsync("user add b/é --no-password --audit");

@@ -35,7 +35,7 @@ internal sealed class GrpcConnection(ClientEndpoint server, int windowBytes = Gr
         catch (Exception failure) when (IsOfWire(failure))
         {
             end.ThrowIfCancellationRequested();
-            throw new LoadException($"{path} at {server} failed: {failure.Message}");
+            throw new LoadException($"{path} at {server} failed: {failure.Message}", isUnreachable: failure is HttpRequestException { StatusCode: null });
         }
     }
 
