@@ -19,7 +19,7 @@ internal static class Outcomes
     /// <summary>For a watch, a lease or a lock.</summary>
     public static CommandException Failure(RaftKvException failure, string verb, IReadOnlyList<ClientEndpoint> endpoints) => failure switch
     {
-        WatchEndedException => new(ExitCode.Error, failure.Message),
+        WatchEndedException => new(failure.Error.Code == ErrorCode.PermissionDenied.Code ? ExitCode.Denied : ExitCode.Error, failure.Message),
         { Outcome: RequestOutcome.Unknown } =>
             new(ExitCode.OutcomeUnknown, $"{verb}: outcome unknown ({failure.Error}); you may repeat it"),
         _ when failure.Error.Code == ErrorCode.NoSuchRoute.Code =>

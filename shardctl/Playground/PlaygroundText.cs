@@ -30,9 +30,12 @@ internal sealed class PlaygroundText(Screen screen, PlaygroundSettings settings,
         if (settings.Secure)
         {
             Command($"export {ClusterAccess.DirectoryVariable}={ShellWord.Quote(root)}");
+            Command($"export PATH={ShellWord.Quote(Path.TrimEndingDirectorySeparator(AppContext.BaseDirectory))}:\"$PATH\"");
             screen.Line();
-            screen.Line("Authentication is on, and that certificate makes you root. To add a user with a password:");
+            screen.Line("Authentication is on, and that certificate makes you root. To add a user with a password, and to be that user:");
             Command("shardctl user add alice; shardctl role add app --readwrite app/; shardctl user grant alice app");
+            Command("shardctl --user alice put app/a 1");
+            Command($"etcdctl --endpoints {up[0].Client} --cacert \"$T/ca.crt\" --user alice get app/a");
         }
 
         screen.Line();

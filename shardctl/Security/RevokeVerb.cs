@@ -20,7 +20,7 @@ internal static class RevokeVerb
         {
             var (title, keyId) = Identify(session.Line.GetValue(s_certificate)!);
             return session.Line.GetValue(s_undo)
-                ? session.ChangeAsync($"{title} is not revoked", users => users.RestoreCertificatesAsync(keyId))
+                ? session.ChangeAsync($"{title} is accepted from now on", users => users.RestoreCertificatesAsync(keyId))
                 : session.ChangeAsync(
                     $"{title} is revoked\nA renewal keeps the key, so its holder needs a new folder: remove the old one, and run 'cert user' or 'cert node'.",
                     users => users.RevokeCertificatesAsync(keyId));

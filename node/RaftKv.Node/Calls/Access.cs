@@ -183,6 +183,6 @@ internal sealed class Access(AccessCopy copy, bool allowsAnonymous, Audit audit)
         if (!state.Settings.IsEnabled) return null;
         return state.Users.TryGetValue(certificate.CommonName, out UserRecord? user)
             ? state.GrantsOf(user)
-            : throw new ApiException(ErrorCode.PermissionDenied, $"{certificate.Title} names no user");
+            : throw new ApiException(ErrorCode.PermissionDenied, $"there is no user with the name of {certificate.Title}");
     }
 }

@@ -175,7 +175,8 @@ public sealed partial class UserVerbTests(GuardedNode node) : IClassFixture<Guar
         }
 
         await node.RootAsync("role delete jobs");
-        Assert.Equal("permission-denied", (await Assert.ThrowsAsync<WatchEndedException>(() => ShardedNode.NextAsync(watch))).Error.Code);
+        WatchEndedException ended = await Assert.ThrowsAsync<WatchEndedException>(() => ShardedNode.NextAsync(watch));
+        Assert.Equal(("permission-denied", ExitCode.Denied), (ended.Error.Code, Outcomes.Failure(ended, "watch", options.Endpoints).ExitCode));
     }
 
     private static string Squeezed(string table) => Gaps().Replace(table, " ");
