@@ -78,12 +78,16 @@ public sealed class TlsTests
 
         NodeUnderTest[] nodes = [.. cluster.Nodes, joiner];
         await ChangeAsync(1, () => secure.Folder.AddAuthority());
+        int[] seen = [.. nodes.Select(node => node.Output.Length)];
         await ChangeAsync(2, () => secure.Folder.Names.ToList().ForEach(secure.Folder.Renew));
+        await Wait.UntilAsync("links with the new certificates", () => Task.FromResult(Since().All(lines => lines.Contains(" is up: protocol", StringComparison.Ordinal))));
         await ChangeAsync(3, () => secure.Folder.DropOldAuthorities());
-        Assert.Contains(nodes, node => node.Output.Contains("Closing connections of the peer port: the CA of the certificate", StringComparison.Ordinal));
+        Assert.All(Since(), lines => Assert.DoesNotContain(" is down: ", lines, StringComparison.Ordinal));
         await Task.WhenAll(load.MoreAsync(), byPassword.MoreAsync(), byToken.MoreAsync());
         Assert.DoesNotContain("Warning", (await RootAsync("status")).Out, StringComparison.Ordinal);
         Assert.Matches("(?s)'shardctl cert revoke DIR/n4'.*'shardctl auth rotate-key'", (await RootAsync("node remove n4")).Error);
+
+        IEnumerable<string> Since() => nodes.Zip(seen, (node, length) => node.Output[length..]);
 
         async Task<Shardctl.Ended> RootAsync(string line, string input = "")
         {
