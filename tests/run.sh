@@ -240,7 +240,7 @@ all_suites() {
 has_processes() { case $1 in RaftKv.Node.Tests | RaftKv.Harness.Tests | RaftKv.Bench.Tests | shardctl.Tests) true ;; *) false ;; esac; }
 
 # No test of these looks at a clock, so they can do with what others leave of the cores.
-only_computes() { [[ $1 =~ ^RaftKv\.(Checking|Contracts|Controller|Kv|Raft|RaftLog|Repository|Simulator)\.Tests$ ]]; }
+only_computes() { [[ $1 =~ ^RaftKv\.(Backup|Checking|Contracts|Controller|Kv|Raft|RaftLog|Repository|Simulator)\.Tests$ ]]; }
 
 run_some() {
   local name

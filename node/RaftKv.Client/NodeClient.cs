@@ -48,7 +48,7 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
     {
         try
         {
-            using HttpResponseMessage answer = await GetAsync(node, "readyz", proof: null, cancellation);
+            using HttpResponseMessage answer = await SendAsync(node, "readyz", body: null, proof: null, cancellation);
             return answer.IsSuccessStatusCode;
         }
         catch (NodeUnreachableException)
@@ -57,46 +57,56 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
         }
     }
 
+    /// <summary>For the routes whose bodies are bytes: a GET, or with a body a POST. Throws <see cref="NodeUnreachableException"/>.</summary>
+    /// <param name="path">Without the first slash.</param>
+    public Task<byte[]> ExchangeAsync(ClientEndpoint node, string path, byte[]? body, CancellationToken cancellation = default) =>
+        ExchangeAsync(node, path, body, isAlwaysExplained: true, cancellation);
+
     public void Dispose() => _http.Dispose();
 
     private async Task<T> AskAsync<T>(ClientEndpoint node, string path, JsonTypeInfo<T> type, CancellationToken cancellation)
         where T : class
     {
-        using HttpResponseMessage answer = await GetAsUserAsync(node, path, mayRenew: true, cancellation);
-        if (!answer.IsSuccessStatusCode)
-        {
-            ProblemDocument? problem = HttpAttempt.TryReadProblem(await answer.Content.ReadAsByteArrayAsync(cancellation));
-            bool isDenied = answer.StatusCode is HttpStatusCode.Unauthorized or HttpStatusCode.Forbidden;
-            bool isExplained = isDenied || answer.StatusCode is HttpStatusCode.BadRequest or HttpStatusCode.TooManyRequests;
-            string why = isExplained && problem?.Detail is { } detail ? detail : $"/{path} answers {(int)answer.StatusCode}";
-            throw new NodeUnreachableException(node, why, isListening: true) { IsDenied = isDenied, Code = problem?.Code };
-        }
-
+        byte[] answer = await ExchangeAsync(node, path, body: null, isAlwaysExplained: false, cancellation);
         try
         {
-            return JsonSerializer.Deserialize(await answer.Content.ReadAsByteArrayAsync(cancellation), type) ?? throw new JsonException("null");
+            return JsonSerializer.Deserialize(answer, type) ?? throw new JsonException("null");
         }
-        catch (Exception exception) when (exception is JsonException or HttpRequestException)
+        catch (JsonException)
         {
             throw new NodeUnreachableException(node, $"/{path} answers with something else than RaftKv would", isListening: true);
         }
     }
 
-    private async Task<HttpResponseMessage> GetAsUserAsync(ClientEndpoint node, string path, bool mayRenew, CancellationToken cancellation)
+    private async Task<byte[]> ExchangeAsync(ClientEndpoint node, string path, byte[]? body, bool isAlwaysExplained, CancellationToken cancellation)
+    {
+        using HttpResponseMessage answer = await SendAsUserAsync(node, path, body, mayRenew: true, cancellation);
+        byte[] content = await answer.Content.ReadAsByteArrayAsync(cancellation);
+        if (answer.IsSuccessStatusCode) return content;
+
+        ProblemDocument? problem = HttpAttempt.TryReadProblem(content);
+        bool isDenied = answer.StatusCode is HttpStatusCode.Unauthorized or HttpStatusCode.Forbidden;
+        bool isExplained = isAlwaysExplained || isDenied || answer.StatusCode is HttpStatusCode.BadRequest or HttpStatusCode.TooManyRequests;
+        string why = isExplained && problem?.Detail is { } detail ? detail : $"/{path} answers {(int)answer.StatusCode}";
+        throw new NodeUnreachableException(node, why, isListening: true) { IsDenied = isDenied, Code = problem?.Code };
+    }
+
+    private async Task<HttpResponseMessage> SendAsUserAsync(ClientEndpoint node, string path, byte[]? body, bool mayRenew, CancellationToken cancellation)
     {
         Proof? proof = Credential is null ? null : await Credential.GetAsync(timeout, TimeProvider.System).WaitAsync(cancellation);
         if (proof?.Failure is { } why) throw new NodeUnreachableException(node, why, isListening: false) { Code = RequestError.NoCredential };
-        HttpResponseMessage answer = await GetAsync(node, path, proof, cancellation);
+        HttpResponseMessage answer = await SendAsync(node, path, body, proof, cancellation);
         if (proof is null || answer.StatusCode != HttpStatusCode.Unauthorized) return answer;
         Credential!.OnRefused(proof);
         if (!mayRenew || !Credential.CanRenew) return answer;
         answer.Dispose();
-        return await GetAsUserAsync(node, path, mayRenew: false, cancellation);
+        return await SendAsUserAsync(node, path, body, mayRenew: false, cancellation);
     }
 
-    private async Task<HttpResponseMessage> GetAsync(ClientEndpoint node, string path, Proof? proof, CancellationToken cancellation)
+    private async Task<HttpResponseMessage> SendAsync(ClientEndpoint node, string path, byte[]? body, Proof? proof, CancellationToken cancellation)
     {
-        using HttpRequestMessage request = new(HttpMethod.Get, new Uri((tls is null ? node : node with { IsTls = true }).Url, path));
+        using HttpRequestMessage request = new(body is null ? HttpMethod.Get : HttpMethod.Post, new Uri((tls is null ? node : node with { IsTls = true }).Url, path));
+        if (body is not null) request.Content = new ByteArrayContent(body) { Headers = { ContentType = new("application/octet-stream") } };
         proof?.AddTo(request);
         using CancellationTokenSource limited = CancellationTokenSource.CreateLinkedTokenSource(cancellation);
         limited.CancelAfter(timeout);

@@ -54,6 +54,9 @@ public sealed class ShardMap
     /// </summary>
     public RevisionScope? Revisions { get; init; }
 
+    /// <summary>The cluster was founded by a restore. Its id is random, and says nothing of token and names.</summary>
+    public bool IsRestored { get; init; }
+
     /// <summary>The shard whose range contains <paramref name="hash"/>. There always is one. O(log shards).</summary>
     public ShardDescription ByHash(ulong hash)
     {

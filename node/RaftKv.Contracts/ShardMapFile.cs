@@ -16,7 +16,7 @@ namespace RaftKv.Contracts;
 /// </code>
 /// A cluster with lease reads also has, as the last member, "leaseElectionMicros": the election timeout that they rely on; one that lacks
 /// it was made with 500000. A cluster that began at another revision than 0 has "firstRevision" after that, and
-/// "revisions" may follow last. Every byte is part of the format,
+/// "revisions" and "restored" may follow last. Every byte is part of the format,
 /// because the digest is taken over them: see the golden file in the tests. Reading is strict: a member that is missing,
 /// unknown or given twice is an error, for a map half understood would route wrongly.
 /// </summary>
@@ -29,6 +29,7 @@ internal static class ShardMapFile
         var dto = new ShardMapDto(FormatVersion, map.LeaseReads, [.. map.Shards.Select(ToDto)], map.LeaseElectionMicros, map.FirstRevision)
         {
             Revisions = map.Revisions is { } scope ? RevisionScopes.WordOf(scope) : null,
+            Restored = map.IsRestored,
         };
         return [.. JsonSerializer.SerializeToUtf8Bytes(dto, ShardMapJsonContext.Default.ShardMapDto), (byte)'\n'];
     }
@@ -45,6 +46,7 @@ internal static class ShardMapFile
             {
                 FirstRevision = dto.FirstRevision,
                 Revisions = Scope(dto.Revisions),
+                IsRestored = dto.Restored,
             };
         }
         catch (Exception e) when (e is JsonException or FormatException or ArgumentException)
@@ -94,7 +96,8 @@ internal static class ShardMapFile
 
 internal sealed record ShardMapDto(int FormatVersion, bool LeaseReads, ShardDto[] Shards, [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] long? LeaseElectionMicros = null,
     [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] ulong FirstRevision = 0,
-    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Revisions = null);
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)] string? Revisions = null,
+    [property: JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)] bool Restored = false);
 
 internal sealed record ShardDto(ulong Id, string Start, string End, ulong Version, ulong ConfVersion, ReplicaDto[] Replicas);
 

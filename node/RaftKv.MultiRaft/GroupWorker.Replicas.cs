@@ -111,6 +111,7 @@ public sealed partial class GroupWorker
         }
 
         bool mayInstall = _cluster?.MayInstall(replica.Id, snapshot.Point.EpochVersion) ?? true;
+        mayInstall &= !IsFrozen || _births.Exists(birth => birth.Child == replica);
         InstallStatus status = mayInstall ? replica.Group.TryInstall(now, snapshot.Head) : InstallStatus.Busy;
         replica.Staged = status == InstallStatus.Busy ? snapshot : null;
         if (status == InstallStatus.Stale) Refuse(snapshot);

@@ -505,6 +505,30 @@ public enum Mutant
 
     /// <summary>A node that has joined serves before it has asked for the rights.</summary>
     NodeWithoutCopyServes,
+
+    /// <summary>A shard goes on from its old revision after a recovery.</summary>
+    ReopeningKeepsRevision,
+
+    /// <summary>A watcher can resume across a recovery, and misses that writes were lost.</summary>
+    ReopeningKeepsHistory,
+
+    /// <summary>Nodes serve while shards have yet to reopen.</summary>
+    ServedBeforeReopening,
+
+    /// <summary>A shard reopens while a part may still write below the new revision.</summary>
+    ReopenedWithUndecidedParts,
+
+    /// <summary>The token of a holder from before a recovery is taken.</summary>
+    FenceOutlivesReopening,
+
+    /// <summary>A lease from before a recovery can be renewed.</summary>
+    LeaseRenewedAfterReopening,
+
+    /// <summary>The keys of a lease that was lost with its home stay for ever.</summary>
+    GuestOutlivesLostLease,
+
+    /// <summary>Survivors take a disk back that a recovery has given up.</summary>
+    LostDiskAdmitted,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

@@ -69,7 +69,7 @@ public sealed record AccessSettings
 
     public ulong LastUserId { get; init; }
 
-    /// <summary>Signs tokens. Empty while authentication is off.</summary>
+    /// <summary>Signs tokens. Empty while authentication is off, and for a moment after a restore or a recovery.</summary>
     public ByteString TokenKey { get; init; } = ByteString.Empty;
 
     /// <summary>The key was made while links between nodes could be plain.</summary>

@@ -10,7 +10,7 @@ public sealed partial class ClusterAgent
 
     private readonly Dictionary<GroupId, (LogIndex Applied, long Since)> _parentProgress = [];
 
-    public bool HasRemoved(NodeId node) => _state.Nodes.GetValueOrDefault(node) is { State: NodeState.Removed };
+    public bool HasRemoved(NodeId node) => _state.Nodes.GetValueOrDefault(node) is { IsGone: true };
 
     /// <inheritdoc/>
     /// <remarks>

@@ -20,6 +20,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
     private readonly Silences _peers;
     private readonly OperationDriver _driver;
     private readonly HistoryDriver _history;
+    private readonly ReopeningDriver _reopening;
     private readonly Reporter _reporter;
     private readonly CommandClient _commands;
     private readonly SequenceAgent _sequence;
@@ -45,6 +46,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         front.Sequence.Link = _sequence = new SequenceAgent(options, worker, front.Sequence, _links, () => _state);
         _spanning = new SpanningCalls(front, worker, options.Limits);
         _history = new HistoryDriver(options, worker);
+        _reopening = new ReopeningDriver(options, worker, _links);
         _reporter = new Reporter(options, worker, front, _spanning, _driver, _peers, _links);
         _commands = new CommandClient(options, _links);
         Access = new AccessAgent(options, worker, _links, front, () => _state);
@@ -133,6 +135,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
 
         _driver.OnTick(now, _state);
         _history.OnTick(now, _state);
+        _reopening.OnTick(now, _state);
         _reporter.OnTick(now, _state);
         _commands.OnTick(now, _state);
         Access.OnTick(now);
@@ -184,7 +187,10 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
             case ControlKind.Adopted:
                 _leader?.OnAdopted(reader.Group(), reader.U64());
                 break;
-            case >= ControlKind.HasAccess and var kind:
+            case ControlKind.Reopened:
+                _leader?.OnReopened(reader.Group());
+                break;
+            case >= ControlKind.HasAccess and <= ControlKind.NewestAccess and var kind:
                 Access.OnControl(now, from, kind, ref reader);
                 break;
             case var kind:
@@ -209,7 +215,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
 #if MUTANTS
         isNewer |= Mutants.On(Mutant.OlderMapAdopted) && state.Number != _state.Number;
 #endif
-        if (!isNewer) return;
+        if (!isNewer || _worker.IsFrozen) return;
         _state = state;
         Follow(state);
         foreach (ShardRecord shard in state.Shards.Values) _worker.RemoveIfLost(shard.Id, shard.Members);
@@ -223,6 +229,10 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         _front.IsClosed = isLeaving && !state.Shards.Values.Any(shard => shard.IsOn(_options.Own.Id));
         _front.Alarms = new RaisedAlarms(
             state.Alarms.Any(alarm => alarm.Kind == AlarmKind.NoSpace), state.Alarms.Any(alarm => alarm.Kind == AlarmKind.Corrupt));
+        _front.IsReopening = state.IsReopening;
+#if MUTANTS
+        _front.IsReopening &= !Mutants.On(Mutant.ServedBeforeReopening);
+#endif
         _front.Map.Since = state.Since;
 
         // A node that saw the first split before the end of the adoption would take the two shards to count by themselves.

@@ -41,7 +41,7 @@ internal enum ControlKind : byte
     /// <summary>shard u64 | revision u64: the shard takes numbers, and has counted no further by itself.</summary>
     Adopted = 11,
 
-    /// <summary>See <see cref="AccessPeers"/>. This kind and the following ones are the <see cref="AccessAgent"/>'s.</summary>
+    /// <summary>See <see cref="AccessPeers"/>. The kinds from here to <see cref="NewestAccess"/> are the <see cref="AccessAgent"/>'s.</summary>
     HasAccess = 12,
 
     /// <summary>number u64: send your rights if they are newer.</summary>
@@ -58,6 +58,9 @@ internal enum ControlKind : byte
 
     /// <summary>request id u64 | number of the rights u64 | number of the cluster's state u64</summary>
     NewestAccess = 17,
+
+    /// <summary>shard u64: it has applied the cluster's <see cref="Reopening"/>.</summary>
+    Reopened = 18,
 }
 
 /// <summary>Sends control frames, also to this node itself. On the STEP thread.</summary>

@@ -27,6 +27,7 @@ internal sealed class ControllerLeader(
     /// <summary>By shard that takes numbers while the cluster adopts the sequence: a revision that it has had since.</summary>
     private readonly Dictionary<GroupId, ulong> _adopted = [];
 
+    private readonly HashSet<GroupId> _reopened = [];
     private (LogIndex Index, Request? Request, CommandResult? Result)? _proposed;
     private long _planAt;
     private bool _hasNews;
@@ -50,6 +51,8 @@ internal sealed class ControllerLeader(
         _planAt = 0;
     }
 
+    public void OnReopened(GroupId shard) => _reopened.Add(shard);
+
     public void OnCommand(NodeId from, ulong id, Command command)
     {
         if (_waiting.Count < MaxWaiting && _waiting.All(known => known.Id != id)) _waiting.Enqueue(new Request(from, id, command));
@@ -63,6 +66,7 @@ internal sealed class ControllerLeader(
 #if MUTANTS
         isUnderWay &= !Mutants.On(Mutant.DecisionOnOldStateApplied);
 #endif
+        if (state.IsReopening && !isUnderWay && group.IsSettledLeader && _proposed?.Request is null && TryReopen(now, state)) return;
         bool isDue = now >= _planAt || _waiting.Count > 0 || _proposed is not null || (_hasNews && !state.Open.IsEmpty);
         if (!isDue || isUnderWay || !group.IsSettledLeader || !HearsMajority(now) || !_book.IsComplete(now, state)) return;
 
@@ -78,6 +82,20 @@ internal sealed class ControllerLeader(
         if (_proposed is (var index, { } request, { } result) && state.Number == index.Value) Answer(request, result, census);
         _proposed = null;
         Decide(now, census, census.ToView());
+    }
+
+    /// <summary>It needs no reports, so it does not wait for the nodes that are lost. The child of an open split is not in the state yet.</summary>
+    private bool TryReopen(long now, ClusterState state)
+    {
+        Reopening reopening = state.Reopening!;
+        bool isPlanned = reopening.Stage == ReopeningStage.Planned;
+        if (!isPlanned && (state.IsSplitting || !state.Shards.Keys.All(shard => shard.IsController || _reopened.Contains(shard)))) return false;
+        long wallMillis = options.WallClock.GetUtcNow().ToUnixTimeMilliseconds();
+        Propose(now, new ClusterChange(state.Number)
+        {
+            Reopening = isPlanned ? reopening.RecordedAt(wallMillis, group.Applied.Value) : reopening with { Stage = ReopeningStage.Done },
+        });
+        return true;
     }
 
     private HashSet<NodeId> WaitingDisks(long now) =>

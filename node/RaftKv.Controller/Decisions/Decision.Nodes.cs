@@ -46,8 +46,12 @@ public sealed partial class Decision
         return Begin(new ClusterOperation(OperationKind.Drain, OperationReason.Operator) { From = node.Id });
     }
 
+    private static CommandResult RefusedAsLost(NodeRecord node) =>
+        Refused($"a recovery has given up the disk of node {node.Name}: start it with an empty directory and --join");
+
     private CommandResult Undrain(NodeStatus node)
     {
+        if (node.Record.IsLost) return RefusedAsLost(node.Record);
         SetState(node, NodeState.Active, "the node takes replicas again");
         return Begin(Recorded(OperationKind.Undrain) with { To = node.Id });
     }

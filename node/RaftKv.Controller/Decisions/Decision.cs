@@ -175,6 +175,7 @@ public sealed partial class Decision
         if (operation.State is OperationState.Cancelling or OperationState.Undone) return Accepted(operation);
         if (operation.State == OperationState.Done) return Refused($"operation {id} is done");
         if (operation.Kind == OperationKind.Split) return Refused($"operation {id} is a split, which only goes forward");
+        if (!operation.IsOnShard && State.Nodes[operation.From] is { IsLost: true } lost) return RefusedAsLost(lost);
 
         const string Note = "cancelled by an operator";
         if (operation.Kind == OperationKind.Move) Change.Operations.Add(operation with { State = OperationState.Cancelling, Note = Note });

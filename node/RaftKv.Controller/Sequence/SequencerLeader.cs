@@ -45,7 +45,8 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
     public void Advance(long now)
     {
         if ((_proved.Count == 0 && _awaiting.Count == 0) || group is not { IsSettledLeader: true } || group.Term != Term) return;
-        if (worker.MachineOf(GroupId.Controller) is not ControllerMachine { Sequence: var (bound, since) }) return;
+        if (worker.MachineOf(GroupId.Controller) is not ControllerMachine machine || machine.State.Reopening?.Stage == ReopeningStage.Planned) return;
+        var (bound, since) = machine.Sequence;
 
         // When the adoption has ended, the sequence begins anew above all that shards have counted by themselves.
         if (_sequencer is null || _sequencer.Since != since) _sequencer = new Sequencer(BaseOf(bound), since);

@@ -10,7 +10,10 @@ public static class Admission
     public static string? Refusal(ClusterState state, PeerDisks met, Hello other)
     {
         if (!state.Nodes.TryGetValue(other.Node, out NodeRecord? node)) return $"node {other.Name} is no member of this cluster";
-        if (node.State == NodeState.Removed) return $"node {other.Name} was removed from this cluster";
+#if MUTANTS
+        if (Mutants.On(Mutant.LostDiskAdmitted) && node.IsLost) return null;
+#endif
+        if (node.IsGone) return $"node {other.Name} was removed from this cluster";
         if (ProtocolOf(state.Version) is var needed && other.ProtocolMax < needed)
             return $"node {other.Name} speaks protocol {other.ProtocolMax}, and this cluster needs {needed}: upgrade it";
 
@@ -38,5 +41,6 @@ public static class Admission
     /// <summary>Whether this node must end: it was removed, and perhaps another disk has joined under its name since.</summary>
     public static bool HasRemoved(ClusterState state, NodeFacts own) =>
         state.Nodes.TryGetValue(own.Id, out NodeRecord? node)
-        && (node.State == NodeState.Removed || (node.JoinedAt > 0 && node.Facts.DiskId != own.DiskId));
+            ? node.IsGone || (node.JoinedAt > 0 && node.Facts.DiskId != own.DiskId)
+            : state.Reopening is not null; // Only the nodes that a recovery has given up knew that it had joined.
 }

@@ -52,6 +52,12 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>The shards are to take numbers, and not all are known to. A single one does not until it is to split. No shard splits meanwhile.</summary>
     public bool IsAdopting => Since is null && Settings.Revisions == RevisionScope.Cluster && (!HasOneShard || IsSplitting);
 
+    /// <summary>Of the last restore or recovery; null if there was none.</summary>
+    public Reopening? Reopening { get; init; }
+
+    /// <summary>Nodes serve no client meanwhile.</summary>
+    public bool IsReopening => Reopening is { Stage: not ReopeningStage.Done };
+
     public bool IsSplitting => Open.Any(static open => open.Kind == OperationKind.Split);
 
     public IEnumerable<ClusterOperation> Operations => Ended.Concat(Open);
@@ -127,6 +133,7 @@ public sealed record ClusterState(ClusterSettings Settings)
             LastShardId = ids.Select(id => id.Value).Append(LastShardId).Max(),
             Alarms = change.Alarms ?? Alarms,
             Since = change.Since ?? Since,
+            Reopening = change.Reopening ?? Reopening,
             Nodes = Nodes.SetItems(change.Nodes.Select(node => KeyValuePair.Create(node.Id, node))),
             Shards = Shards.SetItems(change.Shards.Select(shard => KeyValuePair.Create(shard.Id, shard))),
             Open = [.. open.OrderBy(operation => operation.Id)],

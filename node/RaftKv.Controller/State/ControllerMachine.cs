@@ -44,7 +44,7 @@ public sealed class ControllerMachine : IStateMachine
     /// No sequencer has given a number above the bound. It is not in the state, where each raise would travel to every node and void
     /// concurrent decisions. From any thread.
     /// </summary>
-    public (ulong Bound, ulong? Since) Sequence => _row is var row ? (row.Bound, row.State.Since) : default;
+    public (ulong Bound, ulong? Since) Sequence => _row is var row ? (Math.Max(row.Bound, row.State.Reopening?.Revision ?? 0), row.State.Since) : default;
 
     public LogIndex Applied => _row.Applied;
 
@@ -79,11 +79,13 @@ public sealed class ControllerMachine : IStateMachine
         return writer.ToArray();
     }
 
-    /// <summary>Fills a new store with the initial state, flushed.</summary>
-    public static void Initialise(IOrderedStore store, ClusterState initial)
+    /// <summary>Fills a new store with a state, flushed.</summary>
+    /// <param name="start">Where the log begins; null for a new cluster.</param>
+    public static void Initialise(IOrderedStore store, ClusterState initial, AccessState? access = null, (LogIndex, Term)? start = null)
     {
         ShardRecord own = initial.Shards[GroupId.Controller];
-        Put(store, new Row(ShardMeta.BirthIndex, ShardMeta.BirthTerm, new AppliedMembers(own.Epoch, own.Members), initial));
+        var (index, term) = start ?? (ShardMeta.BirthIndex, ShardMeta.BirthTerm);
+        Put(store, new Row(index, term, new AppliedMembers(own.Epoch, own.Members), initial) { Access = access ?? AccessState.Empty });
         store.Flush();
     }
 

@@ -42,6 +42,12 @@ public sealed record NodeFacts(string Name, ulong DiskId = 0, string PeerAddress
 /// <param name="HasMoved">Its peer address is not the first one that it reported.</param>
 public sealed record NodeRecord(NodeFacts Facts, NodeState State = NodeState.Active, ulong JoinedAt = 0, bool HasMoved = false)
 {
+    /// <summary>A recovery has given its disk up. It is refused at once, although shards may still count it as a member.</summary>
+    public bool IsLost { get; init; }
+
+    /// <summary>Its disk is refused for ever.</summary>
+    public bool IsGone => IsLost || State == NodeState.Removed;
+
     public NodeId Id => Facts.Id;
 
     public string Name => Facts.Name;

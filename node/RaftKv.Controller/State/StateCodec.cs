@@ -9,9 +9,10 @@ namespace RaftKv.Controller;
 /// change:    format u8 (1) | basis u64 | version u8 | settings (optional) | nodes (list) | shards (list) | operations (list)
 ///            format 2, only if it has one of these: the same | alarms (optional list) | the settings' <see cref="HistoryRule"/> (optional)
 ///            format 3, only if it has one of these: the same | the settings' revisions (optional u64) | since (optional u64)
+///            format 4, only if it has this: the same | <see cref="Reopening"/> (optional)
 /// state:     the change that makes it of nothing, with its number as the basis | last operation id u64 | last shard id u64
 /// settings:  replicas u32 | max shard bytes u64 | split load u64 | down after ms u64 | balance u8
-/// node:      facts | state u8 | joined at u64 | has moved u8
+/// node:      facts | state u8 | joined at u64 | flags u8 (1 has moved, 2 is lost)
 /// facts:     name (text) | disk id u64 | peer address (text) | client url (text) | zone (text) | capacity u64 | election priority u8
 /// shard:     id u64 | start u64 | end u64 | epoch 2 × u64 | configuration | keyspace u32 | node left last u64
 /// operation: kind u8 | reason u8 | id u64 | state u8 | shard u64 | epoch 2 × u64 | from u64 | to u64 | at u64 | child u64 | note (text)
@@ -25,6 +26,7 @@ public static class StateCodec
     /// <summary>Since <see cref="ClusterState.BudgetVersion"/>.</summary>
     private const byte ExtendedFormat = 2;
     private const byte SequenceFormat = 3;
+    private const byte RecoveryFormat = 4;
 
     public static void Write(ByteWriter writer, ClusterState state)
     {
@@ -33,6 +35,7 @@ public static class StateCodec
             Version = state.Version,
             Settings = state.Settings,
             Since = state.Since,
+            Reopening = state.Reopening,
             Alarms = state.Alarms.Count > 0 ? state.Alarms : null,
             Nodes = [.. state.Nodes.Values],
             Shards = [.. state.Shards.Values],
@@ -51,9 +54,10 @@ public static class StateCodec
 
     public static void Write(ByteWriter writer, ClusterChange change)
     {
-        bool hasSequence = change.Since is not null || change.Settings?.Revisions is not null;
+        bool hasRecovery = change.Reopening is not null;
+        bool hasSequence = hasRecovery || change.Since is not null || change.Settings?.Revisions is not null;
         bool isExtended = hasSequence || change.Alarms is not null || change.Settings?.History is not null;
-        writer.U8(hasSequence ? SequenceFormat : isExtended ? ExtendedFormat : Format);
+        writer.U8(hasRecovery ? RecoveryFormat : hasSequence ? SequenceFormat : isExtended ? ExtendedFormat : Format);
         writer.U64(change.Basis);
         writer.U8(change.Version);
         writer.Optional(change.Settings, Write);
@@ -66,13 +70,15 @@ public static class StateCodec
         if (!hasSequence) return;
         writer.OptionalU64((ulong?)change.Settings?.Revisions);
         writer.OptionalU64(change.Since);
+        if (!hasRecovery) return;
+        writer.Optional(change.Reopening, Reopening.Write);
     }
 
     public static ClusterChange ReadChange(ref ByteReader reader)
     {
         byte format = reader.U8();
-        if (format is < Format or > SequenceFormat)
-            throw new MalformedException($"cluster state of format {format}, this build knows {Format} to {SequenceFormat}");
+        if (format is < Format or > RecoveryFormat)
+            throw new MalformedException($"cluster state of format {format}, this build knows {Format} to {RecoveryFormat}");
         ClusterChange change = new(reader.U64())
         {
             Version = reader.U8(),
@@ -94,6 +100,8 @@ public static class StateCodec
         }
 
         change.Since = reader.OptionalU64();
+        if (format == SequenceFormat) return change;
+        change.Reopening = reader.Optional(Reopening.Read);
         return change;
     }
 
@@ -178,11 +186,14 @@ public static class StateCodec
         Write(writer, node.Facts);
         writer.U8((byte)node.State);
         writer.U64(node.JoinedAt);
-        writer.Flag(node.HasMoved);
+        writer.U8((byte)((node.HasMoved ? 1 : 0) | (node.IsLost ? 2 : 0)));
     }
 
-    private static NodeRecord ReadNode(ref ByteReader reader) =>
-        new(ReadFacts(ref reader), reader.OneOf<NodeState>(), reader.U64(), reader.Flag());
+    private static NodeRecord ReadNode(ref ByteReader reader)
+    {
+        var (facts, state, joinedAt, flags) = (ReadFacts(ref reader), reader.OneOf<NodeState>(), reader.U64(), reader.U8());
+        return new NodeRecord(facts, state, joinedAt, (flags & 1) != 0) { IsLost = (flags & 2) != 0 };
+    }
 
     private static void Write(ByteWriter writer, ShardRecord shard)
     {

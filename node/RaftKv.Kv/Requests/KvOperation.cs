@@ -98,6 +98,9 @@ public enum KvOperation : byte
     /// linearizable.
     /// </summary>
     Frame = 34,
+
+    /// <summary>Lets a shard serve again after a restore or a recovery: see <see cref="Kv.Reopen"/>.</summary>
+    Reopen = 35,
 }
 
 internal enum OperationKind
@@ -156,6 +159,7 @@ internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRe
         KvOperation.Renew => new(RepeatableWrite, WithEtcd, r => LeaseRequest.Decode(r)),
         KvOperation.KeepHistory => new(Write, WithBudget, r => HistoryRule.Decode(r.Value)) { LeaderCommand = "a rule of history" },
         KvOperation.Adopt => new(Write, WithBudget) { LeaderCommand = "an adoption" },
+        KvOperation.Reopen => new(Write, WithBudget, r => Reopen.Decode(r.Value)) { LeaderCommand = "a reopening" },
         KvOperation.Fill => new(Write, WithBudget) { LeaderCommand = "a fill", IsNumbered = true },
         KvOperation.Admit => new(RepeatableWrite, WithBudget, r => LeaseTicket.Decode(r.Value)) { IsNumbered = true },
         KvOperation.Prepare => new(RepeatableWrite, WithBudget, r => TxnPart.DecodeWhole(r.Value)) { IsNumbered = true },

@@ -116,6 +116,9 @@ public sealed class Front : IFront
     /// <summary>New calls are refused: the peers will soon refuse this node, and the outcome of a call under way would be unknown.</summary>
     public bool IsClosed { get; set; }
 
+    /// <summary>Clients' calls wait, and nothing expires, until all shards have applied <see cref="Reopen"/>. On the STEP thread only.</summary>
+    public bool IsReopening { get; set; }
+
     /// <summary>Of the rights that this node checks its clients against. On the STEP thread only.</summary>
     public ulong AccessNumber { get; set; }
 
@@ -244,6 +247,7 @@ public sealed class Front : IFront
     /// <inheritdoc/>
     public bool TakesDeadlineCommand(GroupId group, ulong timeMillis)
     {
+        if (IsReopening) return true;
         if (_worker.MachineOf(group) is not KvStateMachine shard || !shard.EndsKeysAt(timeMillis)) return false;
         Sequence.Gate.AddExpiry(group);
         return true;
@@ -345,6 +349,12 @@ public sealed class Front : IFront
         call.AttemptedAt = now;
         call.RetryAfterMicros = call.PatienceWith(default, _options.RetryMicros);
         ForgetForward(call);
+        if (IsReopening && call is not OwnCall)
+        {
+            Park(call);
+            return;
+        }
+
         if (_map.HasOneSequence && !PassesSequence(now, call)) return;
 
         LocalAttempt attempt = new(this, call, call.IsWrite ? _ownWrites.Of(call.Group) : null) { KnownVersion = call.RoutedVersion };
@@ -648,6 +658,9 @@ public sealed class Front : IFront
 
     private void Expire(KvCall call)
     {
+        if (IsReopening && call is not OwnCall && !call.MayBeAppended && !call.WasUnknown)
+            call.TryComplete(Fail(ErrorCode.NoLeader, "the cluster has not reopened yet after a restore or a recovery", call.Group));
+
         bool isLed = _leaders.IsLed(call.Group);
         ForgetHint(call);
         bool mayBeApplied = call.MayBeAppended || call.WasUnknown;

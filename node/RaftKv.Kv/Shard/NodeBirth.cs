@@ -10,7 +10,7 @@ namespace RaftKv.Kv;
 /// </summary>
 public static class NodeBirth
 {
-    private const ulong FirstGeneration = 1;
+    public const ulong FirstGeneration = 1;
 
     /// <summary>Makes the stores and records; returns what a recovery of them would find.</summary>
     public static RecoveredLog Run(DiskIdentity identity, ShardMap map, IRaftLog log, IShardStores stores)
@@ -22,18 +22,25 @@ public static class NodeBirth
             if (shard.ReplicaOn(identity.Node.Value) is not { } replica) continue;
             GroupId group = new(shard.Id);
             using (IOrderedStore store = stores.Create(group, FirstGeneration)) KvStateMachine.InitialiseStore(store, ShardMeta.AtBirth(shard, map), ConfigurationOf(shard));
-            CommitPoint point = new(new ReplicaId(replica.ReplicaId), FirstGeneration, ShardMeta.BirthIndex, ShardMeta.BirthTerm,
-                ConfigurationOf(shard), shard.Epoch.Version, shard.Epoch.ConfVersion);
-            HardState hardState = new(ShardMeta.BirthTerm, ReplicaId.None, ShardMeta.BirthIndex);
-            log.AddCommitPoint(group, point, keepsLogBehind: false);
-            log.AddHardState(group, point.Replica, hardState);
-            groups.Add(new RecoveredGroup(group, point, hardState, [], ShardMeta.BirthIndex));
+            groups.Add(Record(log, group, FirstPoint(new ReplicaId(replica.ReplicaId), ConfigurationOf(shard), shard.Epoch)));
         }
 
         stores.SyncDirectories();
         log.AddInitialised(identity);
         log.Commit();
         return new RecoveredLog(identity, groups);
+    }
+
+    public static CommitPoint FirstPoint(ReplicaId replica, Configuration members, ShardEpoch epoch) =>
+        new(replica, FirstGeneration, ShardMeta.BirthIndex, ShardMeta.BirthTerm, members, epoch.Version, epoch.ConfVersion);
+
+    /// <summary>Adds the records of a replica whose log begins at this point. Its store must be durable before they are.</summary>
+    public static RecoveredGroup Record(IRaftLog log, GroupId group, CommitPoint point)
+    {
+        HardState hardState = new(point.Term, ReplicaId.None, point.Index);
+        log.AddCommitPoint(group, point, keepsLogBehind: false);
+        log.AddHardState(group, point.Replica, hardState);
+        return new RecoveredGroup(group, point, hardState, [], point.Index);
     }
 
     public static Configuration ConfigurationOf(ShardDescription shard) =>

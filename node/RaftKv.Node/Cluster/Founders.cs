@@ -16,7 +16,7 @@ internal static class Founders
     /// The founders: those of the options if they make this cluster's id, else those of the file of peers. The token is kept nowhere but in
     /// that id.
     /// </summary>
-    public static IReadOnlyList<ClusterMember> Read(NodeOptions options, DataDirectory directory, DiskIdentity identity)
+    public static IReadOnlyList<ClusterMember> Read(NodeOptions options, DataDirectory directory, DiskIdentity identity, ShardMap map)
     {
         if (options.InitialCluster is { } given && IdOf(given) == identity.ClusterId) return given;
         ClusterMember[] known = ReadFile(directory);
@@ -24,6 +24,7 @@ internal static class Founders
         bool isLost = known.All(member => member.Name != options.Name);
         if (isLost && options.InitialCluster is null)
             throw new StartRefusedException($"{directory.Path}/peers does not name this node: start once with --initial-cluster");
+        if (map.IsRestored) return isLost ? options.InitialCluster! : known;
         ulong meant = IdOf(isLost ? options.InitialCluster! : known);
         if (options.ClusterToken.Length > 0 && meant != identity.ClusterId)
             throw new StartRefusedException($"{belongs}; --initial-cluster and --cluster-token name cluster {meant:x16}");
@@ -53,7 +54,7 @@ internal static class Founders
     /// </summary>
     public static bool IsOtherToken(string token, ulong clusterId, ShardMap initial, ClusterState state)
     {
-        if (token.Length == 0) return false;
+        if (token.Length == 0 || initial.IsRestored) return false;
         string[] mapped = [.. initial.Shards.SelectMany(shard => shard.Replicas).Select(replica => replica.Node).Distinct()];
         string[] sure = [.. mapped.Union(state.Nodes.Values.Where(node => node.JoinedAt == 0).Select(node => node.Name))];
         string last = mapped.Max(StringComparer.Ordinal)!;

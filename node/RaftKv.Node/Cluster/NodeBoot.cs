@@ -12,6 +12,7 @@ using RaftKv.Node.Storage;
 using RaftKv.Raft;
 using RaftKv.RaftLog;
 using RaftKv.RaftLog.Posix;
+using RaftKv.Storage;
 
 namespace RaftKv.Node.Cluster;
 
@@ -153,7 +154,7 @@ internal static class NodeBoot
 
         ClusterState? state = directory.ReadState(identity.DiskId);
         bool isJoined = directory.IsJoined || state?.Nodes.GetValueOrDefault(identity.Node) is { JoinedAt: > 0 };
-        IReadOnlyList<ClusterMember> founders = isJoined ? [] : Founders.Read(options, directory, identity);
+        IReadOnlyList<ClusterMember> founders = isJoined ? [] : Founders.Read(options, directory, identity, map);
         ClusterState? initial = isJoined ? null : ClusterState.Initial(map, founders.Select(founder => founder.Name));
         state ??= initial;
         if (state is not null)

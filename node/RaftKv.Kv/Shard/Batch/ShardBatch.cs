@@ -23,6 +23,7 @@ internal sealed class ShardBatch
     {
         (Group, Store, Limits) = (group, store, limits);
         Meta = ShardMeta.ReadFrom(store, group);
+        Reopened = Reopened.ReadFrom(store);
         Work = new EntryWork(Rows, limits.MaxEntryBytes);
         Revisions = new EntryRevisions(this);
         (_writtenApplied, LastWritten) = (Meta.Applied, Meta.Revision);
@@ -41,6 +42,8 @@ internal sealed class ShardBatch
 
     /// <summary>The most that the rows of one entry can have before feature level 2: they are one array.</summary>
     public long MaxRowsBytes { get; set; } = Array.MaxLength;
+
+    public Reopened Reopened { get; set; }
 
     public EntryWork Work { get; }
 

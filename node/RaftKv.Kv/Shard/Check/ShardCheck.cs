@@ -63,6 +63,7 @@ public static class ShardCheck
             RowLayout.RecordDeadlineTag => records.OfRecordDeadline(key, value),
             RowLayout.LeasePauseTag when key.Length == 1 =>
                 value.Length == LeaseTable.PauseRowBytes ? null : "a lease pause that does not parse",
+            RowLayout.ReopenedTag when key.Length == 1 => value.Length == Reopened.Bytes ? null : "a reopening that does not parse",
             RowLayout.LeaseTag => leases.OfLease(key, value),
             RowLayout.AttachmentTag => leases.OfAttachment(key),
             RowLayout.PartTag or RowLayout.DecisionTag or RowLayout.TxnFloorTag or RowLayout.EndedTag => OfNumbered(shard.Meta, key, value),

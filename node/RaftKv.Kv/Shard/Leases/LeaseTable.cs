@@ -49,6 +49,12 @@ internal sealed class LeaseTable
 
     public int Count => _leases.Count;
 
+    /// <summary>Ascending.</summary>
+    public long[] Ids => [.. _leases.Keys.Order()];
+
+    /// <summary>Of all that this table has held. From any thread.</summary>
+    public ulong LongestTtlMillis { get; private set; }
+
     /// <summary>See <see cref="LeaseRow.IsDue"/>. Any thread may hold the set.</summary>
     public ImmutableSortedSet<LeaseTicket> Due { get; private set; } =
         ImmutableSortedSet.Create<LeaseTicket>(Comparer<LeaseTicket>.Create(static (one, other) => one.Lease.Id.CompareTo(other.Lease.Id)));
@@ -123,6 +129,7 @@ internal sealed class LeaseTable
     {
         if (_leases.TryGetValue(id, out LeaseRow old)) _byDeadline.Remove((old.DeadlineMillis, id));
         _leases[id] = lease;
+        LongestTtlMillis = Math.Max(LongestTtlMillis, lease.TtlMillis);
         if (lease.IsDue) Due = Due.Add(TicketOf(id, lease));
         else if (old.IsDue) Due = Due.Remove(TicketOf(id, old));
         _byDeadline.Add((lease.DeadlineMillis, id));

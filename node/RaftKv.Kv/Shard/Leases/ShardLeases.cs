@@ -18,6 +18,9 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     /// <summary>How often a guest row, or a lease that is due, is looked at again. A guest then drops what a split has left it.</summary>
     private const ulong RecheckMillis = 3_600_000;
 
+    /// <summary>After a reopening a guest row outlasts its home by so much, so that the home ends all keys at one revision.</summary>
+    private const ulong GuestSlackMillis = 10_000;
+
     private readonly LeaseTable _table = new(shard);
     private readonly EndedLeases _ended = new(shard);
     private readonly Limits _limits = shard.Limits;
@@ -82,7 +85,7 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
 
     public LeaseState Renew(LeaseName name, ulong user)
     {
-        if (Find(name.Id) is not { IsDue: false } lease || IsParted(lease)) return new LeaseState(name.Id, 0, 0);
+        if (Find(name.Id) is not { IsDue: false, IsFinal: false } lease || IsParted(lease)) return new LeaseState(name.Id, 0, 0);
         if (LeaseState.Excludes(lease.Owner, user)) return new LeaseState(name.Id, 0, 0, lease.Owner);
         LeaseState renewed = new(name.Id, lease.TtlMillis, lease.TtlMillis);
 #if MUTANTS
@@ -90,6 +93,27 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
 #endif
         _table.Set(name.Id, lease with { DeadlineMillis = shard.Meta.ShardTimeMillis + lease.TtlMillis });
         return renewed;
+    }
+
+    /// <inheritdoc cref="LeaseTable.LongestTtlMillis"/>
+    public ulong LongestTtlMillis => _table.LongestTtlMillis;
+
+    /// <summary>Every lease gets one full ttl, because renewals may have been lost. A guest cannot tell whether its home still knows it.</summary>
+    public void Reopen(Reopen reopen)
+    {
+        foreach (long id in _table.Ids)
+        {
+            LeaseRow row = _table.Find(id)!.Value;
+            if (row.IsDue) continue;
+            bool isFinal = row.IsFinal || !reopen.Continues;
+#if MUTANTS
+            isFinal &= !Mutants.On(shard.Meta.Range.Contains(row.Home) ? Mutant.LeaseRenewedAfterReopening : Mutant.GuestOutlivesLostLease);
+#endif
+            ulong ttl = row.TtlMillis > 0 && (shard.Meta.Range.Contains(row.Home) || !shard.Meta.IsNumbered)
+                ? row.TtlMillis
+                : Math.Max(row.TtlMillis, reopen.LongestTtlMillis) + GuestSlackMillis;
+            _table.Set(id, row with { DeadlineMillis = shard.Meta.ShardTimeMillis + ttl, IsFinal = isFinal });
+        }
     }
 
     public List<long> TakeDue() => _table.TakeDue();
@@ -105,7 +129,7 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     {
         long id = wanted.Lease.Id;
         if (!shard.Meta.Range.Contains(wanted.Lease.Home)) return shard.Answer(new(ErrorCode.WrongShard));
-        if (RowOf(wanted.Lease) is not { } lease || IsParted(lease)) return shard.Answer(new(ErrorCode.LeaseNotFound));
+        if (RowOf(wanted.Lease) is not { IsFinal: false } lease || IsParted(lease)) return shard.Answer(new(ErrorCode.LeaseNotFound));
         _table.Set(id, lease = lease with { Spread = lease.Spread | wanted.Spread });
         shard.Revisions.Take();
         return shard.Answer(null, leases: new(lease.Owner == 0 ? [] : [new LeaseState(id, 0, 0, lease.Owner)], []) { Spread = SpreadOf(lease) });
@@ -132,7 +156,7 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     {
         LeaseRow row = _table.Find(id)!.Value;
         bool isHome = shard.Meta.Range.Contains(row.Home);
-        if (isHome ? LeaseSpread.IsWithin(SpreadOf(row), [shard.Meta.Range]) : !IsGuest(row)) return false;
+        if (isHome ? LeaseSpread.IsWithin(SpreadOf(row), [shard.Meta.Range]) : row.IsFinal || !IsGuest(row)) return false;
         _table.Set(id, row with { DeadlineMillis = shard.Meta.ShardTimeMillis + RecheckMillis, IsDue = isHome, IsGuest = !isHome });
         if (isHome) return true;
         foreach (byte[] key in KeysOf(id))
@@ -163,6 +187,7 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     {
         if (id == 0) return null;
         if (RefusalOfUser(id) is { } foreign) return foreign;
+        if (_table.Find(id) is { IsFinal: true } && versions.Find(key).Lease != id) return new(ErrorCode.LeaseNotFound);
         bool isAtHome = shard.Meta.IsNumbered || shard.Meta.Range.IsFull
             || (Find(id)?.Home ?? LeaseName.Of(id).Home) == LeaseName.HomeOf(KeyHash.Of(key));
         if (!isAtHome) return new(ErrorCode.LeaseElsewhere);

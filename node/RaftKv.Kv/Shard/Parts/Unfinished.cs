@@ -2,7 +2,9 @@ namespace RaftKv.Kv;
 
 /// <summary>A part as its leader sees it.</summary>
 /// <param name="Home">A hash of the shard that decides.</param>
-public readonly record struct OpenPart(TxnId Id, ulong Home, uint PatienceMillis);
+/// <param name="Number">Of its Prepare. The transaction's revision is above it.</param>
+/// <param name="Request">This shard's share of the transaction, encoded.</param>
+public readonly record struct OpenPart(TxnId Id, ulong Home, uint PatienceMillis, ulong Number, ReadOnlyMemory<byte> Request);
 
 /// <summary>What a shard's leader must bring to an end if nobody else does. Immutable, so that any thread may hold one.</summary>
 /// <param name="DueLeases">With their spreads.</param>

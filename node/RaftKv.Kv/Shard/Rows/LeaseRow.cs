@@ -10,7 +10,7 @@ namespace RaftKv.Kv;
 /// feature level 2 are not in it.</param>
 /// <remarks>
 /// <code>
-/// home u64 | ttl ms u64 | deadline ms u64 | keys u32 | flags u8 (1 loose, 2 guest, 4 due) | end bytes u64 | spread u64 | owner u64
+/// home u64 | ttl ms u64 | deadline ms u64 | keys u32 | flags u8 (1 loose, 2 guest, 4 due, 8 final) | end bytes u64 | spread u64 | owner u64
 /// </code>
 /// Of the last three, those at the end that are 0 are left out.
 /// </remarks>
@@ -31,6 +31,9 @@ internal readonly record struct LeaseRow(ulong Home, ulong TtlMillis, ulong Dead
     /// <summary>It has run out, and a transaction over its spread must end it.</summary>
     public bool IsDue { get; init; }
 
+    /// <summary>It is from before the cluster reopened. It takes no renewal and no further key, and runs out also as a guest.</summary>
+    public bool IsFinal { get; init; }
+
     public static bool Parses(ReadOnlySpan<byte> row) => row.Length is Bytes or Bytes - sizeof(long) or Bytes + sizeof(ulong) or Bytes + (2 * sizeof(ulong));
 
     public static LeaseRow Read(byte[] row)
@@ -43,6 +46,7 @@ internal readonly record struct LeaseRow(ulong Home, ulong TtlMillis, ulong Dead
             Owner = reader.Remaining > 0 ? reader.U64() : 0,
             IsGuest = (flags & 2) != 0,
             IsDue = (flags & 4) != 0,
+            IsFinal = (flags & 8) != 0,
         };
     }
 
@@ -55,7 +59,7 @@ internal readonly record struct LeaseRow(ulong Home, ulong TtlMillis, ulong Dead
         writer.U64(TtlMillis);
         writer.U64(DeadlineMillis);
         writer.U32(Keys);
-        writer.U8((byte)((IsLoose ? 1 : 0) | (IsGuest ? 2 : 0) | (IsDue ? 4 : 0)));
+        writer.U8((byte)((IsLoose ? 1 : 0) | (IsGuest ? 2 : 0) | (IsDue ? 4 : 0) | (IsFinal ? 8 : 0)));
         if (EndBytes != 0 || Spread != 0 || Owner != 0) writer.I64(EndBytes);
         if (Spread != 0 || Owner != 0) writer.U64(Spread);
         if (Owner != 0) writer.U64(Owner);

@@ -158,6 +158,9 @@ public record struct ShardMeta(
 
     internal readonly IdempotencyTally TallyOf(bool isShort) => isShort ? ShortWindows : LongWindows;
 
+    /// <summary>Keys up to this time are refused from now on, unless they have a record.</summary>
+    internal void RaiseDedupFloors(ulong millis) => SetTally(isShort: false, LongWindows with { FloorMillis = Math.Max(DedupFloorMillis, millis) });
+
     internal void OnRecorded(bool isShort, ulong bytes) => SetTally(isShort, TallyOf(isShort).Plus(bytes));
 
     internal void OnRecordExpired(bool isShort, ulong bytes, ulong keyMillis)

@@ -35,11 +35,17 @@ internal sealed class SplitPurge(ShardBatch shard, VersionStore versions)
         ref ShardMeta meta = ref shard.Meta;
         HashRange whole = meta.Range;
         Invariant.Holds(split.At != whole.Start && whole.Contains(split.At), $"{shard.Group}: a cut at {split.At:x16} of {whole}");
-        meta.Range = shard.Group == split.Child ? new HashRange(split.At, whole.End) : new HashRange(whole.Start, split.At);
+        Keep(shard.Group == split.Child ? new HashRange(split.At, whole.End) : new HashRange(whole.Start, split.At));
         meta.Epoch = meta.Epoch with { Version = meta.Epoch.Version + 1 };
 #if MUTANTS
         if (Mutants.On(Mutant.ChildCountsRevisionsAnew) && shard.Group == split.Child) meta.Revision = meta.CompactRevision;
 #endif
+    }
+
+    /// <summary>Gives up all other hashes.</summary>
+    public void Keep(HashRange range)
+    {
+        shard.Meta.Range = range;
         versions.AgeIndexes.Clear();
         ResumeAt([RowLayout.VersionTag]);
     }

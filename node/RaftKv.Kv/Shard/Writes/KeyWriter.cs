@@ -15,6 +15,11 @@ internal sealed class KeyWriter(ShardBatch shard, VersionStore versions, TtlInde
         if (fence is null) return null;
         if (ReferenceEquals(fence, Fence.Broken)) return new(ErrorCode.Fenced);
         if (!shard.Owns(fence.Key.Span)) return new(ErrorCode.SpansShards);
+        bool isOld = fence.Token <= shard.Reopened.FenceFloor;
+#if MUTANTS
+        isOld &= !Mutants.On(Mutant.FenceOutlivesReopening);
+#endif
+        if (isOld) return new(ErrorCode.Fenced);
         KeyVersion holder = versions.Find(fence.Key.Span);
 #if MUTANTS
         if (Mutants.On(Mutant.FenceIgnored) || (Mutants.On(Mutant.FenceTakesAnyToken) && holder.HasValue)) return null;

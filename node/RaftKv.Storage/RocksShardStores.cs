@@ -2,13 +2,12 @@ using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
 using RaftKv.RaftLog.Posix;
-using RaftKv.Storage;
 
-namespace RaftKv.Node.Storage;
+namespace RaftKv.Storage;
 
 /// <summary>The node's shard stores in RocksDB, where <see cref="StoreDirectories"/> says.</summary>
 /// <remarks>Used by one thread at start, and by SNAPSHOT from then on.</remarks>
-internal sealed class RocksShardStores(string directory, RocksEnvironment environment, RocksStoreOptions options, Limits limits) : IShardStores
+public sealed class RocksShardStores(string directory, RocksEnvironment environment, RocksStoreOptions options, Limits limits) : IShardStores
 {
     private readonly HashSet<string> _changed = [];
     private readonly StoreDirectories _directories = new(directory);

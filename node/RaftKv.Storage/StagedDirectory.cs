@@ -1,8 +1,7 @@
 using RaftKv.MultiRaft.Ports;
 using RaftKv.RaftLog.Posix;
-using RaftKv.Storage;
 
-namespace RaftKv.Node.Storage;
+namespace RaftKv.Storage;
 
 /// <summary>A store directory that is filled file by file; each is synced when its last byte is written.</summary>
 internal sealed class StagedDirectory(PosixDisk disk, RocksEnvironment environment, Action syncParents) : IStagedStore

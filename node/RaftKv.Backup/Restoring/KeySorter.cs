@@ -1,0 +1,164 @@
+using System.Buffers.Binary;
+using RaftKv.Contracts;
+using RaftKv.Kv;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Backup;
+
+/// <summary>
+/// Sorts any number of records in bounded memory: by key, and the versions of a key newest first. The memory of a record is valid until the
+/// next one is asked for, here and in the runs that are added. Owned by one thread.
+/// </summary>
+/// <param name="openScratch">Makes an empty file that can be written, read and sought. It is called at most once.</param>
+/// <param name="memoryBytes">Records gather up to this size before they go to the file as a sorted run.</param>
+/// <param name="maxRuns">So many runs are read side by side. Each takes a buffer.</param>
+/// <remarks><code>scratch file: block…        block: length u32 | <see cref="KeyRecord"/>…</code></remarks>
+public sealed class KeySorter(Func<Stream> openScratch, int memoryBytes = 32 * Limits.Mebi, int maxRuns = 48) : IDisposable
+{
+    private const int BlockBytes = 256 * Limits.Kibi;
+
+    private readonly Queue<IEnumerable<KeyRecord>> _runs = [];
+    private readonly ByteWriter _gathered = new();
+    private readonly List<int> _offsets = [];
+    private Stream? _scratch;
+
+    /// <summary>In any order. The record is copied.</summary>
+    public void Add(in KeyRecord record)
+    {
+        if (_offsets.Count > 0 && _gathered.Length + record.Bytes > memoryBytes)
+        {
+            _runs.Enqueue(Spill(SortGathered()));
+            _gathered.Clear();
+            _offsets.Clear();
+        }
+
+        _offsets.Add(_gathered.Length);
+        record.Write(_gathered);
+    }
+
+    /// <summary>Records that are sorted already. They are read once, when their turn has come.</summary>
+    public void AddRun(IEnumerable<KeyRecord> sorted) => _runs.Enqueue(sorted);
+
+    /// <summary>Call this once. Of records with the same key and revision, the one with the highest item comes.</summary>
+    public IEnumerable<KeyRecord> Sorted()
+    {
+        if (_offsets.Count > 0) _runs.Enqueue(SortGathered());
+        while (_runs.Count > maxRuns)
+        {
+            int count = Math.Min(maxRuns, _runs.Count - maxRuns + 1);
+            _runs.Enqueue(Spill(Merge([.. Enumerable.Range(0, count).Select(_ => _runs.Dequeue())])));
+        }
+
+        return Merge([.. _runs]);
+    }
+
+    public void Dispose() => _scratch?.Dispose();
+
+    private static int Compare(in KeyRecord one, in KeyRecord other) => one.Key.Span.SequenceCompareTo(other.Key.Span) is var order and not 0
+        ? order
+        : (other.Revision, other.Item).CompareTo((one.Revision, one.Item));
+
+    private static IEnumerable<KeyRecord> Merge(IEnumerable<KeyRecord>[] runs)
+    {
+        IEnumerator<KeyRecord>[] cursors = Array.ConvertAll(runs, static run => run.GetEnumerator());
+        KeyRecord[] heads = new KeyRecord[cursors.Length];
+        PriorityQueue<int, int> waiting = new(Comparer<int>.Create((one, other) => Compare(heads[one], heads[other])));
+        ByteWriter lastKey = new();
+        ulong? lastRevision = null;
+        try
+        {
+            for (int run = 0; run < cursors.Length; run++)
+                if (TryAdvance(run)) waiting.Enqueue(run, run);
+
+            for (bool hasNext = waiting.TryDequeue(out int next, out _); hasNext;)
+            {
+                if (heads[next].Revision != lastRevision || !heads[next].Key.Span.SequenceEqual(lastKey.Written))
+                {
+                    lastKey.Clear();
+                    lastKey.Raw(heads[next].Key.Span);
+                    lastRevision = heads[next].Revision;
+                    yield return heads[next];
+                }
+
+                if (TryAdvance(next)) next = waiting.EnqueueDequeue(next, next);
+                else hasNext = waiting.TryDequeue(out next, out _);
+            }
+        }
+        finally
+        {
+            foreach (IEnumerator<KeyRecord> cursor in cursors) cursor.Dispose();
+        }
+
+        bool TryAdvance(int run)
+        {
+            if (!cursors[run].MoveNext()) return false;
+            heads[run] = cursors[run].Current;
+            return true;
+        }
+    }
+
+    private static KeyRecord RecordAt(ReadOnlyMemory<byte> bytes, int offset)
+    {
+        ByteReader reader = new(bytes[offset..]);
+        return KeyRecord.Read(ref reader);
+    }
+
+    private IEnumerable<KeyRecord> SortGathered()
+    {
+        ReadOnlyMemory<byte> bytes = _gathered.WrittenMemory;
+        _offsets.Sort((one, other) =>
+        {
+            ReadOnlySpan<byte> all = bytes.Span;
+            return KeyAt(all, one).SequenceCompareTo(KeyAt(all, other)) is var order and not 0 ? order : Compare(RecordAt(bytes, one), RecordAt(bytes, other));
+        });
+        return _offsets.Select(offset => RecordAt(bytes, offset));
+
+        static ReadOnlySpan<byte> KeyAt(ReadOnlySpan<byte> all, int offset) =>
+            all.Slice(offset + sizeof(int), BinaryPrimitives.ReadInt32LittleEndian(all[offset..]));
+    }
+
+    /// <summary>Writes a run to the end of the file, and returns its reader. The run may itself come from the file.</summary>
+    private IEnumerable<KeyRecord> Spill(IEnumerable<KeyRecord> sorted)
+    {
+        Stream file = _scratch ??= openScratch();
+        long start = file.Length;
+        ByteWriter block = new(2 * BlockBytes);
+        foreach (KeyRecord record in sorted)
+        {
+            if (block.Length == 0) block.U32(0);
+            record.Write(block);
+            if (block.Length >= BlockBytes) WriteBlock();
+        }
+
+        if (block.Length > 0) WriteBlock();
+        return ReadRun(file, start, file.Length);
+
+        void WriteBlock()
+        {
+            block.PatchU32(0, (uint)(block.Length - sizeof(uint)));
+            file.Seek(0, SeekOrigin.End);
+            file.Write(block.Written);
+            block.Clear();
+        }
+    }
+
+    private static IEnumerable<KeyRecord> ReadRun(Stream file, long position, long end)
+    {
+        byte[] block = new byte[sizeof(uint)];
+        while (position < end)
+        {
+            file.Position = position;
+            file.ReadExactly(block, 0, sizeof(uint));
+            int length = BinaryPrimitives.ReadInt32LittleEndian(block);
+            if (block.Length < length) block = new byte[length + (length / 8)];
+            file.ReadExactly(block, 0, length);
+            position += sizeof(uint) + length;
+            for (int offset = 0; offset < length;)
+            {
+                KeyRecord record = RecordAt(block.AsMemory(0, length), offset);
+                offset += record.Bytes;
+                yield return record;
+            }
+        }
+    }
+}

@@ -1,0 +1,46 @@
+using RaftKv.Contracts;
+using RaftKv.Controller;
+
+namespace RaftKv.Backup;
+
+/// <summary>The cluster that a restore founds. With the source it fixes every byte that its nodes must agree on.</summary>
+/// <param name="Id">Random and never 0, so that no node of the old cluster belongs to it.</param>
+/// <param name="Revision">The least revision that it reopens at. If it continues, the source's.</param>
+public sealed record NewCluster(ulong Id, IReadOnlyList<string> Names, int Shards, int Replicas, ulong Revision)
+{
+    /// <summary>The operator has chosen the revision. Otherwise it follows the clock when the cluster opens.</summary>
+    public bool IsFixed { get; init; }
+
+    /// <summary>The source has stopped at <see cref="Revision"/>: revisions, history and leases go on.</summary>
+    public bool Continues { get; init; }
+
+    /// <summary>Throws <see cref="ArgumentException"/> for names or counts that make no cluster.</summary>
+    public ShardMap MapFor(SourceCluster source) =>
+        new(ShardMap.Initial(Names, Shards, Replicas).Shards, source.LeaseReads, source.LeaseElectionMicros)
+        {
+            FirstRevision = 1,
+            Revisions = source.Revisions,
+            IsRestored = true,
+        };
+
+    /// <summary>It has the number 1, so it is newer than what nodes make of the map alone.</summary>
+    public ClusterState StateFor(IRestoreSource source)
+    {
+        const ulong Number = 1;
+        ClusterSettings settings = source.Cluster.Settings;
+        ulong longestTtl = source.Leases.Select(static lease => lease.TtlMillis).DefaultIfEmpty().Max();
+        return ClusterState.Initial(MapFor(source.Cluster), Names) with
+        {
+            Number = Number,
+            Settings = settings with
+            {
+                Replicas = Replicas,
+                Revisions = source.Cluster.Revisions,
+                History = settings.History is { } rule ? rule with { Number = Number } : null,
+            },
+            Reopening = Continues
+                ? Reopening.ContinuingAt(source.Revision, source.Cluster.FenceFloor, longestTtl)
+                : Reopening.At(Math.Max(Revision, source.Revision + 1), IsFixed, longestTtl),
+        };
+    }
+}

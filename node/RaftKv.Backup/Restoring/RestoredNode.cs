@@ -1,0 +1,81 @@
+using RaftKv.Contracts;
+using RaftKv.Controller;
+using RaftKv.Kv;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.Raft;
+
+namespace RaftKv.Backup;
+
+/// <summary>A node that was built from a source. The caller saves <paramref name="State"/> and <paramref name="Access"/> beside its log.</summary>
+/// <param name="Keys">Live ones, in the shards of this node.</param>
+public sealed record RestoredNode(DiskIdentity Identity, ClusterState State, AccessState Access, int Shards, long Keys)
+{
+    /// <summary>So many stores are filled by one pass over the source. Each has files open.</summary>
+    private const int ShardsAtOnce = 64;
+
+    /// <summary>
+    /// Makes the stores of a node of the new cluster, and then one batch of its empty log that names them. Throws what the source and the
+    /// disks throw, and <see cref="MultiRaft.Wire.MalformedException"/> for versions that no cluster can have had.
+    /// </summary>
+    /// <param name="diskId">Random, never 0.</param>
+    /// <param name="openScratch">See <see cref="KeySorter"/>.</param>
+    /// <param name="onRead">Hears of the bytes of key and value of each version that is read from the source.</param>
+    public static RestoredNode Build(
+        NewCluster cluster, IRestoreSource source, string name, ulong diskId, IRaftLog log, IShardStores stores, Func<Stream> openScratch,
+        Action<int> onRead)
+    {
+        (ShardMap map, ClusterState state) = (cluster.MapFor(source.Cluster), cluster.StateFor(source));
+        DiskIdentity identity = new(cluster.Id, new NodeId(NodeIdentity.IdOf(name)), diskId, name, map.ToFile());
+        AccessState access = source.Cluster.Access.Reopened(source.Cluster.Access.Number + 1);
+        ShardDescription[] own = [.. map.Shards.Where(shard => shard.ReplicaOn(identity.Node.Value) is not null)];
+
+        long keys = own.Chunk(ShardsAtOnce).Sum(some => Fill(some));
+        if (state.Shards[GroupId.Controller].IsOn(identity.Node))
+        {
+            using IOrderedStore store = stores.Create(GroupId.Controller, NodeBirth.FirstGeneration);
+            ControllerMachine.Initialise(store, state, access);
+        }
+
+        stores.SyncDirectories();
+        foreach (ShardRecord shard in state.Shards.Values.Where(shard => shard.IsOn(identity.Node)))
+            NodeBirth.Record(log, shard.Id, NodeBirth.FirstPoint(shard.Members.ReplicaOn(identity.Node), shard.Members, shard.Epoch));
+        log.AddInitialised(identity);
+        log.Commit();
+        return new RestoredNode(identity, state, access, own.Length, keys);
+
+        long Fill(ShardDescription[] shards)
+        {
+            using KeySorter versions = new(openScratch), putOff = new(openScratch);
+            Dictionary<long, LeaseRecord> leases = source.Leases.ToDictionary(static lease => lease.Id);
+            Dictionary<ulong, ShardBuilder> builders = [];
+            List<IOrderedStore> open = [];
+            try
+            {
+                foreach (ShardDescription shard in shards)
+                {
+                    open.Add(stores.Create(new GroupId(shard.Id), NodeBirth.FirstGeneration));
+                    builders[shard.Id] = new(open[^1], ShardMeta.AtBirth(shard, map), source.Revision, cluster.Continues ? source.CompactRevision : null, leases)
+                    {
+                        PutOff = (key, value) => putOff.Add(new KeyRecord(key, value, Revision: shard.Id, 0, 0)),
+                    };
+                }
+
+                source.AddTo(versions, [.. shards.Select(static shard => shard.Range)]);
+                foreach (KeyRecord version in versions.Sorted())
+                {
+                    onRead(version.Key.Length + version.Value.Length);
+                    if (builders.TryGetValue(map.ByKey(version.Key.Span).Id, out ShardBuilder? builder)) builder.Add(version);
+                }
+
+                foreach (ShardBuilder builder in builders.Values) builder.EndVersions();
+                foreach (KeyRecord row in putOff.Sorted()) builders[row.Revision].AddPutOff(row.Key.Span, row.Value.Span);
+                foreach (ShardDescription shard in shards) builders[shard.Id].Finish(NodeBirth.ConfigurationOf(shard), state.Settings.History);
+                return builders.Values.Sum(static builder => builder.Keys);
+            }
+            finally
+            {
+                foreach (IOrderedStore store in open) store.Dispose();
+            }
+        }
+    }
+}

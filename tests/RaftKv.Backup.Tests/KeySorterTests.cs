@@ -1,0 +1,31 @@
+using CsCheck;
+using RaftKv.Kv;
+
+namespace RaftKv.Backup.Tests;
+
+public sealed class KeySorterTests
+{
+    private static readonly Gen<(byte[] Key, int Revision, int Item)[]> s_versions =
+        Gen.Select(Gen.Byte[0, 2].Array[1, 3], Gen.Int[1, 4], Gen.Int[0, 2]).Array[0, 40];
+
+    [Fact]
+    public void Each_version_comes_once_by_key_and_newest_first_however_little_memory_there_is() =>
+        Gen.Select(s_versions.Array[1, 6], Gen.Int[1, 600], Gen.Int[2, 4]).Sample((sets, memory, runs) =>
+        {
+            using KeySorter sorter = new(() => new MemoryStream(), memory, runs);
+            foreach (var version in sets[0]) sorter.Add(RecordOf(version));
+            foreach (var run in sets[1..]) sorter.AddRun(InOrder(run).Select(RecordOf));
+
+            Assert.Equal(
+                InOrder(sets.SelectMany(set => set)).DistinctBy(one => (Convert.ToHexString(one.Key), one.Revision)).Select(RecordOf).Select(TextOf),
+                sorter.Sorted().Select(TextOf).ToList());
+        }, iter: 300);
+
+    private static IEnumerable<(byte[] Key, int Revision, int Item)> InOrder(IEnumerable<(byte[] Key, int Revision, int Item)> versions) => versions
+        .OrderBy(one => Convert.ToHexString(one.Key), StringComparer.Ordinal).ThenByDescending(one => one.Revision).ThenByDescending(one => one.Item);
+
+    private static KeyRecord RecordOf((byte[] Key, int Revision, int Item) one) =>
+        new(one.Key, new byte[one.Item], (ulong)one.Revision, 1, 1, Item: (uint)one.Item);
+
+    private static string TextOf(KeyRecord record) => $"{Convert.ToHexString(record.Key.Span)} {record.Revision} {record.Item} {record.Value.Length}";
+}
