@@ -1,4 +1,5 @@
 using System.Collections.Immutable;
+using RaftKv.Contracts.Admin;
 
 namespace RaftKv.Client;
 
@@ -71,6 +72,9 @@ public sealed record ClusterKnowledge(
 {
     /// <summary>The kinds of alarm that clients of etcd's API have raised: NOSPACE or CORRUPT.</summary>
     public IReadOnlyList<string>? Alarms { get; init; }
+
+    /// <summary>Shards whose replicas differ, and that wait for an operator. Null if there is none.</summary>
+    public IReadOnlyList<MismatchInfo>? Disputes { get; init; }
 }
 
 public sealed record ApplyStallStatus(ulong Shard, ulong Index, long Millis);

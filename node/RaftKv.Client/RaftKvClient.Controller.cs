@@ -62,6 +62,17 @@ public sealed partial class RaftKvClient
     public Task<AdminResult<OperationInfo>> MoveShardAsync(ulong shard, MoveRequest move, CancellationToken cancellation = default) =>
         ChangeAsync(HttpMethod.Post, $"shards/{shard}/move", move, AdminJson.Default.MoveRequest, cancellation);
 
+    /// <summary>Begins to compare all rows of a shard's replicas, unless that is under way. <see cref="GetCheckAsync"/> follows it.</summary>
+    public Task<AdminResult<CheckInfo>> CheckShardAsync(ulong shard, CancellationToken cancellation = default) => AskAsync(
+        RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Post, $"{AdminPath}shards/{shard}/check"), AdminJson.Default.CheckInfo, cancellation);
+
+    public Task<AdminResult<CheckInfo>> GetCheckAsync(ulong shard, CancellationToken cancellation = default) =>
+        LookAsync($"shards/{shard}/check", AdminJson.Default.CheckInfo, cancellation);
+
+    /// <summary>Says which replica of a disputed shard is right. Those that differ from it are replaced.</summary>
+    public Task<AdminResult<OperationInfo>> TrustReplicaAsync(ulong shard, TrustRequest trust, CancellationToken cancellation = default) =>
+        ChangeAsync(HttpMethod.Post, $"shards/{shard}/trust", trust, AdminJson.Default.TrustRequest, cancellation);
+
     public Task<AdminResult<OperationInfo>> SetConfigAsync(ConfigRequest config, CancellationToken cancellation = default) =>
         ChangeAsync(HttpMethod.Patch, "config", config, AdminJson.Default.ConfigRequest, cancellation);
 

@@ -15,6 +15,7 @@ namespace RaftKv.Contracts;
 /// DIR/listened-at HOST:PORT: the node's entry in the list of members, when that last was the address it listened on
 /// DIR/log/        the raft log's segments
 /// DIR/shards/     &lt;id&gt;/&lt;generation&gt;/, a store each
+/// DIR/quarantine/ the last few stores that differed from the other replicas of their shards
 /// </code>
 /// </summary>
 public sealed class NodeLayout(string directory)
@@ -42,6 +43,8 @@ public sealed class NodeLayout(string directory)
     public string Log => System.IO.Path.Combine(directory, "log");
 
     public string Shards => System.IO.Path.Combine(directory, "shards");
+
+    public string Quarantine => System.IO.Path.Combine(directory, "quarantine");
 
     /// <summary>Whether a node has begun to live here: then it has a raft log. One with stores and without a log has lost it, and is no empty place.</summary>
     public bool IsInhabited => Directory.Exists(Log) || Directory.Exists(Shards);

@@ -20,7 +20,7 @@ namespace RaftKv.MultiRaft;
 /// falls.</item>
 /// <item>A leader writes at the level that its shard has reached, or at the newest that every member's node has said to know in its
 /// <see cref="Hello"/>. Level 2 also waits until the controller has seen all nodes upgraded. So nothing changes while a node runs an
-/// older build, and the first write after the last upgrade raises the level.</item>
+/// older build, and the first entry after the last upgrade raises the level.</item>
 /// <item>A leader may write at an older level although the shard has reached a newer one: it has not applied that entry yet, or a node of
 /// an older build has forwarded the request. Such entries are legal, and applied by the shard's level.</item>
 /// <item>From then on a node of an older build cannot take part in the shard: it does not open the newer state.</item>

@@ -30,6 +30,23 @@ public sealed partial class GroupWorker
     /// <summary>All state machines that the host has opened, those of stopped replicas included. When the pumps have stopped.</summary>
     internal IEnumerable<IStateMachine> MachinesToClose => _replicas.Values.Concat(_stopped.Values).Select(replica => replica.Machine);
 
+    /// <summary>Stops the group's replica here, because others have found its store damaged.</summary>
+    public void Stop(GroupId group, StoreDamagedException damage) => _inbox.PostDamage(_replicas[group], damage);
+
+    /// <summary>The replica differs from the others, so its files go into quarantine when it is removed. Nothing happens if it is not here.</summary>
+    /// <param name="stops">It also stops now, and at every later start.</param>
+    public void SetAside(GroupId group, ReplicaId id, string reason, bool stops)
+    {
+        HostedReplica? replica = _replicas.GetValueOrDefault(group) ?? _stopped.GetValueOrDefault(group);
+        if (replica is null || replica.Group.Replica != id) return;
+
+        replica.Difference = reason;
+        if (!stops || replica.IsStopped) return;
+
+        _inbox.PostDamage(replica, new StoreDamagedException(reason));
+        _snapshots.Post(new SetStoreAside(group, replica.Point.Generation, reason));
+    }
+
     /// <summary>Its store could not be opened.</summary>
     internal void AddStopped(HostedReplica replica, string reason)
     {

@@ -111,6 +111,9 @@ internal sealed class HostedReplica(RaftGroup group, IStateMachine machine, Comm
     /// <summary>Why it is stopped; null until STEP knows that it is.</summary>
     public string? Damage { get; set; }
 
+    /// <summary>How it differs from the other replicas; null if it does not. SNAPSHOT reads it after the removal.</summary>
+    public string? Difference { get; set; }
+
     /// <summary>The configuration whose nodes are being watched.</summary>
     public Configuration? WatchedConfiguration { get; set; }
 

@@ -65,6 +65,14 @@ public sealed unsafe class RocksCheckpoint : ICheckpoint
     /// <inheritdoc/>
     public IEnumerable<long> Verify() => StoreVerification.Run(_environment, _path);
 
+    /// <inheritdoc/>
+    public IOrderedCursor OpenCursor()
+    {
+        // The cursor keeps the database open.
+        using RocksOrderedStore store = RocksOrderedStore.OpenReadOnly(_environment, _path, withOwnCache: true);
+        return new RocksCursor(store.Database, _path, end: [], readsAllOnce: true);
+    }
+
     /// <summary>Moves its directory, which then is a store. Disposing deletes nothing afterwards.</summary>
     public void MoveTo(string path) => Directory.Move(_path, path);
 

@@ -30,7 +30,12 @@ public sealed class RocksShardStores(string directory, RocksEnvironment environm
     }
 
     /// <inheritdoc/>
-    public IOrderedStore Open(GroupId group, ulong generation) => RocksOrderedStore.Open(environment, _directories.Of(group, generation), options);
+    public IOrderedStore Open(GroupId group, ulong generation) => Quarantine.ReasonOf(_directories.Of(group, generation)) is { } reason
+        ? throw new StoreDamagedException(reason)
+        : RocksOrderedStore.Open(environment, _directories.Of(group, generation), options);
+
+    /// <inheritdoc/>
+    public void SetAside(GroupId group, ulong generation, string reason) => Quarantine.Mark(_directories.Of(group, generation), reason);
 
     /// <inheritdoc/>
     public IStagedStore Stage(GroupId group, ulong generation)
@@ -59,7 +64,9 @@ public sealed class RocksShardStores(string directory, RocksEnvironment environm
     /// <inheritdoc/>
     public void Delete(GroupId group, ulong generation)
     {
-        Directory.Delete(_directories.Of(group, generation), recursive: true);
+        string path = _directories.Of(group, generation);
+        if (Quarantine.ReasonOf(path) is null) Directory.Delete(path, recursive: true);
+        else new Quarantine(new NodeLayout(Path.GetDirectoryName(directory)!).Quarantine, () => RoomBytes).Take(path, group, generation);
         NoteChange(group);
     }
 

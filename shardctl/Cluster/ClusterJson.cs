@@ -10,6 +10,7 @@ internal sealed record TransferPlanOutput(ulong Shard, string From, string? To);
 [JsonSourceGenerationOptions(GenerationMode = JsonSourceGenerationMode.Metadata)]
 [JsonSerializable(typeof(NodeInfos))]
 [JsonSerializable(typeof(ShardInfos))]
+[JsonSerializable(typeof(CheckInfo))]
 [JsonSerializable(typeof(HotKeys))]
 [JsonSerializable(typeof(ClusterConfig))]
 [JsonSerializable(typeof(OperationInfos))]

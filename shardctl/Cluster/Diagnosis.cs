@@ -22,7 +22,8 @@ internal sealed class Diagnosis(
     private readonly ClusterKnowledge? _cluster = statuses.Values.Select(status => status.Cluster).MaxBy(cluster => cluster?.StateNumber);
 
     public ImmutableArray<string> Problems() =>
-        [.. Silences(), .. ControllerWithoutMajority(), .. MissingVoters(), .. _answering.SelectMany(Faults), .. Alarms()];
+        [.. Silences(), .. ControllerWithoutMajority(), .. MissingVoters(), .. _answering.SelectMany(Faults), .. Alarms(),
+            .. (_cluster?.Disputes ?? []).Select(CheckVerb.TextOf)];
 
     public ImmutableArray<string> Warnings() =>
         [.. FullDisks(), .. FewReplicas(), .. FewControllers(), .. MixedReleases(), .. LargeOnlyShard(), .. SecurityAlarms(), .. PlainText()];

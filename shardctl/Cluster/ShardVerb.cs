@@ -8,9 +8,9 @@ namespace RaftKv.Shardctl.Cluster;
 /// <summary><c>shardctl shard …</c>: what is done to one shard.</summary>
 internal static class ShardVerb
 {
-    public static Command Create() => new("shard", "Split or move one shard, or hand it over; status shows them all.")
+    public static Command Create() => new("shard", "Split, move or check one shard, or hand it over; status shows them all.")
     {
-        CreateSplit(), CreateMove(), TransferVerb.Create(),
+        CreateSplit(), CreateMove(), TransferVerb.Create(), CheckVerb.CreateCheck(), CheckVerb.CreateTrust(),
     };
 
     private static Command CreateSplit()

@@ -27,6 +27,7 @@ internal sealed class SafetyOracle(World world)
     /// <summary>After a STEP turn of <paramref name="node"/>.</summary>
     public void AfterStep(SimNode node)
     {
+        world.Differences?.AfterStep(node);
         foreach (RaftGroup group in node.Host!.Worker.Groups)
         {
             group.CheckInvariants();
@@ -49,6 +50,8 @@ internal sealed class SafetyOracle(World world)
             ExpectOneConfiguration(node, machine);
             Compacted = Math.Max(Compacted, machine.Meta.CompactRevision);
             ExpectWithinBudget(node, machine);
+            if (world.Differences?.MayDiffer(machine.Meta.Range) == true) continue;
+
             var key = (machine.Group.Value, machine.Applied.Value);
             ulong hash = machine.Meta.ChainHash;
             if (!_states.TryAdd(key, (hash, node.Name)))

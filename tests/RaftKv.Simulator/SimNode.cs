@@ -232,6 +232,8 @@ internal sealed partial class SimNode : IPeerLinks
     /// <summary>The next write of the log takes that long.</summary>
     public void HangDiskFor(long micros) => _nextWriteHangs = micros;
 
+    public SimShardStores Stores => _stores;
+
     public bool TryRot(SplitMix chance) => _stores.TryRot(chance);
 
     /// <summary>A bit of its log flips: under the running process, or while it is down. Or the newest segment is gone when it comes back.</summary>

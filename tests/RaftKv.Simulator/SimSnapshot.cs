@@ -27,6 +27,15 @@ internal sealed class SimCheckpoint : ICheckpoint
 
     public IEnumerable<long> Verify() => [];
 
+    public IOrderedCursor OpenCursor()
+    {
+        SimStore copy = new();
+        SimStagedStore staged = new(copy);
+        foreach (CheckpointFile file in Files) staged.Write(file, 0, _files[file.Name]);
+        staged.Finish();
+        return copy.OpenCursor();
+    }
+
     public void Dispose() => _files.Clear();
 
     private static byte[] Encode(SortedRows rows, int from, int to)

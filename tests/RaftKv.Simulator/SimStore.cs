@@ -21,7 +21,7 @@ internal sealed class SimShardStores(SplitMix? random = null, int flushChance = 
     }
 
     public IOrderedStore Open(GroupId group, ulong generation) =>
-        _stores.TryGetValue((group.Value, generation), out SimStore? store) && store is { IsStaged: false, IsRotten: false } ? store : throw new StoreDamagedException($"{group}/{generation}: no such store, or a rotten one");
+        _stores.TryGetValue((group.Value, generation), out SimStore? store) && store is { IsStaged: false, IsRotten: false, IsSetAside: false } ? store : throw new StoreDamagedException($"{group}/{generation}: no such store, or a rotten one");
 
     /// <summary>Of one of the stores a block rots: whoever reads it, now or after a restart, is told so.</summary>
     public bool TryRot(SplitMix chance)
@@ -32,7 +32,21 @@ internal sealed class SimShardStores(SplitMix? random = null, int flushChance = 
         return true;
     }
 
-    public void Delete(GroupId group, ulong generation) => _stores.Remove((group.Value, generation));
+    /// <summary>The groups of which a store was kept in quarantine.</summary>
+    public HashSet<GroupId> Quarantined { get; } = [];
+
+    /// <summary>Its oldest store that is whole: a newer one is a snapshot on its way.</summary>
+    public SimStore? Find(GroupId group) => _stores.FirstOrDefault(pair => pair.Key.Group == group.Value && !pair.Value.IsStaged).Value;
+
+    public void SetAside(GroupId group, ulong generation, string reason)
+    {
+        if (_stores.TryGetValue((group.Value, generation), out SimStore? store)) store.IsSetAside = true;
+    }
+
+    public void Delete(GroupId group, ulong generation)
+    {
+        if (_stores.Remove((group.Value, generation), out SimStore? store) && store.IsSetAside) Quarantined.Add(group);
+    }
 
     public IStagedStore Stage(GroupId group, ulong generation)
     {
@@ -83,6 +97,8 @@ internal sealed class SimStore(SplitMix? random = null, int flushChance = 0, Act
 
     /// <summary>What it holds is not what was written: reads fail.</summary>
     public bool IsRotten { get; set; }
+
+    public bool IsSetAside { get; set; }
 
     /// <summary>It is being filled with a snapshot's files, and not a store yet.</summary>
     public bool IsStaged { get; set; }

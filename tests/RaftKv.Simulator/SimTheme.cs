@@ -70,6 +70,9 @@ internal enum SimTheme
 
     /// <summary>As <see cref="Spanning"/>, while a right comes and goes, and nodes are cut off, killed and replaced.</summary>
     Rights = 30,
+
+    /// <summary>Only asked for: as <see cref="Spanning"/>, while <see cref="DifferenceOracle"/> makes replicas differ.</summary>
+    PlantedDifferences = 32,
 }
 
 /// <summary>What the nemesis does to the world.</summary>

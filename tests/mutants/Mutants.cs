@@ -529,6 +529,21 @@ public enum Mutant
 
     /// <summary>Survivors take a disk back that a recovery has given up.</summary>
     LostDiskAdmitted,
+
+    /// <summary>Replicas keep their chain hashes to themselves.</summary>
+    ChainHashNotReported,
+
+    /// <summary>A deep check makes its checkpoint of whatever is flushed.</summary>
+    DeepCheckOfUnflushedStore,
+
+    /// <summary>The digest of a deep check covers no rows.</summary>
+    DeepCheckReadsNoRows,
+
+    /// <summary>A node does not stop its replica that differs.</summary>
+    DifferingReplicaGoesOn,
+
+    /// <summary>The store of a replica that differs is deleted like any other.</summary>
+    DifferingStoreNotMarked,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

@@ -21,6 +21,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
     private readonly OperationDriver _driver;
     private readonly HistoryDriver _history;
     private readonly ReopeningDriver _reopening;
+    private readonly CheckAgent _checks;
     private readonly Reporter _reporter;
     private readonly CommandClient _commands;
     private readonly SequenceAgent _sequence;
@@ -47,7 +48,8 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         _spanning = new SpanningCalls(front, worker, options.Limits);
         _history = new HistoryDriver(options, worker);
         _reopening = new ReopeningDriver(options, worker, _links);
-        _reporter = new Reporter(options, worker, front, _spanning, _driver, _peers, _links);
+        _checks = new CheckAgent(options, worker);
+        _reporter = new Reporter(options, worker, front, _spanning, _driver, _checks, _peers, _links);
         _commands = new CommandClient(options, _links);
         Access = new AccessAgent(options, worker, _links, front, () => _state);
         _vitals = Vitals.AtStart(state);
@@ -124,6 +126,8 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
 
     public bool TakesDeadlineCommand(GroupId group, ulong timeMillis) => _front.TakesDeadlineCommand(group, timeMillis);
 
+    public bool MaySleep(long now, GroupId group) => _checks.MaySleep(now, group);
+
     public void OnTick(long now)
     {
         _peers.OnTick(now);
@@ -136,6 +140,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         _driver.OnTick(now, _state);
         _history.OnTick(now, _state);
         _reopening.OnTick(now, _state);
+        _checks.OnTick(now, _state);
         _reporter.OnTick(now, _state);
         _commands.OnTick(now, _state);
         Access.OnTick(now);
@@ -224,6 +229,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
 
     private void Follow(ClusterState state)
     {
+        _checks.OnState(state);
         foreach (NodeRecord node in state.Members.Where(node => node.Id != _options.Own.Id)) _worker.Watch(node.Id);
         bool isLeaving = state.Nodes.GetValueOrDefault(_options.Own.Id) is { State: NodeState.Removing or NodeState.Removed };
         _front.IsClosed = isLeaving && !state.Shards.Values.Any(shard => shard.IsOn(_options.Own.Id));

@@ -113,6 +113,7 @@ internal sealed class ControllerLeader(
         ClusterChange books = Bookkeeping.Of(view);
         if (IsUpgraded(now, view.State)) books.Version = versionAt(now);
         if (view.State.IsAdopting) books.Since = TryEndAdoption(now, view.State);
+        if (books.IsEmpty) books.Comparisons.AddRange(Verdicts.Of(view));
         if (!books.IsEmpty)
         {
             Propose(now, books);

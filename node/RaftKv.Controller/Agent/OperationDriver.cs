@@ -32,6 +32,12 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
             if (!operation.IsOnShard || worker.MembersOf(operation.Shard) is not { } applied) continue;
             if (!_runs.TryGetValue(operation.Shard, out Run? run)) _runs[operation.Shard] = run = new Run(operation.Id, now);
             RaftGroup group = worker.Find(operation.Shard)!;
+            if (state.IsDisputed(operation.Shard) && operation.State == OperationState.Running)
+            {
+                run.WaitsFor = Phrases.AwaitedTrust(operation.Shard);
+                continue;
+            }
+
             run.WaitsFor = operation.Kind == OperationKind.Split
                 ? Split(now, state, operation, group, applied, run)
                 : Move(now, state, operation, group, applied, run);
@@ -113,6 +119,7 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
         ReplicaId[] staying = [.. group.Configuration.Incoming.Voters.Select(voter => voter.Replica).Union([target]).Except([old, default])];
         int healthy = staying.Count(group.KeepsUp);
         bool isOldHealthy = group.KeepsUp(old) || (move.Reason != OperationReason.Damaged && worker.IsAlive(now, move.From));
+        isOldHealthy &= !state.ComparisonOf(move.Shard).SetAside.Contains(old);
         return 2 * healthy > staying.Length && (!isOldHealthy || !target.IsNone || healthy >= state.WantedVoters(move.Shard));
     }
 

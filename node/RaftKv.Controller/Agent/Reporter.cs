@@ -5,7 +5,8 @@ namespace RaftKv.Controller;
 
 /// <summary>Sends this node's report once a round, and sooner when a leadership or an epoch here has changed. On the STEP thread.</summary>
 internal sealed class Reporter(
-    AgentOptions options, GroupWorker worker, Front front, SpanningCalls spanning, OperationDriver driver, Silences peers, ControlLinks links)
+    AgentOptions options, GroupWorker worker, Front front, SpanningCalls spanning, OperationDriver driver, CheckAgent checks,
+    Silences peers, ControlLinks links)
 {
     private readonly ShardSizes _sizes = new(worker);
     private readonly Dictionary<(GroupId, ReplicaId), long> _damagedAt = [];
@@ -61,6 +62,8 @@ internal sealed class Reporter(
         HasClosed = front.IsClosed && !front.HasCalls,
         Led = [.. worker.Groups.Where(group => group.IsSettledLeader).Select(group => Describe(group, state))],
         Loads = _loads,
+        Checks = checks.Checks,
+        Deep = checks.Deep,
         WithoutRoom = worker.WithoutRoom,
         Stuck = [.. spanning.Stuck.DistinctBy(static stuck => stuck.Shard)],
         Missed = [.. state.Members.Select(node => node.Id).Where(node => IsMissed(now, node, state))],

@@ -26,14 +26,14 @@ internal sealed class Standstill(Pace pace)
     public void OnReport(NodeReport? before, NodeReport report)
     {
         bool isSame = before is not null && IsIdle(before) && IsIdle(report)
-            && before.Facts == report.Facts && before.Led.Count == report.Led.Count;
+            && before.Facts == report.Facts && before.Led.Count == report.Led.Count && before.Checks.SequenceEqual(report.Checks);
         for (int i = 0; isSame && i < report.Led.Count; i++) isSame = IsSame(before!.Led[i], report.Led[i]);
         if (!isSame) End();
     }
 
     public void End() => _since = null;
 
-    private static bool IsIdle(NodeReport report) => report is { Loads: [], Missed: [], Damaged: [], WithoutRoom: [], RoomBytes: > 0 };
+    private static bool IsIdle(NodeReport report) => report is { Loads: [], Missed: [], Damaged: [], Deep: null, WithoutRoom: [], RoomBytes: > 0 };
 
     private static bool IsSame(ShardReport one, ShardReport other) =>
         (one.Id, one.Term, one.Epoch, one.Bytes, one.LiveBytes) == (other.Id, other.Term, other.Epoch, other.Bytes, other.LiveBytes)

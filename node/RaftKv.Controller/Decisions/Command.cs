@@ -22,6 +22,12 @@ public enum CommandKind : byte
     /// <summary>Since <see cref="ClusterState.BudgetVersion"/>, like the next. Their result has an operation if they have changed anything.</summary>
     RaiseAlarm,
     DisarmAlarm,
+
+    /// <summary>Asks for a deep check of the shard. Its result has no operation.</summary>
+    Check,
+
+    /// <summary>Says that the shard's replica on the node is right.</summary>
+    Trust,
 }
 
 /// <summary>What an operator or a new node asks of the controller. Each kind reads only the members that name it.</summary>

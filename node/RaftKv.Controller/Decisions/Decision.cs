@@ -47,6 +47,8 @@ public sealed partial class Decision
             CommandKind.Configure => Configure(command.Settings, command.IsConfirmed),
             CommandKind.RaiseAlarm or CommandKind.DisarmAlarm when command.Alarm is { } alarm =>
                 SetAlarm(alarm, isRaised: command.Kind == CommandKind.RaiseAlarm),
+            CommandKind.Check => OnCompared(command.Shard, Check),
+            CommandKind.Trust => OnNode(command.Node, node => OnCompared(command.Shard, shard => Trust(shard, node))),
             CommandKind.Cancel => Cancel(command.OperationId),
             CommandKind.NoteTransfer =>
                 OnNode(command.To, to => Begin(Recorded(OperationKind.Transfer) with { Shard = command.Shard, To = to.Id })),
@@ -58,6 +60,8 @@ public sealed partial class Decision
     {
         ulong id = command.Shard.Value;
         if (!_view.Shards.TryGetValue(command.Shard, out ShardStatus? shard)) return new(ErrorCode.NoSuchShard, $"there is no shard {id}");
+        if (State.IsDisputed(shard.Id)) return Refused($"shard {id} waits for {Phrases.AwaitedTrust(shard.Id)}");
+
         ClusterOperation? first = State.OpenOn(shard.Id);
 #if MUTANTS
         if (Mutants.On(Mutant.TwoOperationsOnOneShard)) first = null;
@@ -167,6 +171,40 @@ public sealed partial class Decision
         string note = $"alarm {alarm.Name} of member {alarm.Member:x} {(isRaised ? "raised" : "disarmed")}";
         return Begin(Recorded(OperationKind.Configure) with { Note = note });
     }
+
+    private CommandResult OnCompared(GroupId id, Func<ShardRecord, CommandResult> decide)
+    {
+        if (State.Version < ClusterState.BudgetVersion)
+            return new CommandResult(ErrorCode.UpgradeUnfinished, "not every node is known to run a release that compares replicas");
+        if (id.IsController) return Refused("shard 0 is the controller, and its replicas are not compared");
+
+        return State.Shards.TryGetValue(id, out ShardRecord? shard) ? decide(shard) : new(ErrorCode.NoSuchShard, $"there is no shard {id.Value}");
+    }
+
+    /// <summary>A deep check that is open serves this request too.</summary>
+    private CommandResult Check(ShardRecord shard)
+    {
+        if (State.ComparisonOf(shard.Id) is { Deep: null or { IsOpen: false } } last)
+            Change.Comparisons.Add(last with { Deep = new DeepCheck(State.Number + 1, DeepState.Waiting, _view.WallMillis) });
+        return Accepted(null);
+    }
+
+    private CommandResult Trust(ShardRecord shard, NodeStatus node)
+    {
+        (ulong id, Comparison disputed) = (shard.Id.Value, State.ComparisonOf(shard.Id));
+        if (!disputed.IsDisputed) return Refused($"shard {id} is not disputed, so there is no replica to choose");
+
+        ReplicaHash[] voters = [.. disputed.Mismatch!.Hashes.Where(one => shard.Members.IsVoter(one.Member.Replica))];
+        if (Array.FindIndex(voters, one => one.Member.Node == node.Id) is not (>= 0 and var chosen))
+            return Refused($"node {node.Name} has no voter of shard {id} that was compared; these have: {NamesOf(voters.Select(one => one.Member))}");
+        if (!_view.IsHealthy(shard, node.Id)) return Refused($"the replica of shard {id} on node {node.Name} does not run, so it cannot be copied");
+
+        Comparison settled = Verdicts.Trust(_view, shard, disputed, voters[chosen].Hash);
+        Change.Comparisons.Add(settled);
+        return Begin(Recorded(OperationKind.Configure) with { Note = $"trust={node.Name} for shard {id}, and set aside {NamesOf(settled.Mismatch!.Wrong)}" });
+    }
+
+    private string NamesOf(IEnumerable<Member> members) => string.Join(", ", members.Select(one => State.NameOf(one.Node)).Order(StringComparer.Ordinal));
 
     private CommandResult Cancel(ulong id)
     {

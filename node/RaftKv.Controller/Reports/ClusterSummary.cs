@@ -8,6 +8,9 @@ public sealed record ClusterSummary(
     int NodesUp, int NodesSuspect, int NodesDown, int Shards, int LeaderlessShards, int ShardsMissingVoters, int DegradedShards,
     int WantedReplicas, int OpenOperations, long LagEntries)
 {
+    /// <summary>They have had a mismatch within the last day, or are disputed.</summary>
+    public int MismatchedShards { get; private init; }
+
     public static ClusterSummary Of(ClusterView view)
     {
         ClusterState state = view.State;
@@ -18,7 +21,11 @@ public sealed record ClusterSummary(
             LeaderlessShards: data.Count(shard => shard.Report is null),
             ShardsMissingVoters: Short(static (_, _) => true),
             DegradedShards: Short(view.IsHealthy),
-            state.Settings.Replicas, state.Open.Length, lags.Max(lag => (long?)lag.Entries) ?? 0);
+            state.Settings.Replicas, state.Open.Length, lags.Max(lag => (long?)lag.Entries) ?? 0)
+        {
+            MismatchedShards = state.Comparisons.Values.Count(one =>
+                state.Shards.ContainsKey(one.Shard) && (one.IsDisputed || view.WallMillis - one.Mismatch?.AtMillis < view.Pace.DayMillis)),
+        };
 
         int Nodes(NodeHealth health) => view.Nodes.Values.Count(node => node.Health == health);
 

@@ -24,6 +24,12 @@ public sealed record NodeReport(NodeFacts Facts, long RoomBytes)
 
     public IReadOnlyList<DamagedReplica> Damaged { get; init; } = [];
 
+    /// <summary>The chain hashes of its replicas at their last few checks.</summary>
+    public IReadOnlyList<ReplicaCheck> Checks { get; init; } = [];
+
+    /// <summary>Its part in the deep check that is running; null if it has none.</summary>
+    public DeepReport? Deep { get; init; }
+
     /// <summary>Shards whose snapshot it has refused for lack of room.</summary>
     public IReadOnlyList<GroupId> WithoutRoom { get; init; } = [];
 
@@ -33,6 +39,12 @@ public sealed record NodeReport(NodeFacts Facts, long RoomBytes)
 
 /// <summary>A replica that has been stopped for <paramref name="Millis"/>, because its store is damaged.</summary>
 public sealed record DamagedReplica(GroupId Shard, ReplicaId Replica, long Millis);
+
+/// <param name="IsOld">The other replicas have had the time to report this index too.</param>
+public readonly record struct ReplicaCheck(GroupId Shard, ReplicaId Replica, LogIndex Index, ulong Hash, bool IsOld);
+
+/// <param name="Hash">Null while the replica reads.</param>
+public sealed record DeepReport(ulong Id, ReplicaId Replica, LogIndex Index, long Bytes, long ExpectedBytes, ulong? Hash);
 
 /// <summary>How many committed entries the replica on a node lacks.</summary>
 public sealed record ReplicaLag(NodeId Node, ulong Entries);

@@ -14,4 +14,10 @@ public readonly record struct Pace(long RoundMillis)
 
     /// <summary>A shard is split when its load has been too high for so long.</summary>
     public long HotMillis => 60 * RoundMillis;
+
+    /// <summary>The replicas of a shard that is written are compared this often.</summary>
+    public long CheckMillis => 5 * RoundMillis;
+
+    /// <summary>All rows of a shard are compared this often. A second mismatch within this time needs an operator.</summary>
+    public long DayMillis => 86_400 * RoundMillis;
 }

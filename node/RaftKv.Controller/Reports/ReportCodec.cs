@@ -11,7 +11,9 @@ namespace RaftKv.Controller;
 /// report: facts | room u64 | sequence u64 | boot id u64 | flags u8 | shards led (list) | loads (list) | nodes missed (list of u64)
 ///         | list of (shard u64 | replica u64 | damaged ms u64) | shards without room (list of u64)
 ///         | only with flag 2: list of (shard u64 | transaction id | ms u64 | shard u64)
-/// flags:  1 closed; 2 has stuck transactions, which only a cluster with one sequence can have
+///         | only with flag 4: list of (shard u64 | replica u64 | index u64 | hash u64 | is old u8) | deep, optional
+/// deep:   id u64 | replica u64 | index u64 | bytes u64 | expected bytes u64 | hash (optional u64)
+/// flags:  1 closed; 4 has checks, from cluster version 3 on; 2 has stuck transactions, which only a cluster with one sequence can have
 /// shard:  id u64 | term u64 | epoch | configuration | bytes u64 | live bytes u64 | middle hash u64 | list of (node u64 | lag u64) | text
 /// load:   shard u64 | reads u64 | writes u64 | list of (hash u64 | key (block) | reads u64 | writes u64)
 /// </code>
@@ -20,6 +22,7 @@ internal static class ReportCodec
 {
     private const byte ClosedFlag = 1;
     private const byte StuckFlag = 2;
+    private const byte ChecksFlag = 4;
 
     public static void Write(ByteWriter writer, Census census)
     {
@@ -45,18 +48,25 @@ internal static class ReportCodec
     {
         StateCodec.Write(writer, report.Facts);
         Numbers(writer, (ulong)report.RoomBytes, report.Sequence, report.BootId);
-        writer.U8((byte)((report.HasClosed ? ClosedFlag : 0) | (report.Stuck.Count > 0 ? StuckFlag : 0)));
+        bool hasChecks = report.Checks.Count > 0 || report.Deep is not null;
+        writer.U8((byte)((report.HasClosed ? ClosedFlag : 0) | (report.Stuck.Count > 0 ? StuckFlag : 0) | (hasChecks ? ChecksFlag : 0)));
         writer.List(report.Led, Write);
         writer.List(report.Loads, Write);
         writer.List(report.Missed, static (to, node) => to.U64(node.Value));
         writer.List(report.Damaged, static (to, damaged) => Numbers(to, damaged.Shard.Value, damaged.Replica.Value, (ulong)damaged.Millis));
         writer.List(report.WithoutRoom, static (to, shard) => to.U64(shard.Value));
-        if (report.Stuck.Count == 0) return;
-        writer.List(report.Stuck, static (to, stuck) =>
+        if (report.Stuck.Count > 0) writer.List(report.Stuck, Write);
+        if (!hasChecks) return;
+
+        writer.List(report.Checks, static (to, check) =>
         {
-            to.U64(stuck.Shard.Value);
-            stuck.Id.Write(to);
-            Numbers(to, (ulong)stuck.Millis, stuck.WaitsFor.Value);
+            Numbers(to, check.Shard.Value, check.Replica.Value, check.Index.Value, check.Hash);
+            to.Flag(check.IsOld);
+        });
+        writer.Optional(report.Deep, static (to, deep) =>
+        {
+            Numbers(to, deep.Id, deep.Replica.Value, deep.Index.Value, (ulong)deep.Bytes, (ulong)deep.ExpectedBytes);
+            to.OptionalU64(deep.Hash);
         });
     }
 
@@ -73,7 +83,22 @@ internal static class ReportCodec
             Damaged = reader.List(static (ref from) => new DamagedReplica(from.Group(), new ReplicaId(from.U64()), from.I64())),
             WithoutRoom = reader.List(Fields.Group),
             Stuck = (flags & StuckFlag) == 0 ? [] : reader.List(static (ref from) => new StuckTxn(from.Group(), TxnId.Read(ref from), from.I64(), from.Group())),
+            Checks = (flags & ChecksFlag) == 0 ? [] : reader.List(ReadCheck),
+            Deep = (flags & ChecksFlag) == 0 ? null : reader.Optional(ReadDeep),
         };
+    }
+
+    private static ReplicaCheck ReadCheck(ref ByteReader reader) =>
+        new(reader.Group(), new ReplicaId(reader.U64()), new LogIndex(reader.U64()), reader.U64(), reader.Flag());
+
+    private static DeepReport ReadDeep(ref ByteReader reader) =>
+        new(reader.U64(), new ReplicaId(reader.U64()), new LogIndex(reader.U64()), reader.I64(), reader.I64(), reader.OptionalU64());
+
+    private static void Write(ByteWriter writer, StuckTxn stuck)
+    {
+        writer.U64(stuck.Shard.Value);
+        stuck.Id.Write(writer);
+        Numbers(writer, (ulong)stuck.Millis, stuck.WaitsFor.Value);
     }
 
     private static void Write(ByteWriter writer, ShardReport shard)

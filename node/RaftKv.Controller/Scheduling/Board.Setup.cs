@@ -61,6 +61,7 @@ internal sealed partial class Board
         }
 
         if (2 * shard.HealthyVoters <= shard.Voters.Length) shard.Hold = Hold.NoQuorum;
+        else if (View.State.IsDisputed(status.Id)) shard.Hold = Hold.Disputed;
         else if (status.Report is null) shard.Hold = Hold.NoLeader;
         else if (status.Report.Epoch != status.Record.Epoch) shard.Hold = Hold.OtherEpoch;
 

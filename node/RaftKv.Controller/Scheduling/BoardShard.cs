@@ -11,6 +11,7 @@ internal enum Hold : byte
     OtherEpoch,
     NoQuorum,
     BackedOff,
+    Disputed,
 }
 
 /// <summary>A shard in one round of the scheduler. It copies what is read of every shard, which spares cache misses.</summary>

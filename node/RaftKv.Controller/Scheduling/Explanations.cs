@@ -43,7 +43,9 @@ public static partial class Explanations
         string limit = $"down-after ({Time(board.Settings.DownAfterMillis)})";
         foreach (BoardNode voter in voters.Where(voter => !shard.IsHealthyOn(voter)))
         {
-            yield return voter.Status.IsUp
+            yield return board.View.State.IsSetAside(shard.Record, voter.Id)
+                ? $"Its replica on {voter.Name} differs from the others, and is set aside."
+                : voter.Status.IsUp
                 ? $"Its store on {voter.Name} has been damaged for {Time(voter.Status.DamagedMillis(shard.Record)!.Value)}. "
                     + $"A damaged replica is replaced after {limit}."
                 : $"Node {voter.Name} {Silence(voter.Status)}. "

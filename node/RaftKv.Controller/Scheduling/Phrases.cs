@@ -57,10 +57,14 @@ internal static class Phrases
         _ => throw new ArgumentOutOfRangeException(nameof(reason)),
     };
 
+    /// <summary>Follows "waits for".</summary>
+    public static string AwaitedTrust(GroupId shard) => $"'shardctl shard trust {shard.Value} NODE', because its replicas differ";
+
     /// <summary>Follows "waits for". Empty if the shard is free or busy.</summary>
     public static string Awaited(BoardShard shard) => shard.Hold switch
     {
         Hold.NoQuorum => $"a quorum: {shard.HealthyVoters} of its {Count(shard.Voters.Length, "voter")} can vote",
+        Hold.Disputed => AwaitedTrust(shard.Record.Id),
         Hold.NoLeader => "a leader to report",
         Hold.OtherEpoch => "its last change to be recorded",
         Hold.BackedOff => "the end of the pause after a move that was undone",

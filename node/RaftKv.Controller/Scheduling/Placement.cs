@@ -12,7 +12,7 @@ internal sealed class Placement(Board board, bool ignoresTurns = false)
         BoardShard[] shards = Array.FindAll(board.Shards, shard => shard.IsFree && !IsInOrder(shard));
         if (shards.Length == 0) return;
         shards = ByUrgency(shards);
-        foreach (Func<BoardShard, Need?> rule in (Func<BoardShard, Need?>[])[StrayLearner, Surplus, Repair, Shortage, Drain, Spread])
+        foreach (Func<BoardShard, Need?> rule in (Func<BoardShard, Need?>[])[StrayLearner, Different, Surplus, Repair, Shortage, Drain, Spread])
         {
             foreach (BoardShard shard in shards)
             {
@@ -47,7 +47,7 @@ internal sealed class Placement(Board board, bool ignoresTurns = false)
     private bool IsInOrder(BoardShard shard)
     {
         foreach (BoardNode voter in shard.Voters)
-            if (voter.IsLeaving || IsCrowded(shard, voter)) return false;
+            if (voter.IsLeaving || IsCrowded(shard, voter) || IsSetAside(shard, voter)) return false;
         return shard.IsAllHealthy && shard.Voters.Length == Wanted(shard) && !shard.HasLearner;
     }
 
@@ -62,6 +62,16 @@ internal sealed class Placement(Board board, bool ignoresTurns = false)
 
     private Need? StrayLearner(BoardShard shard) =>
         shard.HasLearner ? new Need(OperationReason.TooManyReplicas, board.Node(shard.Record.Learners[0].Node)) : null;
+
+    /// <summary>A voter that differs and still runs goes before any replica is added: as the leader it would pass its rows on.</summary>
+    private Need? Different(BoardShard shard)
+    {
+        BoardNode? wrong = FirstToGo(shard, IsSetAside);
+        bool runs = wrong is not null && board.View.State.ComparisonOf(shard.Record.Id).Mismatch is { Stops: false };
+        return runs && shard.Voters.Length > 1 ? new Need(OperationReason.Damaged, wrong) : null;
+    }
+
+    private bool IsSetAside(BoardShard shard, BoardNode voter) => board.View.State.IsSetAside(shard.Record, voter.Id);
 
     private Need? Surplus(BoardShard shard)
     {
@@ -133,7 +143,8 @@ internal sealed class Placement(Board board, bool ignoresTurns = false)
         if (voter.IsSound) return null;
         if (IsGone(voter)) return OperationReason.Drain;
         if (!voter.Status.IsUp) return board.View.IsDead(shard.Status, voter.Id) ? OperationReason.Down : null;
-        return voter.Status.DamagedMillis(shard.Record) >= board.Settings.DownAfterMillis ? OperationReason.Damaged : null;
+        long patience = IsSetAside(shard, voter) ? 0 : board.Settings.DownAfterMillis;
+        return voter.Status.DamagedMillis(shard.Record) >= patience ? OperationReason.Damaged : null;
     }
 
     private static bool IsGone(BoardNode node) => node.Status is { IsUp: false, Record.State: NodeState.Removing };

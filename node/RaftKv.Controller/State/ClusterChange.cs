@@ -20,6 +20,8 @@ public sealed class ClusterChange(ulong basis)
     /// <summary>Null leaves <see cref="ClusterState.Reopening"/> as it is.</summary>
     public Reopening? Reopening { get; set; }
 
+    public List<Comparison> Comparisons { get; init; } = [];
+
     public List<NodeRecord> Nodes { get; init; } = [];
 
     public List<ShardRecord> Shards { get; init; } = [];
@@ -27,7 +29,7 @@ public sealed class ClusterChange(ulong basis)
     public List<ClusterOperation> Operations { get; init; } = [];
 
     public bool IsEmpty => Version == 0 && Settings is null && Alarms is null && Since is null && Reopening is null
-        && Nodes.Count + Shards.Count + Operations.Count == 0;
+        && Comparisons.Count + Nodes.Count + Shards.Count + Operations.Count == 0;
 
     /// <summary>Adds a planned operation and gives it its ids.</summary>
     public ClusterOperation Begin(ClusterState state, ClusterOperation planned, long wallMillis)

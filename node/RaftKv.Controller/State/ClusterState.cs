@@ -43,6 +43,12 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>In the order in which they were raised.</summary>
     public IReadOnlyList<Alarm> Alarms { get; init; } = [];
 
+    /// <summary>Of the shards that have had a deep check or a mismatch.</summary>
+    public ImmutableSortedDictionary<GroupId, Comparison> Comparisons { get; init; } = ImmutableSortedDictionary<GroupId, Comparison>.Empty;
+
+    /// <summary>Shards whose replicas differ, and for which an operator must say which one is right.</summary>
+    public IEnumerable<Comparison> Disputed => Comparisons.Values.Where(one => one.IsDisputed && Shards.ContainsKey(one.Shard));
+
     /// <summary>From this revision on all shards share one sequence. Null: they count by themselves, or have not all adopted it yet.</summary>
     public ulong? Since { get; init; }
 
@@ -105,6 +111,14 @@ public sealed record ClusterState(ClusterSettings Settings)
         return Math.Max(least, ControllersFor(Math.Min(3, active + stuck)));
     }
 
+    public Comparison ComparisonOf(GroupId shard) => Comparisons.GetValueOrDefault(shard) ?? new Comparison(shard);
+
+    public bool IsDisputed(GroupId shard) => Comparisons.GetValueOrDefault(shard) is { IsDisputed: true };
+
+    /// <summary>Whether the shard's member on that node differs from the others, and must be replaced.</summary>
+    public bool IsSetAside(ShardRecord shard, NodeId node) =>
+        Comparisons.GetValueOrDefault(shard.Id) is { SetAside.Count: > 0 } found && found.SetAside.Contains(shard.Members.ReplicaOn(node));
+
     public NodeRecord? NodeNamed(string name) => Nodes.Values.FirstOrDefault(node => node.Name == name);
 
     /// <summary>The node's name, or its id if this state does not know it.</summary>
@@ -132,6 +146,7 @@ public sealed record ClusterState(ClusterSettings Settings)
             LastOperationId = changed.Append(LastOperationId).Max(),
             LastShardId = ids.Select(id => id.Value).Append(LastShardId).Max(),
             Alarms = change.Alarms ?? Alarms,
+            Comparisons = Comparisons.SetItems(change.Comparisons.Select(one => KeyValuePair.Create(one.Shard, one))),
             Since = change.Since ?? Since,
             Reopening = change.Reopening ?? Reopening,
             Nodes = Nodes.SetItems(change.Nodes.Select(node => KeyValuePair.Create(node.Id, node))),

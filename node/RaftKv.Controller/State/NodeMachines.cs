@@ -18,6 +18,8 @@ public sealed class NodeMachines(IShardStores stores, KvStateMachines shards) : 
 
     public IStagedStore Stage(GroupId group, ulong generation) => shards.Stage(group, generation);
 
+    public void SetAside(GroupId group, ulong generation, string reason) => shards.SetAside(group, generation, reason);
+
     public void Delete(GroupId group, ulong generation) => shards.Delete(group, generation);
 
     /// <summary>Makes the first store of shard 0, durably.</summary>

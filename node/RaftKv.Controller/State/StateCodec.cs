@@ -9,7 +9,7 @@ namespace RaftKv.Controller;
 /// change:    format u8 (1) | basis u64 | version u8 | settings (optional) | nodes (list) | shards (list) | operations (list)
 ///            format 2, only if it has one of these: the same | alarms (optional list) | the settings' <see cref="HistoryRule"/> (optional)
 ///            format 3, only if it has one of these: the same | the settings' revisions (optional u64) | since (optional u64)
-///            format 4, only if it has this: the same | <see cref="Reopening"/> (optional)
+///            format 4, only if it has one of these: the same | <see cref="Reopening"/> (optional) | list of <see cref="Comparison"/>
 /// state:     the change that makes it of nothing, with its number as the basis | last operation id u64 | last shard id u64
 /// settings:  replicas u32 | max shard bytes u64 | split load u64 | down after ms u64 | balance u8
 /// node:      facts | state u8 | joined at u64 | flags u8 (1 has moved, 2 is lost)
@@ -36,6 +36,7 @@ public static class StateCodec
             Settings = state.Settings,
             Since = state.Since,
             Reopening = state.Reopening,
+            Comparisons = [.. state.Comparisons.Values],
             Alarms = state.Alarms.Count > 0 ? state.Alarms : null,
             Nodes = [.. state.Nodes.Values],
             Shards = [.. state.Shards.Values],
@@ -54,7 +55,7 @@ public static class StateCodec
 
     public static void Write(ByteWriter writer, ClusterChange change)
     {
-        bool hasRecovery = change.Reopening is not null;
+        bool hasRecovery = change.Reopening is not null || change.Comparisons.Count > 0;
         bool hasSequence = hasRecovery || change.Since is not null || change.Settings?.Revisions is not null;
         bool isExtended = hasSequence || change.Alarms is not null || change.Settings?.History is not null;
         writer.U8(hasRecovery ? RecoveryFormat : hasSequence ? SequenceFormat : isExtended ? ExtendedFormat : Format);
@@ -72,6 +73,7 @@ public static class StateCodec
         writer.OptionalU64(change.Since);
         if (!hasRecovery) return;
         writer.Optional(change.Reopening, Reopening.Write);
+        writer.List(change.Comparisons, Comparison.Write);
     }
 
     public static ClusterChange ReadChange(ref ByteReader reader)
@@ -102,6 +104,7 @@ public static class StateCodec
         change.Since = reader.OptionalU64();
         if (format == SequenceFormat) return change;
         change.Reopening = reader.Optional(Reopening.Read);
+        change.Comparisons.AddRange(reader.List(Comparison.Read));
         return change;
     }
 

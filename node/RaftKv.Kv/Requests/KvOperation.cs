@@ -101,6 +101,9 @@ public enum KvOperation : byte
 
     /// <summary>Lets a shard serve again after a restore or a recovery: see <see cref="Kv.Reopen"/>.</summary>
     Reopen = 35,
+
+    /// <summary>Replicas are compared at this entry. Its value, u64, is the id of a deep check, or 0.</summary>
+    Check = 40,
 }
 
 internal enum OperationKind
@@ -161,6 +164,7 @@ internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRe
         KvOperation.Adopt => new(Write, WithBudget) { LeaderCommand = "an adoption" },
         KvOperation.Reopen => new(Write, WithBudget, r => Reopen.Decode(r.Value)) { LeaderCommand = "a reopening" },
         KvOperation.Fill => new(Write, WithBudget) { LeaderCommand = "a fill", IsNumbered = true },
+        KvOperation.Check => new(Write, WithBudget, ExpectNumber) { LeaderCommand = "a check" },
         KvOperation.Admit => new(RepeatableWrite, WithBudget, r => LeaseTicket.Decode(r.Value)) { IsNumbered = true },
         KvOperation.Prepare => new(RepeatableWrite, WithBudget, r => TxnPart.DecodeWhole(r.Value)) { IsNumbered = true },
         KvOperation.Finish => new(FinalWrite, WithBudget, r => TxnPart.DecodeWhole(r.Value)) { IsNumbered = true },

@@ -77,6 +77,8 @@ public sealed class KvStateMachines(IShardStores stores, Limits limits, long ver
         return stores.Stage(group, generation);
     }
 
+    public void SetAside(GroupId group, ulong generation, string reason) => stores.SetAside(group, generation, reason);
+
     public void Delete(GroupId group, ulong generation)
     {
         if (!stores.List().Contains((group, generation))) return;

@@ -11,6 +11,9 @@ public interface ICheckpoint : IDisposable
     /// <summary>Reads up to <paramref name="into"/>.Length bytes of one file at <paramref name="offset"/>; fewer only at its end.</summary>
     int Read(CheckpointFile file, long offset, Span<byte> into);
 
+    /// <summary>A cursor over its rows that reads the disk and no cache. Close it before the checkpoint.</summary>
+    IOrderedCursor OpenCursor() => throw new NotSupportedException();
+
     /// <inheritdoc cref="IStagedStore.Verify"/>
     IEnumerable<long> Verify();
 }

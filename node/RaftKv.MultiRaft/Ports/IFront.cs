@@ -38,4 +38,7 @@ public interface IFront
     /// <see cref="GroupWorker.ProposeDeadlines(long, GroupId, ulong)"/> when it has them.
     /// </summary>
     bool TakesDeadlineCommand(GroupId group, ulong timeMillis) => false;
+
+    /// <summary>A group that is led here is about to sleep. False: the front has a last entry for it, and is asked again.</summary>
+    bool MaySleep(long now, GroupId group) => true;
 }

@@ -23,6 +23,12 @@ public interface IShardStores
     /// <summary>What may be written here before the disk has less free than its floor; negative when it has. Throws <see cref="IOException"/> when nobody can say.</summary>
     long RoomBytes { get; }
 
+    /// <summary>
+    /// Marks a store durably, also one that is open. From then on <see cref="Open"/> refuses it with this reason, and <see cref="Delete"/>
+    /// keeps its files in quarantine.
+    /// </summary>
+    void SetAside(GroupId group, ulong generation, string reason);
+
     void Delete(GroupId group, ulong generation);
 
     /// <summary>Makes creations and deletions of directories durable.</summary>

@@ -43,6 +43,7 @@ public sealed partial class SnapshotStreamer : IDisposable
     private readonly SortedDictionary<GroupId, IncomingSnapshot> _incoming = [];
     /// <summary>Groups whose snapshots wait for room, and when they were offered last.</summary>
     private readonly SortedDictionary<GroupId, long> _waiting = [];
+    private readonly List<IPacedWork> _paced = [];
     private readonly long _silenceMicros;
     private long _sent;
     private long _installed;
@@ -100,6 +101,7 @@ public sealed partial class SnapshotStreamer : IDisposable
         NextDueAt = _outgoing.Select(outgoing => outgoing.IsSuspect ? now : Math.Min(outgoing.OfferAtMicros, outgoing.LastHeardMicros + _silenceMicros))
             .Concat(_incoming.Values.Where(incoming => !incoming.IsStaged).Select(incoming => incoming.IsComplete ? now : Math.Min(incoming.FetchAtMicros, incoming.LastHeardMicros + _silenceMicros)))
             .Concat(_waiting.Values.Select(offeredAt => offeredAt + _silenceMicros))
+            .Concat(_paced.Select(work => work.DueAtMicros))
             .DefaultIfEmpty(long.MaxValue).Min();
         return true;
     }
@@ -109,6 +111,8 @@ public sealed partial class SnapshotStreamer : IDisposable
     {
         foreach (SnapshotWork work in _inbox.TakeAll())
         {
+            if (work is BeginPaced begun) _paced.Add(begun.Work);
+            if (work is SetStoreAside aside) TrySetAside(aside);
             if (work is ReplicaRemoved removed) removed.Replica.Machine.Dispose();
             if (work is not SnapshotSettled settled) continue;
             settled.Obsolete.Dispose();
@@ -117,6 +121,8 @@ public sealed partial class SnapshotStreamer : IDisposable
 
         foreach (OutgoingSnapshot outgoing in _outgoing) TryDispose(outgoing);
         foreach (IncomingSnapshot incoming in _incoming.Values) incoming.Dispose();
+        foreach (IPacedWork work in _paced) TryDispose(work);
+        _paced.Clear();
         _outgoing.Clear();
         _incoming.Clear();
     }
@@ -156,6 +162,8 @@ public sealed partial class SnapshotStreamer : IDisposable
             case FetcherGone gone:
                 EndOutgoing(_outgoing.Find(outgoing => outgoing.Fetcher == gone.Fetcher && !outgoing.IsSuspect), LogIndex.Zero, isNews: true);
                 break;
+            case BeginPaced begun: _paced.Add(begun.Work); break;
+            case SetStoreAside aside: TrySetAside(aside); break;
             case MakeFirstStore make: Make(make.Birth); break;
             case SnapshotSettled settled: Settle(settled); break;
         }
@@ -379,6 +387,14 @@ public sealed partial class SnapshotStreamer : IDisposable
 
     private void PassTime(long now)
     {
+        foreach (IPacedWork work in _paced.ToArray())
+        {
+            if (now < work.DueAtMicros || work.TryStep(now)) continue;
+
+            _paced.Remove(work);
+            TryDispose(work);
+        }
+
         foreach (OutgoingSnapshot outgoing in _outgoing.ToArray())
         {
             if (outgoing.IsSuspect) VerifySent(outgoing);
@@ -419,6 +435,7 @@ public sealed partial class SnapshotStreamer : IDisposable
         replica.Machine.Dispose();
         foreach (OutgoingSnapshot outgoing in _outgoing.FindAll(outgoing => outgoing.Replica == replica)) EndOutgoing(outgoing, LogIndex.Zero, isNews: false);
         if (_incoming.TryGetValue(replica.Id, out IncomingSnapshot? incoming) && incoming.Replica == replica) Abandon(incoming);
+        if (replica.Difference is { } reason) TrySetAside(new SetStoreAside(replica.Id, replica.Point.Generation, reason));
         TryDelete(replica.Id, replica.Point.Generation);
         ForgetWaiting(replica.Id);
         if (_replicas.GetValueOrDefault(replica.Id) == replica) _replicas.Remove(replica.Id);
@@ -432,15 +449,30 @@ public sealed partial class SnapshotStreamer : IDisposable
         TryDelete(incoming.Replica.Id, incoming.Generation);
     }
 
-    private static void TryDispose(OutgoingSnapshot outgoing)
+    private static void TryDispose(IDisposable files)
     {
         try
         {
-            outgoing.Dispose();
+            files.Dispose();
         }
         catch (Exception failure) when (IsFailureOfFiles(failure))
         {
             // Its files stay until the next start, which deletes them.
+        }
+    }
+
+    private void TrySetAside(SetStoreAside store)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.DifferingStoreNotMarked)) return;
+#endif
+        try
+        {
+            _machines.SetAside(store.Group, store.Generation, store.Reason);
+        }
+        catch (Exception failure) when (IsFailureOfFiles(failure))
+        {
+            // The cluster's state stops the replica at the next start, and its removal tries the mark again.
         }
     }
 
@@ -475,6 +507,10 @@ internal sealed record MadeCheckpoint(SnapshotId Id, LogIndex Index);
 internal sealed record OfferSnapshot(SnapshotId Id, Term Term) : SnapshotWork;
 
 internal sealed record FetcherGone((NodeId Node, ulong BootId) Fetcher) : SnapshotWork;
+
+internal sealed record BeginPaced(IPacedWork Work) : SnapshotWork;
+
+internal sealed record SetStoreAside(GroupId Group, ulong Generation, string Reason) : SnapshotWork;
 
 internal sealed record ReplicaAdded(HostedReplica Replica) : SnapshotWork;
 

@@ -23,6 +23,12 @@ internal static class AdminCommands
             Call.Remove => Read(body, json.ChangeRequest, _ => new(CommandKind.Remove) { Node = NodeName(subject) }),
             Call.Split => Read(body, json.SplitRequest, split => Split(ShardId(subject), split)),
             Call.Move => Read(body, json.MoveRequest, move => Move(ShardId(subject), move)),
+            Call.Check => Read(body, json.ChangeRequest, _ => new(CommandKind.Check)),
+            Call.Trust => Read(body, json.TrustRequest, trust => new(CommandKind.Trust)
+            {
+                Shard = ShardId(subject),
+                Node = NodeName(trust.Node ?? throw Bad("node is missing: the node whose replica is right")),
+            }),
             Call.Configure => Read(body, json.ConfigRequest, Configure),
             Call.Cancel => Read(body, json.ChangeRequest, _ => new(CommandKind.Cancel) { OperationId = OperationId(subject) }),
             _ => throw new ArgumentOutOfRangeException(nameof(call), call, "not a change of the cluster"),

@@ -27,6 +27,8 @@ internal sealed class AdminEndpoint(Administration administration, BodyReader bo
             Call.AdminNode => ShowAsync(http, AdminCommands.NodeName(subject), ClusterDocuments.Node, json.NodeInfo),
             Call.AdminShards => ShowAsync(http, ClusterDocuments.Shards, json.ShardInfos),
             Call.AdminShard => ShowAsync(http, AdminCommands.ShardId(subject), ClusterDocuments.Shard, json.ShardInfo),
+            Call.LastCheck => ShowAsync(http, AdminCommands.ShardId(subject), CheckDocuments.Of, json.CheckInfo),
+            Call.Check => CheckAsync(http, subject),
             Call.TopKeys => ShowKeysAsync(http, target.Parameters(["by", "limit"])),
             Call.Config => ShowAsync(http, ClusterDocuments.Config, json.ClusterConfig),
             Call.Operations => ShowOperationsAsync(http, target.Parameters(["state", "source"])),
@@ -40,6 +42,15 @@ internal sealed class AdminEndpoint(Administration administration, BodyReader bo
         Caller caller = http.Caller(limits);
         var (command, isDryRun) = AdminCommands.Read(call, subject, (await bodies.ReadDocumentAsync(http.Request, caller.Deadline)).Span);
         await ApiResponse.WriteJsonAsync(http, await administration.ChangeAsync(caller, command, isDryRun), AdminJson.Readable.OperationInfo);
+    }
+
+    private async Task CheckAsync(HttpContext http, string subject)
+    {
+        Caller caller = http.Caller(limits);
+        if (AdminCommands.Read(Call.Check, subject, (await bodies.ReadDocumentAsync(http.Request, caller.Deadline)).Span).IsDryRun)
+            throw new ApiException(ErrorCode.BadArgument, "a check has no dry run; GET shows the last one");
+
+        await ApiResponse.WriteJsonAsync(http, await administration.CheckAsync(caller, AdminCommands.ShardId(subject)), AdminJson.Readable.CheckInfo);
     }
 
     private Task ShowKeysAsync(HttpContext http, IReadOnlyDictionary<string, string> query)

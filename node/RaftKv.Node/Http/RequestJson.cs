@@ -48,6 +48,7 @@ internal sealed record GrantJson([property: Required] long? Ttl, string? Tag);
 [JsonSerializable(typeof(ChangeRequest))]
 [JsonSerializable(typeof(SplitRequest))]
 [JsonSerializable(typeof(MoveRequest))]
+[JsonSerializable(typeof(TrustRequest))]
 [JsonSerializable(typeof(ConfigRequest))]
 [JsonSerializable(typeof(LoginRequest))]
 [JsonSerializable(typeof(AuthRequest))]

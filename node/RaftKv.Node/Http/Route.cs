@@ -44,6 +44,8 @@ internal sealed class Route
         Admin("shards/{id}", ("GET", Call.AdminShard)),
         Admin("shards/{id}/split", ("POST", Call.Split)),
         Admin("shards/{id}/move", ("POST", Call.Move)),
+        Admin("shards/{id}/check", ("GET", Call.LastCheck), ("POST", Call.Check)),
+        Admin("shards/{id}/trust", ("POST", Call.Trust)),
         Admin("top/keys", ("GET", Call.TopKeys)),
         Admin("config", ("GET", Call.Config), ("PATCH", Call.Configure)),
         Admin("operations", ("GET", Call.Operations)),

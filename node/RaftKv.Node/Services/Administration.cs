@@ -45,12 +45,23 @@ internal sealed class Administration(ControllerClient controller, RequestDispatc
         int leftMillis = caller.RemainingMillis;
         if (command.Settings.Any(one => one.Setting >= Setting.HistoryMillis) && !await IsUpgradedAsync(leftMillis, needsAnswer: true))
             throw new ApiException(ErrorCode.UpgradeUnfinished, "not every node is known to run a release with the settings of history");
+        if (command.Kind == CommandKind.Trust) await ExpectComparingAsync(leftMillis);
         CommandResult result = Accepted(await controller.AskAsync(isDryRun ? s_look : command, leftMillis));
         ClusterView view = result.Census!.ToView();
         OperationInfo operation = isDryRun
             ? OperationDocuments.Planned(view, Accepted(new Decision(view, command).Result).Operation!)
             : OperationDocuments.Find(result.Operation!.Id, view); // The answer to a repetition is older than its census.
         return Risks.Of(view, command) is { Count: > 0 } risks ? operation with { Warnings = risks } : operation;
+    }
+
+    /// <summary>Begins a deep check of a shard, unless one is open.</summary>
+    public async Task<CheckInfo> CheckAsync(Caller caller, GroupId shard)
+    {
+        access.Check(caller, AccessAction.Operate);
+        int leftMillis = caller.RemainingMillis;
+        await ExpectComparingAsync(leftMillis);
+        CommandResult result = Accepted(await controller.AskAsync(new Command(CommandKind.Check) { Shard = shard }, leftMillis));
+        return CheckDocuments.Of(shard, result.Census!.ToView());
     }
 
     /// <summary>Raises or disarms an alarm. All nodes that are alive go by that afterwards. False: there was none to disarm.</summary>
@@ -117,6 +128,12 @@ internal sealed class Administration(ControllerClient controller, RequestDispatc
         if (controller.State.Version < ClusterState.BudgetVersion && await controller.AskAsync(s_look, timeoutMillis) is var look && needsAnswer)
             Accepted(look);
         return controller.State.Version >= ClusterState.BudgetVersion;
+    }
+
+    private async Task ExpectComparingAsync(int timeoutMillis)
+    {
+        if (!await IsUpgradedAsync(timeoutMillis, needsAnswer: true))
+            throw new ApiException(ErrorCode.UpgradeUnfinished, "not every node is known to run a release that compares replicas");
     }
 
     /// <summary>The operation's id; null if the controller does not answer in time. Half of the time left is for the answer.</summary>

@@ -2,6 +2,7 @@ using System.Text.Encodings.Web;
 using System.Text.Json;
 using System.Text.Json.Serialization;
 using RaftKv.Contracts;
+using RaftKv.Contracts.Admin;
 
 namespace RaftKv.Node.Services;
 
@@ -39,7 +40,12 @@ internal sealed record StuckTxnJson(ulong Shard, string Id, long Millis, string 
 /// <param name="HeardControllers">Those of them that this node hears.</param>
 /// <param name="Alarms">The kinds of alarm that clients of etcd's API have raised.</param>
 internal sealed record ClusterJson(
-    ulong StateNumber, int Replicas, int WantedControllers, string[] Controllers, string[] HeardControllers, string[] Alarms);
+    ulong StateNumber, int Replicas, int WantedControllers, string[] Controllers, string[] HeardControllers, string[] Alarms)
+{
+    /// <summary>Shards whose replicas differ, and that wait for an operator. Left out if there is none.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public MismatchInfo[]? Disputes { get; init; }
+}
 
 /// <summary>Where APPLY stands still, and for how long.</summary>
 internal sealed record ApplyStallJson(ulong Shard, ulong Index, long Millis);

@@ -32,9 +32,10 @@ internal static class ClusterDocuments
 
     public static ShardInfos Shards(ClusterView view) => new([.. view.Shards.Values.Select(shard => Of(view, shard))]);
 
-    public static ShardInfo Shard(GroupId id, ClusterView view) => view.Shards.TryGetValue(id, out ShardStatus? shard)
-        ? Of(view, shard) with { Why = [.. Explanations.OfShard(view, id)] }
-        : throw new ApiException(ErrorCode.NoSuchShard, $"there is no shard {id.Value}");
+    public static ShardInfo Shard(GroupId id, ClusterView view) => Of(view, StatusOf(id, view)) with { Why = [.. Explanations.OfShard(view, id)] };
+
+    public static ShardStatus StatusOf(GroupId id, ClusterView view) =>
+        view.Shards.GetValueOrDefault(id) ?? throw new ApiException(ErrorCode.NoSuchShard, $"there is no shard {id.Value}");
 
     public static HotKeys Keys(ClusterView view, bool isByWrites, int limit)
     {

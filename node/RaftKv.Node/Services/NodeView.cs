@@ -144,7 +144,10 @@ internal sealed class NodeView(
         NodeId[] voters = [.. state.Shards[GroupId.Controller].Voters.Select(voter => voter.Node)];
         return new ClusterJson(
             state.Number, state.Settings.Replicas, state.WantedVoters(GroupId.Controller), [.. voters.Select(NameOf)],
-            [.. voters.Intersect(controller.Vitals.HeardControllers).Select(NameOf)], [.. state.Alarms.Select(alarm => alarm.Name).Distinct()]);
+            [.. voters.Intersect(controller.Vitals.HeardControllers).Select(NameOf)], [.. state.Alarms.Select(alarm => alarm.Name).Distinct()])
+        {
+            Disputes = state.Disputed.Any() ? [.. state.Disputed.Select(one => CheckDocuments.MismatchOf(one, state)!)] : null,
+        };
     }
 
     private GroupJson GroupOf(RaftGroup group, KvStateMachine machine) => new(

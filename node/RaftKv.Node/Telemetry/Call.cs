@@ -44,6 +44,9 @@ internal enum Call
     Remove,
     Split,
     Move,
+    LastCheck,
+    Check,
+    Trust,
     Configure,
     Cancel,
 

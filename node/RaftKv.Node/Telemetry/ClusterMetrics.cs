@@ -23,6 +23,7 @@ internal sealed class ClusterMetrics(ControllerClient controller)
         Gauges(meter, MetricTable.ClusterReplicas, all => [new(all.WantedReplicas)]);
         Gauges(meter, MetricTable.ClusterOperations, all => [new(all.OpenOperations)]);
         Gauges(meter, MetricTable.ClusterLag, all => [new(all.LagEntries)]);
+        Gauges(meter, MetricTable.ClusterMismatched, all => [new(all.MismatchedShards)]);
         Gauges(meter, MetricTable.ClusterAlarms, _ => [new(controller.State.Alarms.Count)]);
     }
 

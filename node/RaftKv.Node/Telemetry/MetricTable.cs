@@ -122,6 +122,10 @@ internal static class MetricTable
     public static readonly MetricName ClusterOperations = Gauge(
         "raftkv.cluster.operations.open", "{operation}", "Moves, splits, drains and removals that have not ended",
         "Above 0 for hours: `shardctl op list` says what they wait for.");
+    public static readonly MetricName ClusterMismatched = Gauge(
+        "raftkv.cluster.shards.mismatched", "{shard}", "Shards whose replicas have differed within the last day, or still wait for an operator",
+        "Above 0: a disk, memory or a bug has changed data. If `shardctl status` names the shard, choose a replica with `shardctl shard trust`.");
+
     public static readonly MetricName ClusterAlarms = Gauge(
         "raftkv.cluster.alarms", "{alarm}", "Alarms that clients of etcd's API have raised",
         "Above 0: puts are refused. See `etcdctl alarm list`, and end them with `etcdctl alarm disarm`.");
@@ -202,7 +206,8 @@ internal static class MetricTable
         new("One sequence of revisions", [SequenceQuestions, SequenceEntries, SequenceFills, StuckTransactions]),
         new(
             "The cluster, on the controller's leader only",
-            [ClusterNodes, ClusterShards, ClusterLeaderless, ClusterMissingVoters, ClusterDegraded, ClusterReplicas, ClusterOperations, ClusterLag, ClusterAlarms]),
+            [ClusterNodes, ClusterShards, ClusterLeaderless, ClusterMissingVoters, ClusterDegraded, ClusterReplicas, ClusterOperations, ClusterLag, ClusterAlarms,
+                ClusterMismatched]),
         new("Queues", [QueueLength, QueueSize, ApplyStalled, FramesDropped]),
         new("Snapshots", [SnapshotsSent, SnapshotsInstalled, SnapshotsFailed, SnapshotsWaiting]),
         new("Links between nodes", TransportMetricTable.All),

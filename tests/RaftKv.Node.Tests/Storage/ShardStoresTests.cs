@@ -30,6 +30,20 @@ public sealed class ShardStoresTests : IDisposable
     }
 
     [Fact]
+    public void A_store_that_is_set_aside_never_opens_again_and_the_last_four_are_kept()
+    {
+        for (ulong generation = 1; generation <= 5; generation++)
+        {
+            using (_stores.Create(S7, generation)) _stores.SetAside(S7, generation, "it differs");
+            Assert.EndsWith(": it differs", Assert.Throws<StoreDamagedException>(() => _stores.Open(S7, generation)).Message, StringComparison.Ordinal);
+            _stores.Delete(S7, generation);
+        }
+
+        Assert.Empty(_stores.List());
+        Assert.Equal("2345", string.Concat(Directory.GetDirectories(Path.Combine(_root, "quarantine")).Select(path => path[^1]).Order()));
+    }
+
+    [Fact]
     public void A_checkpoint_staged_piece_by_piece_opens_as_a_store_with_the_same_rows()
     {
         using IOrderedStore source = _stores.Create(S7, 1);

@@ -37,6 +37,9 @@ internal sealed partial record SimOptions
     /// <summary>See <see cref="RightsOracle"/>.</summary>
     public bool HasUsers { get; private init; }
 
+    /// <summary>See <see cref="DifferenceOracle"/>.</summary>
+    public bool PlantsDifferences { get; private init; }
+
     private SimOptions WithSequence(SimTheme theme, SplitMix random)
     {
         SimOptions world = this with
@@ -51,6 +54,22 @@ internal sealed partial record SimOptions
         };
         if (theme is SimTheme.Adoption or SimTheme.FirstSplit) return world;
         world = world with { FirstScope = RevisionScope.Cluster, IsUpgraded = false, HasRelease11 = false };
+        if (theme == SimTheme.PlantedDifferences)
+        {
+            return world.Swift() with
+            {
+                PlantsDifferences = true,
+                Nodes = Pick(random, 3, 4, 5),
+                Spares = 0,
+                Replicas = 3,
+                Settings = world.Settings! with { Replicas = 3 },
+                IsCalm = false,
+                RoundMillis = 250,
+                FaultIntervalMicros = Pick(random, 2_000_000, 6_000_000),
+                FaultWeights = Only((Fault.RestartAtOnce, 3), (Fault.KillLeader, 1), (Fault.CutPowerOfAll, 1), (Fault.IsolateNode, 2), (Fault.Pause, 1)),
+            };
+        }
+
         if (theme == SimTheme.Rights)
         {
             return (random.Chance(500_000) ? world : world.Swift()) with

@@ -1,0 +1,107 @@
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Controller;
+
+/// <summary>The numbers are in log entries.</summary>
+public enum DeepState : byte
+{
+    /// <summary>Another shard is being read.</summary>
+    Waiting,
+    Running,
+    Equal,
+    Different,
+
+    /// <summary>No difference was found, but some voter did not take part.</summary>
+    Incomplete,
+}
+
+/// <summary>What a replica had at a check: its chain hash, or the digest of its rows.</summary>
+public readonly record struct ReplicaHash(Member Member, ulong Hash);
+
+/// <summary>One reading of all rows of a shard.</summary>
+/// <param name="Id">Grows with each deep check of the cluster.</param>
+/// <param name="AtMillis">Unix time at which it got its state.</param>
+public sealed record DeepCheck(ulong Id, DeepState State, long AtMillis)
+{
+    /// <summary>When it has ended: the replicas that took part.</summary>
+    public IReadOnlyList<ReplicaHash> Hashes { get; init; } = [];
+
+    /// <summary>When it has ended: the most that one of them has read.</summary>
+    public long Bytes { get; init; }
+
+    public bool IsOpen => State is DeepState.Waiting or DeepState.Running;
+}
+
+/// <summary>Replicas had different hashes at one index.</summary>
+/// <param name="AtMillis">Unix time.</param>
+public sealed record Mismatch(LogIndex Index, long AtMillis, IReadOnlyList<ReplicaHash> Hashes)
+{
+    /// <summary>The hash that counts as right. Null: the shard is disputed, and waits for an operator.</summary>
+    public ulong? Trusted { get; init; }
+
+    /// <summary>The replicas that differ stop at once. If not, the shard needs their votes until they are removed.</summary>
+    public bool Stops { get; init; }
+
+    public IEnumerable<Member> Wrong => Hashes.Where(one => Trusted is not null && one.Hash != Trusted).Select(one => one.Member);
+}
+
+/// <summary>The last deep check and the last mismatch of a shard. After a recovery the shard may no longer exist.</summary>
+/// <remarks>
+/// <code>
+/// comparison: shard u64 | deep check (optional) | mismatch (optional) | set aside (list of replica u64)
+/// deep check: id u64 | state u8 | ms u64 | hashes | bytes u64
+/// mismatch:   index u64 | ms u64 | hashes | trusted (optional u64) | stops u8
+/// hashes:     list of (replica u64 | node u64 | hash u64)
+/// </code>
+/// </remarks>
+public sealed record Comparison(GroupId Shard)
+{
+    public DeepCheck? Deep { get; init; }
+
+    public Mismatch? Mismatch { get; init; }
+
+    /// <summary>Replicas that differ, also by an earlier mismatch. They may have been removed since.</summary>
+    public IReadOnlyList<ReplicaId> SetAside { get; init; } = [];
+
+    public bool IsDisputed => Mismatch is { Trusted: null };
+
+    internal static void Write(ByteWriter writer, Comparison comparison)
+    {
+        writer.U64(comparison.Shard.Value);
+        writer.Optional(comparison.Deep, static (to, deep) =>
+        {
+            to.U64(deep.Id);
+            to.U8((byte)deep.State);
+            to.I64(deep.AtMillis);
+            to.List(deep.Hashes, WriteHash);
+            to.I64(deep.Bytes);
+        });
+        writer.Optional(comparison.Mismatch, static (to, mismatch) =>
+        {
+            to.U64(mismatch.Index.Value);
+            to.I64(mismatch.AtMillis);
+            to.List(mismatch.Hashes, WriteHash);
+            to.OptionalU64(mismatch.Trusted);
+            to.Flag(mismatch.Stops);
+        });
+        writer.List(comparison.SetAside, static (to, replica) => to.U64(replica.Value));
+    }
+
+    internal static Comparison Read(ref ByteReader reader) => new(reader.Group())
+    {
+        Deep = reader.Optional(static (ref from) =>
+            new DeepCheck(from.U64(), from.OneOf<DeepState>(), from.I64()) { Hashes = from.List(ReadHash), Bytes = from.I64() }),
+        Mismatch = reader.Optional(static (ref from) =>
+            new Mismatch(new LogIndex(from.U64()), from.I64(), from.List(ReadHash)) { Trusted = from.OptionalU64(), Stops = from.Flag() }),
+        SetAside = reader.List(static (ref from) => new ReplicaId(from.U64())),
+    };
+
+    private static void WriteHash(ByteWriter writer, ReplicaHash one)
+    {
+        writer.U64(one.Member.Replica.Value);
+        writer.U64(one.Member.Node.Value);
+        writer.U64(one.Hash);
+    }
+
+    private static ReplicaHash ReadHash(ref ByteReader reader) => new(new Member(new ReplicaId(reader.U64()), reader.Node()), reader.U64());
+}
