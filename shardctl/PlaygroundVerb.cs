@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Net;
 using System.Net.Sockets;
 using RaftKv.Shardctl.Playground;
+using RaftKv.Shardctl.Restore;
 using RaftKv.Shardctl.Security;
 
 namespace RaftKv.Shardctl;
@@ -19,11 +20,12 @@ internal static class PlaygroundVerb
     public static Command Create()
     {
         Command command = new("playground", "Start a cluster on this machine and show what happens to it, until Ctrl-C.") { s_nodes, s_shards, s_replicas, s_clientPort, s_secure, s_dataDirectory };
+        PlaygroundRestore.AddOptionsTo(command);
         command.SetAction(async (result, _) =>
         {
             GlobalOptions.Refuse(result, "playground", GlobalOptions.All);
             PlaygroundRequest request = new(Given(result, s_nodes), Given(result, s_shards), Given(result, s_replicas), Given(result, s_clientPort), result.GetValue(s_secure));
-            await RunAsync(result.Screen, request, result.GetValue(s_dataDirectory)!);
+            await RunAsync(result, request, result.GetValue(s_dataDirectory)!);
             return ExitCode.Ok;
         });
         return command;
@@ -31,24 +33,27 @@ internal static class PlaygroundVerb
 
     private static int? Given(ParseResult result, Option<int> option) => result.GetResult(option) is null ? null : result.GetValue(option);
 
-    private static async Task RunAsync(Screen screen, PlaygroundRequest request, string dataDirectory)
+    private static async Task RunAsync(ParseResult line, PlaygroundRequest request, string dataDirectory)
     {
+        Screen screen = line.Screen;
         string directory = Path.GetFullPath(dataDirectory);
         string shown = ShownPath(directory);
         try
         {
             PlaygroundSettings settings = PlaygroundSettings.Resolve(request, directory, shown);
             PlaygroundNode[] nodes = PlaygroundNode.All(settings, directory);
-            NodeProgram program = new(NodeProgramFile.Find(Environment.GetEnvironmentVariable(NodeProgramFile.Variable)), settings, nodes);
+            string program = NodeProgramFile.Find(Environment.GetEnvironmentVariable(NodeProgramFile.Variable));
             // Refuse wrong options before anything is made.
             RefuseIfRunning(nodes, shown);
             foreach (PlaygroundNode node in nodes) RefuseIfTaken(node);
+            settings = await PlaygroundRestore.RunAsync(line, request, settings, directory, shown);
             settings.Save(directory);
             if (request.ClientPort is null && settings.ClientPort != PlaygroundSettings.DefaultClientPort)
                 screen.Line($"{shown} was made with --client-port {settings.ClientPort}; the nodes listen from there on again, not from {PlaygroundSettings.DefaultClientPort}.");
             ClusterAccess access = settings.Secure ? PlaygroundCertificates.Prepare(directory, nodes) : ClusterAccess.Open;
+            if (settings.Restored && !settings.Secure) access = PlaygroundRestore.AccessTo(nodes[0]);
             using StopSignals signals = new();
-            using PlaygroundRun run = new(screen, settings, nodes, program, access, new PlaygroundText(screen, settings, shown, TimeProvider.System));
+            using PlaygroundRun run = new(screen, settings, nodes, new NodeProgram(program, settings, nodes), access, new PlaygroundText(screen, settings, shown, TimeProvider.System));
             await run.RunAsync(signals);
         }
         catch (Exception exception) when (exception is IOException or UnauthorizedAccessException)

@@ -7,6 +7,7 @@ using RaftKv.Shardctl.Cluster;
 using RaftKv.Shardctl.Coordination;
 using RaftKv.Shardctl.JsonLines;
 using RaftKv.Shardctl.Offline;
+using RaftKv.Shardctl.Restore;
 using RaftKv.Shardctl.Security;
 
 namespace RaftKv.Shardctl;
@@ -99,6 +100,8 @@ internal static class Program
         root.Subcommands.Add(UserVerb.Create());
         root.Subcommands.Add(RoleVerb.Create());
         root.Subcommands.Add(AuthVerb.Create());
+        root.Subcommands.Add(RestoreVerb.Create());
+        root.Subcommands.Add(EtcdVerb.Create());
         root.Subcommands.Add(DebugVerb.Create());
         foreach (Command command in (Command[])[InspectVerb.Create(), VerifyVerb.Create()])
         {

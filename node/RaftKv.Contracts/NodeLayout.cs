@@ -11,6 +11,7 @@ namespace RaftKv.Contracts;
 /// DIR/access      the newest users, roles and token key that the node has seen: see AccessCodec. Only the owner may read it
 /// DIR/joined      empty; says that this disk came by --join, and founds nothing
 /// DIR/founding    the id of a disk that waits for the other founders, in hex; deleted once the raft log has it
+/// DIR/restoring   there while a restore fills the directory, and after one that was cut off; no node starts on it
 /// DIR/denied      why this disk may not start again: a peer knows its name by another disk
 /// DIR/listened-at HOST:PORT: the node's entry in the list of members, when that last was the address it listened on
 /// DIR/log/        the raft log's segments
@@ -35,6 +36,8 @@ public sealed class NodeLayout(string directory)
     public string Joined => System.IO.Path.Combine(directory, "joined");
 
     public string Founding => System.IO.Path.Combine(directory, "founding");
+
+    public string Restoring => System.IO.Path.Combine(directory, "restoring");
 
     public string Denied => System.IO.Path.Combine(directory, "denied");
 

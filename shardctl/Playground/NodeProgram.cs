@@ -20,10 +20,11 @@ internal sealed class NodeProgram(string path, PlaygroundSettings settings, IRea
         return $"{string.Join(' ', words.Select(ShellWord.Quote))} >>{ShellWord.Quote(node.LogFile)} 2>&1 &";
     }
 
-    private static string[] Arguments(PlaygroundNode node) =>
+    private string[] Arguments(PlaygroundNode node) =>
     [
         "--name", node.Name, "--data-dir", node.Directory, "--listen-client", node.Client.Address, "--listen-peer", node.Peer,
         .. node.TlsDirectory is null ? [] : (string[])["--tls-dir", node.TlsDirectory],
+        .. settings.MaxValueBytes is { } bytes ? (string[])["--max-value-bytes", $"{bytes}"] : [],
     ];
 
     private string[] Initial() =>

@@ -65,11 +65,13 @@ internal sealed class PlaygroundRun(
         _looker.Dispose();
     }
 
-    /// <summary>Returns when every node that runs says that it is ready, and every shard has taken a write.</summary>
+    /// <summary>Returns when every node that runs says that it is ready, and every shard that was not restored has taken a write.</summary>
     private async Task WaitUntilReadyAsync(Action<int> onTaken, Action<string> onAbsent, CancellationToken stop)
     {
         using CancellationTokenSource giveUp = CancellationTokenSource.CreateLinkedTokenSource(stop);
-        Task probe = ReadinessProbe.RunAsync(access, [.. nodes.Select(node => node.Client)], settings.InitialMap(), StartPatience, onTaken, giveUp.Token);
+        Task probe = settings.Restored
+            ? Task.CompletedTask
+            : ReadinessProbe.RunAsync(access, [.. nodes.Select(node => node.Client)], settings.InitialMap(), StartPatience, onTaken, giveUp.Token);
         Task ready = Task.WhenAll(probe, WaitUntilNodesReadyAsync(giveUp.Token));
         Task late = Task.Delay(ClusterWatch.Patience, giveUp.Token);
         List<Task> open = [ready, late, .. _started.Select(started => started.Exited)];

@@ -23,6 +23,14 @@ internal sealed record PlaygroundSettings(
     private const int DefaultShards = 1;
     private const int DefaultReplicas = 3;
 
+    /// <summary>Its keys come from a source, and the playground must not write to them.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public bool Restored { get; init; }
+
+    /// <summary>For the nodes. Null: their default.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public int? MaxValueBytes { get; init; }
+
     public static string FileIn(string directory) => Path.Combine(directory, "playground.json");
 
     /// <summary>
@@ -38,7 +46,11 @@ internal sealed record PlaygroundSettings(
             request.Shards ?? found?.Shards ?? DefaultShards,
             request.Replicas ?? found?.Replicas ?? Math.Min(DefaultReplicas, nodes),
             request.ClientPort ?? found?.ClientPort ?? DefaultClientPort,
-            request.Secure || found is { Secure: true });
+            request.Secure || found is { Secure: true })
+        {
+            Restored = found is { Restored: true },
+            MaxValueBytes = found?.MaxValueBytes,
+        };
         if (found is not null && settings with { ClientPort = found.ClientPort } != found)
             throw new CommandException(ExitCode.Usage, $"{shownDirectory} holds a playground of {found}; use another --data-dir, or delete that one to begin anew");
         settings.Check();

@@ -20,8 +20,8 @@ internal sealed class PlaygroundText(Screen screen, PlaygroundSettings settings,
         string root = Path.GetFullPath(PlaygroundCertificates.In(directory).PathOf(CertificateFolder.RootUser));
         string curl = settings.Secure ? $"curl --cacert \"$T/ca.crt\" --cert \"$T/tls.crt\" --key \"$T/tls.key\"" : "curl";
         if (settings.Secure) Command($"T={ShellWord.Quote(root)}");
-        Command($"{curl} -X PUT --data-binary 'hello' {up[0].Client.Url}v1/kv/greeting");
-        Command($"{curl} {up[1 % up.Length].Client.Url}v1/kv/greeting");
+        if (!settings.Restored) Command($"{curl} -X PUT --data-binary 'hello' {up[0].Client.Url}v1/kv/greeting");
+        Command(settings.Restored ? $"{curl} '{up[0].Client.Url}v1/kv?limit=10'" : $"{curl} {up[1 % up.Length].Client.Url}v1/kv/greeting");
         Command($"{curl} {up[0].Client.Url}v1/shards");
         if (settings.Replicas >= 3) Command($"kill -9 \"$(cat {Shown(up[0])}/node.pid)\"");
         screen.Line();
@@ -36,6 +36,13 @@ internal sealed class PlaygroundText(Screen screen, PlaygroundSettings settings,
             Command("shardctl user add alice; shardctl role add app --readwrite app/; shardctl user grant alice app");
             Command("shardctl --user alice put app/a 1");
             Command($"etcdctl --endpoints {up[0].Client} --cacert \"$T/ca.crt\" --user alice get app/a");
+        }
+
+        if (settings.Restored)
+        {
+            screen.Line();
+            screen.Line("The users are those of the source. If it had authentication on, log in as one of them, or become root:");
+            Command($"export {Login.TokenVariable}=\"$(shardctl auth recover {ShellWord.Quote(Shown(up[0]))})\"");
         }
 
         screen.Line();
@@ -64,7 +71,8 @@ internal sealed class PlaygroundText(Screen screen, PlaygroundSettings settings,
 
     public void Stopping(IEnumerable<PlaygroundNode> nodes) => Event($"stopping {Names(nodes)}", null);
 
-    public void Stopped(bool areAll) => Event(areAll ? "stopped; the same command resumes from here" : "stopped; once all are, the same command resumes from here", null);
+    public void Stopped(bool areAll) =>
+        Event($"stopped; {(areAll ? "" : "once all are, ")}the same command{(settings.Restored ? " without --restore" : "")} resumes from here", null);
 
     public void Killed(PlaygroundNode node) => Event($"{node.Name} did not stop in time and was killed; what it acknowledged is on disk", "yellow");
 

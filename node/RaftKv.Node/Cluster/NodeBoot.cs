@@ -35,6 +35,7 @@ internal static class NodeBoot
     public static async Task<BootedNode> RunAsync(
         NodeOptions options, BoundPorts ports, DataDirectory directory, RocksShardStores stores, Joiner? joiner)
     {
+        DataDirectory.RefuseIfRestoring(directory.Path); // Again, now that the directory is locked.
         directory.MoveIn();
         stores.DeleteCheckpoints();
         PosixDisk disk = PosixDisk.OpenDirectory(directory.Log);

@@ -80,6 +80,7 @@ internal static class Program
         // Everything that can refuse the start without leaving a trace comes first.
         RocksDbLibrary.Probe();
         RequireOpenSsl();
+        DataDirectory.RefuseIfRestoring(options.DataDirectory);
         bool isNew = !DataDirectory.IsInhabited(options.DataDirectory);
         if (isNew && options.InitialCluster is null && options.Join is null)
             throw new OptionException($"--data-dir {options.DataDirectory} holds no node yet: the first start needs --initial-cluster or --join");

@@ -40,6 +40,13 @@ internal sealed class DataDirectory : IDisposable
     /// <summary>Whether a node has begun to live in <paramref name="path"/>.</summary>
     public static bool IsInhabited(string path) => new NodeLayout(path).IsInhabited;
 
+    /// <summary>Throws <see cref="StartRefusedException"/> if a restore has not ended: the directory may look whole, and lack keys.</summary>
+    public static void RefuseIfRestoring(string path)
+    {
+        if (File.Exists(new NodeLayout(path).Restoring))
+            throw new StartRefusedException($"{path} is being restored, or its restore was cut off: 'shardctl restore apply' must end first");
+    }
+
     /// <summary>Makes the directory if need be and locks it. Throws <see cref="OptionException"/> without rights, also to make it durable, or if another process has it.</summary>
     public static DataDirectory Open(string path)
     {

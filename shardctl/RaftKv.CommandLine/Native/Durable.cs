@@ -4,7 +4,7 @@ using Microsoft.Win32.SafeHandles;
 namespace RaftKv.CommandLine.Native;
 
 /// <summary>Syncs through libc, because the framework hides a failed sync and opens no directory. On Windows it does nothing.</summary>
-internal static partial class Durable
+public static partial class Durable
 {
     private const int ReadOnly = 0;
     private const int Interrupted = 4;

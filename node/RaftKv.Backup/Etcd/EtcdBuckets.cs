@@ -1,0 +1,126 @@
+using System.Buffers.Binary;
+using System.Text;
+using RaftKv.Kv;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Backup.Etcd;
+
+/// <summary>The rows in which etcd keeps keys and leases. Numbers in keys are big-endian; values are protobuf, by field.</summary>
+/// <remarks>
+/// <code>
+/// key    revision u64 | '_' | sub-revision u64 | for a delete 't'    1 key | 2 created | 3 revision | 4 version | 5 value | 6 lease
+/// meta   scheduledCompactRev, finishedCompactRev                     the 17 bytes of a key above; absent before a compaction
+/// lease  id i64                                                      1 id | 2 granted seconds
+/// </code>
+/// Reading throws <see cref="EtcdSnapshotException"/>.
+/// </remarks>
+internal static class EtcdBuckets
+{
+    public const string Keys = "key", Meta = "meta", Leases = "lease";
+    public const int PlaceBytes = 17;
+
+    /// <summary>In the order of their rows.</summary>
+    private static readonly byte[][] s_compactMarks = ["finishedCompactRev"u8.ToArray(), "scheduledCompactRev"u8.ToArray()];
+
+    public static IEnumerable<BoltRow> Rows(this BoltReader file, string bucket) => file.Rows(Encoding.ASCII.GetBytes(bucket));
+
+    /// <summary>The key is empty in the row that <c>etcdutl snapshot restore --bump-revision</c> leaves.</summary>
+    /// <param name="valueBytes">More than the record has if the row is cut.</param>
+    public static KeyRecord ReadKey(in BoltRow row, out ulong valueBytes)
+    {
+        ReadOnlySpan<byte> place = row.Key.Span;
+        bool isDelete = place.Length == PlaceBytes + 1 && place[^1] == 't';
+        var (revision, item) = ReadPlace(isDelete ? place[..^1] : place, row.Offset);
+        ReadOnlyMemory<byte> key = default, value = default;
+        ulong created = 0, modified = 0, version = 0, lease = 0;
+        valueBytes = 0;
+        for (ProtoFields fields = new(row.Value, row.Offset, row.IsCut); fields.MoveNext();)
+        {
+            switch (fields.Field)
+            {
+                case 1: key = fields.Bytes; break;
+                case 2: created = fields.Number; break;
+                case 3: modified = fields.Number; break;
+                case 4: version = fields.Number; break;
+                case 5: (value, valueBytes) = (fields.Bytes, fields.Number); break;
+                case 6: lease = fields.Number; break;
+            }
+        }
+
+        if (revision == 0 || (key.IsEmpty && !row.Value.IsEmpty && (isDelete || version != 0)))
+            throw EtcdSnapshotException.Damaged(row.Offset, "a row names no key or no revision");
+        if (isDelete || key.IsEmpty) return new KeyRecord(key, default, revision, Created: 0, Version: 0, Item: item);
+        if (modified != revision || created == 0 || created > revision || version is 0 or > long.MaxValue)
+            throw EtcdSnapshotException.Damaged(row.Offset, $"the numbers of a key do not fit its revision {revision}");
+        return new KeyRecord(key, value, revision, created, version, (long)lease, Item: item);
+    }
+
+    public static void WriteKey(ByteWriter to, in KeyRecord key)
+    {
+        ProtoFields.Write(to, 1, key.Key.Span);
+        ProtoFields.Write(to, 2, key.Created);
+        ProtoFields.Write(to, 3, key.Revision);
+        ProtoFields.Write(to, 4, key.Version);
+        if (!key.Value.IsEmpty) ProtoFields.Write(to, 5, key.Value.Span);
+        ProtoFields.Write(to, 6, (ulong)key.Lease);
+    }
+
+    public static void WritePlace(Span<byte> place, ulong revision, ulong item)
+    {
+        BinaryPrimitives.WriteUInt64BigEndian(place, revision);
+        place[8] = (byte)'_';
+        BinaryPrimitives.WriteUInt64BigEndian(place[9..], item);
+    }
+
+    /// <summary>A compaction that was only scheduled counts, because its rows may be gone in part.</summary>
+    public static ulong ReadCompactRevision(BoltReader file) => file.Rows(Meta)
+        .Where(static row => Array.Exists(s_compactMarks, mark => row.Key.Span.SequenceEqual(mark)))
+        .Aggregate(0UL, static (highest, row) => Math.Max(highest, ReadPlace(row.Value.Span, row.Offset).Revision));
+
+    public static void WriteCompactRevision(BoltWriter file, ulong revision)
+    {
+        Span<byte> place = stackalloc byte[PlaceBytes];
+        WritePlace(place, revision, item: 0);
+        foreach (byte[] mark in s_compactMarks) file.Add(mark, place);
+        file.EndBucket(Meta);
+    }
+
+    public static LeaseRecord ReadLease(BoltRow row)
+    {
+        ulong id = 0, seconds = 0;
+        for (ProtoFields fields = new(row.Value, row.Offset); fields.MoveNext();)
+        {
+            if (fields.Field == 1) id = fields.Number;
+            if (fields.Field == 2) seconds = fields.Number;
+        }
+
+        if (id == 0 || row.Key.Length != sizeof(ulong) || BinaryPrimitives.ReadUInt64BigEndian(row.Key.Span) != id)
+            throw EtcdSnapshotException.Damaged(row.Offset, "a lease is not in the row of its id");
+        return seconds <= LeaseRequest.MaxTtlSeconds
+            ? new LeaseRecord((long)id, LeaseName.Of((long)id).Home, Math.Max(1, seconds) * 1000)
+            : throw EtcdSnapshotException.Damaged(row.Offset, $"a lease has a ttl of {(long)seconds} s");
+    }
+
+    /// <param name="leases">The granted seconds by id.</param>
+    public static void WriteLeases(BoltWriter file, IReadOnlyDictionary<long, ulong> leases)
+    {
+        Span<byte> key = stackalloc byte[sizeof(long)];
+        ByteWriter value = new();
+        foreach (var (id, seconds) in leases.OrderBy(static lease => (ulong)lease.Key))
+        {
+            BinaryPrimitives.WriteInt64BigEndian(key, id);
+            value.Clear();
+            ProtoFields.Write(value, 1, (ulong)id);
+            ProtoFields.Write(value, 2, seconds);
+            file.Add(key, value.Written);
+        }
+
+        file.EndBucket(Leases);
+    }
+
+    private static (ulong Revision, uint Item) ReadPlace(ReadOnlySpan<byte> place, long offset) =>
+        place.Length == PlaceBytes && place[8] == '_' && BinaryPrimitives.ReadInt64BigEndian(place) is >= 0 and var revision
+        && BinaryPrimitives.ReadUInt64BigEndian(place[9..]) is <= int.MaxValue and var item
+            ? ((ulong)revision, (uint)item)
+            : throw EtcdSnapshotException.Damaged(offset, "a revision does not parse");
+}

@@ -1,0 +1,141 @@
+using System.Security.Cryptography;
+using RaftKv.Contracts;
+using RaftKv.Controller;
+using RaftKv.Kv;
+
+namespace RaftKv.Backup.Etcd;
+
+/// <summary>
+/// A snapshot of etcd as the source of a restore: a <see cref="Bolt"/> file, followed by its SHA-256 if the length modulo 512 is 32.
+/// Everything throws <see cref="EtcdSnapshotException"/>. Not thread-safe.
+/// </summary>
+/// <remarks>Keys pass through one at a time. Only leases, users and the names of oversized keys stay in memory.</remarks>
+public sealed class EtcdSnapshot : IRestoreSource
+{
+    private const int HashBytes = SHA256.HashSizeInBytes, SectorBytes = 512, DefaultReplicas = 3;
+
+    private readonly BoltReader _file;
+    private readonly List<string> _warnings = [];
+
+    /// <summary>Reads and checks the whole file.</summary>
+    /// <param name="file">It must seek, and stay open while this is used.</param>
+    /// <param name="mayLackHash">The file <c>member/snap/db</c> of a stopped etcd has no hash. A hash that is there is always checked.</param>
+    /// <param name="onRead">Gets the share of the reading that is done, from 0 to 1.</param>
+    public EtcdSnapshot(Stream file, bool mayLackHash = false, Action<double>? onRead = null)
+    {
+        bool hasHash = file.Length % SectorBytes == HashBytes;
+        long length = file.Length - (hasHash ? HashBytes : 0);
+        _file = new BoltReader(file, length);
+        if (!hasHash && !mayLackHash)
+            throw new EtcdSnapshotException("it has no hash at its end, so it is cut, or it is etcd's file member/snap/db; for that, give --no-hash");
+        byte[] digest = HashOf(file, length, share => onRead?.Invoke(share / 2));
+        if (hasHash && !digest.AsSpan().SequenceEqual(StoredHash(file, length)))
+            throw new EtcdSnapshotException($"damaged: the hash at offset {length} is not that of the bytes before it");
+        Digest = Convert.ToHexStringLower(digest);
+        if (!_file.HasBucket("key"u8)) throw new EtcdSnapshotException("not a snapshot of etcd: it is a bbolt file without the bucket 'key'");
+
+        ClusterSettings settings = new(DefaultReplicas) { History = HistoryRule.Default with { Millis = HistoryRule.UntilCompact } };
+        Cluster = new SourceCluster(settings, EtcdUsers.Read(_file, _warnings)) { Revisions = RevisionScope.Cluster };
+        Leases = [.. _file.Rows(EtcdBuckets.Leases).Select(EtcdBuckets.ReadLease)];
+        Oversized = Survey(share => onRead?.Invoke((1 + share) / 2));
+    }
+
+    /// <summary>The SHA-256 of the database, in hex.</summary>
+    public string Digest { get; }
+
+    /// <inheritdoc/>
+    public SourceCluster Cluster { get; }
+
+    /// <inheritdoc/>
+    public IReadOnlyList<LeaseRecord> Leases { get; }
+
+    /// <inheritdoc/>
+    public ulong Revision { get; private set; }
+
+    /// <inheritdoc/>
+    public ulong? CompactRevision { get; private set; }
+
+    /// <summary>Live and superseded versions, and deletes.</summary>
+    public long Versions { get; private set; }
+
+    /// <summary>Of the keys and values of all versions.</summary>
+    public long Bytes { get; private set; }
+
+    /// <summary>Refuse the import while one of these is beyond the limits of the new nodes: <see cref="AddTo"/> may leave it out.</summary>
+    public IReadOnlyList<OversizedKey> Oversized { get; }
+
+    /// <summary>What cannot be imported, a line each.</summary>
+    public IReadOnlyList<string> Warnings => _warnings;
+
+    /// <summary>Whether a file that can seek begins as one of bbolt.</summary>
+    public static bool IsOne(Stream file) => BoltReader.HasMeta(file);
+
+    /// <summary>Every version that a store can hold, in the order of a watch. A record's memory is valid until the next one.</summary>
+    public IEnumerable<KeyRecord> Read()
+    {
+        foreach (BoltRow row in _file.Rows(EtcdBuckets.Keys))
+        {
+            KeyRecord version = EtcdBuckets.ReadKey(row, out ulong valueBytes);
+            if (!version.Key.IsEmpty && OversizedKeys.IsStorable(version.Key.Length, valueBytes)) yield return version;
+        }
+    }
+
+    /// <inheritdoc/>
+    public void AddTo(KeySorter sorter, IReadOnlyList<HashRange> hashes)
+    {
+        HashRange[] ranges = [.. hashes.OrderBy(static range => range.Start)];
+        ulong[] starts = Array.ConvertAll(ranges, static range => range.Start);
+        foreach (KeyRecord version in Read())
+        {
+            ulong hash = KeyHash.Of(version.Key.Span);
+            int at = Array.BinarySearch(starts, hash);
+            if (at >= 0 || (~at > 0 && ranges[~at - 1].Contains(hash))) sorter.Add(version);
+        }
+    }
+
+    internal static byte[] HashOf(Stream file, long length, Action<double>? onRead)
+    {
+        using IncrementalHash hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
+        byte[] buffer = new byte[Math.Min(length, 256 * Limits.Kibi)];
+        file.Position = 0;
+        for (long done = 0; done < length; done += buffer.Length)
+        {
+            Span<byte> piece = buffer.AsSpan(0, (int)Math.Min(buffer.Length, length - done));
+            file.ReadExactly(piece);
+            hash.AppendData(piece);
+            onRead?.Invoke((double)done / length);
+        }
+
+        return hash.GetHashAndReset();
+    }
+
+    private static byte[] StoredHash(Stream file, long offset)
+    {
+        byte[] hash = new byte[HashBytes];
+        file.Position = offset;
+        file.ReadExactly(hash);
+        return hash;
+    }
+
+    /// <summary>Checks every version, and finds the revisions. The newest revision may have no row: a compaction can take its delete.</summary>
+    private IReadOnlyList<OversizedKey> Survey(Action<double> onRead)
+    {
+        const int RowsPerReport = 4096;
+        ulong compacted = EtcdBuckets.ReadCompactRevision(_file);
+        OversizedKeys oversized = new();
+        Revision = Math.Max(1, compacted);
+        foreach (BoltRow row in _file.Rows(EtcdBuckets.Keys))
+        {
+            KeyRecord version = EtcdBuckets.ReadKey(row, out ulong valueBytes);
+            Revision = Math.Max(Revision, version.Revision);
+            if (version.Key.IsEmpty) continue;
+            oversized.OnVersion(version, valueBytes);
+            Bytes += version.Key.Length + version.Value.Length;
+            if (++Versions % RowsPerReport == 0) onRead((double)Bytes / _file.Bytes);
+        }
+
+        CompactRevision = Math.Max(compacted, oversized.StorableFrom);
+        if (CompactRevision > compacted) _warnings.Add($"history before revision {CompactRevision} is left out: it has a key or value beyond the limits");
+        return oversized.Live;
+    }
+}

@@ -1,0 +1,117 @@
+using System.Buffers.Binary;
+using RaftKv.Contracts;
+using RaftKv.Controller;
+using RaftKv.Kv;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Backup.Etcd;
+
+/// <summary>Writes the live keys, leases, users and roles of a source as a snapshot that etcd restores, compacted at its revision.</summary>
+/// <remarks>
+/// etcd orders its rows by revision, so the keys are sorted twice: by key to find the live ones, and then by revision. etcd has no ttl on
+/// keys, so the keys that end in the same second share a new lease.
+/// </remarks>
+/// <param name="file">Empty, and for one snapshot. It is written, and then read for the hash.</param>
+/// <param name="scratch">Makes a file for sorting.</param>
+/// <param name="onDone">Gets the share of the work that is done, often. It may throw to end the work.</param>
+public sealed class EtcdSnapshotWriter(Stream file, Func<Stream> scratch, Action<double> onDone)
+{
+    /// <summary>For the keys of a lease that had ended, and whose keys were about to go. In etcd they would stay for ever.</summary>
+    private const ulong EndedLeaseSeconds = 1;
+
+    private readonly Dictionary<long, ulong> _leaseSeconds = [];
+    private readonly Dictionary<ulong, long> _leaseOfTtl = [];
+    private long _keys, _lastNewLease;
+
+    /// <summary>About those of the keys and values. Only the share that is done depends on it.</summary>
+    public long ExpectedBytes { get; init; }
+
+    /// <summary>Returns the number of keys.</summary>
+    public long Write(IRestoreSource source)
+    {
+        using KeySorter versions = new(scratch);
+        source.AddTo(versions, [HashRange.Full]);
+        return Write(versions, source.Revision, source.Leases, source.Cluster.Access);
+    }
+
+    /// <summary>Returns the number of keys.</summary>
+    public long Write(KeySorter versions, ulong revision, IEnumerable<LeaseRecord> leases, AccessState access)
+    {
+        // Leases with different tags may have one id.
+        foreach (LeaseRecord lease in leases)
+            _leaseSeconds[lease.Id] = Math.Max(_leaseSeconds.GetValueOrDefault(lease.Id), SecondsOf(lease.TtlMillis));
+
+        BoltWriter bolt = new(file);
+        using (KeySorter byRevision = new(scratch))
+        {
+            Collect(versions, byRevision);
+            WriteKeys(bolt, byRevision);
+        }
+
+        EtcdBuckets.WriteCompactRevision(bolt, Math.Max(1, revision));
+        EtcdBuckets.WriteLeases(bolt, _leaseSeconds);
+        EtcdUsers.Write(bolt, access);
+        foreach (string empty in (string[])["alarm", "cluster", "members", "members_removed"]) bolt.EndBucket(empty);
+        bolt.Complete();
+
+        byte[] hash = EtcdSnapshot.HashOf(file, bolt.Bytes, share => onDone(0.9 + (share / 10)));
+        file.Position = bolt.Bytes;
+        file.Write(hash);
+        file.Flush();
+        return _keys;
+    }
+
+    private static ulong SecondsOf(ulong millis) => Math.Clamp((millis + 999) / 1000, 1, LeaseRequest.MaxTtlSeconds);
+
+    /// <summary>Gives the sorter each live key under <c>revision u64 | number of the key u64</c>, with etcd's row as its value.</summary>
+    private void Collect(KeySorter byKey, KeySorter byRevision)
+    {
+        ByteWriter previous = new(), row = new();
+        long read = 0;
+        byte[] place = new byte[2 * sizeof(ulong)];
+        foreach (KeyRecord version in byKey.Sorted())
+        {
+            if (version.Key.Span.SequenceEqual(previous.Written)) continue;
+            previous.Clear();
+            previous.Raw(version.Key.Span);
+            onDone(0.6 * Math.Min(1, (double)(read += version.Key.Length + version.Value.Length) / Math.Max(1, ExpectedBytes)));
+            if (version.Version == 0) continue;
+
+            BinaryPrimitives.WriteUInt64BigEndian(place, version.Revision);
+            BinaryPrimitives.WriteInt64BigEndian(place.AsSpan(sizeof(ulong)), _keys++);
+            row.Clear();
+            EtcdBuckets.WriteKey(row, version with { Lease = LeaseOf(version) });
+            byRevision.Add(new KeyRecord(place, row.WrittenMemory, version.Revision, version.Created, version.Version));
+        }
+    }
+
+    private void WriteKeys(BoltWriter bolt, KeySorter byRevision)
+    {
+        Span<byte> place = stackalloc byte[EtcdBuckets.PlaceBytes];
+        ulong revision = 0, item = 0, written = 0;
+        foreach (KeyRecord row in byRevision.Sorted())
+        {
+            (revision, item) = (row.Revision, row.Revision == revision ? item + 1 : 0);
+            EtcdBuckets.WritePlace(place, revision, item);
+            bolt.Add(place, row.Value.Span);
+            onDone(0.6 + (0.3 * ++written / _keys));
+        }
+
+        bolt.EndBucket(EtcdBuckets.Keys);
+    }
+
+    private long LeaseOf(in KeyRecord key)
+    {
+        if (key.Lease != 0) _leaseSeconds.TryAdd(key.Lease, EndedLeaseSeconds);
+        if (key.Lease != 0 || key.TtlMillis == 0) return key.Lease;
+
+        ulong seconds = SecondsOf(key.TtlMillis);
+        if (_leaseOfTtl.TryGetValue(seconds, out long shared)) return shared;
+        while (!_leaseSeconds.TryAdd(++_lastNewLease, seconds))
+        {
+            // The source has a lease of this id.
+        }
+
+        return _leaseOfTtl[seconds] = _lastNewLease;
+    }
+}

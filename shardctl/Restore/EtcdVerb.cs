@@ -1,0 +1,111 @@
+using System.CommandLine;
+using Google.Protobuf;
+using RaftKv.Client;
+using RaftKv.Contracts.Etcd;
+using RaftKv.Contracts.Tls;
+using RaftKv.Shardctl.Security;
+using AlarmAction = RaftKv.Contracts.Etcd.AlarmRequest.Types.AlarmAction;
+
+namespace RaftKv.Shardctl.Restore;
+
+/// <summary><c>shardctl etcd freeze</c> and <c>thaw</c>: stop and resume the writes of an etcd by its alarm CORRUPT.</summary>
+/// <remarks>The options and variables are etcdctl's. Those of shardctl do not count, so that RaftKv's passwords never go to etcd.</remarks>
+internal static class EtcdVerb
+{
+    /// <summary>The member that our alarm names: "RaftKv" in ASCII. So a thaw leaves an alarm of real damage alone.</summary>
+    private const ulong Marker = 0x52_61_66_74_4B_76;
+
+    private static readonly Option<string> s_from = new("--from") { Description = "A member of etcd.", HelpName = "HOST:PORT", Required = true };
+    private static readonly Option<string> s_authority = EtcdctlOption("cacert", "FILE", "Speak TLS, and believe the CAs of this file.");
+    private static readonly Option<string> s_certificate = EtcdctlOption("cert", "FILE", "Speak TLS, and show this certificate.");
+    private static readonly Option<string> s_key = EtcdctlOption("key", "FILE", "The key of that certificate.");
+    private static readonly Option<string> s_user =
+        EtcdctlOption("user", "NAME", "Log in as this user. The password is asked for, unless ETCDCTL_PASSWORD or a file has it.");
+
+    public static Command Create() => new("etcd", "Stop and resume the writes of an etcd, to move its data to RaftKv.")
+    {
+        Verb("freeze", "Make etcd refuse all writes, and print its last revision.", isFreeze: true),
+        Verb("thaw", "Undo a freeze.", isFreeze: false),
+    };
+
+    private static Command Verb(string name, string description, bool isFreeze)
+    {
+        Command command = new(name, description) { s_from, s_authority, s_certificate, s_key, s_user, Login.PasswordFile, GlobalOptions.Seconds, GlobalOptions.Output };
+        command.SetAction((line, _) => RunAsync(line, isFreeze));
+        return command;
+    }
+
+    private static async Task<int> RunAsync(ParseResult line, bool isFreeze)
+    {
+        GlobalOptions.Refuse(line, "etcd", GlobalOptions.Endpoints, ClusterAccess.TlsDirectory, Login.UserName, Login.TokenFile);
+        bool isJson = GlobalOptions.IsJson(line);
+        using EtcdConnection etcd = Connect(line);
+        if (Given(line, s_user)?.Split(':', 2) is [var user, .. var password]) await etcd.LogInAsync(user, password.FirstOrDefault() ?? PasswordOf(line, user));
+
+        // Some releases let anybody raise an alarm. Whoever cannot learn the revision afterwards must not get that far.
+        await RevisionAsync(etcd);
+        await SetAlarmAsync(etcd, isFreeze);
+        AlarmResponse alarms = await etcd.CallAsync("Maintenance/Alarm", new AlarmRequest { Action = AlarmAction.Get }, AlarmResponse.Parser);
+        FreezeOutput output = new(alarms.Alarms.Any(static alarm => alarm.Alarm == AlarmType.Corrupt), await RevisionAsync(etcd));
+        if (output.Frozen != isFreeze)
+        {
+            throw new CommandException(
+                ExitCode.Precondition, isFreeze ? "somebody has disarmed the alarm again" : "etcd still refuses writes, for an alarm CORRUPT that is not from a freeze; see 'etcdctl alarm list'");
+        }
+
+        line.Screen.Line(
+            isJson ? OutputJson.Write(output, RestoreJson.Readable.FreezeOutput)
+            : isFreeze ? $"etcd is frozen at revision {output.Revision}; save its snapshot now, and restore that with --continue-at {output.Revision}"
+            : $"etcd takes writes again, after revision {output.Revision}");
+        return ExitCode.Ok;
+    }
+
+    private static async Task SetAlarmAsync(EtcdConnection etcd, bool isRaised)
+    {
+        AlarmRequest request = new() { Action = isRaised ? AlarmAction.Activate : AlarmAction.Deactivate, MemberID = Marker, Alarm = AlarmType.Corrupt };
+        try
+        {
+            await etcd.CallAsync("Maintenance/Alarm", request, AlarmResponse.Parser);
+        }
+        catch (CommandException failure) when (failure.ExitCode != ExitCode.Denied)
+        {
+            throw new CommandException(ExitCode.OutcomeUnknown, $"{failure.Message}; whether it is frozen is unknown, so run the command again");
+        }
+    }
+
+    /// <summary>By a linearizable read, so it is the revision of the whole cluster.</summary>
+    private static async Task<long> RevisionAsync(EtcdConnection etcd) =>
+        (await etcd.CallAsync("KV/Range", new RangeRequest { Key = ByteString.CopyFrom(0), CountOnly = true }, RangeResponse.Parser)).Header?.Revision ?? 0;
+
+    private static EtcdConnection Connect(ParseResult line)
+    {
+        string from = line.GetValue(s_from)!;
+        if (from.Contains(',', StringComparison.Ordinal)) throw Usage($"--from {from}: name one member; the alarm holds for all");
+        if (!ClientEndpoint.TryParse(from, out ClientEndpoint? endpoint)) throw Usage($"--from: '{from}' is not host:port");
+        bool hasFiles = (Given(line, s_authority) ?? Given(line, s_certificate)) is not null;
+        try
+        {
+            ClientTls tls = ClientTls.FromFiles(Given(line, s_authority), Given(line, s_certificate), Given(line, s_key));
+            bool isTls = endpoint.IsTls || (hasFiles && !from.StartsWith("http://", StringComparison.OrdinalIgnoreCase));
+            return new EtcdConnection(endpoint with { IsTls = isTls }, tls, GlobalOptions.TimeoutOf(line));
+        }
+        catch (CertificateException wrong)
+        {
+            throw Usage(wrong.Message);
+        }
+    }
+
+    private static string PasswordOf(ParseResult line, string user) =>
+        line.GetValue(Login.PasswordFile) is { } file ? Secrets.InFile(file)
+        : ClusterAccess.Variable("ETCDCTL_PASSWORD") ?? (line.Screen.AskSecret is not null
+            ? Secrets.Ask(line.Screen, $"Password of {user}")
+            : throw Usage($"there is no terminal to ask for the password: set ETCDCTL_PASSWORD, or give {Login.PasswordFile.Name}"));
+
+    private static Option<string> EtcdctlOption(string name, string value, string description) =>
+        new Option<string>($"--{name}") { Description = $"{description} [env: ETCDCTL_{name.ToUpperInvariant()}]", HelpName = value }.AsPath();
+
+    private static string? Given(ParseResult line, Option<string> option) =>
+        line.GetValue(option) ?? ClusterAccess.Variable($"ETCDCTL_{option.Name[2..].ToUpperInvariant()}");
+
+    private static CommandException Usage(string why) => new(ExitCode.Usage, why);
+}

@@ -1,0 +1,134 @@
+using System.Buffers.Binary;
+using System.Security.Cryptography;
+using System.Text;
+using RaftKv.Backup;
+using RaftKv.CommandLine.Native;
+using RaftKv.Contracts;
+using RaftKv.Controller;
+using RaftKv.Kv;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.Raft;
+using RaftKv.RaftLog;
+using RaftKv.RaftLog.Posix;
+using RaftKv.Storage;
+using RaftKv.Storage.Native;
+
+namespace RaftKv.Shardctl.Restore;
+
+/// <summary>Fills the data directories of nodes by a plan. A shard is built once, and further nodes on this host get a copy of its store.</summary>
+internal sealed class NodeRestore
+{
+    private const long BlockCacheBytes = 8L * Limits.Mebi, SpareBytes = 16L * Limits.Mebi;
+
+    /// <summary>The keys are on the disk twice: while they are sorted, and in the stores.</summary>
+    private const int Copies = 2;
+
+    private readonly RestorePlan _plan;
+    private readonly OpenedSource _source;
+    private readonly NewCluster _cluster;
+
+    /// <summary>The directory of each store that was built, by the range of its shard.</summary>
+    private readonly Dictionary<HashRange, string> _built = [];
+
+    private NodeRestore(RestorePlan plan, OpenedSource source)
+    {
+        (_plan, _source) = (plan, source);
+        _ = HashRange.TryParseBound(plan.ClusterId, out ulong id);
+        _cluster = new(id, [.. plan.Nodes.Select(static node => node.Name)], plan.Shards, plan.Replicas, plan.FirstRevision ?? plan.Revision)
+        {
+            IsFixed = plan.FirstRevision is not null,
+            Continues = plan.Continues,
+        };
+    }
+
+    /// <summary>Never 0.</summary>
+    public static ulong RandomId() => BinaryPrimitives.ReadUInt64LittleEndian(RandomNumberGenerator.GetBytes(sizeof(ulong))) | 1;
+
+    /// <summary>Completes the directories. Throws <see cref="CommandException"/> and <see cref="IOException"/>.</summary>
+    public static async Task RunAsync(
+        Screen screen, RestorePlan plan, OpenedSource source, IReadOnlyList<(string Name, RestoreDirectory Directory)> nodes, CancellationToken stop)
+    {
+        if (source.Data.Revision != plan.Revision)
+            throw new CommandException(ExitCode.Error, $"{source.Name} is at revision {source.Data.Revision}, and the plan says {plan.Revision}; make a new plan");
+        NodeRestore restore = new(plan, source);
+        ShardMap map = plan.Map();
+        int replicas = nodes.Sum(node => ShardsOf(map, node.Name).Count()), shards = nodes.SelectMany(node => ShardsOf(map, node.Name)).DistinctBy(static shard => shard.Id).Count();
+        double shardBytes = (double)source.Bytes / plan.Shards;
+        RestoreDirectory.DemandFreeSpace(nodes[0].Directory.Layout.Path, (long)(shardBytes * Math.Max(Copies * shards, replicas)) + SpareBytes);
+        try
+        {
+            await ShareProgress.RunAsync(screen, "restoring", onDone =>
+            {
+                long read = 0;
+                foreach (var (name, directory) in nodes) restore.Build(name, directory.Layout, bytes => onDone((read += bytes) / Math.Max(1, shardBytes * shards)));
+                return read;
+            }, stop);
+            foreach (var (_, directory) in nodes) directory.Complete();
+        }
+        catch (Exception exception) when (exception is DiskFailedException or StoreFailedException or RocksDbUnavailableException)
+        {
+            throw new CommandException(ExitCode.Error, exception.Message);
+        }
+        catch (Exception exception) when (RestoreSources.FailureOf(exception, source.Name) is { } failure)
+        {
+            throw failure;
+        }
+    }
+
+    public static IEnumerable<ShardDescription> ShardsOf(ShardMap map, string name) =>
+        map.Shards.Where(shard => shard.ReplicaOn(NodeIdentity.IdOf(name)) is not null);
+
+    private static void CopyStore(string from, string to)
+    {
+        foreach (string file in Directory.GetFiles(to)) File.Delete(file);
+        foreach (string file in Directory.GetFiles(from))
+        {
+            string copy = Path.Combine(to, Path.GetFileName(file));
+            File.Copy(file, copy);
+            Durable.Sync(copy);
+        }
+
+        PosixDisk.SyncDirectory(to);
+    }
+
+    private void Build(string name, NodeLayout layout, Action<int> onRead)
+    {
+        if (_source.Data.Cluster.Access.Number > 0) RestoreDirectory.KeepToOwner(layout.Path, UnixFileMode.UserExecute);
+        Directory.CreateDirectory(layout.Log);
+        Directory.CreateDirectory(layout.Shards);
+        RestoredNode node;
+        using (RocksEnvironment rocks = new(BlockCacheBytes))
+        using (SegmentedRaftLog log = SegmentedRaftLog.Open(PosixDisk.OpenDirectory(layout.Log), new RaftLogOptions(), RandomId(), out _))
+        {
+            RocksShardStores stores = new(layout.Shards, rocks, RocksStoreOptions.Default, Limits.Default);
+            node = RestoredNode.Build(_cluster, new Unbuilt(_source.Data, _built), name, RandomId(), log, stores, () => RestoreSources.NewScratch(layout.Path), onRead);
+        }
+
+        foreach (ShardDescription shard in ShardsOf(_plan.Map(), name))
+        {
+            string store = new StoreDirectories(layout.Shards).Of(new GroupId(shard.Id), NodeBirth.FirstGeneration);
+            if (!_built.TryAdd(shard.Range, store)) CopyStore(_built[shard.Range], store);
+        }
+
+        RestoreDirectory.Write(layout.Peers, Encoding.UTF8.GetBytes(string.Concat(_plan.Nodes.Select(static peer => $"{peer}\n"))));
+        RestoreDirectory.Write(layout.Cluster, StateFile.Encode(node.State, node.Identity.DiskId));
+        RestoreDirectory.Write(layout.Access, AccessCodec.ToFile(node.Access), isSecret: true);
+    }
+
+    /// <summary>The source without the keys of the shards that were built already. Their stores are replaced afterwards.</summary>
+    private sealed class Unbuilt(IRestoreSource source, Dictionary<HashRange, string> built) : IRestoreSource
+    {
+        public SourceCluster Cluster => source.Cluster;
+
+        public IReadOnlyList<LeaseRecord> Leases => source.Leases;
+
+        public ulong Revision => source.Revision;
+
+        public ulong? CompactRevision => source.CompactRevision;
+
+        public void AddTo(KeySorter sorter, IReadOnlyList<HashRange> hashes)
+        {
+            if (hashes.Where(range => !built.ContainsKey(range)).ToArray() is [_, ..] wanted) source.AddTo(sorter, wanted);
+        }
+    }
+}

@@ -1,0 +1,124 @@
+using System.Text;
+using System.Text.Unicode;
+using RaftKv.Backup.Etcd;
+using RaftKv.Contracts;
+using RaftKv.Controller;
+
+namespace RaftKv.Shardctl.Restore;
+
+/// <summary>The options of a restore; null for those that were not given.</summary>
+internal sealed record RestoreRequest(IReadOnlyList<PlannedNode> Nodes, int? Shards, int? Replicas)
+{
+    public ulong? ContinueAt { get; init; }
+
+    public ulong? FirstRevision { get; init; }
+
+    public int? MaxValueBytes { get; init; }
+}
+
+/// <summary>Makes the plan of a restore, and says on standard error what it means. Refusals are <see cref="CommandException"/>.</summary>
+internal sealed class RestorePlanner(Screen screen, OpenedSource source, DateTimeOffset now)
+{
+    /// <summary>JSON's numbers are exact up to twice this in every language, which leaves space for the writes to come.</summary>
+    public const ulong MaxFirstRevision = 1UL << 52;
+
+    private AccessState Access => source.Data.Cluster.Access;
+
+    private ulong ClockRevision => Reopening.RevisionAt(now.ToUnixTimeMilliseconds());
+
+    public RestorePlan Plan(RestoreRequest request)
+    {
+        int shards = request.Shards ?? source.Shards, replicas = request.Replicas ?? Math.Min(source.Data.Cluster.Settings.Replicas, request.Nodes.Count);
+        if (RestorePlan.FaultOf(request.Nodes, shards, replicas) is { } fault) throw new CommandException(ExitCode.Usage, fault);
+        if (request.ContinueAt is { } last) CheckContinuation(last, shards);
+        else CheckReopening(request.FirstRevision);
+        CheckRoot();
+        CheckSizes(request.MaxValueBytes ?? Limits.Default.MaxValueBytes);
+
+        RestorePlan plan = new(
+            RestorePlan.OwnFormat, NodeIdentity.FormatId(NodeRestore.RandomId()), source.Pin, source.Data.Revision, request.ContinueAt is not null, request.Nodes, shards, replicas)
+        {
+            FirstRevision = request.FirstRevision,
+            MaxValueBytes = request.MaxValueBytes,
+        };
+        Summarize(plan);
+        foreach (string warning in source.Warnings.Concat(WarningsOf(plan))) Say($"warning: {warning}");
+        return plan;
+    }
+
+    private static string Count(int count, string noun) => count == 1 ? $"1 {noun}" : $"{count} {noun}s";
+
+    private void CheckContinuation(ulong last, int shards)
+    {
+        if (source.CountsByShard || (shards > 1 && source.Data.Cluster.Revisions == RevisionScope.Shard))
+            throw Refusal("--continue-at needs one sequence of revisions, and several shards with revisions=shard each have their own");
+        if (last != source.Data.Revision)
+        {
+            string advice = last > source.Data.Revision ? "the writes in between are missing; save it again, after the freeze" : "its cluster had not stopped";
+            throw Refusal($"--continue-at {last}: {source.Name} ends at revision {source.Data.Revision}, so {advice}");
+        }
+    }
+
+    private void CheckReopening(ulong? first)
+    {
+        ulong revision = source.Data.Revision;
+        if (first <= revision || first > MaxFirstRevision)
+            throw new CommandException(ExitCode.Usage, $"--first-revision {first}: must be above the source's revision, {revision}, and at most {MaxFirstRevision}");
+        if (first is not null) return;
+        const string Advice = "set the clock, or give a --first-revision above every revision that the old cluster has reached";
+        if (source.Time > now + TimeSpan.FromMinutes(1)) throw Refusal($"this machine's clock, {now:u}, is behind the backup, {source.Time:u}; {Advice}");
+        if (ClockRevision is var reopened && reopened <= revision)
+            throw Refusal($"this machine's clock, {now:u}, gives the first revision {reopened}, which is not above the source's, {revision}; {Advice}");
+    }
+
+    /// <summary>As <c>auth enable</c>: somebody must be able to administer the new cluster.</summary>
+    private void CheckRoot()
+    {
+        if (Access.Settings.IsEnabled && Access.Users.GetValueOrDefault(UserRecord.Root)?.Roles.Contains(RoleRecord.Root) != true)
+            throw Refusal($"{source.Name} has authentication on, but no user root with the role root; nobody could administer the cluster");
+    }
+
+    private void CheckSizes(int maxValueBytes)
+    {
+        int maxKeyBytes = Limits.Default.MaxKeyBytes;
+        OversizedKey[] refused = [.. source.Oversized.Where(key => key.KeyBytes > maxKeyBytes || key.ValueBytes > (ulong)maxValueBytes)];
+        if (refused.Length == 0) return;
+        foreach (OversizedKey key in refused)
+        {
+            string name = Utf8.IsValid(key.Start) ? $"'{Encoding.UTF8.GetString(key.Start)}'" : $"{Convert.ToBase64String(key.Start)} (base64)";
+            string excess = key.KeyBytes > maxKeyBytes
+                ? $"the key has {key.KeyBytes} bytes, the limit is {maxKeyBytes}"
+                : $"the value has {key.ValueBytes} bytes, the limit is {maxValueBytes}";
+            Say($"{name}{(key.Start.Length < key.KeyBytes ? "…" : "")} of revision {key.Revision}: {excess}");
+        }
+
+        ulong largest = refused.Where(key => key.KeyBytes <= maxKeyBytes && key.ValueBytes <= Limits.MaxValueBytesCeiling).Max(static key => (ulong?)key.ValueBytes) ?? 0;
+        throw Refusal(
+            $"{source.Name} has {Count(refused.Length, "key")} beyond the limits, listed above; delete such keys in etcd, and save it again"
+            + (largest > 0 ? $". Values are taken with --max-value-bytes {largest} or more" : ""));
+    }
+
+    private void Summarize(RestorePlan plan)
+    {
+        string users = $"{Count(Access.Users.Count, "user")}, authentication {(Access.Settings.IsEnabled ? "on" : "off")}";
+        Say($"source:    {source.Name}, {source.Description}; {Count(source.Data.Leases.Count, "lease")}, {users}");
+        Say($"cluster:   {plan.ClusterId} on {string.Join(", ", plan.Nodes.Select(static node => node.Name))}; {Count(plan.Shards, "shard")}, {Count(plan.Replicas, "replica")} of each");
+        Say(plan.Continues
+            ? $"revisions: go on after {plan.Revision}; leases can be renewed, and watches resume from {Math.Max(1, source.Data.CompactRevision ?? plan.Revision)} on"
+            : $"revisions: jump to {plan.FirstRevision?.ToString(null, null) ?? $"about {ClockRevision}"}; watchers must list again, and old leases end after one ttl");
+    }
+
+    private IEnumerable<string> WarningsOf(RestorePlan plan)
+    {
+        if (plan.Continues) yield return "the source must take no write after that revision, or two clusters give out the same revisions";
+        else if (Access.Users.Count > 0) yield return "old passwords and rights return: repeat the changes and revocations that came after this source was saved";
+        if (Access.Settings.IsEnabled && Access.Users[UserRecord.Root].PasswordHash.Length == 0)
+            yield return "root has no password: start the nodes with TLS and come with root's certificate, or use 'shardctl auth recover'";
+        if (Access.Settings.IsEnabled && plan.Nodes.Any(static node => !node.Peer.StartsWith("127.", StringComparison.Ordinal)))
+            yield return "whoever reaches a peer port without TLS bypasses every right: start the nodes with --tls-dir";
+    }
+
+    private void Say(string line) => screen.Error.WriteLine(TerminalText.Escape(line));
+
+    private static CommandException Refusal(string why) => new(ExitCode.Precondition, why);
+}

@@ -1,0 +1,100 @@
+using System.CommandLine;
+using RaftKv.Backup;
+using RaftKv.Backup.Etcd;
+using RaftKv.Shardctl.Native;
+
+namespace RaftKv.Shardctl.Restore;
+
+/// <param name="Sha256">Of the database, in hex.</param>
+internal sealed record EtcdPin(string File, string Sha256);
+
+/// <summary>A source, as a plan fixes it. One member is set.</summary>
+internal sealed record SourcePin(EtcdPin? Etcd = null);
+
+/// <summary>A source that can be read until this is disposed.</summary>
+/// <param name="Name">As it was typed.</param>
+/// <param name="Bytes">About those of the keys and values of all its versions.</param>
+internal sealed record OpenedSource(string Name, string Description, SourcePin Pin, IRestoreSource Data, long Bytes, IDisposable Files) : IDisposable
+{
+    /// <summary>How many its cluster had.</summary>
+    public int Shards { get; init; } = 1;
+
+    public IReadOnlyList<string> Warnings => (Data as EtcdSnapshot)?.Warnings ?? [];
+
+    public IReadOnlyList<OversizedKey> Oversized => (Data as EtcdSnapshot)?.Oversized ?? [];
+
+    /// <summary>A snapshot of etcd does not say.</summary>
+    public DateTimeOffset? Time => null;
+
+    /// <summary>Its shards had no common revision.</summary>
+    public bool CountsByShard => false;
+
+    public void Dispose() => Files.Dispose();
+}
+
+/// <summary>Opens the SOURCE of a command line: one of our backups, or a snapshot of etcd. Throws <see cref="CommandException"/>.</summary>
+internal static class RestoreSources
+{
+    private static readonly Option<bool> s_noHash = new("--no-hash") { Description = "Take a file of etcd that has no hash, as member/snap/db." };
+
+    public static IEnumerable<Option> ChoosingOptions => [s_noHash];
+
+    public static IEnumerable<Option> ReadingOptions => [];
+
+    public static Argument<string> NewArgument() =>
+        new Argument<string>("SOURCE") { Description = "A backup (a file, a folder or s3://BUCKET/PREFIX), or a snapshot of etcd." }.AsPath();
+
+    public static async Task<OpenedSource> ChooseAsync(ParseResult line, string name)
+    {
+        return await OpenEtcdAsync(line, name, line.GetValue(s_noHash), CancellationToken.None);
+    }
+
+    /// <param name="name">Where the source is on this host; null: where it was.</param>
+    public static async Task<OpenedSource> OpenAsync(ParseResult line, SourcePin pin, string? name, CancellationToken stop)
+    {
+        if (name is null && !File.Exists(pin.Etcd!.File))
+            throw new CommandException(ExitCode.Usage, $"{pin.Etcd.File}: there is no such file; copy it to this host, and name it with --source");
+        OpenedSource source = await OpenEtcdAsync(line, name ?? pin.Etcd!.File, mayLackHash: true, stop);
+        if (source.Pin.Etcd!.Sha256 == pin.Etcd!.Sha256) return source;
+        source.Dispose();
+        throw new CommandException(ExitCode.Error, $"{source.Name} is not the file of the plan: its SHA-256 is {source.Pin.Etcd.Sha256}");
+    }
+
+    /// <summary>What a command ends with if reading a source has failed so; null for any other exception.</summary>
+    public static CommandException? FailureOf(Exception exception, string name) => exception switch
+    {
+        EtcdSnapshotException or MultiRaft.Wire.MalformedException => new(ExitCode.Error, $"{name}: {exception.Message}"),
+        OperationCanceledException => new(ExitCode.Error, "stopped; nothing was left behind"),
+        UnauthorizedAccessException => new(ExitCode.Error, exception.Message),
+        _ => null,
+    };
+
+    /// <summary>A file for sorting. It has no name, so a crash frees it too.</summary>
+    public static Stream NewScratch(string directory)
+    {
+        string path = Path.Combine(directory, Path.GetRandomFileName());
+        FileOptions options = OperatingSystem.IsWindows() ? FileOptions.DeleteOnClose : FileOptions.None;
+        FileStream file = new(path, FileMode.CreateNew, FileAccess.ReadWrite, FileShare.None, bufferSize: 0, options);
+        if (!OperatingSystem.IsWindows()) File.Delete(path);
+        return file;
+    }
+
+    private static async Task<OpenedSource> OpenEtcdAsync(ParseResult line, string name, bool mayLackHash, CancellationToken stop)
+    {
+        if (FileKind.IsSpecial(name) && !Directory.Exists(name)) throw new CommandException(ExitCode.Usage, $"{name}: a source must be a regular file, and no pipe or device");
+        FileStream file = InputFile.Open(name);
+        try
+        {
+            if (!EtcdSnapshot.IsOne(file)) throw new EtcdSnapshotException(file.Length == 0 ? "the file is empty" : "neither a backup nor a snapshot of etcd");
+            EtcdSnapshot snapshot = await ShareProgress.RunAsync(line.Screen, "checking the snapshot", onDone => new EtcdSnapshot(file, mayLackHash, onDone), stop);
+            string description = $"a snapshot of etcd at revision {snapshot.Revision}, {snapshot.Versions} versions of {StatusVerb.Size(snapshot.Bytes)}";
+            return new(name, description, new SourcePin(new EtcdPin(Path.GetFullPath(name), snapshot.Digest)), snapshot, snapshot.Bytes, file);
+        }
+        catch (Exception exception)
+        {
+            await file.DisposeAsync();
+            if (FailureOf(exception, name) is { } failure) throw failure;
+            throw;
+        }
+    }
+}

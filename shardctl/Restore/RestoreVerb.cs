@@ -1,0 +1,157 @@
+using System.CommandLine;
+using System.CommandLine.Parsing;
+using System.Diagnostics;
+using System.Globalization;
+using System.Net;
+using RaftKv.Client;
+using RaftKv.Contracts;
+using RaftKv.Shardctl.Cluster;
+
+namespace RaftKv.Shardctl.Restore;
+
+/// <summary><c>shardctl restore plan</c> and <c>apply</c>: found a new cluster from a backup, or from a snapshot of etcd.</summary>
+internal static class RestoreVerb
+{
+    private const int ClientPort = 2379;
+
+    private static readonly Option<string> s_cluster = new("--initial-cluster")
+    {
+        Description = "The new nodes, and where they reach each other.",
+        HelpName = "NAME=HOST:PORT,...",
+        DefaultValueFactory = _ => "n1=127.0.0.1:2380",
+    };
+
+    private static readonly Option<int?> s_shards = Count("--shards", "Into how many shards the keys are divided. [default: as in the source]");
+    private static readonly Option<int?> s_replicas = Count("--replicas", "How many nodes keep a copy of each shard. [default: as in the source; 3 for etcd]");
+    private static readonly Option<ulong?> s_continueAt = Revision("--continue-at", "The source has stopped at this revision: revisions, watches and leases go on.");
+    private static readonly Option<ulong?> s_firstRevision = Revision("--first-revision", "The revision to reopen at. [default: the microseconds since 2020]");
+
+    private static readonly Option<string> s_name = new Option<string>("--name") { Description = "This node's name in the plan.", HelpName = "NAME", Required = true }.AsPath();
+    private static readonly Option<string> s_directory =
+        new Option<string>("--data-dir") { Description = "This node's data directory. It must be absent or empty.", HelpName = "DIR", Required = true }.AsPath();
+    private static readonly Option<string> s_source =
+        new Option<string>("--source") { Description = "Where the source is on this host. [default: where it was for the plan]", HelpName = "PATH" }.AsPath();
+
+    public static Option<int?> MaxValueBytes { get; } = new("--max-value-bytes")
+    {
+        Description = "Take values of etcd up to this size. The nodes need the same option. [default: 1MiB]",
+        HelpName = "SIZE",
+        CustomParser = argument => Quantity.Bytes.TryParse(argument.Tokens[0].Value) is >= 1 and <= Limits.MaxValueBytesCeiling and var bytes
+            ? (int)bytes
+            : Refuse<int>(argument, $"must be a size from 1 to {Quantity.Bytes.Format(Limits.MaxValueBytesCeiling)}"),
+    };
+
+    public static Command Create() => new("restore", "Found a new cluster from a backup, or from a snapshot of etcd.") { CreatePlan(), CreateApply() };
+
+    private static Command CreatePlan()
+    {
+        Argument<string> source = RestoreSources.NewArgument();
+        Command command = new("plan", "Check a source, and write the plan of a new cluster to standard output.")
+        {
+            source, s_cluster, s_shards, s_replicas, s_continueAt, s_firstRevision, MaxValueBytes,
+        };
+        foreach (Option option in RestoreSources.ChoosingOptions) command.Options.Add(option);
+        command.SetAction(async (line, _) =>
+        {
+            RestoreRequest request = RequestOf(line);
+            using OpenedSource opened = await RestoreSources.ChooseAsync(line, line.GetValue(source)!);
+            RestorePlan plan = new RestorePlanner(line.Screen, opened, TimeProvider.System.GetUtcNow()).Plan(request);
+            line.Screen.Line(OutputJson.Write(plan, RestoreJson.Readable.RestorePlan));
+            return ExitCode.Ok;
+        });
+        return command;
+    }
+
+    private static Command CreateApply()
+    {
+        Argument<string> plan = new Argument<string>("PLAN") { Description = "What 'restore plan' has written; - for standard input." }.AsPath();
+        Command command = new("apply", "Build one node's data directory by a plan.") { plan, s_name, s_directory, s_source, GlobalOptions.Output };
+        foreach (Option option in RestoreSources.ReadingOptions) command.Options.Add(option);
+        command.SetAction((line, _) => ApplyAsync(line, RestorePlan.Read(line.GetValue(plan)!, line.Screen)));
+        return command;
+    }
+
+    private static RestoreRequest RequestOf(ParseResult line)
+    {
+        GlobalOptions.Refuse(line, "restore plan", GlobalOptions.All.Except([GlobalOptions.Output]));
+        PlannedNode[] nodes = [.. line.GetValue(s_cluster)!.Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries).Select(NodeOf)];
+        RestoreRequest request = new(nodes, line.GetValue(s_shards), line.GetValue(s_replicas))
+        {
+            ContinueAt = line.GetValue(s_continueAt),
+            FirstRevision = line.GetValue(s_firstRevision),
+            MaxValueBytes = line.GetValue(MaxValueBytes),
+        };
+
+        // Before the source is read, which may take long.
+        string? fault = request is { ContinueAt: not null, FirstRevision: not null }
+            ? $"{s_continueAt.Name} and {s_firstRevision.Name} exclude each other"
+            : RestorePlan.FaultOf(nodes, request.Shards ?? 1, request.Replicas ?? 1);
+        return fault is null ? request : throw new CommandException(ExitCode.Usage, fault);
+
+        static PlannedNode NodeOf(string text) => text.Split('=', 2) is [var name, var address] && ClientEndpoint.TryParse(address, out ClientEndpoint? peer)
+            ? new PlannedNode(name, peer.Address)
+            : throw new CommandException(ExitCode.Usage, $"{s_cluster.Name}: '{text}' is not NAME=HOST:PORT");
+    }
+
+    private static async Task<int> ApplyAsync(ParseResult line, RestorePlan plan)
+    {
+        GlobalOptions.Refuse(line, "restore apply", GlobalOptions.All.Except([GlobalOptions.Output]));
+        (bool isJson, string name, Screen screen) = (GlobalOptions.IsJson(line), line.GetValue(s_name)!, line.Screen);
+        PlannedNode node = plan.Nodes.FirstOrDefault(one => one.Name == name)
+            ?? throw new CommandException(ExitCode.Usage, $"--name {name}: the plan has the nodes {string.Join(", ", plan.Nodes.Select(static one => one.Name))}");
+
+        Stopwatch clock = Stopwatch.StartNew();
+        using StopSignals signals = new();
+        using RestoreDirectory directory = RestoreDirectory.Open(line.GetValue(s_directory)!);
+        using (OpenedSource source = await RestoreSources.OpenAsync(line, plan.Source, line.GetValue(s_source), signals.Stop))
+            await NodeRestore.RunAsync(screen, plan, source, [(name, directory)], signals.Stop);
+
+        ulong[] shards = [.. NodeRestore.ShardsOf(plan.Map(), name).Select(static shard => shard.Id)];
+        RestoreOutput output = new(
+            plan.ClusterId, name, directory.Layout.Path, plan.Revision, shards, Math.Round(clock.Elapsed.TotalSeconds, 3), StartOf(plan, node, directory.Layout.Path));
+        if (isJson)
+        {
+            screen.Line(OutputJson.Write(output, RestoreJson.Readable.RestoreOutput));
+            return ExitCode.Ok;
+        }
+
+        screen.Line(string.Create(CultureInfo.InvariantCulture, $"node {name} has {shards.Length} of {plan.Shards} shards at revision {plan.Revision}, after {output.Seconds:0.0} s"), "green");
+        screen.Line("Start it like this, with your own address for clients and your options for TLS:");
+        screen.Line("  " + screen.Paint(string.Join(' ', output.Start.Select(ShellWord.Quote)), "cyan"));
+        return ExitCode.Ok;
+    }
+
+    /// <summary>A node listens on an IP address only. With a host's name in the plan it listens on all.</summary>
+    private static string[] StartOf(RestorePlan plan, PlannedNode node, string directory)
+    {
+        _ = ClientEndpoint.TryParse(node.Peer, out ClientEndpoint? peer);
+        ClientEndpoint listening = IPAddress.TryParse(peer!.Host, out _) ? peer : peer with { Host = peer.Host == "localhost" ? "127.0.0.1" : "0.0.0.0" };
+        bool sharesHost = plan.Nodes.Count(other => other.Peer.StartsWith(node.Peer[..(node.Peer.LastIndexOf(':') + 1)], StringComparison.Ordinal)) > 1;
+        int clientPort = (sharesHost || peer.Port == ClientPort) && peer.Port > 1 ? peer.Port - 1 : ClientPort;
+        return
+        [
+            "raftkv-node", "--name", node.Name, "--data-dir", directory,
+            "--listen-client", (listening with { Port = clientPort }).Address, "--listen-peer", listening.Address,
+            .. plan.MaxValueBytes is { } bytes ? (string[])[MaxValueBytes.Name, $"{bytes}"] : [],
+        ];
+    }
+
+    private static Option<int?> Count(string name, string description) =>
+        new(name) { Description = description, HelpName = "N", CustomParser = argument => GlobalOptions.WholeNumber(argument) };
+
+    private static Option<ulong?> Revision(string name, string description) => new(name)
+    {
+        Description = description,
+        HelpName = "REVISION",
+        CustomParser = argument => ulong.TryParse(argument.Tokens[0].Value, NumberStyles.None, CultureInfo.InvariantCulture, out ulong revision)
+            ? revision
+            : Refuse<ulong>(argument, "must be a revision, which is a whole number"),
+    };
+
+    private static T? Refuse<T>(ArgumentResult argument, string why)
+        where T : struct
+    {
+        argument.AddError($"{((OptionResult)argument.Parent!).Option.Name} {argument.Tokens[0].Value}: {why}.");
+        return null;
+    }
+}

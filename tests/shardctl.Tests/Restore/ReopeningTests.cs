@@ -1,0 +1,111 @@
+using System.Diagnostics;
+using System.Text.Json.Nodes;
+using RaftKv.Backup.Tests.Etcd;
+using RaftKv.Contracts;
+using RaftKv.Kv;
+using RaftKv.Node.Tests.Support;
+using static RaftKv.Backup.Tests.Etcd.ListedSource;
+
+namespace RaftKv.Shardctl.Tests.Restore;
+
+/// <summary>What real nodes promise after a restore without --continue-at.</summary>
+[Trait("Stage", "long")]
+public sealed class ReopeningTests : IAsyncDisposable
+{
+    private const long ShortLease = 0x11, LongLease = 0x22;
+
+    private readonly Workshop _shop = new();
+
+    public ReopeningTests()
+    {
+        KeyRecord[] leased = [.. Enumerable.Range(0, 8).Select(i => Put($"short/{i}", 4) with { Lease = ShortLease })];
+        ListedSource source = new([Put("a", 2), Put("lock", 3) with { Lease = LongLease }, .. leased])
+        {
+            Leases = [new(ShortLease, LeaseName.Of(ShortLease).Home, 2_000), new(LongLease, LeaseName.Of(LongLease).Home, 600_000)],
+        };
+        File.WriteAllBytes(_shop.PathOf("etcd.db"), source.ToEtcdFile());
+    }
+
+    public ValueTask DisposeAsync() => _shop.DisposeAsync();
+
+    [Theory]
+    [InlineData(1)]
+    [InlineData(4)]
+    public async Task Nothing_that_clients_hold_from_before_counts_and_a_second_restore_reuses_no_revision(int shards)
+    {
+        NodeUnderTest node = (await _shop.RestoreAsync("etcd.db", [FreePorts.Next()], "--shards", $"{shards}"))[0];
+        string address = node.Url.Authority;
+        Assert.Equal(2UL, (ulong)JsonNode.Parse((await Shardctl.RunAsync("get", "a", "-o", "json", "--endpoints", address)).Out)!["revision"]!);
+        Assert.Contains("compacted", (await _shop.TryEtcdctlAsync(address, "watch", "--prefix", "", "--rev", "5")).Error, StringComparison.Ordinal);
+        Assert.Equal(ExitCode.Precondition, (await Shardctl.RunAsync("put", "b", "x", "--fence", "3:lock", "--endpoints", address)).ExitCode);
+        Assert.Equal(ExitCode.NotFound, (await Shardctl.RunAsync("lease", "renew", $"{LongLease:x}", "--endpoints", address)).ExitCode);
+        await Wait.UntilAsync("the short lease ends", async () => await _shop.EtcdctlAsync(address, "get", "--prefix", "short/") == "");
+        Assert.Equal("v", await Node.Tests.Support.Client.GetAsync(node.Url, "lock"));
+
+        ulong first = await PutAsync(address);
+        Assert.True(first > 1UL << 40, $"{first}");
+        await node.KillAsync();
+        await Workshop.VerifyAsync(node);
+        node.Start();
+        await node.WaitReadyAsync();
+        ulong last = await PutAsync(address);
+        Assert.InRange(last, first + 1, first + 500_000); // A restart does not reopen.
+
+        NodeUnderTest again = (await _shop.RestoreAsync("etcd.db", [FreePorts.Next()], "--shards", $"{shards}"))[0];
+        Assert.True(await PutAsync(again.Url.Authority) > last);
+    }
+
+    [Fact]
+    public async Task The_first_revision_can_be_chosen()
+    {
+        NodeUnderTest node = (await _shop.RestoreAsync("etcd.db", [FreePorts.Next()], "--first-revision", "1000"))[0];
+        Assert.InRange(await PutAsync(node.Url.Authority), 1001UL, 1002UL); // The short lease may have ended first.
+    }
+
+    [Fact]
+    public async Task A_node_of_the_old_cluster_neither_joins_nor_stops_the_new_one()
+    {
+        await using TestCluster old = await TestCluster.StartAsync(3);
+        foreach (NodeUnderTest node in old.Nodes) await node.KillAsync();
+        NodeUnderTest[] restored = await _shop.RestoreAsync("etcd.db", [.. old.Nodes.Select(node => node.PeerPort)]);
+
+        // The old n3 takes the name and the address of the new one.
+        await restored[2].KillAsync();
+        old.Nodes[2].Start();
+        await Wait.UntilAsync(
+            "both sides have refused each other",
+            () => Task.FromResult(restored[..2].Append(old.Nodes[2]).All(node => node.Output.Contains("belongs to cluster", StringComparison.Ordinal))),
+            () => restored[0].Output + old.Nodes[2].Output);
+        await Wait.UntilAsync("a write", async () => await Node.Tests.Support.Client.PutAsync(restored[0].Url, "after", "x") == Outcome.Applied);
+        Assert.DoesNotContain(restored[..2], node => node.HasEnded);
+
+        await old.Nodes[2].DisposeAsync();
+        restored[2].Start();
+        await restored[2].WaitReadyAsync();
+        Assert.Equal("x", await Node.Tests.Support.Client.GetAsync(restored[2].Url, "after"));
+    }
+
+    [Fact]
+    public async Task A_playground_serves_the_source_and_writes_no_key()
+    {
+        string probe = System.Text.Encoding.ASCII.GetString(Playground.ReadinessProbe.Keys(ShardMap.Initial(["n1"], 1, 1)).Single());
+        File.WriteAllBytes(_shop.PathOf("drill.db"), new ListedSource(Put(probe, 2), Put("large", 3, Limits.Mebi + 1)).ToEtcdFile());
+        int port = Shardctl.PlaygroundPort();
+        string[] playground = ["--default-signal=INT", "shardctl", "playground", "--client-port", $"{port}"];
+        string[] restore = [.. playground, "--restore", "drill.db", "--max-value-bytes", "2MiB"];
+        foreach (string[] command in (string[][])[restore, playground])
+        {
+            Process running = _shop.Start("env", command);
+            Assert.Contains("ready after", await running.StandardOutput.ReadLineAsync().WaitAsync(3 * Wait.Limit), StringComparison.Ordinal);
+            Assert.Equal("v", (await Shardctl.RunAsync("get", probe, "--endpoints", $"127.0.0.1:{port + 20}")).Out);
+            Assert.Equal(0, (await Shardctl.RunAsync(new string('x', Limits.Mebi + 1), ["put", "large", "-", "--endpoints", $"127.0.0.1:{port}"])).ExitCode);
+            Posix.Signal(running.Id, Posix.Interrupt);
+            Assert.Contains("without --restore resumes", (await Workshop.EndOfAsync(running)).Out, StringComparison.Ordinal);
+        }
+
+        Shardctl.Complained(await Workshop.EndOfAsync(_shop.Start("env", restore)), ExitCode.Usage, "holds a playground already");
+    }
+
+    private static async Task<ulong> PutAsync(string address) =>
+        (ulong)JsonNode.Parse((await Shardctl.RunAsync("put", "b", "x", "-o", "json", "--endpoints", address)).Out)!["revision"]!;
+}
