@@ -47,8 +47,29 @@ public sealed partial class GroupWorker
             }
         }
 
+        if (_options.Lives is { } lives) WatchLives(now, lives);
         if (now >= _nextNodeHeartbeat) SendNodeHeartbeats(now);
         foreach (NodeId gone in _nodes.Tick(now)) OnNodeGone(now, gone);
+    }
+
+    private void WatchLives(long now, NodeLives lives)
+    {
+        bool isUpgraded = _cluster is null || _cluster.MaxFeatureLevel >= FeatureLevel.WithBudget;
+#if MUTANTS
+        isUpgraded |= Mutants.On(Mutant.LivesRecordedBeforeUpgrade);
+#endif
+        if (isUpgraded) lives.AllowRecords();
+        if (lives.IsSaveDue(now)) _logWriter.AskToSaveLives();
+        LookIfMayVote(now);
+    }
+
+    /// <summary>A node that may not vote does not campaign either, because that is a vote for itself.</summary>
+    private bool LookIfMayVote(long now)
+    {
+        bool mayVote = _options.Lives!.MayVote(now, _mayVote ? [] : _nodes.Nodes.Where(node => _cluster?.HasRemoved(node) != true));
+        if (mayVote && _mayVote) return true;
+        foreach (HostedReplica replica in _replicas.Values) replica.Group.SetStalled(now, _disk.IsStalled || !mayVote);
+        return _mayVote = mayVote;
     }
 
     private void SendNodeHeartbeats(long now)
@@ -58,8 +79,14 @@ public sealed partial class GroupWorker
             | (_fullDisk.IsFull ? NodeCondition.DiskFull : 0);
         foreach (NodeId node in _nodes.Nodes)
         {
-            if (_cluster?.HasRemoved(node) == true) continue;
-            byte[] heartbeat = _nodes.HeartbeatTo(now, node, _options.BootId, condition, _stoppedVersion, _cluster?.MapNumber ?? 0);
+            if (_cluster?.HasRemoved(node) == true)
+            {
+                _options.Lives?.OnRemoved(node);
+                continue;
+            }
+
+            byte[] heartbeat = _nodes.HeartbeatTo(
+                now, node, _options.BootId, condition, _stoppedVersion, _cluster?.MapNumber ?? 0, _options.Lives?.Position ?? default);
             if (_links.Send(node, heartbeat) != SendStatus.Queued) _options.Observer.OnHeartbeatNotSent(node);
         }
     }
@@ -71,6 +98,7 @@ public sealed partial class GroupWorker
         if (news.IsGone) OnNodeGone(now, from);
         if (news.HasLostUs) OnNodeHasLostUs(now, from);
         if (news.HasStoppedReplica) OnNodeStoppedReplica(now, from);
+        _options.Lives?.OnHeartbeat(now, from, news.Position);
         _cluster?.OnHeartbeat(now, from, news.MapNumber);
     }
 

@@ -98,6 +98,9 @@ public sealed record HostOptions
     /// <summary>The clock that the pumps' <c>now</c> comes from, in µs; read again to see whether a lease still holds. Unless given, none does.</summary>
     public Func<long> Clock { get; init; } = static () => long.MaxValue;
 
+    /// <summary>Null: the node does not look for an older copy of its disk, or of its peers' disks.</summary>
+    public NodeLives? Lives { get; init; }
+
     /// <summary>Hears of what the pumps do; nobody unless given.</summary>
     public IPumpObserver Observer { get; init; } = NoObserver.Instance;
 

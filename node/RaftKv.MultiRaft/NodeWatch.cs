@@ -9,7 +9,9 @@ namespace RaftKv.MultiRaft;
 /// <param name="HasStoppedReplica">A replica there does nothing any more, which may have led a group.</param>
 /// <param name="MapNumber">Of the newest state of the cluster that it has.</param>
 /// <param name="RoundTripMicros">How long this node's last heartbeat and this one were on their way together; null if unknown.</param>
-internal readonly record struct NodeNews(bool IsGone, bool HasLostUs, bool HasStoppedReplica, ulong MapNumber = 0, long? RoundTripMicros = null);
+/// <param name="Position">Of its raft log.</param>
+internal readonly record struct NodeNews(
+    bool IsGone, bool HasLostUs, bool HasStoppedReplica, ulong MapNumber = 0, long? RoundTripMicros = null, DiskPosition Position = default);
 
 /// <summary>What a node says of its condition in its heartbeats. The numbers are on the wire; a node ignores those it does not know.</summary>
 [Flags]
@@ -37,7 +39,7 @@ internal enum NodeCondition : byte
 /// <code>
 /// frame NodeHeartbeat: boot id u64 | condition u8 | how many of its replicas have stopped since it started u64
 ///                    | how often it has taken the addressee for gone u32 | number of its newest map u64 (absent: 0)
-///                    | the sender's clock in µs u64 | echo u64 (both absent: 0)
+///                    | the sender's clock in µs u64 | echo u64 (both absent: 0) | position of its raft log (absent: none)
 /// </code>
 /// The echo is the clock in the addressee's last heartbeat, plus the time since that arrived. So the addressee's clock at the echo's
 /// arrival is ahead of it by one round trip.
@@ -49,18 +51,21 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
 
     public IEnumerable<NodeId> Nodes => _peers.Keys;
 
-    public byte[] HeartbeatTo(long now, NodeId node, ulong bootId, NodeCondition condition, ulong stoppedVersion = 0, ulong mapNumber = 0)
+    public byte[] HeartbeatTo(
+        long now, NodeId node, ulong bootId, NodeCondition condition, ulong stoppedVersion = 0, ulong mapNumber = 0,
+        DiskPosition position = default)
     {
         Peer peer = _peers[node];
         peer.FirstSentAt = Math.Min(peer.FirstSentAt, now);
         long echo = peer.Clock == 0 ? 0 : peer.Clock + (now - peer.HeardAt);
-        return Heartbeat(bootId, condition, peer.Losses, stoppedVersion, mapNumber, now, echo);
+        return Heartbeat(bootId, condition, peer.Losses, stoppedVersion, mapNumber, now, echo, position);
     }
 
     public static byte[] Heartbeat(
-        ulong bootId, NodeCondition condition, uint losses, ulong stoppedVersion = 0, ulong mapNumber = 0, long clock = 0, long echo = 0)
+        ulong bootId, NodeCondition condition, uint losses, ulong stoppedVersion = 0, ulong mapNumber = 0, long clock = 0, long echo = 0,
+        DiskPosition position = default)
     {
-        ByteWriter writer = new(64);
+        ByteWriter writer = new(96);
         PeerFrame.Begin(writer, FrameKind.NodeHeartbeat);
         writer.U64(bootId);
         writer.U8((byte)condition);
@@ -71,6 +76,7 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
         {
             writer.U64((ulong)clock);
             writer.U64((ulong)echo);
+            if (position != default) position.Write(writer);
         }
 
         PeerFrame.Finish(writer);
@@ -112,7 +118,7 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
         (peer.IsFull, peer.Clock) = (condition.HasFlag(NodeCondition.DiskFull), clock);
         // An echo from before the first heartbeat of this life is of another clock.
         long? roundTrip = echo != 0 && echo >= peer.FirstSentAt && echo <= now ? now - echo : null;
-        return new NodeNews(isGone, hasLostUs, hasStoppedReplica, mapNumber, roundTrip);
+        return new NodeNews(isGone, hasLostUs, hasStoppedReplica, mapNumber, roundTrip, DiskPosition.Read(ref reader));
     }
 
     /// <summary>

@@ -5,11 +5,11 @@ using RaftKv.Raft;
 namespace RaftKv.RaftLog;
 
 /// <summary>
-/// Where every record lies that still counts: each group's, and the node's birth certificate. Changes only when the batch that changes it is
+/// Where every record lies that still counts: each group's, the node's identity and its lives. Changes only when the batch that changes it is
 /// durable.
 /// </summary>
 /// <remarks>Changed by PERSIST alone, which therefore reads without the lock; APPLY and others read under it. Hot path: no allocation per record.</remarks>
-internal sealed class LiveRecords(GroupTable<GroupLog> groups, RecordPlace? identity)
+internal sealed class LiveRecords(GroupTable<GroupLog> groups, RecordPlace? identity, RecordPlace? lives)
 {
     private readonly Lock _lock = new();
 
@@ -18,6 +18,9 @@ internal sealed class LiveRecords(GroupTable<GroupLog> groups, RecordPlace? iden
 
     /// <summary>Where the Initialised record lies. PERSIST only.</summary>
     public RecordPlace? Identity { get; private set; } = identity;
+
+    /// <summary>Where the newest Lives record lies. PERSIST only.</summary>
+    public RecordPlace? Lives { get; private set; } = lives;
 
     /// <summary>PERSIST only.</summary>
     public GroupLog GroupOf(GroupId group)
@@ -40,7 +43,7 @@ internal sealed class LiveRecords(GroupTable<GroupLog> groups, RecordPlace? iden
             {
                 RecordPlace to = record.From with { Segment = segment, Offset = offset + record.Start };
                 if (record.Log is { } log) log.Move(record.Kind, record.Index, record.From, to);
-                else SetIdentity(to);
+                else SetOfNode(record.Kind, to);
             }
 
             // In the order they were added, which is the order of their write sequences.
@@ -108,17 +111,18 @@ internal sealed class LiveRecords(GroupTable<GroupLog> groups, RecordPlace? iden
             case RecordKind.Tombstone:
                 record.Log!.SetTombstone(record.Vote, place);
                 break;
-            case RecordKind.Initialised:
-                SetIdentity(place);
+            case RecordKind.Initialised or RecordKind.Lives:
+                SetOfNode(record.Kind, place);
                 break;
         }
     }
 
-    private void SetIdentity(in RecordPlace place)
+    private void SetOfNode(RecordKind kind, in RecordPlace place)
     {
-        if (Identity is { } old) old.Segment.LiveBytes -= old.Bytes;
+        if ((kind == RecordKind.Lives ? Lives : Identity) is { } old) old.Segment.LiveBytes -= old.Bytes;
         place.Segment.LiveBytes += place.Bytes;
-        Identity = place;
+        if (kind == RecordKind.Lives) Lives = place;
+        else Identity = place;
     }
 }
 
@@ -138,5 +142,5 @@ internal readonly record struct AddedRecord(RecordKind Kind, GroupLog? Log, ulon
     public bool IsConfiguration { get; init; }
 }
 
-/// <summary>A live record of the oldest segment, copied into the batch being gathered. <see cref="Log"/> is null for the Initialised record.</summary>
+/// <summary>A live record of the oldest segment, copied into the batch being gathered. <see cref="Log"/> is null for a record of the node.</summary>
 internal readonly record struct CarriedRecord(RecordKind Kind, GroupLog? Log, LogIndex Index, RecordPlace From, int Start);

@@ -31,6 +31,7 @@ internal sealed class LogRecovery
     private ulong? _first;
     private DiskIdentity? _identity;
     private RecordPlace? _identityPlace;
+    private RecordPlace? _livesPlace;
 
     private readonly bool _isOffline;
 
@@ -50,6 +51,8 @@ internal sealed class LogRecovery
     public ulong First => _first ?? 1;
 
     public ulong NextBatch { get; private set; } = 1;
+
+    public LivesRecord? Lives { get; private set; }
 
     /// <summary>Where in the last segment the next batch goes.</summary>
     public long EndOffset { get; private set; }
@@ -72,7 +75,7 @@ internal sealed class LogRecovery
     }
 
     /// <summary>Takes what was found; to be called once.</summary>
-    public LiveRecords ToLiveRecords() => new(_groups, _identityPlace);
+    public LiveRecords ToLiveRecords() => new(_groups, _identityPlace, _livesPlace);
 
     public RecoveredLog ToRecovered() => new(_identity, [.. _groups.Values.Where(group => group.CommitPoint is not null).Select(group => group.ToRecovered())])
     {
@@ -108,6 +111,7 @@ internal sealed class LogRecovery
         }
 
         if (_identityPlace is { } identity) identity.Segment.LiveBytes += identity.Bytes;
+        if (_livesPlace is { } lives) lives.Segment.LiveBytes += lives.Bytes;
         if (lastBatch is { } start && !_isOffline) WriteAgain(newest.File, start, end);
         Retired = [.. _present.GetViewBetween(0, First - 1)];
     }
@@ -204,6 +208,10 @@ internal sealed class LogRecovery
                 if (_identityPlace is { } known && known.Segment.Sequence > place.Segment.Sequence) break; // A copy, carried forward, was read before.
                 DiskIdentity identity = SegmentFormat.ReadIdentity(record);
                 (_identity, _identityPlace) = (identity with { InitialMap = identity.InitialMap.ToArray() }, place);
+                break;
+            case RecordKind.Lives:
+                // Of a record and its copy, the copy is read first.
+                if (record.WriteSequence > (_livesPlace?.WriteSequence ?? 0)) (Lives, _livesPlace) = (LivesRecord.Read(record.Body), place);
                 break;
             case RecordKind.FirstSegment:
                 first = SegmentFormat.ReadFirstSegment(record);

@@ -14,6 +14,7 @@ internal enum RecordKind : byte
     Initialised = 4,
     Tombstone = 5,
     FirstSegment = 6,
+    Lives = 7,
 }
 
 /// <summary>The raft log on disk. All integers are little-endian, all blocks are 4 KiB whatever the host's sector or page size.</summary>
@@ -44,6 +45,7 @@ internal enum RecordKind : byte
 ///        Tombstone    – (the record's replica is the highest that was removed)
 ///        Initialised  cluster id u64 | node u64 | disk id u64 | name (block) | initial shard map (block)
 ///        FirstSegment sequence u64: older segments no longer count (group, replica and write sequence 0)
+///        Lives        see LivesRecord; the write sequence is the number of the batch that it was first written in
 ///
 /// A record carried forward from an older segment is the same but for its checksum.
 /// </code>

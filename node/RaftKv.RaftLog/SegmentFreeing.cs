@@ -89,6 +89,7 @@ internal sealed class SegmentFreeing(SegmentSet segments, LiveRecords live, Raft
     {
         Step step = new(segment, batch, maxBytes);
         if (live.Identity is { } identity && !TryCarry(ref step, new(RecordKind.Initialised, null, default, identity, batch.Length))) return step.Bytes;
+        if (live.Lives is { } lives && !TryCarry(ref step, new(RecordKind.Lives, null, default, lives, batch.Length))) return step.Bytes;
         foreach (GroupLog log in live.Groups)
         {
             if (log.HardStatePlace is { } hardState && !TryCarry(ref step, new(RecordKind.HardState, log, default, hardState, batch.Length))) return step.Bytes;

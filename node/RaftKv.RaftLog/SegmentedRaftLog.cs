@@ -30,6 +30,7 @@ public sealed class SegmentedRaftLog : IRaftLog
         _live = recovery.ToLiveRecords();
         _freeing = new SegmentFreeing(_segments, _live, options, recovery.First);
         _nextBatch = recovery.NextBatch;
+        RecoveredLives = recovery.Lives;
         SegmentFormat.BeginBatch(_batch);
     }
 
@@ -44,6 +45,12 @@ public sealed class SegmentedRaftLog : IRaftLog
         recovered = recovery.ToRecovered();
         return new SegmentedRaftLog(disk, options, saltSeed, recovery);
     }
+
+    /// <summary>The newest record of lives when the log was opened; null if it had none.</summary>
+    public LivesRecord? RecoveredLives { get; }
+
+    /// <inheritdoc/>
+    public ulong LastBatch => _nextBatch - 1;
 
     /// <inheritdoc/>
     public LogUsage Usage => new(_segments.Bytes, _options.BudgetBytes) { FreeBytes = _segments.FreeBytes };
@@ -97,6 +104,14 @@ public sealed class SegmentedRaftLog : IRaftLog
         int start = SegmentFormat.BeginRecord(_batch, RecordKind.Initialised, 0, default, default, 0);
         SegmentFormat.WriteIdentity(_batch, identity);
         Finish(new AddedRecord(RecordKind.Initialised, null, 0, start, 0));
+    }
+
+    /// <inheritdoc/>
+    public void AddLives(LivesRecord lives)
+    {
+        int start = SegmentFormat.BeginRecord(_batch, RecordKind.Lives, 0, default, default, _nextBatch);
+        lives.Write(_batch);
+        Finish(new AddedRecord(RecordKind.Lives, null, _nextBatch, start, 0));
     }
 
     /// <inheritdoc/>

@@ -33,7 +33,7 @@ internal static class Handshake
 
     /// <summary>The number is read first, so that the disk is never from an older state than the number says.</summary>
     public static Hello HelloTo(NodeId peer, Hello own, IMembership membership) =>
-        own with { MapNumber = membership.MapNumber, MetDiskId = membership.DiskOf(peer) };
+        own with { MapNumber = membership.MapNumber, MetDiskId = membership.DiskOf(peer), SeenPosition = membership.PositionOf(peer) };
 
     /// <summary>Whether the initial map is the only reason to refuse the other side.</summary>
     public static bool DiffersOnlyInMap(Hello own, Hello other) =>

@@ -12,6 +12,9 @@ public interface IMembership
     /// <summary>See <see cref="Hello.MetDiskId"/>.</summary>
     ulong DiskOf(NodeId peer) => 0;
 
+    /// <summary>See <see cref="Hello.SeenPosition"/>.</summary>
+    DiskPosition PositionOf(NodeId peer) => default;
+
     /// <summary>
     /// Hears each Hello of this cluster, also that of a node without a link. Returns why the node may not take part, or null. It may block
     /// on a disk.

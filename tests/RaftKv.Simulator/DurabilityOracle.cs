@@ -1,4 +1,5 @@
 using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
 namespace RaftKv.Simulator;
@@ -22,6 +23,14 @@ internal sealed class DurabilityOracle
     public void PromiseTombstone(GroupId group, ReplicaId replica) => _tombstones[group.Value] = replica;
 
     public bool HasTombstone(GroupId group, ReplicaId replica) => _tombstones.GetValueOrDefault(group.Value).Value >= replica.Value;
+
+    /// <summary>For an older copy of a disk, which promises only what it holds.</summary>
+    public static DurabilityOracle Of(RecoveredLog recovered)
+    {
+        DurabilityOracle oracle = new();
+        foreach (RecoveredGroup group in recovered.Groups) oracle._groups[group.Group.Value] = GroupPromise.From(group);
+        return oracle;
+    }
 
     public void PromiseIdentity() => _isInitialised = true;
 
@@ -143,11 +152,14 @@ internal sealed class GroupPromise
 }
 
 /// <summary>The production log, with its promises noted.</summary>
-internal sealed class ObservedLog(IRaftLog inner, DurabilityOracle oracle) : IRaftLog
+internal sealed class ObservedLog(IRaftLog inner, DurabilityOracle oracle, LivesOracle lives) : IRaftLog
 {
     private readonly List<GroupPromise> _touched = [];
     private readonly List<(GroupId Group, ReplicaId Replica)> _removed = [];
     private bool _initialises;
+    private bool _hasLives;
+
+    public ulong LastBatch => inner.LastBatch;
 
     public void AddHardState(GroupId group, ReplicaId replica, HardState hardState)
     {
@@ -180,9 +192,17 @@ internal sealed class ObservedLog(IRaftLog inner, DurabilityOracle oracle) : IRa
         _initialises = true;
     }
 
+    public void AddLives(LivesRecord record)
+    {
+        inner.AddLives(record);
+        _hasLives = true;
+    }
+
     public void Commit()
     {
         inner.Commit();
+        lives.OnBatch(_hasLives, hasOthers: _touched.Count > 0);
+        _hasLives = false;
         foreach (GroupPromise promise in _touched) promise.CommitPending();
         foreach (var (group, replica) in _removed) oracle.PromiseTombstone(group, replica);
         if (_initialises) oracle.PromiseIdentity();

@@ -69,6 +69,10 @@ internal sealed class Nemesis(World world, SplitMix random)
             case Fault.StopLeader: (Leader() ?? node).Stop(restartAfter: random.Below(2_000_000)); break;
             case Fault.TransferLeadership: (Leader() ?? node).TransferLeaderships(); break;
             case Fault.WipeDisk: world.TryWipe(node); break;
+            case Fault.PutBackDisk:
+                if (node.CopyDisks() is not { } copy) break;
+                world.After(random.Below(8_000_000), () => world.TryPutBack(node, copy, isOutage: random.Chance(500_000)));
+                break;
             case Fault.RotStore: world.TryRot(node, random); break;
             case Fault.RotLog:
                 if (random.Chance(700_000)) Crash(node, cutPower: random.Chance(500_000));

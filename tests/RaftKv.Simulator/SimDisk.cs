@@ -60,6 +60,14 @@ internal sealed class SimDisk(SplitMix random) : IDisk
         _unsyncedOperations.Clear();
     }
 
+    /// <summary>Another disk with what is durable on this one.</summary>
+    public SimDisk Copy()
+    {
+        SimDisk copy = new(random.Fork(1));
+        foreach (var (name, file) in _durableNames) copy._names[name] = copy._durableNames[name] = file.Copy();
+        return copy;
+    }
+
     /// <summary>The power fails: the disk keeps what it kept.</summary>
     public void CutPower()
     {
@@ -160,7 +168,7 @@ internal sealed class SimFile
 {
     /// <summary>The sectors written since the last sync, once for each write.</summary>
     private readonly List<long> _dirty = [];
-    private readonly SparseBytes _durable = new();
+    private SparseBytes _durable = new();
     private SparseBytes _current = new();
     private int _durableLength;
 
@@ -201,6 +209,8 @@ internal sealed class SimFile
         _durable[offset] ^= (byte)bits;
         return true;
     }
+
+    public SimFile Copy() => new() { _durable = _durable.Clone(), _current = _durable.Clone(), _durableLength = _durableLength, Length = _durableLength };
 
     public void CutPower(SplitMix random)
     {

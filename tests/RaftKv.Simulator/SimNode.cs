@@ -23,6 +23,7 @@ internal sealed partial class SimNode : IPeerLinks
     private SimDisk _metaDisk;
     private SimShardStores _stores;
     private PeerDisks? _peerDisks;
+    private NodeLives? _lives;
     private ulong _diskId;
     private readonly List<DurabilityOracle> _lostDisks = [];
 
@@ -46,6 +47,7 @@ internal sealed partial class SimNode : IPeerLinks
         Name = $"n{index + 1}";
         Id = new NodeId(Contracts.NodeIdentity.IdOf(Name));
         _random = random;
+        LivesOracle = new LivesOracle(world, this);
         (_disk, _metaDisk, _stores, _diskId) = NewDisks();
         int spread = world.Options.ClockRateSpreadPerMille;
         _clockPerMille = _ownClockPerMille = 1000 + (spread == 0 ? 0 : random.Below(2 * spread + 1) - spread);
@@ -84,6 +86,9 @@ internal sealed partial class SimNode : IPeerLinks
 
     public DurabilityOracle Durability { get; private set; } = new();
 
+    /// <summary>Of its present disk.</summary>
+    public LivesOracle LivesOracle { get; private set; }
+
     /// <summary>Whether the node holds the entry durably, or did before its disk was taken away: then its acknowledgement counted.</summary>
     public bool HasHeld(GroupId group, LogIndex index, Term term) => Durability.Holds(group, index, term) || _lostDisks.Exists(lost => lost.Holds(group, index, term));
 
@@ -121,11 +126,13 @@ internal sealed partial class SimNode : IPeerLinks
         try
         {
             SegmentedRaftLog log = SegmentedRaftLog.Open(_disk, new RaftLogOptions { SegmentBytes = _world.Options.SegmentBytes, ZeroAheadBytes = 16 * 1024, BudgetBytes = _world.Options.LogBudgetSegments * _world.Options.SegmentBytes }, _random.Next(), out RecoveredLog recovered);
-            ObservedLog observed = new(log, Durability);
+            if (LivesOracle.PutBack is not null) Durability = DurabilityOracle.Of(recovered);
+            ObservedLog observed = new(log, Durability, LivesOracle);
             Durability.CheckRecovered(Name, recovered);
             if (recovered.Identity is null) recovered = BeBorn(observed);
             if (_rot is not null) Settle(isRefused: false);
             _peerDisks = PeerDisks.Open(_metaDisk);
+            _lives = Protocol < Hello.NewestProtocol ? null : LivesOf(log);
             StartHost(observed, recovered);
         }
         catch (LogCorruptException corrupt) when (_rot is { } rot)
@@ -211,6 +218,23 @@ internal sealed partial class SimNode : IPeerLinks
         FullSince = null;
         _lostDisks.Add(Durability);
         Durability = new DurabilityOracle();
+        LivesOracle = new LivesOracle(_world, this);
+    }
+
+    /// <summary>Null if it does not run.</summary>
+    public DiskCopy? CopyDisks() =>
+        IsRunning ? new DiskCopy(LivesOracle, LivesOracle.Batches, _disk.Copy(), _metaDisk.Copy(), _stores.Copy(), _saved) : null;
+
+    /// <summary>
+    /// Starts the node on an older copy. It exchanges hellos, but no frames and no calls: nothing is promised of a copy that nobody notices.
+    /// </summary>
+    public void PutBack(DiskCopy copy)
+    {
+        Crash(cutPower: true);
+        _world.Trace(() => $"{Name} gets an older copy of its disk");
+        _lostDisks.Add(Durability);
+        (_disk, _metaDisk, _stores, _saved, LivesOracle.PutBack) = (copy.Log, copy.Meta, copy.Stores, copy.State, copy);
+        Start();
     }
 
     /// <summary>Dead for good: nothing starts it again.</summary>
@@ -278,7 +302,13 @@ internal sealed partial class SimNode : IPeerLinks
     public RaftGroup? Group(GroupId group) => Host?.Worker.Find(group);
 
     /// <inheritdoc/>
-    public SendStatus Send(NodeId to, ReadOnlySpan<byte> frame) => _world.Network.Send(this, to, frame.ToArray());
+    public SendStatus Send(NodeId to, ReadOnlySpan<byte> frame)
+    {
+        if (LivesOracle.PutBack is not null) return SendStatus.Unreachable;
+        byte[] bytes = frame.ToArray();
+        LivesOracle.OnSent(bytes);
+        return _world.Network.Send(this, to, bytes);
+    }
 
     /// <inheritdoc/>
     public void SendBulk(NodeId to, ReadOnlySpan<byte> frame) => Send(to, frame);
@@ -297,7 +327,8 @@ internal sealed partial class SimNode : IPeerLinks
     public void Deliver(SimNode from, byte[] frame)
     {
         // Both ends of a connection must have accepted each other.
-        if (!IsRunning || !ShakesHandsWith(from)) return;
+        if (!IsRunning || !ShakesHandsWith(from) || !ComparesLivesWith(from)) return;
+        from.LivesOracle.OnDelivered(frame, this);
         ReadOnlySequence<byte> bytes = new(frame);
         try
         {
@@ -315,7 +346,7 @@ internal sealed partial class SimNode : IPeerLinks
 
     public void OnConnection(SimNode from, bool isUp)
     {
-        if (!IsRunning || !ShakesHandsWith(from)) return;
+        if (!IsRunning || !ShakesHandsWith(from) || !ComparesLivesWith(from)) return;
         _world.Trace(() => $"{Name} has {(isUp ? "a" : "lost its")} connection from {from.Name}");
         Host!.Worker.OnConnection(from.Id, isUp ? from.BootId : 0);
     }
@@ -323,7 +354,7 @@ internal sealed partial class SimNode : IPeerLinks
     /// <summary>A client's call arrives. False: connection refused.</summary>
     public bool TryCall(SimCall call)
     {
-        if (!IsRunning) return false;
+        if (!IsRunning || LivesOracle.PutBack is not null) return false;
         Calls.Add(call);
         if (!Host!.Worker.TryPost(call, call.Request.Length)) call.Refuse();
         return true;
@@ -349,6 +380,29 @@ internal sealed partial class SimNode : IPeerLinks
 
     /// <summary>What the shell does once a second.</summary>
     private void TellSpace() => Host?.Worker.PostCompletion(new DiskSpace(_disk.FreeBytes, FreeDiskFloorBytes));
+
+    /// <summary>A world without a controller does not tell a starting node of its connections, and stores positions only with other records.</summary>
+    private NodeLives LivesOf(SegmentedRaftLog log) => _world.Cluster is null
+        ? new(_diskId, BootId, log.RecoveredLives, log.LastBatch) { AwaitPeersMicros = 0, SaveAfterMicros = long.MaxValue }
+        : new(_diskId, BootId, log.RecoveredLives, log.LastBatch);
+
+    /// <summary>Both ends tell back what they have seen of each other. False: nothing more passes to this node.</summary>
+    private bool ComparesLivesWith(SimNode other)
+    {
+        if (other.IsRunning) HearHelloOf(other);
+        if (other.IsRunning && IsRunning) other.HearHelloOf(this);
+        return LivesOracle.PutBack is null;
+    }
+
+    private void HearHelloOf(SimNode other)
+    {
+        if (_lives is null) return;
+        string? denial = _lives.Denial(other.Hello with { SeenPosition = other._lives?.PositionOf(Id) ?? default });
+        LivesOracle.OnHello(other, denial);
+        if (denial is null) return;
+        _world.Trace(() => $"{Name} ends: {denial}");
+        Die();
+    }
 
     private bool Refuses(SimNode peer) => _peerDisks is { } disks && disks.Knows(peer.Id) && disks.Refusal(peer.Hello) is not null;
 
@@ -377,6 +431,7 @@ internal sealed partial class SimNode : IPeerLinks
             ManyFollowers = world.ManyFollowers,
             HasLeases = world.HasLeases,
             Clock = () => Now,
+            Lives = _lives,
         };
         KvStateMachines shards = new(_stores, World.Limits with { MaxEntryBytes = world.MaxEntryBytes }, world.VersionCacheBytes, world.HeldRowBytes)
         {
@@ -392,6 +447,7 @@ internal sealed partial class SimNode : IPeerLinks
         Host.Snapshots.OnWork = () => Schedule(Pump.Snapshot);
         if (FullSince is not null) TellSpace();
         _world.Safety.OnRestart(this);
+        LivesOracle.OnStart(votesFrom: Now + (_lives?.AwaitPeersMicros ?? 0));
         _world.Trace(() => $"{Name} starts");
         _world.Network.TellConnections(this, isUp: true);
         if (_world.Cluster is not null) _world.Network.AcceptConnections(this);
@@ -422,6 +478,7 @@ internal sealed partial class SimNode : IPeerLinks
         _disk.CrashAfterOperations = -1;
         _disk.FailNextSync = false;
         _stores.Crash();
+        foreach (SimNode peer in _world.Nodes) peer.LivesOracle.OnPeerDown(this);
         if (!cutPower) return;
         _disk.CutPower();
         _metaDisk.CutPower();
@@ -480,6 +537,7 @@ internal sealed partial class SimNode : IPeerLinks
                 Host!.Worker.RunOnce(_readClockAt ?? Now);
                 _readClockAt = null;
                 _world.Safety.AfterStep(this);
+                LivesOracle.AfterStep(Now);
                 ScheduleTick();
                 if (Host.Worker.HasWork) Schedule(Pump.Step);
                 break;

@@ -70,6 +70,15 @@ internal sealed class SimShardStores(SplitMix? random = null, int flushChance = 
 
     public void SyncDirectories() { }
 
+    /// <summary>Other stores with what is flushed in these.</summary>
+    public SimShardStores Copy()
+    {
+        SimShardStores copy = new(random?.Fork(1), flushChance, onWritten);
+        foreach (var (key, store) in _stores.Where(pair => !pair.Value.IsStaged))
+            ((SimStore)copy.Create(new GroupId(key.Group), key.Generation)).Fill(store.Flushed.Clone());
+        return copy;
+    }
+
     /// <summary>The process is gone: memtables with it.</summary>
     public void Crash()
     {
@@ -102,6 +111,8 @@ internal sealed class SimStore(SplitMix? random = null, int flushChance = 0, Act
 
     /// <summary>It is being filled with a snapshot's files, and not a store yet.</summary>
     public bool IsStaged { get; set; }
+
+    public SortedRows Flushed => _flushed;
 
     public byte[]? Get(ReadOnlySpan<byte> key)
     {

@@ -73,6 +73,9 @@ internal enum SimTheme
 
     /// <summary>Only asked for: as <see cref="Spanning"/>, while <see cref="DifferenceOracle"/> makes replicas differ.</summary>
     PlantedDifferences = 32,
+
+    /// <summary>Only asked for: as <see cref="Spanning"/>, while nodes restart, and come back on older copies of their disks.</summary>
+    OldDisks = 33,
 }
 
 /// <summary>What the nemesis does to the world.</summary>
@@ -114,4 +117,7 @@ internal enum Fault
 
     /// <summary>One member does not hear the leader, and those that do restart again and again: will they help it?</summary>
     RestartVotersUnderLeader,
+
+    /// <summary>A node's disks are copied, and some seconds later it is started on that copy.</summary>
+    PutBackDisk,
 }

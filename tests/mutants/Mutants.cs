@@ -482,6 +482,24 @@ public enum Mutant
     /// <summary>The feed of all shards reads no more after wrong-shard, as if its watchers had moved on.</summary>
     FeedEndsAtAnySplit,
 
+    /// <summary>A node asks only whether its log has the life that a peer tells back, and not the batch.</summary>
+    LaterBatchOfKnownLifeAccepted,
+
+    /// <summary>A node that restarts forgets how far it has seen the logs of its peers.</summary>
+    PeersPositionsLostAtRestart,
+
+    /// <summary>Heartbeats name the batch that will be written next, which a crash takes back.</summary>
+    UnsyncedPositionTold,
+
+    /// <summary>The raft log keeps only the last life, and a peer that was away tells back an earlier one.</summary>
+    EarlierLivesForgotten,
+
+    /// <summary>A starting node votes before its peers could tell it that its disk is an older copy.</summary>
+    VoteBeforePeersAnswer,
+
+    /// <summary>The raft log gets a record of lives while the node may still go back to release 1.1.</summary>
+    LivesRecordedBeforeUpgrade,
+
     /// <summary>A change of rights is applied although another one has come since it was decided.</summary>
     AccessChangeOnOldStateApplied,
 

@@ -1,3 +1,4 @@
+using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
 namespace RaftKv.MultiRaft.Ports;
@@ -32,6 +33,12 @@ public interface IRaftLog : IDisposable
 
     /// <summary>The node's birth certificate; before it is durable, leftovers in the data directory are deleted.</summary>
     void AddInitialised(DiskIdentity identity);
+
+    /// <summary>Replaces the record of lives; at most once in a batch. Release 1.1 cannot read a log that has one.</summary>
+    void AddLives(LivesRecord lives);
+
+    /// <summary>The number of the last batch that is durable. PERSIST only.</summary>
+    ulong LastBatch { get; }
 
     /// <summary>Writes and syncs all records added since the last call. On return they are on stable storage.</summary>
     void Commit();

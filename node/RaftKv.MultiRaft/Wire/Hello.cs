@@ -18,7 +18,7 @@ namespace RaftKv.MultiRaft.Wire;
 /// | boot id u64 | addressee u64 (the node the dialler means to reach; 0 in the answer) | name (block)
 /// | client url (block; absent: empty) | channel u8 (absent: 0, messages) | met disk id u64 (absent: 0)
 /// | if protocol max is 3 or more: map number u64 | peer address (block)
-/// | if protocol max is 4 or more: release (block)
+/// | if protocol max is 4 or more: release (block) | seen position (absent: none)
 /// </code>
 /// </remarks>
 public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong ClusterId, ulong MapDigest, NodeId Node, ulong DiskId, ulong BootId, NodeId Addressee, string Name, string ClientUrl = "",
@@ -47,6 +47,9 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
     /// <summary>The node's release, such as 1.2.0; empty if it does not say.</summary>
     public string Release { get; init; } = "";
 
+    /// <summary>The furthest that this node has seen the raft log of the one it speaks to: see <see cref="NodeLives"/>.</summary>
+    public DiskPosition SeenPosition { get; init; }
+
     public void Write(ByteWriter writer)
     {
         PeerFrame.Begin(writer, FrameKind.Hello);
@@ -70,6 +73,7 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
         }
 
         if (ProtocolMax >= BudgetProtocol) writer.Text(Release);
+        if (ProtocolMax >= BudgetProtocol && SeenPosition != default) SeenPosition.Write(writer);
         PeerFrame.Finish(writer);
     }
 
@@ -84,7 +88,8 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
         ulong metDiskId = reader.Remaining > 0 ? reader.U64() : 0;
         if (hello.ProtocolMax >= ControllerProtocol && reader.Remaining > 0)
             hello = hello with { MapNumber = reader.U64(), PeerAddress = reader.Text() };
-        if (hello.ProtocolMax >= BudgetProtocol && reader.Remaining > 0) hello = hello with { Release = reader.Text() };
+        if (hello.ProtocolMax >= BudgetProtocol && reader.Remaining > 0)
+            hello = hello with { Release = reader.Text(), SeenPosition = DiskPosition.Read(ref reader) };
         // A newer node may add fields behind these, and they are ignored. The versions are compared next.
         return hello with { ClientUrl = clientUrl, Channel = (PeerChannel)channel, MetDiskId = metDiskId };
     }

@@ -12,7 +12,8 @@ using RaftKv.Transport;
 namespace RaftKv.Node.Cluster;
 
 /// <summary>Keeps the links in step with the cluster's state: whom they dial, where, and whom they admit. From any thread.</summary>
-internal sealed class PeerMembership(BootedNode node, DataDirectory directory, PeerDisks disks, AddressBook addresses) : IMembership
+internal sealed class PeerMembership(BootedNode node, DataDirectory directory, PeerDisks disks, NodeLives lives, AddressBook addresses)
+    : IMembership
 {
     private const int MaxFetches = 4;
     private static readonly TimeSpan FetchPause = TimeSpan.FromMilliseconds(500);
@@ -26,6 +27,7 @@ internal sealed class PeerMembership(BootedNode node, DataDirectory directory, P
     private readonly ConcurrentDictionary<NodeId, ulong> _leavingDisks = [];
     private readonly HashSet<NodeId> _fetchingFrom = [];
     private readonly Lock _relinking = new();
+    private readonly Lock _denying = new();
     private volatile ClusterState _state = node.State;
     private volatile string? _denial;
     private TcpPeerLinks? _links;
@@ -70,9 +72,12 @@ internal sealed class PeerMembership(BootedNode node, DataDirectory directory, P
 
     public ulong DiskOf(NodeId peer) => Admission.DiskOf(_state, disks, peer);
 
+    public DiskPosition PositionOf(NodeId peer) => lives.PositionOf(peer);
+
     public string? Admit(Hello other)
     {
         string? refusal = RefusalOf(other);
+        if (refusal is null && lives.Denial(other) is { } older) EndAsOlderCopy(older);
         if (!TryEndIfDenied(other, isBelieved: refusal is null || HasMetNobody) && other.MapNumber > _state.Number)
             _ = CatchUpAsync(other); // Also if it is admitted here: its Hello does not say whether it refuses this node.
 
@@ -127,6 +132,22 @@ internal sealed class PeerMembership(BootedNode node, DataDirectory directory, P
         if (other.MapNumber < _joinedAt || _ownDisk.Denial(other, isBelieved) is not { } denial) return false;
         if (Interlocked.Exchange(ref _denial, denial) is null) _ = EndAsync(other, denial);
         return true;
+    }
+
+    /// <summary>Does not return. The file keeps the node from starting again while the peer that knows better is away.</summary>
+    private void EndAsOlderCopy(string denial)
+    {
+        lock (_denying)
+        {
+            try
+            {
+                directory.WriteDenial(denial);
+            }
+            finally
+            {
+                FatalError.Refuse(denial);
+            }
+        }
     }
 
     private void Relink()

@@ -38,6 +38,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     private const int DiskStallExitMillis = 20_000;
     private const int RetryMillis = 500;
     private const int LeaderlessMillis = 1_000;
+    private const int AwaitPeersMillis = 1_000;
 
     /// <summary>How long a hand-over may wait until STEP begins it. The hand-over itself takes its own time.</summary>
     private static readonly TimeSpan HandOverMargin = TimeSpan.FromSeconds(2);
@@ -95,12 +96,16 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         AddressBook addresses = new(node.Hints);
         AccessAgent? rights = null; // The links start when it is there.
         TransportOptions transport = ports.Tls.Transport with { Greeting = protocol => protocol >= Hello.BudgetProtocol ? rights!.Greeting() : [] };
-        _membership = new PeerMembership(node, directory, PeerDisks.Open(PosixDisk.OpenDirectory(directory.Path)), addresses);
+        NodeLives lives = new(identity.DiskId, bootId, node.Log.RecoveredLives, node.Log.LastBatch)
+        {
+            AwaitPeersMicros = options.ScaledMicros(AwaitPeersMillis),
+        };
+        _membership = new PeerMembership(node, directory, PeerDisks.Open(PosixDisk.OpenDirectory(directory.Path)), lives, addresses);
         _keeper = new StateKeeper(node.State, state => directory.WriteState(state, identity.DiskId), loggers.CreateLogger<StateKeeper>());
         _links = new TcpPeerLinks(hello, [], receiver, loggers.CreateLogger<TcpPeerLinks>(), transport, membership: _membership);
         _pumpTelemetry = new PumpTelemetry(_metrics, loggers.CreateLogger<PumpTelemetry>());
         _exporters = new Exporters(identity.Name, NodeIdentity.FormatId(identity.ClusterId), options.OtlpEndpoint, _metrics.Grpc);
-        HostOptions hostOptions = HostOptionsOf(options, identity, bootId) with { Observer = _pumpTelemetry, HasLeases = node.Map.LeaseReads };
+        HostOptions hostOptions = HostOptionsOf(options, identity, bootId) with { Observer = _pumpTelemetry, HasLeases = node.Map.LeaseReads, Lives = lives };
         _handOverTimeout = HandOverTimeoutOf(hostOptions);
         long cacheBytes = VersionCacheShare(node.Recovered.Groups.Count(group => !group.Group.IsController));
         _shardMachines = new KvStateMachines(stores, Limits.Default, cacheBytes, HeldRowBytes);
@@ -208,6 +213,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         using (CancellationTokenSource deadline = new(HttpStopTimeout)) await _web.StopAsync(deadline.Token);
         await _links.DisposeAsync();
         _pumps.Stop();
+        _host.LogWriter.SaveLives(BootClock.NowMicros);
         _web.Services.GetRequiredService<LoopTransport>().Dispose();
         await _keeper.DisposeAsync();
         await _security.DisposeAsync();

@@ -149,7 +149,7 @@ internal sealed class DataDirectory : IDisposable
     /// <summary>A loss of it in a crash is mended by the next start at the same address.</summary>
     public void WriteListenedAt(string address) => File.WriteAllText(_layout.ListenedAt, address + "\n");
 
-    /// <summary>The line with which this disk has ended because a peer knows its name by another disk; null if it never has.</summary>
+    /// <summary>The line with which this disk has ended because a peer knows another or a newer one; null if it never has.</summary>
     public string? ReadDenial() => File.Exists(_layout.Denied) ? File.ReadAllText(_layout.Denied).Trim() : null;
 
     /// <summary>Durably.</summary>

@@ -1,4 +1,5 @@
 using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
 namespace RaftKv.MultiRaft.Tests;
@@ -15,6 +16,10 @@ internal sealed class MemoryLog(Trace trace) : IRaftLog
     public IReadOnlyList<GroupId> PinningOldest { get; set; } = [];
 
     public int Commits { get; private set; }
+
+    public ulong LastBatch => (ulong)Commits;
+
+    public LivesRecord? DurableLives { get; private set; }
 
     public HardState? DurableHardState { get; private set; }
 
@@ -53,6 +58,8 @@ internal sealed class MemoryLog(Trace trace) : IRaftLog
     public void AddTombstone(GroupId group, ReplicaId replica) => trace.Add($"{group}/{replica} tombstone");
 
     public void AddInitialised(DiskIdentity identity) => trace.Add("initialised");
+
+    public void AddLives(LivesRecord lives) => _added.Add(() => DurableLives = lives);
 
     public void Commit()
     {

@@ -70,6 +70,16 @@ internal sealed partial record SimOptions
             };
         }
 
+        if (theme == SimTheme.OldDisks)
+        {
+            return world.WithNewDisks(random) with
+            {
+                IsCalm = false,
+                HasLeases = false,
+                FaultWeights = Only((Fault.PutBackDisk, 4), (Fault.RestartAtOnce, 3), (Fault.KillNode, 1), (Fault.IsolateNode, 1)),
+            };
+        }
+
         if (theme == SimTheme.Rights)
         {
             return (random.Chance(500_000) ? world : world.Swift()) with

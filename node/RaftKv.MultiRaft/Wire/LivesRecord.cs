@@ -1,0 +1,51 @@
+using RaftKv.Raft;
+
+namespace RaftKv.MultiRaft.Wire;
+
+/// <summary>One run of a node's process that has written to the raft log, and has ended.</summary>
+public readonly record struct Life(ulong BootId, ulong LastBatch);
+
+/// <summary>What the raft log keeps for <see cref="NodeLives"/>. Only the newest such record counts.</summary>
+/// <param name="BootId">Of the life that has written it. That life reaches to the end of the log.</param>
+/// <param name="Ended">The lives before, oldest first.</param>
+/// <param name="ForgottenBatch">The last batch of the lives that were dropped from <paramref name="Ended"/>; 0 if none was.</param>
+/// <param name="Peers">The furthest position that each peer was seen at.</param>
+/// <remarks>
+/// <code>
+/// boot id u64 | forgotten batch u64 | count u32 | (boot id u64 | last batch u64)… | count u32 | (node u64 | position)…
+/// </code>
+/// </remarks>
+public sealed record LivesRecord(
+    ulong BootId, IReadOnlyList<Life> Ended, ulong ForgottenBatch, IReadOnlyList<(NodeId Node, DiskPosition Position)> Peers)
+{
+    /// <summary>Throws <see cref="MalformedException"/>.</summary>
+    public static LivesRecord Read(ReadOnlyMemory<byte> bytes)
+    {
+        ByteReader reader = new(bytes);
+        (ulong bootId, ulong forgotten) = (reader.U64(), reader.U64());
+        Life[] ended = new Life[reader.Count(2 * sizeof(ulong))];
+        for (int i = 0; i < ended.Length; i++) ended[i] = new Life(reader.U64(), reader.U64());
+        var peers = new (NodeId, DiskPosition)[reader.Count(sizeof(ulong) + DiskPosition.Bytes)];
+        for (int i = 0; i < peers.Length; i++) peers[i] = (new NodeId(reader.U64()), DiskPosition.Read(ref reader));
+        return new LivesRecord(bootId, ended, forgotten, peers);
+    }
+
+    public void Write(ByteWriter writer)
+    {
+        writer.U64(BootId);
+        writer.U64(ForgottenBatch);
+        writer.U32((uint)Ended.Count);
+        foreach (Life life in Ended)
+        {
+            writer.U64(life.BootId);
+            writer.U64(life.LastBatch);
+        }
+
+        writer.U32((uint)Peers.Count);
+        foreach (var (node, position) in Peers)
+        {
+            writer.U64(node.Value);
+            position.Write(writer);
+        }
+    }
+}

@@ -1,0 +1,84 @@
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.MultiRaft.Tests;
+
+/// <summary>A node on an older copy of its disk is noticed, and no other.</summary>
+public sealed class NodeLivesTests
+{
+    private const ulong Disk = 0xD1;
+    private static readonly NodeId s_peer = new(2);
+
+    [Theory]
+    [InlineData(Disk, 1, 10, false)]
+    [InlineData(Disk, 1, 11, true)] // The copy was taken in the first life, and has run since.
+    [InlineData(Disk, 2, 20, false)]
+    [InlineData(Disk, 2, 21, true)]
+    [InlineData(Disk, 9, 15, true)] // A life that the copy lacks, although it has written more batches.
+    [InlineData(Disk, 3, 21, true)] // The machine was rolled back with its memory.
+    [InlineData(0xD2, 9, 99, false)] // The disk that had this name before.
+    public void A_position_that_the_log_lacks_denies_the_node(ulong disk, ulong boot, ulong batch, bool isDenied)
+    {
+        NodeLives lives = new(Disk, 3, new LivesRecord(2, [new Life(1, 10)], 0, []), lastBatch: 20);
+        Assert.Equal(isDenied, lives.Denial(Telling(new(disk, boot, batch))) is not null);
+        Assert.Equal(!isDenied, lives.MayVote(0, [s_peer]));
+    }
+
+    [Fact]
+    public void Only_the_last_lives_are_kept_and_a_forgotten_one_raises_no_alarm()
+    {
+        LivesRecord? record = null;
+        for (ulong boot = 1; boot <= 100; boot++)
+        {
+            NodeLives lives = new(Disk, boot, record, lastBatch: boot - 1);
+            for (ulong old = 1; old < boot; old++) Assert.Null(lives.Denial(Telling(new(Disk, old, old))));
+            lives.AllowRecords();
+            record = lives.TakeRecord(0, hasOthers: true);
+        }
+
+        Assert.Equal(NodeLives.MaxEndedLives, record!.Ended.Count);
+    }
+
+    [Fact]
+    public void A_position_of_a_peer_gets_one_batch_which_gives_the_peer_nothing_to_store()
+    {
+        NodeLives lives = new(Disk, 1, null, 0);
+        HostFixture host = new(HostFixture.Options with { Lives = lives });
+        DiskPosition seen = new(0xD2, 7, 5);
+        for (int second = 0; second < 5; second++)
+        {
+            lives.OnHeartbeat(host.Now, s_peer, seen);
+            lives.OnHeartbeat(host.Now, s_peer, seen with { Batch = 4 });
+            host.Pass(1_000_000);
+        }
+
+        Assert.Equal((1, default), (host.Log.Commits, lives.Position));
+        Assert.Equal((s_peer, seen), Assert.Single(host.Log.DurableLives!.Peers));
+    }
+
+    [Fact]
+    public void Nothing_is_recorded_or_told_while_the_node_may_go_back_to_release_1_1()
+    {
+        NodeLives lives = new(Disk, 1, null, 0);
+        lives.OnHeartbeat(0, s_peer, new(0xD2, 7, 5));
+        Assert.Null(lives.TakeRecord(0, hasOthers: true));
+        lives.OnSynced(1);
+        Assert.Equal((false, default), (lives.IsSaveDue(9_000_000), lives.Position));
+    }
+
+    [Fact]
+    public void A_starting_node_waits_a_second_for_a_silent_peer()
+    {
+        NodeLives lives = new(Disk, 1, null, 0);
+        Assert.Null(lives.Denial(Telling(default)));
+        Assert.Equal([false, false, true], ((long[])[5, 1_000_004, 1_000_005]).Select(now => lives.MayVote(now, [s_peer, new NodeId(3)])));
+    }
+
+    /// <summary>Goes through the codec, as a real one does.</summary>
+    private static Hello Telling(DiskPosition seen)
+    {
+        ByteWriter frame = new();
+        new Hello(1, Hello.NewestProtocol, 1, 1, s_peer, 0xD2, 7, default, "n2") { SeenPosition = seen }.Write(frame);
+        return Hello.Read(frame.Written[PeerFrame.HeaderBytes..].ToArray());
+    }
+}
