@@ -18,7 +18,7 @@ internal static class DebugVerb
         Command group = new("group", "Show a shard's group as every node that holds it sees it, and why replicas changed their roles. Exit code 5 if one of these nodes does not answer.") { shard };
         GlobalOptions.AddTo(group);
         group.SetAction((result, cancellation) => RunAsync(result.Screen, result, result.GetValue(shard), cancellation));
-        return new Command("debug", "Look inside.") { group };
+        return new Command("debug", "Look inside.") { group, BundleVerb.Create() };
     }
 
     private static ulong ShardNumber(System.CommandLine.Parsing.ArgumentResult argument)

@@ -13,9 +13,18 @@ internal sealed class KeyRange
     private readonly Option<string> _end = Text("--end", "Only keys before this one.");
     private readonly Option<string?> _cursor = new("--cursor") { Description = "Resume after the key where an earlier answer ended, with its cursor. Give the other options again.", HelpName = "CURSOR" };
 
+    private readonly Option<string> _consistency = new("--consistency")
+    {
+        Description = "stale shows what the nearest replicas have, also when a majority is lost. It may lack the last writes.",
+        HelpName = "linearizable|stale",
+        DefaultValueFactory = _ => "linearizable",
+    };
+
+    public Option Consistency => _consistency;
+
     public void AddTo(Command command)
     {
-        foreach (Option option in (Option[])[_prefix, _start, _end, _cursor]) command.Options.Add(option);
+        foreach (Option option in (Option[])[_prefix, _start, _end, _cursor, _consistency]) command.Options.Add(option);
     }
 
     /// <summary>Throws <see cref="CommandException"/>.</summary>
@@ -23,14 +32,21 @@ internal sealed class KeyRange
     {
         string? cursor = result.GetValue(_cursor);
         if (cursor is not null && (cursor.Length == 0 || !Base64Url.IsValid(cursor))) throw new CommandException(ExitCode.Usage, $"{_cursor.Name} {cursor}: must be the cursor of an earlier answer");
-        return new ListQuery(Bytes(_prefix), Bytes(_start), Bytes(_end)) { Cursor = cursor };
+        ReadConsistency consistency = result.GetValue(_consistency) switch
+        {
+            "linearizable" => ReadConsistency.Linearizable,
+            "stale" => ReadConsistency.Stale,
+            var other => throw new CommandException(ExitCode.Usage, $"{_consistency.Name} {other}: must be linearizable or stale"),
+        };
+        return new ListQuery(Bytes(_prefix), Bytes(_start), Bytes(_end)) { Cursor = cursor, Consistency = consistency };
 
         byte[] Bytes(Option<string> option) => Encoding.UTF8.GetBytes(result.GetValue(option)!);
     }
 
     /// <summary>The options that were given, as one types them again with another cursor: <c> --prefix users/ --end v</c>.</summary>
     public string Typed(ParseResult result) =>
-        string.Concat(((Option<string>[])[_prefix, _start, _end]).Where(option => result.GetValue(option)!.Length > 0).Select(option => $" {option.Name} {ShellWord.Quote(result.GetValue(option)!)}"));
+        string.Concat(((Option<string>[])[_prefix, _start, _end]).Where(option => result.GetValue(option)!.Length > 0).Select(option => $" {option.Name} {ShellWord.Quote(result.GetValue(option)!)}"))
+        + (result.GetValue(_consistency) == "stale" ? $" {_consistency.Name} stale" : "");
 
     private static Option<string> Text(string name, string description) => new(name) { Description = description, HelpName = "TEXT", DefaultValueFactory = _ => "" };
 }

@@ -27,7 +27,10 @@ internal sealed record ListOutput(ImmutableArray<ListItemOutput> Items, int Coun
 /// <param name="NextLine">Where an import that was stopped resumes.</param>
 /// <param name="Cursor">Where an export that was stopped resumes.</param>
 /// <param name="PartialFile">Where such an export has kept its keys.</param>
-internal sealed record CopyOutput(long Keys, long Bytes, double Seconds, long? NextLine, string? Cursor, string? PartialFile = null, ulong? Revision = null);
+/// <param name="Directory">Only of an export from a data directory.</param>
+internal sealed record CopyOutput(
+    long Keys, long Bytes, double Seconds, long? NextLine, string? Cursor, string? PartialFile = null, ulong? Revision = null,
+    Offline.DirectoryGaps? Directory = null);
 
 /// <summary>del --prefix: how many keys it has deleted, and whether it has come to the last one.</summary>
 /// <param name="DryRun">True if the keys were only counted; else null.</param>
@@ -109,6 +112,7 @@ internal sealed record TransferOutput(ulong Shard, string Leader, ulong Term, ul
 [JsonSerializable(typeof(RevokeOutput))]
 [JsonSerializable(typeof(StatusOutput))]
 [JsonSerializable(typeof(DebugGroupOutput))]
+[JsonSerializable(typeof(BundleOutput))]
 [JsonSerializable(typeof(TransferOutput))]
 [JsonSerializable(typeof(InspectOutput))]
 [JsonSerializable(typeof(VerifyOutput))]

@@ -105,6 +105,12 @@ public sealed record ListQuery(ReadOnlyMemory<byte> Prefix = default, ReadOnlyMe
 
     /// <summary>The same at an earlier revision, such as the <see cref="ListItem.ListRevision"/> of a list that is resumed.</summary>
     public ulong? Revision { get; init; }
+
+    /// <summary>
+    /// Stale lists what the nearest replicas have, also without a leader. It may lack acknowledged writes, may show a part of a transaction
+    /// over shards, and has no revision.
+    /// </summary>
+    public ReadConsistency Consistency { get; init; }
 }
 
 /// <summary>One key of a list.</summary>

@@ -56,7 +56,7 @@ public sealed partial class RaftKvClient
         string target = $"v1/kv?limit={query.PageKeys.ToString(CultureInfo.InvariantCulture)}{BoundsOf(query)}{(query.KeysOnly ? "&keysOnly" : "")}";
         for (string? cursor = query.Cursor ?? ""; cursor is not null;)
         {
-            string page = target + RevisionOf(query) + (cursor.Length == 0 ? "" : $"&cursor={Uri.EscapeDataString(cursor)}");
+            string page = target + StateOf(query) + (cursor.Length == 0 ? "" : $"&cursor={Uri.EscapeDataString(cursor)}");
             Run run = await RunAsync(RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, page), cancellation);
             if (run.Outcome != RequestOutcome.Applied) throw new ListFailedException(run.Last.Error!);
             if (Read(run.Last, ClientJson.Default.ListDocument) is not { Items: { } items } document) throw new ListFailedException(NotRaftKv(run.Last));
@@ -69,7 +69,7 @@ public sealed partial class RaftKvClient
     /// <summary>How many keys a list would show.</summary>
     public async Task<CountResult> CountAsync(ListQuery query, CancellationToken cancellation = default)
     {
-        Run run = await RunAsync(RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, $"v1/kv?countOnly{BoundsOf(query)}{RevisionOf(query)}"), cancellation);
+        Run run = await RunAsync(RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, $"v1/kv?countOnly{BoundsOf(query)}{StateOf(query)}"), cancellation);
         if (run.Outcome != RequestOutcome.Applied) return new CountResult(run.Outcome, 0, run.Last.Error);
         return Read(run.Last, ClientJson.Default.CountDocument) is { } document ? new CountResult(run.Outcome, document.Count, null) : new CountResult(RequestOutcome.Rejected, 0, NotRaftKv(run.Last));
     }
@@ -141,6 +141,8 @@ public sealed partial class RaftKvClient
 
     private static ListItem ItemOf(ItemDocument item, bool keysOnly) =>
         new(item.KeyBytes, keysOnly ? null : item.ValueBytes, item.Revision, item.Created, item.Version, item.Ttl is { } seconds ? TimeSpan.FromSeconds(seconds) : null, item.Position);
+
+    private static string StateOf(ListQuery query) => new GetOptions(query.Consistency).Query + RevisionOf(query);
 
     private static string RevisionOf(ListQuery query) =>
         query.Revision is { } revision ? $"&revision={revision.ToString(CultureInfo.InvariantCulture)}" : query.IsSnapshot ? "&revision=newest" : "";

@@ -3,6 +3,8 @@ using System.CommandLine;
 using System.Text;
 using RaftKv.Client;
 using RaftKv.Contracts;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.Shardctl.Offline;
 
 namespace RaftKv.Shardctl.JsonLines;
 
@@ -13,6 +15,17 @@ internal static class ExportVerb
 
     /// <summary>So many bytes are gathered before they are written.</summary>
     private const int ChunkBytes = 256 * 1024;
+
+    private static readonly Option<string?> s_directory = new Option<string?>("--data-dir")
+    {
+        Description = "Read the data directory of a stopped node, and change nothing in it. Exit code 5 if it lacks some hashes.",
+        HelpName = "DIR",
+    }.AsPath();
+
+    private static readonly Option<bool> s_uncommitted = new("--with-uncommitted")
+    {
+        Description = "With --data-dir: also apply the entries that its raft log does not know as committed.",
+    };
 
     public static Command Create()
     {
@@ -26,7 +39,7 @@ internal static class ExportVerb
             Description = "End a complete export with the line {\"complete\":true}, for import --require-end-mark.",
         };
         KeyRange range = new();
-        Command command = new("export", "Write keys with their values as JSON lines, one key a line, for import to read.") { file, endMark };
+        Command command = new("export", "Write keys with their values as JSON lines, one key a line, for import to read.") { file, endMark, s_directory, s_uncommitted };
         range.AddTo(command);
         command.SetAction((result, _) => RunAsync(result.Screen, result, result.GetValue(file)!, range, result.GetValue(endMark)));
         return command;
@@ -39,10 +52,15 @@ internal static class ExportVerb
         ListQuery query = range.Read(result);
         bool isJson = GlobalOptions.IsJson(result);
         bool isStandardOutput = name == StandardStream;
-        IReadOnlyList<ClientEndpoint> endpoints = GlobalOptions.EndpointsOf(result);
+        (string? directory, bool takesUncommitted) = (result.GetValue(s_directory), result.GetValue(s_uncommitted));
+        if (directory is null) GlobalOptions.Refuse(result, "export without --data-dir", s_uncommitted);
+        else GlobalOptions.Refuse(result, "export --data-dir", GlobalOptions.Endpoints, range.Consistency);
+        IReadOnlyList<ClientEndpoint> endpoints = directory is null ? GlobalOptions.EndpointsOf(result) : [];
         ExportFile? file = isStandardOutput || ExportFile.IsStream(name) ? null : await ExportFile.PlanAsync(name, query.Cursor);
         bool replacesContent = file is { ReplacesContent: true };
-        using RaftKvClient client = KeyArgument.ConnectForLongWork(result, endpoints);
+        using RaftKvClient? client = directory is null ? KeyArgument.ConnectForLongWork(result, endpoints) : null;
+        using StoppedKeys? stopped = directory is null ? null : await (isStandardOutput ? Open(_ => { }) : screen.WithSpinnerAsync("export", Open));
+        query = query with { IsSnapshot = client is not null && query is { Cursor: null, Consistency: ReadConsistency.Linearizable } };
         using StopSignals signals = new();
         // Where the keys themselves are on the screen, nothing may be drawn among them.
         Task<Export> exporting = isStandardOutput ? Work(_ => { }) : screen.WithSpinnerAsync("export", Work);
@@ -51,18 +69,23 @@ internal static class ExportVerb
         // As in "export | head", where nobody misses the rest. If a write still waits, .NET's console lets nobody say anything.
         if (export.IsAbandoned) return ExitCode.Error;
         TextWriter summary = isStandardOutput ? screen.Error : screen.Out;
-        if (isJson) summary.WriteLine(OutputJson.Write(export.Describe(), OutputJson.OfKey.CopyOutput));
+        if (isJson) summary.WriteLine(OutputJson.Write(export.Describe() with { Directory = stopped?.Gaps }, OutputJson.OfKey.CopyOutput));
         if (export.Failure is { } failure) throw export.Cursor is null ? failure : Stopped(failure);
         if (replacesContent && export.Progress.Keys == 0) screen.Complain($"warning: no key was found, and what {name} held is replaced");
         if (!isJson) summary.WriteLine($"{export.Progress}{(export.Revision is { } revision ? $", all at revision {revision}" : "")}");
-        return ExitCode.Ok;
+        return stopped is null ? ExitCode.Ok : Tell(screen, stopped.Gaps, takesUncommitted);
+
+        Task<StoppedKeys> Open(Action<string> say) => Task.Run(() => StoppedKeys.Open(directory!, takesUncommitted, say));
+
+        IAsyncEnumerable<ListItem> List(ListQuery asked, CancellationToken stop) =>
+            client?.ListAsync(asked, stop) ?? stopped!.List(asked, stop).ToAsyncEnumerable();
 
         async Task<Export> Work(Action<string> say)
         {
             Export export = new(new KeyProgress(screen, say, TimeProvider.System), screen, name, file, hasEndMark);
             try
             {
-                await signals.WaitForAsync(export.RunAsync(client, query, endpoints, signals.Stop));
+                await signals.WaitForAsync(export.RunAsync(List, query, endpoints, signals.Stop));
             }
             catch (OperationCanceledException) when (signals.Stop.IsCancellationRequested)
             {
@@ -76,10 +99,31 @@ internal static class ExportVerb
         {
             string place = file is null ? "" : $" to {file.PartialPath}, and {name} is unchanged";
             string options = $"{(isStandardOutput ? "" : " " + ShellWord.Quote(name))}{range.Typed(result)}{(hasEndMark ? " --end-mark" : "")}";
+            if (directory is not null) options += $" --data-dir {ShellWord.Quote(directory)}{(takesUncommitted ? " --with-uncommitted" : "")}";
             return new CommandException(
                 failure.ExitCode, $"{failure.Message}; {export.Progress.KeysAre} written{place}; resume with: export{options} --cursor {export.Cursor}");
         }
     }
+
+    /// <summary>Says what the directory could not give, and returns the exit code.</summary>
+    private static int Tell(Screen screen, DirectoryGaps gaps, bool hasUncommitted)
+    {
+        if (gaps.UncommittedEntries > 0)
+        {
+            screen.Complain($"warning: entries that the raft log does not know as committed: {gaps.UncommittedEntries}; " + (hasUncommitted
+                ? "they are applied, although some may never have been acknowledged"
+                : "they are left out, although some may have been acknowledged; --with-uncommitted applies them"));
+        }
+
+        if (gaps.UndecidedParts > 0) screen.Complain($"warning: undecided parts of transactions over shards: {gaps.UndecidedParts}; their writes are left out");
+        foreach (string damage in gaps.Damaged) screen.Complain($"warning: {damage}");
+        if (gaps.Lacking.Length == 0) return ExitCode.Ok;
+        string ranges = string.Join(", ", gaps.Lacking.Select(range => $"[{range.Start}, {range.End})"));
+        screen.Complain($"the directory lacks the keys of the hashes {ranges}; export another node for them");
+        return ExitCode.Unhealthy;
+    }
+
+    private delegate IAsyncEnumerable<ListItem> KeySource(ListQuery query, CancellationToken stop);
 
     /// <summary>One export: what it has written, and why it ended early if it did.</summary>
     /// <param name="file">Null if <paramref name="name"/> is standard output or another stream.</param>
@@ -112,11 +156,11 @@ internal static class ExportVerb
             return Failure is null || Cursor is null ? output : output with { Cursor = Cursor, PartialFile = file?.PartialPath };
         }
 
-        public async Task RunAsync(RaftKvClient client, ListQuery query, IReadOnlyList<ClientEndpoint> endpoints, CancellationToken stop)
+        public async Task RunAsync(KeySource source, ListQuery query, IReadOnlyList<ClientEndpoint> endpoints, CancellationToken stop)
         {
             try
             {
-                Failure = await CopyAsync(client, query with { IsSnapshot = query.Cursor is null }, endpoints, stop);
+                Failure = await CopyAsync(source, query, endpoints, stop);
                 if (IsAbandoned) return;
                 if (Failure is null && hasEndMark) _waiting.Write(EndMark.Line);
                 // An export that has got no key opens nothing, so it leaves the part of an earlier one alone too.
@@ -131,11 +175,11 @@ internal static class ExportVerb
 
         /// <summary>Returns why it has ended early, or null.</summary>
         private async Task<CommandException?> CopyAsync(
-            RaftKvClient client, ListQuery query, IReadOnlyList<ClientEndpoint> endpoints, CancellationToken stop)
+            KeySource source, ListQuery query, IReadOnlyList<ClientEndpoint> endpoints, CancellationToken stop)
         {
             try
             {
-                await foreach (ListItem item in client.ListAsync(query, stop))
+                await foreach (ListItem item in source(query, stop))
                 {
                     // A ttl below a second is 0 here, and 0 would be none.
                     KeyLine line = new(item.Key, item.Value!, item.Ttl is { } ttl ? Math.Max(1, (long)ttl.TotalSeconds) : null);
@@ -153,11 +197,15 @@ internal static class ExportVerb
             {
                 if (Revision is not null) screen.Complain($"warning: revision {Revision} cannot be read any more ({failure.Error.Code}), so later keys are as they are now");
                 Revision = null;
-                return await CopyAsync(client, query with { IsSnapshot = false, Cursor = _waitingCursor }, endpoints, stop);
+                return await CopyAsync(source, query with { IsSnapshot = false, Cursor = _waitingCursor }, endpoints, stop);
             }
             catch (ListFailedException failure)
             {
                 return Outcomes.Failure(RequestOutcome.Rejected, failure.Error, "export", endpoints);
+            }
+            catch (StoreFailedException failure)
+            {
+                return new CommandException(ExitCode.Error, failure.Message);
             }
             catch (OperationCanceledException) when (stop.IsCancellationRequested)
             {

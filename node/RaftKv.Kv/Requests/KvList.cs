@@ -41,6 +41,10 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
     /// <summary>etcd's rows end before one that would pass <see cref="MaxBytes"/>, also if it is the first. Its key is the next one then.</summary>
     public bool IsStrict { get; init; }
 
+    /// <summary>The encoded <see cref="KvOperation.List"/> of a stale list. It names no revision, because the next replica may lack it.</summary>
+    public byte[] AsStale() =>
+        new KvRequest(KvOperation.List, default, (this with { Revision = 0 }).Encode(), Consistency: KvConsistency.Stale).Encode();
+
     /// <summary>An encoded <see cref="KvOperation.EtcdList"/>, which must parse, as a node before protocol 4 reads it.</summary>
     public static byte[] ForOlderNode(ReadOnlyMemory<byte> encoded)
     {

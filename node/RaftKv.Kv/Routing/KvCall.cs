@@ -92,8 +92,8 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>Any replica may serve it, as it is.</summary>
     public bool IsStaleRead => Consistency == KvConsistency.Stale && Frame == 0;
 
-    /// <summary>See <see cref="OwnWrites"/>. Watches go by revisions of their own.</summary>
-    internal bool SeesOwnWrites => IsStaleRead && Operation != KvOperation.Changes;
+    /// <summary>See <see cref="OwnWrites"/>. Watches go by revisions of their own, and a list must work on a lone survivor.</summary>
+    internal bool SeesOwnWrites => IsStaleRead && Operation is not (KvOperation.Changes or KvOperation.List);
 
     /// <summary>A replica keeps it until something changes, so silence says nothing about that replica.</summary>
     internal bool AwaitsChange => IsStaleRead && Operation == KvOperation.Changes;

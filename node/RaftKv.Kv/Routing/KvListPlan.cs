@@ -24,6 +24,9 @@ public sealed record KvListQuery(ReadOnlyMemory<byte> Start, ReadOnlyMemory<byte
     /// <summary>At which all shards are shown. 0: each as it is when it is first asked.</summary>
     public ulong Revision { get; init; }
 
+    /// <summary>Any replica answers with what it has applied, anew for each chunk. It needs no leader, and waits for no transaction.</summary>
+    public bool IsStale { get; init; }
+
     /// <summary>No key can be in it.</summary>
     public bool IsEmpty => new EtcdRange(Start, End).IsEmpty;
 
@@ -90,6 +93,8 @@ public sealed class KvListPlan
         if (query.IsEmpty) return;
         foreach (ShardDescription shard in map.Shards) Add(new KvListSource(shard.Range, query.Start, query.Revision));
     }
+
+    public bool IsStale => _query.IsStale;
 
     /// <summary>Keys found so far, when only they are wanted.</summary>
     public ulong Count { get; private set; }
@@ -215,7 +220,7 @@ public sealed class KvListPlan
     private byte[] RequestOf(KvListSource source, uint rows, uint bytes)
     {
         KvListRequest request = new(source.Range, source.Next!.Value, _query.End, source.Revision, rows, bytes, _query.KeysOnly, _query.CountOnly);
-        return new KvRequest(KvOperation.List, default, request.Encode()).Encode();
+        return _query.IsStale ? request.AsStale() : new KvRequest(KvOperation.List, default, request.Encode()).Encode();
     }
 
     private static IEnumerable<HashRange> Missing(HashRange wanted, HashRange covered)

@@ -143,6 +143,7 @@ internal sealed partial class HttpApi(
             Call.EtcdKv or Call.Grpc => new(grpc.HandleAsync(http, target.Path)),
             Call.Shards => new(shards.HandleAsync(http, target)),
             Call.Nodes or Call.Status or Call.Limits or Call.OpenApi or Call.Metrics or Call.DebugGroups or Call.DebugGroup or Call.LogLevel
+                or Call.DebugOptions or Call.DebugFiles or Call.DebugLog
                 or Call.SetLogLevel => new(node.HandleAsync(http, call, route!.ParameterOf(target.Path))),
             Call.TransferLeader => new(transfer.HandleAsync(http, route!.ParameterOf(target.Path))),
             >= Call.AdminNodes and <= Call.Cancel => new(admin.HandleAsync(http, target, route!, call)),

@@ -151,7 +151,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _locks = new Locks(transactions, watches, leases, access, shards, limits, name, stopping);
         Administration administration = new(controller, dispatcher, access, front.Map);
         Maintenance maintenance = new(dispatcher, access, shards, view, rocks, stopping);
-        Diagnostics diagnostics = new(view, _host.Worker, access, levels, _exporters.Scrape, loggers.CreateLogger<Diagnostics>());
+        Diagnostics diagnostics = new(view, _host.Worker, access, options, levels, _exporters.Scrape, loggers.CreateLogger<Diagnostics>());
         ClientBudgets clients = new(limits);
         _metrics.Watch(controller, () => view.PeersOfOtherRelease);
         _metrics.Watch(() => watches.Count, () => watches.HistoryReads);

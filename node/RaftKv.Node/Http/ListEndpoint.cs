@@ -26,7 +26,7 @@ internal sealed class ListEndpoint(Lists lists, KvAnswers answers, Limits limits
         if (http.Request.Method == HttpMethods.Head) asked = asked with { Limit = 1 }; // Only the head is sent, and one key is enough to know it.
         if (asked.Revision is { } revision) asked = asked with { Query = await lists.PinAsync(http.Caller(limits), asked.Query, revision) };
         using ListReader list = lists.Open(http.Caller(limits), asked.Query, isPage: !asked.Query.CountOnly && !isStream);
-        http.Response.Headers["RaftKv-Consistency"] = "linearizable";
+        http.Response.Headers["RaftKv-Consistency"] = asked.Query.IsStale ? "stale" : "linearizable";
         await (asked.Query.CountOnly ? CountAsync(http, list, asked, isStream) : isStream ? StreamAsync(http, list, asked) : PageAsync(http, list, asked));
     }
 

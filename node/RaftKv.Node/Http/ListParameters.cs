@@ -11,7 +11,7 @@ namespace RaftKv.Node.Http;
 /// <param name="Revision">At which all shards are shown; 0 for the newest one. Null: each as it is.</param>
 internal sealed record ListParameters(KvListQuery Query, long Limit, ulong? Revision)
 {
-    private static readonly string[] s_known = ["prefix", "start", "end", "limit", "cursor", "keysOnly", "countOnly", "revision"];
+    private static readonly string[] s_known = ["prefix", "start", "end", "limit", "cursor", "keysOnly", "countOnly", "revision", "consistency"];
 
     /// <summary>Throws <see cref="ApiException"/>.</summary>
     public static ListParameters Read(in RequestTarget target, Limits limits, bool isStream)
@@ -22,7 +22,10 @@ internal sealed record ListParameters(KvListQuery Query, long Limit, ulong? Revi
         KvListQuery query = KvListQuery.Of(
             ReadKey(parameters, "prefix", limits), ReadKey(parameters, "start", limits), ReadKey(parameters, "end", limits), ReadCursor(parameters, limits), ReadFlag(parameters, "keysOnly"), countOnly);
         ulong? revision = !parameters.TryGetValue("revision", out string? text) ? null : text == "newest" ? 0 : KvParameters.ReadRevision(parameters);
-        return new ListParameters(query, ReadLimit(parameters, isStream ? long.MaxValue : limits.MaxListKeys), revision);
+        bool isStale = KvParameters.ReadConsistency(parameters) == KvConsistency.Stale;
+        if (isStale && revision is not null)
+            throw new ApiException(ErrorCode.BadArgument, "a stale list shows each replica as it is; it knows no revision");
+        return new ListParameters(query with { IsStale = isStale }, ReadLimit(parameters, isStream ? long.MaxValue : limits.MaxListKeys), revision);
     }
 
     /// <summary>Any bytes, percent-encoded like a key in a path.</summary>

@@ -28,6 +28,9 @@ internal sealed class NodeEndpoint(NodeView view, Diagnostics diagnostics, Acces
             Call.DebugGroups => ApiResponse.WriteJsonAsync(http, await diagnostics.GroupsAsync(http.Caller(limits)), debug.DebugGroupsJson),
             Call.DebugGroup when new GroupId(KvParameters.ReadShard(id)) is var shard =>
                 ApiResponse.WriteJsonAsync(http, await diagnostics.GroupAsync(http.Caller(limits), shard), debug.DebugGroupJson),
+            Call.DebugOptions => ApiResponse.WriteJsonAsync(http, diagnostics.GivenOptions(untimed), debug.DebugOptionsJson),
+            Call.DebugFiles => ApiResponse.WriteJsonAsync(http, await diagnostics.FilesAsync(untimed), debug.DebugFilesJson),
+            Call.DebugLog => ApiResponse.WriteBytesAsync(http, diagnostics.RecentLines(untimed), "text/plain; charset=utf-8"),
             Call.LogLevel => ApiResponse.WriteJsonAsync(http, diagnostics.LogLevelFor(untimed), debug.LogLevelJson),
             Call.SetLogLevel => ApiResponse.WriteJsonAsync(http, diagnostics.LogLevelFor(untimed, await ReadLevelAsync(http)), debug.LogLevelJson),
             _ => throw new ArgumentOutOfRangeException(nameof(call), call, "not a call about the node"),

@@ -73,6 +73,9 @@ internal sealed class Route
         new("/metrics", ("GET", Call.Metrics)),
         new("/debug/groups", ("GET", Call.DebugGroups)),
         new("/debug/groups/{id}", ("GET", Call.DebugGroup)),
+        new("/debug/options", ("GET", Call.DebugOptions)),
+        new("/debug/files", ("GET", Call.DebugFiles)),
+        new("/debug/log", ("GET", Call.DebugLog)),
         new("/debug/log-level", ("GET", Call.LogLevel), ("PUT", Call.SetLogLevel)),
     ];
 

@@ -131,6 +131,7 @@ internal sealed class ConsoleLog : ILoggerProvider
         {
             if (!IsEnabled(logLevel)) return;
             string message = formatter(state, exception);
+            log._switch.Recent.Add(DateTime.UtcNow, logLevel, name, message, exception);
             log.Write(log._format == LogFormat.Json
                 ? Json(DateTime.UtcNow, logLevel, name, message, exception, state as IReadOnlyList<KeyValuePair<string, object?>>)
                 : Text(DateTime.UtcNow, logLevel, name, message, exception));

@@ -21,6 +21,9 @@ internal sealed class LogSwitch(LogLevel level)
         set => _level = value;
     }
 
+    /// <summary>The last of the events that were logged.</summary>
+    public RecentLog Recent { get; } = new();
+
     /// <summary>The names of all levels, for messages about a wrong one.</summary>
     public static string Allowed => "trace, debug, information, warning, error, critical";
 

@@ -19,6 +19,9 @@ internal sealed record NodeOptions
 {
     public required string Name { get; init; }
 
+    /// <summary>The options as they were typed, by name. Some are secrets.</summary>
+    public IReadOnlyDictionary<string, GivenOption>? Given { get; init; }
+
     /// <summary>An absolute path.</summary>
     public required string DataDirectory { get; init; }
 

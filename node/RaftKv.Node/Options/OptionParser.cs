@@ -9,7 +9,7 @@ internal static class OptionParser
 {
     /// <summary>Null if the command line asks for help. Throws <see cref="OptionException"/>.</summary>
     public static NodeOptions? Parse(string[] arguments, Func<string, string?> variable) =>
-        OptionSources.Gather(arguments, variable) is { } given ? Check(new Reader(given)) : null;
+        OptionSources.Gather(arguments, variable) is { } given ? Check(new Reader(given)) with { Given = given } : null;
 
     /// <summary>Reads lines of the form NAME=HOST:PORT and leaves out the others.</summary>
     public static IEnumerable<ClusterMember> ParseMembers(IEnumerable<string> lines) => lines.Select(TryParseMember).OfType<ClusterMember>();

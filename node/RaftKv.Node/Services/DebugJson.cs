@@ -41,6 +41,19 @@ internal sealed record DebugFollowerJson(string ReplicaId, string Node, string S
 /// <param name="AgoMillis">How long ago it was, by the clock that consensus runs on.</param>
 internal sealed record DebugRoleChangeJson(string At, long AgoMillis, string From, string To, ulong Term, string Reason);
 
+/// <summary>GET /debug/options.</summary>
+internal sealed record DebugOptionsJson(DebugOptionJson[] Options);
+
+/// <param name="Source">The flag, variable or file that has set it, or "default".</param>
+internal sealed record DebugOptionJson(string Name, string Value, string Source);
+
+/// <summary>GET /debug/files.</summary>
+/// <param name="More">There are more files than are listed.</param>
+internal sealed record DebugFilesJson(DebugFileJson[] Files, bool More);
+
+/// <param name="Path">Below the data directory.</param>
+internal sealed record DebugFileJson(string Path, long Bytes, DateTime Modified);
+
 /// <summary>GET and PUT /debug/log-level.</summary>
 internal sealed record LogLevelJson(string? Level);
 
@@ -49,6 +62,8 @@ internal sealed record LogLevelJson(string? Level);
     UnmappedMemberHandling = JsonUnmappedMemberHandling.Disallow, AllowDuplicateProperties = false)]
 [JsonSerializable(typeof(DebugGroupsJson))]
 [JsonSerializable(typeof(DebugGroupJson))]
+[JsonSerializable(typeof(DebugOptionsJson))]
+[JsonSerializable(typeof(DebugFilesJson))]
 [JsonSerializable(typeof(LogLevelJson))]
 internal sealed partial class DebugJson : JsonSerializerContext
 {

@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using System.Globalization;
+using System.Text;
 using RaftKv.Contracts;
 using RaftKv.MultiRaft;
 using RaftKv.Node.Calls;
@@ -9,9 +10,9 @@ using RaftKv.Raft;
 
 namespace RaftKv.Node.Services;
 
-/// <summary>A look into this node: its groups, its metrics and its log level. Every method throws <see cref="ApiException"/>.</summary>
+/// <summary>A look into this node: its groups, metrics, options, files and log. Every method throws <see cref="ApiException"/>.</summary>
 internal sealed partial class Diagnostics(
-    NodeView view, GroupWorker worker, Access access, LogSwitch levels, Func<byte[]> scrape, ILogger<Diagnostics> logger)
+    NodeView view, GroupWorker worker, Access access, NodeOptions options, LogSwitch levels, Func<byte[]> scrape, ILogger<Diagnostics> logger)
 {
     public byte[] Metrics(in Caller caller)
     {
@@ -31,6 +32,26 @@ internal sealed partial class Diagnostics(
         access.Check(caller, AccessAction.Operate);
         return await view.AskStepAsync(caller.TimeoutMillis, now => worker.Find(shard) is { } group ? Describe(now, group, withRoleChanges: true) : null)
             ?? throw new ApiException(ErrorCode.NoSuchShard, $"node {view.NodeName} holds no replica of shard {shard.Value}");
+    }
+
+    public DebugOptionsJson GivenOptions(in Caller caller)
+    {
+        access.Check(caller, AccessAction.Operate);
+        return Surroundings.OptionsOf(options);
+    }
+
+    /// <summary>On the thread pool, because the disk may stand still.</summary>
+    public Task<DebugFilesJson> FilesAsync(in Caller caller)
+    {
+        access.Check(caller, AccessAction.Operate);
+        return Task.Run(() => Surroundings.FilesOf(options.DataDirectory));
+    }
+
+    /// <summary>As UTF-8, a line for each event.</summary>
+    public byte[] RecentLines(in Caller caller)
+    {
+        access.Check(caller, AccessAction.Operate);
+        return Encoding.UTF8.GetBytes(string.Concat(levels.Recent.Lines.Select(line => line + "\n")));
     }
 
     /// <summary>Sets the level if there is a <paramref name="next"/> one, and returns it.</summary>

@@ -50,6 +50,7 @@ internal sealed class ListReader(RequestDispatcher dispatcher, KvListPlan plan, 
             if (!await AskAsync(Math.Max(0, wanted) + 1)) return null;
         caller.Identity.Usage?.OnServed(item.Row.Key.Length + item.Row.Value.Length, listedKeys: 1);
         if (!item.Row.IsValueLeftOut) return item;
+        if (plan.IsStale) return await ListAloneAsync(item) ?? await NextAsync(wanted);
 
         // Values this large are left out of a chunk. This one is read now, as it was when the shard was listed.
         KvRequest get = new(KvOperation.Get, item.Row.Key, Revision: item.AsOf);
@@ -81,6 +82,18 @@ internal sealed class ListReader(RequestDispatcher dispatcher, KvListPlan plan, 
     }
 
     public void Dispose() => countWorking(-1);
+
+    /// <summary>A get would wait for an undecided transaction. Null if the key has gone meanwhile, or the list has failed.</summary>
+    private async ValueTask<KvListItem?> ListAloneAsync(KvListItem item)
+    {
+        ulong hash = KeyHash.Of(item.Row.Key.Span);
+        KvListRequest one = new(new HashRange(hash, unchecked(hash + 1)), item.Row.Key, (byte[])[.. item.Row.Key.Span, 0], 0, 1, uint.MaxValue);
+        KvResponse found = await dispatcher.CallAsync(one.AsStale(), KvOperation.List, hash, NextDeadline());
+        if (found.Error is not null) plan.OnLost(found);
+        if (found.Error is not null || KvListChunk.Decode(found.Value).Rows is not [var row]) return null;
+        caller.Identity.Usage?.OnServed(row.Value.Length);
+        return item with { Row = row };
+    }
 
     private long NextDeadline()
     {

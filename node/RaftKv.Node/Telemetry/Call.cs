@@ -57,6 +57,9 @@ internal enum Call
     Metrics,
     DebugGroups,
     DebugGroup,
+    DebugOptions,
+    DebugFiles,
+    DebugLog,
 
     /// <summary>A call of etcd's KV service.</summary>
     EtcdKv,

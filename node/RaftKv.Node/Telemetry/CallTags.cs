@@ -30,7 +30,7 @@ internal static class CallTags
         Call.Login => "login",
         Call.Live or Call.Ready or Call.Health => "health",
         Call.Metrics => "metrics",
-        Call.DebugGroups or Call.DebugGroup or Call.LogLevel or Call.SetLogLevel => "debug",
+        Call.DebugGroups or Call.DebugGroup or Call.DebugOptions or Call.DebugFiles or Call.DebugLog or Call.LogLevel or Call.SetLogLevel => "debug",
     };
 #pragma warning restore CS8524
 

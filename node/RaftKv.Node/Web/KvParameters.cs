@@ -130,7 +130,7 @@ internal static class KvParameters
     /// What the client asks for. The answer says what it got: a leader without a lease confirms with the others that it leads, as for a
     /// linearizable read.
     /// </summary>
-    private static KvConsistency ReadConsistency(IReadOnlyDictionary<string, string> parameters) => parameters.GetValueOrDefault("consistency", "linearizable") switch
+    public static KvConsistency ReadConsistency(IReadOnlyDictionary<string, string> parameters) => parameters.GetValueOrDefault("consistency", "linearizable") switch
     {
         "linearizable" => KvConsistency.Linearizable,
         "lease" => KvConsistency.Lease,

@@ -1,7 +1,7 @@
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
-namespace RaftKv.MultiRaft.Tests;
+namespace RaftKv.MultiRaft.Tests.Pumps;
 
 /// <summary>A node on an older copy of its disk is noticed, and no other.</summary>
 public sealed class NodeLivesTests

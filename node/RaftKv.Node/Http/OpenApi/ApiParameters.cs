@@ -53,7 +53,7 @@ internal static class ApiParameters
 
     public static readonly ApiParameter[] OfGet =
     [
-        Query("consistency", OneOf("linearizable", "lease", "stale"), "Of a read of one key. By default linearizable."),
+        Query("consistency", OneOf("linearizable", "lease", "stale"), "Of a read of one key, or of a list. By default linearizable."),
         Query("revision", Positive, "Read one key as it was at this revision."),
         .. Conditions,
     ];

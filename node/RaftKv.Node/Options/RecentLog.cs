@@ -1,0 +1,38 @@
+namespace RaftKv.Node.Options;
+
+/// <summary>The last lines of the log, for a debug bundle. Any thread may call it.</summary>
+/// <remarks>
+/// A bundle goes to strangers. The node's own messages name no keys, values or secrets, but those of the frameworks and of exceptions may
+/// quote a request. So the first are left out, and of an exception only type and stack are kept.
+/// </remarks>
+internal sealed class RecentLog
+{
+    /// <summary>So many lines are kept of information and above, and as many again of the levels below.</summary>
+    private const int MaxLines = 1_000;
+
+    private const int MaxLineChars = 4_000;
+
+    private readonly Lock _lock = new();
+    private readonly Queue<(long Number, string Text)> _events = [];
+    private readonly Queue<(long Number, string Text)> _details = [];
+    private long _count;
+
+    /// <summary>Oldest first.</summary>
+    public string[] Lines
+    {
+        get { lock (_lock) return [.. _events.Concat(_details).OrderBy(line => line.Number).Select(line => line.Text)]; }
+    }
+
+    public void Add(DateTime at, LogLevel level, string logger, string message, Exception? exception)
+    {
+        if (!logger.StartsWith("RaftKv.", StringComparison.Ordinal)) return;
+        if (exception is not null) message += $" | {exception.GetType()} {exception.StackTrace}";
+        string text = ConsoleLog.Text(at, level, logger, message, exception: null);
+        lock (_lock)
+        {
+            Queue<(long Number, string Text)> lines = level < LogLevel.Information ? _details : _events;
+            if (lines.Count == MaxLines) lines.Dequeue();
+            lines.Enqueue((_count++, text.Length > MaxLineChars ? text[..MaxLineChars] : text));
+        }
+    }
+}
