@@ -1,7 +1,9 @@
 using System.CommandLine;
 using System.CommandLine.Help;
 using System.CommandLine.Parsing;
+using RaftKv.Backup;
 using RaftKv.Client;
+using RaftKv.Shardctl.Backup;
 using RaftKv.Shardctl.Bench;
 using RaftKv.Shardctl.Cluster;
 using RaftKv.Shardctl.Coordination;
@@ -59,6 +61,11 @@ internal static class Program
             screen.Complain(exception.Message);
             return exception.ExitCode;
         }
+        catch (BackupException exception)
+        {
+            screen.Complain(exception.Message);
+            return exception.IsBadRequest ? ExitCode.Usage : ExitCode.Error;
+        }
         catch (RaftKvException exception)
         {
             string verb = PathOf(result.CommandResult.Command)[(Root.Name.Length + 1)..];
@@ -96,6 +103,7 @@ internal static class Program
         root.Subcommands.Add(TopVerb.Create());
         root.Subcommands.Add(ConfigVerb.Create());
         root.Subcommands.Add(OperationVerb.Create());
+        root.Subcommands.Add(BackupVerb.Create());
         root.Subcommands.Add(CertVerb.Create());
         root.Subcommands.Add(UserVerb.Create());
         root.Subcommands.Add(RoleVerb.Create());

@@ -1,6 +1,7 @@
 using System.CommandLine;
 using RaftKv.Backup;
 using RaftKv.Backup.Etcd;
+using RaftKv.Shardctl.Backup;
 using RaftKv.Shardctl.Native;
 
 namespace RaftKv.Shardctl.Restore;
@@ -9,7 +10,7 @@ namespace RaftKv.Shardctl.Restore;
 internal sealed record EtcdPin(string File, string Sha256);
 
 /// <summary>A source, as a plan fixes it. One member is set.</summary>
-internal sealed record SourcePin(EtcdPin? Etcd = null);
+internal sealed record SourcePin(EtcdPin? Etcd = null, BackupPin? Backup = null);
 
 /// <summary>A source that can be read until this is disposed.</summary>
 /// <param name="Name">As it was typed.</param>
@@ -17,17 +18,17 @@ internal sealed record SourcePin(EtcdPin? Etcd = null);
 internal sealed record OpenedSource(string Name, string Description, SourcePin Pin, IRestoreSource Data, long Bytes, IDisposable Files) : IDisposable
 {
     /// <summary>How many its cluster had.</summary>
-    public int Shards { get; init; } = 1;
+    public int Shards => Pin.Backup?.Point.Shards ?? 1;
 
     public IReadOnlyList<string> Warnings => (Data as EtcdSnapshot)?.Warnings ?? [];
 
     public IReadOnlyList<OversizedKey> Oversized => (Data as EtcdSnapshot)?.Oversized ?? [];
 
     /// <summary>A snapshot of etcd does not say.</summary>
-    public DateTimeOffset? Time => null;
+    public DateTimeOffset? Time => Pin.Backup?.Point.Time;
 
     /// <summary>Its shards had no common revision.</summary>
-    public bool CountsByShard => false;
+    public bool CountsByShard => Pin.Backup is { Point.IsShared: false };
 
     public void Dispose() => Files.Dispose();
 }
@@ -37,21 +38,26 @@ internal static class RestoreSources
 {
     private static readonly Option<bool> s_noHash = new("--no-hash") { Description = "Take a file of etcd that has no hash, as member/snap/db." };
 
-    public static IEnumerable<Option> ChoosingOptions => [s_noHash];
+    public static IEnumerable<Option> ChoosingOptions => [.. BackupSources.ChoosingOptions, s_noHash];
 
-    public static IEnumerable<Option> ReadingOptions => [];
+    public static IEnumerable<Option> ReadingOptions => BackupSources.ReadingOptions;
 
     public static Argument<string> NewArgument() =>
         new Argument<string>("SOURCE") { Description = "A backup (a file, a folder or s3://BUCKET/PREFIX), or a snapshot of etcd." }.AsPath();
 
     public static async Task<OpenedSource> ChooseAsync(ParseResult line, string name)
     {
+        bool isBackup = BackupSources.IsBackup(name);
+        if (isBackup) GlobalOptions.Refuse(line, "a restore from a backup", s_noHash);
+        else if (File.Exists(name)) GlobalOptions.Refuse(line, "a restore from a snapshot of etcd", BackupSources.ChoosingOptions);
+        if (isBackup) return Of(await line.Screen.WithSpinnerAsync("reading the backup's indexes", _ => Task.FromResult(BackupSources.Choose(line, name))));
         return await OpenEtcdAsync(line, name, line.GetValue(s_noHash), CancellationToken.None);
     }
 
     /// <param name="name">Where the source is on this host; null: where it was.</param>
     public static async Task<OpenedSource> OpenAsync(ParseResult line, SourcePin pin, string? name, CancellationToken stop)
     {
+        if (pin.Backup is { } backup) return Of(BackupSources.Open(line, backup, name));
         if (name is null && !File.Exists(pin.Etcd!.File))
             throw new CommandException(ExitCode.Usage, $"{pin.Etcd.File}: there is no such file; copy it to this host, and name it with --source");
         OpenedSource source = await OpenEtcdAsync(line, name ?? pin.Etcd!.File, mayLackHash: true, stop);
@@ -74,9 +80,18 @@ internal static class RestoreSources
     {
         string path = Path.Combine(directory, Path.GetRandomFileName());
         FileOptions options = OperatingSystem.IsWindows() ? FileOptions.DeleteOnClose : FileOptions.None;
-        FileStream file = new(path, FileMode.CreateNew, FileAccess.ReadWrite, FileShare.None, bufferSize: 0, options);
+        FileStreamOptions how = new() { Mode = FileMode.CreateNew, Access = FileAccess.ReadWrite, Share = FileShare.None, BufferSize = 0, Options = options };
+        if (!OperatingSystem.IsWindows()) how.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+        FileStream file = new(path, how);
         if (!OperatingSystem.IsWindows()) File.Delete(path);
         return file;
+    }
+
+    private static OpenedSource Of(OpenedBackup backup)
+    {
+        BackupPin pin = backup.Pin;
+        string description = $"a backup at {RestorePoint.Show(pin.Point)}, {pin.Keys} versions of {StatusVerb.Size(pin.Bytes)}";
+        return new(backup.Place.Shown, description, new SourcePin(Backup: pin), backup.Source, pin.Bytes, backup);
     }
 
     private static async Task<OpenedSource> OpenEtcdAsync(ParseResult line, string name, bool mayLackHash, CancellationToken stop)

@@ -171,6 +171,7 @@ internal sealed partial record SimOptions
     /// <param name="theme">The theme instead of a drawn one: to look for something rare where it is less so.</param>
     public static SimOptions Draw(ulong seed, long durationMicros, SimTheme? theme = null)
     {
+        if (theme == SimTheme.Backups) return WithBackups(seed, durationMicros);
         SplitMix random = new SplitMix(seed).Fork(1);
         SplitMix planning = new SplitMix(seed).Fork(11);
         int nodes = Pick(random, 2, 4, 4, 4, 4, 5, 5, 5, 6, 6);
@@ -261,6 +262,7 @@ internal sealed partial record SimOptions
         $"sync {SyncMicros} µs, slow {SlowDiskChance} ppm, apply {ApplyMicros} µs; append {MaxAppendBytes} B, cache {MaxCachedBytes} B, uncommitted {MaxUncommittedBytes} B, segment {SegmentBytes} B × {LogBudgetSegments}, log {SnapshotEntries} entries and {CatchUpEntries}, chunk {SnapshotChunkBytes} B; " +
         (Watches is null ? "" : $"watches, leases and locks with {Watches}; ") +
         (HasUsers ? "users; " : "") +
+        (HasBackups ? "backups; " : "") +
         (HasSequence ? $"one sequence{(FirstScope is null ? " later" : "")}{(IsUntagged ? ", no tags" : "")}; " : "") +
         (Settings is null ? "" : $"a controller with {Settings}, {Spares} spares, {Zones} zones, rounds of {RoundMillis} ms; ") +
         $"clock ±{ClockRateSpreadPerMille} ‰{(HasLeases ? ", leases" : "")}{(IsUpgraded ? ", upgraded" : "")}{(HasRelease11 ? ", upgraded from 1.1" : "")}{(HasBulkClient ? ", long keys" : "")}; assassin {AssassinChance} ppm; a fault every {FaultIntervalMicros / 1000} ms of " +

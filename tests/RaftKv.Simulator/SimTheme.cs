@@ -71,6 +71,9 @@ internal enum SimTheme
     /// <summary>As <see cref="Spanning"/>, while a right comes and goes, and nodes are cut off, killed and replaced.</summary>
     Rights = 30,
 
+    /// <summary>Backups are taken in a world of <see cref="Controller"/>, or of <see cref="Spanning"/> to <see cref="Coordinators"/>.</summary>
+    Backups = 31,
+
     /// <summary>Only asked for: as <see cref="Spanning"/>, while <see cref="DifferenceOracle"/> makes replicas differ.</summary>
     PlantedDifferences = 32,
 

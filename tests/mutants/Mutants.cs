@@ -512,6 +512,12 @@ public enum Mutant
     /// <summary>A leader runs the request of a node that has missed a revocation.</summary>
     ForwardOfOldRightsTaken,
 
+    /// <summary>A backup leaves the deletes out of the changes that it reads.</summary>
+    BackupDropsTombstone,
+
+    /// <summary>A base ends with its scan, before the changes have reached the revision of the last page.</summary>
+    BaseEndsEarly,
+
     /// <summary>A watcher goes on when its user has lost the right to read.</summary>
     WatcherOutlivesItsRight,
 

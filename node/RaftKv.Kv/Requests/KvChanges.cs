@@ -10,8 +10,8 @@ namespace RaftKv.Kv;
 /// <param name="MaxBytes">The answer ends with the revision that reaches this, and within a revision at twice as much.</param>
 /// <remarks>
 /// <code>
-/// flags u8 (1 one key, 2 previous values, 4 waits, 8 has ranges) | hash start u64 | hash end u64 | start (block) | end (block)
-/// | revision u64 | max bytes u32 | item u32 | if it has ranges: those (block)
+/// flags u8 (1 one key, 2 previous values, 4 waits, 8 has ranges, 16 wants ttls) | hash start u64 | hash end u64 | start (block)
+/// | end (block) | revision u64 | max bytes u32 | item u32 | if it has ranges: those (block)
 /// </code>
 /// </remarks>
 public sealed record ChangesRequest(HashRange Hashes, EtcdRange Keys, ulong Revision, uint MaxBytes)
@@ -20,6 +20,9 @@ public sealed record ChangesRequest(HashRange Hashes, EtcdRange Keys, ulong Revi
     public uint Item { get; init; }
 
     public bool WantsPrevious { get; init; }
+
+    /// <inheritdoc cref="KvListRequest.WantsTtl"/>
+    public bool WantsTtl { get; init; }
 
     /// <summary>Not null: events of other keys may be left out. A node before protocol 4 is asked without this, and sends them.</summary>
     public KeyRanges? Only { get; init; }
@@ -34,7 +37,7 @@ public sealed record ChangesRequest(HashRange Hashes, EtcdRange Keys, ulong Revi
     public KvRequest ToRequest()
     {
         ByteWriter writer = new();
-        writer.U8((byte)((Keys.IsOneKey ? 1 : 0) | (WantsPrevious ? 2 : 0) | (Waits ? 4 : 0) | (Only is null ? 0 : 8)));
+        writer.U8((byte)((Keys.IsOneKey ? 1 : 0) | (WantsPrevious ? 2 : 0) | (Waits ? 4 : 0) | (Only is null ? 0 : 8) | (WantsTtl ? 16 : 0)));
         writer.U64(Hashes.Start);
         writer.U64(Hashes.End);
         writer.Block(Keys.Start.Span);
@@ -56,7 +59,7 @@ public sealed record ChangesRequest(HashRange Hashes, EtcdRange Keys, ulong Revi
     {
         ByteReader reader = new(bytes);
         byte flags = reader.U8();
-        if (flags > 15) throw new MalformedException($"flags {flags:x2} of a request for changes");
+        if (flags > 31) throw new MalformedException($"flags {flags:x2} of a request for changes");
         HashRange hashes = KvListRequest.ReadRange(ref reader);
         EtcdRange keys = new(reader.Block(), reader.Block());
         ChangesRequest request = new(hashes, (flags & 1) != 0 ? keys with { End = null } : keys, reader.U64(), reader.U32())
@@ -64,6 +67,7 @@ public sealed record ChangesRequest(HashRange Hashes, EtcdRange Keys, ulong Revi
             Item = reader.U32(),
             WantsPrevious = (flags & 2) != 0,
             Waits = (flags & 4) != 0,
+            WantsTtl = (flags & 16) != 0,
             Only = (flags & 8) != 0 ? KeyRanges.Decode(reader.Block()) : null,
         };
         reader.ExpectEnd();

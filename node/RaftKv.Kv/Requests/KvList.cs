@@ -18,7 +18,7 @@ namespace RaftKv.Kv;
 /// <code>
 /// flags u8 | range start u64 | range end u64 | revision u64 | max rows u32 | max bytes u32 | start (block) | end (block)
 ///
-/// flags: 1 no values, 2 only count; since protocol 4: 4 counts the rest, 8 only measure, 16 strict
+/// flags: 1 no values, 2 only count; since protocol 4: 4 counts the rest, 8 only measure, 16 strict, 32 wants ttls
 /// </code>
 /// </remarks>
 public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, ReadOnlyMemory<byte> End, ulong Revision, uint MaxRows, uint MaxBytes, bool KeysOnly = false, bool CountOnly = false)
@@ -28,6 +28,7 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
     private const byte CountsRestFlag = 4;
     private const byte MeasureOnlyFlag = 8;
     private const byte StrictFlag = 16;
+    private const byte TtlFlag = 32;
 
     /// <summary>The keys after <see cref="MaxRows"/> are counted. A node before protocol 4 is asked without this, and stops there.</summary>
     public bool CountsRest { get; init; }
@@ -45,6 +46,9 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
     public byte[] AsStale() =>
         new KvRequest(KvOperation.List, default, (this with { Revision = 0 }).Encode(), Consistency: KvConsistency.Stale).Encode();
 
+    /// <summary>etcd's rows get the field <see cref="EtcdWire.TtlField"/>. Only from cluster version 3 on.</summary>
+    public bool WantsTtl { get; init; }
+
     /// <summary>An encoded <see cref="KvOperation.EtcdList"/>, which must parse, as a node before protocol 4 reads it.</summary>
     public static byte[] ForOlderNode(ReadOnlyMemory<byte> encoded)
     {
@@ -56,7 +60,8 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
     {
         ByteWriter writer = new(41 + Start.Length + End.Length);
         writer.U8((byte)((KeysOnly ? KeysOnlyFlag : 0) | (CountOnly ? CountOnlyFlag : 0)
-            | (CountsRest ? CountsRestFlag : 0) | (MeasureOnly ? MeasureOnlyFlag : 0) | (IsStrict ? StrictFlag : 0)));
+            | (CountsRest ? CountsRestFlag : 0) | (MeasureOnly ? MeasureOnlyFlag : 0) | (IsStrict ? StrictFlag : 0)
+            | (WantsTtl ? TtlFlag : 0)));
         writer.U64(Range.Start);
         writer.U64(Range.End);
         writer.U64(Revision);
@@ -72,7 +77,7 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
     {
         ByteReader reader = new(bytes);
         byte flags = reader.U8();
-        if (flags >= 2 * StrictFlag) throw new MalformedException($"list flags {flags:x2}");
+        if (flags >= 2 * TtlFlag) throw new MalformedException($"list flags {flags:x2}");
         HashRange range = ReadRange(ref reader);
         ulong revision = reader.U64();
         uint maxRows = reader.U32();
@@ -83,6 +88,7 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
             CountsRest = (flags & CountsRestFlag) != 0,
             MeasureOnly = (flags & MeasureOnlyFlag) != 0,
             IsStrict = (flags & StrictFlag) != 0,
+            WantsTtl = (flags & TtlFlag) != 0,
         };
         reader.ExpectEnd();
         return request;

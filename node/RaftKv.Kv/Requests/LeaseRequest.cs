@@ -21,7 +21,7 @@ public readonly record struct LeaseName(long Id, ulong Home)
 /// <param name="Leases">One; a renewal may have many. A list goes on behind this id, in the shard of this home.</param>
 /// <param name="TtlMillis">Of a grant.</param>
 /// <param name="WantsKeys">Of a read.</param>
-/// <remarks><code>ttl ms u64 | wants keys u8 | count u32 | count × (id i64 | home u64) | unless all are 0: count × user u64</code></remarks>
+/// <remarks><code>ttl ms u64 | flags u8 (1 wants keys, 2 wants homes) | count u32 | count × (id i64 | home u64) | unless all are 0: count × user u64</code></remarks>
 public sealed record LeaseRequest(IReadOnlyList<LeaseName> Leases, ulong TtlMillis = 0, bool WantsKeys = false)
 {
     /// <summary>As in etcd.</summary>
@@ -33,11 +33,14 @@ public sealed record LeaseRequest(IReadOnlyList<LeaseName> Leases, ulong TtlMill
     /// <summary>Of a renewal: for each lease who asks, as in <see cref="KvRequest.User"/>. Empty: all are 0.</summary>
     public IReadOnlyList<ulong> Users { get; init; } = [];
 
+    /// <summary>Of a list: the answer has <see cref="LeaseAnswer.Homes"/>. Only from cluster version 3 on.</summary>
+    public bool WantsHomes { get; init; }
+
     public KvRequest As(KvOperation operation)
     {
         ByteWriter writer = new(13 + (16 * Leases.Count));
         writer.U64(TtlMillis);
-        writer.U8(WantsKeys ? (byte)1 : (byte)0);
+        writer.U8((byte)((WantsKeys ? 1 : 0) | (WantsHomes ? 2 : 0)));
         writer.U32((uint)Leases.Count);
         foreach (LeaseName lease in Leases)
         {
@@ -53,7 +56,7 @@ public sealed record LeaseRequest(IReadOnlyList<LeaseName> Leases, ulong TtlMill
     public static LeaseRequest Decode(in KvRequest request)
     {
         ByteReader reader = new(request.Value);
-        (ulong ttl, bool wantsKeys) = (reader.U64(), reader.U8() != 0);
+        (ulong ttl, byte flags) = (reader.U64(), reader.U8());
         LeaseName[] leases = new LeaseName[reader.Count(16)];
         for (int i = 0; i < leases.Length; i++) leases[i] = new LeaseName((long)reader.U64(), reader.U64());
         ulong[] users = reader.Remaining > 0 && request.Operation == KvOperation.Renew ? new ulong[leases.Length] : [];
@@ -63,7 +66,7 @@ public sealed record LeaseRequest(IReadOnlyList<LeaseName> Leases, ulong TtlMill
             throw new MalformedException($"a {request.Operation} of {leases.Length} leases");
         if (request.Operation == KvOperation.Grant && (leases[0].Id == 0 || ttl is 0 or > MaxTtlSeconds * 1000))
             throw new MalformedException($"a grant of lease {leases[0].Id} for {ttl} ms");
-        return new LeaseRequest(leases, ttl, wantsKeys) { Users = users };
+        return new LeaseRequest(leases, ttl, (flags & 1) != 0) { Users = users, WantsHomes = (flags & 2) != 0 };
     }
 }
 
@@ -81,13 +84,17 @@ public readonly record struct LeaseState(long Id, ulong TtlMillis, ulong Remaini
 /// <remarks>
 /// <code>
 /// count u32 | count × (id i64 | ttl ms u64 | remaining ms u64) | key count u32 | key (block)… | spread u64 | count × owner u64
+/// | count × home u64
 /// </code>
-/// The owners are left out if all are 0, and then the spread too if it is 0.
+/// The homes are there only if they were asked for. Without them the owners are left out if all are 0, and then the spread too if it is 0.
 /// </remarks>
 public sealed record LeaseAnswer(IReadOnlyList<LeaseState> Leases, IReadOnlyList<ReadOnlyMemory<byte>> Keys)
 {
     /// <summary>Where the lease may have keys besides those of its tag: see <see cref="LeaseSpread"/>.</summary>
     public ulong Spread { get; init; }
+
+    /// <summary>One for each lease, or none.</summary>
+    public IReadOnlyList<ulong> Homes { get; init; } = [];
 
     public ReadOnlyMemory<byte> Encode()
     {
@@ -102,9 +109,10 @@ public sealed record LeaseAnswer(IReadOnlyList<LeaseState> Leases, IReadOnlyList
 
         writer.U32((uint)Keys.Count);
         foreach (ReadOnlyMemory<byte> key in Keys) writer.Block(key.Span);
-        bool hasOwners = Leases.Any(static lease => lease.Owner != 0);
+        bool hasOwners = Homes.Count > 0 || Leases.Any(static lease => lease.Owner != 0);
         if (Spread != 0 || hasOwners) writer.U64(Spread);
         foreach (LeaseState lease in hasOwners ? Leases : []) writer.U64(lease.Owner);
+        foreach (ulong home in Homes) writer.U64(home);
         return writer.WrittenMemory;
     }
 
@@ -118,7 +126,9 @@ public sealed record LeaseAnswer(IReadOnlyList<LeaseState> Leases, IReadOnlyList
         for (int i = 0; i < keys.Length; i++) keys[i] = reader.Block();
         LeaseAnswer answer = new(leases, keys) { Spread = reader.Remaining > 0 ? reader.U64() : 0 };
         for (int i = 0, owners = reader.Remaining > 0 ? leases.Length : 0; i < owners; i++) leases[i] = leases[i] with { Owner = reader.U64() };
+        ulong[] homes = reader.Remaining > 0 ? new ulong[leases.Length] : [];
+        for (int i = 0; i < homes.Length; i++) homes[i] = reader.U64();
         reader.ExpectEnd();
-        return answer;
+        return answer with { Homes = homes };
     }
 }

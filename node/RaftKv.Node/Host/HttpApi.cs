@@ -24,6 +24,7 @@ namespace RaftKv.Node.Host;
 /// </remarks>
 internal sealed partial class HttpApi(
     KvEndpoint kv, BatchEndpoint batch, TxnEndpoint txn, ListEndpoint list, WatchEndpoint watch, LeaseEndpoint leases, LockEndpoint locks,
+    BackupEndpoint backup,
     ShardsEndpoint shards, TransferEndpoint transfer, AdminEndpoint admin, UsersEndpoint users, NodeEndpoint node, ProbeEndpoint probes, GrpcApi grpc,
     JsonGateway etcdJson, Authentication authentication, RequestTelemetry telemetry, string nodeName, ILogger<HttpApi> logger)
 {
@@ -128,6 +129,7 @@ internal sealed partial class HttpApi(
             Call.Delete => kv.HandleAsync(http, target, KvOperation.Delete),
             Call.List => new(list.HandleAsync(http, target)),
             Call.Batch => new(batch.HandleAsync(http)),
+            Call.Backup => new(backup.HandleAsync(http)),
             Call.Txn => new(txn.HandleAsync(http)),
             Call.Watch => new(watch.HandleAsync(http, target)),
             Call.Grant => new(leases.GrantAsync(http)),

@@ -149,6 +149,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         (Leases leases, Renewals renewals) = (new(dispatcher, access, shards), new(dispatcher, access, front.Map));
         Watches watches = new(dispatcher, access, shards, front.Map, WatchOptionsOf(options));
         _locks = new Locks(transactions, watches, leases, access, shards, limits, name, stopping);
+        Backups backups = new(identity.ClusterId, dispatcher, access, controller, front.Map);
         Administration administration = new(controller, dispatcher, access, front.Map);
         Maintenance maintenance = new(dispatcher, access, shards, view, rocks, stopping);
         Diagnostics diagnostics = new(view, _host.Worker, access, options, levels, _exporters.Scrape, loggers.CreateLogger<Diagnostics>());
@@ -156,6 +157,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _metrics.Watch(controller, () => view.PeersOfOtherRelease);
         _metrics.Watch(() => watches.Count, () => watches.HistoryReads);
         _metrics.Watch(clients);
+        _metrics.WatchBackups(() => backups.AgeSeconds);
         _metrics.Watch(ports.Tls, alarms);
         _metrics.Watch(front.Sequence.Counts);
 
@@ -169,7 +171,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _api = new HttpApi(
             kv: new(keys, bodies, answers, limits), batch: new(keys, bodies, limits), txn: new(transactions, bodies, answers, limits),
             list: new(lists, answers, limits), watch: new(watches, limits, name, stopping), leases: new(leases, renewals, bodies, limits),
-            locks: new(_locks, bodies, limits, name, stopping), shards: new(view, limits), transfer: new(administration, bodies, answers, limits),
+            locks: new(_locks, bodies, limits, name, stopping), backup: new(backups, bodies, limits),
+            shards: new(view, limits), transfer: new(administration, bodies, answers, limits),
             admin: new(administration, bodies, limits), users: new(_security.Users, _security.Logins, bodies, limits),
             node: new(view, diagnostics, access, bodies, limits), probes: new(view, limits), grpc, new JsonGateway(methods, bodies),
             new Authentication(access, _security.Logins), new(_metrics, loggers.CreateLogger<RequestTelemetry>()), name, loggers.CreateLogger<HttpApi>());

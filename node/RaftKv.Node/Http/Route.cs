@@ -46,6 +46,7 @@ internal sealed class Route
         Admin("shards/{id}/move", ("POST", Call.Move)),
         Admin("shards/{id}/check", ("GET", Call.LastCheck), ("POST", Call.Check)),
         Admin("shards/{id}/trust", ("POST", Call.Trust)),
+        Admin("backup", ("POST", Call.Backup)),
         Admin("top/keys", ("GET", Call.TopKeys)),
         Admin("config", ("GET", Call.Config), ("PATCH", Call.Configure)),
         Admin("operations", ("GET", Call.Operations)),

@@ -29,6 +29,7 @@ internal enum Call
     Limits,
     OpenApi,
     TransferLeader,
+    Backup,
 
     // The controller's calls. Switches name them as the range from AdminNodes to Cancel.
     AdminNodes,

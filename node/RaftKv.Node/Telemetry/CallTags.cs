@@ -28,6 +28,7 @@ internal static class CallTags
         Call.Shards or Call.Nodes or Call.Status or Call.Limits or Call.OpenApi or Call.Version => "view",
         Call.TransferLeader or (>= Call.AdminNodes and <= Call.Cancel) or Call.Users => "admin",
         Call.Login => "login",
+        Call.Backup => "backup",
         Call.Live or Call.Ready or Call.Health => "health",
         Call.Metrics => "metrics",
         Call.DebugGroups or Call.DebugGroup or Call.DebugOptions or Call.DebugFiles or Call.DebugLog or Call.LogLevel or Call.SetLogLevel => "debug",

@@ -129,6 +129,9 @@ internal sealed class NodeMetrics : IDisposable
         Counter(MetricTable.SequenceFills, () => sequence.Fills);
     }
 
+    /// <param name="ageSeconds">Null leaves the metric out.</param>
+    public void WatchBackups(Func<long?> ageSeconds) => Gauges(MetricTable.BackupAge, () => ageSeconds() is { } age ? [new(age)] : []);
+
     public void Watch(ClientBudgets clients)
     {
         Gauge(MetricTable.UntakenBytes, () => clients.Answers.Used);

@@ -37,6 +37,16 @@ internal sealed partial record SimOptions
     /// <summary>See <see cref="RightsOracle"/>.</summary>
     public bool HasUsers { get; private init; }
 
+    /// <summary>See <see cref="BackupClient"/>.</summary>
+    public bool HasBackups { get; private init; }
+
+    private static SimOptions WithBackups(ulong seed, long durationMicros)
+    {
+        SplitMix random = new SplitMix(seed).Fork(860);
+        SimOptions world = Draw(seed, durationMicros, random.Below(5) is var kind and < 4 ? SimTheme.Spanning + (int)kind : SimTheme.Controller);
+        return world with { HasBackups = true, EtcdClients = 3, Watches = world.Watches ?? DrawWatches(random), IsUpgraded = false };
+    }
+
     /// <summary>See <see cref="DifferenceOracle"/>.</summary>
     public bool PlantsDifferences { get; private init; }
 

@@ -10,10 +10,14 @@ internal sealed partial class SimNode
     /// <summary>Null while the process is down. Each start makes another one.</summary>
     public WatchHub? Hub { get => IsRunning && !IsOfFirstRelease ? field : null; private set; }
 
+    /// <summary>Null while the process is down. Each start makes another one.</summary>
+    public LiveMap? Map { get => IsRunning ? field : null; private set; }
+
     private void OnWritten(WriteBatch batch) => _world.Coordination?.Versions.OnWritten(batch);
 
     private void StartHub(Front front)
     {
+        Map = front.Map;
         if (_world.Options.Watches is { } options)
             Hub = new WatchHub(options, front.Map, ReadForHub, then => InLifeOf(Hub!, 100_000, then));
     }

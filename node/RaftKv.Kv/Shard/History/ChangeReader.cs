@@ -66,7 +66,7 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
                 continue;
             }
 
-            chunk.Events.Add(EventOf(row, asked.WantsPrevious ? versions.ChangeOf(row) : default));
+            chunk.Events.Add(EventOf(row, asked.WantsPrevious ? versions.ChangeOf(row) : default, asked.WantsTtl));
             bytes += chunk.Events[^1].Bytes;
         }
 
@@ -86,7 +86,7 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
     }
 
     /// <param name="previous">What the change superseded, if that is wanted.</param>
-    private WatchEvent EventOf(ChangeRow change, in Change previous)
+    private WatchEvent EventOf(ChangeRow change, in Change previous, bool wantsTtl)
     {
         ReadOnlySpan<byte> key = change.Key;
         ulong revision = change.Revision;
@@ -94,7 +94,7 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
         KeyVersion version = RowLayout.ReadVersion(revision, row);
         _row.Clear();
         if (version.IsDelete) _row.Raw(DeleteType);
-        EtcdWire.WriteRow(_row, Event.KvFieldNumber, key, version, RowLayout.ValueOf(row));
+        EtcdWire.WriteRow(_row, Event.KvFieldNumber, key, version, RowLayout.ValueOf(row), wantsTtl ? version.TtlLeft(shard.Meta.ShardTimeMillis) : 0);
         int previousAt = _row.Length;
         if (previous.Superseded != 0 && revision > shard.Meta.SweptRevision)
         {

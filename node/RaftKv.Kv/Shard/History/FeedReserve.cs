@@ -48,7 +48,8 @@ internal sealed class FeedReserve(Func<ChangesRequest, ChangesChunk> read)
         if (_kept is not var (first, chunk) || asked.Revision < first.Revision || asked.Revision >= chunk.Next || asked.Item != 0) return null;
         bool hasSameKeys = asked.Hashes == first.Hashes && asked.Keys is { End: { } end } && end.Span.SequenceEqual(first.Keys.End.GetValueOrDefault().Span)
             && asked.Keys.Start.Span.SequenceEqual(first.Keys.Start.Span);
-        if (!hasSameKeys || asked.WantsPrevious != first.WantsPrevious || !KeyRanges.AreEqual(asked.Only, first.Only)) return null;
+        if (!hasSameKeys || (asked.WantsPrevious, asked.WantsTtl) != (first.WantsPrevious, first.WantsTtl)
+            || !KeyRanges.AreEqual(asked.Only, first.Only)) return null;
         return refusal with { Next = chunk.Next, Events = chunk.Events.FindAll(change => change.Revision >= asked.Revision) };
     }
 }

@@ -55,7 +55,7 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
         bool isOfGuest = request.Operation == KvOperation.ListAttached;
         if (!isOfGuest && !shard.Meta.Range.Contains(home)) return shard.Answer(new(ErrorCode.WrongShard));
         shard.WriteHeld();
-        if (request.Operation == KvOperation.ListLeases) return shard.Answer(null, leases: new(ListAfter(id, nowMillis), []));
+        if (request.Operation == KvOperation.ListLeases) return shard.Answer(null, leases: ListAfter(id, nowMillis, asked.WantsHomes));
         if ((isOfGuest ? RowOf(asked.Leases[0]) : Find(asked.Leases[0])) is not { } lease) return shard.Answer(new(ErrorCode.LeaseNotFound));
         List<ReadOnlyMemory<byte>> keys = [];
         long bytes = 0;
@@ -279,7 +279,7 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     }
 
     /// <summary>Leases are listed in the order of their ids as unsigned numbers.</summary>
-    private List<LeaseState> ListAfter(long last, ulong nowMillis)
+    private LeaseAnswer ListAfter(long last, ulong nowMillis, bool wantsHomes)
     {
         List<LeaseState> leases = [];
         using IOrderedCursor cursor = shard.OpenCursor(RowLayout.LeaseTag);
@@ -289,7 +289,7 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
             if (id != last && Find(id) is { } lease) leases.Add(StateOf(id, lease, nowMillis));
         }
 
-        return leases;
+        return new(leases, []) { Homes = wantsHomes ? leases.ConvertAll(lease => Find(lease.Id)!.Value.Home) : [] };
     }
 
     private LeaseState StateOf(long id, in LeaseRow lease, ulong nowMillis) =>

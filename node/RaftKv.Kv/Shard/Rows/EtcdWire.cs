@@ -7,6 +7,9 @@ namespace RaftKv.Kv;
 /// <remarks>Hot path: a message object for each row would cost more than reading the row.</remarks>
 public static class EtcdWire
 {
+    /// <summary>Our own field of a <c>KeyValue</c>: the milliseconds that are left of its ttl. Only backups ask for it.</summary>
+    public const int TtlField = 7;
+
     /// <summary>Writes an encoded message as that field of the message around it.</summary>
     public static void WriteField(ByteWriter writer, int field, ReadOnlySpan<byte> message)
     {
@@ -24,9 +27,9 @@ public static class EtcdWire
     }
 
     /// <summary>Writes a <c>KeyValue</c> as that field of the message around it.</summary>
-    internal static void WriteRow(ByteWriter writer, int field, ReadOnlySpan<byte> key, in KeyVersion version, ReadOnlySpan<byte> value)
+    internal static void WriteRow(ByteWriter writer, int field, ReadOnlySpan<byte> key, in KeyVersion version, ReadOnlySpan<byte> value, ulong ttlMillis = 0)
     {
-        int length = LengthOf(key.Length, version, value.Length);
+        int length = LengthOf(key.Length, version, value.Length) + SizeOf(ttlMillis);
         Span<byte> room = writer.Take(SizeOfBlock(length));
         Put(ref room, field, WireFormat.WireType.LengthDelimited, (ulong)length);
         Put(ref room, 1, key);
@@ -35,6 +38,7 @@ public static class EtcdWire
         Put(ref room, 4, WireFormat.WireType.Varint, version.Version);
         Put(ref room, 5, value);
         Put(ref room, 6, WireFormat.WireType.Varint, (ulong)version.Lease);
+        Put(ref room, TtlField, WireFormat.WireType.Varint, ttlMillis);
     }
 
     /// <summary>The key of the last of the rows that <see cref="WriteRow"/> has written.</summary>

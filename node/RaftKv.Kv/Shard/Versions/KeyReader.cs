@@ -88,7 +88,8 @@ internal sealed class KeyReader(ShardBatch shard, VersionStore versions)
 
             ReadOnlySpan<byte> value = asked.KeysOnly ? default : scan.ValueOf(version);
             if (etcdRows is null) return TryAdd(version, value);
-            EtcdWire.WriteRow(etcdRows, RangeResponse.KvsFieldNumber, scan.Key, version, value);
+            ulong ttl = asked.WantsTtl ? version.TtlLeft(shard.Meta.ShardTimeMillis) : 0;
+            EtcdWire.WriteRow(etcdRows, RangeResponse.KvsFieldNumber, scan.Key, version, value, ttl);
             return true;
         }
 

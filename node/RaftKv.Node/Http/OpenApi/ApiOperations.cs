@@ -130,6 +130,7 @@ internal static class ApiOperations
             "GET /v1/admin/operations", "listOperations", "Open operations, and the last ones that have ended",
             Query("state", OneOf("all", "open"), "By default all."),
             Query("source", OneOf("controller", "node"), "node: the asked node's own copy, which may be old.")),
+        new("POST /v1/admin/backup", "readForBackup", "One page of a backup, in the binary format of shardctl", Bytes) { Request = Bytes },
         Of<OperationInfo>("GET /v1/admin/operations/{id}", "getOperation", "One operation and its progress", OperationId),
         Order<ChangeRequest>("POST /v1/admin/operations/{id}/cancel", "cancelOperation", "Take back a move, drain or removal", OperationId),
     ];

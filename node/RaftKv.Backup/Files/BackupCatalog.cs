@@ -1,0 +1,128 @@
+using RaftKv.Contracts;
+
+namespace RaftKv.Backup;
+
+/// <summary>The files of one cluster in a store, as one listing has shown them. It reads each index once, when it is needed. Not thread-safe.</summary>
+public sealed class BackupCatalog
+{
+    private const int OpenedAtOnce = 16;
+    private readonly IBackupStore _store;
+    private readonly byte[]? _key;
+    private readonly Action<BackupException>? _onUnreadable;
+    private readonly List<(StoredFile File, BackupName Name)> _logs;
+    private readonly Dictionary<StoredFile, BackupFile?> _opened = [];
+
+    private BackupCatalog(IBackupStore store, ulong cluster, byte[]? key, Action<BackupException>? onUnreadable, List<(StoredFile File, BackupName Name)> files)
+    {
+        (_store, Cluster, _key, _onUnreadable) = (store, cluster, key, onUnreadable);
+        _logs = [.. files.Where(static one => !one.Name.IsBase).OrderBy(static one => one.Name.Last).ThenBy(static one => one.Name.Suffix, StringComparer.Ordinal)];
+        Bases = InOrder(Open(files.Where(static one => one.Name.IsBase)));
+        (FileCount, Bytes) = (files.Count, files.Sum(static one => one.File.Length));
+    }
+
+    public ulong Cluster { get; }
+
+    /// <summary>The oldest first.</summary>
+    public IReadOnlyList<BackupFile> Bases { get; private init; }
+
+    public int FileCount { get; private init; }
+
+    public long Bytes { get; private init; }
+
+    /// <summary>The oldest first, by their names. They are opened as they are taken.</summary>
+    public IEnumerable<BackupFile> Logs => Open(_logs);
+
+    /// <summary>A catalogue for each cluster that has files in the store.</summary>
+    /// <param name="cluster">Only of this one; null: of all.</param>
+    /// <param name="onUnreadable">Hears of each file that cannot be opened, which is then left out. Null: that throws.</param>
+    public static IReadOnlyList<BackupCatalog> Load(IBackupStore store, byte[]? key, ulong? cluster, Action<BackupException>? onUnreadable = null) =>
+    [
+        .. from file in store.List()
+           let name = BackupName.TryParse(file.Name)
+           where name is not null && name.Cluster == (cluster ?? name.Cluster)
+           group (file, name) by name.Cluster into files
+           orderby files.Key
+           select new BackupCatalog(store, files.Key, key, onUnreadable, [.. files]),
+    ];
+
+    /// <summary>The clusters that have files in the store. No file is read.</summary>
+    public static IReadOnlyList<ulong> ClustersIn(IBackupStore store) =>
+        [.. store.List().Select(static file => BackupName.TryParse(file.Name)?.Cluster).OfType<ulong>().Distinct().Order()];
+
+    /// <summary>These files in this order. Throws <see cref="BackupException"/> if one is missing.</summary>
+    public static IReadOnlyList<BackupFile> OpenNamed(IBackupStore store, IEnumerable<string> names, byte[]? key)
+    {
+        Dictionary<string, StoredFile> stored = store.List().ToDictionary(static file => file.Name);
+        return [.. names.SelectAhead(OpenedAtOnce, name =>
+            new BackupFile(store, stored.GetValueOrDefault(name) ?? throw new BackupException($"{store.PathOf(name)} is missing"), key))];
+    }
+
+    /// <summary>Of a single base, whatever its name.</summary>
+    public static BackupCatalog Of(IBackupStore store, StoredFile stored, byte[]? key)
+    {
+        BackupFile file = new(store, stored, key);
+        if (!file.Index.IsBase) throw new BackupException($"{file.Path} is a log, which needs its base: name the folder of the backup") { IsBadRequest = true };
+        return new BackupCatalog(store, file.Index.Cluster, key, null, []) { Bases = [file], FileCount = 1, Bytes = stored.Length };
+    }
+
+    /// <param name="until">Logs that only go beyond this base may be left out; null: none.</param>
+    public BackupChain ChainOf(BackupFile start, BackupFile? until = null)
+    {
+        var named = _logs.Where(log => log.Name.Last >= start.Last.Position.Lowest);
+        if (until is null) return BackupChain.Join(start, Open(named));
+
+        // The log that spans the later base ends at the first name above it. Another agent's log may end there too and not join.
+        ulong highest = until.Last.Position.Highest, limit = _logs.Find(log => log.Name.Last > highest).Name?.Last ?? highest;
+        BackupChain near = BackupChain.Join(start, Open(named.Where(log => log.Name.Last <= limit)));
+        return near.Restores(until.Last.Position) ? near : ChainOf(start);
+    }
+
+    /// <summary>What can be restored, oldest first. Between two of them is a gap.</summary>
+    public List<(TimeMark From, TimeMark To)> Intervals()
+    {
+        List<(TimeMark From, TimeMark To)> intervals = [];
+        foreach (BackupFile start in Bases)
+        {
+            if (intervals is [.., var last] && last.To.Position.Covers(start.Last.Position)) intervals[^1] = (last.From, BackupChain.Later(last.To, start.Last));
+            else intervals.Add((start.Last, ChainOf(start).End));
+        }
+
+        return intervals;
+    }
+
+    private static List<BackupFile> InOrder(IEnumerable<BackupFile> bases) =>
+        [.. bases.OrderBy(static file => file.Last.Position.Highest).ThenBy(static file => file.Last.Time)];
+
+    private IEnumerable<BackupFile> Open(IEnumerable<(StoredFile File, BackupName Name)> files)
+    {
+        foreach (var some in files.Chunk(4 * OpenedAtOnce))
+        {
+            foreach (var (stored, file, failure) in some.Where(one => !_opened.ContainsKey(one.File)).ToList().SelectAhead(OpenedAtOnce, TryOpen))
+            {
+                if (failure is not null) (_onUnreadable ?? throw failure)(failure);
+                _opened[stored] = file;
+            }
+
+            foreach (BackupFile file in some.Select(one => _opened[one.File]).OfType<BackupFile>()) yield return file;
+        }
+    }
+
+    private (StoredFile, BackupFile?, BackupException?) TryOpen((StoredFile File, BackupName Name) named)
+    {
+        try
+        {
+            BackupFile file = new(_store, named.File, _key);
+            if ((file.Index.Cluster, file.Index.IsBase) == (Cluster, named.Name.IsBase)) return (named.File, file, null);
+            string what = $"a {(file.Index.IsBase ? "base" : "log")} of cluster {NodeIdentity.FormatId(file.Index.Cluster)}";
+            return (named.File, null, new BackupException($"{file.Path} is {what}, which its name denies"));
+        }
+        catch (BackupException failure)
+        {
+            return (named.File, null, failure);
+        }
+        catch (FileNotFoundException)
+        {
+            return (named.File, null, null); // An agent's retention has deleted it since the listing.
+        }
+    }
+}

@@ -1,0 +1,62 @@
+namespace RaftKv.Backup;
+
+/// <summary>A base, and the logs that continue it without a gap. It restores every position from the base's to its end.</summary>
+/// <param name="Logs">Each begins within what the base and the logs before it have. They may overlap.</param>
+public sealed record BackupChain(BackupFile Base, IReadOnlyList<BackupFile> Logs)
+{
+    /// <summary>The newest point that it restores. A mark that was read beside the base's may be behind it in some shard.</summary>
+    public TimeMark End => Logs.Select(static log => log.Last).Where(mark => mark.Position.Covers(Base.Last.Position)).Aggregate(Base.Last, Later);
+
+    public IEnumerable<BackupFile> Files => Logs.Prepend(Base);
+
+    /// <summary>Of keys and values, as far as they are read for a restore.</summary>
+    public long Bytes => Files.Sum(static file => file.Index.KeyBytes + file.Index.ChangeBytes);
+
+    /// <param name="logs">In any order. Those that add nothing to the base or lie beyond a gap are left out.</param>
+    public static BackupChain Join(BackupFile start, IEnumerable<BackupFile> logs)
+    {
+        List<BackupFile> joined = [];
+        List<BackupFile> left = [.. logs.Where(log => Follows(log.Last, start.Last)).OrderBy(static log => log.Last.Time)];
+        ClusterPosition reach = start.Last.Position;
+
+        // One round joins all logs, unless a clock went back or two agents' clocks differ.
+        while (left.RemoveAll(TryJoin) > 0)
+        {
+        }
+
+        return new BackupChain(start, joined);
+
+        bool TryJoin(BackupFile log)
+        {
+            if (!reach.Covers(log.Index.After!)) return false;
+            joined.Add(log);
+            reach = reach.Max(log.Last.Position);
+            return true;
+        }
+    }
+
+    /// <summary>Whether a log that ends at this mark adds something to a base: versions, or the knowledge that there were none.</summary>
+    public static bool Follows(TimeMark log, TimeMark start) =>
+        !start.Position.Covers(log.Position) || (log.Position.Equals(start.Position) && log.Time > start.Time);
+
+    /// <summary>Positions decide, because clocks may differ. Of equal or unrelated positions the one with the later time counts.</summary>
+    public static TimeMark Later(TimeMark one, TimeMark other) => (one.Position.Covers(other.Position), other.Position.Covers(one.Position)) switch
+    {
+        (true, false) => one,
+        (false, true) => other,
+        _ => other.Time > one.Time ? other : one,
+    };
+
+    /// <summary>The same without the logs that a restore of this point does not need.</summary>
+    public BackupChain UpTo(TimeMark point)
+    {
+        (ClusterPosition reach, DateTimeOffset time, int count) = (Base.Last.Position, Base.Last.Time, 0);
+        for (; count < Logs.Count && !(reach.Covers(point.Position) && time >= point.Time); count++)
+            (reach, time) = (reach.Max(Logs[count].Last.Position), Logs[count].Last.Time);
+        return this with { Logs = [.. Logs.Take(count)] };
+    }
+
+    /// <summary>Whether it has every version up to this position, and none after it in its base.</summary>
+    public bool Restores(ClusterPosition position) => position.Covers(Base.Last.Position)
+        && Logs.Aggregate(Base.Last.Position, static (reach, log) => reach.Max(log.Last.Position)).Covers(position);
+}

@@ -1,0 +1,181 @@
+using System.Buffers;
+using System.Buffers.Binary;
+using System.IO.Compression;
+using System.Text.Json;
+using RaftKv.Contracts;
+using RaftKv.Kv;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Backup;
+
+/// <summary>One base or log whose index was read. Any thread. Reading throws <see cref="BackupException"/> and <see cref="IOException"/>.</summary>
+/// <remarks>Invariant: the blocks that the index names fill the file between header and index. So every byte is under some check.</remarks>
+public sealed class BackupFile
+{
+    private const int LeastBlockBytes = BlockSeal.HeadBytes + BlockSeal.TagBytes;
+
+    /// <summary>The end of a file is read at once. That is all of a small log, and the index of most others.</summary>
+    private const int TailBytes = 16 * Limits.Kibi;
+    private readonly IBackupStore _store;
+    private readonly BlockSeal _seal;
+
+    /// <summary>Of all blocks in order, the index's last.</summary>
+    private readonly long[] _offsets;
+    private readonly byte[]? _tail;
+
+    /// <param name="key">Null if the file must not be encrypted.</param>
+    public BackupFile(IBackupStore store, StoredFile stored, byte[]? key)
+    {
+        (_store, Stored) = (store, stored);
+        byte[] tail = Fetch(Math.Max(0, stored.Length - TailBytes), stored.Length);
+        _tail = tail;
+        _seal = BlockSeal.Open(Path, Fetch(0, Math.Min(stored.Length, BlockSeal.HeaderBytes)), key);
+        long end = stored.Length - BlockSeal.TrailerBytes, at = BinaryPrimitives.ReadInt64LittleEndian(tail.AsSpan(^BlockSeal.TrailerBytes));
+        bool isInside = at >= Math.Max(BlockSeal.HeaderBytes, end - BlockSeal.MaxBlockBytes) && at <= end - LeastBlockBytes;
+        if (!isInside) throw BackupException.Damaged(Path, end, "its end does not point to an index; it may be cut");
+        if (BinaryPrimitives.ReadInt32LittleEndian(Fetch(at, at + sizeof(int))) != end - at - LeastBlockBytes)
+            throw BackupException.Damaged(Path, end, $"its end points to offset {at}, where no index begins; it may be cut");
+        Index = ParseIndex(at, end);
+        _offsets = [.. Index.Runs.SelectMany(static run => run.Blocks).Concat(Index.ChangeBlocks).Concat(Index.NoteBlocks).Order(), at];
+        bool areBlocks = _offsets.Zip(_offsets.Skip(1)).All(static pair => pair.Second - pair.First is >= LeastBlockBytes and <= BlockSeal.MaxBlockBytes + LeastBlockBytes);
+        if (_offsets[0] != BlockSeal.HeaderBytes || !areBlocks) throw BackupException.Damaged(Path, at, "the blocks of its index do not fill the file");
+        _tail = null; // A catalogue may hold tens of thousands of files.
+    }
+
+    public StoredFile Stored { get; }
+
+    public BackupIndex Index { get; }
+
+    public TimeMark Last => Index.Last;
+
+    /// <summary>For messages.</summary>
+    public string Path => _store.PathOf(Stored.Name);
+
+    /// <summary>Whether these first bytes of a file are those of a backup.</summary>
+    public static bool HasMagic(ReadOnlySpan<byte> start) => start.StartsWith(BlockSeal.Magic);
+
+    /// <summary>The keys of a run of this file, in order. A record's memory is valid until the next one.</summary>
+    /// <param name="ahead">So many blocks are read and decompressed by other threads meanwhile.</param>
+    public IEnumerable<KeyRecord> ReadRun(BlockRun run, int ahead) => VersionsOf(run.Blocks.Select(offset => (this, offset)), BlockKind.Keys, ahead);
+
+    /// <summary>The changes of all these files. A record's memory is valid until the next one.</summary>
+    public static IEnumerable<KeyRecord> ReadChanges(IEnumerable<BackupFile> files) =>
+        VersionsOf(files.SelectMany(static file => file.Index.ChangeBlocks.Select(offset => (file, offset))), BlockKind.Changes, ahead: 4);
+
+    /// <summary>The notes of all these files, in order.</summary>
+    public static IEnumerable<BackupNote> ReadNotes(IEnumerable<BackupFile> files) => files
+        .SelectMany(static file => file.Index.NoteBlocks.Select(offset => (File: file, Offset: offset)))
+        .SelectAhead(4, static block => block.File.NotesAt(block.Offset))
+        .SelectMany(static notes => notes);
+
+    /// <summary>Reads every block and every record.</summary>
+    public void ReadAll()
+    {
+        foreach (BlockRun run in Index.Runs) _ = ReadRun(run, ahead: 2).Count();
+        _ = ReadChanges([this]).Count();
+        _ = ReadNotes([this]).Count();
+    }
+
+    private static IEnumerable<KeyRecord> VersionsOf(IEnumerable<(BackupFile File, long Offset)> blocks, BlockKind kind, int ahead)
+    {
+        byte[] lastKey = [];
+        foreach (var (file, offset, content) in blocks.SelectAhead(ahead, block => (block.File, block.Offset, block.File.ReadBlock(block.Offset, kind))))
+        {
+            ReadOnlyMemory<byte> before = lastKey;
+            for (ReadOnlyMemory<byte> rest = content; !rest.IsEmpty;)
+            {
+                KeyRecord record = file.TakeVersion(ref rest, offset);
+                if (kind == BlockKind.Keys && record.Key.Span.SequenceCompareTo(before.Span) <= 0)
+                    throw BackupException.Damaged(file.Path, offset, "the keys of the block there do not ascend");
+                before = record.Key;
+                yield return record;
+            }
+
+            lastKey = before.ToArray();
+            ArrayPool<byte>.Shared.Return(content.Array!);
+        }
+    }
+
+    private KeyRecord TakeVersion(ref ReadOnlyMemory<byte> records, long offset)
+    {
+        try
+        {
+            return BackupRecords.TakeVersion(ref records);
+        }
+        catch (MalformedException malformed)
+        {
+            throw BackupException.Damaged(Path, offset, $"the block there has {malformed.Message}");
+        }
+    }
+
+    private List<BackupNote> NotesAt(long offset) => Parse(ReadBlock(offset, BlockKind.Notes), offset, BackupRecords.NotesOf);
+
+    private BackupIndex ParseIndex(long offset, long end) => Parse(ReadBlock(offset, end, BlockKind.Index), offset, static json =>
+        JsonSerializer.Deserialize(json.Span, IndexJson.Default.BackupIndex) is { } index
+            && index.Runs.TrueForAll(static run => run is not null && (run.End == 0 || run.Start < run.End))
+            ? index
+            : throw new MalformedException("an index with a bad run"));
+
+    private T Parse<T>(ArraySegment<byte> content, long offset, Func<ReadOnlyMemory<byte>, T> parse)
+    {
+        try
+        {
+            return parse(content);
+        }
+        catch (Exception exception) when (exception is MalformedException or JsonException)
+        {
+            throw BackupException.Damaged(Path, offset, $"the block there has {(exception is JsonException ? "no valid index" : exception.Message)}");
+        }
+        finally
+        {
+            ArrayPool<byte>.Shared.Return(content.Array!);
+        }
+    }
+
+    private ArraySegment<byte> ReadBlock(long offset, BlockKind kind) => ReadBlock(offset, _offsets[Array.BinarySearch(_offsets, offset) + 1], kind);
+
+    /// <summary>The content, in an array of the shared pool.</summary>
+    private ArraySegment<byte> ReadBlock(long offset, long end, BlockKind kind)
+    {
+        byte[] rented = ArrayPool<byte>.Shared.Rent((int)(end - offset));
+        Span<byte> block = rented.AsSpan(0, (int)(end - offset));
+        Fetch(offset, block);
+        if (!_seal.TryUnseal(block, offset)) throw BackupException.Damaged(Path, offset, $"the tag of the block from there to offset {end} is wrong");
+        if (block[4] != (byte)kind) throw BackupException.Damaged(Path, offset, $"the block there is of kind {block[4]}, not {(byte)kind}");
+        ArraySegment<byte> content = Decompress(block[BlockSeal.HeadBytes..^BlockSeal.TagBytes], offset);
+        ArrayPool<byte>.Shared.Return(rented);
+        return content;
+    }
+
+    private ArraySegment<byte> Decompress(ReadOnlySpan<byte> packed, long offset)
+    {
+        using BrotliDecoder decoder = default;
+        byte[] content = ArrayPool<byte>.Shared.Rent(packed.Length < 4 * Limits.Kibi ? 64 * Limits.Kibi : 2 * Limits.Mebi);
+        for (int length = 0; ;)
+        {
+            OperationStatus status = decoder.Decompress(packed, content.AsSpan(length), out int read, out int written);
+            packed = packed[read..];
+            length += written;
+            if (status == OperationStatus.Done) return new ArraySegment<byte>(content, 0, length);
+            if (status != OperationStatus.DestinationTooSmall || content.Length >= BlockSeal.MaxBlockBytes)
+                throw BackupException.Damaged(Path, offset, $"the block there is no Brotli stream of at most {BlockSeal.MaxBlockBytes} bytes");
+            byte[] larger = ArrayPool<byte>.Shared.Rent(2 * content.Length);
+            content.CopyTo(larger, 0);
+            ArrayPool<byte>.Shared.Return(content);
+            content = larger;
+        }
+    }
+
+    private byte[] Fetch(long start, long end)
+    {
+        byte[] bytes = new byte[end - start];
+        Fetch(start, bytes);
+        return bytes;
+    }
+
+    private void Fetch(long offset, Span<byte> bytes)
+    {
+        if (_tail is not null && offset >= Stored.Length - _tail.Length) _tail.AsSpan((int)(offset - (Stored.Length - _tail.Length)), bytes.Length).CopyTo(bytes);
+        else if (!bytes.IsEmpty) _store.Read(Stored.Name, offset, bytes);
+    }
+}

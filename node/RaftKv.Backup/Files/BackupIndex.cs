@@ -1,0 +1,58 @@
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using RaftKv.Contracts;
+
+namespace RaftKv.Backup;
+
+/// <summary>Blocks whose keys ascend from the first to the last.</summary>
+/// <param name="Start">Of the keys' hashes, as in <see cref="HashRange"/>.</param>
+/// <param name="Blocks">Their offsets.</param>
+public sealed record BlockRun(
+    [property: JsonConverter(typeof(HexConverter))] ulong Start, [property: JsonConverter(typeof(HexConverter))] ulong End, List<long> Blocks);
+
+/// <summary>The last block of a file, as JSON: what the file restores, and where its other blocks begin.</summary>
+/// <param name="After">A log has every version after this position. Null for a base, which needs no other file.</param>
+/// <param name="Last">The file's last mark. A base restores only that.</param>
+/// <param name="Keys">How many the scan of a base has found.</param>
+/// <param name="KeyBytes">Of their keys and values.</param>
+public sealed record BackupIndex(
+    [property: JsonConverter(typeof(HexConverter))] ulong Cluster, ClusterPosition? After, TimeMark Last, long Keys, long KeyBytes,
+    long Changes, long ChangeBytes, List<BlockRun> Runs, List<long> ChangeBlocks, List<long> NoteBlocks)
+{
+    [JsonIgnore]
+    public bool IsBase => After is null;
+}
+
+/// <summary>A position is the array of its steps.</summary>
+public sealed class PositionConverter : JsonConverter<ClusterPosition>
+{
+    public override ClusterPosition Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options)
+    {
+        try
+        {
+            return new(JsonSerializer.Deserialize(ref reader, IndexJson.Default.PositionStepArray)!);
+        }
+        catch (MultiRaft.Wire.MalformedException malformed)
+        {
+            throw new JsonException(malformed.Message);
+        }
+    }
+
+    public override void Write(Utf8JsonWriter writer, ClusterPosition value, JsonSerializerOptions options) =>
+        JsonSerializer.Serialize(writer, [.. value.Steps], IndexJson.Default.PositionStepArray);
+}
+
+/// <summary>A hash or an id is a string of 16 hex digits, because many readers of JSON round larger numbers.</summary>
+public sealed class HexConverter : JsonConverter<ulong>
+{
+    public override ulong Read(ref Utf8JsonReader reader, Type typeToConvert, JsonSerializerOptions options) =>
+        HashRange.TryParseBound(reader.GetString(), out ulong number) ? number : throw new JsonException("16 hex digits are expected");
+
+    public override void Write(Utf8JsonWriter writer, ulong value, JsonSerializerOptions options) => writer.WriteStringValue(HashRange.FormatBound(value));
+}
+
+[JsonSourceGenerationOptions(
+    PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase, RespectNullableAnnotations = true, RespectRequiredConstructorParameters = true)]
+[JsonSerializable(typeof(BackupIndex))]
+[JsonSerializable(typeof(PositionStep[]))]
+internal sealed partial class IndexJson : JsonSerializerContext;

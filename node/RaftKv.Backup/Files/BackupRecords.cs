@@ -1,0 +1,171 @@
+using RaftKv.Contracts;
+using RaftKv.Controller;
+using RaftKv.Kv;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Backup;
+
+/// <summary>The records of a backup. Reading throws <see cref="MalformedException"/>, and skips fields of a record that it does not know.</summary>
+/// <remarks>
+/// Records in a row are one protobuf message, and each is one of its fields. A version is etcd's <c>KeyValue</c> under the number that it has
+/// in ranges and events, so a node passes its rows on as they are.
+/// <code>
+/// 2 version      1 key | 2 created | 3 revision | 4 version (0: a delete) | 5 value | 6 lease | 7 ttl ms that are left
+/// 3 lease        1 id | 2 home | 3 granted ttl ms | 4 owner
+/// 4 lease ended  1 id (0: all)
+/// 5 time mark    1 Unix ms | 2 is shared | 3 shards | 4 steps: (hash start u64 | revision u64)…
+/// 6 users        1 the bytes of a node's file `access`, without the key of tokens
+/// 7 settings     1 replicas | 2 max shard bytes | 3 split load | 4 down after ms | 5 balance | 6 history ms (0: not set)
+///                | 7 history revisions | 8 history bytes | 9 the setting `revisions` + 1 (0: not set) | 10 the scope in force
+///                | 11 lease reads | 12 lease election µs | 13 fence floor
+/// </code>
+/// </remarks>
+public static class BackupRecords
+{
+    private const int VersionField = 2, LeaseField = 3, LeaseEndedField = 4, MarkField = 5, UsersField = 6, SettingsField = 7;
+
+    /// <summary>Hot path.</summary>
+    public static void Write(ByteWriter writer, in KeyRecord record)
+    {
+        writer.BlockHead(VersionField, Fields.SizeOfBlock(record.Key.Length) + Fields.SizeOf(record.Created) + Fields.SizeOf(record.Revision)
+            + Fields.SizeOf(record.Version) + Fields.SizeOfBlock(record.Value.Length) + Fields.SizeOf((ulong)record.Lease) + Fields.SizeOf(record.TtlMillis));
+        writer.Bytes(1, record.Key.Span);
+        writer.Number(2, record.Created);
+        writer.Number(3, record.Revision);
+        writer.Number(4, record.Version);
+        writer.Bytes(5, record.Value.Span);
+        writer.Number(6, (ulong)record.Lease);
+        writer.Number(EtcdWire.TtlField, record.TtlMillis);
+    }
+
+    /// <summary>Takes the first record off, which must be a version. Key and value are slices of it. Hot path.</summary>
+    public static KeyRecord TakeVersion(ref ReadOnlyMemory<byte> records)
+    {
+        if (Take(ref records, out ReadOnlyMemory<byte> body) is var kind and not VersionField) throw new MalformedException($"a record of kind {kind} among versions");
+        ReadOnlySpan<byte> bytes = body.Span;
+        Span<ulong> numbers = stackalloc ulong[16];
+        (Range key, Range value) = (default, default);
+        for (int at = 0; at < bytes.Length;)
+        {
+            int field = Fields.Read(bytes, ref at, out ulong number, out Range block);
+            if (field == 1) key = block;
+            else if (field == 5) value = block;
+            else numbers[field] = number;
+        }
+
+        KeyRecord record = new(body[key], body[value], numbers[3], numbers[2], numbers[4], (long)numbers[6], numbers[EtcdWire.TtlField]);
+        return record.Key.IsEmpty || record.Revision == 0 ? throw new MalformedException("a version without a key or a revision") : record;
+    }
+
+    public static void Write(ByteWriter writer, BackupNote note)
+    {
+        (int Kind, ulong[] Numbers, byte[] Block) record = note switch
+        {
+            BackupNote.LeaseSeen { Lease: var lease } => (LeaseField, [(ulong)lease.Id, lease.Home, lease.TtlMillis, lease.Owner], []),
+            BackupNote.LeaseEnded ended => (LeaseEndedField, [(ulong)ended.Id], []),
+            BackupNote.Mark { Value: var mark } =>
+                (MarkField, [(ulong)mark.Time.ToUnixTimeMilliseconds(), mark.IsShared ? 1UL : 0, (ulong)mark.Shards], BytesOf(mark.Position)),
+            BackupNote.Users users => (UsersField, [], AccessCodec.ToFile(users.State)),
+            BackupNote.Settings settings => (SettingsField, NumbersOf(settings.Cluster), []),
+            _ => throw new ArgumentOutOfRangeException(nameof(note)),
+        };
+        writer.BlockHead(record.Kind, record.Numbers.Sum(Fields.SizeOf) + Fields.SizeOfBlock(record.Block.Length));
+        for (int i = 0; i < record.Numbers.Length; i++) writer.Number(i + 1, record.Numbers[i]);
+        writer.Bytes(record.Numbers.Length + 1, record.Block);
+    }
+
+    /// <summary>Of records that are all notes.</summary>
+    public static List<BackupNote> NotesOf(ReadOnlyMemory<byte> records)
+    {
+        List<BackupNote> notes = [];
+        while (!records.IsEmpty) notes.Add(ReadNote(Take(ref records, out ReadOnlyMemory<byte> body), body));
+        return notes;
+    }
+
+    private static int Take(ref ReadOnlyMemory<byte> records, out ReadOnlyMemory<byte> body)
+    {
+        int end = 0, kind = Fields.Read(records.Span, ref end, out _, out Range block);
+        body = records[block];
+        records = records[end..];
+        return kind;
+    }
+
+    private static BackupNote ReadNote(int kind, ReadOnlyMemory<byte> body)
+    {
+        Span<ulong> numbers = stackalloc ulong[16];
+        Span<Range> blocks = stackalloc Range[16];
+        for (int at = 0; at < body.Length;)
+        {
+            int field = Fields.Read(body.Span, ref at, out ulong number, out Range block);
+            (numbers[field], blocks[field]) = (number, block);
+        }
+
+        return kind switch
+        {
+            LeaseField => new BackupNote.LeaseSeen(new LeaseRecord((long)numbers[1], numbers[2], numbers[3], numbers[4])),
+            LeaseEndedField => new BackupNote.LeaseEnded((long)numbers[1]),
+            MarkField => new BackupNote.Mark(new TimeMark(TimeOf(numbers[1]), PositionOf(body[blocks[4]]), numbers[2] != 0, (int)numbers[3])),
+            UsersField => new BackupNote.Users(AccessCodec.FromFile(body[blocks[1]].ToArray())),
+            SettingsField => new BackupNote.Settings(ClusterOf(numbers)),
+            _ => throw new MalformedException($"a record of kind {kind} among notes"),
+        };
+    }
+
+    private static DateTimeOffset TimeOf(ulong millis) => millis <= (ulong)DateTimeOffset.MaxValue.AddYears(-1).ToUnixTimeMilliseconds()
+        ? DateTimeOffset.FromUnixTimeMilliseconds((long)millis)
+        : throw new MalformedException($"a time of {millis} ms");
+
+    private static byte[] BytesOf(ClusterPosition position)
+    {
+        ByteWriter writer = new();
+        foreach (PositionStep step in position.Steps)
+        {
+            writer.U64(step.Start);
+            writer.U64(step.Revision);
+        }
+
+        return writer.ToArray();
+    }
+
+    private static ClusterPosition PositionOf(ReadOnlyMemory<byte> bytes)
+    {
+        List<PositionStep> steps = [];
+        for (ByteReader reader = new(bytes); reader.Remaining > 0;) steps.Add(new PositionStep(reader.U64(), reader.U64()));
+        return new ClusterPosition(steps);
+    }
+
+    private static ulong[] NumbersOf(SourceCluster cluster)
+    {
+        ClusterSettings set = cluster.Settings;
+        long[] numbers =
+        [
+            set.Replicas, set.MaxShardBytes, set.SplitLoad, set.DownAfterMillis, set.Balance ? 1 : 0, set.History?.Millis ?? 0,
+            set.History?.Revisions ?? 0, set.History?.Bytes ?? 0, (long?)set.Revisions + 1 ?? 0, (long)cluster.Revisions,
+            cluster.LeaseReads ? 1 : 0, cluster.LeaseElectionMicros ?? 0, (long)cluster.FenceFloor,
+        ];
+        return Array.ConvertAll(numbers, static number => (ulong)number);
+    }
+
+    private static SourceCluster ClusterOf(ReadOnlySpan<ulong> field)
+    {
+        ClusterSettings settings = new((int)field[1])
+        {
+            MaxShardBytes = (long)field[2],
+            SplitLoad = (long)field[3],
+            DownAfterMillis = (long)field[4],
+            Balance = field[5] != 0,
+            History = field[6] == 0 ? null : new HistoryRule((long)field[6], (long)field[7], (long)field[8]),
+            Revisions = field[9] == 0 ? null : ScopeOf(field[9] - 1),
+        };
+        return new SourceCluster(settings, AccessState.Empty)
+        {
+            Revisions = ScopeOf(field[10]),
+            LeaseReads = field[11] != 0,
+            LeaseElectionMicros = field[12] == 0 ? null : (long)field[12],
+            FenceFloor = field[13],
+        };
+
+        static RevisionScope ScopeOf(ulong number) =>
+            number <= (ulong)RevisionScope.Cluster ? (RevisionScope)number : throw new MalformedException($"revisions of scope {number}");
+    }
+}

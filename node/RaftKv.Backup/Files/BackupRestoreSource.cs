@@ -1,0 +1,78 @@
+using RaftKv.Contracts;
+using RaftKv.Kv;
+
+namespace RaftKv.Backup;
+
+/// <summary>The state of a cluster at one point of its backup. Every member throws <see cref="BackupException"/> for a damaged file.</summary>
+public sealed class BackupRestoreSource : IRestoreSource
+{
+    /// <summary>Each run that is merged holds a block. So many runs may also read ahead.</summary>
+    private const int MaxRunsReadAhead = 16;
+    private readonly RestorePoint _point;
+
+    public BackupRestoreSource(RestorePoint point)
+    {
+        _point = point;
+        BackupFile start = point.Chain.Base;
+        if (!point.Chain.Restores(point.Mark.Position)) throw new BackupException($"{start.Path} and its logs do not restore {point.Mark.Position}");
+        NoteTotals totals = new();
+        foreach (BackupNote note in BackupFile.ReadNotes([start])) totals.Add(note);
+        AddNotesOfLogs(totals);
+        (Cluster, Leases) = (totals.Cluster ?? throw new BackupException($"{start.Path} has no settings"), totals.Leases);
+    }
+
+    public SourceCluster Cluster { get; }
+
+    public IReadOnlyList<LeaseRecord> Leases { get; }
+
+    public ulong Revision => _point.Mark.Position.Highest;
+
+    /// <summary>A base lacks what was overwritten before its scan came by.</summary>
+    public ulong? CompactRevision => null;
+
+    public void AddTo(KeySorter sorter, IReadOnlyList<HashRange> hashes)
+    {
+        (BackupFile start, ClusterPosition goal) = (_point.Chain.Base, _point.Mark.Position);
+        foreach (KeyRecord change in BackupFile.ReadChanges([start]))
+            if (IsWanted(change, hashes)) sorter.Add(change);
+
+        // A log may have a put from before the base, and end before the delete that the base's scan has seen the effect of.
+        foreach (KeyRecord change in BackupFile.ReadChanges(_point.Chain.Logs))
+        {
+            bool isBetween = change.Revision > start.Last.Position.RevisionOf(change.Key.Span) && change.Revision <= goal.RevisionOf(change.Key.Span);
+            if (isBetween && IsWanted(change, hashes)) sorter.Add(change);
+        }
+
+        BlockRun[] runs = [.. start.Index.Runs.Where(run => hashes.Any(new HashRange(run.Start, run.End).Overlaps))];
+        foreach (BlockRun run in runs) sorter.AddRun(start.ReadRun(run, ahead: runs.Length <= MaxRunsReadAhead ? 2 : 0));
+    }
+
+    private static bool IsWanted(in KeyRecord record, IReadOnlyList<HashRange> hashes)
+    {
+        ulong hash = KeyHash.Of(record.Key.Span);
+        for (int i = 0; i < hashes.Count; i++)
+            if (hashes[i].Contains(hash)) return true;
+        return false;
+    }
+
+    /// <summary>Notes hold from the mark that follows them. Users and settings of a mark before the base's are older than the base's own.</summary>
+    private void AddNotesOfLogs(NoteTotals totals)
+    {
+        (TimeMark goal, DateTimeOffset newest) = (_point.Mark, _point.Chain.Base.Last.Time);
+        List<BackupNote> waiting = [];
+        foreach (BackupNote note in BackupFile.ReadNotes(_point.Chain.Logs))
+        {
+            waiting.Add(note);
+            if (note is not BackupNote.Mark { Value: var mark }) continue;
+            if (mark.Time <= goal.Time)
+            {
+                // A revision between two marks may have keys of the leases that the later mark adds.
+                bool isReached = goal.Position.Covers(mark.Position), isNewest = isReached && mark.Time >= newest;
+                foreach (BackupNote one in waiting.Where(one => one is BackupNote.LeaseSeen || (one is BackupNote.LeaseEnded ? isReached : isNewest))) totals.Add(one);
+                if (isNewest) newest = mark.Time;
+            }
+
+            waiting.Clear();
+        }
+    }
+}

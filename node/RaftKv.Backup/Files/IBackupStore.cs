@@ -1,0 +1,35 @@
+namespace RaftKv.Backup;
+
+/// <param name="Name">Below the store's location, with slashes.</param>
+public sealed record StoredFile(string Name, long Length);
+
+/// <summary>Where the files of backups are. A file appears whole, and never changes. Any thread. Methods throw <see cref="IOException"/>.</summary>
+public interface IBackupStore : IDisposable
+{
+    /// <summary>How messages call the file of this name. The empty name stands for the store.</summary>
+    string PathOf(string name);
+
+    /// <summary>The complete files in any order. It may leave out those whose name is no <see cref="BackupName"/>.</summary>
+    IReadOnlyList<StoredFile> List();
+
+    /// <summary>Fills <paramref name="bytes"/>.</summary>
+    void Read(string name, long offset, Span<byte> bytes);
+
+    /// <param name="name">Is asked once, as late as the store allows.</param>
+    IBackupUpload Create(Func<string> name);
+
+    /// <summary>It is durable on return. A file that is gone already is no error.</summary>
+    void Delete(IEnumerable<string> names);
+
+    /// <summary>Frees what writers that were killed have left unfinished.</summary>
+    void AbortStaleUploads();
+}
+
+/// <summary>A file that is being written. Disposing of it before <see cref="Commit"/> leaves nothing behind.</summary>
+public interface IBackupUpload : IDisposable
+{
+    void Write(ReadOnlySpan<byte> bytes);
+
+    /// <summary>Makes the file durable and visible. Returns its name.</summary>
+    string Commit();
+}

@@ -1,0 +1,76 @@
+using System.Globalization;
+
+namespace RaftKv.Backup;
+
+/// <summary>A point of a backup, and the files that restore it. Choosing throws <see cref="BackupException"/>.</summary>
+/// <param name="Mark">For a revision between two marks it has the time of the later one.</param>
+public sealed record RestorePoint(BackupChain Chain, TimeMark Mark)
+{
+    /// <summary>An agent marks each second. A time further than this from the last mark before it was not observed.</summary>
+    private static readonly TimeSpan MaxMarkAge = TimeSpan.FromSeconds(10);
+
+    public static RestorePoint Newest(BackupCatalog catalog)
+    {
+        BackupChain chain = catalog.ChainOf(catalog.Bases is [.., var newest] ? newest : throw NoBase());
+        return At(chain, chain.End);
+    }
+
+    public static RestorePoint AtRevision(BackupCatalog catalog, ulong revision)
+    {
+        ClusterPosition goal = ClusterPosition.At(revision);
+        var (chain, next) = Around(catalog, start => start.Position.Highest <= revision);
+        TimeMark? mark = chain is null || !chain.Restores(goal) ? null
+            : chain.Base.Last.Position.Equals(goal) ? chain.Base.Last
+            : MarksOf(chain.Logs.Where(log => log.Last.Position.Covers(goal)).Take(1)).FirstOrDefault(one => one.Position.Covers(goal));
+        if (chain?.Base.Last.IsShared == false || !(mark ?? chain?.End ?? next!).IsShared)
+            throw new BackupException("the shards of this cluster counted their own revisions (revisions=shard): choose the point with --to-time") { IsBadRequest = true };
+        return mark is null ? throw Gap($"revision {revision}", chain?.End, next) : At(chain!, mark with { Position = goal });
+    }
+
+    /// <summary>The last mark at or before the time.</summary>
+    public static RestorePoint AtTime(BackupCatalog catalog, DateTimeOffset time)
+    {
+        var (chain, next) = Around(catalog, start => start.Time <= time);
+        if (chain is null) throw Gap(Show(time), null, next);
+        TimeMark before = chain.Base.Last;
+        IEnumerable<TimeMark> marks = chain.Logs.Select(static log => log.Last).Concat(MarksOf(chain.Logs.Where(log => log.Last.Time > time).Take(2)));
+        foreach (TimeMark mark in marks.Where(mark => mark.Position.Covers(chain.Base.Last.Position)))
+        {
+            if (mark.Time <= time) before = BackupChain.Later(before, mark);
+            else if (next is null || mark.Time < next.Time) next = mark;
+        }
+
+        bool isKnown = time - before.Time <= MaxMarkAge || before.Position.Equals(next?.Position);
+        return isKnown ? At(chain, before) : throw Gap(Show(time), before, next);
+    }
+
+    /// <summary>Rounded up to a second. So the time of a mark, as it is shown, chooses that mark or a later one.</summary>
+    public static string Show(DateTimeOffset time) =>
+        time.AddTicks(TimeSpan.TicksPerSecond - 1).UtcDateTime.ToString("yyyy-MM-dd HH:mm:ss'Z'", CultureInfo.InvariantCulture);
+
+    public static string Show(TimeMark mark) => $"{mark.Position} at {Show(mark.Time)}";
+
+    private static RestorePoint At(BackupChain chain, TimeMark mark) => new(chain.UpTo(mark), mark);
+
+    /// <summary>The chain of the newest base that is early enough, and the base after that one.</summary>
+    private static (BackupChain? Chain, TimeMark? Next) Around(BackupCatalog catalog, Func<TimeMark, bool> isEarlyEnough)
+    {
+        if (catalog.Bases.Count == 0) throw NoBase();
+        int found = catalog.Bases.ToList().FindLastIndex(file => isEarlyEnough(file.Last));
+        BackupFile? next = catalog.Bases.ElementAtOrDefault(found + 1);
+        return (found < 0 ? null : catalog.ChainOf(catalog.Bases[found], next), next?.Last);
+    }
+
+    private static IEnumerable<TimeMark> MarksOf(IEnumerable<BackupFile> logs) =>
+        BackupFile.ReadNotes(logs).OfType<BackupNote.Mark>().Select(static note => note.Value);
+
+    private static BackupException NoBase() => new("the backup has logs but no base, so nothing can be restored from it yet");
+
+    private static BackupException Gap(string wanted, TimeMark? before, TimeMark? after)
+    {
+        string nearest = before is not null && after is not null ? $"the nearest points are {Show(before)} and {Show(after)}"
+            : before is not null ? $"its newest point is {Show(before)}"
+            : $"its oldest point is {Show(after!)}";
+        return new BackupException($"the backup cannot restore {wanted}: {nearest}") { IsBadRequest = true };
+    }
+}

@@ -1,0 +1,26 @@
+namespace RaftKv.Backup;
+
+/// <summary>Deletes the files that no point since some time needs.</summary>
+public sealed class Retention(IBackupStore store)
+{
+    private StoredFile? _readBack;
+
+    /// <summary>
+    /// Keeps the newest base at or before the time, and everything later. Returns how many files it has deleted. If that base cannot be read
+    /// back it deletes nothing, and throws <see cref="BackupException"/>.
+    /// </summary>
+    public int Apply(BackupCatalog catalog, DateTimeOffset since)
+    {
+        if (catalog.Bases.LastOrDefault(file => file.Last.Time <= since) is not { } kept) return 0;
+        string[] bases = [.. catalog.Bases.TakeWhile(file => file != kept).Select(static file => file.Stored.Name)];
+        string[] logs = [.. catalog.Logs.TakeWhile(log => !BackupChain.Follows(log.Last, kept.Last)).Select(static file => file.Stored.Name)];
+        if (bases.Length + logs.Length == 0) return 0;
+        if (_readBack != kept.Stored) kept.ReadAll();
+        _readBack = kept.Stored;
+
+        // Bases go first. After a crash in between, each base that is left still has its logs.
+        store.Delete(bases);
+        store.Delete(logs);
+        return bases.Length + logs.Length;
+    }
+}

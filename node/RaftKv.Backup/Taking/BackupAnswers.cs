@@ -1,0 +1,139 @@
+using Google.Protobuf;
+using RaftKv.Contracts;
+using RaftKv.Controller;
+using RaftKv.Kv;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Backup;
+
+/// <summary>A node's side of a backup: it answers one question by ordinary linearizable reads, and tries nothing twice.</summary>
+/// <param name="read">Sends a request through the node's front to the shard of a hash.</param>
+public sealed class BackupAnswers(ulong cluster, LiveMap map, ClusterState state, AccessState access, Func<KvRequest, ulong, Task<KvResponse>> read)
+{
+    private static readonly EtcdRange s_allKeys = EtcdRange.OfPrefix(default);
+
+    /// <summary>Throws <see cref="BackupRefusedException"/>, and <see cref="MalformedException"/> for a bad cursor.</summary>
+    public async Task<BackupPage> AnswerAsync(BackupQuestion asked)
+    {
+        if (asked.Cluster != 0 && asked.Cluster != cluster)
+        {
+            string detail = $"this node is of cluster {NodeIdentity.FormatId(cluster)}, and the backup of {NodeIdentity.FormatId(asked.Cluster)}";
+            throw new BackupRefusedException(ErrorCode.BadArgument, detail);
+        }
+
+        if (state.Version < ClusterState.BudgetVersion)
+            throw new BackupRefusedException(ErrorCode.UpgradeUnfinished, "not every node is known to run a release with backups");
+        asked = asked with { MaxBytes = Math.Min(asked.MaxBytes, BackupQuestion.MostBytes) };
+        return asked.Topic switch
+        {
+            BackupTopic.Head => await HeadAsync(),
+            BackupTopic.Access => PageOf([new BackupNote.Users(WithoutTokenKey(access))]),
+            BackupTopic.Keys => await KeysAsync(asked),
+            BackupTopic.Changes => await ChangesAsync(asked),
+            BackupTopic.Leases => await LeasesAsync(asked),
+            _ => PageOf([]),
+        };
+    }
+
+    private static AccessState WithoutTokenKey(AccessState all) =>
+        new(all.Number, [], all.Settings with { TokenKey = ByteString.Empty, IsKeyExposed = false }, all.Users, all.Roles);
+
+    private static BackupRefusedException Behind(ulong found, ulong wanted) =>
+        new(ErrorCode.NoLeader, $"this node has read revision {found}, and the backup has seen {wanted}");
+
+    private async Task<BackupPage> HeadAsync()
+    {
+        ShardMap shards = map.Current;
+        bool isShared = shards.Shards.Length == 1 || map.IsAdopted;
+        HashRange[] ranges = isShared ? [HashRange.Full] : [.. shards.Shards.Select(static shard => shard.Range).OrderBy(static range => range.Start)];
+
+        // No shard has changes from that revision on. So with one sequence the shards that are known to be quiet are not asked.
+        Task<KvResponse>[] answers = Array.ConvertAll(ranges, range => read(new ChangesRequest(range, s_allKeys, long.MaxValue, 0).ToRequest(), range.Start));
+        List<PositionStep> steps = [];
+        foreach (var (range, answer) in ranges.Zip(answers)) steps.Add(new(range.Start, ChangesChunk.Of(Accepted(await answer)).Newest));
+        SourceCluster settings = new(state.Settings, AccessState.Empty)
+        {
+            Revisions = state.Revisions,
+            LeaseReads = shards.LeaseReads,
+            LeaseElectionMicros = shards.LeaseElectionMicros,
+            FenceFloor = state.Reopening?.FenceFloor ?? 0,
+        };
+        TimeMark mark = new(DateTimeOffset.UnixEpoch, new ClusterPosition(steps), isShared, shards.Shards.Length);
+        return PageOf([new BackupNote.Settings(settings), new BackupNote.Mark(mark)]) with { Number = access.Number };
+    }
+
+    private async Task<BackupPage> KeysAsync(BackupQuestion asked)
+    {
+        KvListRequest list = new(FirstShardOf(asked.Hashes), asked.Cursor, default, 0, uint.MaxValue, asked.MaxBytes) { WantsTtl = true };
+        KvResponse answer = Accepted(await read(new KvRequest(KvOperation.EtcdList, default, list.Encode()), list.Range.Start));
+        EtcdPiece piece = EtcdPiece.Decode(answer.Value);
+        BackupPage page = new(cluster, piece.Rows.ToArray()) { Covered = piece.Chunk.Covered, Next = piece.Chunk.Next.GetValueOrDefault().ToArray() };
+        EtcdPiece.Return(answer.Value);
+
+        // A node that has not heard of the one sequence yet reads without a frame, and could miss a write that has its number.
+        return piece.Chunk.Revision >= asked.After ? page : throw Behind(piece.Chunk.Revision, asked.After);
+    }
+
+    /// <remarks>The cursor is <c>revision u64 | item u32</c>.</remarks>
+    private async Task<BackupPage> ChangesAsync(BackupQuestion asked)
+    {
+        ByteReader cursor = new(asked.Cursor);
+        (ulong first, uint item) = asked.Cursor.IsEmpty ? (asked.After + 1, 0) : (cursor.U64(), cursor.U32());
+        HashRange hashes = asked.Hashes.IsFull && item == 0 && first >= map.Since ? asked.Hashes : FirstShardOf(asked.Hashes);
+        ChangesChunk chunk = await ReadAsync();
+
+        // All shards together give only whole revisions of a bounded size. A single shard gives one of any size, in parts.
+        if (hashes.IsFull && map.HasOneSequence && (chunk.NextItem > 0 || item > 0))
+        {
+            hashes = FirstShardOf(hashes);
+            chunk = await ReadAsync();
+        }
+
+        if (chunk.Next == 0) throw new BackupRefusedException(ErrorCode.RevisionCompacted, $"revision {first} is older than the history kept, which begins at {chunk.Oldest}");
+        if ((chunk.Next, chunk.NextItem) == (first, item)) throw Behind(chunk.Newest, asked.Last);
+        ByteWriter records = new(chunk.Bytes), next = new(12);
+        foreach (WatchEvent change in chunk.Events)
+        {
+            // An event without a previous value is a record, after the two bytes that call it a delete.
+            bool isWanted = change.Revision <= asked.Last && (hashes.IsFull || hashes.Contains(KeyHash.Of(change.Key.Span)));
+            if (isWanted) records.Raw(change.Encoded.Span[(change.IsDelete ? 2 : 0)..]);
+        }
+
+        next.U64(chunk.Next);
+        next.U32(chunk.NextItem);
+        return new BackupPage(cluster, records.WrittenMemory) { Covered = hashes, Next = chunk.Next <= asked.Last ? next.WrittenMemory : default };
+
+        async Task<ChangesChunk> ReadAsync() => ChangesChunk.Of(Accepted(await read(
+            new ChangesRequest(hashes, s_allKeys, first, asked.MaxBytes) { Item = item, WantsTtl = true }.ToRequest(), hashes.Start)));
+    }
+
+    /// <remarks>The cursor is the last id, i64.</remarks>
+    private async Task<BackupPage> LeasesAsync(BackupQuestion asked)
+    {
+        ByteReader cursor = new(asked.Cursor);
+        LeaseRequest list = new([new LeaseName(asked.Cursor.IsEmpty ? 0 : cursor.I64(), asked.Hashes.Start)]) { WantsHomes = true };
+        KvResponse answer = Accepted(await read(list.As(KvOperation.ListLeases), asked.Hashes.Start));
+
+        // Only the map says for which hashes the shard has answered.
+        ShardDescription shard = map.Current.ByHash(asked.Hashes.Start);
+        if (answer.Epoch.Version > shard.Epoch.Version) throw new BackupRefusedException(ErrorCode.WrongShard, $"shard {shard.Id} was split meanwhile");
+        HashRange covered = shard.Range.Intersect(asked.Hashes)!.Value;
+        LeaseAnswer found = LeaseAnswer.Decode(answer.Value);
+        ByteWriter next = new(8);
+        if (found.Leases.Count == LeaseRequest.MaxLeases) next.I64(found.Leases[^1].Id);
+        IEnumerable<LeaseRecord> leases = found.Leases.Zip(found.Homes, static (lease, home) => new LeaseRecord(lease.Id, home, lease.TtlMillis, lease.Owner));
+        IEnumerable<BackupNote> notes = leases.Where(lease => covered.Contains(lease.Home)).Select(static lease => new BackupNote.LeaseSeen(lease));
+        return PageOf(notes) with { Covered = covered, Next = next.WrittenMemory };
+    }
+
+    private static KvResponse Accepted(KvResponse answer) => answer.Error is { } error ? throw new BackupRefusedException(error, answer.Detail) : answer;
+
+    private HashRange FirstShardOf(HashRange hashes) => map.Current.ByHash(hashes.Start).Range.Intersect(hashes)!.Value;
+
+    private BackupPage PageOf(IEnumerable<BackupNote> notes)
+    {
+        ByteWriter records = new();
+        foreach (BackupNote note in notes) BackupRecords.Write(records, note);
+        return new BackupPage(cluster, records.WrittenMemory);
+    }
+}

@@ -1,0 +1,123 @@
+using RaftKv.Contracts;
+using RaftKv.Kv;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Backup;
+
+/// <summary>How a backup is taken. The defaults are those of real clusters.</summary>
+/// <param name="Now">The clock of whoever takes the backup.</param>
+public sealed record TakingOptions(Func<DateTimeOffset> Now)
+{
+    public uint PageBytes { get; init; } = BackupQuestion.MostBytes;
+
+    /// <summary>A base scans for so long before it reads the changes again.</summary>
+    public TimeSpan ScanTime { get; init; } = TimeSpan.FromMilliseconds(250);
+
+    /// <summary>Leases are listed this often, and sooner when a key has one that is not known.</summary>
+    public TimeSpan LeaseInterval { get; init; } = TimeSpan.FromSeconds(10);
+}
+
+/// <summary>
+/// Follows all changes of a cluster, one step at a time. A log is made of its steps, and a base of steps and a scan. It has no clock or
+/// thread of its own. After an exception it must not be used again.
+/// </summary>
+/// <param name="cluster">0: whichever answers first.</param>
+/// <param name="after">Null: it begins where the cluster stands at the first step.</param>
+public sealed class ClusterFollower(IBackupSource source, TakingOptions options, ulong cluster = 0, ClusterPosition? after = null)
+{
+    /// <summary>Listing so many leases keeps a shard busy for some milliseconds. So each adds a millisecond to the least pause between two lists.</summary>
+    private const int LeasesPerMillisecond = 10;
+    private readonly List<long> _ended = [];
+    private Dictionary<long, LeaseRecord>? _leases;
+    private DateTimeOffset _listedAt;
+    private bool _hasUnknownLease;
+    private BackupNote.Settings? _settings;
+    private ulong? _accessNumber;
+
+    public ulong Cluster { get; private set; } = cluster;
+
+    /// <summary>Every version up to here went to a sink. During a step it is that step's goal.</summary>
+    public ClusterPosition? Position { get; private set; } = after;
+
+    /// <summary>Brings the sink up to the cluster's newest position. Throws <see cref="BackupRefusedException"/>.</summary>
+    /// <param name="listsLeases">They are listed even if that is not due.</param>
+    public async Task<TimeMark> StepAsync(IBackupSink sink, bool listsLeases = false)
+    {
+        TimeMark mark = await ReadHeadAsync(sink);
+        ClusterPosition from = Position ?? mark.Position;
+        if (!mark.Position.Covers(from)) throw Lost($"the cluster is at {mark.Position}, behind the backup's {from}");
+
+        // A recovery may have lost writes that the backup has. No change tells of that, so the logs must not join across it.
+        if (from.Lowest < _settings!.Cluster.FenceFloor && mark.Position.Highest >= _settings.Cluster.FenceFloor && Position is not null)
+            throw Lost($"the cluster was reopened at revision {_settings.Cluster.FenceFloor}");
+        Position = mark.Position;
+        foreach (var (hashes, reached, goal) in from.Beside(mark.Position).Where(static part => part.Own < part.Other))
+        {
+            PageWalk walk = new(source, new(BackupTopic.Changes, Cluster) { Hashes = hashes, After = reached, Last = goal, MaxBytes = options.PageBytes });
+            while (await walk.NextAsync() is { } page) Pass(page.Records, sink);
+        }
+
+        // The last list was made after the last mark. A lease that it lacked may have had keys there, so its end counts only from this mark.
+        foreach (long id in _ended) sink.OnNote(new BackupNote.LeaseEnded(id));
+        _ended.Clear();
+        if (listsLeases || AreLeasesDue(mark.Time)) await ListLeasesAsync(sink);
+        sink.OnNote(new BackupNote.Mark(mark));
+        return mark;
+    }
+
+    private static BackupRefusedException Lost(string why) => new(ErrorCode.RevisionCompacted, why);
+
+    /// <summary>The time is noted last, so that a restore to a time has nothing later.</summary>
+    private async Task<TimeMark> ReadHeadAsync(IBackupSink sink)
+    {
+        BackupPage head = await source.AskAsync(new BackupQuestion(BackupTopic.Head, Cluster));
+        Cluster = head.Cluster;
+        if (BackupRecords.NotesOf(head.Records) is not [BackupNote.Settings settings, BackupNote.Mark mark])
+            throw new MalformedException("a head without settings and a position");
+        if (settings != _settings) sink.OnNote(_settings = settings);
+        if (_accessNumber is null || head.Number > _accessNumber)
+        {
+            BackupPage access = await source.AskAsync(new BackupQuestion(BackupTopic.Access, Cluster));
+            if (BackupRecords.NotesOf(access.Records) is not [BackupNote.Users users]) throw new MalformedException("an answer without users");
+            if (_accessNumber is null || users.State.Number > _accessNumber) sink.OnNote(users);
+            _accessNumber = Math.Max(_accessNumber ?? 0, users.State.Number);
+        }
+
+        // Files keep milliseconds. Rounding down could put the mark before a write that it has.
+        return mark.Value with { Time = DateTimeOffset.FromUnixTimeMilliseconds(options.Now().ToUnixTimeMilliseconds() + 1) };
+    }
+
+    private void Pass(ReadOnlyMemory<byte> records, IBackupSink sink)
+    {
+        while (!records.IsEmpty)
+        {
+            KeyRecord change = BackupRecords.TakeVersion(ref records);
+#if MUTANTS
+            if (Raft.Mutants.On(Raft.Mutant.BackupDropsTombstone) && change.Version == 0) continue;
+#endif
+            _hasUnknownLease |= change.Lease != 0 && _leases?.ContainsKey(change.Lease) != true;
+            sink.OnChange(change);
+        }
+    }
+
+    private bool AreLeasesDue(DateTimeOffset now) => _leases is null || ((now - _listedAt).Duration() is var passed
+        && passed.TotalMilliseconds >= _leases.Count / LeasesPerMillisecond && (_hasUnknownLease || passed >= options.LeaseInterval));
+
+    private async Task ListLeasesAsync(IBackupSink sink)
+    {
+        if (_leases is null) sink.OnNote(new BackupNote.LeaseEnded(0));
+        Dictionary<long, LeaseRecord> listed = [];
+        PageWalk walk = new(source, new BackupQuestion(BackupTopic.Leases, Cluster));
+        while (await walk.NextAsync() is { } page)
+        {
+            foreach (BackupNote.LeaseSeen seen in BackupRecords.NotesOf(page.Records).OfType<BackupNote.LeaseSeen>())
+            {
+                listed[seen.Lease.Id] = seen.Lease;
+                if (_leases is null || !_leases.TryGetValue(seen.Lease.Id, out var known) || known != seen.Lease) sink.OnNote(seen);
+            }
+        }
+
+        if (_leases is not null) _ended.AddRange(_leases.Keys.Where(id => !listed.ContainsKey(id)));
+        (_leases, _listedAt, _hasUnknownLease) = (listed, options.Now(), false);
+    }
+}

@@ -1,0 +1,134 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Backup;
+
+/// <summary>A cluster as a backup reads it. No question leaves anything behind in a node, so each may go to another one.</summary>
+public interface IBackupSource
+{
+    /// <summary>Throws <see cref="BackupRefusedException"/>. Repeating a question that has failed is the source's task.</summary>
+    Task<BackupPage> AskAsync(BackupQuestion question);
+}
+
+/// <summary>The numbers are on the wire.</summary>
+public enum BackupTopic : byte
+{
+    /// <summary>The cluster's settings, and its newest position as a time mark. It is linearizable.</summary>
+    Head = 1,
+
+    /// <summary>Users and roles, without the key that signs tokens.</summary>
+    Access = 2,
+
+    /// <summary>Keys as they are now, in order.</summary>
+    Keys = 3,
+
+    /// <summary>Every version after <see cref="BackupQuestion.After"/> up to <see cref="BackupQuestion.Last"/>, deletes too.</summary>
+    Changes = 4,
+    Leases = 5,
+
+    /// <summary>About how many bytes the shards hold, for showing progress.</summary>
+    Size = 6,
+
+    /// <summary>Tells the node the <see cref="BackupQuestion.AgeMillis"/> of the newest restorable point.</summary>
+    Saved = 7,
+}
+
+/// <summary>The body of POST /v1/admin/backup.</summary>
+/// <param name="Cluster">The node refuses if it is of another cluster. 0: any.</param>
+/// <remarks>
+/// <code>format u8 (1) | topic u8 | cluster u64 | hash start u64 | hash end u64 | after u64 | last u64 | age ms u64 | max bytes u32 | cursor</code>
+/// </remarks>
+public sealed record BackupQuestion(BackupTopic Topic, ulong Cluster)
+{
+    public const uint MostBytes = Limits.Mebi;
+    private const byte Format = 1;
+
+    /// <summary>The answer may be for only the first of these hashes.</summary>
+    public HashRange Hashes { get; init; }
+
+    /// <summary>The revision that the backup has reached. Keys must not be read from an earlier state.</summary>
+    public ulong After { get; init; }
+
+    public ulong Last { get; init; }
+
+    public ulong AgeMillis { get; init; }
+
+    /// <summary>About where a page of keys or changes ends. The node uses at most <see cref="MostBytes"/>.</summary>
+    public uint MaxBytes { get; init; } = MostBytes;
+
+    /// <summary>Empty, or the <see cref="BackupPage.Next"/> of an answer.</summary>
+    public ReadOnlyMemory<byte> Cursor { get; init; }
+
+    /// <summary>Throws <see cref="MalformedException"/>.</summary>
+    public static BackupQuestion Decode(ReadOnlyMemory<byte> bytes)
+    {
+        ByteReader reader = new(bytes);
+        if (reader.U8() is var format && format != Format) throw new MalformedException($"format {format}, this node knows {Format}");
+        return new BackupQuestion(reader.OneOf<BackupTopic>(), reader.U64())
+        {
+            Hashes = ReadRange(ref reader),
+            After = reader.U64(),
+            Last = reader.U64(),
+            AgeMillis = reader.U64(),
+            MaxBytes = reader.U32(),
+            Cursor = reader.Rest,
+        };
+    }
+
+    public byte[] Encode()
+    {
+        ByteWriter writer = new();
+        writer.U8(Format);
+        writer.U8((byte)Topic);
+        foreach (ulong number in (ReadOnlySpan<ulong>)[Cluster, Hashes.Start, Hashes.End, After, Last, AgeMillis]) writer.U64(number);
+        writer.U32(MaxBytes);
+        writer.Raw(Cursor.Span);
+        return writer.ToArray();
+    }
+
+    internal static HashRange ReadRange(ref ByteReader reader)
+    {
+        (ulong start, ulong end) = (reader.U64(), reader.U64());
+        return end == 0 || start < end ? new HashRange(start, end) : throw new MalformedException($"hashes from {start:x16} to {end:x16}");
+    }
+}
+
+/// <summary>The answer to a <see cref="BackupQuestion"/>.</summary>
+/// <param name="Records">As in a backup's file: see <see cref="BackupRecords"/>.</param>
+/// <remarks><code>cluster u64 | covered start u64 | covered end u64 | number u64 | next (block) | records</code></remarks>
+public sealed record BackupPage(ulong Cluster, ReadOnlyMemory<byte> Records)
+{
+    /// <summary>The hashes that it speaks of. They begin where those of the question begin.</summary>
+    public HashRange Covered { get; init; }
+
+    /// <summary>The cursor of the next page of these hashes. Empty: there is none.</summary>
+    public ReadOnlyMemory<byte> Next { get; init; }
+
+    /// <summary>Of a head: the number of the node's users and roles. Of a size: the bytes.</summary>
+    public ulong Number { get; init; }
+
+    /// <summary>Throws <see cref="MalformedException"/>.</summary>
+    public static BackupPage Decode(ReadOnlyMemory<byte> bytes)
+    {
+        ByteReader reader = new(bytes);
+        var (cluster, covered, number, next) = (reader.U64(), BackupQuestion.ReadRange(ref reader), reader.U64(), reader.Block());
+        return new BackupPage(cluster, reader.Rest) { Covered = covered, Number = number, Next = next };
+    }
+
+    public ReadOnlyMemory<byte> Encode()
+    {
+        ByteWriter writer = new(36 + Next.Length + Records.Length);
+        foreach (ulong number in (ReadOnlySpan<ulong>)[Cluster, Covered.Start, Covered.End, Number]) writer.U64(number);
+        writer.Block(Next.Span);
+        writer.Raw(Records.Span);
+        return writer.WrittenMemory;
+    }
+}
+
+/// <summary>The cluster has not answered a question. With revision-compacted, changes that the backup needs are gone.</summary>
+public sealed class BackupRefusedException(ErrorCode error, string detail) : Exception(detail)
+{
+    public ErrorCode Error { get; } = error;
+
+    public bool IsHistoryLost => Error == ErrorCode.RevisionCompacted;
+}

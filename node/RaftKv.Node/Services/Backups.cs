@@ -1,0 +1,84 @@
+using RaftKv.Backup;
+using RaftKv.Contracts;
+using RaftKv.Controller;
+using RaftKv.Kv;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Cluster;
+using RaftKv.Node.Native;
+
+namespace RaftKv.Node.Services;
+
+/// <summary>Answers the questions of backups, and remembers the newest one that was reported. Any thread.</summary>
+internal sealed class Backups(ulong clusterId, RequestDispatcher dispatcher, Access access, ControllerClient controller, LiveMap map)
+{
+    private const long NeverSaved = long.MinValue;
+    private const ulong MaxAgeMillis = 1UL << 42;
+    private readonly Lock _lock = new();
+
+    /// <summary>On <see cref="BootClock"/>.</summary>
+    private long _savedAtMicros = NeverSaved;
+
+    /// <summary>Of the newest restorable point that was reported to this process; null if none was.</summary>
+    public long? AgeSeconds => Volatile.Read(ref _savedAtMicros) is var at and not NeverSaved ? (BootClock.NowMicros - at) / 1_000_000 : null;
+
+    /// <summary>For a backup that this node takes for a caller. Each question gets the caller's timeout, and none is tried twice.</summary>
+    public IBackupSource SourceFor(Caller caller) => new Source(this, caller);
+
+    /// <summary>Throws <see cref="ApiException"/> if the caller may not take backups.</summary>
+    public void Admit(in Caller caller) => access.Demand(caller, AccessAction.BackUp);
+
+    /// <summary>Throws <see cref="ApiException"/>.</summary>
+    public async Task<BackupPage> AskAsync(Caller caller, ReadOnlyMemory<byte> question)
+    {
+        try
+        {
+            return await AnswerAsync(caller, BackupQuestion.Decode(question));
+        }
+        catch (MalformedException malformed)
+        {
+            throw new ApiException(ErrorCode.BadArgument, $"the body is no question of 'shardctl backup': {malformed.Message}");
+        }
+        catch (BackupRefusedException refused)
+        {
+            throw new ApiException(refused.Error, refused.Message);
+        }
+    }
+
+    private async Task<BackupPage> AnswerAsync(Caller caller, BackupQuestion asked)
+    {
+        // Each base and each start of an agent asks for the users. So the audit log gets a line for those, and not one for each page.
+        if (asked.Topic == BackupTopic.Access) access.Check(caller, AccessAction.BackUp);
+        else Admit(caller);
+        caller.Identity.Usage?.Admit(reads: 1, writes: 0);
+        if (controller.State.Version < ClusterState.BudgetVersion)
+            await controller.AskAsync(new Command(CommandKind.Look), caller.RemainingMillis / 2); // It may only be about to raise the version.
+        using AnswerMemory? memory = caller.Memory is { } shared ? new AnswerMemory(shared.Share) : null;
+        Caller reader = caller with { Memory = memory };
+        BackupAnswers answers = new(clusterId, map, controller.State, access.State, (request, hash) =>
+            dispatcher.Begin(reader, request.Encode(), request.Operation, hash).Completion.AsTask());
+        BackupPage page = await answers.AnswerAsync(asked);
+        if (asked.Topic == BackupTopic.Saved) OnSaved(BootClock.NowMicros - ((long)Math.Min(asked.AgeMillis, MaxAgeMillis) * 1000));
+        return asked.Topic == BackupTopic.Size ? page with { Number = await SizeAsync(caller) } : page;
+    }
+
+    private void OnSaved(long atMicros)
+    {
+        lock (_lock) _savedAtMicros = Math.Max(_savedAtMicros, atMicros);
+    }
+
+    /// <summary>0 if the controller does not say within a second. A backup does not need it.</summary>
+    private async Task<ulong> SizeAsync(Caller caller) =>
+        (await controller.AskAsync(new Command(CommandKind.Look), Math.Min(1_000, caller.RemainingMillis))).Census is { } census
+            ? (ulong)census.ToView().Shards.Values.Where(static shard => !shard.Id.IsController).Sum(static shard => shard.Bytes)
+            : 0;
+
+    private sealed class Source(Backups backups, Caller caller) : IBackupSource
+    {
+        public Task<BackupPage> AskAsync(BackupQuestion question)
+        {
+            caller.Gone.ThrowIfCancellationRequested();
+            return backups.AnswerAsync(caller, question);
+        }
+    }
+}

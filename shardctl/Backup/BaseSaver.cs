@@ -1,0 +1,74 @@
+using System.Diagnostics;
+using RaftKv.Backup;
+using RaftKv.Contracts;
+
+namespace RaftKv.Shardctl.Backup;
+
+/// <summary>A file that is complete and durable.</summary>
+internal sealed record SavedFile(string Path, long Length, BackupIndex Index);
+
+/// <summary>Takes a base into a store at a bounded rate. It begins again when a compaction has overtaken it.</summary>
+/// <param name="bytesPerSecond">Of the scan. Changes are read as fast as they come.</param>
+internal sealed class BaseSaver(IBackupSource source, BackupPlace place, long bytesPerSecond)
+{
+    /// <summary>Hears the share that is done, and the keys and bytes so far.</summary>
+    public Action<double, long, long>? OnProgress { get; init; }
+
+    public Action<string>? OnRestart { get; init; }
+
+    /// <summary>The metric of the backup's age must not fail a backup that is safe.</summary>
+    public static async Task ReportAsync(IBackupSource source, ulong cluster, TimeMark restorable)
+    {
+        try
+        {
+            ulong age = (ulong)Math.Max(0, (DateTimeOffset.UtcNow - restorable.Time).TotalMilliseconds);
+            await source.AskAsync(new BackupQuestion(BackupTopic.Saved, cluster) { AgeMillis = age });
+        }
+        catch (Exception exception) when (exception is CommandException or OperationCanceledException)
+        {
+            // The metric grows, which is what it is there for.
+        }
+    }
+
+    /// <param name="cluster">0: whichever answers.</param>
+    public async Task<SavedFile> SaveAsync(ulong cluster, CancellationToken stop)
+    {
+        BackupPage size = await source.AskAsync(new BackupQuestion(BackupTopic.Size, cluster));
+        for (int attempt = 1; ; attempt++)
+        {
+            try
+            {
+                return await TryAsync(size.Cluster, size.Number, stop);
+            }
+            catch (BackupRefusedException lost) when (lost.IsHistoryLost)
+            {
+                if (attempt == BaseTaking.MaxAttempts)
+                    throw new CommandException(ExitCode.Error, $"compactions have overtaken the backup {attempt} times ({lost.Message}); keep more history, or compact less often");
+                OnRestart?.Invoke($"the base begins again: {lost.Message}");
+            }
+        }
+    }
+
+    private async Task<SavedFile> TryAsync(ulong cluster, double expectedBytes, CancellationToken stop)
+    {
+        // A pause after a page must stay short, because no changes are read during it.
+        TakingOptions options = new(static () => DateTimeOffset.UtcNow) { PageBytes = (uint)Math.Clamp(bytesPerSecond / 4, 4 * Limits.Kibi, BackupQuestion.MostBytes) };
+        BaseTaking taking = new(source, options, cluster);
+        using IBackupUpload upload = place.Store.Create(() => place.File ?? BackupName.Make(cluster, null, taking.Follower.Position!, DateTimeOffset.UtcNow));
+        BackupWriter writer = new(upload, place.Key);
+        (Stopwatch clock, TimeSpan due, double scanned) = (Stopwatch.StartNew(), TimeSpan.Zero, 0);
+        await taking.RunAsync(writer, bytes =>
+        {
+            // Hashes scatter the keys, so the shards that are done tell the whole better than the stores' sizes do.
+            if (taking.ScannedShare > scanned) (scanned, expectedBytes) = (taking.ScannedShare, writer.KeyBytes / taking.ScannedShare);
+            OnProgress?.Invoke(Math.Clamp(expectedBytes > 0 ? writer.KeyBytes / expectedBytes : 0, Math.Min(scanned, 0.99), 0.99), writer.Keys, writer.KeyBytes);
+
+            // Time that a slow page has lost is made up for only within a second.
+            TimeSpan now = clock.Elapsed, least = now - TimeSpan.FromSeconds(1);
+            due = (due > least ? due : least) + TimeSpan.FromSeconds((double)bytes / bytesPerSecond);
+            return due > now ? Task.Delay(due - now, stop) : Task.CompletedTask;
+        });
+        BackupIndex index = writer.Finish(cluster, after: null);
+        return new SavedFile(place.Store.PathOf(upload.Commit()), writer.Length, index);
+    }
+}
