@@ -38,6 +38,7 @@ upgrade-test: ## Upgrade real nodes of the last release one by one under load, a
 	@artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -class '*.UpgradeTests' -showLiveOutput
 
 real-programs: ## Run Kubernetes, Patroni, Vault, CoreDNS and Traefik from PATH on real nodes, through a kill of the leader; ONLY=Vault for one, SHARDS=8, STORE=etcd on etcd
+	@dotnet build shardctl --configuration Release --verbosity quiet
 	@dotnet build tests/RaftKv.Node.Tests --configuration Release --verbosity quiet
 	@artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -class 'RaftKv.Node.Tests.RealPrograms.$(ONLY)*' -failSkips -showLiveOutput
 

@@ -38,6 +38,7 @@ internal static class BackupVerb
         Verb("run", "Save every change until stopped, so that any moment can be restored.", RunAsync, [s_keep, s_baseEvery, s_logEvery, s_rate, .. GlobalOptions.All]),
         Verb("list", "Show what a backup can restore.", ListAsync, [BackupPlace.ClusterId, GlobalOptions.Output]),
         Verb("verify", "Read all of a backup, and check that it restores what it claims.", VerifyAsync, [BackupPlace.ClusterId, s_live, .. GlobalOptions.All]),
+        Restore.ToEtcdVerb.Create(),
     };
 
     private static Command Verb(string name, string description, Func<ParseResult, BackupPlace, Task<int>> work, IEnumerable<Option> options)

@@ -18,7 +18,7 @@ internal sealed record SourcePin(EtcdPin? Etcd = null, BackupPin? Backup = null)
 internal sealed record OpenedSource(string Name, string Description, SourcePin Pin, IRestoreSource Data, long Bytes, IDisposable Files) : IDisposable
 {
     /// <summary>How many its cluster had.</summary>
-    public int Shards => Pin.Backup?.Point.Shards ?? 1;
+    public int Shards { get; init; } = 1;
 
     public IReadOnlyList<string> Warnings => (Data as EtcdSnapshot)?.Warnings ?? [];
 
@@ -38,7 +38,7 @@ internal static class RestoreSources
 {
     private static readonly Option<bool> s_noHash = new("--no-hash") { Description = "Take a file of etcd that has no hash, as member/snap/db." };
 
-    public static IEnumerable<Option> ChoosingOptions => [.. BackupSources.ChoosingOptions, s_noHash];
+    public static IEnumerable<Option> ChoosingOptions => BackupSources.ChoosingOptions.Append(s_noHash);
 
     public static IEnumerable<Option> ReadingOptions => BackupSources.ReadingOptions;
 
@@ -47,17 +47,22 @@ internal static class RestoreSources
 
     public static async Task<OpenedSource> ChooseAsync(ParseResult line, string name)
     {
-        bool isBackup = BackupSources.IsBackup(name);
-        if (isBackup) GlobalOptions.Refuse(line, "a restore from a backup", s_noHash);
-        else if (File.Exists(name)) GlobalOptions.Refuse(line, "a restore from a snapshot of etcd", BackupSources.ChoosingOptions);
-        if (isBackup) return Of(await line.Screen.WithSpinnerAsync("reading the backup's indexes", _ => Task.FromResult(BackupSources.Choose(line, name))));
+        if (BackupSources.IsBackup(name))
+        {
+            GlobalOptions.Refuse(line, "a restore from a backup", s_noHash);
+            return Of(name, () => BackupSources.Choose(line, name));
+        }
+
+        GlobalOptions.Refuse(line, "a restore from a snapshot of etcd", BackupSources.ChoosingOptions.Where(_ => File.Exists(name)));
         return await OpenEtcdAsync(line, name, line.GetValue(s_noHash), CancellationToken.None);
     }
 
     /// <param name="name">Where the source is on this host; null: where it was.</param>
     public static async Task<OpenedSource> OpenAsync(ParseResult line, SourcePin pin, string? name, CancellationToken stop)
     {
-        if (pin.Backup is { } backup) return Of(BackupSources.Open(line, backup, name));
+        if (pin.Backup is { } backup) return Of(name ?? backup.Location, () => BackupSources.Open(line, backup, name));
+
+        GlobalOptions.Refuse(line, "a restore from a snapshot of etcd", ReadingOptions);
         if (name is null && !File.Exists(pin.Etcd!.File))
             throw new CommandException(ExitCode.Usage, $"{pin.Etcd.File}: there is no such file; copy it to this host, and name it with --source");
         OpenedSource source = await OpenEtcdAsync(line, name ?? pin.Etcd!.File, mayLackHash: true, stop);
@@ -69,6 +74,7 @@ internal static class RestoreSources
     /// <summary>What a command ends with if reading a source has failed so; null for any other exception.</summary>
     public static CommandException? FailureOf(Exception exception, string name) => exception switch
     {
+        BackupException backup => new(backup.IsBadRequest ? ExitCode.Usage : ExitCode.Error, backup.Message),
         EtcdSnapshotException or MultiRaft.Wire.MalformedException => new(ExitCode.Error, $"{name}: {exception.Message}"),
         OperationCanceledException => new(ExitCode.Error, "stopped; nothing was left behind"),
         UnauthorizedAccessException => new(ExitCode.Error, exception.Message),
@@ -80,18 +86,26 @@ internal static class RestoreSources
     {
         string path = Path.Combine(directory, Path.GetRandomFileName());
         FileOptions options = OperatingSystem.IsWindows() ? FileOptions.DeleteOnClose : FileOptions.None;
-        FileStreamOptions how = new() { Mode = FileMode.CreateNew, Access = FileAccess.ReadWrite, Share = FileShare.None, BufferSize = 0, Options = options };
-        if (!OperatingSystem.IsWindows()) how.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-        FileStream file = new(path, how);
+        FileStream file = new(path, FileMode.CreateNew, FileAccess.ReadWrite, FileShare.None, bufferSize: 0, options);
         if (!OperatingSystem.IsWindows()) File.Delete(path);
         return file;
     }
 
-    private static OpenedSource Of(OpenedBackup backup)
+    private static OpenedSource Of(string name, Func<OpenedBackup> open)
     {
-        BackupPin pin = backup.Pin;
-        string description = $"a backup at {RestorePoint.Show(pin.Point)}, {pin.Keys} versions of {StatusVerb.Size(pin.Bytes)}";
-        return new(backup.Place.Shown, description, new SourcePin(Backup: pin), backup.Source, pin.Bytes, backup);
+        try
+        {
+            OpenedBackup backup = open();
+            string description = $"a backup of cluster {Contracts.NodeIdentity.FormatId(backup.Pin.Cluster)}, {RestorePoint.Show(backup.Pin.Point)}, {StatusVerb.Size(backup.Pin.Bytes)}";
+            return new(name, description, new SourcePin(Backup: backup.Pin), backup.Source, backup.Pin.Bytes, backup)
+            {
+                Shards = ((BackupRestoreSource)backup.Source).Shards,
+            };
+        }
+        catch (Exception exception) when (FailureOf(exception, name) is { } failure)
+        {
+            throw failure;
+        }
     }
 
     private static async Task<OpenedSource> OpenEtcdAsync(ParseResult line, string name, bool mayLackHash, CancellationToken stop)
@@ -102,7 +116,7 @@ internal static class RestoreSources
         {
             if (!EtcdSnapshot.IsOne(file)) throw new EtcdSnapshotException(file.Length == 0 ? "the file is empty" : "neither a backup nor a snapshot of etcd");
             EtcdSnapshot snapshot = await ShareProgress.RunAsync(line.Screen, "checking the snapshot", onDone => new EtcdSnapshot(file, mayLackHash, onDone), stop);
-            string description = $"a snapshot of etcd at revision {snapshot.Revision}, {snapshot.Versions} versions of {StatusVerb.Size(snapshot.Bytes)}";
+            string description = $"a snapshot of etcd at revision {snapshot.Revision}, {snapshot.Versions} {(snapshot.Versions == 1 ? "version" : "versions")} of {StatusVerb.Size(snapshot.Bytes)}";
             return new(name, description, new SourcePin(new EtcdPin(Path.GetFullPath(name), snapshot.Digest)), snapshot, snapshot.Bytes, file);
         }
         catch (Exception exception)

@@ -10,7 +10,7 @@ namespace RaftKv.Node.Etcd;
 /// <summary>All calls of etcd's API that this node answers: the one table for gRPC and for the JSON gateway.</summary>
 internal sealed class EtcdMethods(
     Limits limits, KvCalls kv, ClusterCalls cluster, MaintenanceCalls maintenance, AuthCalls auth,
-    EtcdStream<IAsyncEnumerable<WatchRequest>> watch, LeaseCalls leases, LockCalls locks, Front front) : IServiceMethodProvider<EtcdMethods>
+    EtcdStream<IAsyncEnumerable<WatchRequest>> watch, LeaseCalls leases, LockCalls locks, SnapshotCall snapshot, Front front) : IServiceMethodProvider<EtcdMethods>
 {
     private const string Package = "etcdserverpb.";
     private const string Kv = Package + "KV";
@@ -52,7 +52,7 @@ internal sealed class EtcdMethods(
         new EtcdMethod<DefragmentRequest, DefragmentResponse>(Maintenance, "Defragment", "/v3/maintenance/defragment", maintenance.DefragmentAsync),
         new EtcdMethod<HashRequest, HashResponse>(Maintenance, "Hash", "/v3/maintenance/hash", maintenance.HashAsync),
         new EtcdMethod<HashKVRequest, HashKVResponse>(Maintenance, "HashKV", "/v3/maintenance/hashkv", maintenance.HashKvAsync),
-        new EtcdMethod<SnapshotRequest, SnapshotResponse>(Maintenance, "Snapshot", "/v3/maintenance/snapshot", maintenance.SnapshotAsync),
+        new EtcdStreamMethod<SnapshotRequest, SnapshotResponse>(Maintenance, "Snapshot", "/v3/maintenance/snapshot", snapshot.RunAsync),
         new EtcdMethod<MoveLeaderRequest, MoveLeaderResponse>(Maintenance, "MoveLeader", "/v3/maintenance/transfer-leadership", maintenance.MoveLeaderAsync),
         new EtcdMethod<DowngradeRequest, DowngradeResponse>(Maintenance, "Downgrade", "/v3/maintenance/downgrade", maintenance.DowngradeAsync),
         new EtcdMethod<AuthStatusRequest, AuthStatusResponse>(Auth, "AuthStatus", "/v3/auth/status", auth.StatusAsync),

@@ -72,10 +72,6 @@ internal sealed class MaintenanceCalls(EtcdHeaders headers, NodeView view, Maint
             ? new MoveLeaderResponse { Header = headers.Of() }
             : throw new RpcException(EtcdError.BadTransferee);
 
-    /// <summary>A stream in etcd. Its refusal looks the same as that of a call with one answer, which the JSON gateway can give too.</summary>
-    public Task<SnapshotResponse> SnapshotAsync(SnapshotRequest request, EtcdCall call) =>
-        throw Unimplemented(call, AccessAction.BackUp, "a snapshot would be a file of etcd's own storage engine. `shardctl export` copies all keys");
-
     public Task<DowngradeResponse> DowngradeAsync(DowngradeRequest request, EtcdCall call) =>
         throw Unimplemented(call, AccessAction.Operate, "see the manual's page on upgrades for how to go back to an older release");
 

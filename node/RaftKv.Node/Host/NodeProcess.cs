@@ -166,7 +166,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         KvCalls etcdKv = new(keys, transactions, lists, leases, headers, limits);
         EtcdMethods methods = new(
             limits, etcdKv, new(headers, view, administration, access), new(headers, view, maintenance, administration, access),
-            new(headers, _security.Users, _security.Logins), WatchCall.Of(headers, watches), new(headers, leases, renewals), new(headers, _locks, etcdKv), front);
+            new(headers, _security.Users, _security.Logins), WatchCall.Of(headers, watches), new(headers, leases, renewals), new(headers, _locks, etcdKv),
+            new(headers, new(backups, access, shards, directory.Path, limits), access, TimeSpan.FromMicroseconds(options.ScaledMicros(SnapshotCall.PatienceMillis))), front);
         GrpcApi grpc = new(methods, new HealthCalls(view, limits, stopping), access);
         _api = new HttpApi(
             kv: new(keys, bodies, answers, limits), batch: new(keys, bodies, limits), txn: new(transactions, bodies, answers, limits),

@@ -75,7 +75,6 @@ public sealed class JsonGatewayTests
         foreach (string body in (string[])["{", "{} 7", """{"create_request":{"key":"!"}}"""])
             await ExpectRefusalAsync(ours, "watch", body, 400, "code=3");
         foreach (string body in s_malformed) await ExpectRefusalAsync(ours, "kv/range", body, 400, "code=3");
-        await ExpectRefusalAsync(ours, "maintenance/snapshot", "{}", 501, "shardctl export");
         foreach (string change in (string[])["add", "update", "promote"]) await ExpectRefusalAsync(ours, $"cluster/member/{change}", "{}", 400, "code=9");
         await ExpectRefusalAsync(ours, "cluster/member/remove", "{}", 404, "code=5");
     }

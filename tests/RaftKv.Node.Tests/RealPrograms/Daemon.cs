@@ -51,5 +51,5 @@ internal sealed class Daemon : IAsyncDisposable
         _process.Dispose();
     }
 
-    private static bool IsPassedOn(string variable) => variable == "PATH" || variable.StartsWith("DOTNET_", StringComparison.Ordinal);
+    public static bool IsPassedOn(string variable) => variable == "PATH" || variable.StartsWith("DOTNET_", StringComparison.Ordinal);
 }

@@ -16,6 +16,9 @@ internal sealed class KubeadmFiles(string directory)
 
     public string[] ApiServerOptions => [$"--etcd-cafile={Authority}", $"--etcd-certfile={Client}.crt", $"--etcd-keyfile={Client}.key"];
 
+    /// <summary>For etcdctl and <c>shardctl etcd</c>.</summary>
+    public string[] ToolOptions => [$"--cacert={Authority}", $"--cert={Client}.crt", $"--key={Client}.key"];
+
     private string Authority => $"{directory}/etcd/ca.crt";
 
     private string Client => $"{directory}/apiserver-etcd-client";

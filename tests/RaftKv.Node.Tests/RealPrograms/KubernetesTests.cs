@@ -33,7 +33,7 @@ public sealed class KubernetesTests : RealProgramTest
         string apiServer = Scenario.CondaProgram("kube-apiserver", "kubernetes-server");
         string controllerManager = Scenario.CondaProgram("kube-controller-manager", "kubernetes-server");
         var (store, tls) = await StartStoreAsync(onCompactKey: Permission.Types.Type.Readwrite);
-        using HttpClient api = StartApiServer(apiServer, store, tls, compactEvery: "10s");
+        using HttpClient api = StartApiServer(apiServer, store.Urls, tls, compactEvery: "10s");
         await Scenario.UntilAsync("the API server is ready", () => api.IsOkAsync("GET /readyz"));
         StartControllerManager(controllerManager);
         await Scenario.UntilAsync("the default namespace is there", () => api.IsOkAsync("GET /api/v1/namespaces/default"));
@@ -74,7 +74,7 @@ public sealed class KubernetesTests : RealProgramTest
     {
         string apiServer = Scenario.CondaProgram("kube-apiserver", "kubernetes-server");
         var (store, tls) = await StartStoreAsync(onCompactKey: Permission.Types.Type.Read);
-        using HttpClient api = StartApiServer(apiServer, store, tls, compactEvery: "0");
+        using HttpClient api = StartApiServer(apiServer, store.Urls, tls, compactEvery: "0");
         await Scenario.UntilAsync("the API server is ready", () => api.IsOkAsync("GET /readyz"));
         await Scenario.UntilAsync("the default namespace is there", () => api.IsOkAsync("GET /api/v1/namespaces/default"));
         JsonNode counter = await api.JsonAsync($"POST {ConfigMaps}", """{"metadata":{"name":"counter"},"data":{"n":"0"}}""");
@@ -89,6 +89,39 @@ public sealed class KubernetesTests : RealProgramTest
         Assert.NotEmpty(before);
         Assert.Subset((await CacheFillsAsync(api)).ToHashSet(), before.ToHashSet());
         Assert.Empty(_apiServer!.LinesWith(Denied));
+    }
+
+    [Fact(Explicit = true)]
+    public async Task The_API_server_moves_from_etcd_without_a_new_list_and_back_with_one()
+    {
+        string apiServer = Scenario.CondaProgram("kube-apiserver", "kubernetes-server");
+        KubeadmFiles tls = await KubeadmFiles.MakeAsync(Scenario);
+        MovingStore store = new(Scenario, tls);
+        await store.StartEtcdAsync();
+        using HttpClient api = StartApiServer(apiServer, [store.Url], tls, compactEvery: "0");
+        await Scenario.UntilAsync("the API server is ready", () => api.IsOkAsync("GET /readyz"));
+        await Scenario.UntilAsync("the default namespace is there", () => api.IsOkAsync("GET /api/v1/namespaces/default"));
+        JsonNode counter = await api.JsonAsync($"POST {ConfigMaps}", """{"metadata":{"name":"counter"},"data":{"n":"0"}}""");
+        Task<List<int>> watched = WatchAsync(api, (string)counter["metadata"]!["resourceVersion"]!);
+        await CountToAsync(api, LastCount / 2);
+        string[] before = await CacheFillsAsync(api);
+
+        await store.MoveToRaftKvAsync();
+        await CountToAsync(api, LastCount);
+        await Scenario.UntilAsync("the watch has come to the last count", () => Task.FromResult(watched.IsCompleted));
+        Assert.Equal(Enumerable.Range(1, LastCount), await watched);
+        await Scenario.UntilAsync("every cache watches RaftKv", async () => await store.WatchersAsync() >= before.Length);
+        await api.JsonAsync($"GET {Pods}");
+        Assert.NotEmpty(before);
+        Assert.Subset((await CacheFillsAsync(api)).ToHashSet(), before.ToHashSet());
+
+        // The snapshot has no history, so the caches that have seen no event lately must list again.
+        await store.MoveToEtcdAsync();
+        await CountToAsync(api, LastCount + 1);
+        await Scenario.UntilAsync("caches have listed again", async () => before.Except(await CacheFillsAsync(api)).Any());
+        await Scenario.UntilAsync("the cache has the count that etcd has taken", async () =>
+            (await api.JsonAsync($"GET {ConfigMaps}?fieldSelector=metadata.name%3Dcounter&resourceVersion=0"))["items"] is JsonArray and [{ } cached]
+            && CountOf(cached) == LastCount + 1 && (string?)cached["metadata"]!["uid"] == (string?)counter["metadata"]!["uid"]);
     }
 
     /// <param name="onCompactKey">API servers agree on compactions through this key, and follow it also if they do not compact.</param>
@@ -153,7 +186,7 @@ public sealed class KubernetesTests : RealProgramTest
 
     private static int CountOf(JsonNode counter) => int.Parse((string)counter["data"]!["n"]!);
 
-    private HttpClient StartApiServer(string program, Store store, KubeadmFiles tls, string compactEvery)
+    private HttpClient StartApiServer(string program, string[] storeUrls, KubeadmFiles tls, string compactEvery)
     {
         using RSA key = RSA.Create(2048);
         CertificateRequest request = new("CN=kubernetes", key, HashAlgorithmName.SHA256, RSASignaturePadding.Pkcs1);
@@ -164,7 +197,7 @@ public sealed class KubernetesTests : RealProgramTest
         string keyFile = Scenario.Write("server.key", key.ExportRSAPrivateKeyPem());
         _apiServer = Scenario.Start("kube-apiserver",
         [
-            program, $"--etcd-servers={string.Join(',', store.Urls)}", $"--etcd-compaction-interval={compactEvery}", .. tls.ApiServerOptions,
+            program, $"--etcd-servers={string.Join(',', storeUrls)}", $"--etcd-compaction-interval={compactEvery}", .. tls.ApiServerOptions,
             "--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", $"--secure-port={_port}",
             $"--tls-cert-file={Scenario.Write("server.crt", certificate.ExportCertificatePem())}", $"--tls-private-key-file={keyFile}",
             $"--token-auth-file={Scenario.Write("tokens.csv", $"{_token},admin,1,system:masters")}", "--authorization-mode=RBAC",

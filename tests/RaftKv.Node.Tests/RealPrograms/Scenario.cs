@@ -38,6 +38,18 @@ internal sealed class Scenario : IAsyncDisposable
         return _daemons[^1];
     }
 
+    /// <summary>Runs a command that must succeed, and returns its standard output. It gets no variable that names a store.</summary>
+    public async Task<string> RunAsync(params string[] command)
+    {
+        ProcessStartInfo start = new(command[0], command[1..]) { WorkingDirectory = DirectoryPath, RedirectStandardOutput = true, RedirectStandardError = true };
+        foreach (string variable in start.Environment.Keys.Where(key => !Daemon.IsPassedOn(key)).ToArray()) start.Environment.Remove(variable);
+        using Process process = Process.Start(start)!;
+        string[] printed = await Task.WhenAll(process.StandardOutput.ReadToEndAsync(), process.StandardError.ReadToEndAsync()).WaitAsync(s_patience);
+        await process.WaitForExitAsync();
+        Assert.True(process.ExitCode == 0, $"{string.Join(' ', command)}: {printed[1]}");
+        return printed[0];
+    }
+
     /// <summary>
     /// One step of a scenario: asks until the condition holds. A call that fails counts as not yet. The test fails as soon as a program has
     /// ended that was not killed.

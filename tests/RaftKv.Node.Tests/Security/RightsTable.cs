@@ -47,7 +47,7 @@ internal static class RightsTable
     /// <summary>Only the names are read, so the classes that answer are blank.</summary>
     public static IReadOnlyList<EtcdMethod> EtcdMethods { get; } = new EtcdMethods(
         Limits.Default, Blank<KvCalls>(), Blank<ClusterCalls>(), Blank<MaintenanceCalls>(), Blank<AuthCalls>(), null!, Blank<LeaseCalls>(),
-        Blank<LockCalls>(), null!).All;
+        Blank<LockCalls>(), Blank<SnapshotCall>(), null!).All;
 
     public static RightsRow[] Rows { get; } =
     [
@@ -183,7 +183,7 @@ internal static class RightsTable
         new(Need.Operator, "MoveLeader", $"{{'targetID':'{NodeIdentity.IdOf("n1")}'}}"),
         new(Need.Operator, "Downgrade", "{}") { Status = 501 },
 
-        new(Need.Backup, "Snapshot", "{}") { Status = 501 },
+        new(Need.Backup, "Snapshot", "{}"),
 
         new(Need.Backup, "POST /v1/admin/backup", "no question") { Status = 400 },
         new(Need.Root, "GET /v1/admin/top/keys"),

@@ -1,0 +1,51 @@
+using Google.Protobuf;
+using Grpc.Core;
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Services;
+using RaftKv.Node.Web;
+
+namespace RaftKv.Node.Etcd;
+
+/// <summary>The Maintenance service's Snapshot: a stream of the pieces of a file that etcd restores.</summary>
+/// <param name="patience">For each piece. A client that stalls would otherwise keep the disk space, and all others from a snapshot.</param>
+internal sealed class SnapshotCall(EtcdHeaders headers, EtcdSnapshots snapshots, Access access, TimeSpan patience)
+{
+    public const int PatienceMillis = 30_000;
+
+    public async Task RunAsync(SnapshotRequest request, EtcdAnswers answers, EtcdCall call)
+    {
+        using CancellationTokenSource end = call.UntilGoneOrStopping();
+        Caller caller = call.Untimed with { Gone = end.Token };
+        try
+        {
+            await snapshots.RunAsync(caller, (file, revision) => SendAsync(file, headers.OfCluster(0, revision), answers, call, caller));
+        }
+        catch (ApiException refusal) when (refusal.Error == ErrorCode.OutOfSpace || refusal.Error == ErrorCode.Overloaded)
+        {
+            // etcd's texts for these would not say what to do.
+            throw new RpcException(new Status(StatusCode.ResourceExhausted, refusal.Message));
+        }
+    }
+
+    private async Task SendAsync(Stream file, ResponseHeader header, EtcdAnswers answers, EtcdCall call, Caller caller)
+    {
+        byte[] piece = new byte[ClientFlow.PieceBytes];
+        using CancellationTokenSource stalled = new();
+        using CancellationTokenRegistration abort = stalled.Token.Register(call.Http.Abort);
+        await answers.StartAsync();
+        for (int read; (read = await file.ReadAsync(piece, caller.Gone)) > 0;)
+        {
+            access.Demand(caller, AccessAction.BackUp);
+            answers.Write(new SnapshotResponse
+            {
+                Header = header,
+                RemainingBytes = (ulong)(file.Length - file.Position),
+                Blob = UnsafeByteOperations.UnsafeWrap(piece.AsMemory(0, read)),
+            });
+            stalled.CancelAfter(patience);
+            await answers.FlushAsync(caller.Gone);
+        }
+    }
+}

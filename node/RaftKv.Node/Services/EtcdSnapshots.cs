@@ -1,0 +1,113 @@
+using RaftKv.Backup;
+using RaftKv.Backup.Etcd;
+using RaftKv.Contracts;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Storage;
+
+namespace RaftKv.Node.Services;
+
+/// <summary>Makes snapshots in etcd's format, one at a time: it takes a base, and writes it to a spool file. Any thread.</summary>
+/// <param name="directory">Where the spool lies.</param>
+internal sealed class EtcdSnapshots(Backups backups, Access access, ShardResolver shards, string directory, Limits limits)
+{
+    /// <summary>The largest database that etcd recommends.</summary>
+    public const long MaxBytes = 8 * Limits.Gibi;
+
+    /// <summary>The keys are on the disk sorted by key, sorted by revision, and as the snapshot.</summary>
+    private const int Copies = 3;
+
+    private const string Advice = "use 'shardctl backup save', and 'shardctl backup to-etcd' on its file";
+
+    /// <summary>A client that has just left may not have been noticed yet.</summary>
+    private static readonly TimeSpan s_turnPatience = TimeSpan.FromSeconds(1);
+
+    private readonly Lock _lock = new();
+    private Task _running = Task.CompletedTask;
+
+    /// <summary>Null if a snapshot of so many bytes may be made, with this much space above the disk's floor.</summary>
+    public static ApiException? RefusalOf(long bytes, long spaceBytes) =>
+        bytes > MaxBytes ? new(ErrorCode.OutOfSpace, $"the snapshot would have more than {MaxBytes} bytes, which is the limit; {Advice}")
+        : spaceBytes <= Copies * bytes
+            ? new(ErrorCode.OutOfSpace, $"the snapshot needs {Copies * bytes} bytes of this node's disk, which can spare {Math.Max(0, spaceBytes)}; {Advice}")
+            : null;
+
+    /// <summary>Throws <see cref="ApiException"/>. When it ends, the disk space and the turn are free again.</summary>
+    /// <param name="send">Gets the file at its beginning, and the snapshot's revision.</param>
+    public async Task RunAsync(Caller caller, Func<Stream, ulong, Task> send)
+    {
+        access.Demand(caller, AccessAction.BackUp);
+        shards.Resolve(hash: null, static count => $"a snapshot needs one shard, or revisions=cluster. This cluster has {count}, each with revisions of its own; {Advice}");
+        TaskCompletionSource turn = await TakeTurnAsync();
+        try
+        {
+            using Spool spool = new(directory);
+            var (file, revision) = await MakeAsync(caller, spool);
+            await send(file, revision);
+        }
+        finally
+        {
+            turn.SetResult();
+        }
+    }
+
+    private async Task<TaskCompletionSource> TakeTurnAsync()
+    {
+        await _running.WaitAsync(s_turnPatience).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        TaskCompletionSource turn = new(TaskCreationOptions.RunContinuationsAsynchronously);
+        lock (_lock)
+        {
+            if (!_running.IsCompleted) throw new ApiException(ErrorCode.Overloaded, "this node is making another snapshot; try again later, or ask another node");
+            _running = turn.Task;
+        }
+
+        return turn;
+    }
+
+    private async Task<(Stream File, ulong Revision)> MakeAsync(Caller caller, Spool spool)
+    {
+        IBackupSource source = backups.SourceFor(caller);
+        for (int attempt = 1; ; attempt++)
+        {
+            try
+            {
+                Expect((long)(await source.AskAsync(new BackupQuestion(BackupTopic.Size, 0))).Number, spool);
+                return await AttemptAsync(source, spool, caller.Gone);
+            }
+            catch (BackupRefusedException refused)
+            {
+                if (!refused.IsHistoryLost || attempt == BaseTaking.MaxAttempts) throw new ApiException(refused.Error, refused.Message);
+            }
+            catch (Exception failure) when (failure is IOException or UnauthorizedAccessException)
+            {
+                throw new ApiException(ErrorCode.OutOfSpace, $"the snapshot cannot be written to this node's disk: {failure.Message}; {Advice}");
+            }
+        }
+    }
+
+    private async Task<(Stream File, ulong Revision)> AttemptAsync(IBackupSource source, Spool spool, CancellationToken gone)
+    {
+        using KeySorter keys = new(spool.NewFile);
+        SortingSink sink = new(keys);
+        long scanned = 0;
+        TimeMark end = await new BaseTaking(source, new TakingOptions(TimeProvider.System.GetUtcNow)).RunAsync(sink, bytes =>
+        {
+            Expect(scanned += bytes, spool);
+            return Task.CompletedTask;
+        });
+
+        Stream file = spool.NewFile();
+        EtcdSnapshotWriter writer = new(file, spool.NewFile, _ => gone.ThrowIfCancellationRequested());
+        await Task.Factory.StartNew(
+            () => writer.Write(keys, end.Position.Highest, sink.Notes.Leases, sink.Notes.Cluster!.Access), gone, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+        if (RefusalOf(file.Length, long.MaxValue) is { } tooLarge) throw tooLarge;
+        file.Position = 0;
+        return (file, end.Position.Highest);
+    }
+
+    /// <summary>The spool must not take the disk below the floor at which the node refuses puts.</summary>
+    private void Expect(long bytes, Spool spool)
+    {
+        DriveInfo disk = new(directory);
+        if (RefusalOf(bytes, spool.Bytes + disk.AvailableFreeSpace - limits.FreeDiskFloorBytes(disk.TotalSize)) is { } refusal) throw refusal;
+    }
+}

@@ -1,0 +1,72 @@
+using System.CommandLine;
+using System.Diagnostics;
+using RaftKv.Backup.Etcd;
+using RaftKv.CommandLine.Native;
+
+namespace RaftKv.Shardctl.Restore;
+
+/// <summary><c>shardctl backup to-etcd SOURCE FILE</c>: writes a point of a backup as a snapshot that etcd restores.</summary>
+internal static class ToEtcdVerb
+{
+    /// <summary>The keys are on the disk sorted by key, sorted by revision, and as the snapshot.</summary>
+    private const int Copies = 3;
+
+    public static Command Create()
+    {
+        Argument<string> source = RestoreSources.NewArgument(), file = new Argument<string>("FILE") { Description = "The snapshot to write." }.AsPath();
+        Command command = new("to-etcd", "Write a backup as a snapshot that etcd restores.") { source, file, GlobalOptions.Output };
+        foreach (Option option in RestoreSources.ChoosingOptions) command.Options.Add(option);
+        command.SetAction((line, _) => RunAsync(line, line.GetValue(source)!, line.GetValue(file)!));
+        return command;
+    }
+
+    private static async Task<int> RunAsync(ParseResult line, string sourceName, string name)
+    {
+        bool isJson = GlobalOptions.IsJson(line);
+        string path = Path.GetFullPath(name), folder = Path.GetDirectoryName(path) ?? path;
+        if (Path.Exists(path)) throw new CommandException(ExitCode.Usage, $"{name} exists already; name a new file");
+        if (!Directory.Exists(folder)) throw new CommandException(ExitCode.Usage, $"{name}: there is no folder {folder}");
+
+        Stopwatch clock = Stopwatch.StartNew();
+        using OpenedSource source = await RestoreSources.ChooseAsync(line, sourceName);
+        if (source.Oversized.Any(static key => key.KeyBytes > Contracts.Limits.Default.MaxKeyBytes || key.ValueBytes > Contracts.Limits.MaxValueBytesCeiling))
+            throw new CommandException(ExitCode.Precondition, $"{sourceName} has keys beyond the limits; 'shardctl restore plan' lists them");
+        if (source.CountsByShard) line.Screen.Error.WriteLine("warning: the shards counted their own revisions, so equal revisions of two keys are unrelated");
+        RestoreDirectory.DemandFreeSpace(folder, Copies * source.Bytes);
+
+        long keys = await WriteAsync(line.Screen, source, path, folder);
+        EtcdFileOutput output = new(path, source.Data.Revision, keys, new FileInfo(path).Length, Math.Round(clock.Elapsed.TotalSeconds, 3));
+        line.Screen.Line(isJson
+            ? OutputJson.Write(output, RestoreJson.Readable.EtcdFileOutput)
+            : $"wrote {keys} {(keys == 1 ? "key" : "keys")} at revision {output.Revision} to {name} ({StatusVerb.Size(output.Bytes)})");
+        return ExitCode.Ok;
+    }
+
+    /// <summary>FILE.partial becomes FILE when it is complete and on the disk. Only its owner may read it, because it has the passwords' hashes.</summary>
+    private static async Task<long> WriteAsync(Screen screen, OpenedSource source, string path, string folder)
+    {
+        string partial = path + ".partial";
+        using StopSignals signals = new();
+        bool isOurs = false;
+        try
+        {
+            await using FileStream file = new(partial, FileMode.Create, FileAccess.ReadWrite, FileShare.None, bufferSize: 256 * Contracts.Limits.Kibi);
+            isOurs = true;
+            RestoreDirectory.KeepToOwner(partial);
+            long keys = await ShareProgress.RunAsync(
+                screen, "writing the snapshot",
+                onDone => new EtcdSnapshotWriter(file, () => RestoreSources.NewScratch(folder), onDone) { ExpectedBytes = source.Bytes }.Write(source.Data),
+                signals.Stop);
+            Durable.Sync(partial);
+            File.Move(partial, path);
+            Durable.SyncNameOf(path);
+            return keys;
+        }
+        catch (Exception exception)
+        {
+            if (isOurs) File.Delete(partial);
+            if (RestoreSources.FailureOf(exception, source.Name) is { } failure) throw failure;
+            throw;
+        }
+    }
+}

@@ -1,0 +1,71 @@
+using System.Text.Json.Nodes;
+using Grpc.Core;
+using RaftKv.Backup.Etcd;
+using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
+using RaftKv.Node.Services;
+using RaftKv.Node.Tests.Support;
+
+namespace RaftKv.Node.Tests.Etcd;
+
+/// <summary>The limits of the call Snapshot. shardctl.Tests gives its file to a real etcd.</summary>
+public sealed class EtcdSnapshotTests
+{
+    [Fact]
+    public void A_snapshot_is_refused_above_its_limit_and_without_space_for_three_copies()
+    {
+        Assert.Null(EtcdSnapshots.RefusalOf(EtcdSnapshots.MaxBytes, 25 * Limits.Gibi));
+        Assert.Matches("the limit; use 'shardctl backup", EtcdSnapshots.RefusalOf(EtcdSnapshots.MaxBytes + 1, long.MaxValue)!.Message);
+        Assert.Matches("needs 300 bytes.*can spare 299", EtcdSnapshots.RefusalOf(100, 299)!.Message);
+    }
+
+    [Theory, Trait("Stage", "long")]
+    [InlineData(1, "--min-free-disk-bytes", "1000000GiB", "can spare 0")]
+    [InlineData(2, "--revisions", "shard", "each with revisions of its own")]
+    public async Task A_refusal_names_the_other_way(int shards, string option, string value, string text)
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(1, shards, option, value);
+        using EtcdClient etcd = new(cluster.Nodes[0].Url);
+        Assert.Matches($"{text}.*shardctl backup", (await Assert.ThrowsAsync<RpcException>(() => SaveAsync(etcd))).Status.Detail);
+    }
+
+    [Fact, Trait("Stage", "long")]
+    public async Task There_is_one_at_a_time_and_a_client_that_leaves_or_stalls_frees_everything()
+    {
+        const int Keys = 48;
+        await using TestCluster cluster = await TestCluster.StartAsync(1, 2, "--time-scale-percent", "20");
+        NodeUnderTest node = cluster.Nodes[0];
+        using EtcdClient etcd = new(node.Url), other = new(node.Url);
+        for (int i = 0; i < Keys; i++) await etcd.PutAsync($"k{i}", Limits.Mebi);
+        await node.DoAsync("PUT /v1/kv/passing?ttl=3600", "x");
+
+        using (var leaving = other.Open<SnapshotRequest, SnapshotResponse>("Maintenance", "Snapshot", new()))
+        {
+            Assert.True(await leaving.ResponseStream.MoveNext());
+            Assert.True(HasSpool());
+            Assert.Contains("another snapshot", (await Assert.ThrowsAsync<RpcException>(() => SaveAsync(etcd))).Status.Detail, StringComparison.Ordinal);
+        }
+
+        await Wait.UntilAsync("the spool of a client that has left is freed", () => Task.FromResult(!HasSpool()));
+        using var stalling = other.Open<SnapshotRequest, SnapshotResponse>("Maintenance", "Snapshot", new(), TimeSpan.FromHours(1));
+        Assert.True(await stalling.ResponseStream.MoveNext());
+        await Wait.UntilAsync("the spool of a client that stalls is freed", () => Task.FromResult(!HasSpool()));
+        await Assert.ThrowsAsync<RpcException>(async () => await stalling.ResponseStream.ReadAllAsync().CountAsync());
+
+        EtcdSnapshot saved = await SaveAsync(etcd);
+        Assert.Equal(Keys + 1, saved.Versions);
+        Assert.InRange(Assert.Single(saved.Leases).TtlMillis, 3_400_000UL, 3_600_000UL);
+        string[] lines = (await node.PostAsync("/v3/maintenance/snapshot", "{}")).Text.TrimEnd().Split('\n');
+        byte[] overJson = [.. lines.SelectMany(line => Convert.FromBase64String((string)JsonNode.Parse(line)!["result"]!["blob"]!))];
+        Assert.Equal(Keys + 1, new EtcdSnapshot(new MemoryStream(overJson)).Versions);
+
+        bool HasSpool() => Directory.GetFiles($"/proc/{node.ProcessId}/fd").Any(file => new FileInfo(file).LinkTarget?.Contains("/spool", StringComparison.Ordinal) == true);
+    }
+
+    private static async Task<EtcdSnapshot> SaveAsync(EtcdClient etcd)
+    {
+        MemoryStream file = new();
+        foreach (SnapshotResponse piece in await etcd.StreamAsync<SnapshotRequest, SnapshotResponse>("Maintenance", "Snapshot", new())) piece.Blob.WriteTo(file);
+        return new EtcdSnapshot(file);
+    }
+}

@@ -1,0 +1,143 @@
+using System.Diagnostics;
+using System.Text.Json.Nodes;
+using System.Text.RegularExpressions;
+using RaftKv.Node.Tests.Support;
+
+namespace RaftKv.Shardctl.Tests.Restore;
+
+/// <summary>Data moves between a real etcd and real nodes. The etcd is the one on PATH.</summary>
+[Trait("Stage", "long")]
+public sealed partial class FromEtcdTests : IAsyncDisposable
+{
+    private readonly Workshop _shop = new();
+
+    public ValueTask DisposeAsync() => _shop.DisposeAsync();
+
+    [Theory]
+    [InlineData(1, 1)]
+    [InlineData(3, 4)]
+    public async Task A_frozen_etcd_goes_on_in_RaftKv_and_a_snapshot_of_that_goes_on_in_etcd(int nodes, int shards)
+    {
+        var (etcd, _) = await _shop.StartEtcdAsync("old");
+        string lease = await FillAsync(etcd);
+        await File.WriteAllTextAsync(_shop.PathOf("password"), "secret\n");
+        Shardctl.Complained(await Shardctl.RunAsync("etcd", "freeze", "--from", etcd), ExitCode.Denied, "give --user root");
+        Shardctl.Ended frozen = await Shardctl.RunAsync("etcd", "freeze", "--from", etcd, "--user", "root", "--password-file", _shop.PathOf("password"), "-o", "json");
+        ulong last = (ulong)JsonNode.Parse(frozen.Out)!["revision"]!;
+        Assert.Contains("corrupt", (await _shop.TryEtcdctlAsync(etcd, "put", "late", "x")).Error, StringComparison.Ordinal);
+        await _shop.EtcdctlAsync(etcd, "snapshot", "save", "etcd.db");
+
+        NodeUnderTest[] cluster = await _shop.RestoreAsync("etcd.db", [.. Enumerable.Range(0, nodes).Select(_ => FreePorts.Next())], "--continue-at", $"{last}", "--shards", $"{shards}");
+        string ours = cluster[^1].Url.Authority;
+        for (ulong revision = 3; revision <= last; revision++)
+            Assert.Equal(await _shop.KeysAsync(etcd, "--rev", $"{revision}"), await _shop.KeysAsync(ours, "--rev", $"{revision}"));
+        Assert.Contains("compacted", (await _shop.TryEtcdctlAsync(ours, "get", "a", "--rev", "2")).Error, StringComparison.Ordinal);
+        Assert.Equal(await HistoryAsync(etcd), await HistoryAsync(ours));
+        Assert.Equal(await UsersAndLeasesAsync(etcd, lease), await UsersAndLeasesAsync(ours, lease));
+        Assert.Contains("TTL(600)", await _shop.EtcdctlAsync(ours, "lease", "keep-alive", "--once", lease), StringComparison.Ordinal);
+        await _shop.EtcdctlAsync(ours, "put", "a", "new");
+        Assert.InRange(await _shop.RevisionAsync(ours), last + 1, shards == 1 ? last + 1 : last + 1_000_000);
+
+        await _shop.EtcdctlAsync(ours, "snapshot", "save", "back.db");
+        var (back, _) = await _shop.StartEtcdAsync("back", "back.db");
+        Assert.Equal(await _shop.KeysAsync(ours), await _shop.KeysAsync(back));
+        Assert.Equal(await UsersAndLeasesAsync(etcd, lease), await UsersAndLeasesAsync(back, lease));
+        foreach (string store in (string[])[ours, back])
+        {
+            await _shop.EtcdctlAsync(store, "lease", "revoke", lease);
+            Assert.Equal("", await _shop.EtcdctlAsync(store, "get", "--prefix", "leased/"));
+        }
+
+        await _shop.EtcdctlAsync(ours, "compact", "--physical", $"{last}");
+        cluster[^1].Signal(Posix.Terminate);
+        await cluster[^1].WaitForExitAsync();
+        await Workshop.VerifyAsync(cluster[^1]);
+    }
+
+    [Fact]
+    public async Task A_thaw_over_TLS_ends_the_freeze_and_leaves_other_alarms()
+    {
+        CertificateFolder folder = new(_shop.PathOf("certs"));
+        folder.AddAuthority();
+        folder.IssueNode(["e"], []);
+        folder.IssueUser("root");
+        var (etcd, _) = await _shop.StartEtcdAsync(
+            "e", null, "--cert-file", "certs/e/tls.crt", "--key-file", "certs/e/tls.key", "--trusted-ca-file", "certs/e/ca.crt", "--client-cert-auth");
+        string[] tls = ["--cacert", _shop.PathOf("certs/root/ca.crt"), "--cert", _shop.PathOf("certs/root/tls.crt"), "--key", _shop.PathOf("certs/root/tls.key")];
+        foreach (string command in (string[])["user add root --no-password", "user grant-role root root", "auth enable"])
+            await _shop.EtcdctlAsync(etcd, [.. tls, .. command.Split(' ')]);
+
+        Shardctl.Complained(await Shardctl.RunAsync("etcd", "freeze", "--from", etcd), ExitCode.CannotConnect, "give --cacert");
+        Assert.StartsWith("etcd is frozen at revision 1;", (await Shardctl.RunAsync(["etcd", "freeze", "--from", etcd, .. tls])).Out, StringComparison.Ordinal);
+        Assert.NotEqual(0, (await _shop.TryEtcdctlAsync(etcd, [.. tls, "put", "a", "1"])).ExitCode);
+        Assert.Equal("etcd takes writes again, after revision 1\n", (await Shardctl.RunAsync(["etcd", "thaw", "--from", etcd, .. tls])).Out);
+        await _shop.EtcdctlAsync(etcd, [.. tls, "put", "a", "1"]);
+
+        var (other, _) = await _shop.StartEtcdAsync("other");
+        using StringContent alarm = new("""{"action":"ACTIVATE","alarm":"CORRUPT","memberID":7}""");
+        (await Node.Tests.Support.Client.Http.PostAsync($"http://{other}/v3/maintenance/alarm", alarm)).EnsureSuccessStatusCode();
+        Shardctl.Complained(await Shardctl.RunAsync("etcd", "thaw", "--from", other), ExitCode.Precondition, "not from a freeze");
+    }
+
+    [Fact]
+    public async Task The_manual_can_be_typed_as_it_stands()
+    {
+        var (etcd, process) = await _shop.StartEtcdAsync("old");
+        await _shop.EtcdctlAsync(etcd, "put", "kept", "since etcd");
+        string commands = string.Concat(Block().Matches(DocumentExamples.Read("docs/operating/from-etcd.md")).Select(block => block.Groups[1].Value))
+            .Replace("127.0.0.1:2379", etcd, StringComparison.Ordinal).Replace("127.0.0.1:2380", $"127.0.0.1:{FreePorts.Next()}", StringComparison.Ordinal);
+        string script = $$"""
+            trap 'kill $(jobs -p)' EXIT
+            systemctl() { kill {{process.Id}}; while kill -0 {{process.Id}} 2> /dev/null; do sleep 0.1; done; }
+            {{commands}}
+            etcdctl --endpoints {{etcd}} get kept
+            """;
+
+        Shardctl.Ended ended = await Workshop.EndOfAsync(_shop.Start("bash", "-eo", "pipefail", "-c", script));
+        Assert.True(ended.ExitCode == 0, $"{ended}");
+        Assert.EndsWith("moved\nyes\nkept\nsince etcd\n", ended.Out, StringComparison.Ordinal);
+    }
+
+    /// <summary>Returns the id of its lease. It makes 11 events after its compaction.</summary>
+    private async Task<string> FillAsync(string etcd)
+    {
+        string lease = (await _shop.EtcdctlAsync(etcd, "lease", "grant", "600")).Split(' ')[1];
+        string[] commands =
+        [
+            "put a 1", "put a 2", "compact 3", "put a 3", "put gone/1 x", "put gone/2 x", "del --prefix gone/", "put gone/1 again",
+            $"put leased/1 x --lease {lease}", $"put leased/2 x --lease {lease}", $"put large {new string('x', 9000)}", "put last x", "del last",
+            "user add root:secret", "user grant-role root root", "user add app:other", "role add app",
+            "role grant-permission app read --prefix gone/", "user grant-role app app", "auth enable",
+        ];
+        foreach (string command in commands) await _shop.EtcdctlAsync(etcd, command.Split(' '));
+        _shop.User = "root:secret";
+        return lease;
+    }
+
+    /// <summary>Every event after the compaction, with the value before it. Events of one revision have no order across shards.</summary>
+    private async Task<string[]> HistoryAsync(string address)
+    {
+        Process watch = _shop.Start("etcdctl", "--endpoints", address, "--user", _shop.User!, "watch", "", "--prefix", "--rev", "4", "--prev-kv", "-w", "json");
+        List<string> events = [];
+        while (events.Count < 11)
+        {
+            string line = (await watch.StandardOutput.ReadLineAsync().WaitAsync(Wait.Limit))!;
+            events.AddRange(JsonNode.Parse(line)!["Events"]!.AsArray().Select(one => one!.ToJsonString()));
+        }
+
+        watch.Kill();
+        return [.. events.Order(StringComparer.Ordinal)];
+    }
+
+    private async Task<string[]> UsersAndLeasesAsync(string address, string lease) =>
+    [
+        await _shop.EtcdctlAsync(address, "user", "list"), await _shop.EtcdctlAsync(address, "user", "get", "app", "--detail"),
+        await _shop.EtcdctlAsync(address, "lease", "list"), (await _shop.EtcdctlAsync(address, "lease", "timetolive", lease)).Split(',')[0],
+        await _shop.EtcdctlAsync(address, "--user", "app:other", "get", "gone/1"),
+        $"{(await _shop.TryEtcdctlAsync(address, "--user", "app:other", "get", "a")).ExitCode}",
+        $"{(await _shop.TryEtcdctlAsync(address, "--user", "app:wrong", "get", "gone/1")).ExitCode}",
+    ];
+
+    [GeneratedRegex("^ *```sh\n(.*?)^ *```$", RegexOptions.Multiline | RegexOptions.Singleline)]
+    private static partial Regex Block();
+}
