@@ -45,8 +45,6 @@ public sealed class AccessRules(AccessState state)
     private const long MinAgeMillis = 1_000, MaxAgeMillis = 365 * 86_400_000L;
     private const long MaxLimit = 1_000_000_000_000;
 
-    public bool LacksKey => Settings is { IsEnabled: true, TokenKey.IsEmpty: true };
-
     private AccessSettings Settings => state.Settings;
 
     public UserRecord User(string name) => state.Users.GetValueOrDefault(name)

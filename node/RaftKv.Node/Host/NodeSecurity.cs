@@ -24,8 +24,8 @@ internal sealed class NodeSecurity : IAsyncDisposable
         (AccessClient cluster, Audit audit) = (new(agent, worker), new(auditLog));
         IssuerKeys issuerKeys = new(TimeSpan.FromMicroseconds(options.ScaledMicros(IssuerPauseMillis)));
         Access = new Access(agent.Copy, options.Allowed.HasFlag(Insecure.Anonymous), audit);
+        Logins = new Logins(Access, _passwords, new Tokens(TimeSpan.FromSeconds(options.TokenSeconds), issuerKeys), audit);
         Users = new Users(cluster, controller, peerPorts, Access, _passwords, tls, audit);
-        Logins = new Logins(Access, Users, _passwords, new Tokens(TimeSpan.FromSeconds(options.TokenSeconds), issuerKeys), audit);
         _keeper = new CopyKeeper<AccessState>("The copy of users and roles", Install, Save, logger);
         Install(cluster.State);
         alarms.Add(() => [.. Users.Look(), .. _passwords.Look(cluster.State), .. issuerKeys.Look(cluster.State.Settings.Oidc?.Issuer), .. auditLog?.Look() ?? []]);

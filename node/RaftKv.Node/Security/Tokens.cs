@@ -34,7 +34,6 @@ internal sealed class Tokens(TimeSpan life, IssuerKeys issuerKeys)
         JsonWebToken jwt = Parse(token) ?? throw Bad("the token is no JWT");
         if (jwt.Alg == SecurityAlgorithms.HmacSha256)
         {
-            if (settings.TokenKey.IsEmpty) throw Bad("the token is not signed by the cluster's current key");
             await ValidateAsync(jwt, [new SymmetricSecurityKey(settings.TokenKey.ToByteArray())], "the cluster's current key");
             ulong id = ulong.TryParse(jwt.Subject, CultureInfo.InvariantCulture, out ulong number) ? number : 0;
             return new Credential(jwt.Subject == Recovery ? CredentialKind.Recovery : CredentialKind.Token)

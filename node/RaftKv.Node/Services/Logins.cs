@@ -8,7 +8,7 @@ using RaftKv.Node.Security;
 namespace RaftKv.Node.Services;
 
 /// <summary>Verifies passwords and tokens, and makes tokens. It writes nothing, so it needs no leader. Throws <see cref="ApiException"/>.</summary>
-internal sealed class Logins(Access access, Users users, Passwords passwords, Tokens tokens, Audit audit)
+internal sealed class Logins(Access access, Passwords passwords, Tokens tokens, Audit audit)
 {
     private const string Basic = "Basic ", Bearer = "Bearer ";
 
@@ -18,7 +18,7 @@ internal sealed class Logins(Access access, Users users, Passwords passwords, To
     public async Task<string> LoginAsync(Caller caller, string name, string password)
     {
         await access.AwaitCurrentAsync(caller.Gone);
-        AccessState state = new AccessRules(access.State).LacksKey ? await users.MakeFirstKeyAsync(caller.Deadline) : access.State;
+        AccessState state = access.State;
         if (!state.Settings.IsEnabled) throw new ApiException(ErrorCode.ChangeRefused, "authentication is off") { Refusal = AccessRefusal.NotEnabled };
         if (caller.Identity.Origin?.Certificate?.Refusal is { } refusal) throw new ApiException(ErrorCode.Unauthenticated, refusal);
         return tokens.Make(await UserOfAsync(caller.Identity, state, name, password, caller.Gone), state.Settings.TokenKey);

@@ -105,17 +105,6 @@ internal sealed class Users(
     public Task<AccessChanged> RotateKeyAsync(Caller caller) =>
         ChangeAsync(caller, "rotate the key of the tokens", rules => rules.RotateKey(Tokens.NewKey(), tls.AllowsPlainPeers));
 
-    /// <summary>A restored cluster has users, and no key for their tokens yet. Returns a state that has one, unless authentication is off.</summary>
-    public async Task<AccessState> MakeFirstKeyAsync(long deadline)
-    {
-        AccessState state = await CommitAsync(Caller.OfNode(deadline), Decide, deadline);
-        await cluster.SpreadAsync(state.Number, deadline);
-        return state;
-
-        AccessChange? Decide(AccessRules rules) =>
-            rules.LacksKey ? rules.RotateKey(Tokens.NewKey(), tls.AllowsPlainPeers) : null;
-    }
-
     public Task<AccessChanged> SetMaxAgeAsync(Caller caller, long millis) =>
         ChangeAsync(caller, $"set the greatest age of rights to {millis} ms", rules => rules.SetMaxAge(millis));
 
