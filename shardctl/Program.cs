@@ -9,6 +9,7 @@ using RaftKv.Shardctl.Cluster;
 using RaftKv.Shardctl.Coordination;
 using RaftKv.Shardctl.JsonLines;
 using RaftKv.Shardctl.Offline;
+using RaftKv.Shardctl.Recovery;
 using RaftKv.Shardctl.Restore;
 using RaftKv.Shardctl.Security;
 
@@ -104,6 +105,7 @@ internal static class Program
         root.Subcommands.Add(ConfigVerb.Create());
         root.Subcommands.Add(OperationVerb.Create());
         root.Subcommands.Add(BackupVerb.Create());
+        root.Subcommands.Add(RecoverVerb.Create());
         root.Subcommands.Add(CertVerb.Create());
         root.Subcommands.Add(UserVerb.Create());
         root.Subcommands.Add(RoleVerb.Create());

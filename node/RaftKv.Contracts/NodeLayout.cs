@@ -14,6 +14,8 @@ namespace RaftKv.Contracts;
 /// DIR/restoring   there while a restore fills the directory, and after one that was cut off; no node starts on it
 /// DIR/denied      why this disk may not start again: a peer knows its name by another disk
 /// DIR/listened-at HOST:PORT: the node's entry in the list of members, when that last was the address it listened on
+/// DIR/recovery    how far the node has come in a recovery: see RecoveryNote. Only the owner may read it
+/// DIR/recovering/ the stores that a recovery has prepared, laid out as DIR/shards/
 /// DIR/log/        the raft log's segments
 /// DIR/shards/     &lt;id&gt;/&lt;generation&gt;/, a store each
 /// DIR/quarantine/ the last few stores that differed from the other replicas of their shards
@@ -42,6 +44,10 @@ public sealed class NodeLayout(string directory)
     public string Denied => System.IO.Path.Combine(directory, "denied");
 
     public string ListenedAt => System.IO.Path.Combine(directory, "listened-at");
+
+    public string Recovery => System.IO.Path.Combine(directory, "recovery");
+
+    public string Recovering => System.IO.Path.Combine(directory, "recovering");
 
     public string Log => System.IO.Path.Combine(directory, "log");
 

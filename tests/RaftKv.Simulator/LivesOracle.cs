@@ -38,7 +38,7 @@ internal sealed class LivesOracle(World world, SimNode node)
     public void OnBatch(bool hasLives, bool hasOthers)
     {
         if (hasOthers) _batches++;
-        bool mayGoBack = world.Cluster?.Newest.Version < Controller.ClusterState.BudgetVersion;
+        bool mayGoBack = !world.IsRecovered && world.Cluster?.Newest.Version < Controller.ClusterState.BudgetVersion;
         Invariant.Holds(!hasLives || !mayGoBack, $"{node.Name} records its lives, and cannot go back to 1.1");
     }
 

@@ -18,17 +18,17 @@ internal sealed class Nemesis(World world, SplitMix random)
     public void OnElected(SimNode leader)
     {
         SimOptions options = world.Options;
-        if (world.IsQuiet || !random.Chance(options.AssassinChance)) return;
+        if (world.HasNoFaults || !random.Chance(options.AssassinChance)) return;
         long delay = random.Below(4 * (options.NetworkBaseMicros + options.NetworkSpreadMicros + options.SyncMicros));
         world.After(delay, () =>
         {
-            if (!world.IsQuiet) Crash(leader, cutPower: random.Chance(300_000));
+            if (!world.HasNoFaults) Crash(leader, cutPower: random.Chance(300_000));
         });
     }
 
     private void Later() => world.After(1 + random.Below(2 * world.Options.FaultIntervalMicros), () =>
     {
-        if (world.IsQuiet) return;
+        if (world.HasNoFaults) return;
         Inject(Draw());
         Later();
     });
@@ -111,7 +111,7 @@ internal sealed class Nemesis(World world, SplitMix random)
             {
                 // The deaf one has made it: now let the old leader not hear of it.
                 if (deaf.Group(new GroupId(1)) is { Role: Role.Leader }) Partition(Fault.IsolateNode, leader);
-                if (voter == leader || voter == deaf || world.IsQuiet) return;
+                if (voter == leader || voter == deaf || world.HasNoFaults) return;
                 voter.Crash(cutPower: false);
                 if (!voter.IsRunning) voter.Start();
             });

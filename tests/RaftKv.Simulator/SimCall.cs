@@ -53,6 +53,7 @@ internal sealed class SimCall : KvCall
     /// </summary>
     public static void Send(World world, SimNode node, byte[] request, ulong hash, long timeoutMicros, Action<CallEnd, KvResponse> onDone)
     {
+        if (world.IsRecovered) return;
         SimCall call = new(world, node, request, KvRequest.Decode(request).Operation, hash, node.Now + timeoutMicros, onDone)
         {
             NeedsClusterRevision = world.Options.HasSequence && world.Now % 2 == 0,
@@ -120,6 +121,7 @@ internal sealed class SimCall : KvCall
 
     protected override void OnCompleted(KvResponse response)
     {
+        if (_world.IsRecovered) return;
         response = response.Merged();
         _world.Trace(() => $"answer to {Operation} of {response.Group}: {response.Error?.Code ?? "ok"}{(response.IsReplay ? " replayed" : "")}{(response.IsByLease ? " by lease" : "")} revision {response.Revision} at {response.Index}/{response.Term} by {response.Node} {response.Detail}");
         if (_world.Cluster is { } cluster) CheckAcrossChanges(cluster, response);
@@ -211,7 +213,7 @@ internal sealed class SimCall : KvCall
 
     private void Answer(CallEnd end, KvResponse response)
     {
-        if (_isAnswered) return;
+        if (_isAnswered || _world.IsRecovered) return;
         _isAnswered = true;
         _world.After(10, () => _onDone(end, response));
     }

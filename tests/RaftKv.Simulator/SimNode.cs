@@ -129,6 +129,12 @@ internal sealed partial class SimNode : IPeerLinks
             if (LivesOracle.PutBack is not null) Durability = DurabilityOracle.Of(recovered);
             ObservedLog observed = new(log, Durability, LivesOracle);
             Durability.CheckRecovered(Name, recovered);
+            if (TryCarryOut(observed, recovered))
+            {
+                Start();
+                return;
+            }
+
             if (recovered.Identity is null) recovered = BeBorn(observed);
             if (_rot is not null) Settle(isRefused: false);
             _peerDisks = PeerDisks.Open(_metaDisk);
@@ -215,7 +221,7 @@ internal sealed partial class SimNode : IPeerLinks
         Crash(cutPower: true);
         _world.Trace(() => $"{Name} loses its disk");
         (_disk, _metaDisk, _stores, _diskId) = NewDisks();
-        FullSince = null;
+        (FullSince, _note, _prepared) = (null, Controller.RecoveryNote.None, null);
         _lostDisks.Add(Durability);
         Durability = new DurabilityOracle();
         LivesOracle = new LivesOracle(_world, this);
@@ -315,7 +321,7 @@ internal sealed partial class SimNode : IPeerLinks
 
     /// <inheritdoc/>
     public IReadOnlyCollection<NodeId> Nodes =>
-        [.. ((Known ?? _world.Cluster?.Initial)?.Members.Select(node => node.Id) ?? _world.Nodes.Select(node => node.Id)).Where(id => id != Id)];
+        [.. ((Known ?? _world.Cluster?.Initial)?.Members.Where(node => !node.IsLost).Select(node => node.Id) ?? _world.Nodes.Select(node => node.Id)).Where(id => id != Id)];
 
     /// <inheritdoc/>
     public ulong BootIdOf(NodeId node) => _world.NodeOf(node).BootId;
@@ -329,6 +335,8 @@ internal sealed partial class SimNode : IPeerLinks
         // Both ends of a connection must have accepted each other.
         if (!IsRunning || !ShakesHandsWith(from) || !ComparesLivesWith(from)) return;
         from.LivesOracle.OnDelivered(frame, this);
+        bool isOfLostDisk = from.HasLostDisk && !HasLostDisk && _note.Stage == Controller.RecoveryStage.Done;
+        Invariant.Holds(!isOfLostDisk, $"{Name} hears {from.Name}, which a recovery has given up");
         ReadOnlySequence<byte> bytes = new(frame);
         try
         {
@@ -441,6 +449,7 @@ internal sealed partial class SimNode : IPeerLinks
         NodeMachines machines = new(_stores, shards);
         Host = MultiRaftHost.Start(options, recovered, log, machines, this, Now);
         Connect(new Front(new FrontOptions(Name, BootId) { WallClock = new WallClock(_world), MaxKeyAheadMillis = World.Limits.MaxIdempotencyKeyAheadMillis }, _world.Map, Host.Worker, this), machines);
+        StartSurvivor(log);
         Host.Worker.OnWork = () => Schedule(Pump.Step);
         Host.LogWriter.OnWork = () => Schedule(Pump.Persist);
         Host.Applier.OnWork = () => Schedule(Pump.Apply);
@@ -536,8 +545,8 @@ internal sealed partial class SimNode : IPeerLinks
                 if (_world.Options.HasLeases && TryFallBehindTheClock()) break;
                 Host!.Worker.RunOnce(_readClockAt ?? Now);
                 _readClockAt = null;
-                _world.Safety.AfterStep(this);
                 LivesOracle.AfterStep(Now);
+                if (!_world.IsRecovered) _world.Safety.AfterStep(this);
                 ScheduleTick();
                 if (Host.Worker.HasWork) Schedule(Pump.Step);
                 break;
@@ -547,8 +556,7 @@ internal sealed partial class SimNode : IPeerLinks
                 break;
             case Pump.Apply:
                 Host!.Applier.RunOnce();
-                _world.Safety.AfterApply(this);
-                _world.Cluster?.AfterApply(this);
+                _world.AfterApply(this);
                 foreach (IStateMachine machine in Protocol < Hello.NewestProtocol ? Host.Worker.Machines : [])
                     Invariant.Holds(machine.FeatureLevel <= FeatureLevel.Of(Protocol), $"{Name} speaks protocol {Protocol}, and has to apply feature level {machine.FeatureLevel}");
                 if (Host.Applier.HasWork) Schedule(Pump.Apply);

@@ -172,6 +172,7 @@ internal sealed partial record SimOptions
     public static SimOptions Draw(ulong seed, long durationMicros, SimTheme? theme = null)
     {
         if (theme == SimTheme.Backups) return WithBackups(seed, durationMicros);
+        if (theme == SimTheme.Disasters) return DrawDisaster(seed);
         SplitMix random = new SplitMix(seed).Fork(1);
         SplitMix planning = new SplitMix(seed).Fork(11);
         int nodes = Pick(random, 2, 4, 4, 4, 4, 5, 5, 5, 6, 6);

@@ -79,6 +79,9 @@ internal enum SimTheme
 
     /// <summary>Only asked for: as <see cref="Spanning"/>, while nodes restart, and come back on older copies of their disks.</summary>
     OldDisks = 33,
+
+    /// <summary>Only asked for: a short world with a controller, which then loses nodes for good. See <see cref="Disaster"/>.</summary>
+    Disasters = 34,
 }
 
 /// <summary>What the nemesis does to the world.</summary>

@@ -568,6 +568,24 @@ public enum Mutant
 
     /// <summary>The store of a replica that differs is deleted like any other.</summary>
     DifferingStoreNotMarked,
+
+    /// <summary>A recovery continues the survivor with the shortest log.</summary>
+    RecoveryPicksShorterLog,
+
+    /// <summary>A recovery applies a log beyond a split that nobody has applied.</summary>
+    RecoveryPassesSplit,
+
+    /// <summary>A shard that is changing its members counts as having lost nothing.</summary>
+    RecoveryCountsMinorityAsWhole,
+
+    /// <summary>The plan of a recovery promises the revisions of transactions that it aborts.</summary>
+    StatementIgnoresUndecidedParts,
+
+    /// <summary>Survivors go on while their new shards are made.</summary>
+    RecoveryWithoutFreeze,
+
+    /// <summary>A plan is applied although more would be lost than it says.</summary>
+    StalePlanApplied,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

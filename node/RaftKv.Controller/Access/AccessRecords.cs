@@ -72,6 +72,8 @@ public sealed record AccessSettings
     /// <summary>Signs tokens. Empty while authentication is off, and for a moment after a restore or a recovery.</summary>
     public ByteString TokenKey { get; init; } = ByteString.Empty;
 
+    public bool LacksKey => IsEnabled && TokenKey.IsEmpty;
+
     /// <summary>The key was made while links between nodes could be plain.</summary>
     public bool IsKeyExposed { get; init; }
 

@@ -33,7 +33,7 @@ internal static class NodeBoot
     /// InvariantViolatedException, and what <see cref="Joiner"/> and <see cref="FounderMeeting"/> throw.
     /// </summary>
     public static async Task<BootedNode> RunAsync(
-        NodeOptions options, BoundPorts ports, DataDirectory directory, RocksShardStores stores, Joiner? joiner)
+        NodeOptions options, BoundPorts ports, DataDirectory directory, RocksShardStores stores, NewShards newShards, Joiner? joiner)
     {
         DataDirectory.RefuseIfRestoring(directory.Path); // Again, now that the directory is locked.
         directory.MoveIn();
@@ -43,7 +43,19 @@ internal static class NodeBoot
         if (disk.List().Count == 0 && stores.List() is { Count: > 0 } orphans)
             throw new StartRefusedException($"{directory.Shards} holds {orphans.Count} stores, but {directory.Log} holds no segment: the raft log was lost");
 
-        SegmentedRaftLog log = SegmentedRaftLog.Open(disk, RaftLogOptions.ForSegmentsOf(options.SegmentBytes), RandomId(), out RecoveredLog recovered);
+        RaftLogOptions logOptions = RaftLogOptions.ForSegmentsOf(options.SegmentBytes);
+        if (directory.ReadRecovery() is { Stage: RecoveryStage.Ordered, Order: { } order } note)
+        {
+            using SegmentedRaftLog before = SegmentedRaftLog.Open(disk, logOptions, RandomId(), out RecoveredLog found);
+            if (found.Identity is null) throw new StartRefusedException($"{directory.Path} has the order of a recovery, and no raft log");
+            newShards.CarryOut(order, found, before, stores);
+            directory.WriteState(order.State, found.Identity.DiskId);
+            directory.WriteAccess(order.Access);
+            directory.WriteRecovery(note with { Stage = RecoveryStage.Done });
+        }
+
+        if (directory.ReadRecovery().Stage != RecoveryStage.Frozen) newShards.Clear();
+        SegmentedRaftLog log = SegmentedRaftLog.Open(disk, logOptions, RandomId(), out RecoveredLog recovered);
         try
         {
             if (recovered.Identity is null)

@@ -60,9 +60,9 @@ internal sealed class PeerMembership(BootedNode node, DataDirectory directory, P
     {
         foreach (NodeRecord old in _state.Members)
         {
-            NodeRecord now = state.Nodes[old.Id];
+            if (state.Nodes.GetValueOrDefault(old.Id) is not { } now) continue;
             if (now.Facts.PeerAddress != old.Facts.PeerAddress) addresses.Forget(old.Id);
-            if (now.State == NodeState.Removed) _ = SeeOffAsync(now);
+            if (now is { State: NodeState.Removed, IsLost: false }) _ = SeeOffAsync(now);
         }
 
         _state = state;
@@ -94,7 +94,7 @@ internal sealed class PeerMembership(BootedNode node, DataDirectory directory, P
 
     public bool Keeps(Hello other) =>
         RefusalOf(other) is null
-        || (_state.Nodes[other.Node].State == NodeState.Removed && _leavingDisks.GetValueOrDefault(other.Node) == other.DiskId);
+        || (_state.Nodes.GetValueOrDefault(other.Node)?.State == NodeState.Removed && _leavingDisks.GetValueOrDefault(other.Node) == other.DiskId);
 
     public async Task<byte[]> AnswerAsync(byte[] question, IPeerIdentity? asker)
     {
@@ -129,6 +129,7 @@ internal sealed class PeerMembership(BootedNode node, DataDirectory directory, P
     private bool TryEndIfDenied(Hello other, bool isBelieved)
     {
         // A peer with an older state still knows this name by the disk before.
+        if (_state.Nodes.GetValueOrDefault(other.Node) is { IsLost: true }) return false;
         if (other.MapNumber < _joinedAt || _ownDisk.Denial(other, isBelieved) is not { } denial) return false;
         if (Interlocked.Exchange(ref _denial, denial) is null) _ = EndAsync(other, denial);
         return true;
@@ -157,7 +158,7 @@ internal sealed class PeerMembership(BootedNode node, DataDirectory directory, P
             _links!.SetPeers(
             [
                 .. from peer in _state.Nodes.Values
-                   where peer.Id != node.Own.Id && (peer.State != NodeState.Removed || _leavingDisks.ContainsKey(peer.Id))
+                   where peer.Id != node.Own.Id && (!peer.IsGone || _leavingDisks.ContainsKey(peer.Id))
                    from address in addresses.CandidatesOf(peer)
                    select new PeerAddress(peer.Id, peer.Name, address.Host, address.Port),
             ]);

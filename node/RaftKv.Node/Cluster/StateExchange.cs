@@ -15,7 +15,9 @@ internal sealed class StateExchange(BootedNode node, ControllerClient controller
     /// </summary>
     public static bool Descends(ClusterState newer, ClusterState known, NodeFacts own) => known.Nodes.Values.All(old =>
     {
-        if (!newer.Nodes.TryGetValue(old.Id, out NodeRecord? now)) return false;
+        // A recovery knows nothing of what only the lost nodes have recorded.
+        if (!newer.Nodes.TryGetValue(old.Id, out NodeRecord? now)) return newer.Reopening is not null;
+        if (now.IsLost) return true;
         if (now.JoinedAt != old.JoinedAt) return now.JoinedAt > known.Number;
         return now.Facts.DiskId == old.Facts.DiskId || (old.Facts.DiskId == 0 && (old.Id != own.Id || now.Facts.DiskId == own.DiskId));
     });

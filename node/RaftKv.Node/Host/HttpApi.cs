@@ -24,7 +24,7 @@ namespace RaftKv.Node.Host;
 /// </remarks>
 internal sealed partial class HttpApi(
     KvEndpoint kv, BatchEndpoint batch, TxnEndpoint txn, ListEndpoint list, WatchEndpoint watch, LeaseEndpoint leases, LockEndpoint locks,
-    BackupEndpoint backup,
+    BackupEndpoint backup, RecoveryEndpoint recovery,
     ShardsEndpoint shards, TransferEndpoint transfer, AdminEndpoint admin, UsersEndpoint users, NodeEndpoint node, ProbeEndpoint probes, GrpcApi grpc,
     JsonGateway etcdJson, Authentication authentication, RequestTelemetry telemetry, string nodeName, ILogger<HttpApi> logger)
 {
@@ -147,6 +147,7 @@ internal sealed partial class HttpApi(
             Call.Nodes or Call.Status or Call.Limits or Call.OpenApi or Call.Metrics or Call.DebugGroups or Call.DebugGroup or Call.LogLevel
                 or Call.DebugOptions or Call.DebugFiles or Call.DebugLog
                 or Call.SetLogLevel => new(node.HandleAsync(http, call, route!.ParameterOf(target.Path))),
+            Call.Recovery => new(recovery.HandleAsync(http)),
             Call.TransferLeader => new(transfer.HandleAsync(http, route!.ParameterOf(target.Path))),
             >= Call.AdminNodes and <= Call.Cancel => new(admin.HandleAsync(http, target, route!, call)),
             Call.Login => new(users.LoginAsync(http)),

@@ -69,6 +69,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     private readonly Exporters _exporters;
     private readonly ILogger _logger;
     private readonly Locks _locks;
+    private readonly NewShards _newShards;
+    private readonly Recoveries _recoveries;
 
     /// <summary>Ends streams that would otherwise hold up the stop.</summary>
     private readonly CancellationTokenSource _stopping = new();
@@ -76,7 +78,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
 
     private NodeProcess(
         NodeOptions options, DescriptorPlan files, BoundPorts ports, DataDirectory directory, RocksEnvironment rocks, BootedNode node,
-        RocksShardStores stores, AuditLog? auditLog, SecurityAlarms alarms, ILoggerFactory loggers, LogSwitch levels)
+        RocksShardStores stores, NewShards newShards, AuditLog? auditLog, SecurityAlarms alarms, ILoggerFactory loggers, LogSwitch levels)
     {
         _directory = directory;
         _rocks = rocks;
@@ -131,6 +133,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         if (isBeforeUsers) _security.OnState(AccessState.Empty); // Saves it: after the upgrade, a start without a copy needs the controller.
         Access access = _security.Access;
         _host.Connect(agent, agent);
+        Survivor survivor = new(node.Own, identity.ClusterId, _host.Worker, agent, node.Log, _newShards = newShards, directory.ReadRecovery(), directory.WriteRecovery);
+        survivor.Follow();
         _membership.Connect(_links, new StateExchange(node, controller, transport), peerPorts);
         receiver.Target = _host.Worker;
         _pumps = new PumpThreads(_host);
@@ -153,6 +157,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         Administration administration = new(controller, dispatcher, access, front.Map);
         Maintenance maintenance = new(dispatcher, access, shards, view, rocks, stopping);
         Diagnostics diagnostics = new(view, _host.Worker, access, options, levels, _exporters.Scrape, loggers.CreateLogger<Diagnostics>());
+        _recoveries = new Recoveries(survivor, view, access, loggers.CreateLogger<Recoveries>());
         ClientBudgets clients = new(limits);
         _metrics.Watch(controller, () => view.PeersOfOtherRelease);
         _metrics.Watch(() => watches.Count, () => watches.HistoryReads);
@@ -172,7 +177,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _api = new HttpApi(
             kv: new(keys, bodies, answers, limits), batch: new(keys, bodies, limits), txn: new(transactions, bodies, answers, limits),
             list: new(lists, answers, limits), watch: new(watches, limits, name, stopping), leases: new(leases, renewals, bodies, limits),
-            locks: new(_locks, bodies, limits, name, stopping), backup: new(backups, bodies, limits),
+            locks: new(_locks, bodies, limits, name, stopping), backup: new(backups, bodies, limits), recovery: new(_recoveries, bodies, limits),
             shards: new(view, limits), transfer: new(administration, bodies, answers, limits),
             admin: new(administration, bodies, limits), users: new(_security.Users, _security.Logins, bodies, limits),
             node: new(view, diagnostics, access, bodies, limits), probes: new(view, limits), grpc, new JsonGateway(methods, bodies),
@@ -186,6 +191,9 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     /// <summary>Completes when this node learns that it was removed from its cluster.</summary>
     public Task Removed => _membership.Removed;
 
+    /// <inheritdoc cref="Recoveries.Ordered"/>
+    public Task Ordered => _recoveries.Ordered;
+
     /// <summary>
     /// Recovers what the directory holds, and starts. Throws what <see cref="NodeBoot.RunAsync"/> throws; then everything is closed again
     /// except the ports.
@@ -196,11 +204,13 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     {
         RocksEnvironment rocks = new(BlockCacheBytes);
         RocksShardStores stores = new(directory.Shards, rocks, RocksStoreOptions.Default with { MaxOpenFiles = files.TableFilesPerStore }, options.Limits);
-        BootedNode node = await NodeBoot.RunAsync(options, ports, directory, stores, joiner);
-        NodeProcess process = new(options, files, ports, directory, rocks, node, stores, auditLog, alarms, loggers, levels);
+        NewShards newShards = new(new RocksShardStores(directory.Recovering, rocks, RocksStoreOptions.Default, options.Limits), Limits.Default);
+        BootedNode node = await NodeBoot.RunAsync(options, ports, directory, stores, newShards, joiner);
+        NodeProcess process = new(options, files, ports, directory, rocks, node, stores, newShards, auditLog, alarms, loggers, levels);
         process._pumps.Start();
         process._links.Start();
         await process._web.StartAsync();
+        _ = process._security.Users.MakeMissingKeyAsync(process._stopping.Token);
         return process;
     }
 
@@ -215,6 +225,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         await _stopping.CancelAsync();
         await _locks.AwaitWithdrawalsAsync();
         using (CancellationTokenSource deadline = new(HttpStopTimeout)) await _web.StopAsync(deadline.Token);
+        _recoveries.Dispose();
+        _newShards.Dispose();
         await _links.DisposeAsync();
         _pumps.Stop();
         _host.LogWriter.SaveLives(BootClock.NowMicros);
@@ -265,7 +277,11 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     private async Task HandOverAsync()
     {
         TaskCompletionSource done = new(TaskCreationOptions.RunContinuationsAsynchronously);
-        _host.Worker.PostCompletion((Action<long>)(now => _host.Worker.BeginHandOver(now, done.SetResult)));
+        _host.Worker.PostCompletion((Action<long>)(now =>
+        {
+            if (_host.Worker.IsFrozen) done.SetResult();
+            else _host.Worker.BeginHandOver(now, done.SetResult);
+        }));
         try
         {
             await done.Task.WaitAsync(_handOverTimeout);

@@ -70,12 +70,12 @@ internal static class Program
         using PosixSignalRegistration interrupt = OnSignal(PosixSignal.SIGINT, stop, deadline);
 
         ProgramFiles.OpenAll();
-        await ServeAsync(options, () => deadline.Change(StopTimeout, Timeout.InfiniteTimeSpan), stop.Token);
+        while (await ServeAsync(options, () => deadline.Change(StopTimeout, Timeout.InfiniteTimeSpan), stop.Token)) continue;
         return Stopped;
     }
 
-    /// <summary>Runs a node until <paramref name="stop"/>, or until it is removed from its cluster.</summary>
-    private static async Task ServeAsync(NodeOptions options, Action onRemoved, CancellationToken stop)
+    /// <summary>Runs a node until <paramref name="stop"/>, or until it is removed from its cluster. True: a recovery wants it started again.</summary>
+    private static async Task<bool> ServeAsync(NodeOptions options, Action onRemoved, CancellationToken stop)
     {
         // Everything that can refuse the start without leaving a trace comes first.
         RocksDbLibrary.Probe();
@@ -99,10 +99,11 @@ internal static class Program
 
         using DataDirectory directory = DataDirectory.Open(options.DataDirectory);
         NodeProcess node = await NodeProcess.StartAsync(options, files, ports, directory, joiner, auditLog, alarms, loggers, levels);
-        await Task.WhenAny(node.Removed, Task.Delay(Timeout.Infinite, stop));
-        if (!stop.IsCancellationRequested) onRemoved();
+        await Task.WhenAny(node.Removed, node.Ordered, Task.Delay(Timeout.Infinite, stop));
+        if (!stop.IsCancellationRequested && node.Removed.IsCompleted) onRemoved();
         if (node.Removed.IsCompleted) Complain(PeerMembership.RemovalOf(options.Name), Stopped);
         await node.DisposeAsync();
+        return !stop.IsCancellationRequested && !node.Removed.IsCompleted;
     }
 
     /// <summary>

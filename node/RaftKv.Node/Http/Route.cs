@@ -35,6 +35,7 @@ internal sealed class Route
         new("/v1/status", ("GET", Call.Status)),
         new("/v1/limits", ("GET", Call.Limits)),
         new("/v1/admin/shards/{id}/transfer-leader", ("POST", Call.TransferLeader)),
+        Admin("recovery", ("POST", Call.Recovery)),
         Admin("nodes", ("GET", Call.AdminNodes)),
         Admin("nodes/{name}", ("GET", Call.AdminNode)),
         Admin("nodes/{name}/drain", ("POST", Call.Drain)),

@@ -21,6 +21,7 @@ internal sealed class Logins(Access access, Passwords passwords, Tokens tokens, 
         AccessState state = access.State;
         if (!state.Settings.IsEnabled) throw new ApiException(ErrorCode.ChangeRefused, "authentication is off") { Refusal = AccessRefusal.NotEnabled };
         if (caller.Identity.Origin?.Certificate?.Refusal is { } refusal) throw new ApiException(ErrorCode.Unauthenticated, refusal);
+        ExpectKey(state);
         return tokens.Make(await UserOfAsync(caller.Identity, state, name, password, caller.Gone), state.Settings.TokenKey);
     }
 
@@ -40,6 +41,7 @@ internal sealed class Logins(Access access, Passwords passwords, Tokens tokens, 
             return new Credential(CredentialKind.Password) { Text = text, User = (user.Id, user.Generation) };
         }
 
+        ExpectKey(state);
         try
         {
             string token = header.StartsWith(Bearer, StringComparison.OrdinalIgnoreCase) ? header[Bearer.Length..].Trim() : header;
@@ -51,6 +53,11 @@ internal sealed class Logins(Access access, Passwords passwords, Tokens tokens, 
             audit.OnRefused(new Identity(unverified.Origin, new Credential(CredentialKind.Token), unverified.Address, unverified.Call), refusal);
             throw refusal;
         }
+    }
+
+    private static void ExpectKey(AccessState state)
+    {
+        if (state.Settings.LacksKey) throw new ApiException(ErrorCode.NoLeader, "the cluster has no key for tokens yet after a restore or a recovery");
     }
 
     /// <summary>RFC 7617. Some clients send Latin-1.</summary>

@@ -105,6 +105,25 @@ internal sealed class Users(
     public Task<AccessChanged> RotateKeyAsync(Caller caller) =>
         ChangeAsync(caller, "rotate the key of the tokens", rules => rules.RotateKey(Tokens.NewKey(), tls.AllowsPlainPeers));
 
+    /// <summary>A restore or a recovery leaves no key for tokens. Every node tries to make one, and the first change counts.</summary>
+    public async Task MakeMissingKeyAsync(CancellationToken stopping)
+    {
+        const int TryMillis = 1_000, PauseMillis = 100;
+        while (!stopping.IsCancellationRequested && access.State.Settings.LacksKey)
+        {
+            try
+            {
+                long deadline = BootClock.DeadlineIn(TryMillis);
+                await CommitAsync(
+                    Caller.OfNode(deadline), rules => access.State.Settings.LacksKey ? rules.RotateKey(Tokens.NewKey(), tls.AllowsPlainPeers) : null, deadline);
+            }
+            catch (ApiException)
+            {
+                await Task.Delay(PauseMillis, CancellationToken.None);
+            }
+        }
+    }
+
     public Task<AccessChanged> SetMaxAgeAsync(Caller caller, long millis) =>
         ChangeAsync(caller, $"set the greatest age of rights to {millis} ms", rules => rules.SetMaxAge(millis));
 

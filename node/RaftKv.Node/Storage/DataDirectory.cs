@@ -31,6 +31,8 @@ internal sealed class DataDirectory : IDisposable
 
     public string Shards => _layout.Shards;
 
+    public string Recovering => _layout.Recovering;
+
     /// <summary>Whether this disk came by --join.</summary>
     public bool IsJoined => File.Exists(_layout.Joined);
 
@@ -82,7 +84,7 @@ internal sealed class DataDirectory : IDisposable
     /// <summary>Call this before the disk gets its identity. It durably clears what an earlier disk has left here.</summary>
     public void BeginDisk(bool isJoined)
     {
-        string[] left = Array.FindAll([_layout.Joined, _layout.Cluster, _layout.Access, _layout.Peers, _layout.ListenedAt, _layout.Denied], File.Exists);
+        string[] left = Array.FindAll([_layout.Joined, _layout.Cluster, _layout.Access, _layout.Peers, _layout.ListenedAt, _layout.Denied, _layout.Recovery], File.Exists);
         Array.ForEach(left, File.Delete);
         if (isJoined) Replace(_layout.Joined, []);
         else if (left.Length > 0) PosixDisk.SyncDirectory(Path);
@@ -143,6 +145,22 @@ internal sealed class DataDirectory : IDisposable
         if (state.Number > 0) TryKeepToOwner(Path, UnixFileMode.UserExecute);
         Replace(_layout.Access, AccessCodec.ToFile(state), isSecret: true);
     }
+
+    /// <summary>Throws <see cref="StartRefusedException"/>.</summary>
+    public RecoveryNote ReadRecovery()
+    {
+        try
+        {
+            return File.Exists(_layout.Recovery) ? RecoveryNote.FromFile(File.ReadAllBytes(_layout.Recovery)) : RecoveryNote.None;
+        }
+        catch (MalformedException rot)
+        {
+            throw new StartRefusedException($"{_layout.Recovery}: {rot.Message}; delete it only if the last recovery has ended");
+        }
+    }
+
+    /// <summary>Durably. An order has the hashes of passwords.</summary>
+    public void WriteRecovery(RecoveryNote note) => Replace(_layout.Recovery, note.ToFile(), isSecret: true);
 
     public string? ReadListenedAt() => File.Exists(_layout.ListenedAt) ? File.ReadAllText(_layout.ListenedAt).Trim() : null;
 

@@ -30,6 +30,7 @@ internal enum Call
     OpenApi,
     TransferLeader,
     Backup,
+    Recovery,
 
     // The controller's calls. Switches name them as the range from AdminNodes to Cancel.
     AdminNodes,

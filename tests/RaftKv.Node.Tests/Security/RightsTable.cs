@@ -189,6 +189,7 @@ internal static class RightsTable
         new(Need.Root, "GET /v1/admin/top/keys"),
         new(Need.Root, "Compact", "{'revision':2}") { Harmless = "{'revision':999999}", Status = 400 },
         new(Need.Root, "GET /v1/admin/auth"),
+        new(Need.Root, "POST /v1/admin/recovery", "{}") { Status = 400 },
         new(Need.Root, "PATCH /v1/admin/auth", "{'enabled':false}"),
         new(Need.Root, "PATCH /v1/admin/auth", "{'enabled':true}"),
         new(Need.Root, "PATCH /v1/admin/auth", "{'maxAgeMillis':1000}") { Harmless = "{'maxAgeMillis':0}" },

@@ -47,9 +47,10 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
     private void JoinWhenOutside(SimNode node)
     {
         world.After(random.Below(1_000_000), () => JoinWhenOutside(node));
-        if (!node.IsOutside) return;
+        if (!node.IsOutside || world.Disaster is { HasStruck: true, IsOver: false }) return;
         Ask(new Command(CommandKind.Join) { Joiner = node.Facts }, result =>
         {
+            if (world.Disaster is { HasStruck: true, IsOver: false }) return;
             if (!node.IsOutside || result.Census?.State is not { } state) return;
             if (state.Nodes.GetValueOrDefault(node.Id)?.Facts.DiskId != node.Facts.DiskId) return;
             world.OnJoined(node);
@@ -60,6 +61,7 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
 
     private void Later() => world.After(1 + random.Below(2 * world.Options.CommandMicros), () =>
     {
+        if (world.Disaster is { HasStruck: true }) return;
         if ((world.IsQuiet ? Undrain() ?? Adopt() : Draw()) is { } command) Ask(command, _ => { });
         Later();
     });
@@ -118,7 +120,7 @@ internal sealed class Administrator(World world, ClusterOracle cluster, SplitMix
     private void Ask(Command command, Action<CommandResult> onDone) => Any([.. world.Nodes.Where(node => node.IsRunning)])?.Ask(command, result =>
     {
         world.Trace(() => $"administrator: {command.Kind}: {result.Error?.Code ?? "ok"} {result.Detail} {result.Operation?.Id}");
-        cluster.OnAnswer(result);
+        if (!world.IsRecovered) cluster.OnAnswer(result);
         onDone(result);
     });
 

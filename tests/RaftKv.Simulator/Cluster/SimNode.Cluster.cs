@@ -48,7 +48,7 @@ internal sealed partial class SimNode
     public void Admit(ClusterState state)
     {
         _world.Trace(() => $"{Name} has joined at {state.Number}");
-        (IsOutside, _saved, _savedAccess) = (false, state, _world.Rights is null ? AccessState.Empty : null);
+        (IsOutside, _saved, _savedAccess) = (false, state, _world.Rights is null && !_world.IsRecovered ? AccessState.Empty : null);
         Start();
     }
 
@@ -109,7 +109,7 @@ internal sealed partial class SimNode
     private void OnAccess(AccessState state)
     {
         (long life, AccessAgent agent) = (_life, _agent!.Access);
-        _world.Rights!.OnCopy(this, state);
+        _world.Rights?.OnCopy(this, state);
         _world.After(1 + _random.Below(_random.Chance(200_000) ? 600_000 : 20_000), () =>
         {
             if (life != _life || state.Number < _savedAccess?.Number) return;

@@ -50,6 +50,30 @@ internal sealed partial record SimOptions
     /// <summary>See <see cref="DifferenceOracle"/>.</summary>
     public bool PlantsDifferences { get; private init; }
 
+    /// <summary>See <see cref="Disaster"/>.</summary>
+    public bool HasDisaster { get; private init; }
+
+    /// <summary>No rows are held back, so the stores are given all that was applied. Disks are lost only by the disaster.</summary>
+    private static SimOptions DrawDisaster(ulong seed)
+    {
+        SplitMix random = new SplitMix(seed).Fork(61);
+        SimTheme[] themes = [SimTheme.Spanning, SimTheme.Coordinators, SimTheme.Coordinators, SimTheme.FirstSplit, SimTheme.Adoption, SimTheme.Coordination];
+        SimOptions world = Draw(seed, 4_000_000 + random.Below(8_000_000), themes[random.Below(themes.Length)]);
+        int[] weights = [.. world.FaultWeights];
+        foreach (Fault fault in (Fault[])[Fault.WipeDisk, Fault.RotStore, Fault.RotLog, Fault.FillDisk, Fault.FillDiskOfLeader]) weights[(int)fault] = 0;
+        return (random.Chance(700_000) ? world.Swift() : world) with
+        {
+            HasDisaster = true,
+            FaultWeights = weights,
+            HeldRowBytes = 0,
+            CommandMicros = Pick(random, 300_000, 1_000_000),
+            IsCalm = false,
+            IsUpgraded = false,
+            HasRelease11 = false,
+            LeavesOneDead = false,
+        };
+    }
+
     private SimOptions WithSequence(SimTheme theme, SplitMix random)
     {
         SimOptions world = this with

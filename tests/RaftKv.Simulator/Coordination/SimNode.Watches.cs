@@ -8,17 +8,21 @@ namespace RaftKv.Simulator;
 internal sealed partial class SimNode
 {
     /// <summary>Null while the process is down. Each start makes another one.</summary>
-    public WatchHub? Hub { get => IsRunning && !IsOfFirstRelease ? field : null; private set; }
+    public WatchHub? Hub { get => IsRunning && !IsOfFirstRelease && !_world.IsRecovered ? field : null; private set; }
 
     /// <summary>Null while the process is down. Each start makes another one.</summary>
     public LiveMap? Map { get => IsRunning ? field : null; private set; }
 
-    private void OnWritten(WriteBatch batch) => _world.Coordination?.Versions.OnWritten(batch);
+    private void OnWritten(WriteBatch batch)
+    {
+        if (!_world.IsRecovered) _world.Coordination?.Versions.OnWritten(batch);
+        _world.Disaster?.Oracle.OnWritten(batch, isOfOldCluster: true);
+    }
 
     private void StartHub(Front front)
     {
         Map = front.Map;
-        if (_world.Options.Watches is { } options)
+        if (_world.Options.Watches is { } options && !_world.IsRecovered)
             Hub = new WatchHub(options, front.Map, ReadForHub, then => InLifeOf(Hub!, 100_000, then));
     }
 
@@ -35,7 +39,7 @@ internal sealed partial class SimNode
         if (Hub == hub) action();
     });
 
-    private sealed class HubCall(KvRequest request, ulong hash, long deadline, Action<KvResponse> onAnswer)
+    internal sealed class HubCall(KvRequest request, ulong hash, long deadline, Action<KvResponse> onAnswer)
         : KvCall(request.Encode(), request.Operation, hash, deadline)
     {
         protected override void OnCompleted(KvResponse response) => onAnswer(response.Merged());

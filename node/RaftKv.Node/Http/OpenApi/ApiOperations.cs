@@ -116,6 +116,7 @@ internal static class ApiOperations
         Of<CheckInfo>("GET /v1/admin/shards/{id}/check", "getCheck", "How its replicas compare", ShardId),
         Of<CheckInfo>("POST /v1/admin/shards/{id}/check", "checkShard", "Begin to compare all rows of its replicas", ShardId),
         Order<TrustRequest>("POST /v1/admin/shards/{id}/trust", "trustReplica", "Say which of its differing replicas is right", ShardId),
+        new("POST /v1/admin/recovery", "recoveryStep", "One step of shardctl recover, in a format of its own", Bytes) { Request = Bytes },
         new("POST /v1/admin/shards/{id}/transfer-leader", "transferLeader", "Hand its leadership over", Json<TransferJson>())
         {
             Request = OptionalJson<TransferRequestJson>(), Parameters = [ShardId],

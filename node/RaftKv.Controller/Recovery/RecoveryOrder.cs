@@ -1,0 +1,94 @@
+using RaftKv.Kv;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Controller;
+
+/// <summary>A new shard with one voter, and what it is made of.</summary>
+/// <param name="Source">The group whose replica on that node it continues, up to <paramref name="Last"/>. Shard 0: none.</param>
+public sealed record ShardBirth(GroupId Group, HashRange Range, ShardEpoch Epoch, NodeId Node, bool IsNumbered, GroupId Source, LogIndex Last)
+{
+    public Configuration Members => Configuration.OfVoters(new Member(new ReplicaId(1), Node));
+
+    public bool HasSource => !Source.IsController;
+
+    internal static ShardBirth Read(ref ByteReader reader) =>
+        new(reader.Group(), ShardMeta.ReadRange(ref reader), reader.Epoch(), reader.Node(), reader.Flag(), reader.Group(), new LogIndex(reader.U64()));
+
+    internal static void Write(ByteWriter writer, ShardBirth birth)
+    {
+        writer.U64(birth.Group.Value);
+        writer.U64(birth.Range.Start);
+        writer.U64(birth.Range.End);
+        writer.Epoch(birth.Epoch);
+        writer.U64(birth.Node.Value);
+        writer.Flag(birth.IsNumbered);
+        writer.U64(birth.Source.Value);
+        writer.U64(birth.Last.Value);
+    }
+}
+
+/// <summary>What every survivor does to its directory. It is made once, of the reports of frozen nodes, and is the same for all.</summary>
+/// <param name="State">The cluster afterwards. Its number is the index at which shard 0 begins again.</param>
+/// <param name="Term">At which shard 0 begins again.</param>
+/// <param name="Retired">Shards that are no more. No replica of them is made again.</param>
+/// <remarks><code>plan u64 | state | rights (block) | term u64 | births (list) | retired (list of u64)</code></remarks>
+public sealed record RecoveryOrder(
+    ulong Plan, ClusterState State, AccessState Access, Term Term, IReadOnlyList<ShardBirth> Births, IReadOnlyList<GroupId> Retired)
+{
+    /// <summary>Throws <see cref="MalformedException"/>.</summary>
+    public static RecoveryOrder Read(ref ByteReader reader) => new(
+        reader.U64(), StateCodec.ReadState(ref reader), AccessCodec.Decode(reader.Block()), new Term(reader.U64()), reader.List(ShardBirth.Read),
+        reader.List(Fields.Group));
+
+    public static void Write(ByteWriter writer, RecoveryOrder order)
+    {
+        writer.U64(order.Plan);
+        StateCodec.Write(writer, order.State);
+        writer.Block(order.Access.Encoded);
+        writer.U64(order.Term.Value);
+        writer.List(order.Births, ShardBirth.Write);
+        writer.List(order.Retired, static (to, group) => to.U64(group.Value));
+    }
+}
+
+/// <summary>The numbers are in a file.</summary>
+public enum RecoveryStage : byte
+{
+    None,
+
+    /// <summary>The node starts frozen.</summary>
+    Frozen,
+
+    /// <summary>The node carries the order out before it starts.</summary>
+    Ordered,
+
+    /// <summary>It keeps the order for survivors that lack it.</summary>
+    Done,
+}
+
+/// <summary>How far a node has come in a recovery. It saves this durably before it acts on it.</summary>
+/// <param name="Plan">0 at <see cref="RecoveryStage.None"/>.</param>
+/// <remarks><code>CRC-32C of the rest u32 | stage u8 | plan u64 | order (optional)</code></remarks>
+public sealed record RecoveryNote(RecoveryStage Stage, ulong Plan = 0, RecoveryOrder? Order = null)
+{
+    public static RecoveryNote None { get; } = new(RecoveryStage.None);
+
+    /// <summary>Throws <see cref="MalformedException"/>.</summary>
+    public static RecoveryNote FromFile(byte[] file)
+    {
+        ByteReader reader = new(file);
+        if (reader.U32() != Crc32C.Of(reader.Rest.Span)) throw new MalformedException("its checksum is wrong");
+        return new(reader.OneOf<RecoveryStage>(), reader.U64(), reader.Optional(RecoveryOrder.Read));
+    }
+
+    public byte[] ToFile()
+    {
+        ByteWriter writer = new();
+        writer.U32(0);
+        writer.U8((byte)Stage);
+        writer.U64(Plan);
+        writer.Optional(Order, RecoveryOrder.Write);
+        writer.PatchU32(0, Crc32C.Of(writer.Written[4..]));
+        return writer.ToArray();
+    }
+}

@@ -1,0 +1,77 @@
+using RaftKv.Kv;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Controller;
+
+/// <summary>The numbers are on the wire.</summary>
+public enum StepKind : byte
+{
+    /// <summary>Changes nothing.</summary>
+    Look,
+
+    Freeze,
+
+    /// <summary>Ends the freeze of a node that has taken no order.</summary>
+    Thaw,
+
+    /// <summary>Makes the store of a new shard beside the node's own. Without a source it takes one piece of the keys.</summary>
+    Prepare,
+
+    /// <summary>Gives the order. From here on there is only forward.</summary>
+    Commit,
+}
+
+/// <summary>What a recovery asks of one survivor. Each may be repeated. All but <see cref="StepKind.Prepare"/> are answered with a report.</summary>
+public sealed record RecoveryStep(StepKind Kind, ulong Plan = 0)
+{
+    public ShardBirth? Birth { get; init; }
+
+    public KeyPiece? Piece { get; init; }
+
+    public RecoveryOrder? Order { get; init; }
+
+    /// <summary>Throws <see cref="MalformedException"/>.</summary>
+    public static RecoveryStep Decode(ReadOnlyMemory<byte> bytes)
+    {
+        ByteReader reader = new(bytes);
+        RecoveryStep step = new(reader.OneOf<StepKind>(), reader.U64())
+        {
+            Birth = reader.Optional(ShardBirth.Read),
+            Piece = reader.Optional(KeyPiece.Read),
+            Order = reader.Optional(RecoveryOrder.Read),
+        };
+        reader.ExpectEnd();
+        return step;
+    }
+
+    public byte[] Encode()
+    {
+        ByteWriter writer = new();
+        writer.U8((byte)Kind);
+        writer.U64(Plan);
+        writer.Optional(Birth, ShardBirth.Write);
+        writer.Optional(Piece, KeyPiece.Write);
+        writer.Optional(Order, RecoveryOrder.Write);
+        return writer.ToArray();
+    }
+}
+
+/// <summary>Some keys of a range without survivors, from a backup. Their leases count as lost.</summary>
+/// <param name="Number">From 0. The first piece begins the store anew.</param>
+/// <param name="Revision">Of the backup; 0 for an empty range.</param>
+/// <param name="Records">Encoded <see cref="KeyRecord"/>s, as <see cref="ShardBuilder"/> takes them.</param>
+public sealed record KeyPiece(uint Number, ulong Revision, bool IsLast, ReadOnlyMemory<byte> Records)
+{
+    internal static KeyPiece Read(ref ByteReader reader) => new(reader.U32(), reader.U64(), reader.Flag(), reader.Block());
+
+    internal static void Write(ByteWriter writer, KeyPiece piece)
+    {
+        writer.U32(piece.Number);
+        writer.U64(piece.Revision);
+        writer.Flag(piece.IsLast);
+        writer.Block(piece.Records.Span);
+    }
+}
+
+/// <summary>A recovery cannot go on as things are. The message is one line for an operator.</summary>
+public sealed class RecoveryRefusedException(string message) : Exception(message);

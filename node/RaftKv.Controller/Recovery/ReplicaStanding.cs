@@ -1,0 +1,118 @@
+using RaftKv.Kv;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Controller;
+
+/// <summary>An entry's place. Logs of one group compare by the places of their last entries (Raft paper §5.4.1).</summary>
+public readonly record struct LogPlace(Term Term, LogIndex Index) : IComparable<LogPlace>
+{
+    public static LogPlace Read(ref ByteReader reader) => new(new Term(reader.U64()), new LogIndex(reader.U64()));
+
+    public static void Write(ByteWriter writer, LogPlace place)
+    {
+        writer.U64(place.Term.Value);
+        writer.U64(place.Index.Value);
+    }
+
+    public static bool operator <(LogPlace left, LogPlace right) => left.CompareTo(right) < 0;
+
+    public static bool operator >(LogPlace left, LogPlace right) => left.CompareTo(right) > 0;
+
+    public static bool operator <=(LogPlace left, LogPlace right) => left.CompareTo(right) <= 0;
+
+    public static bool operator >=(LogPlace left, LogPlace right) => left.CompareTo(right) >= 0;
+
+    public int CompareTo(LogPlace other) => (Term, Index).CompareTo((other.Term, other.Index));
+}
+
+/// <summary>A part of a transaction over shards that waits for its decision.</summary>
+/// <param name="Number">The transaction's revision is above it.</param>
+/// <param name="Home">A hash of the shard that decides.</param>
+/// <param name="Keys">The first of those that it may write.</param>
+public sealed record UndecidedPart(ulong Number, ulong Home, IReadOnlyList<byte[]> Keys);
+
+/// <summary>A committed transaction that some shard has not confirmed.</summary>
+/// <param name="Parts">A hash of each other shard that has taken part.</param>
+public sealed record UnconfirmedCommit(ulong Revision, IReadOnlyList<ulong> Parts);
+
+/// <summary>One replica in a <see cref="SurvivorReport"/>. Range, epoch, revision and transactions are as of its last applied entry.</summary>
+/// <param name="Term">The highest that it has seen.</param>
+/// <param name="Members">The newest in its log.</param>
+/// <param name="Terms">Its last applied entry, and the last entry of each term from there on.</param>
+public sealed record ReplicaStanding(
+    GroupId Group, ReplicaId Replica, Term Term, HashRange Range, ShardEpoch Epoch, Configuration Members, IReadOnlyList<LogPlace> Terms)
+{
+    /// <summary>Its log has a change of members that it has not applied.</summary>
+    public bool IsChanging { get; init; }
+
+    /// <summary>The first split in its log that it has not applied, and the shard that this would make; 0 if there is none.</summary>
+    public (LogIndex Index, GroupId Child) Split { get; init; }
+
+    public ulong Revision { get; init; }
+
+    public bool IsNumbered { get; init; }
+
+    public ulong LongestTtlMillis { get; init; }
+
+    public IReadOnlyList<UndecidedPart> Parts { get; init; } = [];
+
+    public IReadOnlyList<UnconfirmedCommit> Commits { get; init; } = [];
+
+    public LogPlace Applied => Terms[0];
+
+    public LogPlace Last => Terms[^1];
+
+    /// <summary>
+    /// How much of the log a recovery can use. It ends before a split: whether that happens shows only when it is applied, and if it did,
+    /// the later writes to the other half were refused.
+    /// </summary>
+    public LogPlace UsableLast =>
+#if MUTANTS
+        Mutants.On(Mutant.RecoveryPassesSplit) ? Last :
+#endif
+        Split.Index == LogIndex.Zero ? Last : PlaceOf(Split.Index.Previous);
+
+    /// <summary>Whether it has an entry that another replica of its group has applied.</summary>
+    public bool Holds(LogPlace entry) => entry.Index <= Applied.Index || (entry.Index <= Last.Index && PlaceOf(entry.Index) == entry);
+
+    internal static ReplicaStanding Read(ref ByteReader reader) => new(
+        reader.Group(), new ReplicaId(reader.U64()), new Term(reader.U64()), ShardMeta.ReadRange(ref reader), reader.Epoch(),
+        ConfigurationCodec.Read(ref reader), reader.List(LogPlace.Read))
+    {
+        IsChanging = reader.Flag(),
+        Split = (new LogIndex(reader.U64()), reader.Group()),
+        Revision = reader.U64(),
+        IsNumbered = reader.Flag(),
+        LongestTtlMillis = reader.U64(),
+        Parts = reader.List(static (ref from) => new UndecidedPart(from.U64(), from.U64(), from.List(static (ref keys) => keys.Block().ToArray()))),
+        Commits = reader.List(static (ref from) => new UnconfirmedCommit(from.U64(), from.List(static (ref parts) => parts.U64()))),
+    };
+
+    internal static void Write(ByteWriter writer, ReplicaStanding replica)
+    {
+        foreach (ulong number in (ulong[])[replica.Group.Value, replica.Replica.Value, replica.Term.Value, replica.Range.Start, replica.Range.End])
+            writer.U64(number);
+        writer.Epoch(replica.Epoch);
+        ConfigurationCodec.Write(writer, replica.Members);
+        writer.List(replica.Terms, LogPlace.Write);
+        writer.Flag(replica.IsChanging);
+        writer.U64(replica.Split.Index.Value);
+        writer.U64(replica.Split.Child.Value);
+        writer.U64(replica.Revision);
+        writer.Flag(replica.IsNumbered);
+        writer.U64(replica.LongestTtlMillis);
+        writer.List(replica.Parts, static (to, part) =>
+        {
+            to.U64(part.Number);
+            to.U64(part.Home);
+            to.List(part.Keys, static (keys, key) => keys.Block(key));
+        });
+        writer.List(replica.Commits, static (to, commit) =>
+        {
+            to.U64(commit.Revision);
+            to.List(commit.Parts, static (parts, hash) => parts.U64(hash));
+        });
+    }
+
+    private LogPlace PlaceOf(LogIndex index) => new(Terms.First(place => place.Index >= index).Term, index);
+}

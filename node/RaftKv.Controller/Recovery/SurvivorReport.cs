@@ -1,0 +1,56 @@
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Controller;
+
+/// <summary>What a node holds, as far as a recovery must know. Reading throws <see cref="MalformedException"/>.</summary>
+/// <param name="Access">Without the key of the tokens.</param>
+public sealed record SurvivorReport(NodeFacts Own, ulong ClusterId, ClusterState State, AccessState Access)
+{
+    /// <summary>Other nodes that it has just heard.</summary>
+    public IReadOnlyList<NodeId> Heard { get; init; } = [];
+
+    /// <summary>Those that have a store, and whose store is not damaged.</summary>
+    public IReadOnlyList<ReplicaStanding> Replicas { get; init; } = [];
+
+    /// <summary>The bound in its replica of shard 0; 0 if it has none.</summary>
+    public ulong Bound { get; init; }
+
+    /// <summary>The plan that has frozen it; 0 if none has.</summary>
+    public ulong FrozenFor { get; init; }
+
+    /// <summary>Nothing is on its way to a disk, so the report of a frozen node stays true.</summary>
+    public bool IsAtRest { get; init; }
+
+    /// <summary>The last one that it has taken; null if it has taken none.</summary>
+    public RecoveryOrder? Order { get; init; }
+
+    public static SurvivorReport Decode(ReadOnlyMemory<byte> bytes)
+    {
+        ByteReader reader = new(bytes);
+        return new(StateCodec.ReadFacts(ref reader), reader.U64(), StateCodec.ReadState(ref reader), AccessCodec.Decode(reader.Block()))
+        {
+            Heard = reader.List(Fields.Node),
+            Replicas = reader.List(ReplicaStanding.Read),
+            Bound = reader.U64(),
+            FrozenFor = reader.U64(),
+            IsAtRest = reader.Flag(),
+            Order = reader.Optional(RecoveryOrder.Read),
+        };
+    }
+
+    public byte[] Encode()
+    {
+        ByteWriter writer = new();
+        StateCodec.Write(writer, Own);
+        writer.U64(ClusterId);
+        StateCodec.Write(writer, State);
+        writer.Block(Access.Encoded);
+        writer.List(Heard, static (to, node) => to.U64(node.Value));
+        writer.List(Replicas, ReplicaStanding.Write);
+        writer.U64(Bound);
+        writer.U64(FrozenFor);
+        writer.Flag(IsAtRest);
+        writer.Optional(Order, RecoveryOrder.Write);
+        return writer.ToArray();
+    }
+}

@@ -1,0 +1,18 @@
+using Microsoft.AspNetCore.Http;
+using RaftKv.Contracts;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Services;
+using RaftKv.Node.Web;
+
+namespace RaftKv.Node.Http;
+
+/// <summary><c>POST /v1/admin/recovery</c>, which only <c>shardctl recover</c> speaks. Throws <see cref="ApiException"/>.</summary>
+internal sealed class RecoveryEndpoint(Recoveries recoveries, BodyReader bodies, Limits limits)
+{
+    public async Task HandleAsync(HttpContext http)
+    {
+        Caller caller = http.Caller(limits);
+        byte[] answer = await recoveries.TakeAsync(caller, () => bodies.ReadDocumentAsync(http.Request, caller.Deadline));
+        await ApiResponse.WriteBytesAsync(http, answer, "application/octet-stream");
+    }
+}

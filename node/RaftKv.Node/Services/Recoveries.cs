@@ -1,0 +1,58 @@
+using RaftKv.Contracts;
+using RaftKv.Controller;
+using RaftKv.Kv;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Node.Calls;
+
+namespace RaftKv.Node.Services;
+
+/// <summary>Takes the steps of <c>shardctl recover</c>, one at a time. It needs no leader. Throws <see cref="ApiException"/>.</summary>
+internal sealed partial class Recoveries(Survivor survivor, NodeView view, Access access, ILogger<Recoveries> logger) : IDisposable
+{
+    private readonly SemaphoreSlim _turn = new(1);
+    private readonly TaskCompletionSource _ordered = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+    /// <summary>Completes when the node must start again, to carry an order out.</summary>
+    public Task Ordered => _ordered.Task;
+
+    /// <summary>Reports have the hashes of passwords, so even a look is for root.</summary>
+    /// <param name="body">An encoded <see cref="RecoveryStep"/>. It is read only if the caller has the right.</param>
+    public async Task<byte[]> TakeAsync(Caller caller, Func<ValueTask<ReadOnlyMemory<byte>>> body)
+    {
+        access.Check(caller, AccessAction.Administer);
+        ReadOnlyMemory<byte> encoded = await body();
+        if (!await _turn.WaitAsync(caller.RemainingMillis, caller.Gone)) throw new ApiException(ErrorCode.Deadline, "another step of a recovery is under way");
+        try
+        {
+            RecoveryStep step = RecoveryStep.Decode(encoded);
+            if (step is { Kind: not StepKind.Look, Piece: null or { Number: 0 } }) Takes(step.Kind, step.Plan);
+            KvStateMachine? source = await view.AskStepAsync(caller.TimeoutMillis, _ => survivor.SourceOf(step));
+            await Task.Factory.StartNew(() => survivor.Take(step, source), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
+            return step.Kind == StepKind.Prepare ? [] : (await view.AskStepAsync(caller.TimeoutMillis, survivor.Report)).Encode();
+        }
+        catch (MalformedException malformed)
+        {
+            throw new ApiException(ErrorCode.BadArgument, $"the body is no step of a recovery: {malformed.Message}");
+        }
+        catch (Exception refusal) when (refusal is RecoveryRefusedException or StoreFailedException or DiskFailedException)
+        {
+            throw new ApiException(ErrorCode.ChangeRefused, refusal.Message);
+        }
+        finally
+        {
+            if (survivor.IsOrdered) _ordered.TrySetResult();
+            _turn.Release();
+        }
+    }
+
+    /// <summary>Waits for the step that is under way, because it uses the node's stores.</summary>
+    public void Dispose()
+    {
+        _turn.Wait();
+        _turn.Dispose();
+    }
+
+    [LoggerMessage(1, LogLevel.Warning, "Recovery {Plan:x16}: {Step}")]
+    private partial void Takes(StepKind step, ulong plan);
+}

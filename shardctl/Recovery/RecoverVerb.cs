@@ -1,0 +1,165 @@
+using System.CommandLine;
+using System.Diagnostics;
+using System.Globalization;
+using System.Security.Cryptography;
+using System.Text.Json;
+using RaftKv.Backup;
+using RaftKv.Client;
+using RaftKv.Contracts;
+using RaftKv.Controller;
+using RaftKv.Kv;
+using RaftKv.Shardctl.Backup;
+using RaftKv.Shardctl.Restore;
+using RaftKv.Shardctl.Security;
+using Command = System.CommandLine.Command;
+
+namespace RaftKv.Shardctl.Recovery;
+
+/// <summary><c>shardctl recover</c>: lets a cluster go on that has lost a majority for good.</summary>
+internal static class RecoverVerb
+{
+    private static readonly TimeSpan s_stepTimeout = TimeSpan.FromMinutes(10), s_openTimeout = TimeSpan.FromMinutes(2), s_look = TimeSpan.FromMilliseconds(100);
+
+    private static readonly Option<string> s_lost = new("--lost")
+    {
+        Description = "The nodes whose disks are gone. They must be switched off.",
+        HelpName = "NAME,...",
+    };
+
+    private static readonly Option<bool> s_empty = new("--empty") { Description = "Ranges of which no replica survives begin without keys." };
+
+    private static readonly Option<string> s_from = new("--from")
+    {
+        Description = "Ranges of which no replica survives get their keys from this backup.",
+        HelpName = "BACKUP",
+    };
+
+    private static readonly Option<bool> s_accept = new("--accept-loss") { Description = "Give up the writes that the plan says may be lost." };
+
+    private static readonly Argument<string> s_plan = new("plan") { Description = "The file that 'recover plan' has written." };
+
+    public static Command Create() => new("recover", "Go on with the nodes that are left, after a majority is lost for good.")
+    {
+        Verb(new("plan", "Say what would be lost, and write the plan to standard output. It changes nothing.") { s_lost, s_from, s_empty }, PlanAsync, BackupSources.ChoosingOptions),
+        Verb(new("apply", "Carry a plan out. After a failure the same command resumes.") { s_plan, s_accept }, ApplyAsync, BackupSources.ReadingOptions),
+        Verb(new("abort", "Thaw the nodes that an unfinished 'recover apply' has frozen.") { s_lost }, AbortAsync, []),
+    };
+
+    private static Command Verb(Command command, Func<ParseResult, NodeSurvivors, NodeClient, Task> work, IReadOnlyList<Option> ofBackup)
+    {
+        foreach (Option option in ofBackup) command.Options.Add(option);
+        GlobalOptions.AddTo(command);
+        command.SetAction(async (line, _) =>
+        {
+            using NodeClient looker = GlobalOptions.NodeClientOf(line), worker = ClusterAccess.Of(line).NewNodeClient(s_stepTimeout);
+            try
+            {
+                await work(line, new NodeSurvivors(GlobalOptions.EndpointsOf(line), looker, worker, step => Tell(line, step)), looker);
+                return ExitCode.Ok;
+            }
+            catch (BackupException failure)
+            {
+                throw new CommandException(ExitCode.Error, failure.Message);
+            }
+            catch (RecoveryRefusedException refusal)
+            {
+                throw new CommandException(ExitCode.Precondition, $"recover {command.Name}: {refusal.Message}");
+            }
+        });
+        return command;
+    }
+
+    private static void Tell(ParseResult line, string text) => line.Screen.Error.WriteLine(TerminalText.Escape(text));
+
+    private static string[] LostOf(ParseResult line) =>
+        [.. (line.GetValue(s_lost) ?? "").Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries).Distinct()];
+
+    private static async Task PlanAsync(ParseResult line, NodeSurvivors nodes, NodeClient looker)
+    {
+        string[] lost = LostOf(line);
+        if (line.GetValue(s_empty)) GlobalOptions.Refuse(line, "a plan with --empty", s_from);
+        using OpenedBackup? backup = line.GetValue(s_from) is { } location ? BackupSources.Choose(line, location) : null;
+        IReadOnlyList<SurvivorReport> reports = await new RecoveryRun(nodes).GatherAsync(lost);
+        RecoveryRun.ExpectNoOrderUnderWay(reports);
+        Assessment found = new(reports);
+        if (found.HasController && !found.Losses.Any())
+            throw new RecoveryRefusedException("every shard has its majority, so nothing needs to be given up; use 'shardctl node remove' for a dead node");
+        if (backup is not null && backup.Pin.Cluster != reports[0].ClusterId)
+            throw new RecoveryRefusedException($"the backup is of cluster {backup.Pin.Cluster:x16}, this is {reports[0].ClusterId:x16}");
+        if (!line.GetValue(s_empty) && backup is null && found.Losses.FirstOrDefault(static loss => loss.Source is null) is { } gone)
+            throw new RecoveryRefusedException($"no replica of the hashes {gone.Range} survives; name a backup by --from, or give those keys up with --empty");
+
+        ulong id = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong))) | 1;
+        RecoveryStatement statement = RecoveryStatement.Of(id, reports, lost, found, line.GetValue(s_empty), backup?.Pin);
+        foreach (string text in statement.Lines()) Tell(line, text);
+        Tell(line, "Nothing is changed yet. To go on: shardctl recover apply PLAN --accept-loss");
+        line.Screen.Line(JsonSerializer.Serialize(statement, RecoveryJson.Default.RecoveryStatement));
+    }
+
+    private static async Task ApplyAsync(ParseResult line, NodeSurvivors nodes, NodeClient looker)
+    {
+        var (statement, plan) = Read(line.GetValue(s_plan)!);
+        foreach (string text in statement.Lines()) Tell(line, text);
+        if (!line.GetValue(s_accept)) throw new CommandException(ExitCode.Usage, "recover apply: nothing is changed without --accept-loss");
+
+        Stopwatch watch = Stopwatch.StartNew();
+        using OpenedBackup? backup = statement.From is { } pin ? BackupSources.Open(line, pin) : null;
+        Filling? filling = backup is not null ? FillingOf(backup.Source) : statement.Empty ? Filling.Empty : null;
+        RecoveryOrder order = await new RecoveryRun(nodes).ApplyAsync(plan, filling, DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
+        nodes.Say("waiting for the cluster to reopen");
+        using CancellationTokenSource patience = new(s_openTimeout);
+        foreach (var (name, endpoint) in nodes.Found)
+        {
+            while (!await looker.IsReadyAsync(endpoint))
+            {
+                if (patience.IsCancellationRequested)
+                    throw new CommandException(ExitCode.Unhealthy, $"recover apply: every survivor has the order, but {name} is not ready; see its log and 'shardctl status'");
+                await Task.Delay(s_look);
+            }
+        }
+
+        RecoveryOutcome outcome = new(
+            order.State.Reopening!.Revision, [.. order.Births.Select(static birth => birth.Group.Value)], Math.Round(watch.Elapsed.TotalSeconds, 1), statement);
+        if (GlobalOptions.IsJson(line))
+        {
+            line.Screen.Line(JsonSerializer.Serialize(outcome, RecoveryJson.Default.RecoveryOutcome));
+            return;
+        }
+
+        line.Screen.Line(string.Create(CultureInfo.InvariantCulture, $"Recovered in {outcome.Seconds:0.0} s. The cluster serves, with revisions above {outcome.Revision}."), "green");
+        line.Screen.Line("New shards have one replica until the controller has added more. Start replacements with an empty directory and --join.");
+    }
+
+    private static Filling FillingOf(IRestoreSource source)
+    {
+        return new(source.Revision, source.Leases.Select(static lease => lease.TtlMillis).DefaultIfEmpty().Max(), Read);
+
+        IEnumerable<KeyRecord> Read(HashRange range)
+        {
+            using KeySorter sorter = new(static () => RestoreSources.NewScratch(Path.GetTempPath()));
+            source.AddTo(sorter, [range]);
+            foreach (KeyRecord record in sorter.Sorted()) yield return record;
+        }
+    }
+
+    private static async Task AbortAsync(ParseResult line, NodeSurvivors nodes, NodeClient looker)
+    {
+        RecoveryAborted done = new(await new RecoveryRun(nodes).AbortAsync(LostOf(line)));
+        line.Screen.Line(GlobalOptions.IsJson(line) ? JsonSerializer.Serialize(done, RecoveryJson.Default.RecoveryAborted)
+            : done.Thawed.Count == 0 ? "No node is frozen." : $"Thawed {string.Join(", ", done.Thawed)}. Nothing was changed.");
+    }
+
+    /// <summary>A byte order mark says the encoding, as when PowerShell has saved the file.</summary>
+    private static (RecoveryStatement, RecoveryPlan) Read(string path)
+    {
+        try
+        {
+            RecoveryStatement statement = JsonSerializer.Deserialize(File.ReadAllText(path), RecoveryJson.Default.RecoveryStatement) ?? throw new JsonException("it is null");
+            return (statement, statement.ToPlan());
+        }
+        catch (Exception failure) when (failure is IOException or UnauthorizedAccessException or JsonException or FormatException or ArgumentException)
+        {
+            throw new CommandException(ExitCode.Usage, $"{path} is no plan of 'recover plan': {failure.Message}");
+        }
+    }
+}

@@ -1,0 +1,100 @@
+using System.Globalization;
+using System.Text;
+using System.Text.Json.Serialization;
+using RaftKv.Backup;
+using RaftKv.Contracts;
+using RaftKv.Controller;
+using RaftKv.Raft;
+using RaftKv.Shardctl.Backup;
+
+namespace RaftKv.Shardctl.Recovery;
+
+/// <summary>Hashes that may lose writes.</summary>
+/// <param name="Node">Has the replica that goes on; null if none survives.</param>
+/// <param name="SurvivesThrough">Every write up to this revision stays.</param>
+/// <param name="EpochVersion">With <paramref name="Term"/> and <paramref name="Index"/>, how far that replica's log reaches.</param>
+internal sealed record LossStatement(
+    string Start, string End, ulong? Shard, string? Node, ulong SurvivesThrough, ulong UncommittedEntries, ulong EpochVersion, ulong Term, ulong Index);
+
+/// <param name="AfterRevision">The transaction's revision is above it.</param>
+internal sealed record PartStatement(ulong AfterRevision, string[] KeysBase64);
+
+/// <summary>The plan of a recovery as a file: what the operator accepts.</summary>
+/// <param name="Empty">Ranges without survivors begin empty.</param>
+/// <param name="From">Ranges without survivors are filled from this backup.</param>
+/// <param name="HighestRevision">No write had a later revision; null if nobody can say.</param>
+/// <param name="RebuiltRanges">How many ranges get a new shard, with or without a loss.</param>
+/// <param name="UnconfirmedCommits">Revisions of transactions that may lack their part in a range with losses.</param>
+internal sealed record RecoveryStatement(
+    string Recovery, string ClusterId, string[] Lost, string[] Survivors, bool Empty, BackupPin? From, int KeptShards, int RebuiltRanges,
+    LossStatement[] Losses, ulong? HighestRevision, bool RightsMayBeOlder, PartStatement[] UndecidedParts, ulong[] UnconfirmedCommits)
+{
+    private const int MaxShown = 20;
+
+    public static RecoveryStatement Of(ulong id, IReadOnlyList<SurvivorReport> reports, string[] lost, Assessment found, bool empty, BackupPin? from) => new(
+        HashRange.FormatBound(id), HashRange.FormatBound(reports[0].ClusterId), lost, [.. reports.Select(static report => report.Own.Name).Order(StringComparer.Ordinal)],
+        empty, from, found.Kept.Count, found.Ranges.Count,
+        [
+            .. found.Losses.Select(loss => new LossStatement(
+                HashRange.FormatBound(loss.Range.Start), HashRange.FormatBound(loss.Range.End), loss.Source?.Group.Value,
+                loss.Source is null ? null : found.State.NameOf(loss.Node), loss.Survives!.Value, loss.UncommittedEntries, loss.Reach.Version,
+                loss.Reach.Last.Term.Value, loss.Reach.Last.Index.Value)),
+        ],
+        found.Bound, !found.HasController,
+        [.. found.DoubtfulParts.Select(static part => new PartStatement(part.Number, [.. part.Keys.Select(Convert.ToBase64String)]))],
+        [.. found.DoubtfulCommits]);
+
+    /// <summary>Throws <see cref="FormatException"/> or <see cref="ArgumentException"/>.</summary>
+    public RecoveryPlan ToPlan() => new(
+        Hex(Recovery), Hex(ClusterId), Lost,
+        [
+            .. Losses.Select(static loss => new AcceptedLoss(
+                new HashRange(Hex(loss.Start), Hex(loss.End)), loss.SurvivesThrough, loss.EpochVersion, new LogPlace(new Term(loss.Term), new LogIndex(loss.Index)))),
+        ]);
+
+    /// <summary>For people.</summary>
+    public IEnumerable<string> Lines()
+    {
+        string filled = From is null ? "it begins empty" : $"it gets its keys of {RestorePoint.Show(From.Point)} from {From.Location}";
+        yield return $"Lost: {(Lost.Length == 0 ? "no node" : string.Join(", ", Lost))}. Surviving: {string.Join(", ", Survivors)}.";
+        yield return Text($"Shards that go on as they are: {KeptShards}. Ranges that get a new shard: {RebuiltRanges}, of which {Losses.Length} may lose writes.");
+        string upTo = HighestRevision is { } highest ? Text($", up to {highest} at most,") : "";
+        foreach (LossStatement loss in Losses.Take(MaxShown))
+        {
+            string what = loss.Node is null
+                ? $"no replica survives; {filled}"
+                : Text($"from shard {loss.Shard} on {loss.Node}; writes after revision {loss.SurvivesThrough}{upTo} may be lost");
+            string entries = loss.UncommittedEntries == 0 ? "" : Text($"; entries that take effect without a known commit: {loss.UncommittedEntries}");
+            yield return $"  {loss.Start}-{loss.End}: {what}{entries}";
+        }
+
+        if (Losses.Length > MaxShown) yield return Text($"  and {Losses.Length - MaxShown} more, which the plan lists");
+        if (RightsMayBeOlder) yield return "The controller has lost its majority: the last changes of users, roles and settings may be lost.";
+        if (Losses.Length > 0 && KeptShards + RebuiltRanges > 1)
+            yield return "Transactions over shards after these revisions may be torn, in any shard. Only a restore keeps them whole.";
+        foreach (PartStatement part in UndecidedParts.Take(MaxShown))
+            yield return Text($"  undecided after revision {part.AfterRevision}: {string.Join(", ", part.KeysBase64.Select(Shown))}");
+        if (UnconfirmedCommits.Length > 0)
+            yield return $"  committed, perhaps without a lost part: revisions {string.Join(", ", UnconfirmedCommits.Take(MaxShown))}";
+    }
+
+    private static string Text(FormattableString text) => text.ToString(CultureInfo.InvariantCulture);
+
+    private static string Shown(string base64) => $"'{Encoding.UTF8.GetString(Convert.FromBase64String(base64))}'";
+
+    private static ulong Hex(string text) => HashRange.TryParseBound(text, out ulong number) ? number : throw new FormatException($"'{text}' is not 16 hex digits");
+}
+
+/// <param name="Revision">The cluster has reopened here or above.</param>
+/// <param name="Shards">The new ones.</param>
+internal sealed record RecoveryOutcome(ulong Revision, ulong[] Shards, double Seconds, RecoveryStatement Plan);
+
+internal sealed record RecoveryAborted(IReadOnlyList<string> Thawed);
+
+[JsonSourceGenerationOptions(
+    PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase, WriteIndented = true, NewLine = "\n", RespectNullableAnnotations = true,
+    RespectRequiredConstructorParameters = true)]
+[JsonSerializable(typeof(RecoveryStatement))]
+[JsonSerializable(typeof(RecoveryOutcome))]
+[JsonSerializable(typeof(RecoveryAborted))]
+internal sealed partial class RecoveryJson : JsonSerializerContext;

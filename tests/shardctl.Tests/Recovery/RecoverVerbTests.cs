@@ -1,0 +1,107 @@
+using System.Text.Json.Nodes;
+using System.Text.RegularExpressions;
+using RaftKv.Node.Tests.Support;
+using RaftKv.Shardctl.Tests.Restore;
+
+namespace RaftKv.Shardctl.Tests.Recovery;
+
+[Trait("Stage", "long")]
+public sealed partial class RecoverVerbTests : IAsyncDisposable
+{
+    private const int Keys = 40;
+
+    private readonly Workshop _shop = new();
+
+    public ValueTask DisposeAsync() => _shop.DisposeAsync();
+
+    [Theory]
+    [InlineData(1, "cluster")]
+    [InlineData(4, "cluster")]
+    [InlineData(4, "shard")]
+    public async Task The_page_on_a_lost_majority_works_as_it_is_typed(int shards, string revisions)
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(3, shards, "--revisions", revisions);
+        NodeUnderTest survivor = cluster.Nodes[0];
+        string address = survivor.Url.Authority;
+        ulong before = await FillAsync(cluster);
+        Shardctl.Complained(await Shardctl.RunAsync("recover", "plan", "--lost", "n2,n3", "--endpoints", address), ExitCode.Precondition, "so it is not lost");
+        await LoseAsync(cluster, 1, 2);
+        Shardctl.Complained(await Shardctl.RunAsync("recover", "plan", "--lost", "n2", "--endpoints", address), ExitCode.Precondition, "node n3 does not answer");
+
+        string commands = string.Concat(Block().Matches(DocumentExamples.Read("docs/operating/disaster.md")).Select(block => block.Groups[1].Value));
+        Shardctl.Ended ended = await Workshop.EndOfAsync(_shop.Start("bash", "-e", "-c", commands.Replace("127.0.0.1:2379", address, StringComparison.Ordinal)));
+        TestContext.Current.TestOutputHelper!.WriteLine($"{ended.Error}{ended.Out}");
+        Assert.True(ended.ExitCode == 0, $"{ended}\n{survivor.Output}");
+        Assert.Equal(shards, JsonNode.Parse(File.ReadAllText(_shop.PathOf("plan.json")))!["losses"]!.AsArray().Count);
+        Assert.Equal(Keys, await CountAsync(address));
+        Assert.True(await PutAsync(address, "after") > Math.Max(before, 1UL << 40));
+        Assert.Equal(0, (await Shardctl.RunAsync("recover", "apply", _shop.PathOf("plan.json"), "--accept-loss", "--endpoints", address)).ExitCode);
+
+        // The old disk ends, and a new one takes its name.
+        cluster.Nodes[1].Start();
+        await cluster.Nodes[1].WaitForExitAsync();
+        Assert.Contains("was removed", cluster.Nodes[1].Output, StringComparison.Ordinal);
+        Directory.Delete(cluster.Nodes[1].Directory, recursive: true);
+        NodeUnderTest joiner = cluster.Nodes[1];
+        joiner.Start(arguments: ["--name", "n2", "--data-dir", joiner.Directory, "--listen-client", joiner.Url.Authority,
+            "--listen-peer", $"127.0.0.1:{joiner.PeerPort}", "--join", $"127.0.0.1:{survivor.PeerPort}"]);
+        await joiner.WaitReadyAsync();
+        Assert.Equal(Keys + 1, await CountAsync(joiner.Url.Authority));
+
+        await survivor.KillAsync();
+        await Workshop.VerifyAsync(survivor);
+    }
+
+    /// <summary>Of five nodes with three replicas, n1 to n3 have all of shard 1, and only a minority of shards 3 and 4.</summary>
+    [Theory]
+    [InlineData(false)]
+    [InlineData(true)]
+    public async Task A_range_without_survivors_is_filled_or_given_up_and_a_shard_with_its_majority_goes_on(bool hasBackup)
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(5, 5);
+        string address = cluster.Nodes[4].Url.Authority;
+        Assert.Equal(0, (await Shardctl.RunAsync("config", "set", "balance=off", "--endpoints", address)).ExitCode);
+        await FillAsync(cluster);
+        if (hasBackup) Assert.Equal(0, (await Shardctl.RunAsync("backup", "save", _shop.PathOf("all.rkb"), "--endpoints", address)).ExitCode);
+        await LoseAsync(cluster, 0, 1, 2);
+        string[] plan = ["recover", "plan", "--lost", "n1,n2,n3", "--endpoints", address];
+        Shardctl.Complained(await Shardctl.RunAsync(plan), ExitCode.Precondition, "no replica of the hashes");
+
+        plan = hasBackup ? [.. plan, "--from", _shop.PathOf("all.rkb")] : [.. plan, "--empty"];
+        File.WriteAllText(_shop.PathOf("plan.json"), (await Shardctl.RunAsync(plan)).Out, System.Text.Encoding.Unicode);
+        string[] apply = ["recover", "apply", _shop.PathOf("plan.json"), "--endpoints", address];
+        Assert.Equal(ExitCode.Usage, (await Shardctl.RunAsync(apply)).ExitCode);
+        Shardctl.Ended applied = await Shardctl.RunAsync([.. apply, "--accept-loss", "-o", "json"]);
+        Assert.True(applied.ExitCode == 0, $"{applied}");
+        Assert.Equal(2, (int)JsonNode.Parse(applied.Out)!["plan"]!["keptShards"]!);
+
+        Contracts.HashRange gone = Contracts.HashRange.SplitFull(5)[0];
+        Assert.Equal(
+            Enumerable.Range(0, Keys).Count(i => hasBackup || !gone.Contains(Contracts.KeyHash.Of(System.Text.Encoding.UTF8.GetBytes($"k{i}")))), await CountAsync(address));
+    }
+
+    private static async Task<ulong> FillAsync(TestCluster cluster)
+    {
+        ulong revision = 0;
+        for (int i = 0; i < Keys; i++) revision = Math.Max(revision, await PutAsync(cluster.Nodes[0].Url.Authority, $"k{i}"));
+        await cluster.WaitLevelAsync();
+        return revision;
+    }
+
+    /// <summary>Returns when no survivor hears them any more.</summary>
+    private static async Task LoseAsync(TestCluster cluster, params int[] nodes)
+    {
+        foreach (int node in nodes) await cluster.Nodes[node].KillAsync();
+        string[] plan = ["recover", "plan", "--lost", string.Join(',', nodes.Select(node => $"n{node + 1}")), "--endpoints", cluster.Nodes.First(node => node.IsRunning).Url.Authority];
+        await Wait.UntilAsync("the lost nodes are silent", async () => !(await Shardctl.RunAsync(plan)).Error.Contains(" hears ", StringComparison.Ordinal));
+    }
+
+    private static async Task<int> CountAsync(string address) =>
+        int.Parse((await Shardctl.RunAsync("list", "--count-only", "--endpoints", address)).Out, System.Globalization.CultureInfo.InvariantCulture);
+
+    private static async Task<ulong> PutAsync(string address, string key) =>
+        (ulong)JsonNode.Parse((await Shardctl.RunAsync("put", key, "x", "-o", "json", "--endpoints", address)).Out)!["revision"]!;
+
+    [GeneratedRegex("```sh\n(.*?)```", RegexOptions.Singleline)]
+    private static partial Regex Block();
+}
