@@ -76,9 +76,10 @@ internal sealed record BackupPlace(string Location, IBackupStore Store, string? 
     }
 
     /// <summary>Of the cluster that is named, or of the only one.</summary>
-    public BackupCatalog Catalog(ulong? cluster) => cluster is null && File is null && BackupCatalog.ClustersIn(Store) is { Count: > 1 } several
+    public BackupCatalog Catalog(ulong? cluster, Action<BackupException>? onUnreadable = null) =>
+        cluster is null && File is null && BackupCatalog.ClustersIn(Store) is { Count: > 1 } several
         ? throw Usage($"{Shown} has backups of the clusters {string.Join(", ", several.Select(NodeIdentity.FormatId))}: choose one with {ClusterId.Name}")
-        : Catalogs(cluster)[0];
+        : Catalogs(cluster, onUnreadable)[0];
 
     public void Dispose() => Store.Dispose();
 

@@ -1,3 +1,4 @@
+using System.Collections.Concurrent;
 using System.CommandLine;
 using System.Globalization;
 using System.Text.Json.Serialization;
@@ -47,6 +48,9 @@ internal static class BackupSources
     /// <summary>What <see cref="Open"/> reads.</summary>
     public static IReadOnlyList<Option> ReadingOptions => BackupPlace.Options;
 
+    /// <summary>They choose a point before the end.</summary>
+    public static IReadOnlyList<Option> PointOptions => [s_toRevision, s_toTime];
+
     /// <summary>What <see cref="Choose"/> reads.</summary>
     public static IReadOnlyList<Option> ChoosingOptions { get; } = [s_toRevision, s_toTime, BackupPlace.ClusterId, .. BackupPlace.Options];
 
@@ -68,7 +72,7 @@ internal static class BackupSources
         BackupPlace place = BackupPlace.Of(line, location);
         return Opened(place, () =>
         {
-            BackupCatalog catalog = place.Catalog(cluster);
+            BackupCatalog catalog = WithoutUnreadableBases(line.Screen, place, cluster);
             return revision is { } wanted ? RestorePoint.AtRevision(catalog, wanted)
                 : time is { } at ? RestorePoint.AtTime(catalog, at)
                 : RestorePoint.Newest(catalog);
@@ -89,6 +93,17 @@ internal static class BackupSources
             return isSame ? new RestorePoint(chain!, pin.Point)
                 : throw new CommandException(ExitCode.Usage, $"{place.Shown} is not the backup of the plan, which is at {RestorePoint.Show(pin.Point)}; make a new plan");
         });
+    }
+
+    /// <summary>An old base that has rotted must not keep the others from being restored. A log that is needed must be whole.</summary>
+    private static BackupCatalog WithoutUnreadableBases(Screen screen, BackupPlace place, ulong? cluster)
+    {
+        ConcurrentQueue<BackupException> unreadable = [];
+        BackupCatalog? catalog = null;
+        catalog = place.Catalog(cluster, failure => unreadable.Enqueue(catalog is null ? failure : throw failure));
+        if (catalog.Bases.Count == 0 && unreadable.TryPeek(out BackupException? first)) throw first;
+        foreach (BackupException failure in unreadable) screen.Error.WriteLine(TerminalText.Escape($"Warning: left out: {failure.Message}"));
+        return catalog;
     }
 
     private static DateTimeOffset? TimeIn(ParseResult line)

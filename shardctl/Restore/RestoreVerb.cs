@@ -83,6 +83,7 @@ internal static class RestoreVerb
         };
 
         // Before the source is read, which may take long.
+        if (request.ContinueAt is not null) GlobalOptions.Refuse(line, $"a plan with {s_continueAt.Name}", Backup.BackupSources.PointOptions);
         string? fault = request is { ContinueAt: not null, FirstRevision: not null }
             ? $"{s_continueAt.Name} and {s_firstRevision.Name} exclude each other"
             : RestorePlan.FaultOf(nodes, request.Shards ?? 1, request.Replicas ?? 1);

@@ -21,6 +21,17 @@ public sealed class KeySorterTests
                 sorter.Sorted().Select(TextOf).ToList());
         }, iter: 300);
 
+    [Theory]
+    [InlineData(5, 9)]
+    [InlineData(9, 5)]
+    public void A_version_that_was_recorded_twice_keeps_its_longer_ttl(ulong scanned, ulong changed)
+    {
+        using KeySorter sorter = new(() => new MemoryStream());
+        sorter.AddRun([new KeyRecord("a"u8.ToArray(), default, 2, 2, 1, TtlMillis: scanned)]);
+        sorter.Add(new KeyRecord("a"u8.ToArray(), default, 2, 2, 1, TtlMillis: changed));
+        Assert.Equal([9UL], sorter.Sorted().Select(record => record.TtlMillis));
+    }
+
     private static IEnumerable<(byte[] Key, int Revision, int Item)> InOrder(IEnumerable<(byte[] Key, int Revision, int Item)> versions) => versions
         .OrderBy(one => Convert.ToHexString(one.Key), StringComparer.Ordinal).ThenByDescending(one => one.Revision).ThenByDescending(one => one.Item);
 

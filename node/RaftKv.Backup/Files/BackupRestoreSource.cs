@@ -58,7 +58,7 @@ public sealed class BackupRestoreSource : IRestoreSource
         return false;
     }
 
-    /// <summary>Notes hold from the mark that follows them. Users and settings of a mark before the base's are older than the base's own.</summary>
+    /// <summary>Notes hold from the mark that follows them. Settings of a mark before the base's are older than the base's own.</summary>
     private void AddNotesOfLogs(NoteTotals totals)
     {
         (TimeMark goal, DateTimeOffset newest) = (_point.Mark, _point.Chain.Base.Last.Time);
@@ -71,7 +71,13 @@ public sealed class BackupRestoreSource : IRestoreSource
             {
                 // A revision between two marks may have keys of the leases that the later mark adds.
                 bool isReached = goal.Position.Covers(mark.Position), isNewest = isReached && mark.Time >= newest;
-                foreach (BackupNote one in waiting.Where(one => one is BackupNote.LeaseSeen || (one is BackupNote.LeaseEnded ? isReached : isNewest))) totals.Add(one);
+                IEnumerable<BackupNote> counting = waiting.Where(one => one switch
+                {
+                    BackupNote.LeaseSeen => true,
+                    BackupNote.LeaseEnded { Id: not 0 } or BackupNote.Users => isReached,
+                    _ => isNewest, // Also the start of a whole list of leases: another agent may have noted later ones.
+                });
+                foreach (BackupNote one in counting) totals.Add(one);
                 if (isNewest) newest = mark.Time;
             }
 

@@ -39,7 +39,10 @@ public sealed class KeySorter(Func<Stream> openScratch, int memoryBytes = 32 * L
     /// <summary>Records that are sorted already. They are read once, when their turn has come.</summary>
     public void AddRun(IEnumerable<KeyRecord> sorted) => _runs.Enqueue(sorted);
 
-    /// <summary>Call this once. Of records with the same key and revision, the one with the highest item comes.</summary>
+    /// <summary>
+    /// Call this once. Of records with the same key and revision, the one with the highest item comes, and then that with the longest ttl.
+    /// So all nodes choose alike, whatever else they have added.
+    /// </summary>
     public IEnumerable<KeyRecord> Sorted()
     {
         if (_offsets.Count > 0) _runs.Enqueue(SortGathered());
@@ -56,7 +59,7 @@ public sealed class KeySorter(Func<Stream> openScratch, int memoryBytes = 32 * L
 
     private static int Compare(in KeyRecord one, in KeyRecord other) => one.Key.Span.SequenceCompareTo(other.Key.Span) is var order and not 0
         ? order
-        : (other.Revision, other.Item).CompareTo((one.Revision, one.Item));
+        : (other.Revision, other.Item, other.TtlMillis).CompareTo((one.Revision, one.Item, one.TtlMillis));
 
     private static IEnumerable<KeyRecord> Merge(IEnumerable<KeyRecord>[] runs)
     {

@@ -38,7 +38,7 @@ public sealed class NoteTotals
         switch (note)
         {
             case BackupNote.Settings settings: _settings = settings.Cluster; break;
-            case BackupNote.Users users: _users = users.State; break;
+            case BackupNote.Users users when users.State.Number >= _users.Number: _users = users.State; break; // Agents' clocks may differ.
             case BackupNote.LeaseSeen seen: _leases[seen.Lease.Id] = seen.Lease; break;
             case BackupNote.LeaseEnded { Id: 0 }: _leases.Clear(); break;
             case BackupNote.LeaseEnded ended: _leases.Remove(ended.Id); break;

@@ -53,9 +53,13 @@ internal sealed class Backups(ulong clusterId, RequestDispatcher dispatcher, Acc
         caller.Identity.Usage?.Admit(reads: 1, writes: 0);
         if (controller.State.Version < ClusterState.BudgetVersion)
             await controller.AskAsync(new Command(CommandKind.Look), caller.RemainingMillis / 2); // It may only be about to raise the version.
+
+        // The answer would have a position from after the reopening, and settings that do not tell of it.
+        ClusterState state = controller.State;
+        if (state.IsReopening) throw new ApiException(ErrorCode.NoLeader, "the cluster has not reopened yet after a restore or a recovery");
         using AnswerMemory? memory = caller.Memory is { } shared ? new AnswerMemory(shared.Share) : null;
         Caller reader = caller with { Memory = memory };
-        BackupAnswers answers = new(clusterId, map, controller.State, access.State, (request, hash) =>
+        BackupAnswers answers = new(clusterId, map, state, access.State, (request, hash) =>
             dispatcher.Begin(reader, request.Encode(), request.Operation, hash).Completion.AsTask());
         BackupPage page = await answers.AnswerAsync(asked);
         if (asked.Topic == BackupTopic.Saved) OnSaved(BootClock.NowMicros - ((long)Math.Min(asked.AgeMillis, MaxAgeMillis) * 1000));

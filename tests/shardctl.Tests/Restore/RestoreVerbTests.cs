@@ -26,6 +26,7 @@ public sealed class RestoreVerbTests : IAsyncDisposable
     [InlineData("--continue-at 8", ExitCode.Precondition, "ends at revision 7, so the writes in between are missing")]
     [InlineData("--continue-at 6", ExitCode.Precondition, "ends at revision 7, so its cluster had not stopped")]
     [InlineData("--continue-at x", ExitCode.Usage, "--continue-at x: must be a revision")]
+    [InlineData("--continue-at 7 --to-revision 7", ExitCode.Usage, "a plan with --continue-at does not know --to-revision")]
     [InlineData("--continue-at 7 --first-revision 9", ExitCode.Usage, "exclude each other")]
     [InlineData("--first-revision 7", ExitCode.Usage, "must be above the source's revision, 7")]
     [InlineData("--shards 0", ExitCode.Usage, "--shards 0: must be from 1 to 4096")]
