@@ -1,7 +1,6 @@
 using System.CommandLine;
 using System.Diagnostics;
 using RaftKv.Client;
-using RaftKv.CommandLine;
 using RaftKv.Contracts.Admin;
 
 namespace RaftKv.Shardctl.Cluster;

@@ -42,6 +42,10 @@ internal sealed class NodeSurvivors(IReadOnlyList<ClientEndpoint> endpoints, Nod
         }
 
         if (failures.Find(static failure => failure.IsDenied) is { } denial) throw new CommandException(ExitCode.Denied, denial.Message);
+
+        // A node that says why it does not answer is not lost, and may have the best replica.
+        if (failures.Find(static failure => failure is { IsListening: true, Code: not null }) is { } refusal)
+            throw new CommandException(ExitCode.Unhealthy, refusal.Message);
         return reports.Count > 0 ? [.. reports.Values] : throw new CommandException(ExitCode.CannotConnect, $"no node answers: {failures[0].Message}");
 
         IEnumerable<ClientEndpoint> Members() =>

@@ -50,7 +50,8 @@ internal sealed record RecoveryStatement(
         [
             .. Losses.Select(static loss => new AcceptedLoss(
                 new HashRange(Hex(loss.Start), Hex(loss.End)), loss.SurvivesThrough, loss.EpochVersion, new LogPlace(new Term(loss.Term), new LogIndex(loss.Index)))),
-        ]);
+        ],
+        !RightsMayBeOlder);
 
     /// <summary>For people.</summary>
     public IEnumerable<string> Lines()

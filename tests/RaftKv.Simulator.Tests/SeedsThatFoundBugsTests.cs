@@ -23,6 +23,8 @@ public sealed class SeedsThatFoundBugsTests
     [InlineData(490, null, "the oracle believed that a replica knew a leader's time, because a later leader had passed on that one's entry")]
     [InlineData(6685, null, "a node that had restarted took a frame that was made for its last life, lacked marks, and read too early")]
     [InlineData(6395, null, "a range over shards at a past revision was served by followers that had not applied an answered compaction")]
+    [InlineData(154, "Disasters", "a frozen follower never applied the entries that it had gathered, and so never came to rest")]
+    [InlineData(173, "Disasters", "a new shard got the id of one that only the lost nodes knew")]
     public void Stays_fixed(ulong seed, string? theme, string bug)
     {
         (_, Exception? failure) = Runs.TryRun(seed, 60, null, theme is null ? null : Enum.Parse<SimTheme>(theme));

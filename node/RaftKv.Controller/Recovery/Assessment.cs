@@ -23,6 +23,9 @@ public sealed class Assessment
     /// <summary>The lost nodes may have gone on for long. The survivors' numbers must still be the higher ones when they meet.</summary>
     private const ulong IndexMargin = 1_000_000_000, TermMargin = 1_000_000, ShardMargin = 1_000;
 
+    /// <summary>For a cluster whose revisions are ahead of the clock, which then says nothing of those that were lost.</summary>
+    private const ulong RevisionMargin = 1_000_000_000_000;
+
     private readonly IReadOnlyList<SurvivorReport> _reports;
     private readonly (NodeId Node, ReplicaStanding Replica)[] _all;
     private readonly ILookup<GroupId, (NodeId Node, ReplicaStanding Replica)> _byGroup;
@@ -113,7 +116,7 @@ public sealed class Assessment
             Since = IsNumbered ? State.Since ?? 0 : null,
             Shards = State.Shards.Clear(),
             Reopening = Reopening.At(
-                Math.Max(leastRevision, highestRevision + 1), isFixed: false,
+                leastRevision > highestRevision ? leastRevision : highestRevision + RevisionMargin, isFixed: false,
                 _all.Select(static one => one.Replica.LongestTtlMillis).Append(longestTtlMillis).Max()),
         };
         ClusterState next = emptied.With(ChangeOf(lost, shards, wallMillis), index);

@@ -23,10 +23,13 @@ public interface ISurvivors
 public sealed record AcceptedLoss(HashRange Range, ulong Survives, ulong Version, LogPlace Last);
 
 /// <param name="Id">Random, never 0.</param>
-public sealed record RecoveryPlan(ulong Id, ulong ClusterId, IReadOnlyList<string> Lost, IReadOnlyList<AcceptedLoss> Losses)
+/// <param name="HasController">No change of users, roles or settings may be lost.</param>
+public sealed record RecoveryPlan(ulong Id, ulong ClusterId, IReadOnlyList<string> Lost, IReadOnlyList<AcceptedLoss> Losses, bool HasController)
 {
     public static RecoveryPlan Of(ulong id, ulong clusterId, IReadOnlyList<string> lost, Assessment assessment) =>
-        new(id, clusterId, lost, [.. assessment.Losses.Select(static loss => new AcceptedLoss(loss.Range, loss.Survives!.Value, loss.Reach.Version, loss.Reach.Last))]);
+        new(id, clusterId, lost,
+            [.. assessment.Losses.Select(static loss => new AcceptedLoss(loss.Range, loss.Survives!.Value, loss.Reach.Version, loss.Reach.Last))],
+            assessment.HasController);
 }
 
 /// <summary>What ranges without survivors are filled with.</summary>
@@ -59,7 +62,7 @@ public sealed class RecoveryRun(ISurvivors nodes)
             throw new RecoveryRefusedException($"there is no node '{unknown}'; the nodes are {string.Join(", ", state.Members.Select(static node => node.Name).Order(StringComparer.Ordinal))}");
         reports = [.. reports.Where(report => state.Nodes.ContainsKey(report.Own.Id) && !Admission.HasRemoved(state, report.Own))];
         if (state.Members.FirstOrDefault(node => !node.IsLost && !lost.Contains(node.Name) && reports.All(report => report.Own.Id != node.Id)) is { } silent)
-            throw new RecoveryRefusedException($"node {silent.Name} does not answer; start it, give its address in --endpoints, or add it to --lost");
+            throw new RecoveryRefusedException($"node {silent.Name} does not answer; start it, give its address in --endpoints, or name it as lost");
         foreach (SurvivorReport report in reports)
         {
             if (lost.FirstOrDefault(name => report.Heard.Contains(state.NodeNamed(name)!.Id)) is { } heard)
@@ -80,11 +83,13 @@ public sealed class RecoveryRun(ISurvivors nodes)
         {
             ExpectNoOrderUnderWay(reports);
             ExpectAccepted(plan, new Assessment(reports), filling);
-            order = await PrepareAsync(plan, reports, filling, wallMillis);
+            order = await FreezeAsync(plan, reports, filling, wallMillis);
         }
 
         // Nodes that have joined since know nothing of the plan, and need nothing.
-        foreach (SurvivorReport report in reports.Where(report => report.Order?.Plan != plan.Id && report.State.Number < order.State.Number))
+        SurvivorReport[] waiting = [.. reports.Where(report => report.Order?.Plan != plan.Id && report.State.Number < order.State.Number)];
+        await PrepareAsync(order, [.. order.Births.Where(birth => waiting.Any(report => report.Own.Id == birth.Node))], filling);
+        foreach (SurvivorReport report in waiting)
         {
             nodes.Say($"giving {report.Own.Name} the order");
             await nodes.AskAsync(report.Own.Name, new RecoveryStep(StepKind.Commit, plan.Id) { Order = order });
@@ -112,6 +117,8 @@ public sealed class RecoveryRun(ISurvivors nodes)
     /// <summary>The statement holds for a log that reaches at least as far as the one that it was read from.</summary>
     private static void ExpectAccepted(RecoveryPlan plan, Assessment now, Filling? filling)
     {
+        if (plan.HasController && !now.HasController)
+            throw new RecoveryRefusedException("the plan is stale: the controller has lost its majority since; make a new one");
         foreach (RangeChoice loss in now.Losses)
         {
             bool isAccepted = plan.Losses.Any(accepted => accepted.Range.Contains(loss.Range) && loss.Reach.CompareTo((accepted.Version, accepted.Last)) >= 0);
@@ -123,7 +130,7 @@ public sealed class RecoveryRun(ISurvivors nodes)
         }
     }
 
-    private async Task<RecoveryOrder> PrepareAsync(RecoveryPlan plan, IReadOnlyList<SurvivorReport> survivors, Filling? filling, long wallMillis)
+    private async Task<RecoveryOrder> FreezeAsync(RecoveryPlan plan, IReadOnlyList<SurvivorReport> survivors, Filling? filling, long wallMillis)
     {
         List<SurvivorReport> frozen = [];
         foreach (string name in survivors.Select(static report => report.Own.Name))
@@ -149,19 +156,21 @@ public sealed class RecoveryRun(ISurvivors nodes)
             throw;
         }
 
-        RecoveryOrder order = assessment.ToOrder(
+        return assessment.ToOrder(
             plan.Id, plan.Lost.Select(static name => new NodeId(NodeIdentity.IdOf(name))).ToHashSet(),
             Math.Max(Reopening.RevisionAt(wallMillis), (filling?.Revision ?? 0) + 1), filling?.LongestTtlMillis ?? 0, wallMillis);
-        foreach (var (i, birth) in order.Births.Index())
+    }
+
+    private async Task PrepareAsync(RecoveryOrder order, ShardBirth[] births, Filling? filling)
+    {
+        foreach (var (i, birth) in births.Index())
         {
             string name = order.State.NameOf(birth.Node);
-            nodes.Say($"making shard {birth.Group.Value} on {name} ({i + 1} of {order.Births.Count})");
-            RecoveryStep prepare = new(StepKind.Prepare, plan.Id) { Birth = birth };
+            nodes.Say($"making shard {birth.Group.Value} on {name} ({i + 1} of {births.Length})");
+            RecoveryStep prepare = new(StepKind.Prepare, order.Plan) { Birth = birth };
             if (birth.HasSource) await nodes.AskAsync(name, prepare);
             else foreach (KeyPiece piece in PiecesOf(filling!, birth.Range)) await nodes.AskAsync(name, prepare with { Piece = piece });
         }
-
-        return order;
     }
 
     private static IEnumerable<KeyPiece> PiecesOf(Filling filling, HashRange range)

@@ -18,6 +18,7 @@ internal sealed class StateExchange(BootedNode node, ControllerClient controller
         // A recovery knows nothing of what only the lost nodes have recorded.
         if (!newer.Nodes.TryGetValue(old.Id, out NodeRecord? now)) return newer.Reopening is not null;
         if (now.IsLost) return true;
+        if (old.IsLost && now.JoinedAt == old.JoinedAt) return false; // That node has had a recovery of its own.
         if (now.JoinedAt != old.JoinedAt) return now.JoinedAt > known.Number;
         return now.Facts.DiskId == old.Facts.DiskId || (old.Facts.DiskId == 0 && (old.Id != own.Id || now.Facts.DiskId == own.DiskId));
     });

@@ -1,7 +1,6 @@
 using System.Text;
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
-using RaftKv.Node.Storage;
 using RaftKv.Raft;
 using RaftKv.Storage;
 

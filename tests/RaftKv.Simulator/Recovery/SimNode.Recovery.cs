@@ -68,7 +68,7 @@ internal sealed partial class SimNode
     }
 
     /// <summary>True: the log must be recovered again.</summary>
-    private bool TryCarryOut(IRaftLog log, RecoveredLog recovered)
+    private bool TryCarryOut(ObservedLog log, RecoveredLog recovered)
     {
         if (_note is not { Stage: RecoveryStage.Ordered, Order: { } order }) return false;
         NewShards.CarryOut(order, recovered, log, _stores);
