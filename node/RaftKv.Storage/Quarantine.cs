@@ -24,7 +24,8 @@ internal sealed class Quarantine(string directory, Func<long> roomBytes)
         using (FileStream mark = new(Path.Combine(store, MarkName), FileMode.Create))
         {
             mark.Write(Encoding.UTF8.GetBytes(reason + "\n"));
-            mark.Flush(flushToDisk: true);
+            mark.Flush();
+            if (FileSync.Run(mark.SafeFileHandle, mark.Name) is { } failure) throw failure;
         }
 
         PosixDisk.SyncDirectory(store);

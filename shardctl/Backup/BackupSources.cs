@@ -72,7 +72,7 @@ internal static class BackupSources
         BackupPlace place = BackupPlace.Of(line, location);
         return Opened(place, () =>
         {
-            BackupCatalog catalog = WithoutUnreadableBases(line.Screen, place, cluster);
+            BackupCatalog catalog = WithoutUnreadableBases(line, place, cluster);
             return revision is { } wanted ? RestorePoint.AtRevision(catalog, wanted)
                 : time is { } at ? RestorePoint.AtTime(catalog, at)
                 : RestorePoint.Newest(catalog);
@@ -96,13 +96,13 @@ internal static class BackupSources
     }
 
     /// <summary>An old base that has rotted must not keep the others from being restored. A log that is needed must be whole.</summary>
-    private static BackupCatalog WithoutUnreadableBases(Screen screen, BackupPlace place, ulong? cluster)
+    private static BackupCatalog WithoutUnreadableBases(ParseResult line, BackupPlace place, ulong? cluster)
     {
         ConcurrentQueue<BackupException> unreadable = [];
         BackupCatalog? catalog = null;
         catalog = place.Catalog(cluster, failure => unreadable.Enqueue(catalog is null ? failure : throw failure));
         if (catalog.Bases.Count == 0 && unreadable.TryPeek(out BackupException? first)) throw first;
-        foreach (BackupException failure in unreadable) screen.Error.WriteLine(TerminalText.Escape($"Warning: left out: {failure.Message}"));
+        foreach (BackupException failure in unreadable) line.Screen.Error.WriteLine(TerminalText.Escape($"Warning: left out: {failure.Message}"));
         return catalog;
     }
 

@@ -2,6 +2,7 @@ namespace RaftKv.Simulator.Tests;
 
 /// <summary>Every bug that the simulator finds leaves its seed here.</summary>
 /// <remarks>A seed replays its bug only while draws and events stay as they were; the rule it taught has a test of its own as well.</remarks>
+[Trait("Stage", "long")]
 public sealed class SeedsThatFoundBugsTests
 {
     [Theory]

@@ -141,6 +141,7 @@ public sealed partial class ReadmeTests
 
     private static void AddMembers(Type type, HashSet<string> names, HashSet<Type> seen)
     {
+        if (type.IsArray) type = type.GetElementType()!;
         if (type.IsGenericType) type = type.GetGenericArguments()[^1];
         if (type.Assembly != typeof(OutputJson).Assembly || type == typeof(JsonObject) || !seen.Add(type)) return;
         foreach (PropertyInfo member in type.GetProperties().Where(member => member.Name != "EqualityContract"))

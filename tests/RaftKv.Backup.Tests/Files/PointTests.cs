@@ -32,6 +32,15 @@ public sealed class PointTests
         Assert.Equal((keys, leases), (KeysAt(point), new BackupRestoreSource(point).Leases.Count));
     }
 
+    [Fact]
+    public void An_agent_whose_clock_is_behind_adds_newer_users_and_hides_no_lease()
+    {
+        _backup.Base(Users("alice"), new BackupNote.LeaseSeen(new(5, 0, 9_000)), new[] { Put("a", 10, 10, 1) }, Mark(50, 10));
+        _backup.Log(10, Users("alice", "bob"), new BackupNote.LeaseEnded(0), Put("a", 11, 10, 2), Mark(40, 11), Put("a", 12, 10, 3), Mark(60, 12));
+        BackupRestoreSource source = new(RestorePoint.Newest(_backup.Catalog));
+        Assert.Equal((2, 1), (source.Cluster.Access.Users.Count, source.Leases.Count));
+    }
+
     [Theory]
     [InlineData(0.5, 10, "alice")]
     [InlineData(1.999, 11, "alice")]

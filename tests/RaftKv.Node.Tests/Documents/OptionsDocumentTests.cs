@@ -25,6 +25,6 @@ public sealed class OptionsDocumentTests
         OptionName[] literal = [.. OptionTable.All.Where(option => option.Default is { } text && text != "none" && !text.Contains(' ', StringComparison.Ordinal))];
         Assert.Equal(25, literal.Length);
         NodeOptions given = OptionParser.Parse([.. s_least, .. literal.SelectMany(option => (string[])[option.Flag, option.Default!])], _ => null)!;
-        Assert.Equal(expected with { InitialCluster = null }, given with { InitialCluster = null });
+        Assert.Equal(expected with { InitialCluster = null, Given = null }, given with { InitialCluster = null, Given = null });
     }
 }

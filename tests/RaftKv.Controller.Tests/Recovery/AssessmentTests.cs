@@ -1,0 +1,67 @@
+using RaftKv.Contracts;
+using RaftKv.Raft;
+
+namespace RaftKv.Controller.Tests;
+
+/// <summary>One shard on five nodes, of which n1 and n2 survive unless a test says more.</summary>
+public sealed class AssessmentTests
+{
+    private static readonly string[] s_names = ["n1", "n2", "n3", "n4", "n5"];
+    private static readonly ClusterState s_state = ClusterState.Initial(ShardMap.Initial(s_names, 1, 5), s_names);
+    private static readonly ShardRecord s_shard = s_state.Shards[new GroupId(1)];
+
+    [Fact]
+    public void The_longest_log_goes_on_and_only_what_was_applied_is_promised()
+    {
+        RangeChoice choice = Assess(Replica(1, revision: 7, (6, 20)), Replica(2, revision: 5, (6, 18), (6, 23))).Ranges.Single();
+        Assert.Equal((IdOf(2), 7UL, 3UL), (choice.Node, choice.Survives!.Value, choice.UncommittedEntries));
+    }
+
+    /// <summary>Raft paper, figure 8: the entry of term 6 was committed by a leader of term 8.</summary>
+    [Fact]
+    public void A_later_term_loses_against_an_entry_that_is_known_as_committed() =>
+        Assert.Equal(IdOf(1), Assess(Replica(1, revision: 7, (6, 20)), Replica(2, revision: 6, (6, 19), (7, 20))).Ranges.Single().Node);
+
+    [Fact]
+    public void An_undecided_part_lowers_the_promise() =>
+        Assert.Equal(4UL, Assess(Replica(1, revision: 7, (6, 20)) with { Parts = [new UndecidedPart(4, 0, [])] }).Ranges.Single().Survives);
+
+    [Fact]
+    public void A_log_counts_up_to_a_split_that_nobody_has_applied() => Assert.Equal(
+        new LogIndex(21), Assess(Replica(1, revision: 7, (6, 20), (6, 25)) with { Split = (new LogIndex(22), new GroupId(2)) }).Ranges.Single().Reach.Last.Index);
+
+    [Fact]
+    public void A_replica_that_has_missed_a_split_serves_only_the_half_that_nobody_else_has()
+    {
+        HashRange[] halves = HashRange.SplitFull(2);
+        Assessment found = Assess(Replica(1, revision: 7, (6, 20)), Replica(2, revision: 9, (6, 30)) with { Range = halves[0], Epoch = new(2, 1) });
+        Assert.Equal([(halves[0], IdOf(2), 9UL), (halves[1], IdOf(1), 7UL)], found.Ranges.Select(one => (one.Range, one.Node, one.Survives!.Value)));
+    }
+
+    [Fact]
+    public void A_shard_with_its_majority_loses_nothing_and_keeps_its_id_unless_it_is_changing()
+    {
+        ReplicaStanding[] three = [Replica(1, revision: 7, (6, 20)), Replica(2, revision: 7, (6, 20)), Replica(3, revision: 7, (6, 20), (6, 21))];
+        Assert.Equal([s_shard], Assess(three).Kept);
+        three[2] = three[2] with { IsChanging = true };
+        Assert.Equal((IdOf(3), null), Assess(three).Ranges.Select(one => (one.Node, one.Survives)).Single());
+    }
+
+    [Theory]
+    [InlineData(1_000, 1_000)]
+    [InlineData(7, 1_000_000_000_007)]
+    public void A_cluster_that_is_ahead_of_the_clock_reopens_far_above_what_survives(ulong clock, ulong reopened) => Assert.Equal(
+        reopened, Assess(Replica(1, revision: 7, (6, 20))).ToOrder(1, Enumerable.Range(2, 4).Select(IdOf).ToHashSet(), clock, 0, 0).State.Reopening!.Revision);
+
+    private static NodeId IdOf(int node) => new NodeFacts($"n{node}").Id;
+
+    private static Assessment Assess(params ReplicaStanding[] replicas) => new(
+        [.. replicas.Select(replica => new SurvivorReport(new NodeFacts($"n{replica.Replica.Value}"), 1, s_state, AccessState.Empty) { Replicas = [replica] })]);
+
+    private static ReplicaStanding Replica(ulong id, ulong revision, params (ulong Term, ulong Index)[] places) => new(
+        s_shard.Id, new ReplicaId(id), new Term(places[^1].Term), s_shard.Range, s_shard.Epoch, s_shard.Members,
+        [.. places.Select(place => new LogPlace(new Term(place.Term), new LogIndex(place.Index)))])
+    {
+        Revision = revision,
+    };
+}
