@@ -92,7 +92,7 @@ public sealed class KubernetesTests : RealProgramTest
     }
 
     [Fact(Explicit = true)]
-    public async Task The_API_server_moves_from_etcd_without_a_new_list_and_back_with_one()
+    public async Task The_API_server_moves_from_etcd_without_a_new_list_and_back()
     {
         string apiServer = Scenario.CondaProgram("kube-apiserver", "kubernetes-server");
         KubeadmFiles tls = await KubeadmFiles.MakeAsync(Scenario);
@@ -115,10 +115,9 @@ public sealed class KubernetesTests : RealProgramTest
         Assert.NotEmpty(before);
         Assert.Subset((await CacheFillsAsync(api)).ToHashSet(), before.ToHashSet());
 
-        // The snapshot has no history, so the caches that have seen no event lately must list again.
+        // The snapshot has no history. A cache lists again unless RaftKv's progress has brought it to the last revision.
         await store.MoveToEtcdAsync();
         await CountToAsync(api, LastCount + 1);
-        await Scenario.UntilAsync("caches have listed again", async () => before.Except(await CacheFillsAsync(api)).Any());
         await Scenario.UntilAsync("the cache has the count that etcd has taken", async () =>
             (await api.JsonAsync($"GET {ConfigMaps}?fieldSelector=metadata.name%3Dcounter&resourceVersion=0"))["items"] is JsonArray and [{ } cached]
             && CountOf(cached) == LastCount + 1 && (string?)cached["metadata"]!["uid"] == (string?)counter["metadata"]!["uid"]);
