@@ -27,7 +27,7 @@ internal sealed record PartStatement(ulong AfterRevision, string[] KeysBase64);
 /// <param name="UnconfirmedCommits">Revisions of transactions that may lack their part in a range with losses.</param>
 internal sealed record RecoveryStatement(
     string Recovery, string ClusterId, string[] Lost, string[] Survivors, bool Empty, BackupPin? From, int KeptShards, int RebuiltRanges,
-    LossStatement[] Losses, ulong? HighestRevision, bool RightsMayBeOlder, PartStatement[] UndecidedParts, ulong[] UnconfirmedCommits)
+    LossStatement[] Losses, ulong? HighestRevision, bool RightsMayBeOlder, bool MayTearTransactions, PartStatement[] UndecidedParts, ulong[] UnconfirmedCommits)
 {
     private const int MaxShown = 20;
 
@@ -40,7 +40,7 @@ internal sealed record RecoveryStatement(
                 loss.Source is null ? null : found.State.NameOf(loss.Node), loss.Survives!.Value, loss.UncommittedEntries, loss.Reach.Version,
                 loss.Reach.Last.Term.Value, loss.Reach.Last.Index.Value)),
         ],
-        found.Bound, !found.HasController,
+        found.Bound, !found.HasController, found.IsNumbered && found.Losses.Any(),
         [.. found.DoubtfulParts.Select(static part => new PartStatement(part.Number, [.. part.Keys.Select(Convert.ToBase64String)]))],
         [.. found.DoubtfulCommits]);
 
@@ -71,7 +71,7 @@ internal sealed record RecoveryStatement(
 
         if (Losses.Length > MaxShown) yield return Text($"  and {Losses.Length - MaxShown} more, which the plan lists");
         if (RightsMayBeOlder) yield return "The controller has lost its majority: the last changes of users, roles and settings may be lost.";
-        if (Losses.Length > 0 && KeptShards + RebuiltRanges > 1)
+        if (MayTearTransactions)
             yield return "Transactions over shards after these revisions may be torn, in any shard. Only a restore keeps them whole.";
         foreach (PartStatement part in UndecidedParts.Take(MaxShown))
             yield return Text($"  undecided after revision {part.AfterRevision}: {string.Join(", ", part.KeysBase64.Select(Shown))}");

@@ -75,8 +75,8 @@ public sealed class Assessment
 
     public IEnumerable<RangeChoice> Losses => Ranges.Where(static range => range.Survives is not null);
 
-    /// <summary>A shard that has begun to take numbers cannot stop.</summary>
-    private bool IsNumbered => State.Since is not null || _all.Any(static one => one.Replica.IsNumbered);
+    /// <summary>The shards share one sequence afterwards. One that has begun to take numbers cannot stop.</summary>
+    public bool IsNumbered => State.Since is not null || _all.Any(static one => one.Replica.IsNumbered);
 
     public static ClusterState NewestOf(IEnumerable<SurvivorReport> reports) => reports.Select(static report => report.State).MaxBy(static state => state.Number)!;
 

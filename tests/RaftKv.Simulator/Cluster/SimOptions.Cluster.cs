@@ -61,6 +61,9 @@ internal sealed partial record SimOptions
         SimOptions world = Draw(seed, 4_000_000 + random.Below(8_000_000), themes[random.Below(themes.Length)]);
         int[] weights = [.. world.FaultWeights];
         foreach (Fault fault in (Fault[])[Fault.WipeDisk, Fault.RotStore, Fault.RotLog, Fault.FillDisk, Fault.FillDiskOfLeader]) weights[(int)fault] = 0;
+
+        // Only with five replicas can several survive without a majority.
+        if (random.Chance(400_000)) world = world with { Nodes = 5, Spares = 0, Replicas = 5, Settings = world.Settings! with { Replicas = 5 } };
         return (random.Chance(700_000) ? world.Swift() : world) with
         {
             HasDisaster = true,

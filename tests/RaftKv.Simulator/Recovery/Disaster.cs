@@ -96,9 +96,10 @@ internal sealed class Disaster(World world, SplitMix random) : ISurvivors
             members.Remove(_lost[^1]);
         }
 
-        if (random.Chance(400_000))
+        if (random.Chance(600_000))
         {
-            foreach (var (one, other) in members.SelectMany(one => _lost.Select(other => (one.Index, other.Index))))
+            IEnumerable<SimNode> away = random.Chance(500_000) ? members : members.Take(1);
+            foreach (var (one, other) in away.SelectMany(one => world.Nodes.Except(away).Select(other => (one.Index, other.Index))))
             {
                 world.Network.Cut(one, other);
                 world.Network.Cut(other, one);
@@ -159,7 +160,7 @@ internal sealed class Disaster(World world, SplitMix random) : ISurvivors
     /// <summary>A store rots between plan and apply, so that the plan may be stale.</summary>
     private void MaybeLoseAnother(RecoveryPlan plan)
     {
-        if (plan.Losses.Count == 0 || !random.Chance(100_000)) return;
+        if (plan.Losses.Count == 0 || !random.Chance(250_000)) return;
         SimNode node = Survivors.ElementAt((int)random.Below(Survivors.Count()));
         if (node.TryRot(random)) node.Restart(crashesWithin: -1);
     }

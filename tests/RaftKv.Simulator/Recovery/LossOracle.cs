@@ -142,7 +142,9 @@ internal sealed class LossOracle
         byte[] key = Encoding.UTF8.GetBytes($"after{_random.Below(16)}");
         Send(new KvRequest(KvOperation.Put, key, new byte[8]), KeyHash.Of(key), answer =>
         {
-            Invariant.Holds(answer.Error is not null || answer.Revision > _highest, $"revision {answer.Revision} is given again after a recovery from {_highest}");
+            // The lost nodes may have given more revisions than they have applied.
+            ulong least = Math.Max(_highest, _order!.State.Reopening!.Revision);
+            Invariant.Holds(answer.Error is not null || answer.Revision > least, $"a write after a recovery has revision {answer.Revision}, not above {least}");
             if (answer.Error is null) _writes++;
             if (_writes < 10) _world.After(_random.Below(50_000), Write);
         });
