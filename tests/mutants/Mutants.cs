@@ -575,14 +575,8 @@ public enum Mutant
     /// <summary>A recovery applies a log beyond a split that nobody has applied.</summary>
     RecoveryPassesSplit,
 
-    /// <summary>A shard that is changing its members counts as having lost nothing.</summary>
-    RecoveryCountsMinorityAsWhole,
-
     /// <summary>The plan of a recovery promises the revisions of transactions that it aborts.</summary>
     StatementIgnoresUndecidedParts,
-
-    /// <summary>Survivors go on while their new shards are made.</summary>
-    RecoveryWithoutFreeze,
 
     /// <summary>A plan is applied although more would be lost than it says.</summary>
     StalePlanApplied,

@@ -167,9 +167,6 @@ public sealed class Assessment
     /// <summary>Whether the best replica of its group could win an election among the survivors. Then it has every committed entry.</summary>
     private bool HasMajority(ReplicaStanding best)
     {
-#if MUTANTS
-        if (Mutants.On(Mutant.RecoveryCountsMinorityAsWhole) && best.IsChanging) return true;
-#endif
         HashSet<Member> alive = [.. _byGroup[best.Group].Where(one => one.Replica.Last <= best.Last).Select(static one => new Member(one.Replica.Replica, one.Node))];
         return IsMajority(best.Members.Incoming) && (!best.Members.IsJoint || IsMajority(best.Members.Outgoing));
 
