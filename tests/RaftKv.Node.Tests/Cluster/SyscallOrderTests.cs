@@ -16,16 +16,17 @@ public sealed class SyscallOrderTests
         await using TestCluster cluster = TestCluster.Make(1, 1, "--segment-bytes", "65536");
         NodeUnderTest node = cluster.Nodes[0];
         string trace = Path.Combine(cluster.DirectoryPath, "strace.txt");
-        node.Start(before: Strace.Before(trace, "trace=pwrite64,fdatasync,fsync,rename,sendto,sendmsg"));
-        // No answer waits for the entries of shard 0, so they must be over before the first one.
-        await Wait.UntilAsync("the controller has begun", () => Task.FromResult(File.Exists(Path.Combine(node.Directory, "cluster"))));
+        node.Start(before: [.. Strace.Before(trace, "trace=pwrite64,fdatasync,fsync,rename,sendto,sendmsg"), "-s", "4096"]);
         await node.WaitReadyAsync();
-        for (int i = 0; i < Writes; i++) Assert.Equal(Outcome.Applied, await Client.PutAsync(node.Url, $"key-{i}", "value"));
+        for (int i = 0; i < Writes; i++) Assert.Equal(Outcome.Applied, await Client.PutAsync(node.Url, $"key-{i}-", "value"));
         node.Signal(Posix.Terminate);
         Assert.Equal(0, await node.WaitForExitAsync());
 
         string log = Path.Combine(node.Directory, "log");
         HashSet<string> unsynced = [];
+
+        // What the put under way counts on; null until it is written. Checks and entries of shard 0 are written beside it, and nobody waits.
+        HashSet<string>? needed = null;
         int answers = 0;
         int syncs = 0;
         int renames = 0;
@@ -36,10 +37,12 @@ public sealed class SyscallOrderTests
             {
                 case "pwrite64" when isOfLog:
                     unsynced.Add(call.Path);
+                    if (call.Line.Contains($"key-{answers}-", StringComparison.Ordinal)) needed ??= [.. unsynced];
                     break;
                 case "fdatasync" when isOfLog:
                     syncs++;
                     unsynced.Remove(call.Path);
+                    needed?.Remove(call.Path);
                     break;
                 case "rename" when isOfLog:
                     bool isNote = Path.GetFileName(call.Path).StartsWith("newest-", StringComparison.Ordinal); // It shares the sync of the segment that it names.
@@ -48,15 +51,16 @@ public sealed class SyscallOrderTests
                     break;
                 case "fsync" when call.Path == log:
                     unsynced.Remove(log);
+                    needed?.Remove(log);
                     break;
-                case "sendto" or "sendmsg" when call.Line.Contains("HTTP/1.1 200", StringComparison.Ordinal):
-                    answers++;
-                    Assert.True(unsynced.Count == 0, $"answered before {string.Join(", ", unsynced)} was synced: {call.Line}");
+                case "sendto" or "sendmsg" when call.Line.Contains("ETag:", StringComparison.Ordinal):
+                    Assert.True(needed is { Count: 0 }, $"answered before {string.Join(", ", needed ?? ["the put"])} was synced: {call.Line}");
+                    (answers, needed) = (answers + 1, null);
                     break;
             }
         }
 
-        Assert.True(answers > Writes, $"{answers} answers seen");
+        Assert.Equal(Writes, answers);
         Assert.True(syncs > Writes, $"{syncs} syncs seen");
         Assert.True(renames >= 3, $"{renames} segments seen");
     }
