@@ -37,7 +37,7 @@ public sealed class SyscallOrderTests
             {
                 case "pwrite64" when isOfLog:
                     unsynced.Add(call.Path);
-                    if (call.Line.Contains($"key-{answers}-", StringComparison.Ordinal)) needed ??= [.. unsynced];
+                    if (call.Arguments.Contains($"key-{answers}-", StringComparison.Ordinal)) needed ??= [.. unsynced];
                     break;
                 case "fdatasync" when isOfLog:
                     syncs++;

@@ -6,7 +6,8 @@ namespace RaftKv.Node.Tests.Support;
 
 /// <summary>One system call of a traced node, in the order in which they returned; sends in the order in which they began.</summary>
 /// <param name="Path">The file, for calls on one.</param>
-internal sealed record SystemCall(string Name, string Path, string Line);
+/// <param name="Arguments">Also of a call that another thread has interrupted, whose <paramref name="Line"/> has only its end.</param>
+internal sealed record SystemCall(string Name, string Path, string Line, string Arguments);
 
 /// <summary>
 /// A system call that is to fail: the <paramref name="From"/>th that a thread makes on one of the files, and every later one.
@@ -96,7 +97,7 @@ internal static partial class Strace
             }
 
             if (call.StartsWith("<...", StringComparison.Ordinal) && !unfinished.Remove(thread, out call!)) continue; // the end of a send
-            yield return new SystemCall(call[..call.IndexOf('(', StringComparison.Ordinal)], PathPattern().Match(call).Groups["path"].Value, line);
+            yield return new SystemCall(call[..call.IndexOf('(', StringComparison.Ordinal)], PathPattern().Match(call).Groups["path"].Value, line, call);
         }
     }
 
