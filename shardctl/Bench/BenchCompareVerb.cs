@@ -48,6 +48,20 @@ internal static class BenchCompareVerb
             HasPeer: false, LargeSuite.RunAsync, IsUsual: false),
         new(SecureSuite.Name, "puts and gets with TLS and tokens, beside etcd's and beside plain text; needs etcd 3.5, and runs only if named",
             HasPeer: true, SecureSuite.RunAsync, IsUsual: false),
+        new(BackupSuite.Name, "size of a backup, and time to save it and to serve from it, beside etcd's; needs etcd 3.5, and runs only if named",
+            HasPeer: true, BackupSuite.RunAsync, IsUsual: false),
+        new(BackupSuite.OfManyKeys, "time and memory to save and restore 2 million small keys; runs only if named",
+            HasPeer: false, BackupSuite.RunManyKeysAsync, IsUsual: false),
+        new(BackupSuite.OfGibibyte, "time and memory to save and restore 1 GiB; runs only if named",
+            HasPeer: false, BackupSuite.RunGibibyteAsync, IsUsual: false),
+        new(BackupSuite.OfGrowth, "time and memory to save and restore 10 million keys beside 1 million; runs only if named",
+            HasPeer: false, BackupSuite.RunGrowthAsync, IsUsual: false),
+        new(BackupLoadSuite.Name, "what a base costs writers, and how far a continuous backup is behind them; runs only if named",
+            HasPeer: false, BackupLoadSuite.RunAsync, IsUsual: false),
+        new(RecoverySuite.Name, "time to recover from the loss of two of three nodes; runs only if named",
+            HasPeer: false, RecoverySuite.RunAsync, IsUsual: false),
+        new(ChecksSuite.Name, "what comparing replicas costs, and how soon it finds a difference; runs only if named",
+            HasPeer: false, ChecksSuite.RunAsync, IsUsual: false),
     ];
 
     private static readonly Argument<string[]> s_benches = new("bench")
@@ -77,7 +91,7 @@ internal static class BenchCompareVerb
     private static readonly Option<int> s_largeMebibytes = BenchVerb.Whole("--large-mib", "How many MiB of values the large store holds.", 10_240);
     private static readonly Option<double> s_scale = new("--scale")
     {
-        Description = "Multiplies the keys or revisions of queue, ranges, catch-up, kubernetes, pages and the gets of sequence.",
+        Description = "Multiplies the keys or revisions of queue, ranges, catch-up, kubernetes, pages, the gets of sequence, backups and recovery.",
         HelpName = "FACTOR",
         DefaultValueFactory = _ => 1,
     };

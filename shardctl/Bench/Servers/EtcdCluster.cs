@@ -16,6 +16,7 @@ internal sealed class EtcdCluster : BenchCluster
     {
         PlaygroundNode[] nodes = PlaygroundNode.All(new PlaygroundSettings(members, 1, members, BenchPorts.First(members), Secure: root is not null), directory);
         (string Name, string Address)[] cluster = [.. nodes.Select(node => (node.Name, node.Peer))];
+        Nodes = nodes;
         Servers = [.. nodes.Select(node => new BenchServer(node.Name, node.Client, node.LogFile, () => Start(program, node, cluster)))];
         Meter = new EtcdMeter(Http, () => [.. Servers.Select(server => new EtcdMember(server.Name, HttpOf(server.Endpoint), server.ProcessId))]);
     }
@@ -29,6 +30,11 @@ internal sealed class EtcdCluster : BenchCluster
     public override IReadOnlyList<BenchServer> Servers { get; }
 
     public override IServerMeter Meter { get; }
+
+    /// <summary>The ports and directories of the servers.</summary>
+    public IReadOnlyList<PlaygroundNode> Nodes { get; }
+
+    public static string DataDirectoryOf(PlaygroundNode node) => Path.Combine(node.Directory, "data");
 
     /// <summary>The first line of <c>etcd --version</c>. Throws <see cref="CommandException"/> when the program is no etcd.</summary>
     public static async Task<string> VersionAsync(string program, CancellationToken cancellation) =>
@@ -51,7 +57,7 @@ internal sealed class EtcdCluster : BenchCluster
     {
         Directory.CreateDirectory(node.Directory);
         string[] command = EtcdProgram.Command(
-            program, node.Name, Path.Combine(node.Directory, "data"), node.Client.Address, node.Peer, cluster, node.Client.Url.Scheme);
+            program, node.Name, DataDirectoryOf(node), node.Client.Address, node.Peer, cluster, node.Client.Url.Scheme);
         string[] tls = node.TlsDirectory is { } folder ? EtcdProgram.TlsOptions(folder, HttpOf(node.Client)) : [];
         return LoggedProcess.Start(node.LogFile, [.. command, .. tls]);
     }

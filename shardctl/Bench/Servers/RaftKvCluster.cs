@@ -25,6 +25,7 @@ internal sealed class RaftKvCluster : BenchCluster
         _settings = new PlaygroundSettings(members, shards, Math.Min(members, Members), BenchPorts.First(members), Secure: root is not null);
         PlaygroundNode[] nodes = PlaygroundNode.All(_settings, directory);
         NodeProgram starter = new(program, _settings, nodes);
+        Nodes = nodes;
         Servers = [.. nodes.Select(node => new BenchServer(node.Name, node.Client, node.LogFile, () => starter.Start(node, options)))];
         Meter = new RaftKvMeter(_client, [.. nodes.Select(node => node.Client)]);
         Map = _settings.InitialMap();
@@ -36,6 +37,9 @@ internal sealed class RaftKvCluster : BenchCluster
     public override IServerMeter Meter { get; }
 
     public ShardMap Map { get; }
+
+    /// <summary>The ports and directories of the servers.</summary>
+    public IReadOnlyList<PlaygroundNode> Nodes { get; }
 
     /// <summary>The shards that a server says it leads.</summary>
     public async Task<IReadOnlyList<ulong>> ShardsLedByAsync(BenchServer server, CancellationToken cancellation) =>
@@ -85,7 +89,8 @@ internal sealed class RaftKvCluster : BenchCluster
         return looks.Where(look => look.Group is { IsLeader: true }).OrderByDescending(look => look.Group!.Term).Select(look => look.Server).FirstOrDefault();
     }
 
-    private async Task<GroupStatus?> GroupAsync(BenchServer server, CancellationToken cancellation)
+    /// <summary>A server's replica of the first shard. Null when the server does not answer, or has none.</summary>
+    public async Task<GroupStatus?> GroupAsync(BenchServer server, CancellationToken cancellation)
     {
         try
         {

@@ -132,6 +132,13 @@ public sealed class EtcdStore(ClientEndpoint server, CancellationToken cancellat
         }
     }
 
+    /// <summary>Reads one key linearizably. It must have a value of this length.</summary>
+    public async Task ReadAsync(byte[] key, int valueBytes)
+    {
+        RangeResponse answer = await CallAsync(Kv + "Range", new RangeRequest { Key = ByteString.CopyFrom(key) }, RangeResponse.Parser);
+        Expect("values", 1, answer.Kvs.Count(row => row.Value.Length == valueBytes));
+    }
+
     public void Dispose() => _connection.Dispose();
 
     private async Task<long> RevisionAsync() => (await CallAsync(Kv + "Range", Range("none/"), RangeResponse.Parser)).Header.Revision;

@@ -1,0 +1,101 @@
+using System.Diagnostics;
+using System.Text.Json.Nodes;
+using RaftKv.Bench;
+using RaftKv.Bench.Costs;
+using RaftKv.Bench.Meters;
+using RaftKv.Shardctl.Bench.Servers;
+using RaftKv.Shardctl.Playground;
+
+namespace RaftKv.Shardctl.Bench.Backups;
+
+/// <summary>One server was restored from a file, started, read, and saved to that file again.</summary>
+/// <param name="Restore">All commands that it took.</param>
+/// <param name="StartSeconds">From the start of the server to its first served read.</param>
+/// <param name="StartCpuSeconds">What the server had used by then.</param>
+/// <param name="SaveCpuSeconds">What the server used during the save.</param>
+internal sealed record BackupRound(ToolRun Restore, double StartSeconds, double StartCpuSeconds, ToolRun Save, double SaveCpuSeconds, long FileBytes);
+
+/// <summary>Runs the programs that save and restore, each as a process of its own, as an operator does.</summary>
+internal sealed class BackupTools(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
+{
+    /// <summary>The highest that <c>backup save</c> takes. etcd has no limit either.</summary>
+    private const string NoRateLimit = "1024GiB";
+    private static readonly TimeSpan Patience = TimeSpan.FromMinutes(10);
+    private static readonly TimeSpan LookInterval = TimeSpan.FromMilliseconds(20);
+
+    public static Tool Shardctl { get; } = new(Environment.ProcessPath!, "raftkv");
+
+    /// <summary>Repeats a call until the server serves it.</summary>
+    public static async Task UntilServedAsync(BenchServer server, Func<EtcdStore, Task> call, CancellationToken cancellation)
+    {
+        using EtcdStore store = new(server.Endpoint, cancellation);
+        for (long start = Stopwatch.GetTimestamp(); ; await Task.Delay(LookInterval, cancellation))
+        {
+            try
+            {
+                await call(store);
+                return;
+            }
+            catch (LoadException) when (Stopwatch.GetElapsedTime(start) < Patience)
+            {
+                server.FailIfEnded();
+            }
+        }
+    }
+
+    /// <summary>Returns the path of a backup with this data.</summary>
+    public string WriteBackup(SampleData data)
+    {
+        progress.Step($"writing a backup of {data}");
+        return data.WriteBackup(settings.Directory, settings.Seed, cancellation);
+    }
+
+    /// <summary>Fills the directories of a cluster that has not started yet.</summary>
+    public async Task<ToolRun> RestoreAsync(RaftKvCluster cluster, string file)
+    {
+        string plan = Path.Combine(settings.Directory, "restore.json"), nodes = string.Join(',', cluster.Nodes.Select(node => $"{node.Name}={node.Peer}"));
+        ToolRun all = await Shardctl.MeasureAsync(["restore", "plan", file, "--initial-cluster", nodes, "--replicas", $"{cluster.Nodes.Count}"], cancellation);
+        await File.WriteAllTextAsync(plan, all.Output, cancellation);
+        foreach (PlaygroundNode node in cluster.Nodes)
+            all = all.Then(await Shardctl.MeasureAsync(["restore", "apply", plan, "--name", node.Name, "--data-dir", node.Directory], cancellation));
+        return all;
+    }
+
+    public async Task<BackupRound> RaftKvRoundAsync(SampleData data, string file)
+    {
+        await using RaftKvCluster cluster = settings.NewRaftKv(shards: 1, members: 1);
+        string[] save = ["backup", "save", file, "--endpoints", cluster.Servers[0].Endpoint.Address, "--rate", NoRateLimit, "-o", "json"];
+        BackupRound round = await RoundAsync(cluster.Servers[0], data, file, await RestoreAsync(cluster, file), Shardctl, save);
+        long saved = (long)JsonNode.Parse(round.Save.Output)!["keys"]!;
+        return saved == data.Keys ? round : throw new LoadException($"the backup has {saved} keys in place of {data.Keys}");
+    }
+
+    public async Task<BackupRound> EtcdRoundAsync(SampleData data, string file)
+    {
+        await using EtcdCluster cluster = (EtcdCluster)settings.NewEtcd(members: 1)!;
+        PlaygroundNode node = cluster.Nodes[0];
+        string[] restore =
+        [
+            "snapshot", "restore", file, "--name", node.Name, "--data-dir", EtcdCluster.DataDirectoryOf(node),
+            "--initial-cluster", $"{node.Name}=http://{node.Peer}", "--initial-advertise-peer-urls", $"http://{node.Peer}",
+        ];
+        ToolRun restored = await BesideEtcd("etcdutl").MeasureAsync(restore, cancellation);
+        return await RoundAsync(cluster.Servers[0], data, file, restored, BesideEtcd("etcdctl"), ["snapshot", "save", file, "--endpoints", node.Client.Address]);
+    }
+
+    /// <summary>A program in the folder of <c>--etcd</c>, or on the PATH if that has no folder.</summary>
+    public Tool BesideEtcd(string name) => new(Path.Combine(Path.GetDirectoryName(settings.Peer!.Settings)!, name), "etcd-client");
+
+    private async Task<BackupRound> RoundAsync(BenchServer server, SampleData data, string file, ToolRun restored, Tool saver, string[] save)
+    {
+        long start = Stopwatch.GetTimestamp();
+        server.Start();
+        await UntilServedAsync(server, store => store.ReadAsync(data.LastKey(), data.ValueBytes), cancellation);
+        (double seconds, double started) = (Stopwatch.GetElapsedTime(start).TotalSeconds, CpuSeconds());
+        File.Delete(file);
+        ToolRun saved = await saver.MeasureAsync(save, cancellation);
+        return new BackupRound(restored, seconds, started, saved, CpuSeconds() - started, new FileInfo(file).Length);
+
+        double CpuSeconds() => ProcessFigures.Read(server.ProcessId).CpuMicros / 1e6;
+    }
+}

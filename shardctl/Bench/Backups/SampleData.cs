@@ -1,0 +1,79 @@
+using System.Text.Unicode;
+using RaftKv.Backup;
+using RaftKv.Bench;
+using RaftKv.Contracts;
+using RaftKv.Controller;
+using RaftKv.Kv;
+using RaftKv.Shardctl.Backup;
+
+namespace RaftKv.Shardctl.Bench.Backups;
+
+/// <summary>
+/// The keys of <see cref="KeySpace"/>, with values that compress like real objects: JSON with the same names each time, and random ids,
+/// numbers and times. Writing them as a backup and restoring that is many times quicker than putting them.
+/// </summary>
+internal sealed record SampleData(int Keys, int ValueBytes)
+{
+    public const string Origin = "the store is restored from a generated backup";
+    private const int MaxObjectBytes = 512;
+
+    /// <summary>A prime above any number of keys. Its multiples scatter the revisions over the keys, and repeat none.</summary>
+    private const long Scatter = 2_654_435_761;
+    private static readonly string[] s_apps = ["checkout", "search", "billing", "gateway", "mailer", "inventory", "reports", "sessions"];
+    private static readonly string[] s_phases = ["Running", "Running", "Running", "Pending", "Succeeded", "Failed"];
+
+    /// <summary>The data of the benches that name no other.</summary>
+    public static SampleData Usual(CompareSettings settings) => new(settings.Scaled(1_000_000), 256);
+
+    public override string ToString() => $"{Keys} keys with JSON of {ValueBytes} bytes";
+
+    public byte[] LastKey()
+    {
+        byte[] key = new byte[KeySpace.KeyBytes];
+        KeySpace.Write(key, Keys - 1);
+        return key;
+    }
+
+    /// <summary>Writes a base with these keys into the directory, and returns its path.</summary>
+    public string WriteBackup(string directory, int seed, CancellationToken cancellation)
+    {
+        using FolderStore store = new(directory);
+        using IBackupUpload upload = store.Create(() => $"{Keys}x{ValueBytes}.rkb");
+        BackupWriter writer = new(upload, key: null);
+        (Random random, byte[] key, byte[] value) = (new(seed), new byte[KeySpace.KeyBytes], new byte[ValueBytes + MaxObjectBytes]);
+        writer.OnNote(new BackupNote.Settings(new SourceCluster(new ClusterSettings(3), AccessState.Empty)));
+        writer.BeginRun(HashRange.Full);
+        for (int number = 0; number < Keys; number++)
+        {
+            cancellation.ThrowIfCancellationRequested();
+            KeySpace.Write(key, number);
+            for (int length = 0; length < ValueBytes;) length += WriteObject(value.AsSpan(length), random);
+            ulong revision = 2 + (ulong)(number * Scatter % Keys);
+            writer.OnKey(new KeyRecord(key, value.AsMemory(0, ValueBytes), revision, Created: revision, Version: 1));
+        }
+
+        writer.OnNote(new BackupNote.Mark(new TimeMark(DateTimeOffset.UtcNow, ClusterPosition.At((ulong)Keys + 1), IsShared: true, Shards: 1)));
+        writer.Finish(cluster: 1, after: null);
+        return store.PathOf(upload.Commit());
+    }
+
+    /// <summary>Returns the length, which is about 256.</summary>
+    private static int WriteObject(Span<byte> into, Random random)
+    {
+        Span<byte> id = stackalloc byte[16];
+        random.NextBytes(id);
+        (string app, string phase) = (s_apps[random.Next(s_apps.Length)], s_phases[random.Next(s_phases.Length)]);
+        DateTime created = DateTime.UnixEpoch.AddSeconds(1_760_000_000 + random.Next(30_000_000));
+        Utf8.TryWrite(
+            into,
+            $$"""{"kind":"Pod","name":"{{app}}-{{random.Next():x8}}","uid":"{{new Guid(id)}}","created":"{{created:s}}Z","""
+            + $$"""
+              "node":"worker-{{random.Next(500)}}","image":"registry.example.com/shop/{{app}}:1.{{random.Next(40)}}",
+              """
+            + $$"""
+              "ip":"10.{{random.Next(4)}}.{{random.Next(256)}}.{{random.Next(256)}}","phase":"{{phase}}","restarts":{{random.Next(3)}} }
+              """,
+            out int length);
+        return length;
+    }
+}
