@@ -20,6 +20,12 @@ internal sealed class NodeRestore
 {
     private const long BlockCacheBytes = 8L * Limits.Mebi, SpareBytes = 16L * Limits.Mebi;
 
+    /// <summary>
+    /// Rows gather up to so much for each shard, and for all together, and then become a table file. Twice as much is in memory while the
+    /// disk lags. Larger files would gain nothing, because compactions write files of this size too.
+    /// </summary>
+    private const long ShardRowBytes = 16L * Limits.Mebi, MaxRowBytes = 64L * Limits.Mebi;
+
     /// <summary>The keys are on the disk twice: while they are sorted, and in the stores.</summary>
     private const int Copies = 2;
 
@@ -97,7 +103,8 @@ internal sealed class NodeRestore
         Directory.CreateDirectory(layout.Log);
         Directory.CreateDirectory(layout.Shards);
         RestoredNode node;
-        using (RocksEnvironment rocks = new(BlockCacheBytes))
+        long rowBytes = Math.Clamp(ShardsOf(_plan.Map(), name).Count() * ShardRowBytes, ShardRowBytes, MaxRowBytes);
+        using (RocksEnvironment rocks = new(BlockCacheBytes, rowBytes))
         using (SegmentedRaftLog log = SegmentedRaftLog.Open(PosixDisk.OpenDirectory(layout.Log), new RaftLogOptions(), RandomId(), out _))
         {
             RocksShardStores stores = new(layout.Shards, rocks, RocksStoreOptions.Default, Limits.Default);

@@ -67,8 +67,12 @@ public sealed class BackupAnswers(ulong cluster, LiveMap map, ClusterState state
         KvListRequest list = new(FirstShardOf(asked.Hashes), asked.Cursor, default, 0, uint.MaxValue, asked.MaxBytes) { WantsTtl = true };
         KvResponse answer = Accepted(await read(new KvRequest(KvOperation.EtcdList, default, list.Encode()), list.Range.Start));
         EtcdPiece piece = EtcdPiece.Decode(answer.Value);
-        BackupPage page = new(cluster, piece.Rows.ToArray()) { Covered = piece.Chunk.Covered, Next = piece.Chunk.Next.GetValueOrDefault().ToArray() };
-        EtcdPiece.Return(answer.Value);
+        BackupPage page = new(cluster, piece.Rows)
+        {
+            Covered = piece.Chunk.Covered,
+            Next = piece.Chunk.Next.GetValueOrDefault().ToArray(),
+            Piece = answer.Value,
+        };
 
         // A node that has not heard of the one sequence yet reads without a frame, and could miss a write that has its number.
         return piece.Chunk.Revision >= asked.After ? page : throw Behind(piece.Chunk.Revision, asked.After);

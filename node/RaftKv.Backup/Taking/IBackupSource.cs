@@ -1,4 +1,6 @@
+using System.Buffers;
 using RaftKv.Contracts;
+using RaftKv.Kv;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Backup;
@@ -107,6 +109,9 @@ public sealed record BackupPage(ulong Cluster, ReadOnlyMemory<byte> Records)
     /// <summary>Of a head: the number of the node's users and roles. Of a size: the bytes.</summary>
     public ulong Number { get; init; }
 
+    /// <summary>In a node: the shard's answer in which the records lie. Empty if they have memory of their own.</summary>
+    public ReadOnlyMemory<byte> Piece { get; init; }
+
     /// <summary>Throws <see cref="MalformedException"/>.</summary>
     public static BackupPage Decode(ReadOnlyMemory<byte> bytes)
     {
@@ -115,13 +120,22 @@ public sealed record BackupPage(ulong Cluster, ReadOnlyMemory<byte> Records)
         return new BackupPage(cluster, reader.Rest) { Covered = covered, Number = number, Next = next };
     }
 
-    public ReadOnlyMemory<byte> Encode()
+    /// <summary>Call this at most once, when nothing reads the records any more.</summary>
+    public void ReturnPiece()
     {
-        ByteWriter writer = new(36 + Next.Length + Records.Length);
+        if (!Piece.IsEmpty) EtcdPiece.Return(Piece);
+    }
+
+    /// <summary>The array is of the shared pool. As garbage, the pages of a base would keep a node's collector busy with full collections.</summary>
+    public ArraySegment<byte> Encode()
+    {
+        ByteWriter writer = new(36 + Next.Length);
         foreach (ulong number in (ReadOnlySpan<ulong>)[Cluster, Covered.Start, Covered.End, Number]) writer.U64(number);
         writer.Block(Next.Span);
-        writer.Raw(Records.Span);
-        return writer.WrittenMemory;
+        byte[] bytes = ArrayPool<byte>.Shared.Rent(writer.Length + Records.Length);
+        writer.Written.CopyTo(bytes);
+        Records.CopyTo(bytes.AsMemory(writer.Length));
+        return new ArraySegment<byte>(bytes, 0, writer.Length + Records.Length);
     }
 }
 

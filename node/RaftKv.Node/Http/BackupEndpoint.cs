@@ -1,3 +1,4 @@
+using System.Buffers;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Backup;
 using RaftKv.Contracts;
@@ -16,6 +17,9 @@ internal sealed class BackupEndpoint(Backups backups, BodyReader bodies, Limits 
         Caller caller = http.Caller(limits);
         backups.Admit(caller);
         BackupPage page = await backups.AskAsync(caller, await bodies.ReadDocumentAsync(http.Request, caller.Deadline));
-        await ApiResponse.WriteBytesAsync(http, page.Encode(), ApiBody.Bytes.MediaType);
+        ArraySegment<byte> body = page.Encode();
+        page.ReturnPiece();
+        await ApiResponse.WriteBytesAsync(http, body, ApiBody.Bytes.MediaType);
+        ArrayPool<byte>.Shared.Return(body.Array!);
     }
 }

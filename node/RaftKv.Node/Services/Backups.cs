@@ -79,10 +79,13 @@ internal sealed class Backups(ulong clusterId, RequestDispatcher dispatcher, Acc
 
     private sealed class Source(Backups backups, Caller caller) : IBackupSource
     {
-        public Task<BackupPage> AskAsync(BackupQuestion question)
+        public async Task<BackupPage> AskAsync(BackupQuestion question)
         {
             caller.Gone.ThrowIfCancellationRequested();
-            return backups.AnswerAsync(caller, question);
+            BackupPage page = await backups.AnswerAsync(caller, question);
+            BackupPage copy = page with { Records = page.Records.ToArray(), Piece = default };
+            page.ReturnPiece();
+            return copy;
         }
     }
 }
