@@ -66,7 +66,8 @@ bench: ## Measure RaftKv beside PEER=etcd (dotnext, dotnext-durable, none): BENC
 	@tests/deps.sh run
 	@build/build.sh programs
 	$(if $(filter dotnext%,$(PEER) $(or $(BENCH),dotnext)),@dotnet build shardctl/Bench/DotNextKv --configuration Release --verbosity quiet)
-	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && exec bin/shardctl bench compare $(BENCH) $(if $(PEER),--peer $(PEER)) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(DURATION),--seconds $(DURATION)) $(if $(ETCD),--etcd $(ETCD)) \
+	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && shardctl=$(if $(filter backup% recovery,$(BENCH)),$$(build/build.sh release-shardctl),bin/shardctl) && \
+		exec "$$shardctl" bench compare $(BENCH) $(if $(PEER),--peer $(PEER)) $(if $(ROUNDS),--rounds $(ROUNDS)) $(if $(DURATION),--seconds $(DURATION)) $(if $(ETCD),--etcd $(ETCD)) \
 		$(if $(CLIENTS),--clients $(CLIENTS)) $(if $(SCALE),--scale $(SCALE)) --charts $(or $(OUT),out/bench) $(OPTIONS)
 
 profile: ## Where the nodes of a running make up spend their time under load, by perf: CLIENTS=64, PROTOCOL=http1, DURATION=5 (s), more in OPTIONS; flame graph in out/profile

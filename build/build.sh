@@ -4,6 +4,7 @@
 #   build/build.sh programs   raftkv-node and shardctl, as fast as possible: what make up starts
 #   build/build.sh all        the whole solution, with every check of the compiler
 #   build/build.sh release    raftkv-node as in a release, compiled ahead of time; prints its file. make bench measures it
+#   build/build.sh release-shardctl   the same for shardctl, which the benches of backups measure
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -48,13 +49,15 @@ all() {
 }
 
 release() {
-  local platform
+  local project=$1 name=${1##*/} platform
   platform=linux-$(uname -m | sed 's/x86_64/x64/; s/aarch64/arm64/')
-  dotnet publish node/RaftKv.Node --configuration Release --verbosity quiet --property:ReleaseFor="$platform" >&2
-  ls "$PWD/artifacts/release/$platform"/publish/RaftKv.Node/release*/RaftKv.Node
+  dotnet publish "$project" --configuration Release --verbosity quiet --property:ReleaseFor="$platform" >&2
+  ls "$PWD/artifacts/release/$platform/publish/$name"/release*/"$name"
 }
 
 case "${1:-}" in
-  programs | all | release) "$1" ;;
-  *) echo "usage: build/build.sh programs|all|release" >&2; exit 2 ;;
+  programs | all) "$1" ;;
+  release) release node/RaftKv.Node ;;
+  release-shardctl) release shardctl ;;
+  *) echo "usage: build/build.sh programs|all|release|release-shardctl" >&2; exit 2 ;;
 esac

@@ -16,7 +16,7 @@ public sealed class ComparisonTests : IDisposable
     [Trait("Stage", "long")]
     public async Task Ctrl_C_ends_every_server_and_deletes_its_data()
     {
-        using Process comparison = Start("--allocation-seconds", "600");
+        using Process comparison = Start("allocations", "--allocation-seconds", "600");
         try
         {
             await LineAsync(comparison, "one shard: counting");
@@ -37,7 +37,7 @@ public sealed class ComparisonTests : IDisposable
     [Fact, Trait("Stage", "long")]
     public async Task It_measures_clusters_of_its_own_and_shows_every_figure()
     {
-        using Process comparison = Start("--allocation-seconds", "1", "--warm-up", "0.1");
+        using Process comparison = Start("allocations", "--allocation-seconds", "1", "--warm-up", "0.1");
         Task<string> output = comparison.StandardOutput.ReadToEndAsync();
         await LineAsync(comparison, "one shard beside 63 idle ones: counting");
         Assert.Equal(ExitCode.Ok, await EndAsync(comparison));
@@ -49,11 +49,25 @@ public sealed class ComparisonTests : IDisposable
         Assert.Empty(Directory.GetFileSystemEntries(_directory));
     }
 
+    [Fact, Trait("Stage", "long")]
+    public async Task A_bench_of_backups_restores_what_it_has_saved_and_shows_time_and_memory()
+    {
+        using Process comparison = Start("backup-keys", "--scale", "0.001", "--rounds", "2");
+        Task<string> output = comparison.StandardOutput.ReadToEndAsync();
+        await LineAsync(comparison, "round 2 of 2");
+        Assert.Equal(ExitCode.Ok, await EndAsync(comparison));
+        string shown = await output;
+        Assert.Contains("backup-keys: 2000 keys with JSON of 100 bytes", shown, StringComparison.Ordinal);
+        Assert.Matches(@"(reached|missed): restore, s: \d[\d.]*, goal ≤ 30", shown);
+        Assert.Matches(@"reached: save, peak MiB: [1-9][\d.]*, goal ≤ 512", shown);
+        Assert.Empty(Directory.GetFileSystemEntries(_directory));
+    }
+
     /// <summary>
     /// Started through env, because a test program in the background of a script ignores SIGINT, and its children inherit that.
     /// </summary>
     private Process Start(params string[] arguments) => Process.Start(new ProcessStartInfo(
-        "env", ["--default-signal=INT", Path.Combine(AppContext.BaseDirectory, "../../shardctl/release/shardctl"), "bench", "compare", "allocations", "--dir", _directory, .. arguments])
+        "env", ["--default-signal=INT", Path.Combine(AppContext.BaseDirectory, "../../shardctl/release/shardctl"), "bench", "compare", "--dir", _directory, .. arguments])
     {
         RedirectStandardOutput = true,
         RedirectStandardError = true,
