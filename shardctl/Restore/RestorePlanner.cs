@@ -30,7 +30,7 @@ internal sealed class RestorePlanner(Screen screen, OpenedSource source, DateTim
     {
         int shards = request.Shards ?? source.Shards, replicas = request.Replicas ?? Math.Min(source.Data.Cluster.Settings.Replicas, request.Nodes.Count);
         if (RestorePlan.FaultOf(request.Nodes, shards, replicas) is { } fault) throw new CommandException(ExitCode.Usage, fault);
-        if (request.ContinueAt is { } last) CheckContinuation(last, shards);
+        if (request.ContinueAt is { } last) CheckContinuation(last, ShardMap.Initial([.. request.Nodes.Select(static node => node.Name)], shards, replicas));
         else CheckReopening(request.FirstRevision);
         CheckRoot();
         CheckSizes(request.MaxValueBytes ?? Limits.Default.MaxValueBytes);
@@ -48,15 +48,19 @@ internal sealed class RestorePlanner(Screen screen, OpenedSource source, DateTim
 
     private static string Count(int count, string noun) => count == 1 ? $"1 {noun}" : $"{count} {noun}s";
 
-    private void CheckContinuation(ulong last, int shards)
+    private void CheckContinuation(ulong last, ShardMap map)
     {
-        if (source.CountsByShard || (shards > 1 && source.Data.Cluster.Revisions == RevisionScope.Shard))
+        if (source.CountsByShard || (map.Shards.Length > 1 && source.Data.Cluster.Revisions == RevisionScope.Shard))
             throw Refusal("--continue-at needs one sequence of revisions, and several shards with revisions=shard each have their own");
         if (last != source.Data.Revision)
         {
             string advice = last > source.Data.Revision ? "the writes in between are missing; save it again, after the freeze" : "its cluster had not stopped";
             throw Refusal($"--continue-at {last}: {source.Name} ends at revision {source.Data.Revision}, so {advice}");
         }
+
+        // A shard has one row for an id. Leases that go on must not become one, or each holder would renew and revoke the other's keys.
+        if (source.Data.Leases.CountBy(lease => (lease.Id, map.ByHash(lease.Home).Id)).FirstOrDefault(static same => same.Value > 1) is { Value: > 1 } twins)
+            throw Refusal($"--continue-at: {twins.Value} leases with different tags have the id {twins.Key.Item1:x}, and would share a shard; give more --shards, or revoke all but one");
     }
 
     private void CheckReopening(ulong? first)

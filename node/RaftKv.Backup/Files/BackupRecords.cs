@@ -12,7 +12,7 @@ namespace RaftKv.Backup;
 /// <code>
 /// 2 version      1 key | 2 created | 3 revision | 4 version (0: a delete) | 5 value | 6 lease | 7 ttl ms that are left
 /// 3 lease        1 id | 2 home | 3 granted ttl ms | 4 owner
-/// 4 lease ended  1 id (0: all)
+/// 4 lease ended  1 id (0: all) | 2 home
 /// 5 time mark    1 Unix ms | 2 is shared | 3 shards | 4 steps: (hash start u64 | revision u64)…
 /// 6 users        1 the bytes of a node's file `access`, without the key of tokens
 /// 7 settings     1 replicas | 2 max shard bytes | 3 split load | 4 down after ms | 5 balance | 6 history ms (0: not set)
@@ -62,7 +62,7 @@ public static class BackupRecords
         (int Kind, ulong[] Numbers, byte[] Block) record = note switch
         {
             BackupNote.LeaseSeen { Lease: var lease } => (LeaseField, [(ulong)lease.Id, lease.Home, lease.TtlMillis, lease.Owner], []),
-            BackupNote.LeaseEnded ended => (LeaseEndedField, [(ulong)ended.Id], []),
+            BackupNote.LeaseEnded ended => (LeaseEndedField, [(ulong)ended.Name.Id, ended.Name.Home], []),
             BackupNote.Mark { Value: var mark } =>
                 (MarkField, [(ulong)mark.Time.ToUnixTimeMilliseconds(), mark.IsShared ? 1UL : 0, (ulong)mark.Shards], BytesOf(mark.Position)),
             BackupNote.Users users => (UsersField, [], AccessCodec.ToFile(users.State)),
@@ -103,7 +103,7 @@ public static class BackupRecords
         return kind switch
         {
             LeaseField => new BackupNote.LeaseSeen(new LeaseRecord((long)numbers[1], numbers[2], numbers[3], numbers[4])),
-            LeaseEndedField => new BackupNote.LeaseEnded((long)numbers[1]),
+            LeaseEndedField => new BackupNote.LeaseEnded(new LeaseName((long)numbers[1], numbers[2])),
             MarkField => new BackupNote.Mark(new TimeMark(TimeOf(numbers[1]), PositionOf(body[blocks[4]]), numbers[2] != 0, (int)numbers[3])),
             UsersField => new BackupNote.Users(AccessCodec.FromFile(body[blocks[1]].ToArray())),
             SettingsField => new BackupNote.Settings(ClusterOf(numbers)),

@@ -74,7 +74,7 @@ public sealed class BackupRestoreSource : IRestoreSource
                 IEnumerable<BackupNote> counting = waiting.Where(one => one switch
                 {
                     BackupNote.LeaseSeen => true,
-                    BackupNote.LeaseEnded { Id: not 0 } or BackupNote.Users => isReached,
+                    BackupNote.LeaseEnded { Name.Id: not 0 } or BackupNote.Users => isReached,
                     _ => isNewest, // Also the start of a whole list of leases: another agent may have noted later ones.
                 });
                 foreach (BackupNote one in counting) totals.Add(one);

@@ -46,7 +46,7 @@ public sealed record RestoredNode(DiskIdentity Identity, ClusterState State, Acc
         long Fill(ShardDescription[] shards)
         {
             using KeySorter versions = new(openScratch), putOff = new(openScratch);
-            Dictionary<long, LeaseRecord> leases = source.Leases.ToDictionary(static lease => lease.Id);
+            ILookup<long, LeaseRecord> leases = source.Leases.ToLookup(static lease => lease.Id);
             Dictionary<ulong, ShardBuilder> builders = [];
             List<IOrderedStore> open = [];
             try

@@ -16,22 +16,22 @@ public abstract record BackupNote
 
     public sealed record LeaseSeen(LeaseRecord Lease) : BackupNote;
 
-    /// <param name="Id">0: every lease that was recorded so far. A whole list follows then.</param>
-    public sealed record LeaseEnded(long Id) : BackupNote;
+    /// <param name="Name">With the id 0: every lease that was recorded so far. A whole list follows then.</param>
+    public sealed record LeaseEnded(LeaseName Name) : BackupNote;
 }
 
 /// <summary>Adds notes up to the leases, users and settings that they describe.</summary>
 public sealed class NoteTotals
 {
-    private readonly Dictionary<long, LeaseRecord> _leases = [];
+    private readonly Dictionary<LeaseName, LeaseRecord> _leases = [];
     private SourceCluster? _settings;
     private AccessState _users = AccessState.Empty;
 
     /// <summary>Null before the first settings.</summary>
     public SourceCluster? Cluster => _settings is null ? null : _settings with { Access = _users };
 
-    /// <summary>By id.</summary>
-    public IReadOnlyList<LeaseRecord> Leases => [.. _leases.Values.OrderBy(static lease => lease.Id)];
+    /// <summary>By id, then by home.</summary>
+    public IReadOnlyList<LeaseRecord> Leases => [.. _leases.Values.OrderBy(static lease => (lease.Id, lease.Home))];
 
     public void Add(BackupNote note)
     {
@@ -39,9 +39,9 @@ public sealed class NoteTotals
         {
             case BackupNote.Settings settings: _settings = settings.Cluster; break;
             case BackupNote.Users users when users.State.Number >= _users.Number: _users = users.State; break; // Agents' clocks may differ.
-            case BackupNote.LeaseSeen seen: _leases[seen.Lease.Id] = seen.Lease; break;
-            case BackupNote.LeaseEnded { Id: 0 }: _leases.Clear(); break;
-            case BackupNote.LeaseEnded ended: _leases.Remove(ended.Id); break;
+            case BackupNote.LeaseSeen seen: _leases[seen.Lease.Name] = seen.Lease; break;
+            case BackupNote.LeaseEnded { Name.Id: 0 }: _leases.Clear(); break;
+            case BackupNote.LeaseEnded ended: _leases.Remove(ended.Name); break;
         }
     }
 }

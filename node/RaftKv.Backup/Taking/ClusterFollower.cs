@@ -27,8 +27,9 @@ public sealed class ClusterFollower(IBackupSource source, TakingOptions options,
 {
     /// <summary>Listing so many leases keeps a shard busy for some milliseconds. So each adds a millisecond to the least pause between two lists.</summary>
     private const int LeasesPerMillisecond = 10;
-    private readonly List<long> _ended = [];
-    private Dictionary<long, LeaseRecord>? _leases;
+    private readonly List<LeaseName> _ended = [];
+    private HashSet<long> _leaseIds = [];
+    private Dictionary<LeaseName, LeaseRecord>? _leases;
     private DateTimeOffset _listedAt;
     private bool _hasUnknownLease;
     private BackupNote.Settings? _settings;
@@ -58,7 +59,7 @@ public sealed class ClusterFollower(IBackupSource source, TakingOptions options,
         }
 
         // The last list was made after the last mark. A lease that it lacked may have had keys there, so its end counts only from this mark.
-        foreach (long id in _ended) sink.OnNote(new BackupNote.LeaseEnded(id));
+        foreach (LeaseName name in _ended) sink.OnNote(new BackupNote.LeaseEnded(name));
         _ended.Clear();
         if (listsLeases || AreLeasesDue(mark.Time)) await ListLeasesAsync(sink);
         sink.OnNote(new BackupNote.Mark(mark));
@@ -95,7 +96,7 @@ public sealed class ClusterFollower(IBackupSource source, TakingOptions options,
 #if MUTANTS
             if (Raft.Mutants.On(Raft.Mutant.BackupDropsTombstone) && change.Version == 0) continue;
 #endif
-            _hasUnknownLease |= change.Lease != 0 && _leases?.ContainsKey(change.Lease) != true;
+            _hasUnknownLease |= change.Lease != 0 && !_leaseIds.Contains(change.Lease);
             sink.OnChange(change);
         }
     }
@@ -105,19 +106,20 @@ public sealed class ClusterFollower(IBackupSource source, TakingOptions options,
 
     private async Task ListLeasesAsync(IBackupSink sink)
     {
-        if (_leases is null) sink.OnNote(new BackupNote.LeaseEnded(0));
-        Dictionary<long, LeaseRecord> listed = [];
+        if (_leases is null) sink.OnNote(new BackupNote.LeaseEnded(default(LeaseName)));
+        Dictionary<LeaseName, LeaseRecord> listed = [];
         PageWalk walk = new(source, new BackupQuestion(BackupTopic.Leases, Cluster));
         while (await walk.NextAsync() is { } page)
         {
             foreach (BackupNote.LeaseSeen seen in BackupRecords.NotesOf(page.Records).OfType<BackupNote.LeaseSeen>())
             {
-                listed[seen.Lease.Id] = seen.Lease;
-                if (_leases is null || !_leases.TryGetValue(seen.Lease.Id, out var known) || known != seen.Lease) sink.OnNote(seen);
+                listed[seen.Lease.Name] = seen.Lease;
+                if (_leases is null || !_leases.TryGetValue(seen.Lease.Name, out var known) || known != seen.Lease) sink.OnNote(seen);
             }
         }
 
-        if (_leases is not null) _ended.AddRange(_leases.Keys.Where(id => !listed.ContainsKey(id)));
+        if (_leases is not null) _ended.AddRange(_leases.Keys.Where(name => !listed.ContainsKey(name)));
+        _leaseIds = [.. listed.Keys.Select(static name => name.Id)];
         (_leases, _listedAt, _hasUnknownLease) = (listed, options.Now(), false);
     }
 }

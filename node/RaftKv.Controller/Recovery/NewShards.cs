@@ -63,7 +63,7 @@ public sealed class NewShards(IShardStores prepared, Limits limits) : IDisposabl
                 Adopted = birth.IsNumbered ? birth.Range : null,
             };
             IOrderedStore empty = prepared.Create(birth.Group, Generation);
-            _filling = (birth, 0, empty, new ShardBuilder(empty, meta, piece.Revision, null, new Dictionary<long, LeaseRecord>()));
+            _filling = (birth, 0, empty, new ShardBuilder(empty, meta, piece.Revision, null, Array.Empty<LeaseRecord>().ToLookup(static lease => lease.Id)));
         }
 
         if (_filling is not var (begun, next, store, builder) || (begun, next) != (birth, piece.Number))

@@ -40,4 +40,8 @@ public readonly record struct KeyRecord(
 /// <param name="Home">See <see cref="LeaseName.Home"/>.</param>
 /// <param name="TtlMillis">As it was granted.</param>
 /// <param name="Owner">The id of a user; 0 is none.</param>
-public readonly record struct LeaseRecord(long Id, ulong Home, ulong TtlMillis, ulong Owner = 0);
+public readonly record struct LeaseRecord(long Id, ulong Home, ulong TtlMillis, ulong Owner = 0)
+{
+    /// <summary>The id alone names no lease: clients of etcd may choose one id under several tags.</summary>
+    public LeaseName Name => new(Id, Home);
+}

@@ -129,7 +129,7 @@ public sealed partial class FormatTests
             new[] { Put("a", 3, 3, 1, "old"), Put("b", 4, 4, 1), Put("c", 5, 5, 1, "") with { Lease = -7 }, Put("d\0", 6, 6, 1, "ttl") with { TtlMillis = 90_000 } },
             Put("a", 11, 3, 2, "new"), Delete("b", 12), Mark(1, 12));
         string log = backup.Log(
-            12, Users("alice", "bob"), Delete("c", 13), Put("b", 14, 14, 1, "back"), new BackupNote.LeaseEnded(-7),
+            12, Users("alice", "bob"), Delete("c", 13), Put("b", 14, 14, 1, "back"), new BackupNote.LeaseEnded(new LeaseName(-7, 1 << 24)),
             new BackupNote.LeaseSeen(new(8, 1UL << 63, 60_000, 1)), Mark(2, 14));
         return (backup.Store.Files[start], backup.Store.Files[log]);
     }

@@ -14,7 +14,7 @@ public sealed class PointTests
     [
         _backup.Base(Users("alice"), new[] { Put("a", 10, 10, 1) }, Mark(0, 10)),
         _backup.Log(10, Put("a", 11, 10, 2), Mark(1, 11), Users("bob"), Put("b", 12, 12, 1) with { Lease = 5 }, Delete("a", 13), new BackupNote.LeaseSeen(new(5, 0, 9_000)), Mark(2, 13)),
-        _backup.Log(13, Mark(50, 13), Delete("b", 14), new BackupNote.LeaseEnded(5), Mark(100, 14)),
+        _backup.Log(13, Mark(50, 13), Delete("b", 14), new BackupNote.LeaseEnded(new LeaseName(5, 0)), Mark(100, 14)),
         _backup.Log(19, Put("c", 20, 20, 1), Put("d", 21, 21, 1), Mark(210, 21)),
         _backup.Base(new[] { Put("c", 20, 20, 1) }, Mark(200, 20)),
     ];
@@ -33,10 +33,20 @@ public sealed class PointTests
     }
 
     [Fact]
+    public void Leases_with_one_id_and_different_tags_stay_apart_and_end_alone()
+    {
+        (LeaseRecord one, LeaseRecord other) = (new(5, 1 << 24, 9_000), new(5, 1UL << 63, 60_000));
+        _backup.Base(new BackupNote.LeaseSeen(one), new BackupNote.LeaseSeen(other), new[] { Put("a", 10, 10, 1) }, Mark(0, 10));
+        _backup.Log(10, Put("a", 11, 10, 2), new BackupNote.LeaseEnded(other.Name), Mark(1, 11));
+        Assert.Equal([one, other], new BackupRestoreSource(RestorePoint.AtRevision(_backup.Catalog, 10)).Leases);
+        Assert.Equal([one], new BackupRestoreSource(RestorePoint.Newest(_backup.Catalog)).Leases);
+    }
+
+    [Fact]
     public void An_agent_whose_clock_is_behind_adds_newer_users_and_hides_no_lease()
     {
         _backup.Base(Users("alice"), new BackupNote.LeaseSeen(new(5, 0, 9_000)), new[] { Put("a", 10, 10, 1) }, Mark(50, 10));
-        _backup.Log(10, Users("alice", "bob"), new BackupNote.LeaseEnded(0), Put("a", 11, 10, 2), Mark(40, 11), Put("a", 12, 10, 3), Mark(60, 12));
+        _backup.Log(10, Users("alice", "bob"), new BackupNote.LeaseEnded(default(LeaseName)), Put("a", 11, 10, 2), Mark(40, 11), Put("a", 12, 10, 3), Mark(60, 12));
         BackupRestoreSource source = new(RestorePoint.Newest(_backup.Catalog));
         Assert.Equal((2, 1), (source.Cluster.Access.Users.Count, source.Leases.Count));
     }

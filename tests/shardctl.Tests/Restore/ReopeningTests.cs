@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Text;
 using System.Text.Json.Nodes;
 using RaftKv.Backup.Tests.Etcd;
 using RaftKv.Contracts;
@@ -63,6 +64,49 @@ public sealed class ReopeningTests : IAsyncDisposable
     }
 
     [Fact]
+    public async Task Leases_with_one_id_and_different_tags_stay_apart_and_never_go_on_as_one()
+    {
+        NodeUnderTest old = (await _shop.RestoreAsync("etcd.db", [FreePorts.Next()], "--shards", "2"))[0];
+        ShardMap map = ShardMap.Initial(["n1"], 2, 1);
+        string[] tags = [.. Enumerable.Range(0, 20).Select(i => $"t{i}").DistinctBy(tag => map.ByKey(Encoding.UTF8.GetBytes($"{{{tag}}}")).Id)];
+        await Wait.UntilAsync("the short lease ends", async () => await _shop.EtcdctlAsync(old.Url.Authority, "get", "--prefix", "short/") == "");
+        foreach (var (tag, ttl) in tags.Zip([600, 900]))
+        {
+            await CallAsync(old, "lease/grant", tag, new() { ["ID"] = 77, ["TTL"] = ttl });
+            await CallAsync(old, "kv/put", tag, new() { ["key"] = KeyOf(tag), ["lease"] = 77 });
+        }
+
+        string revision = $"{await PutAsync(old.Url.Authority)}", file = _shop.PathOf("twins.rkb");
+        Assert.Equal(0, (await Shardctl.RunAsync("backup", "save", file, "--endpoints", old.Url.Authority)).ExitCode);
+        Shardctl.Complained(
+            await Shardctl.RunAsync("restore", "plan", file, "--shards", "1", "--continue-at", revision), ExitCode.Precondition,
+            "2 leases with different tags have the id 4d");
+
+        NodeUnderTest apart = (await _shop.RestoreAsync("twins.rkb", [FreePorts.Next()], "--continue-at", revision))[0];
+        Assert.Equal(("600", KeyOf(tags[0])), await LeaseOfAsync(apart, tags[0]));
+        Assert.Equal(("900", KeyOf(tags[1])), await LeaseOfAsync(apart, tags[1]));
+        NodeUnderTest together = (await _shop.RestoreAsync("twins.rkb", [FreePorts.Next()], "--shards", "1"))[0];
+        Assert.Equal(("900", string.Join(' ', tags.Order(StringComparer.Ordinal).Select(KeyOf))), await LeaseOfAsync(together, tags[0]));
+
+        static string KeyOf(string tag) => Convert.ToBase64String(Encoding.UTF8.GetBytes($"{{{tag}}}key"));
+
+        static async Task<(string Ttl, string Keys)> LeaseOfAsync(NodeUnderTest node, string tag)
+        {
+            JsonNode lease = await CallAsync(node, "lease/timetolive", tag, new() { ["ID"] = 77, ["keys"] = true });
+            return ($"{lease["grantedTTL"]}", string.Join(' ', lease["keys"]!.AsArray()));
+        }
+
+        static async Task<JsonNode> CallAsync(NodeUnderTest node, string call, string tag, JsonObject request)
+        {
+            using HttpClient http = new() { DefaultRequestHeaders = { { "raftkv-tag", tag } } };
+            using HttpResponseMessage answer = await http.PostAsync(new Uri(node.Url, $"/v3/{call}"), new StringContent(request.ToJsonString()));
+            string body = await answer.Content.ReadAsStringAsync();
+            Assert.True(answer.IsSuccessStatusCode, body);
+            return JsonNode.Parse(body)!;
+        }
+    }
+
+    [Fact]
     public async Task A_node_of_the_old_cluster_neither_joins_nor_stops_the_new_one()
     {
         await using TestCluster old = await TestCluster.StartAsync(3);
@@ -88,7 +132,7 @@ public sealed class ReopeningTests : IAsyncDisposable
     [Fact]
     public async Task A_playground_serves_the_source_and_writes_no_key()
     {
-        string probe = System.Text.Encoding.ASCII.GetString(Playground.ReadinessProbe.Keys(ShardMap.Initial(["n1"], 1, 1)).Single());
+        string probe = Encoding.ASCII.GetString(Playground.ReadinessProbe.Keys(ShardMap.Initial(["n1"], 1, 1)).Single());
         File.WriteAllBytes(_shop.PathOf("drill.db"), new ListedSource(Put(probe, 2), Put("large", 3, Limits.Mebi + 1)).ToEtcdFile());
         int port = Shardctl.PlaygroundPort();
         string[] playground = ["--default-signal=INT", "shardctl", "playground", "--client-port", $"{port}"];

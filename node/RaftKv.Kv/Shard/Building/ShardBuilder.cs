@@ -23,7 +23,7 @@ public sealed class ShardBuilder
     private const int RevisionAt = 1, ItemAt = 9;
 
     private readonly IOrderedStore _store;
-    private readonly IReadOnlyDictionary<long, LeaseRecord> _known;
+    private readonly ILookup<long, LeaseRecord> _known;
     private readonly bool _hasHistory;
     private readonly SortedDictionary<long, LeaseRow> _leases = [];
     private readonly WriteBatch _rows = new();
@@ -38,8 +38,8 @@ public sealed class ShardBuilder
     /// <param name="birth">The meta row of the empty shard.</param>
     /// <param name="revision">No version is later.</param>
     /// <param name="compactRevision">The history is complete from here on. Null: only each key's newest version is kept.</param>
-    /// <param name="leases">Of the whole cluster.</param>
-    public ShardBuilder(IOrderedStore store, ShardMeta birth, ulong revision, ulong? compactRevision, IReadOnlyDictionary<long, LeaseRecord> leases)
+    /// <param name="leases">Of the whole cluster, by id. A shard has one row for an id, so of several in its range the longest stays.</param>
+    public ShardBuilder(IOrderedStore store, ShardMeta birth, ulong revision, ulong? compactRevision, ILookup<long, LeaseRecord> leases)
     {
         (_store, _known, _hasHistory) = (store, leases, compactRevision is not null);
         ulong compacted = compactRevision ?? revision;
@@ -51,7 +51,8 @@ public sealed class ShardBuilder
             SweptRevision = compacted,
             Sweep = new SweepState(compacted, _hasHistory ? compacted : 0, 0, 0),
         };
-        foreach (LeaseRecord lease in leases.Values.Where(lease => birth.Range.Contains(lease.Home)))
+        IEnumerable<LeaseRecord> own = leases.SelectMany(static same => same).Where(lease => birth.Range.Contains(lease.Home));
+        foreach (LeaseRecord lease in own.OrderBy(static lease => lease.TtlMillis))
         {
             // Keys in other shards are not seen here.
             ulong spread = birth.IsNumbered && !birth.Range.IsFull ? ulong.MaxValue : 0;
@@ -163,9 +164,11 @@ public sealed class ShardBuilder
     {
         if (!_leases.TryGetValue(id, out LeaseRow lease))
         {
-            lease = _known.TryGetValue(id, out LeaseRecord known)
+            // Of several leases with this id, only the one that the id leads to can have keys outside its shard.
+            ulong home = LeaseName.Of(id).Home;
+            lease = _known[id].OrderBy(one => one.Home != home).FirstOrDefault() is { Id: not 0 } known
                 ? new LeaseRow(known.Home, known.TtlMillis, known.TtlMillis, 0, false) { IsGuest = _meta.IsNumbered }
-                : new LeaseRow(LeaseName.Of(id).Home, 0, 0, 0, false) { IsFinal = true };
+                : new LeaseRow(home, 0, 0, 0, false) { IsFinal = true };
         }
 
         bool isLoose = lease.IsLoose || (!_meta.IsNumbered && lease.Home != LeaseName.HomeOf(KeyHash.Of(key)));
