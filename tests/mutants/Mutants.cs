@@ -580,6 +580,24 @@ public enum Mutant
 
     /// <summary>A plan is applied although more would be lost than it says.</summary>
     StalePlanApplied,
+
+    /// <summary>Survivors go on working while a recovery copies their replicas.</summary>
+    RecoveryWithoutFreeze,
+
+    /// <summary>The plan of a recovery promises all writes of a shard that has lost its majority.</summary>
+    StatementTakesMinorityForWhole,
+
+    /// <summary>A shard with a majority goes on although a split or move of it is cancelled.</summary>
+    ChangingShardGoesOn,
+
+    /// <summary>A recovery continues a replica that has missed a split, although another has applied it.</summary>
+    RecoveryPicksReplicaBeforeSplit,
+
+    /// <summary>A new shard gets an id that the lost nodes may have used.</summary>
+    RecoveryReusesShardIds,
+
+    /// <summary>Shard 0 is born again at an index that the lost nodes may have passed.</summary>
+    ControllerRebornAtNextIndex,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

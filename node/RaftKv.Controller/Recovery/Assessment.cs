@@ -89,6 +89,9 @@ public sealed class Assessment
                 .Concat(State.Open.Select(static open => open.Child)).Where(static group => !group.IsController).Distinct().Order(),
         ];
         ulong lastId = Math.Max(State.LastShardId, known[^1].Value) + (HasController ? 0 : ShardMargin);
+#if MUTANTS
+        if (Mutants.On(Mutant.RecoveryReusesShardIds)) lastId = Math.Max(State.LastShardId, known[^1].Value);
+#endif
         ShardEpoch epoch = new(_all.Select(static one => one.Replica.Epoch.Version).Concat(State.Shards.Values.Select(static shard => shard.Epoch.Version)).Max() + 2, 1);
         ShardBirth[] births =
         [
@@ -98,6 +101,9 @@ public sealed class Assessment
 
         ReplicaStanding[] controllers = [.. _byGroup[GroupId.Controller].Select(static one => one.Replica)];
         ulong index = controllers.Select(static replica => replica.Last.Index.Value).Append(State.Number).Max() + IndexMargin;
+#if MUTANTS
+        if (Mutants.On(Mutant.ControllerRebornAtNextIndex)) index -= IndexMargin - 1;
+#endif
         ReplicaId highest = State.Shards[GroupId.Controller].Members.Highest;
         Term term = new(controllers.Select(static replica => replica.Term.Value).Append(RaftGroup.TermOf(highest).Value).Max() + TermMargin);
         ShardRecord[] shards =
@@ -157,6 +163,9 @@ public sealed class Assessment
     private bool CanGoOn(ShardRecord shard)
     {
         ReplicaStanding[] replicas = [.. _byGroup[shard.Id].Select(static one => one.Replica)];
+#if MUTANTS
+        if (Mutants.On(Mutant.ChangingShardGoesOn)) return replicas.Length > 0 && HasMajority(BestOf([.. _byGroup[shard.Id]]).Replica);
+#endif
         if (replicas.Length == 0 || State.OpenOn(shard.Id) is not null) return false;
         ReplicaStanding best = BestOf([.. _byGroup[shard.Id]]).Replica;
         bool isAsRecorded = best.Epoch == shard.Epoch && best.IsNumbered == IsNumbered && best is { IsChanging: false, Split.Index.Value: 0 }
@@ -204,6 +213,9 @@ public sealed class Assessment
     {
         if (holders.Length == 0) return new RangeChoice(range, Host, null, Survives: 0);
         ulong version = holders.Max(static one => one.Replica.Epoch.Version);
+#if MUTANTS
+        if (Mutants.On(Mutant.RecoveryPicksReplicaBeforeSplit)) version = holders.Min(static one => one.Replica.Epoch.Version);
+#endif
         holders = Array.FindAll(holders, one => one.Replica.Epoch.Version == version);
         var (node, best) = BestOf(holders);
         ReplicaStanding furthest = holders.MaxBy(static one => one.Replica.Applied.Index).Replica;
@@ -212,6 +224,7 @@ public sealed class Assessment
         ulong survives = furthest.Parts.Select(static part => part.Number).Append(furthest.Revision).Min();
 #if MUTANTS
         if (Mutants.On(Mutant.StatementIgnoresUndecidedParts)) survives = furthest.Revision;
+        isWhole |= Mutants.On(Mutant.StatementTakesMinorityForWhole);
 #endif
         // The other replica has applied the entry that this one takes for a split, and has not split.
         if (best.UsableLast != best.Last && best.UsableLast.Index < furthest.Applied.Index)

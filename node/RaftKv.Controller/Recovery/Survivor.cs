@@ -55,7 +55,13 @@ public sealed class Survivor(
     public KvStateMachine? SourceOf(RecoveryStep step) => step.Birth is { } birth ? worker.MachineOf(birth.Source) as KvStateMachine : null;
 
     /// <summary>Freezes or thaws the node as its note says. On the STEP thread, or before that runs.</summary>
-    public void Follow() => worker.IsFrozen = _note.Stage is RecoveryStage.Frozen or RecoveryStage.Ordered;
+    public void Follow()
+    {
+        worker.IsFrozen = _note.Stage is RecoveryStage.Frozen or RecoveryStage.Ordered;
+#if MUTANTS
+        worker.IsFrozen &= !Mutants.On(Mutant.RecoveryWithoutFreeze);
+#endif
+    }
 
     /// <summary>The second half of a step, on the STEP thread.</summary>
     public SurvivorReport Report(long now)

@@ -66,6 +66,9 @@ internal sealed class Disaster(World world, SplitMix random) : ISurvivors
     public async Task<SurvivorReport?> AskAsync(string node, RecoveryStep step)
     {
         SimNode asked = world.Nodes.Single(one => one.Name == node);
+
+        // Real stores take seconds to prepare. A survivor that is not frozen would acknowledge writes meanwhile.
+        if (step.Kind == StepKind.Commit && random.Chance(500_000)) await Delay(random.Below(2_000_000));
         if (step.Kind == StepKind.Commit && !IsOrdered)
         {
             IsOrdered = true;
@@ -142,6 +145,7 @@ internal sealed class Disaster(World world, SplitMix random) : ISurvivors
                     IReadOnlyList<SurvivorReport> reports = await run.GatherAsync(lost);
                     Oracle.Plan = plan = RecoveryPlan.Of(random.Next() | 1, reports[0].ClusterId, lost, new Assessment(reports));
                     world.Trace(() => $"recovery: may lose {string.Join(", ", plan.Losses)}");
+                    LossOracle.ExpectLeastLoss(plan, reports);
                     await Delay(random.Below(1_000_000));
                     MaybeLoseAnother(plan);
                 }

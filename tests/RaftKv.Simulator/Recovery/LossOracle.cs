@@ -43,6 +43,19 @@ internal sealed class LossOracle
     /// <summary>The one that is applied.</summary>
     public RecoveryPlan? Plan { get; set; }
 
+    /// <summary>A plan may give up only what no survivor has applied, or what an undecided part puts in doubt.</summary>
+    public static void ExpectLeastLoss(RecoveryPlan plan, IReadOnlyList<SurvivorReport> reports)
+    {
+        foreach (AcceptedLoss loss in plan.Losses)
+        {
+            ReplicaStanding[] holders =
+                [.. reports.SelectMany(static report => report.Replicas).Where(replica => !replica.Group.IsController && replica.Range.Contains(loss.Range))];
+            ulong applied = holders.Select(static replica => replica.Revision).DefaultIfEmpty().Max();
+            ulong certain = holders.SelectMany(static replica => replica.Parts).Select(static part => part.Number).Append(applied).Min();
+            Invariant.Holds(loss.Survives >= certain, $"the plan keeps {loss.Range} up to revision {loss.Survives}, and a survivor has applied {certain}");
+        }
+    }
+
     /// <param name="isOfOldCluster">False for the stores that a recovery prepares.</param>
     public void OnWritten(WriteBatch batch, bool isOfOldCluster)
     {
