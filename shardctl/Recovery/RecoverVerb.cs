@@ -1,7 +1,6 @@
 using System.CommandLine;
 using System.Diagnostics;
 using System.Globalization;
-using System.Security.Cryptography;
 using System.Text.Json;
 using RaftKv.Backup;
 using RaftKv.Client;
@@ -89,7 +88,7 @@ internal static class RecoverVerb
         if (!line.GetValue(s_empty) && backup is null && found.Losses.FirstOrDefault(static loss => loss.Source is null) is { } gone)
             throw new RecoveryRefusedException($"no replica of the hashes {gone.Range} survives; name a backup by --from, or give those keys up with --empty");
 
-        ulong id = BitConverter.ToUInt64(RandomNumberGenerator.GetBytes(sizeof(ulong))) | 1;
+        ulong id = NodeRestore.RandomId();
         RecoveryStatement statement = RecoveryStatement.Of(id, reports, lost, found, line.GetValue(s_empty), backup?.Pin);
         foreach (string text in statement.Lines()) Tell(line, text);
         Tell(line, "Nothing is changed yet. To go on: shardctl recover apply PLAN --accept-loss");

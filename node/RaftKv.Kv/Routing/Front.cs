@@ -48,6 +48,8 @@ public sealed record FrontOptions(string NodeName, ulong BootId)
 /// </remarks>
 public sealed class Front : IFront
 {
+    public const string NotReopened = "the cluster has not reopened yet after a restore or a recovery";
+
     /// <summary>
     /// After a move or a split, a node without a replica asks the old leader, then any member, then the leader that this names. So a call
     /// may go on to another node this often between two pauses: a pause at each step would use up a short deadline.
@@ -659,7 +661,7 @@ public sealed class Front : IFront
     private void Expire(KvCall call)
     {
         if (IsReopening && call is not OwnCall && !call.MayBeAppended && !call.WasUnknown)
-            call.TryComplete(Fail(ErrorCode.NoLeader, "the cluster has not reopened yet after a restore or a recovery", call.Group));
+            call.TryComplete(Fail(ErrorCode.NoLeader, NotReopened, call.Group));
 
         bool isLed = _leaders.IsLed(call.Group);
         ForgetHint(call);

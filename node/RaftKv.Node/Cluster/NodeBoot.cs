@@ -44,17 +44,18 @@ internal static class NodeBoot
             throw new StartRefusedException($"{directory.Shards} holds {orphans.Count} stores, but {directory.Log} holds no segment: the raft log was lost");
 
         RaftLogOptions logOptions = RaftLogOptions.ForSegmentsOf(options.SegmentBytes);
-        if (directory.ReadRecovery() is { Stage: RecoveryStage.Ordered, Order: { } order } note)
+        RecoveryNote note = directory.ReadRecovery();
+        if (note is { Stage: RecoveryStage.Ordered, Order: { } order })
         {
             using SegmentedRaftLog before = SegmentedRaftLog.Open(disk, logOptions, RandomId(), out RecoveredLog found);
             if (found.Identity is null) throw new StartRefusedException($"{directory.Path} has the order of a recovery, and no raft log");
             newShards.CarryOut(order, found, before, stores);
             directory.WriteState(order.State, found.Identity.DiskId);
             directory.WriteAccess(order.Access);
-            directory.WriteRecovery(note with { Stage = RecoveryStage.Done });
+            directory.WriteRecovery(note = note with { Stage = RecoveryStage.Done });
         }
 
-        if (directory.ReadRecovery().Stage != RecoveryStage.Frozen) newShards.Clear();
+        if (note.Stage != RecoveryStage.Frozen) newShards.Clear();
         SegmentedRaftLog log = SegmentedRaftLog.Open(disk, logOptions, RandomId(), out RecoveredLog recovered);
         try
         {

@@ -12,7 +12,8 @@ internal sealed class RecoveryEndpoint(Recoveries recoveries, BodyReader bodies,
     public async Task HandleAsync(HttpContext http)
     {
         Caller caller = http.Caller(limits);
-        byte[] answer = await recoveries.TakeAsync(caller, () => bodies.ReadDocumentAsync(http.Request, caller.Deadline));
-        await ApiResponse.WriteBytesAsync(http, answer, "application/octet-stream");
+        recoveries.Admit(caller);
+        byte[] answer = await recoveries.TakeAsync(caller, await bodies.ReadDocumentAsync(http.Request, caller.Deadline));
+        await ApiResponse.WriteBytesAsync(http, answer, ApiBody.Bytes.MediaType);
     }
 }

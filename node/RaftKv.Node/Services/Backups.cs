@@ -56,7 +56,7 @@ internal sealed class Backups(ulong clusterId, RequestDispatcher dispatcher, Acc
 
         // The answer would have a position from after the reopening, and settings that do not tell of it.
         ClusterState state = controller.State;
-        if (state.IsReopening) throw new ApiException(ErrorCode.NoLeader, "the cluster has not reopened yet after a restore or a recovery");
+        if (state.IsReopening) throw new ApiException(ErrorCode.NoLeader, Front.NotReopened);
         using AnswerMemory? memory = caller.Memory is { } shared ? new AnswerMemory(shared.Share) : null;
         Caller reader = caller with { Memory = memory };
         BackupAnswers answers = new(clusterId, map, state, access.State, (request, hash) =>

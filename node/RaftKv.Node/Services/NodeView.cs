@@ -70,7 +70,7 @@ internal sealed class NodeView(
             return await AskStepAsync(timeoutMillis, now => host.Worker.Groups.Select(WhyNotReady)
                 .Prepend(host.Worker.IsDiskStalled ? "the raft log's disk stands still" : null)
                 .Prepend(StallAt(now) is { } stall ? $"shard {stall.Shard}: APPLY has stood still at index {stall.Index} for {stall.Millis / 1000} s" : null)
-                .Prepend(front.IsReopening || access.State.Settings.LacksKey ? "the cluster has not reopened yet after a restore or a recovery" : null)
+                .Prepend(front.IsReopening || access.State.Settings.LacksKey ? Front.NotReopened : null)
                 .Prepend(host.Worker.IsFrozen ? "a recovery has frozen this node: repeat shardctl recover apply, or end it with recover abort" : null)
                 .Append(IsCutOff(now) ? "this node has no voter of a shard, and hears no other member" : null)
                 .Append(front.Map.IsAdopted && !controller.Vitals.HearsControllerMajority ? "writes need the sequencer, and this node hears no majority of shard 0" : null)

@@ -17,11 +17,12 @@ internal sealed partial class Recoveries(Survivor survivor, NodeView view, Acces
     public Task Ordered => _ordered.Task;
 
     /// <summary>Reports have the hashes of passwords, so even a look is for root.</summary>
-    /// <param name="body">An encoded <see cref="RecoveryStep"/>. It is read only if the caller has the right.</param>
-    public async Task<byte[]> TakeAsync(Caller caller, Func<ValueTask<ReadOnlyMemory<byte>>> body)
+    public void Admit(in Caller caller) => access.Check(caller, AccessAction.Administer);
+
+    /// <param name="encoded">A <see cref="RecoveryStep"/>.</param>
+    public async Task<byte[]> TakeAsync(Caller caller, ReadOnlyMemory<byte> encoded)
     {
-        access.Check(caller, AccessAction.Administer);
-        ReadOnlyMemory<byte> encoded = await body();
+        Admit(caller);
         if (!await _turn.WaitAsync(caller.RemainingMillis, caller.Gone)) throw new ApiException(ErrorCode.Deadline, "another step of a recovery is under way");
         try
         {
