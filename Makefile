@@ -1,6 +1,6 @@
 # RaftKv. `make` alone lists the targets.
 
-SIM_SEEDS ?= 40
+SIM_SEEDS ?= 16
 SEEDS ?= 1000
 GOLDEN_SUITES ?= RaftKv.Raft.Tests RaftKv.Controller.Tests
 
@@ -24,7 +24,7 @@ up: ## Build what it takes and start three nodes in the foreground, with one sha
 build: ## Build everything in Release; the programs are in bin/
 	@build/build.sh all
 
-test: ## Build, check the format, run all tests but the long ones, and SIM_SEEDS=40 simulations; last line: N passed, N failed
+test: ## Build, check the format, run all tests but the long ones, and SIM_SEEDS=16 simulations; last line: N passed, N failed
 	@tests/run.sh
 
 test-long: ## What is too long for make test: searches, simulator, mutants, clusters, faults, upgrade-test, real-programs, dist-test; ONLY=clusters for one stage; last line: N passed, N failed

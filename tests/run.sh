@@ -5,7 +5,7 @@
 #   tests/run.sh SUITE...             builds and runs these test programs only, e.g. RaftKv.Raft.Tests
 #   tests/run.sh --long [STAGE...]    make test-long: all of long_stages, or those named
 #
-# Variables: SIM_SEEDS (40) seeds for the simulator; STALL_SECONDS (600, with --long 1800) for which a program may make no progress;
+# Variables: SIM_SEEDS (16) seeds for the simulator; STALL_SECONDS (600, with --long 1800) for which a program may make no progress;
 # CI=true makes a test that could not run a failure; INSTALL_TOOLS=false installs nothing.
 #
 # Prints a line per stage. The closing lines name each test that failed, "failed: <test>: <message>" (its beginning), and each
@@ -228,8 +228,11 @@ use_compiled_node() { export RAFTKV_NODE=$PWD/artifacts/release/tests/publish/Ra
 # hardly run again. So a method is optimized after 4,096 calls (the variable is hexadecimal), and without profiling.
 readonly with_processes=(env DOTNET_TieredPGO=0 DOTNET_TC_CallCountThreshold=1000)
 
-# For suites that only compute. They too end before profiling pays, and nobody minds the pause of a collection.
-readonly in_idle_time=(nice -n 19 env DOTNET_TieredPGO=0 DOTNET_gcConcurrent=0 TEST_EFFORT=quarter)
+# For the other suites. They too end before profiling pays.
+readonly briefly=(env DOTNET_TieredPGO=0 TEST_EFFORT=quarter)
+
+# For suites that only compute. Nobody minds the pause of a collection there.
+readonly in_idle_time=(nice -n 19 "${briefly[@]}" DOTNET_gcConcurrent=0)
 
 # By project, not by what lies in artifacts/: so a suite that was not built is seen, and a removed one is not run.
 all_suites() {
@@ -264,7 +267,7 @@ run_all() {
   touch "$cores_are_taken"
   lane run_simulator
   begin compile-node compile_node
-  for name in $(all_suites); do if ! has_processes "$name" && ! only_computes "$name"; then suite "$name"; fi; done
+  for name in $(all_suites); do if ! has_processes "$name" && ! only_computes "$name"; then suite "$name" "${briefly[@]}"; fi; done
 
   # Before the suites that start nodes, because the compiler server does not run at the lowest priority.
   check build-DotNextKv build shardctl/Bench/DotNextKv || true # Not in the solution: only a benchmark needs it.
@@ -288,7 +291,7 @@ lane() {
   lanes+=("$!")
 }
 
-run_simulator() { record simulator nice -n 19 "$(program_of RaftKv.Simulator)" run --fresh --seeds "${SIM_SEEDS:-40}"; }
+run_simulator() { record simulator nice -n 19 "$(program_of RaftKv.Simulator)" run --fresh --seeds "${SIM_SEEDS:-16}"; }
 
 run_computing() {
   local name
@@ -341,7 +344,7 @@ long_faults() {
 long_searches() {
   local name
   for name in $(all_suites); do
-    if grep -rqF 'Effort.Of(' --include '*.cs' "tests/$name"; then run_some "$name"; fi
+    if grep -rqF -e 'Effort.Of(' -e 'Mutations.ForAll' --include '*.cs' "tests/$name"; then run_some "$name"; fi
   done
 }
 

@@ -8,6 +8,7 @@ public sealed class DeterminismTests
     private const int Seconds = 20;
 
     [Fact]
+    [Trait("Stage", "long")]
     public void Same_seed_gives_a_byte_identical_trace_in_one_process()
     {
         foreach (ulong seed in new ulong[] { 8, 15, 162, 330, 1952 })

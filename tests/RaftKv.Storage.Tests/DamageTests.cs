@@ -50,13 +50,13 @@ public sealed class DamageTests : IDisposable
     {
         const int footerBytes = 53; // without a checksum of its own before format 6
         int refused = 0;
-        for (long offset = 0; offset < new FileInfo(_tableFile).Length - footerBytes; offset += 97)
+        for (long offset = 0; offset < new FileInfo(_tableFile).Length - footerBytes; offset += 97 * 4 / Effort.Of(4))
         {
             FlipByte(offset);
             if (!IsReadRightOrRefused()) refused++;
             FlipByte(offset);
         }
-        Assert.InRange(refused, 100, int.MaxValue);
+        Assert.InRange(refused, Effort.Of(100), int.MaxValue);
         Assert.True(IsReadRightOrRefused());
     }
 

@@ -145,6 +145,7 @@ public sealed class ListTests(SingleNode single)
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task A_page_is_bounded_in_bytes_and_values_too_large_to_wait_with_others_come_all_the_same()
     {
         // Eight shards share 4 MiB: a value of 700 KiB does not fit what one of them may send along.

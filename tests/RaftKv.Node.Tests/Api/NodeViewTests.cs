@@ -88,6 +88,7 @@ public sealed class NodeViewTests(SingleNode single)
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task A_node_without_a_replica_says_who_leads_once_it_has_forwarded_a_request()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(4);

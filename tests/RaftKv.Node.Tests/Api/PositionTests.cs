@@ -62,6 +62,7 @@ public sealed class PositionTests(SingleNode single)
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task Without_a_leader_every_answer_still_says_which_shard_it_is_about()
     {
         await using TestCluster cluster = TestCluster.Make(3, shards: 2);

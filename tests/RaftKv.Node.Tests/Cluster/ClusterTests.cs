@@ -176,6 +176,7 @@ public sealed class ClusterTests
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task A_leader_that_loses_its_majority_calls_a_write_unknown_that_it_may_have_appended()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3);

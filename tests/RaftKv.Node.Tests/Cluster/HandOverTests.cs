@@ -47,6 +47,7 @@ public sealed class HandOverTests
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task A_node_that_is_told_to_stop_hands_over_first_and_no_write_fails()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 4);

@@ -6,6 +6,7 @@ namespace RaftKv.Node.Tests.Cluster;
 public sealed class LeaseReadTests
 {
     [Fact]
+    [Trait("Stage", "long")]
     public async Task With_leases_a_read_that_asks_for_one_says_whether_it_had_one_through_any_node()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 1, "--lease-reads", "true");

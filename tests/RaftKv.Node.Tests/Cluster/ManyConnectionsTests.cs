@@ -47,6 +47,7 @@ public sealed class ManyConnectionsTests
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task Bodies_that_are_announced_and_do_not_come_keep_nobody_out()
     {
         const int Announced = 1024 * 1024; // 300 of these are more than what bodies may take together.
@@ -68,6 +69,7 @@ public sealed class ManyConnectionsTests
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task Answers_that_clients_do_not_take_do_not_fill_the_memory()
     {
         const int ValueBytes = 1024 * 1024; // 256 of these may wait, and two thirds of them on one connection.

@@ -12,6 +12,7 @@ namespace RaftKv.Node.Tests.Cluster;
 public sealed class SplitTests
 {
     [Fact]
+    [Trait("Stage", "long")]
     public async Task A_stream_follows_its_keys_to_the_child_and_one_over_both_halves_ends_with_an_error()
     {
         const int Keys = 40; // Far more than the buffers on the way hold, so that the streams stand still while nobody reads.
@@ -37,6 +38,7 @@ public sealed class SplitTests
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task Transactions_go_on_or_are_told_that_their_keys_are_parted_and_a_watcher_of_the_map_wakes()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1, shards: 1, TestCluster.OwnRevisions);

@@ -92,6 +92,7 @@ public sealed class WatchTests(OneShard shared) : IDisposable
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task A_watcher_that_does_not_read_holds_up_nobody_and_later_gets_everything_or_is_told_of_the_compaction()
     {
         const string Reads = "raftkv_watch_history_reads_total";

@@ -50,6 +50,7 @@ public sealed class DirectRangeTests(DirectNode node) : IClassFixture<DirectNode
 
     /// <summary>Its first piece is empty, so nothing but the pieces that can no longer be refused would take memory.</summary>
     [Fact]
+    [Trait("Stage", "long")]
     public async Task A_range_that_begins_with_newer_keys_is_refused_too_when_memory_is_used_up()
     {
         long revision = await PutAsync("late", keys: 1);

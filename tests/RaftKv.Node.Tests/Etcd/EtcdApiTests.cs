@@ -34,6 +34,7 @@ public sealed class EtcdApiTests
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task The_members_the_status_and_the_hash_of_all_replicas_are_told()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3);
@@ -64,6 +65,7 @@ public sealed class EtcdApiTests
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task Over_shards_that_count_by_themselves_only_calls_within_one_are_answered()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1, shards: 8, TestCluster.OwnRevisions);
@@ -83,6 +85,7 @@ public sealed class EtcdApiTests
 
     /// <summary>More than fits into one chunk of a shard, and with values that come alone.</summary>
     [Fact]
+    [Trait("Stage", "long")]
     public async Task Large_ranges_come_whole_in_one_answer_or_in_pieces()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1);
@@ -152,6 +155,7 @@ public sealed class EtcdApiTests
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task A_full_disk_raises_the_alarm_and_its_refusals_count_as_errors()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1, 1, "--min-free-disk-bytes", "1000000000000000");

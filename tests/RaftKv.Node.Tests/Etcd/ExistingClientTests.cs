@@ -14,6 +14,7 @@ public sealed class ExistingClientTests
     [Theory]
     [InlineData("bash", "etcdctl.sh")]
     [InlineData("node", "node-etcd3.js")]
+    [Trait("Stage", "long")]
     public Task Prints_the_same_with_RaftKv_as_with_etcd(string program, string script) => CompareAsync(program, script);
 
     [Theory, Trait("Stage", "long")]

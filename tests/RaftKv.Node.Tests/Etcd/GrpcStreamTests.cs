@@ -20,6 +20,7 @@ public sealed class GrpcStreamTests
     private static readonly ByteString s_all = ByteString.CopyFrom(0);
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task One_connection_carries_more_than_a_thousand_streams_and_a_stop_ends_each_kind()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1);
@@ -48,6 +49,7 @@ public sealed class GrpcStreamTests
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task A_call_that_waits_for_a_leader_ends_when_its_client_goes()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3);

@@ -104,6 +104,7 @@ public sealed class ClientPortTests(TlsNode node)
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task A_connection_ends_when_its_CA_goes_or_its_certificate_expires()
     {
         string foreign = node.Foreign.PathOf("root");
@@ -153,6 +154,7 @@ public sealed class ClientPortTests(TlsNode node)
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task The_client_port_takes_files_of_any_names_while_the_start_waits_and_after_it()
     {
         using OpenSsl ssl = new();

@@ -48,6 +48,7 @@ public sealed class ChangingSequenceTests
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task Shards_that_have_counted_by_themselves_keep_history_watches_and_leases_when_they_adopt()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1, shards: 4, TestCluster.OwnRevisions);

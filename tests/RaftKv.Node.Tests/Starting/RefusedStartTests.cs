@@ -173,6 +173,7 @@ public sealed class RefusedStartTests
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task Swapped_ports_are_refused_at_every_start()
     {
         await using TestCluster cluster = TestCluster.Make(2);
@@ -190,6 +191,7 @@ public sealed class RefusedStartTests
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task Rot_in_the_raft_log_is_named_by_file_and_offset()
     {
         await using TestCluster cluster = await StoppedAfterWritesAsync();
@@ -225,6 +227,7 @@ public sealed class RefusedStartTests
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task A_lost_end_of_the_raft_log_is_noticed()
     {
         await using TestCluster cluster = await StoppedAfterWritesAsync();

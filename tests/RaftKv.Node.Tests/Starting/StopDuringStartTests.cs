@@ -33,6 +33,7 @@ public sealed class StopDuringStartTests
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task A_node_that_gets_through_its_start_then_ends_in_good_order()
     {
         await using TestCluster cluster = TestCluster.Make(1);

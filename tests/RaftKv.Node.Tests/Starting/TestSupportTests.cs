@@ -7,6 +7,7 @@ namespace RaftKv.Node.Tests.Starting;
 public sealed class TestSupportTests
 {
     [Fact]
+    [Trait("Stage", "long")]
     public async Task A_node_that_is_not_ready_is_shown_with_all_nodes_of_its_cluster()
     {
         await using TestCluster cluster = TestCluster.Make(3);

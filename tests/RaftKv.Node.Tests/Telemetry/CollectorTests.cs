@@ -13,6 +13,7 @@ public sealed class CollectorTests
     private const string ParentSpan = "b7ad6b7169203331";
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task A_put_goes_on_in_the_clients_trace_with_its_position_and_metrics_come_too()
     {
         using Collector collector = new();
@@ -52,6 +53,7 @@ public sealed class CollectorTests
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task As_JSON_every_event_is_one_object_with_shard_term_and_index()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1, 1, "--log-format", "json");

@@ -51,6 +51,7 @@ public sealed class MetricsTests(SingleNode single)
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task The_operator_may_name_the_service_and_say_more_of_it()
     {
         await using TestCluster cluster = TestCluster.Make(1);
@@ -63,6 +64,7 @@ public sealed class MetricsTests(SingleNode single)
 
     /// <summary>Prometheus refuses the whole answer if a label comes twice. The rule for that is OpenTelemetry's.</summary>
     [Fact]
+    [Trait("Stage", "long")]
     public async Task Attributes_that_Prometheus_cannot_tell_apart_become_one_label()
     {
         await using TestCluster cluster = TestCluster.Make(1);

@@ -24,6 +24,7 @@ public sealed class ThreeNodesTests
     }
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task The_leader_knows_how_far_its_followers_are_and_a_new_one_says_how_it_came_to_lead()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3);

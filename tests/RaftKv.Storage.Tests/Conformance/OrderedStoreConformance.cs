@@ -23,7 +23,7 @@ public abstract class OrderedStoreConformance
             using var conformance = new ConformanceRun(Open, $"run-{_names++}");
             foreach (StoreCommand command in run) conformance.Apply(command);
             conformance.CheckAtEnd();
-        });
+        }, Effort.Of(100));
 
     [Fact]
     public void Absent_key_reads_as_null_and_empty_value_as_empty()

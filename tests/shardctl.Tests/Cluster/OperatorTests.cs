@@ -15,6 +15,7 @@ public sealed partial class OperatorTests(FourNodes cluster) : IClassFixture<Fou
     private const string Api = "docs/reference/admin-api.md";
 
     [Fact]
+    [Trait("Stage", "long")]
     public async Task An_operator_moves_splits_cancels_drains_and_removes_as_the_manual_says()
     {
         await DocumentExamples.CheckAsync(Api, CurlAsync, Mask);

@@ -6,6 +6,7 @@ namespace RaftKv.Shardctl.Tests.Coordination;
 public sealed class ClientWatchTests
 {
     [Fact]
+    [Trait("Stage", "long")]
     public async Task A_watch_outlives_a_restart_and_names_the_revision_when_a_compaction_or_a_split_ends_it()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(1, shards: 1, TestCluster.OwnRevisions);

@@ -7,6 +7,7 @@ namespace RaftKv.Shardctl.Tests.Security;
 public sealed class TlsTests
 {
     [Fact]
+    [Trait("Stage", "long")]
     public async Task Founders_meet_over_TLS_and_shardctl_names_what_is_wrong_with_its_own()
     {
         await using TestCluster cluster = TestCluster.Make(3, 2, "--wait-for-founders", "true");
