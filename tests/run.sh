@@ -356,8 +356,13 @@ long_mutants() {
 
 long_simulator() {
   check build-simulator build tests/RaftKv.Simulator || return 0
-  (SIM_SEEDS=${LONG_SIM_SEEDS:-1000} run_simulator)
+  local seeds=${LONG_SIM_SEEDS:-1000} theme
+  (SIM_SEEDS=$seeds run_simulator)
   add_computed simulator
+  for theme in Backups PlantedDifferences OldDisks Disasters; do # No seed draws these by itself.
+    (record "simulator-$theme" "$(program_of RaftKv.Simulator)" run --fresh --seeds $(((seeds + 19) / 20)) --theme "$theme")
+    add_computed "simulator-$theme"
+  done
 }
 
 long_upgrade_test() { explicit_tests upgrade-test RaftKv.Node.Tests -class '*.UpgradeTests'; }
