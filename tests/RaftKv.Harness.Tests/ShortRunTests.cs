@@ -42,11 +42,23 @@ public sealed class ShortRunTests : IDisposable
     [Fact, Trait("Stage", "long")]
     public Task No_call_fails_while_all_certificates_and_the_CA_are_replaced() => RunAsync("register", "rotate-ca", seconds: 25, once: true);
 
-    private async Task RunAsync(string workload, string faults, int nodes = 3, string revisions = "cluster", int seconds = 13, bool once = false)
+    /// <summary>With this seed the survivor is cut off first.</summary>
+    [Fact, Trait("Stage", "long")]
+    public async Task What_a_lost_majority_loses_lies_within_the_plan_of_its_recovery() =>
+        Assert.True(LostIn(await RunAsync("register", "lose-majority", seconds: 4, seed: 10)) > 0);
+
+    /// <summary>With this seed a random revision is restored.</summary>
+    [Fact, Trait("Stage", "long")]
+    public Task A_backup_taken_under_kills_and_splits_restores_exactly_its_revision() => RunAsync("bank", "restore,split,kill");
+
+    private static double LostIn(ReportData report) => Assert.Single(report.Faults).Evidence["acknowledged writes lost"];
+
+    private async Task<ReportData> RunAsync(
+        string workload, string faults, int nodes = 3, string revisions = "cluster", int seconds = 13, bool once = false, int seed = 11)
     {
         (int exitCode, string output, string error) = await JepsenStyle.RunAsync([
             "run", workload, "--nodes", $"{nodes}", "--faults", faults, "--time", $"{seconds}s", "--rate", "200", "--concurrency", "8",
-            "--shards", "2", "--revisions", revisions, "--seed", "11", "--out", _directory.FullName,
+            "--shards", "2", "--revisions", revisions, "--seed", $"{seed}", "--out", _directory.FullName,
             .. once ? ["--fault-time", $"{seconds - 8}s"] : Array.Empty<string>()]);
         Assert.True(exitCode == ExitCode.Valid, output + error);
         Assert.Contains("VALID: ", output, StringComparison.Ordinal);
@@ -62,5 +74,6 @@ public sealed class ShortRunTests : IDisposable
 
         (int checkedAgain, string again, _) = await JepsenStyle.RunAsync("check", Path.Combine(run.FullName, "history.jsonl"));
         Assert.True(checkedAgain == ExitCode.Valid, again);
+        return report;
     }
 }

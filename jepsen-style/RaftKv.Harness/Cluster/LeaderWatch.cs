@@ -64,6 +64,12 @@ internal sealed class LeaderWatch : IAsyncDisposable
         lock (_lock) return [.. _leaders.Keys.Order()];
     }
 
+    /// <summary>Call it before a new cluster starts on the same nodes, because its terms count anew.</summary>
+    public void Forget()
+    {
+        lock (_lock) _leaders.Clear();
+    }
+
     public async ValueTask DisposeAsync()
     {
         await _stop.CancelAsync();

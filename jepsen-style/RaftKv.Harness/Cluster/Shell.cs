@@ -28,7 +28,8 @@ internal static class Shell
 
     private static ToolFailedException Failure(string[] command, int exitCode, string said) => new($"{string.Join(' ', command)}: {(said.Length > 0 ? said : $"exit code {exitCode}")}");
 
-    private static async Task<(int ExitCode, string Output, string Said)> EndedAsync(string[] command)
+    /// <summary>Returns the exit code, the standard output, and the standard error output on one line.</summary>
+    public static async Task<(int ExitCode, string Output, string Said)> EndedAsync(string[] command)
     {
         using Process process = Process.Start(new ProcessStartInfo(command[0], command[1..]) { RedirectStandardInput = true, RedirectStandardOutput = true, RedirectStandardError = true })!;
         process.StandardInput.Close();

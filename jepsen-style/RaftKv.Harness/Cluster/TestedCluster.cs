@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using RaftKv.Client;
 using RaftKv.Contracts;
 using RaftKv.Harness.Clients;
@@ -112,6 +113,9 @@ internal sealed class TestedCluster : IAsyncDisposable
     public void Join(HarnessNode node) => node.Join(
         string.Join(',', Nodes.Where(other => other != node).Select(other => Addresses.Proxy(node.Index, other.Index))),
         $"{Addresses.DeadEnd(node.Index)}");
+
+    /// <summary>Notes a tool's process for <c>jepsen-style clean</c>.</summary>
+    public void Adopt(Process tool) => _made.AddProcess(tool.Id);
 
     public Link LinkBetween(HarnessNode from, HarnessNode to) => _links[from.Index, to.Index];
 

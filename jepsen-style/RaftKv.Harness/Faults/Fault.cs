@@ -21,6 +21,7 @@ internal enum FaultTrack
     Split,
     Move,
     Certificates,
+    Disaster,
 }
 
 /// <summary>What the machine or the cluster must have for a fault.</summary>

@@ -21,7 +21,7 @@ internal abstract class ChangeFault(string name, FaultTrack track, string summar
     protected abstract Task<FaultBite> ChangeAsync(FaultScene scene, Steering steering);
 
     /// <summary>Asks to move a random replica to a node. Null if there is none to move, or the move was not seen to begin.</summary>
-    protected static async Task<OperationInfo?> TryMoveAsync(FaultScene scene, Steering steering, HarnessNode to)
+    public static async Task<OperationInfo?> TryMoveAsync(FaultScene scene, Steering steering, HarnessNode to)
     {
         ShardInfo[] shards = [.. (await steering.ShardsAsync()).Where(shard => shard.Operation is null && !Steering.VotesOn(shard, to))];
         if (shards.Length == 0) return null;

@@ -3,6 +3,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using System.Text.Json.Serialization.Metadata;
 using RaftKv.Checking;
+using RaftKv.Checking.Disasters;
 using RaftKv.Checking.Histories;
 using RaftKv.Harness.Plans;
 
@@ -16,7 +17,7 @@ namespace RaftKv.Harness.Histories;
 //   {"process":3,"call":1204,"return":2311,"kind":"put","operations":[{"kind":"put","key":"r1","value":"17"}],"outcome":"ok","results":[…],…}
 //   {"calls":123456}
 //       This is the last line. A file without it is incomplete and proves nothing: it lacks the calls that were open, and their effects would look like
-//       faults.
+//       faults. A member "reopening" says when a restore or a recovery came, and what it promised to keep.
 //
 // Times are microseconds of the run. Members with their default value are left out.
 
@@ -27,10 +28,14 @@ internal sealed record HistoryHead(string Format, int Version, string Workload, 
 {
     public const string FormatName = "raftkv-history";
     public const int CurrentVersion = 1;
+
+    /// <summary>The reader takes it from the last line, because a run does not know it when it writes the first.</summary>
+    [JsonIgnore]
+    public Reopening? Reopening { get; init; }
 }
 
 /// <summary>The last line.</summary>
-internal sealed record HistoryEnd([property: JsonIgnore(Condition = JsonIgnoreCondition.Never)] long Calls);
+internal sealed record HistoryEnd([property: JsonIgnore(Condition = JsonIgnoreCondition.Never)] long Calls, Reopening? Reopening = null);
 
 /// <summary>The file is no history, or is incomplete. The message names the line.</summary>
 internal sealed class HistoryFileException(string message) : Exception(message);
@@ -60,9 +65,9 @@ internal sealed class HistoryWriter : IDisposable
     }
 
     /// <summary>Nothing is written after this.</summary>
-    public void Finish()
+    public void Finish(Reopening? reopening = null)
     {
-        _file.WriteLine(JsonSerializer.Serialize(new HistoryEnd(_calls), HistoryJson.Default.HistoryEnd));
+        _file.WriteLine(JsonSerializer.Serialize(new HistoryEnd(_calls, reopening), HistoryJson.Default.HistoryEnd));
         _file.Flush();
     }
 
@@ -88,9 +93,10 @@ internal static class HistoryReader
             number++;
             if (line.StartsWith("{\"calls\":", StringComparison.Ordinal))
             {
-                long told = Parse(file, line, number, HistoryJson.Default.HistoryEnd).Calls;
+                (long told, Reopening? reopening) = Parse(file, line, number, HistoryJson.Default.HistoryEnd);
                 if (told != calls.Count) throw new HistoryFileException($"line {number}: says {told} calls, but {calls.Count} stand before it");
-                return (head, calls);
+                if (reopening is { KeptThrough: null }) throw new HistoryFileException($"line {number}: a reopening without keptThrough");
+                return (head with { Reopening = reopening }, calls);
             }
 
             ClientCall call = Whole(Parse(file, line, number, HistoryJson.Default.ClientCall));

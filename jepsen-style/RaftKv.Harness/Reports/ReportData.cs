@@ -3,6 +3,7 @@ using System.Text.Json;
 using System.Text.Json.Serialization;
 using RaftKv.Checking;
 using RaftKv.Checking.Histories;
+using RaftKv.Harness.Disasters;
 using RaftKv.Harness.Faults;
 using RaftKv.Harness.Plans;
 using RaftKv.Harness.Runs;
@@ -126,6 +127,7 @@ internal sealed record FaultRow(string Name, double Start, double End, string Ta
         {
             if (missing.Count == 0) break;
             missing.ExceptWith(ShardsOf(write));
+            if (DisasterCatalog.Has(fault.Name)) missing.Clear(); // The old shards are gone.
             if (missing.Count == 0) recovered = write.Return - fault.EndMicros;
         }
 

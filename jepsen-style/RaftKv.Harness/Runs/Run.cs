@@ -7,6 +7,7 @@ using RaftKv.Checking.Replay;
 using RaftKv.Client;
 using RaftKv.Harness.Clients;
 using RaftKv.Harness.Cluster;
+using RaftKv.Harness.Disasters;
 using RaftKv.Harness.Faults;
 using RaftKv.Harness.Histories;
 using RaftKv.Harness.Plans;
@@ -30,7 +31,7 @@ internal sealed class Run(RunPlan plan, string program, string directory, Action
     public async Task<RunResult> RunAsync(CancellationToken stop)
     {
         DateTimeOffset began = DateTimeOffset.UtcNow;
-        Fault[] faults = [.. plan.Faults.Select(FaultCatalog.Named)];
+        Fault[] faults = DisasterCatalog.OtherFaultsOf(plan);
         ClockError clocks = faults.Aggregate(ClockError.None, (all, fault) => all.And(fault.Clocks));
         // Shard time stands still while nobody leads, and while a node is suspended. A fault may last this long.
         if (plan.FaultSeconds is { } each && (clocks.LostMicros > 0 || plan.Workload is TtlWorkload.Title or LeaseWorkload.Title))
@@ -44,6 +45,7 @@ internal sealed class Run(RunPlan plan, string program, string directory, Action
             throw new CommandException(ExitCode.Usage, $"fault '{plain.Name}' needs a cluster without TLS: leave out --secure and {RotateCaFault.Title}");
         TimeSpan time = TimeSpan.FromSeconds(plan.Seconds);
         IReadOnlyList<PlannedFault> schedule = FaultSchedule.Draw(faults, time, plan.Seed, plan.FaultSeconds);
+        using Disaster? disaster = DisasterCatalog.Make(plan, workload, isSecure, directory);
 
         RunFiles.MakeDirectory(directory);
         MadeThings made = MadeThings.Begin(string.Create(CultureInfo.InvariantCulture, $"{Environment.ProcessId}-{Path.GetFileName(directory)}"));
@@ -59,22 +61,28 @@ internal sealed class Run(RunPlan plan, string program, string directory, Action
         bool hasFinalRead = false;
         using CancellationTokenSource quit = CancellationTokenSource.CreateLinkedTokenSource(stop);
         using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(stop);
+        using CancellationTokenSource struck = CancellationTokenSource.CreateLinkedTokenSource(stop);
+        using CancellationTokenSource rebuilt = CancellationTokenSource.CreateLinkedTokenSource(stop);
+        FaultScene scene = new(cluster, leaders, new Random(plan.Seed), _clock);
         ReplayViolation? contradiction = null;
         Task working = Task.CompletedTask;
         Task<ReplayViolation?> replaying = Task.FromResult(contradiction);
         TimeSpan worked = TimeSpan.Zero;
         try
         {
-            if (faults.Any(fault => fault is ChangeFault)) await cluster.WaitForControllerAsync(stop);
+            if (disaster is not null || faults.Any(fault => fault is ChangeFault)) await cluster.WaitForControllerAsync(stop);
             await workload.PrepareAsync(workers[0], quit.Token);
+            if (disaster is not null) await disaster.PrepareAsync(scene, stop);
             tell($"{_clock.Now.TotalSeconds,6:F1} s  {plan.Concurrency} clients at work");
             TimeSpan zero = _clock.Now;
             end.CancelAfter(time);
-            working = Task.WhenAll(workers.Select(worker => WorkAsync(workload, worker, end.Token, quit.Token)));
+            working = WorkUntilAsync((disaster is null ? end : struck).Token);
             replaying = ReplayAsync(recorder, end);
             await driver.RunAsync(schedule, zero, end.Token);
-            await working;
             contradiction = await replaying;
+            if (disaster is not null && contradiction is null && !SurprisesIn(cluster).Any()) await GoThroughAsync(disaster);
+            await struck.CancelAsync();
+            await working;
             worked = _clock.Now - zero;
             stop.ThrowIfCancellationRequested();
             surprises.AddRange(SurprisesIn(cluster));
@@ -85,7 +93,7 @@ internal sealed class Run(RunPlan plan, string program, string directory, Action
                 patience.CancelAfter(FinalPatience + TimeSpan.FromMicroseconds(clocks.LostMicros));
                 await cluster.HealAsync(patience.Token);
                 bool isRead = await workload.ReadFinallyAsync(workers[0], patience.Token);
-                if (await ReplicaComparison.FindAsync(new FaultScene(cluster, leaders, new Random(plan.Seed), _clock), patience.Token) is { } difference) surprises.Add(difference);
+                if (await ReplicaComparison.FindAsync(scene, patience.Token) is { } difference) surprises.Add(difference);
                 hasFinalRead = isRead;
             }
         }
@@ -114,19 +122,37 @@ internal sealed class Run(RunPlan plan, string program, string directory, Action
             await end.CancelAsync();
             contradiction = await replaying;
             foreach (Worker worker in workers) worker.Dispose();
-            history.Finish();
+            history.Finish(disaster?.Reopening);
         }
 
         surprises.AddRange(SurprisesIn(cluster).Except(surprises)); // A node may end while faults are undone, or during the final read.
         long ended = _clock.NowMicros;
         ClientCall[] calls = recorder.Snapshot();
         tell($"{_clock.Now.TotalSeconds,6:F1} s  checking {calls.Length} calls");
-        CheckVerdict[] checks = [.. workload.CheckAll(calls)];
+        CheckVerdict[] checks = DisasterCatalog.CheckAll(workload, calls, disaster?.Reopening);
         // The online replay may convict where the checkers do not. Its class says why.
         if (contradiction is not null && checks.All(check => check.Finding is null)) checks = [.. checks, OnlineReplay.Explain(contradiction, calls)];
-        (RunVerdict verdict, ImmutableArray<string> reasons) = Judge.Decide(checks, calls, workload, plan.Seconds, schedule, driver.Records, hasFinalRead, surprises, hitches);
+        FaultRecord[] records = [.. driver.Records, .. disaster?.Record is { } record ? [record] : Array.Empty<FaultRecord>()];
+        if (disaster is not null) schedule = [.. schedule, new PlannedFault(disaster.Name, FaultTrack.Disaster, time, TimeSpan.Zero, plan.Seed)];
+        (RunVerdict verdict, ImmutableArray<string> reasons) = Judge.Decide(checks, calls, workload, plan.Seconds, schedule, records, hasFinalRead, surprises, hitches);
         cluster.KeepsData = keep || verdict != RunVerdict.Valid;
-        return new RunResult(plan, verdict, reasons, calls, checks, driver.Records, schedule.Count, leaders.Changes, worked.TotalSeconds, ended, began) { Outages = leaders.OutagesUntil(ended) };
+        return new RunResult(plan, verdict, reasons, calls, checks, records, schedule.Count, leaders.Changes, worked.TotalSeconds, ended, began) { Outages = leaders.OutagesUntil(ended) };
+
+        Task WorkUntilAsync(CancellationToken until) => Task.WhenAll(workers.Select(worker => WorkAsync(workload, worker, until, quit.Token)));
+
+        // Clients rest from the loss until what is left has been listed.
+        async Task GoThroughAsync(Disaster fault)
+        {
+            tell($"{_clock.Now.TotalSeconds,6:F1} s  {fault.Name} begins");
+            await fault.StrikeAsync(scene, recorder, stop);
+            await struck.CancelAsync();
+            await working;
+            await fault.ReopenAsync(scene, recorder, workers[0], stop);
+            tell($"{_clock.Now.TotalSeconds,6:F1} s  {fault.Name} ends: {fault.Record!.Bite.Target}; clients go on");
+            working = WorkUntilAsync(rebuilt.Token);
+            await fault.RebuildAsync(scene, stop);
+            await rebuilt.CancelAsync();
+        }
     }
 
     private static IEnumerable<string> SurprisesIn(TestedCluster cluster) => cluster.Nodes.Select(node => node.Surprise()).OfType<string>();

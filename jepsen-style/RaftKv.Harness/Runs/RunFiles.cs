@@ -6,6 +6,9 @@ namespace RaftKv.Harness.Runs;
 /// </summary>
 internal static class RunFiles
 {
+    /// <summary>The folder of a run's backup agent.</summary>
+    public const string Backup = "backup";
+
     /// <summary>Throws <see cref="CommandException"/> if the directory cannot be made. Nothing has been started by then.</summary>
     public static void MakeDirectory(string path)
     {
@@ -19,9 +22,10 @@ internal static class RunFiles
         }
     }
 
-    /// <summary>Deletes the nodes' data and keeps their logs.</summary>
+    /// <summary>Deletes the nodes' data and their backup, and keeps their logs.</summary>
     public static void DeleteData(string directory)
     {
+        if (Path.Combine(directory, Backup) is var backup && Directory.Exists(backup)) Directory.Delete(backup, recursive: true);
         foreach (string node in Directory.EnumerateDirectories(directory))
         {
             if (Path.Combine(node, "data") is var data && Directory.Exists(data)) Directory.Delete(data, recursive: true);

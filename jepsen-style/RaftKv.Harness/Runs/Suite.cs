@@ -1,5 +1,6 @@
 using System.Collections.Immutable;
 using System.Text.Json.Serialization;
+using RaftKv.Harness.Disasters;
 using RaftKv.Harness.Faults;
 using RaftKv.Harness.Plans;
 using RaftKv.Harness.Workloads;
@@ -28,7 +29,7 @@ internal sealed partial class SuiteJson : JsonSerializerContext;
 /// <summary>Many runs, one after the other. Finished runs are stored, so that a suite that was stopped goes on where it was.</summary>
 internal static class Suite
 {
-    /// <summary>Every workload once, each with faults of its own, a cluster that changes, and a secure one. It takes some 15 minutes.</summary>
+    /// <summary>Every workload once, each with faults of its own, a cluster that changes, a secure one, and the disasters. It takes some 15 minutes.</summary>
     public static IReadOnlyList<(string Name, RunPlan Plan)> Tour(int seed)
     {
         string[][] faults =
@@ -48,7 +49,11 @@ internal static class Suite
         return
         [
             .. WorkloadCatalog.All.Select((row, i) => (row.Name, PlanOf(row.Name, i))), ("register under changes", changes), ("register, secure", secure),
+            ("bank, majority lost", DisasterOf("bank", LostMajority.Title)), ("register, restored", DisasterOf("register", Restore.Title)),
         ];
+
+        RunPlan DisasterOf(string workload, string name) =>
+            RunPlan.Of(workload) with { Faults = [name, "split", "kill"], Seconds = 20, Seed = seed };
 
         RunPlan PlanOf(string workload, int i) =>
             RunPlan.Of(workload) with { Faults = [.. faults[i % faults.Length]], Seconds = 45, Seed = Seeds.Of(seed, i) };

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using RaftKv.Checking.Histories;
+using RaftKv.Harness.Disasters;
 using RaftKv.Harness.Histories;
 using RaftKv.Harness.Plans;
 using RaftKv.Harness.Reports;
@@ -35,7 +36,7 @@ internal static class CheckVerb
         try
         {
             RunPlan plan = RunPlan.Of(head.Workload) with { Revisions = head.Revisions ?? RunPlan.OwnRevisions };
-            checks = [.. WorkloadCatalog.Make(plan, head.Clocks).CheckAll(calls)];
+            checks = DisasterCatalog.CheckAll(WorkloadCatalog.Make(plan, head.Clocks), calls, head.Reopening);
         }
         catch (ArgumentException exception)
         {

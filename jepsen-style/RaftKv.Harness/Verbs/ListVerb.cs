@@ -2,6 +2,7 @@ using System.Collections.Immutable;
 using System.CommandLine;
 using System.Text.Json;
 using System.Text.Json.Serialization;
+using RaftKv.Harness.Disasters;
 using RaftKv.Harness.Faults;
 using RaftKv.Harness.Workloads;
 
@@ -43,6 +44,7 @@ internal static class ListVerb
         [.. WorkloadCatalog.All.Select(row => new ListedWorkload(row.Name, IsSupported: true, row.Summary))],
         [
             .. FaultCatalog.All.Select(fault => new ListedFault(fault.Name, fault.Track.ToString().ToLowerInvariant(), FaultCatalog.MissingFor(fault) ?? Yes, fault.Summary)),
+            .. DisasterCatalog.All.Select(row => new ListedFault(row.Name, "disaster", Yes, row.Summary)),
             .. FaultCatalog.NotYet.SelectMany(row => row.Name.Split(", ").Select(name => new ListedFault(name, "", NotYet, $"needs {row.Missing}"))),
         ]);
 

@@ -1,5 +1,6 @@
 using System.CommandLine;
 using System.Globalization;
+using RaftKv.Harness.Disasters;
 using RaftKv.Harness.Faults;
 using RaftKv.Harness.Plans;
 using RaftKv.Harness.Reports;
@@ -90,7 +91,7 @@ internal static class SuiteVerb
     /// <summary>Throws <see cref="OperationCanceledException"/> when it is stopped.</summary>
     private static async Task<SuiteEntry> RunAsync(string name, RunPlan plan, string program, string build, string output, CancellationToken stop)
     {
-        if (plan.Faults.Select(fault => FaultCatalog.MissingFor(FaultCatalog.Named(fault))).FirstOrDefault(why => why is not null) is { } missing) return SuiteEntry.NotRun(name, plan, build, missing);
+        if (DisasterCatalog.OtherFaultsOf(plan).Select(fault => FaultCatalog.MissingFor(fault)).FirstOrDefault(why => why is not null) is { } missing) return SuiteEntry.NotRun(name, plan, build, missing);
         string directory = Path.GetFullPath(Path.Combine(output, string.Create(CultureInfo.InvariantCulture, $"{name.Replace(' ', '-')}-{plan.Seed}")));
         if (Directory.Exists(directory)) Directory.Delete(directory, recursive: true);
         try
