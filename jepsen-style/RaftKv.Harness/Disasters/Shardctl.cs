@@ -34,7 +34,9 @@ internal sealed class Shardctl(string directory)
     {
         string own = Path.TrimEndingDirectorySeparator(AppContext.BaseDirectory);
         string? named = Environment.GetEnvironmentVariable(Variable);
-        string[] candidates = named is null ? [$"{own}/shardctl", $"{own}/../../shardctl/{Path.GetFileName(own)}/shardctl"] : [named];
+
+        // The build's own folder comes first, because a folder of tests has the launcher without its assembly.
+        string[] candidates = named is null ? [$"{own}/../../shardctl/{Path.GetFileName(own)}/shardctl", $"{own}/shardctl"] : [named];
         return candidates.Where(File.Exists).Select(Path.GetFullPath).FirstOrDefault() ?? throw new CommandException(
             ExitCode.Usage,
             named is null ? $"the program shardctl is not beside this one; run make build, or name it in {Variable}" : $"{Variable} names {named}, which is no file");
