@@ -50,6 +50,8 @@ internal static class BenchCompareVerb
             HasPeer: true, SecureSuite.RunAsync, IsUsual: false),
         new(BackupSuite.Name, "size of a backup, and time to save it and to serve from it, beside etcd's; needs etcd 3.5, and runs only if named",
             HasPeer: true, BackupSuite.RunAsync, IsUsual: false),
+        new(BackupSuite.OfOrdered, "the same with keys that were written in their order, which suits etcd best; runs only if named",
+            HasPeer: true, BackupSuite.RunOrderedAsync, IsUsual: false),
         new(BackupSuite.OfManyKeys, "time and memory to save and restore 2 million small keys; runs only if named",
             HasPeer: false, BackupSuite.RunManyKeysAsync, IsUsual: false),
         new(BackupSuite.OfGibibyte, "time and memory to save and restore 1 GiB; runs only if named",

@@ -1,3 +1,4 @@
+using System.Globalization;
 using System.Text.Unicode;
 using RaftKv.Backup;
 using RaftKv.Bench;
@@ -21,6 +22,9 @@ internal sealed record SampleData(int Keys, int ValueBytes)
     private const long Scatter = 2_654_435_761;
     private static readonly string[] s_apps = ["checkout", "search", "billing", "gateway", "mailer", "inventory", "reports", "sessions"];
     private static readonly string[] s_phases = ["Running", "Running", "Running", "Pending", "Succeeded", "Failed"];
+
+    /// <summary>The keys were written in their order, and not in a random one. etcd then builds its index sooner.</summary>
+    public bool IsOrdered { get; init; }
 
     /// <summary>The data of the benches that name no other.</summary>
     public static SampleData Usual(CompareSettings settings) => new(settings.Scaled(1_000_000), 256);
@@ -48,7 +52,7 @@ internal sealed record SampleData(int Keys, int ValueBytes)
             cancellation.ThrowIfCancellationRequested();
             KeySpace.Write(key, number);
             for (int length = 0; length < ValueBytes;) length += WriteObject(value.AsSpan(length), random);
-            ulong revision = 2 + (ulong)(number * Scatter % Keys);
+            ulong revision = 2 + (ulong)(IsOrdered ? number : number * Scatter % Keys);
             writer.OnKey(new KeyRecord(key, value.AsMemory(0, ValueBytes), revision, Created: revision, Version: 1));
         }
 
@@ -57,7 +61,7 @@ internal sealed record SampleData(int Keys, int ValueBytes)
         return store.PathOf(upload.Commit());
     }
 
-    /// <summary>Returns the length, which is about 256.</summary>
+    /// <summary>Returns the length, which is about 240.</summary>
     private static int WriteObject(Span<byte> into, Random random)
     {
         Span<byte> id = stackalloc byte[16];
@@ -65,14 +69,10 @@ internal sealed record SampleData(int Keys, int ValueBytes)
         (string app, string phase) = (s_apps[random.Next(s_apps.Length)], s_phases[random.Next(s_phases.Length)]);
         DateTime created = DateTime.UnixEpoch.AddSeconds(1_760_000_000 + random.Next(30_000_000));
         Utf8.TryWrite(
-            into,
-            $$"""{"kind":"Pod","name":"{{app}}-{{random.Next():x8}}","uid":"{{new Guid(id)}}","created":"{{created:s}}Z","""
-            + $$"""
-              "node":"worker-{{random.Next(500)}}","image":"registry.example.com/shop/{{app}}:1.{{random.Next(40)}}",
-              """
-            + $$"""
-              "ip":"10.{{random.Next(4)}}.{{random.Next(256)}}.{{random.Next(256)}}","phase":"{{phase}}","restarts":{{random.Next(3)}} }
-              """,
+            into, CultureInfo.InvariantCulture,
+            $"{{\"kind\":\"Pod\",\"name\":\"{app}-{random.Next():x8}\",\"uid\":\"{new Guid(id)}\",\"created\":\"{created:s}Z\","
+            + $"\"node\":\"worker-{random.Next(500)}\",\"image\":\"registry.example.com/shop/{app}:1.{random.Next(40)}\","
+            + $"\"ip\":\"10.{random.Next(4)}.{random.Next(256)}.{random.Next(256)}\",\"phase\":\"{phase}\",\"restarts\":{random.Next(3)}}}",
             out int length);
         return length;
     }

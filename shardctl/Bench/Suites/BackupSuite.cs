@@ -8,7 +8,8 @@ namespace RaftKv.Shardctl.Bench.Suites;
 /// </summary>
 internal static class BackupSuite
 {
-    public const string Name = "backup", OfManyKeys = "backup-keys", OfGibibyte = "backup-gib", OfGrowth = "backup-growth";
+    public const string Name = "backup", OfOrdered = "backup-ordered";
+    public const string OfManyKeys = "backup-keys", OfGibibyte = "backup-gib", OfGrowth = "backup-growth";
     private const string Setting = $"one server, no limit on the rate; {SampleData.Origin}";
     private const double Mebi = 1024 * 1024, MaxMebibytes = 512;
 
@@ -25,20 +26,11 @@ internal static class BackupSuite
         s_read, new("from the file to the first read, CPU s", round => round.Restore.CpuSeconds + round.StartCpuSeconds),
     ];
 
-    public static async Task<BenchOutput> RunAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
-    {
-        if (settings.ForEtcdApi().Peer is not { } etcd) throw new CommandException(ExitCode.Usage, $"the bench {Name} needs --peer {Peer.Etcd}");
-        (BackupTools tools, SampleData data) = (new(settings, progress, cancellation), SampleData.Usual(settings));
-        if (tools.BesideEtcd("etcdutl") is var etcdutl && !File.Exists(etcdutl.Name) && etcdutl.WhyMissing() is not null)
-            throw new CommandException(ExitCode.Usage, $"the bench {Name} needs {etcdutl.Name}, which comes with etcd 3.5; name that etcd with --etcd");
-        string file = tools.WriteBackup(data), snapshot = Path.Combine(settings.Directory, "etcd.db");
-        progress.Step("converting it for etcd");
-        await BackupTools.Shardctl.RunAsync(["backup", "to-etcd", file, snapshot], cancellation);
-        return await CompareAsync(
-            Name, $"{data}, {Setting}, which 'backup to-etcd' converts for etcd", settings, progress,
-            new(CompareSettings.RaftKv, () => tools.RaftKvRoundAsync(data, file)), new(etcd.Name, () => tools.EtcdRoundAsync(data, snapshot)),
-            (s_file, 0.5), (s_read, 1));
-    }
+    public static Task<BenchOutput> RunAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation) =>
+        RunBesideEtcdAsync(Name, SampleData.Usual(settings), settings, progress, cancellation);
+
+    public static Task<BenchOutput> RunOrderedAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation) =>
+        RunBesideEtcdAsync(OfOrdered, SampleData.Usual(settings) with { IsOrdered = true }, settings, progress, cancellation);
 
     public static Task<BenchOutput> RunManyKeysAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation) =>
         RunAloneAsync(OfManyKeys, new SampleData(settings.Scaled(2_000_000), 100), maxSeconds: 30, settings, progress, cancellation);
@@ -59,6 +51,23 @@ internal static class BackupSuite
             string file = tools.WriteBackup(data);
             return new($"{data.Keys} keys", () => tools.RaftKvRoundAsync(data, file));
         }
+    }
+
+    private static async Task<BenchOutput> RunBesideEtcdAsync(
+        string name, SampleData data, CompareSettings settings, StepProgress progress, CancellationToken cancellation)
+    {
+        if (settings.ForEtcdApi().Peer is not { } etcd) throw new CommandException(ExitCode.Usage, $"the bench {name} needs --peer {Peer.Etcd}");
+        BackupTools tools = new(settings, progress, cancellation);
+        if (tools.BesideEtcd("etcdutl") is var etcdutl && !File.Exists(etcdutl.Name) && etcdutl.WhyMissing() is not null)
+            throw new CommandException(ExitCode.Usage, $"the bench {name} needs {etcdutl.Name}, which comes with etcd 3.5; name that etcd with --etcd");
+        string file = tools.WriteBackup(data), snapshot = Path.Combine(settings.Directory, $"{name}.db");
+        progress.Step("converting it for etcd");
+        await BackupTools.Shardctl.RunAsync(["backup", "to-etcd", file, snapshot], cancellation);
+        return await CompareAsync(
+            name, $"{data} in {(data.IsOrdered ? "ascending" : "random")} order, {Setting}, which 'backup to-etcd' converts for etcd",
+            settings, progress,
+            new(CompareSettings.RaftKv, () => tools.RaftKvRoundAsync(data, file)), new(etcd.Name, () => tools.EtcdRoundAsync(data, snapshot)),
+            (s_file, 0.5), (s_read, 1));
     }
 
     private static async Task<BenchOutput> RunAloneAsync(
