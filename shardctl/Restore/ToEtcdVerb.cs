@@ -11,10 +11,15 @@ internal static class ToEtcdVerb
     /// <summary>The keys are on the disk sorted by key, sorted by revision, and as the snapshot.</summary>
     private const int Copies = 3;
 
+    private static readonly Option<bool> s_reopen = new("--reopen")
+    {
+        Description = "etcd opens at a revision above all earlier ones, so that every watcher lists again.",
+    };
+
     public static Command Create()
     {
         Argument<string> source = RestoreSources.NewArgument(), file = new Argument<string>("FILE") { Description = "The snapshot to write." }.AsPath();
-        Command command = new("to-etcd", "Write a backup as a snapshot that etcd restores.") { source, file, GlobalOptions.Output };
+        Command command = new("to-etcd", "Write a backup as a snapshot that etcd restores.") { source, file, s_reopen, GlobalOptions.Output };
         foreach (Option option in RestoreSources.ChoosingOptions) command.Options.Add(option);
         command.SetAction((line, _) => RunAsync(line, line.GetValue(source)!, line.GetValue(file)!));
         return command;
@@ -34,16 +39,28 @@ internal static class ToEtcdVerb
         if (source.CountsByShard) line.Screen.Error.WriteLine("warning: the shards counted their own revisions, so equal revisions of two keys are unrelated");
         RestoreDirectory.DemandFreeSpace(folder, Copies * source.Bytes);
 
-        long keys = await WriteAsync(line.Screen, source, path, folder);
-        EtcdFileOutput output = new(path, source.Data.Revision, keys, new FileInfo(path).Length, Math.Round(clock.Elapsed.TotalSeconds, 3));
+        ulong revision = line.GetValue(s_reopen) ? ReopenedRevision(source, DateTimeOffset.UtcNow) : source.Data.Revision;
+        long keys = await WriteAsync(line.Screen, source, revision, path, folder);
+        if (!line.GetValue(s_reopen))
+            line.Screen.Error.WriteLine($"warning: without {s_reopen.Name}, a client that resumes its watch on this snapshot may keep a stale cache");
+        EtcdFileOutput output = new(path, revision, keys, new FileInfo(path).Length, Math.Round(clock.Elapsed.TotalSeconds, 3));
         line.Screen.Line(isJson
             ? OutputJson.Write(output, RestoreJson.Readable.EtcdFileOutput)
             : $"wrote {keys} {(keys == 1 ? "key" : "keys")} at revision {output.Revision} to {name} ({StatusVerb.Size(output.Bytes)})");
         return ExitCode.Ok;
     }
 
+    /// <summary>The same as for a restored cluster of ours. The snapshot is compacted there, so no earlier watch can resume.</summary>
+    private static ulong ReopenedRevision(OpenedSource source, DateTimeOffset now)
+    {
+        ulong revision = Controller.Reopening.RevisionAt(now.ToUnixTimeMilliseconds());
+        if (revision > source.Data.Revision && !(source.Time > now + TimeSpan.FromMinutes(1))) return revision;
+        throw new CommandException(
+            ExitCode.Precondition, $"{s_reopen.Name}: this machine's clock, {now:u}, is behind {source.Name}, which is at revision {source.Data.Revision}");
+    }
+
     /// <summary>FILE.partial becomes FILE when it is complete and on the disk. Only its owner may read it, because it has the passwords' hashes.</summary>
-    private static async Task<long> WriteAsync(Screen screen, OpenedSource source, string path, string folder)
+    private static async Task<long> WriteAsync(Screen screen, OpenedSource source, ulong revision, string path, string folder)
     {
         string partial = path + ".partial";
         using StopSignals signals = new();
@@ -55,7 +72,8 @@ internal static class ToEtcdVerb
             RestoreDirectory.KeepToOwner(partial);
             long keys = await ShareProgress.RunAsync(
                 screen, "writing the snapshot",
-                onDone => new EtcdSnapshotWriter(file, () => RestoreSources.NewScratch(folder), onDone) { ExpectedBytes = source.Bytes }.Write(source.Data),
+                onDone => new EtcdSnapshotWriter(file, () => RestoreSources.NewScratch(folder), onDone) { ExpectedBytes = source.Bytes }
+                    .Write(source.Data, revision),
                 signals.Stop);
             Durable.Sync(partial);
             File.Move(partial, path);

@@ -27,11 +27,12 @@ public sealed class EtcdSnapshotWriter(Stream file, Func<Stream> scratch, Action
     public long ExpectedBytes { get; init; }
 
     /// <summary>Returns the number of keys.</summary>
-    public long Write(IRestoreSource source)
+    /// <param name="revision">Where etcd opens, at least the source's revision. Null: at the source's.</param>
+    public long Write(IRestoreSource source, ulong? revision = null)
     {
         using KeySorter versions = new(scratch);
         source.AddTo(versions, [HashRange.Full]);
-        return Write(versions, source.Revision, source.Leases, source.Cluster.Access);
+        return Write(versions, revision ?? source.Revision, source.Leases, source.Cluster.Access);
     }
 
     /// <summary>Returns the number of keys.</summary>

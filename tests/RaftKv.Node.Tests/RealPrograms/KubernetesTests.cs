@@ -92,7 +92,7 @@ public sealed class KubernetesTests : RealProgramTest
     }
 
     [Fact(Explicit = true)]
-    public async Task The_API_server_moves_from_etcd_without_a_new_list_and_back()
+    public async Task The_API_server_moves_from_etcd_without_a_new_list_and_back_with_one()
     {
         string apiServer = Scenario.CondaProgram("kube-apiserver", "kubernetes-server");
         KubeadmFiles tls = await KubeadmFiles.MakeAsync(Scenario);
@@ -115,13 +115,22 @@ public sealed class KubernetesTests : RealProgramTest
         Assert.NotEmpty(before);
         Assert.Subset((await CacheFillsAsync(api)).ToHashSet(), before.ToHashSet());
 
-        // The snapshot has no history. A cache lists again unless RaftKv's progress has brought it to the last revision.
-        await store.MoveToEtcdAsync();
+        // The cache is ahead of the snapshot. If its watch could resume, it would keep "late" for ever.
+        await store.SaveAsync("back.db");
+        await api.JsonAsync($"POST {ConfigMaps}", """{"metadata":{"name":"late"}}""");
+        await Scenario.UntilAsync("the cache has the late object", async () => await CachedAsync(api, "late") is not null);
+        before = await CacheFillsAsync(api);
+        await store.MoveToEtcdAsync("back.db");
         await CountToAsync(api, LastCount + 1);
+        await Scenario.UntilAsync("every cache has listed again", async () => !(await CacheFillsAsync(api)).Intersect(before).Any());
         await Scenario.UntilAsync("the cache has the count that etcd has taken", async () =>
-            (await api.JsonAsync($"GET {ConfigMaps}?fieldSelector=metadata.name%3Dcounter&resourceVersion=0"))["items"] is JsonArray and [{ } cached]
-            && CountOf(cached) == LastCount + 1 && (string?)cached["metadata"]!["uid"] == (string?)counter["metadata"]!["uid"]);
+            await CachedAsync(api, "counter") is { } cached && CountOf(cached) == LastCount + 1);
+        Assert.Null(await CachedAsync(api, "late"));
     }
+
+    /// <summary>A ConfigMap as the API server's cache has it, without a look at the store.</summary>
+    private static async Task<JsonNode?> CachedAsync(HttpClient api, string name) =>
+        (await api.JsonAsync($"GET {ConfigMaps}?fieldSelector=metadata.name%3D{name}&resourceVersion=0"))["items"]!.AsArray().SingleOrDefault();
 
     /// <param name="onCompactKey">API servers agree on compactions through this key, and follow it also if they do not compact.</param>
     private async Task<(Store Store, KubeadmFiles Tls)> StartStoreAsync(Permission.Types.Type onCompactKey)

@@ -32,10 +32,13 @@ internal sealed class MovingStore(Scenario scenario, KubeadmFiles tls)
         await ReplaceAsync("n1", [NodeUnderTest.Program, "--name", "n1", "--data-dir", "n1", "--listen-client", _client, "--listen-peer", _peer, .. tls.StoreOptions]);
     }
 
-    public async Task MoveToEtcdAsync()
+    /// <summary>Without a freeze, as a nightly job does it.</summary>
+    public Task SaveAsync(string file) => scenario.RunAsync([Etcdctl, "--endpoints", Url, .. tls.ToolOptions, "snapshot", "save", file]);
+
+    public async Task MoveToEtcdAsync(string snapshot)
     {
-        await FreezeAndSaveAsync("back.db");
-        await scenario.RunAsync([Etcdctl, "snapshot", "restore", "back.db", .. MemberOptions("back")]);
+        await scenario.RunAsync(Shardctl, "backup", "to-etcd", snapshot, "reopened.db", "--reopen");
+        await scenario.RunAsync([Etcdctl, "snapshot", "restore", "reopened.db", .. MemberOptions("back")]);
         await StartEtcdAsync("back");
     }
 
@@ -53,7 +56,7 @@ internal sealed class MovingStore(Scenario scenario, KubeadmFiles tls)
     private async Task<long> FreezeAndSaveAsync(string file)
     {
         string frozen = await scenario.RunAsync([Shardctl, "etcd", "freeze", "--from", _client, "-o", "json", .. tls.ToolOptions]);
-        await scenario.RunAsync([Etcdctl, "--endpoints", Url, .. tls.ToolOptions, "snapshot", "save", file]);
+        await SaveAsync(file);
         return (long)JsonNode.Parse(frozen)!["revision"]!;
     }
 

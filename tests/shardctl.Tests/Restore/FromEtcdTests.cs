@@ -55,6 +55,37 @@ public sealed partial class FromEtcdTests : IAsyncDisposable
     }
 
     [Fact]
+    public async Task A_backup_becomes_an_etcd_with_equal_keys_where_a_reopening_ends_every_old_watch()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(1, shards: 3);
+        string ours = cluster.Nodes[0].Url.Authority, lease = await FillAsync(ours), key = _shop.PathOf("key");
+        await File.WriteAllTextAsync(_shop.PathOf("password"), "secret\n");
+        await File.WriteAllBytesAsync(key, new byte[32]);
+        Shardctl.Ended saved = await Shardctl.RunAsync(
+            "backup", "save", _shop.PathOf("all.rkb"), "--key-file", key, "--endpoints", ours, "--user", "root", "--password-file", _shop.PathOf("password"), "-o", "json");
+        ulong last = (ulong)JsonNode.Parse(saved.Out)!["point"]!["revision"]!;
+
+        foreach (bool reopens in (bool[])[false, true])
+        {
+            string name = reopens ? "reopened" : "plain";
+            Shardctl.Ended written = await Shardctl.RunAsync(
+                ["backup", "to-etcd", _shop.PathOf("all.rkb"), _shop.PathOf($"{name}.db"), "--key-file", key, "-o", "json", .. reopens ? (string[])["--reopen"] : []]);
+            Assert.Equal((0, !reopens), (written.ExitCode, written.Error.Contains("stale cache", StringComparison.Ordinal)));
+            var (etcd, _) = await _shop.StartEtcdAsync(name, $"{name}.db");
+            Assert.Equal(await _shop.KeysAsync(ours), await _shop.KeysAsync(etcd));
+            Assert.Equal(await UsersAndLeasesAsync(ours, lease), await UsersAndLeasesAsync(etcd, lease));
+            ulong opened = await _shop.RevisionAsync(etcd);
+            Assert.Equal((ulong)JsonNode.Parse(written.Out)!["revision"]!, opened);
+            Assert.InRange(opened, reopens ? 1UL << 40 : last, reopens ? 1UL << 52 : last);
+            if (!reopens) continue;
+
+            // One watcher has missed the last delete, and one has seen writes that the backup lacks.
+            foreach (ulong next in (ulong[])[last, last + 1000])
+                Assert.Contains("compacted", (await _shop.TryEtcdctlAsync(etcd, "watch", "last", "--rev", $"{next}")).Error, StringComparison.Ordinal);
+        }
+    }
+
+    [Fact]
     public async Task A_thaw_over_TLS_ends_the_freeze_and_leaves_other_alarms()
     {
         CertificateFolder folder = new(_shop.PathOf("certs"));

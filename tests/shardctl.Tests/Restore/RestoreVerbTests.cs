@@ -43,6 +43,8 @@ public sealed class RestoreVerbTests : IAsyncDisposable
     {
         Save(new ListedSource(Put("a", 1UL << 51)));
         Shardctl.Complained(await PlanAsync(), ExitCode.Precondition, "this machine's clock");
+        Shardctl.Ended reopened = await Shardctl.RunAsync("backup", "to-etcd", Source, _shop.PathOf("out.db"), "--reopen");
+        Shardctl.Complained(reopened, ExitCode.Precondition, "this machine's clock");
 
         AccessState locked = AccessState.Empty.With(new AccessChange(0, new() { IsEnabled = true }) { Users = [new(1, "root")] });
         Save(new ListedSource { Access = locked });
