@@ -1,4 +1,3 @@
-using System.Diagnostics;
 using RaftKv.Backup;
 using RaftKv.Contracts;
 
@@ -15,6 +14,9 @@ internal sealed class BaseSaver(IBackupSource source, BackupPlace place, long by
     public Action<double, long, long>? OnProgress { get; init; }
 
     public Action<string>? OnRestart { get; init; }
+
+    /// <summary>Paces the scan.</summary>
+    public TimeProvider Time { get; init; } = TimeProvider.System;
 
     /// <summary>The metric of the backup's age must not fail a backup that is safe.</summary>
     public static async Task ReportAsync(IBackupSource source, ulong cluster, TimeMark restorable)
@@ -56,7 +58,7 @@ internal sealed class BaseSaver(IBackupSource source, BackupPlace place, long by
         BaseTaking taking = new(source, options, cluster);
         using IBackupUpload upload = place.Store.Create(() => place.File ?? BackupName.Make(cluster, null, taking.Follower.Position!, DateTimeOffset.UtcNow));
         BackupWriter writer = new(upload, place.Key);
-        (Stopwatch clock, TimeSpan due, double scanned) = (Stopwatch.StartNew(), TimeSpan.Zero, 0);
+        (long began, TimeSpan due, double scanned) = (Time.GetTimestamp(), TimeSpan.Zero, 0);
         await taking.RunAsync(writer, bytes =>
         {
             // Hashes scatter the keys, so the shards that are done tell the whole better than the stores' sizes do.
@@ -64,9 +66,9 @@ internal sealed class BaseSaver(IBackupSource source, BackupPlace place, long by
             OnProgress?.Invoke(Math.Clamp(expectedBytes > 0 ? writer.KeyBytes / expectedBytes : 0, Math.Min(scanned, 0.99), 0.99), writer.Keys, writer.KeyBytes);
 
             // Time that a slow page has lost is made up for only within a second.
-            TimeSpan now = clock.Elapsed, least = now - TimeSpan.FromSeconds(1);
+            TimeSpan now = Time.GetElapsedTime(began), least = now - TimeSpan.FromSeconds(1);
             due = (due > least ? due : least) + TimeSpan.FromSeconds((double)bytes / bytesPerSecond);
-            return due > now ? Task.Delay(due - now, stop) : Task.CompletedTask;
+            return due > now ? Task.Delay(due - now, Time, stop) : Task.CompletedTask;
         });
         BackupIndex index = writer.Finish(cluster, after: null);
         return new SavedFile(place.Store.PathOf(upload.Commit()), writer.Length, index);

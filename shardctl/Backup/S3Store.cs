@@ -50,6 +50,9 @@ internal sealed class S3Store : IBackupStore
         _client = new AmazonS3Client(credentials, config);
     }
 
+    /// <summary>Tells which uploads are stale.</summary>
+    public TimeProvider Time { get; init; } = TimeProvider.System;
+
     public string PathOf(string name) => $"s3://{_bucket}/{_prefix}{name}";
 
     public IReadOnlyList<StoredFile> List()
@@ -96,8 +99,11 @@ internal sealed class S3Store : IBackupStore
         ListMultipartUploadsRequest request = new() { BucketName = _bucket, Prefix = _prefix + _only };
         foreach (MultipartUpload upload in Call("", () => _client.ListMultipartUploadsAsync(request)).MultipartUploads ?? [])
         {
-            bool isStale = upload.Initiated?.ToUniversalTime() < DateTime.UtcNow.AddDays(-1) && IsMeant(upload.Key[_prefix.Length..]);
-            if (isStale) Call(upload.Key[_prefix.Length..], () => _client.AbortMultipartUploadAsync(_bucket, upload.Key, upload.UploadId));
+            // SeaweedFS does not tell when an upload began. Its name was made at that time.
+            string name = upload.Key[_prefix.Length..];
+            DateTime? began = upload.Initiated?.ToUniversalTime() ?? BackupName.TryParse(name)?.Time?.UtcDateTime;
+            bool isStale = began < Time.GetUtcNow().UtcDateTime.AddDays(-1) && IsMeant(name);
+            if (isStale) Call(name, () => _client.AbortMultipartUploadAsync(_bucket, upload.Key, upload.UploadId));
         }
     }
 

@@ -12,10 +12,16 @@ namespace RaftKv.Backup;
 /// <param name="Last">The highest revision of a log. A base may have got its name before it ended.</param>
 public sealed partial record BackupName(ulong Cluster, bool IsBase, ulong Last, string Suffix)
 {
+    private const string TimeFormat = "yyyyMMdd'T'HHmmss'Z'";
+
+    /// <summary>When the name was made; null if its suffix does not say.</summary>
+    public DateTimeOffset? Time =>
+        DateTimeOffset.TryParseExact(Suffix.Split('-')[0], TimeFormat, CultureInfo.InvariantCulture, DateTimeStyles.AssumeUniversal, out var time) ? time : null;
+
     /// <param name="after">Null for a base.</param>
     public static string Make(ulong cluster, ClusterPosition? after, ClusterPosition last, DateTimeOffset time) => string.Create(
         CultureInfo.InvariantCulture,
-        $"{NodeIdentity.FormatId(cluster)}/{(after is null ? "base" : $"log-{after.Lowest}")}-{last.Highest}-{time.UtcDateTime:yyyyMMdd'T'HHmmss'Z'}-{RandomNumberGenerator.GetHexString(8, lowercase: true)}.rkb");
+        $"{NodeIdentity.FormatId(cluster)}/{(after is null ? "base" : $"log-{after.Lowest}")}-{last.Highest}-{time.UtcDateTime.ToString(TimeFormat, CultureInfo.InvariantCulture)}-{RandomNumberGenerator.GetHexString(8, lowercase: true)}.rkb");
 
     public static BackupName? TryParse(string name) =>
         Pattern().Match(name) is { Success: true, Groups: var parts } && ulong.TryParse(parts[3].Value, CultureInfo.InvariantCulture, out ulong last)

@@ -3,6 +3,8 @@ using System.Globalization;
 using System.Security.Cryptography;
 using System.Text.Json;
 using System.Text.RegularExpressions;
+using Amazon.S3;
+using RaftKv.Backup;
 using RaftKv.Client;
 using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Backup;
@@ -99,6 +101,29 @@ public sealed partial class BackupRunTests : IDisposable
         Posix.Signal(agent.Id, Posix.Terminate);
         await agent.WaitForExitAsync();
         await BackupFolder.SaysAsync(_folder.Start("shardctl backup verify s3://backups/run"), "every file is intact, and the newest point has 21 keys");
+    }
+
+    [Fact]
+    public async Task An_upload_of_a_backup_is_aborted_after_a_day_and_no_other_upload_is()
+    {
+        Assert.SkipUnless(await _folder.TryStartS3Async(), "weed is missing; run: micromamba install -c conda-forge seaweedfs");
+        string url = _folder.Variables["AWS_ENDPOINT_URL"];
+        JumpingTime time = new();
+        using S3Store store = new(new S3Access(url, "us-east-1", ("id", "secret", null)), "backups", "run/", only: null) { Time = time };
+        using AmazonS3Client client = new("id", "secret", new AmazonS3Config { ServiceURL = url, ForcePathStyle = true });
+        string name = BackupName.Make(1, null, ClusterPosition.At(7), time.GetUtcNow());
+        string[] others = [$"other/{name}", "run/holiday.mp4"];
+        foreach (string key in others.Append($"run/{name}")) await client.InitiateMultipartUploadAsync("backups", key);
+
+        Assert.Equal([others[0], $"run/{name}", others[1]], await LeftAfterAsync(hours: 23));
+        Assert.Equal(others, await LeftAfterAsync(hours: 25));
+
+        async Task<string[]> LeftAfterAsync(int hours)
+        {
+            time.Passed = TimeSpan.FromHours(hours);
+            store.AbortStaleUploads();
+            return [.. (await client.ListMultipartUploadsAsync("backups")).MultipartUploads.Select(upload => upload.Key).Order(StringComparer.Ordinal)];
+        }
     }
 
     /// <summary>Commands that run until they are stopped are left running once they have said that they work.</summary>
