@@ -8,7 +8,7 @@ namespace RaftKv.Shardctl.Recovery;
 /// <summary>The survivors over HTTP: the endpoints of the command line, and the members that those know.</summary>
 /// <param name="looker">Gives up soon, because lost nodes are asked too.</param>
 /// <param name="worker">For the steps that take long.</param>
-internal sealed class NodeSurvivors(IReadOnlyList<ClientEndpoint> endpoints, NodeClient looker, NodeClient worker, Action<string> say) : ISurvivors
+internal sealed class NodeSurvivors(IReadOnlyList<ClientEndpoint> endpoints, NodeClient looker, NodeClient worker) : ISurvivors
 {
     private const string Path = "v1/admin/recovery";
 
@@ -18,6 +18,9 @@ internal sealed class NodeSurvivors(IReadOnlyList<ClientEndpoint> endpoints, Nod
 
     /// <summary>By name, of those that have answered.</summary>
     public Dictionary<string, ClientEndpoint> Found { get; } = [];
+
+    /// <summary>Hears each step as it begins.</summary>
+    public Action<string>? OnStep { get; set; }
 
     /// <summary>Throws <see cref="CommandException"/> if a node denies the caller, or if none answers.</summary>
     public async Task<IReadOnlyList<SurvivorReport>> LookAsync()
@@ -69,6 +72,19 @@ internal sealed class NodeSurvivors(IReadOnlyList<ClientEndpoint> endpoints, Nod
         }
     }
 
+    /// <summary>Whether the node has started again with this order.</summary>
+    public async Task<bool> HasCarriedOutAsync(string node, RecoveryOrder order)
+    {
+        try
+        {
+            return (await SendAsync(looker, Found[node], new RecoveryStep(StepKind.Look)))!.State.Number >= order.State.Number;
+        }
+        catch (NodeUnreachableException)
+        {
+            return false;
+        }
+    }
+
     public Task PauseAsync() => _sinceStep.Elapsed < s_patience
         ? Task.Delay(s_pause)
         : throw new RecoveryRefusedException($"a node's disk has not come to rest in {s_patience.TotalSeconds} s; repeat the command, or end it with 'recover abort'");
@@ -76,7 +92,7 @@ internal sealed class NodeSurvivors(IReadOnlyList<ClientEndpoint> endpoints, Nod
     public void Say(string step)
     {
         _sinceStep.Restart();
-        say(step);
+        OnStep?.Invoke(step);
     }
 
     private static async Task<SurvivorReport?> SendAsync(NodeClient client, ClientEndpoint node, RecoveryStep step)

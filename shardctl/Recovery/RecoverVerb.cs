@@ -53,7 +53,7 @@ internal static class RecoverVerb
             using NodeClient looker = GlobalOptions.NodeClientOf(line), worker = ClusterAccess.Of(line).NewNodeClient(s_stepTimeout);
             try
             {
-                await work(line, new NodeSurvivors(GlobalOptions.EndpointsOf(line), looker, worker, step => Tell(line, step)), looker);
+                await work(line, new NodeSurvivors(GlobalOptions.EndpointsOf(line), looker, worker), looker);
                 return ExitCode.Ok;
             }
             catch (BackupException failure)
@@ -103,19 +103,15 @@ internal static class RecoverVerb
 
         Stopwatch watch = Stopwatch.StartNew();
         using OpenedBackup? backup = statement.From is { } pin ? BackupSources.Open(line, pin) : null;
-        Filling? filling = backup is not null ? FillingOf(backup.Source) : statement.Empty ? Filling.Empty : null;
-        RecoveryOrder order = await new RecoveryRun(nodes).ApplyAsync(plan, filling, DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
-        nodes.Say("waiting for the cluster to reopen");
-        using CancellationTokenSource patience = new(s_openTimeout);
-        foreach (var (name, endpoint) in nodes.Found)
+        RecoveryOrder order = await line.Screen.WithSpinnerAsync("recovering", async spinner =>
         {
-            while (!await looker.IsReadyAsync(endpoint))
-            {
-                if (patience.IsCancellationRequested)
-                    throw new CommandException(ExitCode.Unhealthy, $"recover apply: every survivor has the order, but {name} is not ready; see its log and 'shardctl status'");
-                await Task.Delay(s_look);
-            }
-        }
+            RecoveryProgress progress = new(line.Screen, spinner, statement, TimeProvider.System);
+            nodes.OnStep = progress.OnStep;
+            Filling? filling = backup is not null ? FillingOf(backup.Source, progress) : statement.Empty ? Filling.Empty : null;
+            RecoveryOrder given = await new RecoveryRun(nodes).ApplyAsync(plan, filling, DateTimeOffset.UtcNow.ToUnixTimeMilliseconds());
+            await WaitForReopeningAsync(nodes, looker, plan, given, progress);
+            return given;
+        });
 
         RecoveryOutcome outcome = new(
             order.State.Reopening!.Revision, [.. order.Births.Select(static birth => birth.Group.Value)], Math.Round(watch.Elapsed.TotalSeconds, 1), statement);
@@ -129,7 +125,31 @@ internal static class RecoverVerb
         line.Screen.Line("New shards have one replica until the controller has added more. Start replacements with an empty directory and --join.");
     }
 
-    private static Filling FillingOf(IRestoreSource source)
+    /// <summary>
+    /// If a node that the order counts on was lost since, the cluster may never reopen. Then this waits only until the survivors have started
+    /// again, because the next plan must see their new shards.
+    /// </summary>
+    private static async Task WaitForReopeningAsync(NodeSurvivors nodes, NodeClient looker, RecoveryPlan plan, RecoveryOrder order, RecoveryProgress progress)
+    {
+        string? dead = order.State.Members.FirstOrDefault(node => !node.IsLost && plan.Lost.Contains(node.Name))?.Name;
+        nodes.Say(dead is null ? "waiting for the cluster to reopen" : "waiting for the survivors to start again");
+        using CancellationTokenSource patience = new(s_openTimeout);
+        foreach (var (name, endpoint) in nodes.Found)
+        {
+            while (!await (dead is null ? looker.IsReadyAsync(endpoint) : nodes.HasCarriedOutAsync(name, order)))
+            {
+                if (patience.IsCancellationRequested) throw Unfinished($"{name} is not ready; see its log and 'shardctl status'");
+                progress.OnRead(0);
+                await Task.Delay(s_look);
+            }
+        }
+
+        if (dead is not null) throw Unfinished($"that counts on {dead}; go on with 'recover plan --lost {string.Join(',', plan.Lost)}'");
+
+        static CommandException Unfinished(string why) => new(ExitCode.Unhealthy, $"recover apply: every survivor has the order, but {why}");
+    }
+
+    private static Filling FillingOf(IRestoreSource source, RecoveryProgress progress)
     {
         return new(source.Revision, source.Leases.Select(static lease => lease.TtlMillis).DefaultIfEmpty().Max(), Read);
 
@@ -137,7 +157,11 @@ internal static class RecoverVerb
         {
             using KeySorter sorter = new(static () => RestoreSources.NewScratch(Path.GetTempPath()));
             source.AddTo(sorter, [range]);
-            foreach (KeyRecord record in sorter.Sorted()) yield return record;
+            foreach (KeyRecord record in sorter.Sorted())
+            {
+                progress.OnRead(record.Key.Length + record.Value.Length);
+                yield return record;
+            }
         }
     }
 

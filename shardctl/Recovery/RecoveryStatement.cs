@@ -53,6 +53,10 @@ internal sealed record RecoveryStatement(
         ],
         !RightsMayBeOlder);
 
+    /// <summary>Of all hashes, from 0 to 1.</summary>
+    public double ShareWithoutSurvivors() =>
+        Losses.Where(static loss => loss.Node is null).Sum(static loss => (double)unchecked(Hex(loss.End) - 1 - Hex(loss.Start)) / ulong.MaxValue);
+
     /// <summary>For people.</summary>
     public IEnumerable<string> Lines()
     {

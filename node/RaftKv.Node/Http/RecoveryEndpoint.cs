@@ -9,11 +9,14 @@ namespace RaftKv.Node.Http;
 /// <summary><c>POST /v1/admin/recovery</c>, which only <c>shardctl recover</c> speaks. Throws <see cref="ApiException"/>.</summary>
 internal sealed class RecoveryEndpoint(Recoveries recoveries, BodyReader bodies, Limits limits)
 {
+    /// <summary>A piece of a backup may be the largest value that any node takes, with its key.</summary>
+    private const int MaxStepBytes = Limits.MaxValueBytesCeiling + Limits.Mebi;
+
     public async Task HandleAsync(HttpContext http)
     {
         Caller caller = http.Caller(limits);
         recoveries.Admit(caller);
-        byte[] answer = await recoveries.TakeAsync(caller, await bodies.ReadDocumentAsync(http.Request, caller.Deadline));
+        byte[] answer = await recoveries.TakeAsync(caller, await bodies.ReadDocumentAsync(http.Request, caller.Deadline, MaxStepBytes));
         await ApiResponse.WriteBytesAsync(http, answer, ApiBody.Bytes.MediaType);
     }
 }

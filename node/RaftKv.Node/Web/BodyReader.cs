@@ -46,9 +46,11 @@ internal sealed class BodyReader(Limits limits)
     }
 
     /// <summary>The whole body of a call that takes JSON.</summary>
-    public async ValueTask<ReadOnlyMemory<byte>> ReadDocumentAsync(HttpRequest http, long deadline)
+    /// <param name="maxBytes">Null: the limit of a batch's body.</param>
+    public async ValueTask<ReadOnlyMemory<byte>> ReadDocumentAsync(HttpRequest http, long deadline, int? maxBytes = null)
     {
-        CheckAnnounced(http, ErrorCode.BatchTooLarge, limits.MaxBatchBodyBytes);
+        int limit = maxBytes ?? limits.MaxBatchBodyBytes;
+        CheckAnnounced(http, ErrorCode.BatchTooLarge, limit);
         if (TryReadAtOnce(http, out ReadOnlySequence<byte> whole))
         {
             byte[] document = new byte[whole.Length];
@@ -58,7 +60,7 @@ internal sealed class BodyReader(Limits limits)
             return document;
         }
 
-        using ArrivingBody body = await GatherAsync(http, ErrorCode.BatchTooLarge, limits.MaxBatchBodyBytes, deadline);
+        using ArrivingBody body = await GatherAsync(http, ErrorCode.BatchTooLarge, limit, deadline);
         RefuseCoded(http, body.Bytes);
         http.HttpContext.KeepDocument(body.Length);
         return body.Bytes.ToArray();

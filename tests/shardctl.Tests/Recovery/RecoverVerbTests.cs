@@ -1,12 +1,15 @@
+using System.Text.Json;
 using System.Text.Json.Nodes;
-using System.Text.RegularExpressions;
+using RaftKv.Client;
+using RaftKv.Controller;
 using RaftKv.Node.Tests.Support;
+using RaftKv.Shardctl.Recovery;
 using RaftKv.Shardctl.Tests.Restore;
 
 namespace RaftKv.Shardctl.Tests.Recovery;
 
 [Trait("Stage", "long")]
-public sealed partial class RecoverVerbTests : IAsyncDisposable
+public sealed class RecoverVerbTests : IAsyncDisposable
 {
     private const int Keys = 40;
 
@@ -28,7 +31,7 @@ public sealed partial class RecoverVerbTests : IAsyncDisposable
         await LoseAsync(cluster, 1, 2);
         Shardctl.Complained(await Shardctl.RunAsync("recover", "plan", "--lost", "n2", "--endpoints", address), ExitCode.Precondition, "node n3 does not answer");
 
-        string commands = string.Concat(Block().Matches(DocumentExamples.Read("docs/operating/disaster.md")).Select(block => block.Groups[1].Value));
+        string commands = DisasterPage.CommandsOf("Recover");
         Shardctl.Ended ended = await Workshop.EndOfAsync(_shop.Start("bash", "-e", "-c", commands.Replace("127.0.0.1:2379", address, StringComparison.Ordinal)));
         TestContext.Current.TestOutputHelper!.WriteLine($"{ended.Error}{ended.Out}");
         Assert.True(ended.ExitCode == 0, $"{ended}\n{survivor.Output}");
@@ -75,10 +78,73 @@ public sealed partial class RecoverVerbTests : IAsyncDisposable
         Assert.True(applied.ExitCode == 0, $"{applied}");
         Assert.Equal(2, (int)JsonNode.Parse(applied.Out)!["plan"]!["keptShards"]!);
 
-        Contracts.HashRange gone = Contracts.HashRange.SplitFull(5)[0];
-        Assert.Equal(
-            Enumerable.Range(0, Keys).Count(i => hasBackup || !gone.Contains(Contracts.KeyHash.Of(System.Text.Encoding.UTF8.GetBytes($"k{i}")))), await CountAsync(address));
+        Assert.Equal(Keys - (hasBackup ? 0 : KeysIn(Contracts.HashRange.SplitFull(5)[0])), await CountAsync(address));
     }
+
+    /// <summary>The numbered steps under "If it does not go on". When n1 is lost, only n2 has shard 1, and only n4 has shard 4.</summary>
+    [Fact]
+    public async Task A_recovery_ends_although_a_survivor_dies_after_the_first_order()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(4, 4, "--replicas", "2");
+        (NodeUnderTest frozen, NodeUnderTest ordered, NodeUnderTest dying) = (cluster.Nodes[1], cluster.Nodes[2], cluster.Nodes[3]);
+        string address = ordered.Url.Authority, file = _shop.PathOf("plan.json");
+        await SucceedAsync("config", "set", "balance=off");
+        await FillAsync(cluster);
+        await LoseAsync(cluster, 0);
+        string planned = (await UntilPlanAsync("n1", plan => plan.ExitCode == 0)).Out;
+
+        await ApplyUpToSecondOrderAsync(planned, ordered);
+        await dying.KillAsync();
+        await frozen.KillAsync();
+        Shardctl.Ended exported = await Shardctl.RunAsync("export", _shop.PathOf("n2.jsonl"), "--data-dir", frozen.Directory, "--with-uncommitted");
+        Assert.Equal((ExitCode.Unhealthy, Contracts.HashRange.SplitFull(4).Take(2).Sum(KeysIn)), (exported.ExitCode, File.ReadLines(_shop.PathOf("n2.jsonl")).Count()));
+        frozen.Start();
+        await UntilPlanAsync("n1,n4", plan => plan.Error.Contains("repeat 'recover apply' with that plan", StringComparison.Ordinal));
+        JsonNode edited = JsonNode.Parse(planned)!;
+        edited["lost"]!.AsArray().Add("n4");
+        File.WriteAllText(file, edited.ToJsonString());
+        Shardctl.Ended passedOn = await Shardctl.RunAsync("recover", "apply", file, "--accept-loss", "--endpoints", address);
+        Assert.Contains("go on with 'recover plan --lost n1,n4'", passedOn.Error, StringComparison.Ordinal);
+        Assert.Equal(ExitCode.Unhealthy, passedOn.ExitCode);
+
+        File.WriteAllText(file, await SucceedAsync("recover", "plan", "--lost", "n1,n4", "--empty"));
+        await SucceedAsync("recover", "apply", file, "--accept-loss");
+        Assert.Equal(Keys - KeysIn(Contracts.HashRange.SplitFull(4)[3]), await CountAsync(address));
+        await PutAsync(address, "after");
+
+        async Task<string> SucceedAsync(params string[] arguments)
+        {
+            Shardctl.Ended ended = await Shardctl.RunAsync([.. arguments, "--endpoints", address]);
+            Assert.True(ended.ExitCode == 0, $"{string.Join(' ', arguments)}: {ended}");
+            return ended.Out;
+        }
+
+        async Task<Shardctl.Ended> UntilPlanAsync(string lost, Func<Shardctl.Ended, bool> isExpected)
+        {
+            Shardctl.Ended plan = null!;
+            await Wait.UntilAsync(
+                "the answer to a plan", async () => isExpected(plan = await Shardctl.RunAsync("recover", "plan", "--lost", lost, "--endpoints", address)), () => $"{plan}");
+            return plan;
+        }
+    }
+
+    /// <summary>As <c>recover apply</c> that is killed when only this node has the order.</summary>
+    private static async Task ApplyUpToSecondOrderAsync(string plan, NodeUnderTest first)
+    {
+        using NodeClient client = new(Wait.Limit);
+        NodeSurvivors nodes = new([new ClientEndpoint("127.0.0.1", first.ClientPort)], client, client)
+        {
+            OnStep = step =>
+            {
+                if (step.StartsWith("giving", StringComparison.Ordinal) && step != $"giving {first.Name} the order") throw new OperationCanceledException();
+            },
+        };
+        RecoveryPlan read = JsonSerializer.Deserialize(plan, RecoveryJson.Default.RecoveryStatement)!.ToPlan();
+        await Assert.ThrowsAsync<OperationCanceledException>(() => new RecoveryRun(nodes).ApplyAsync(read, null, DateTimeOffset.UtcNow.ToUnixTimeMilliseconds()));
+    }
+
+    private static int KeysIn(Contracts.HashRange range) =>
+        Enumerable.Range(0, Keys).Count(i => range.Contains(Contracts.KeyHash.Of(System.Text.Encoding.UTF8.GetBytes($"k{i}"))));
 
     private static async Task<ulong> FillAsync(TestCluster cluster)
     {
@@ -101,7 +167,4 @@ public sealed partial class RecoverVerbTests : IAsyncDisposable
 
     private static async Task<ulong> PutAsync(string address, string key) =>
         (ulong)JsonNode.Parse((await Shardctl.RunAsync("put", key, "x", "-o", "json", "--endpoints", address)).Out)!["revision"]!;
-
-    [GeneratedRegex("```sh\n(.*?)```", RegexOptions.Singleline)]
-    private static partial Regex Block();
 }
