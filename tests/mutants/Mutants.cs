@@ -598,6 +598,9 @@ public enum Mutant
 
     /// <summary>Shard 0 is born again at an index that the lost nodes may have passed.</summary>
     ControllerRebornAtNextIndex,
+
+    /// <summary>A shard that counts by itself applies entries that are not known as committed, at revisions that the lost nodes have used.</summary>
+    UncommittedEntriesReuseRevisions,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

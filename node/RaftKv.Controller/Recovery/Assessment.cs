@@ -227,8 +227,16 @@ public sealed class Assessment
         isWhole |= Mutants.On(Mutant.StatementTakesMinorityForWhole);
 #endif
         // The other replica has applied the entry that this one takes for a split, and has not split.
-        if (best.UsableLast != best.Last && best.UsableLast.Index < furthest.Applied.Index)
-            (node, best, isWhole) = (Array.Find(holders, one => one.Replica == furthest).Node, furthest, false);
+        NodeId furthestNode = Array.Find(holders, one => one.Replica == furthest).Node;
+        if (best.UsableLast != best.Last && best.UsableLast.Index < furthest.Applied.Index) (node, best, isWhole) = (furthestNode, furthest, false);
+
+        // A later leader among the lost may have replaced the entries that are not known as committed. A shard that counts by itself would
+        // give them the revisions of that leader's writes. Numbers from the sequencer belong to one entry for ever.
+        bool isCut = !isWhole && !furthest.IsNumbered;
+#if MUTANTS
+        isCut &= !Mutants.On(Mutant.UncommittedEntriesReuseRevisions);
+#endif
+        if (isCut) (node, best) = (furthestNode, furthest with { Terms = [furthest.Applied], Split = default });
         return new RangeChoice(range, node, best, isWhole ? null : survives)
         {
             UncommittedEntries = best.UsableLast.Index.Value - Math.Min(best.UsableLast.Index.Value, furthest.Applied.Index.Value),

@@ -3,7 +3,7 @@ using RaftKv.Raft;
 
 namespace RaftKv.Controller.Tests;
 
-/// <summary>One shard on five nodes, of which n1 and n2 survive unless a test says more.</summary>
+/// <summary>One shard on five nodes with numbers from the sequencer, of which n1 and n2 survive unless a test says more.</summary>
 public sealed class AssessmentTests
 {
     private static readonly string[] s_names = ["n1", "n2", "n3", "n4", "n5"];
@@ -15,6 +15,16 @@ public sealed class AssessmentTests
     {
         RangeChoice choice = Assess(Replica(1, revision: 7, (6, 20)), Replica(2, revision: 5, (6, 18), (6, 23))).Ranges.Single();
         Assert.Equal((IdOf(2), 7UL, 3UL), (choice.Node, choice.Survives!.Value, choice.UncommittedEntries));
+    }
+
+    [Fact]
+    public void A_shard_that_counts_by_itself_goes_on_from_what_is_known_as_committed_unless_it_has_its_majority()
+    {
+        ReplicaStanding[] three = [Replica(1, revision: 7, (6, 20), (6, 21)), Replica(2, revision: 5, (6, 18), (6, 23)), Replica(3, revision: 5, (6, 18))];
+        three = [.. three.Select(replica => replica with { IsNumbered = false, IsChanging = true })];
+        RangeChoice choice = Assess(three[..2]).Ranges.Single();
+        Assert.Equal((IdOf(1), new LogIndex(20), 7UL, 0UL), (choice.Node, choice.Reach.Last.Index, choice.Survives!.Value, choice.UncommittedEntries));
+        Assert.Equal((IdOf(2), new LogIndex(23)), Assess(three).Ranges.Select(one => (one.Node, one.Reach.Last.Index)).Single());
     }
 
     /// <summary>Raft paper, figure 8: the entry of term 6 was committed by a leader of term 8.</summary>
@@ -63,5 +73,6 @@ public sealed class AssessmentTests
         [.. places.Select(place => new LogPlace(new Term(place.Term), new LogIndex(place.Index)))])
     {
         Revision = revision,
+        IsNumbered = true,
     };
 }

@@ -92,7 +92,11 @@ internal sealed class LossOracle
         if (_isCompared) return _writes < 3 ? "no write succeeds" : _openProbes > 0 ? "a probe has no answer" : null;
         if (Shards() is not { } shards) return "a shard has no leader that has reopened";
         _isCompared = true;
-        foreach (var (key, versions) in _applied) Compare(key, versions, ReadFrom(shards, key));
+        foreach (var (key, versions) in _applied)
+        {
+            Compare(key, versions, ReadFrom(shards, key));
+            ExpectOwnRevision(key, ReadFrom(shards, key));
+        }
 
         foreach (string key in _applied.Keys.Where(key => ReadFrom(shards, key).Value is not null).Take(3))
         {
@@ -147,7 +151,22 @@ internal sealed class LossOracle
         string said = $"{key}: the plan promises revision {promised.ModRevision}";
         if (left.Value is null) Invariant.Holds(_deletedAt.GetValueOrDefault(key) >= promised.ModRevision, $"{said}, and the key is gone");
         else Invariant.Holds(left.Revision >= (ulong)promised.ModRevision, $"{said}, and {left.Revision} is left");
-        if (left.Revision == (ulong)promised.ModRevision) Invariant.Holds(ByteString.CopyFrom(left.Value) == promised.Value, $"{said}, and it has another value");
+    }
+
+    /// <summary>If the old cluster has used the revision that a key is left with, then for this write. Other shards may count by themselves.</summary>
+    private void ExpectOwnRevision(string key, KvRead left)
+    {
+        if (left.Value is null) return;
+        HashRange? range = Plan!.Losses.FirstOrDefault(loss => loss.Range.Contains(KeyHash.Of(Encoding.UTF8.GetBytes(key))))?.Range;
+        KeyValue[] then =
+        [
+            .. from version in _versions.Between((long)left.Revision, (long)left.Revision).SelectMany(static versions => versions)
+               where version.Kv.Key.ToStringUtf8() == key || range?.Contains(KeyHash.Of(version.Kv.Key.Span)) == true
+               select version.Kv,
+        ];
+        Invariant.Holds(
+            then.Length == 0 || Array.Exists(then, kv => kv.Key.ToStringUtf8() == key && kv.Value == ByteString.CopyFrom(left.Value)),
+            $"{key} is left with revision {left.Revision}, which the old cluster has used for another write");
     }
 
     private void Write()
