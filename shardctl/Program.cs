@@ -67,6 +67,11 @@ internal static class Program
             screen.Complain(exception.Message);
             return exception.IsBadRequest ? ExitCode.Usage : ExitCode.Error;
         }
+        catch (BackupRefusedException exception)
+        {
+            screen.Complain(exception.Message);
+            return ExitCode.Precondition;
+        }
         catch (RaftKvException exception)
         {
             string verb = PathOf(result.CommandResult.Command)[(Root.Name.Length + 1)..];

@@ -1,4 +1,3 @@
-using System.Collections.Concurrent;
 using System.CommandLine;
 using System.Globalization;
 using System.Text.Json.Serialization;
@@ -21,6 +20,9 @@ internal sealed record BackupPin(
 /// <summary>A point of a backup that can be read until this is disposed of.</summary>
 internal sealed record OpenedBackup(BackupPin Pin, IRestoreSource Source, BackupPlace Place) : IDisposable
 {
+    /// <summary>See <see cref="BackupCatalog.Highest"/>. 0 if the point was not chosen, but given by a plan.</summary>
+    public ulong Highest { get; init; }
+
     public void Dispose() => Place.Dispose();
 }
 
@@ -70,13 +72,18 @@ internal static class BackupSources
         (ulong? revision, DateTimeOffset? time, ulong? cluster) = (line.GetValue(s_toRevision), TimeIn(line), BackupPlace.ClusterIn(line));
         if (revision is not null && time is not null) throw new CommandException(ExitCode.Usage, $"{s_toRevision.Name} and {s_toTime.Name} exclude each other");
         BackupPlace place = BackupPlace.Of(line, location);
-        return Opened(place, () =>
+        (bool isNewest, ulong highest) = (revision is null && time is null, 0);
+        OpenedBackup opened = Opened(place, () =>
         {
-            BackupCatalog catalog = WithoutUnreadableBases(line, place, cluster);
+            BackupCatalog catalog = WithoutUnreadable(line, place, cluster, needsAllLogs: isNewest);
+            highest = catalog.Highest;
             return revision is { } wanted ? RestorePoint.AtRevision(catalog, wanted)
                 : time is { } at ? RestorePoint.AtTime(catalog, at)
                 : RestorePoint.Newest(catalog);
         });
+        if (isNewest && highest > opened.Source.Revision)
+            line.Screen.Error.WriteLine($"Warning: a file is missing after revision {opened.Source.Revision}, so the logs up to revision {highest} cannot be restored");
+        return opened with { Highest = highest };
     }
 
     /// <summary>Exactly the files and the point of the pin.</summary>
@@ -95,15 +102,22 @@ internal static class BackupSources
         });
     }
 
-    /// <summary>An old base that has rotted must not keep the others from being restored. A log that is needed must be whole.</summary>
-    private static BackupCatalog WithoutUnreadableBases(ParseResult line, BackupPlace place, ulong? cluster)
+    /// <summary>A file that has rotted must not keep other points from being restored. A point that needs it lies in a gap then.</summary>
+    /// <param name="needsAllLogs">The newest point is wanted, and an earlier one must not take its place.</param>
+    private static BackupCatalog WithoutUnreadable(ParseResult line, BackupPlace place, ulong? cluster, bool needsAllLogs)
     {
-        ConcurrentQueue<BackupException> unreadable = [];
+        List<BackupException> bases = [];
         BackupCatalog? catalog = null;
-        catalog = place.Catalog(cluster, failure => unreadable.Enqueue(catalog is null ? failure : throw failure));
-        if (catalog.Bases.Count == 0 && unreadable.TryPeek(out BackupException? first)) throw first;
-        foreach (BackupException failure in unreadable) line.Screen.Error.WriteLine(TerminalText.Escape($"Warning: left out: {failure.Message}"));
+        catalog = place.Catalog(cluster, failure =>
+        {
+            if (catalog is null) bases.Add(failure);
+            else Warn(needsAllLogs ? throw failure : failure);
+        });
+        if (catalog.Bases.Count == 0 && bases is [var first, ..]) throw first;
+        bases.ForEach(Warn);
         return catalog;
+
+        void Warn(BackupException failure) => line.Screen.Error.WriteLine(TerminalText.Escape($"Warning: left out: {failure.Message}"));
     }
 
     private static DateTimeOffset? TimeIn(ParseResult line)

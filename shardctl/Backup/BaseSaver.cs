@@ -35,6 +35,7 @@ internal sealed class BaseSaver(IBackupSource source, BackupPlace place, long by
     /// <param name="cluster">0: whichever answers.</param>
     public async Task<SavedFile> SaveAsync(ulong cluster, CancellationToken stop)
     {
+        if (place.File is null) await ExpectSameHistoryAsync(cluster);
         BackupPage size = await source.AskAsync(new BackupQuestion(BackupTopic.Size, cluster));
         for (int attempt = 1; ; attempt++)
         {
@@ -49,6 +50,25 @@ internal sealed class BaseSaver(IBackupSource source, BackupPlace place, long by
                 OnRestart?.Invoke($"the base begins again: {lost.Message}");
             }
         }
+    }
+
+    /// <summary>The folder is listed first, because another agent may write to it.</summary>
+    private async Task ExpectSameHistoryAsync(ulong cluster)
+    {
+        BackupName[] names;
+        try
+        {
+            names = [.. place.Store.List().Select(static file => BackupName.TryParse(file.Name)).OfType<BackupName>()];
+        }
+        catch (IOException failure) when (S3Store.IsForbidden(failure))
+        {
+            return; // Credentials that may only add files are a good thing.
+        }
+
+        BackupPage head = await source.AskAsync(new BackupQuestion(BackupTopic.Head, cluster));
+        ulong saved = names.Where(name => name.Cluster == head.Cluster).Select(static name => name.Last).DefaultIfEmpty().Max();
+        ClusterPosition now = BackupRecords.NotesOf(head.Records).OfType<BackupNote.Mark>().Single().Value.Position;
+        if (now.Highest < saved) throw BackupRefusedException.OfOtherHistory($"{now}", $"revision {saved}");
     }
 
     private async Task<SavedFile> TryAsync(ulong cluster, double expectedBytes, CancellationToken stop)

@@ -53,6 +53,8 @@ internal sealed class S3Store : IBackupStore
     /// <summary>Tells which uploads are stale.</summary>
     public TimeProvider Time { get; init; } = TimeProvider.System;
 
+    public static bool IsForbidden(IOException failure) => failure.InnerException is AmazonServiceException { StatusCode: HttpStatusCode.Forbidden };
+
     public string PathOf(string name) => $"s3://{_bucket}/{_prefix}{name}";
 
     public IReadOnlyList<StoredFile> List()

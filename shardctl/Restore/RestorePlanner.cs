@@ -52,6 +52,8 @@ internal sealed class RestorePlanner(Screen screen, OpenedSource source, DateTim
     {
         if (source.CountsByShard || (map.Shards.Length > 1 && source.Data.Cluster.Revisions == RevisionScope.Shard))
             throw Refusal("--continue-at needs one sequence of revisions, and several shards with revisions=shard each have their own");
+        if (source.Reached > source.Data.Revision)
+            throw Refusal($"--continue-at {last}: the cluster went on to revision {source.Reached}, and {source.Name} restores only {source.Data.Revision}");
         if (last != source.Data.Revision)
         {
             string advice = last > source.Data.Revision ? "the writes in between are missing; save it again, after the freeze" : "its cluster had not stopped";
@@ -65,7 +67,7 @@ internal sealed class RestorePlanner(Screen screen, OpenedSource source, DateTim
 
     private void CheckReopening(ulong? first)
     {
-        ulong revision = source.Data.Revision;
+        ulong revision = source.Reached;
         if (first <= revision || first > MaxFirstRevision)
             throw new CommandException(ExitCode.Usage, $"--first-revision {first}: must be above the source's revision, {revision}, and at most {MaxFirstRevision}");
         if (first is not null) return;

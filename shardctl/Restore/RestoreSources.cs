@@ -20,6 +20,9 @@ internal sealed record OpenedSource(string Name, string Description, SourcePin P
     /// <summary>How many its cluster had.</summary>
     public int Shards { get; init; } = 1;
 
+    /// <summary>The highest revision that its cluster is known to have used. A backup may go on after the chosen point.</summary>
+    public ulong Reached { get; init; } = Data.Revision;
+
     public IReadOnlyList<string> Warnings => (Data as EtcdSnapshot)?.Warnings ?? [];
 
     public IReadOnlyList<OversizedKey> Oversized => (Data as EtcdSnapshot)?.Oversized ?? [];
@@ -99,7 +102,8 @@ internal static class RestoreSources
             string description = $"a backup of cluster {Contracts.NodeIdentity.FormatId(backup.Pin.Cluster)}, {RestorePoint.Show(backup.Pin.Point)}, {StatusVerb.Size(backup.Pin.Bytes)}";
             return new(name, description, new SourcePin(Backup: backup.Pin), backup.Source, backup.Pin.Bytes, backup)
             {
-                Shards = ((BackupRestoreSource)backup.Source).Shards,
+                Shards = backup.Pin.Point.Shards,
+                Reached = Math.Max(backup.Highest, backup.Source.Revision),
             };
         }
         catch (Exception exception) when (FailureOf(exception, name) is { } failure)

@@ -29,6 +29,9 @@ public sealed class BackupCatalog
 
     public long Bytes { get; private init; }
 
+    /// <summary>The highest revision that any file shows, whether it can be restored or not.</summary>
+    public ulong Highest => Bases.Select(static file => file.Last.Position.Highest).Concat(_logs.Select(static log => log.Name.Last)).DefaultIfEmpty().Max();
+
     /// <summary>The oldest first, by their names. They are opened as they are taken.</summary>
     public IEnumerable<BackupFile> Logs => Open(_logs);
 

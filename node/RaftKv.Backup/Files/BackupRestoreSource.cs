@@ -27,9 +27,6 @@ public sealed class BackupRestoreSource : IRestoreSource
 
     public ulong Revision => _point.Mark.Position.Highest;
 
-    /// <summary>How many the scan of the base has met.</summary>
-    public int Shards => Math.Max(1, _point.Chain.Base.Index.Runs.DistinctBy(static run => run.Start).Count());
-
     /// <summary>A base lacks what was overwritten before its scan came by.</summary>
     public ulong? CompactRevision => null;
 

@@ -11,7 +11,8 @@ public sealed class Retention(IBackupStore store)
     /// </summary>
     public int Apply(BackupCatalog catalog, DateTimeOffset since)
     {
-        if (catalog.Bases.LastOrDefault(file => file.Last.Time <= since) is not { } kept) return 0;
+        // The bases are in the order of revisions. One from a host whose clock is behind must not end those before it.
+        if (catalog.Bases.TakeWhile(file => file.Last.Time <= since).LastOrDefault() is not { } kept) return 0;
         string[] bases = [.. catalog.Bases.TakeWhile(file => file != kept).Select(static file => file.Stored.Name)];
         string[] logs = [.. catalog.Logs.TakeWhile(log => !BackupChain.Follows(log.Last, kept.Last)).Select(static file => file.Stored.Name)];
         if (bases.Length + logs.Length == 0) return 0;

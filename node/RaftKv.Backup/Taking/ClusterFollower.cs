@@ -46,7 +46,7 @@ public sealed class ClusterFollower(IBackupSource source, TakingOptions options,
     {
         TimeMark mark = await ReadHeadAsync(sink);
         ClusterPosition from = Position ?? mark.Position;
-        if (!mark.Position.Covers(from)) throw Lost($"the cluster is at {mark.Position}, behind the backup's {from}");
+        if (!mark.Position.Covers(from)) throw BackupRefusedException.OfOtherHistory($"{mark.Position}", $"{from}");
 
         // A recovery may have lost writes that the backup has. No change tells of that, so the logs must not join across it.
         if (from.Lowest < _settings!.Cluster.FenceFloor && mark.Position.Highest >= _settings.Cluster.FenceFloor && Position is not null)

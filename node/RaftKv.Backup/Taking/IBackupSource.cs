@@ -145,4 +145,9 @@ public sealed class BackupRefusedException(ErrorCode error, string detail) : Exc
     public ErrorCode Error { get; } = error;
 
     public bool IsHistoryLost => Error == ErrorCode.RevisionCompacted;
+
+    /// <summary>One history never goes back. Going on would mix two in one folder, and retention would delete the newer one.</summary>
+    public static BackupRefusedException OfOtherHistory(string cluster, string backup) => new(
+        ErrorCode.ChangeRefused,
+        $"the cluster is at {cluster}, behind its backup at {backup}. So it is another cluster with the same id, or its disks were put back; use a new folder");
 }

@@ -249,7 +249,8 @@ public sealed class Front : IFront
     /// <inheritdoc/>
     public bool TakesDeadlineCommand(GroupId group, ulong timeMillis)
     {
-        if (IsReopening) return true;
+        // A cluster that is frozen for its last snapshot must use no further revision.
+        if (IsReopening || Alarms.Corrupt) return true;
         if (_worker.MachineOf(group) is not KvStateMachine shard || !shard.EndsKeysAt(timeMillis)) return false;
         Sequence.Gate.AddExpiry(group);
         return true;

@@ -40,7 +40,7 @@ internal sealed class EtcdSnapshots(Backups backups, Access access, ShardResolve
         TaskCompletionSource turn = await TakeTurnAsync();
         try
         {
-            using Spool spool = new(directory);
+            using Spool spool = new(directory, SpareBytes);
             var (file, revision) = await MakeAsync(caller, spool);
             await send(file, revision);
         }
@@ -104,10 +104,16 @@ internal sealed class EtcdSnapshots(Backups backups, Access access, ShardResolve
         return (file, end.Position.Highest);
     }
 
-    /// <summary>The spool must not take the disk below the floor at which the node refuses puts.</summary>
+    /// <summary>Refuses early what will not fit. The estimate is too low for tiny keys and for many runs, so the spool checks too.</summary>
     private void Expect(long bytes, Spool spool)
     {
+        if (RefusalOf(bytes, spool.Bytes + SpareBytes()) is { } refusal) throw refusal;
+    }
+
+    /// <summary>Above the floor at which the node refuses puts.</summary>
+    private long SpareBytes()
+    {
         DriveInfo disk = new(directory);
-        if (RefusalOf(bytes, spool.Bytes + disk.AvailableFreeSpace - limits.FreeDiskFloorBytes(disk.TotalSize)) is { } refusal) throw refusal;
+        return disk.AvailableFreeSpace - limits.FreeDiskFloorBytes(disk.TotalSize);
     }
 }

@@ -131,6 +131,14 @@ public sealed class PointTests
     }
 
     [Fact]
+    public void A_base_from_a_host_whose_clock_is_behind_does_not_end_the_window()
+    {
+        WithGap();
+        _backup.Base(new[] { Put("c", 20, 20, 1) }, Mark(-1_000, 21));
+        Assert.Equal(0, new Retention(_backup.Store).Apply(_backup.Catalog, Start.AddSeconds(100)));
+    }
+
+    [Fact]
     public void Retention_deletes_nothing_if_the_base_that_would_stay_is_damaged()
     {
         _backup.Store.Files[WithGap()[^1]][60] ^= 1;
@@ -139,14 +147,14 @@ public sealed class PointTests
     }
 
     [Theory]
-    [InlineData(100, 100, "the cluster was reopened at revision 100")]
-    [InlineData(0, 9, "the cluster is at revision 9, behind the backup's revision 10")]
-    public async Task Logs_do_not_go_on_in_a_cluster_that_may_have_lost_writes(ulong floor, ulong revision, string why)
+    [InlineData(100, 100, true, "the cluster was reopened at revision 100")]
+    [InlineData(0, 9, false, "the cluster is at revision 9, behind its backup at revision 10")]
+    public async Task Logs_do_not_go_on_in_a_cluster_that_may_have_lost_writes(ulong floor, ulong revision, bool isGap, string why)
     {
         ClusterFollower follower = new(new Head(floor, revision), new TakingOptions(() => Start), after: ClusterPosition.At(10));
         using KeySorter sorter = new(() => new MemoryStream());
         BackupRefusedException refused = await Assert.ThrowsAsync<BackupRefusedException>(() => follower.StepAsync(new SortingSink(sorter)));
-        Assert.Equal((true, why), (refused.IsHistoryLost, refused.Message));
+        Assert.Equal((isGap, why), (refused.IsHistoryLost, refused.Message.Split('.')[0]));
     }
 
     private static string Refusal(Func<object> work) => Assert.Throws<BackupException>(work).Message;

@@ -1,9 +1,12 @@
+using System.Diagnostics;
 using System.Text.Json.Nodes;
+using Google.Protobuf;
 using Grpc.Core;
 using RaftKv.Backup.Etcd;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Services;
+using RaftKv.Node.Storage;
 using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Etcd;
@@ -17,6 +20,54 @@ public sealed class EtcdSnapshotTests
         Assert.Null(EtcdSnapshots.RefusalOf(EtcdSnapshots.MaxBytes, 25 * Limits.Gibi));
         Assert.Matches("the limit; use 'shardctl backup", EtcdSnapshots.RefusalOf(EtcdSnapshots.MaxBytes + 1, long.MaxValue)!.Message);
         Assert.Matches("needs 300 bytes.*can spare 299", EtcdSnapshots.RefusalOf(100, 299)!.Message);
+    }
+
+    [Fact]
+    public void The_spool_stops_at_the_floor_whatever_was_estimated()
+    {
+        DirectoryInfo directory = Directory.CreateTempSubdirectory("spool-");
+        long written = 0;
+        using (Spool spool = new(directory.FullName, () => (5 * Limits.Mebi) - written))
+        {
+            FileStream file = spool.NewFile();
+            Assert.Throws<IOException>(() =>
+            {
+                for (; written < 20 * Limits.Mebi; written += 1000) file.Write(new byte[1000].AsSpan());
+            });
+        }
+
+        directory.Delete();
+        Assert.InRange(written, 4 * Limits.Mebi, 6 * Limits.Mebi);
+    }
+
+    [Fact, Trait("Stage", "long")]
+    public async Task A_frozen_cluster_uses_no_revision_for_what_expires_and_catches_up_when_it_thaws()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(1, 2);
+        NodeUnderTest node = cluster.Nodes[0];
+        using EtcdClient etcd = new(node.Url);
+        await node.DoAsync("PUT /v1/kv/passing?ttl=3", "x");
+        await etcd.CallAsync(new LeaseGrantRequest { ID = 7, TTL = 3 });
+        await etcd.CallAsync(new PutRequest { Key = ByteString.CopyFromUtf8("leased"), Lease = 7 });
+        Stopwatch age = Stopwatch.StartNew();
+        await AlarmAsync(AlarmRequest.Types.AlarmAction.Activate);
+        long frozenAt = (await ReadAllAsync()).Header.Revision;
+
+        // That nothing happens has no event. A lease may get three seconds of grace.
+        await Wait.UntilAsync("both are long overdue", async () =>
+        {
+            RangeResponse all = await ReadAllAsync();
+            Assert.Equal((frozenAt, 2L), (all.Header.Revision, all.Count));
+            return age.Elapsed.TotalSeconds > 8;
+        });
+        await AlarmAsync(AlarmRequest.Types.AlarmAction.Deactivate);
+        await Wait.UntilAsync("both are gone", async () => (await ReadAllAsync()).Count == 0);
+
+        Task AlarmAsync(AlarmRequest.Types.AlarmAction action) =>
+            etcd.CallAsync<AlarmRequest, AlarmResponse>("Maintenance", "Alarm", new() { Action = action, Alarm = AlarmType.Corrupt, MemberID = 5 });
+
+        Task<RangeResponse> ReadAllAsync() =>
+            etcd.CallAsync<RangeRequest, RangeResponse>("KV", "Range", new() { Key = ByteString.CopyFrom(0), RangeEnd = ByteString.CopyFrom(0) });
     }
 
     [Theory, Trait("Stage", "long")]

@@ -115,7 +115,7 @@ internal sealed class BackupClient(World world, CoordinationOracle oracle, Split
             {
                 await taking.RunAsync(writer, _ => _source.DelayAsync(1 + random.Below(50_000)));
             }
-            catch (BackupRefusedException lost)
+            catch (BackupRefusedException lost) when (lost.IsHistoryLost)
             {
                 world.Trace(() => $"backup: a base is given up: {lost.Message}");
                 continue;
@@ -147,7 +147,7 @@ internal sealed class BackupClient(World world, CoordinationOracle oracle, Split
                     saved ??= mark.Position;
                 }
             }
-            catch (BackupRefusedException lost)
+            catch (BackupRefusedException lost) when (lost.IsHistoryLost)
             {
                 world.Trace(() => $"backup: the logs have a gap: {lost.Message}");
                 (saved, follower) = (null, new ClusterFollower(_source, DrawOptions()));

@@ -44,6 +44,16 @@ public sealed class BackupVerbTests(ShardedNode node) : IDisposable
         Assert.Contains("nightly.rkb is damaged at offset 52", verified.Error, StringComparison.Ordinal);
     }
 
+    [Fact]
+    public async Task A_folder_that_is_ahead_of_the_cluster_gets_no_base_of_it()
+    {
+        Assert.Equal(0, (await node.RunAsync($"backup save {_folder.Root}")).ExitCode);
+        string own = Directory.GetDirectories(_folder.Root).Single();
+        File.WriteAllText(Path.Combine(own, "log-8000000-9000000-x.rkb"), "");
+        Shardctl.Complained(await node.RunAsync($"backup save {_folder.Root}"), ExitCode.Precondition, "behind its backup at revision 9000000");
+        Assert.Equal(2, Directory.GetFiles(own).Length);
+    }
+
     [Theory]
     [InlineData("backup run $/one.rkb", "is one file, and run writes many")]
     [InlineData("backup run $ --keep 7", "--keep 7: must be from 1s to 36500d, with its unit")]

@@ -1,0 +1,55 @@
+using System.Text.Json.Nodes;
+using RaftKv.Backup.Tests;
+using RaftKv.Shardctl.Tests.Backup;
+using static RaftKv.Backup.Tests.SampleBackup;
+
+namespace RaftKv.Shardctl.Tests.Restore;
+
+/// <summary>What restore plan makes of a backup that goes on after the chosen point: a base at revision 10, and logs up to 11, 12 and 13.</summary>
+public sealed class BackupPlanTests : IDisposable
+{
+    private readonly BackupFolder _folder = new();
+    private readonly string[] _logs;
+
+    public BackupPlanTests()
+    {
+        SampleBackup backup = new();
+        backup.Base(new[] { Put("a", 10, 10, 1) }, Mark(0, 10));
+        _logs = [.. ((ulong[])[11, 12, 13]).Select(last => _folder[backup.Log(last - 1, Put("a", last, 10, last - 9), Mark((int)last, last))])];
+        Directory.CreateDirectory(Path.GetDirectoryName(_logs[0])!);
+        foreach (var (name, bytes) in backup.Store.Files) File.WriteAllBytes(_folder[name], bytes);
+    }
+
+    public void Dispose() => _folder.Dispose();
+
+    [Fact]
+    public async Task The_cluster_gets_as_many_shards_as_it_had_although_one_held_all_keys() =>
+        Assert.Equal(2, (int)JsonNode.Parse((await PlanAsync("--first-revision", "14")).Out)!["shards"]!);
+
+    [Fact]
+    public async Task The_first_revision_must_be_above_those_after_the_point_too() => Shardctl.Complained(
+        await PlanAsync("--to-revision", "11", "--first-revision", "13"), ExitCode.Usage, "must be above the source's revision, 13");
+
+    [Fact]
+    public async Task A_damaged_log_refuses_only_the_points_that_need_it()
+    {
+        File.WriteAllBytes(_logs[2], File.ReadAllBytes(_logs[2])[..^1]);
+        Shardctl.Complained(await PlanAsync(), ExitCode.Error, Path.GetFileName(_logs[2]));
+        Assert.Contains("cannot restore revision 13", (await PlanAsync("--to-revision", "13")).Error, StringComparison.Ordinal);
+        Shardctl.Ended earlier = await PlanAsync("--to-revision", "12", "--first-revision", "14");
+        Assert.Equal(0, earlier.ExitCode);
+        Assert.Contains($"left out: {_logs[2]}", earlier.Error, StringComparison.Ordinal);
+    }
+
+    [Fact]
+    public async Task A_missing_log_is_named_and_the_revision_before_it_is_not_taken_for_the_end()
+    {
+        File.Delete(_logs[1]);
+        Assert.Contains("a file is missing after revision 11", (await PlanAsync("--first-revision", "14")).Error, StringComparison.Ordinal);
+        Shardctl.Ended refused = await PlanAsync("--continue-at", "11");
+        Assert.Equal(ExitCode.Precondition, refused.ExitCode);
+        Assert.Contains("the cluster went on to revision 13", refused.Error, StringComparison.Ordinal);
+    }
+
+    private Task<Shardctl.Ended> PlanAsync(params string[] options) => Shardctl.RunAsync(["restore", "plan", _folder.Root, .. options]);
+}
