@@ -54,9 +54,9 @@ internal static class ToEtcdVerb
     private static ulong ReopenedRevision(OpenedSource source, DateTimeOffset now)
     {
         ulong revision = Controller.Reopening.RevisionAt(now.ToUnixTimeMilliseconds());
-        if (revision > source.Data.Revision && !(source.Time > now + TimeSpan.FromMinutes(1))) return revision;
+        if (revision > source.Reached && !(source.Time > now + TimeSpan.FromMinutes(1))) return revision;
         throw new CommandException(
-            ExitCode.Precondition, $"{s_reopen.Name}: this machine's clock, {now:u}, is behind {source.Name}, which is at revision {source.Data.Revision}");
+            ExitCode.Precondition, $"{s_reopen.Name}: this machine's clock, {now:u}, is behind {source.Name}, which is at revision {source.Reached}");
     }
 
     /// <summary>FILE.partial becomes FILE when it is complete and on the disk. Only its owner may read it, because it has the passwords' hashes.</summary>
