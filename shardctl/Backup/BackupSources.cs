@@ -72,18 +72,28 @@ internal static class BackupSources
         (ulong? revision, DateTimeOffset? time, ulong? cluster) = (line.GetValue(s_toRevision), TimeIn(line), BackupPlace.ClusterIn(line));
         if (revision is not null && time is not null) throw new CommandException(ExitCode.Usage, $"{s_toRevision.Name} and {s_toTime.Name} exclude each other");
         BackupPlace place = BackupPlace.Of(line, location);
-        (bool isNewest, ulong highest) = (revision is null && time is null, 0);
+        ulong highest = 0;
         OpenedBackup opened = Opened(place, () =>
         {
-            BackupCatalog catalog = WithoutUnreadable(line, place, cluster, needsAllLogs: isNewest);
-            highest = catalog.Highest;
-            return revision is { } wanted ? RestorePoint.AtRevision(catalog, wanted)
+            // A file that has rotted must not keep other points from being restored. A revision that needs it lies in a gap.
+            List<BackupException> unreadable = [];
+            BackupCatalog catalog = place.Catalog(cluster, unreadable.Add);
+            if (catalog.Bases.Count == 0 && unreadable is [var first, ..]) throw first;
+            (int bases, highest) = (unreadable.Count, catalog.Highest);
+            RestorePoint point = revision is { } wanted ? RestorePoint.AtRevision(catalog, wanted)
                 : time is { } at ? RestorePoint.AtTime(catalog, at)
                 : RestorePoint.Newest(catalog);
+
+            // The end of the readable logs must not stand in for a later point.
+            if (unreadable.Count > bases && revision is null && !(catalog.ChainOf(point.Chain.Base).End.Time >= time)) throw unreadable[bases];
+            foreach (BackupException failure in unreadable) Warn($"left out: {failure.Message}");
+            return point;
         });
-        if (isNewest && highest > opened.Source.Revision)
-            line.Screen.Error.WriteLine($"Warning: a file is missing after revision {opened.Source.Revision}, so the logs up to revision {highest} cannot be restored");
+        if (revision is null && time is null && highest > opened.Source.Revision)
+            Warn($"the cluster went on to revision {highest}, and the backup has a gap after revision {opened.Source.Revision}");
         return opened with { Highest = highest };
+
+        void Warn(string text) => line.Screen.Error.WriteLine(TerminalText.Escape($"Warning: {text}"));
     }
 
     /// <summary>Exactly the files and the point of the pin.</summary>
@@ -100,24 +110,6 @@ internal static class BackupSources
             return isSame ? new RestorePoint(chain!, pin.Point)
                 : throw new CommandException(ExitCode.Usage, $"{place.Shown} is not the backup of the plan, which is at {RestorePoint.Show(pin.Point)}; make a new plan");
         });
-    }
-
-    /// <summary>A file that has rotted must not keep other points from being restored. A point that needs it lies in a gap then.</summary>
-    /// <param name="needsAllLogs">The newest point is wanted, and an earlier one must not take its place.</param>
-    private static BackupCatalog WithoutUnreadable(ParseResult line, BackupPlace place, ulong? cluster, bool needsAllLogs)
-    {
-        List<BackupException> bases = [];
-        BackupCatalog? catalog = null;
-        catalog = place.Catalog(cluster, failure =>
-        {
-            if (catalog is null) bases.Add(failure);
-            else Warn(needsAllLogs ? throw failure : failure);
-        });
-        if (catalog.Bases.Count == 0 && bases is [var first, ..]) throw first;
-        bases.ForEach(Warn);
-        return catalog;
-
-        void Warn(BackupException failure) => line.Screen.Error.WriteLine(TerminalText.Escape($"Warning: left out: {failure.Message}"));
     }
 
     private static DateTimeOffset? TimeIn(ParseResult line)

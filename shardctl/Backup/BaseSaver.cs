@@ -32,10 +32,10 @@ internal sealed class BaseSaver(IBackupSource source, BackupPlace place, long by
         }
     }
 
-    /// <param name="cluster">0: whichever answers.</param>
+    /// <param name="cluster">0: whichever answers, if it is not behind the folder.</param>
     public async Task<SavedFile> SaveAsync(ulong cluster, CancellationToken stop)
     {
-        if (place.File is null) await ExpectSameHistoryAsync(cluster);
+        if (cluster == 0 && place.File is null) await ExpectSameHistoryAsync();
         BackupPage size = await source.AskAsync(new BackupQuestion(BackupTopic.Size, cluster));
         for (int attempt = 1; ; attempt++)
         {
@@ -53,19 +53,19 @@ internal sealed class BaseSaver(IBackupSource source, BackupPlace place, long by
     }
 
     /// <summary>The folder is listed first, because another agent may write to it.</summary>
-    private async Task ExpectSameHistoryAsync(ulong cluster)
+    private async Task ExpectSameHistoryAsync()
     {
         BackupName[] names;
         try
         {
             names = [.. place.Store.List().Select(static file => BackupName.TryParse(file.Name)).OfType<BackupName>()];
         }
-        catch (IOException failure) when (S3Store.IsForbidden(failure))
+        catch (IOException failure) when (S3Store.IsForbidden(failure) || failure.InnerException is UnauthorizedAccessException)
         {
-            return; // Credentials that may only add files are a good thing.
+            return; // Whoever saves may have no other right than to add files.
         }
 
-        BackupPage head = await source.AskAsync(new BackupQuestion(BackupTopic.Head, cluster));
+        BackupPage head = await source.AskAsync(new BackupQuestion(BackupTopic.Head, 0));
         ulong saved = names.Where(name => name.Cluster == head.Cluster).Select(static name => name.Last).DefaultIfEmpty().Max();
         ClusterPosition now = BackupRecords.NotesOf(head.Records).OfType<BackupNote.Mark>().Single().Value.Position;
         if (now.Highest < saved) throw BackupRefusedException.OfOtherHistory($"{now}", $"revision {saved}");

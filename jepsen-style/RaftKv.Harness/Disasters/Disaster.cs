@@ -82,7 +82,7 @@ internal abstract class Disaster(string name, RunPlan plan, Shardctl shardctl) :
     }
 
     /// <summary>Returns when the cluster is whole again, and clients have had some seconds.</summary>
-    public async Task RebuildAsync(FaultScene scene, CancellationToken stop)
+    public static async Task RebuildAsync(FaultScene scene, CancellationToken stop)
     {
         using CancellationTokenSource patience = PatienceOf(stop);
         using Steering steering = new(scene.Cluster.Nodes, TimeSpan.Zero, patience.Token);

@@ -150,7 +150,7 @@ internal sealed class Run(RunPlan plan, string program, string directory, Action
             await fault.ReopenAsync(scene, recorder, workers[0], stop);
             tell($"{_clock.Now.TotalSeconds,6:F1} s  {fault.Name} ends: {fault.Record!.Bite.Target}; clients go on");
             working = WorkUntilAsync(rebuilt.Token);
-            await fault.RebuildAsync(scene, stop);
+            await Disaster.RebuildAsync(scene, stop);
             await rebuilt.CancelAsync();
         }
     }

@@ -26,7 +26,7 @@ public sealed class BackupAnswers(ulong cluster, LiveMap map, ClusterState state
         asked = asked with { MaxBytes = Math.Min(asked.MaxBytes, BackupQuestion.MostBytes) };
         return asked.Topic switch
         {
-            BackupTopic.Head => await HeadAsync(),
+            BackupTopic.Head => await HeadAsync(asked),
             BackupTopic.Access => PageOf([new BackupNote.Users(WithoutTokenKey(access))]),
             BackupTopic.Keys => await KeysAsync(asked),
             BackupTopic.Changes => await ChangesAsync(asked),
@@ -41,7 +41,7 @@ public sealed class BackupAnswers(ulong cluster, LiveMap map, ClusterState state
     private static BackupRefusedException Behind(ulong found, ulong wanted) =>
         new(ErrorCode.NoLeader, $"this node has read revision {found}, and the backup has seen {wanted}");
 
-    private async Task<BackupPage> HeadAsync()
+    private async Task<BackupPage> HeadAsync(BackupQuestion asked)
     {
         ShardMap shards = map.Current;
         bool isShared = shards.Shards.Length == 1 || map.IsAdopted;
@@ -51,6 +51,9 @@ public sealed class BackupAnswers(ulong cluster, LiveMap map, ClusterState state
         Task<KvResponse>[] answers = Array.ConvertAll(ranges, range => read(new ChangesRequest(range, s_allKeys, long.MaxValue, 0).ToRequest(), range.Start));
         List<PositionStep> steps = [];
         foreach (var (range, answer) in ranges.Zip(answers)) steps.Add(new(range.Start, ChangesChunk.Of(Accepted(await answer)).Newest));
+
+        // A node that has not heard of the one sequence yet finds quiet shards behind it. Another node must answer.
+        if (!isShared && steps.Min(static step => step.Revision) is var lowest && lowest < asked.After) throw Behind(lowest, asked.After);
         SourceCluster settings = new(state.Settings, AccessState.Empty)
         {
             Revisions = state.Revisions,

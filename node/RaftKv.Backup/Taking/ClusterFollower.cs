@@ -71,7 +71,8 @@ public sealed class ClusterFollower(IBackupSource source, TakingOptions options,
     /// <summary>The time is noted last, so that a restore to a time has nothing later.</summary>
     private async Task<TimeMark> ReadHeadAsync(IBackupSink sink)
     {
-        BackupPage head = await source.AskAsync(new BackupQuestion(BackupTopic.Head, Cluster));
+        ulong shared = Position is { } known && known.Lowest == known.Highest ? known.Lowest : 0;
+        BackupPage head = await source.AskAsync(new BackupQuestion(BackupTopic.Head, Cluster) { After = shared });
         Cluster = head.Cluster;
         if (BackupRecords.NotesOf(head.Records) is not [BackupNote.Settings settings, BackupNote.Mark mark])
             throw new MalformedException("a head without settings and a position");

@@ -15,7 +15,10 @@ public interface IBackupSource
 /// <summary>The numbers are on the wire.</summary>
 public enum BackupTopic : byte
 {
-    /// <summary>The cluster's settings, and its newest position as a time mark. It is linearizable.</summary>
+    /// <summary>
+    /// The cluster's settings, and its newest position as a time mark. It is linearizable. Shards that count by themselves must all have
+    /// reached <see cref="BackupQuestion.After"/>.
+    /// </summary>
     Head = 1,
 
     /// <summary>Users and roles, without the key that signs tokens.</summary>

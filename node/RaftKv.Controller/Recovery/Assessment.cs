@@ -81,7 +81,7 @@ public sealed class Assessment
     public static ClusterState NewestOf(IEnumerable<SurvivorReport> reports) => reports.Select(static report => report.State).MaxBy(static state => state.Number)!;
 
     /// <param name="leastRevision">The cluster reopens at least here: see <see cref="Reopening"/>.</param>
-    public RecoveryOrder ToOrder(ulong plan, IReadOnlySet<NodeId> lost, ulong leastRevision, ulong longestTtlMillis, long wallMillis)
+    public RecoveryOrder ToOrder(ulong plan, IReadOnlySet<NodeId> lost, ulong leastRevision, Filling filling, long wallMillis)
     {
         GroupId[] known =
         [
@@ -114,7 +114,8 @@ public sealed class Assessment
             .. births.Select(static birth => new ShardRecord(birth.Group, birth.Range, birth.Epoch, birth.Members)),
         ];
 
-        ulong highestRevision = _all.Select(static one => one.Replica.Revision).Concat(_reports.Select(static report => report.Bound)).Max();
+        ulong highestRevision = _all.Select(static one => one.Replica.Revision).Concat(_reports.Select(static report => report.Bound))
+            .Append(filling.Revision).Max();
         ClusterState emptied = State with
         {
             Version = ClusterState.BudgetVersion,
@@ -123,7 +124,7 @@ public sealed class Assessment
             Shards = State.Shards.Clear(),
             Reopening = Reopening.At(
                 leastRevision > highestRevision ? leastRevision : highestRevision + RevisionMargin, isFixed: false,
-                _all.Select(static one => one.Replica.LongestTtlMillis).Append(longestTtlMillis).Max()),
+                _all.Select(static one => one.Replica.LongestTtlMillis).Append(filling.LongestTtlMillis).Max()),
         };
         ClusterState next = emptied.With(ChangeOf(lost, shards, wallMillis), index);
         next = next with
@@ -213,9 +214,6 @@ public sealed class Assessment
     {
         if (holders.Length == 0) return new RangeChoice(range, Host, null, Survives: 0);
         ulong version = holders.Max(static one => one.Replica.Epoch.Version);
-#if MUTANTS
-        if (Mutants.On(Mutant.RecoveryPicksReplicaBeforeSplit)) version = holders.Min(static one => one.Replica.Epoch.Version);
-#endif
         holders = Array.FindAll(holders, one => one.Replica.Epoch.Version == version);
         var (node, best) = BestOf(holders);
         ReplicaStanding furthest = holders.MaxBy(static one => one.Replica.Applied.Index).Replica;

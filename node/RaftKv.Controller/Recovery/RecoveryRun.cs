@@ -158,7 +158,7 @@ public sealed class RecoveryRun(ISurvivors nodes)
 
         return assessment.ToOrder(
             plan.Id, plan.Lost.Select(static name => new NodeId(NodeIdentity.IdOf(name))).ToHashSet(),
-            Math.Max(Reopening.RevisionAt(wallMillis), (filling?.Revision ?? 0) + 1), filling?.LongestTtlMillis ?? 0, wallMillis);
+            Reopening.RevisionAt(wallMillis), filling ?? Filling.Empty, wallMillis);
     }
 
     private async Task PrepareAsync(RecoveryOrder order, ShardBirth[] births, Filling? filling)

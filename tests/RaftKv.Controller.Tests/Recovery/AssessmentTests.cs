@@ -58,10 +58,15 @@ public sealed class AssessmentTests
     }
 
     [Theory]
-    [InlineData(1_000, 1_000)]
-    [InlineData(7, 1_000_000_000_007)]
-    public void A_cluster_that_is_ahead_of_the_clock_reopens_far_above_what_survives(ulong clock, ulong reopened) => Assert.Equal(
-        reopened, Assess(Replica(1, revision: 7, (6, 20))).ToOrder(1, Enumerable.Range(2, 4).Select(IdOf).ToHashSet(), clock, 0, 0).State.Reopening!.Revision);
+    [InlineData(1_000, 0, 1_000)]
+    [InlineData(7, 0, 1_000_000_000_007)]
+    [InlineData(8, 9, 1_000_000_000_009)]
+    public void A_cluster_that_is_ahead_of_the_clock_reopens_far_above_its_survivors_and_its_backup(ulong clock, ulong saved, ulong reopened)
+    {
+        RecoveryOrder order = Assess(Replica(1, revision: 7, (6, 20)))
+            .ToOrder(1, Enumerable.Range(2, 4).Select(IdOf).ToHashSet(), clock, Filling.Empty with { Revision = saved }, 0);
+        Assert.Equal(reopened, order.State.Reopening!.Revision);
+    }
 
     private static NodeId IdOf(int node) => new NodeFacts($"n{node}").Id;
 

@@ -104,7 +104,6 @@ public sealed class ClientPortTests(TlsNode node)
     }
 
     [Fact]
-    [Trait("Stage", "long")]
     public async Task A_connection_ends_when_its_CA_goes_or_its_certificate_expires()
     {
         string foreign = node.Foreign.PathOf("root");

@@ -191,7 +191,6 @@ public sealed class RefusedStartTests
     }
 
     [Fact]
-    [Trait("Stage", "long")]
     public async Task Rot_in_the_raft_log_is_named_by_file_and_offset()
     {
         await using TestCluster cluster = await StoppedAfterWritesAsync();
@@ -227,7 +226,6 @@ public sealed class RefusedStartTests
     }
 
     [Fact]
-    [Trait("Stage", "long")]
     public async Task A_lost_end_of_the_raft_log_is_noticed()
     {
         await using TestCluster cluster = await StoppedAfterWritesAsync();

@@ -35,6 +35,7 @@ public sealed class BackupPlanTests : IDisposable
     {
         File.WriteAllBytes(_logs[2], File.ReadAllBytes(_logs[2])[..^1]);
         Shardctl.Complained(await PlanAsync(), ExitCode.Error, Path.GetFileName(_logs[2]));
+        Shardctl.Complained(await PlanAsync("--to-time", "2026-12-24 18:00:13Z"), ExitCode.Error, Path.GetFileName(_logs[2]));
         Assert.Contains("cannot restore revision 13", (await PlanAsync("--to-revision", "13")).Error, StringComparison.Ordinal);
         Shardctl.Ended earlier = await PlanAsync("--to-revision", "12", "--first-revision", "14");
         Assert.Equal(0, earlier.ExitCode);
@@ -45,7 +46,7 @@ public sealed class BackupPlanTests : IDisposable
     public async Task A_missing_log_is_named_and_the_revision_before_it_is_not_taken_for_the_end()
     {
         File.Delete(_logs[1]);
-        Assert.Contains("a file is missing after revision 11", (await PlanAsync("--first-revision", "14")).Error, StringComparison.Ordinal);
+        Assert.Contains("has a gap after revision 11", (await PlanAsync("--first-revision", "14")).Error, StringComparison.Ordinal);
         Shardctl.Ended refused = await PlanAsync("--continue-at", "11");
         Assert.Equal(ExitCode.Precondition, refused.ExitCode);
         Assert.Contains("the cluster went on to revision 13", refused.Error, StringComparison.Ordinal);

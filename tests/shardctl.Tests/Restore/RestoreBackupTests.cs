@@ -90,7 +90,7 @@ public sealed class RestoreBackupTests : IAsyncDisposable
         Assert.True((await Node.Tests.Support.Client.Http.GetByteArrayAsync(new Uri(nodes[1].Url, "/v1/kv/large"))).AsSpan().SequenceEqual(value));
 
         using RaftKvClient restored = ShardedNode.ClientOf(nodes[1]);
-        Assert.Equal(ErrorCode.ValueTooLarge.Code, (await restored.PutAsync("large"u8.ToArray(), value[..(Limits.Mebi + 1)])).Error?.Code);
+        Assert.Equal(ErrorCode.ValueTooLarge.Code, (await restored.PutAsync("large"u8.ToArray(), value.AsMemory(0, Limits.Mebi + 1))).Error?.Code);
         Assert.Equal(RequestOutcome.Applied, (await restored.PutAsync("large", "small")).Outcome);
     }
 
