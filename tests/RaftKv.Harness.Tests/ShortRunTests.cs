@@ -47,6 +47,11 @@ public sealed class ShortRunTests : IDisposable
     public async Task What_a_lost_majority_loses_lies_within_the_plan_of_its_recovery() =>
         Assert.True(LostIn(await RunAsync("register", "lose-majority", seconds: 4, seed: 10)) > 0);
 
+    /// <summary>With this seed the survivor was the leader, and has entries that its successor has replaced.</summary>
+    [Fact, Trait("Stage", "long")]
+    public async Task A_single_shard_that_is_recovered_gives_no_old_revision_to_another_write() =>
+        Assert.True(LostIn(await RunAsync("register", "lose-majority", seconds: 4, seed: 2, shards: 1)) > 0);
+
     /// <summary>With this seed a random revision is restored.</summary>
     [Fact, Trait("Stage", "long")]
     public Task A_backup_taken_under_kills_and_splits_restores_exactly_its_revision() => RunAsync("bank", "restore,split,kill");
@@ -54,11 +59,12 @@ public sealed class ShortRunTests : IDisposable
     private static double LostIn(ReportData report) => Assert.Single(report.Faults).Evidence["acknowledged writes lost"];
 
     private async Task<ReportData> RunAsync(
-        string workload, string faults, int nodes = 3, string revisions = "cluster", int seconds = 13, bool once = false, int seed = 11)
+        string workload, string faults, int nodes = 3, string revisions = "cluster", int seconds = 13, bool once = false, int seed = 11,
+        int shards = 2)
     {
         (int exitCode, string output, string error) = await JepsenStyle.RunAsync([
             "run", workload, "--nodes", $"{nodes}", "--faults", faults, "--time", $"{seconds}s", "--rate", "200", "--concurrency", "8",
-            "--shards", "2", "--revisions", revisions, "--seed", $"{seed}", "--out", _directory.FullName,
+            "--shards", $"{shards}", "--revisions", revisions, "--seed", $"{seed}", "--out", _directory.FullName,
             .. once ? ["--fault-time", $"{seconds - 8}s"] : Array.Empty<string>()]);
         Assert.True(exitCode == ExitCode.Valid, output + error);
         Assert.Contains("VALID: ", output, StringComparison.Ordinal);
