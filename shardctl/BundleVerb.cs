@@ -37,11 +37,18 @@ internal static class BundleVerb
         return command;
     }
 
+    private static bool IsGzip(string name)
+    {
+        using FileStream file = InputFile.Open(name);
+        return file.Length == 0 || (file.ReadByte(), file.ReadByte()) == (0x1f, 0x8b);
+    }
+
     private static async Task<int> RunAsync(Screen screen, ParseResult result, string name, CancellationToken cancellation)
     {
         if (Directory.Exists(name) || name == ExportVerb.StandardStream || ExportFile.IsStream(name))
             throw new CommandException(ExitCode.Usage, $"{name}: a bundle needs the name of a file");
         if (!Directory.Exists(Path.GetDirectoryName(Path.GetFullPath(name)))) throw new CommandException(ExitCode.Usage, $"{name}: no such directory");
+        if (File.Exists(name) && !IsGzip(name)) throw new CommandException(ExitCode.Usage, $"{name} exists and is no bundle, so it is not replaced");
         bool isJson = GlobalOptions.IsJson(result);
         using NodeClient client = await GlobalOptions.NodeClientOfAsync(result);
         List<string> unreached = [];

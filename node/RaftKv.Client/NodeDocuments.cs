@@ -24,6 +24,9 @@ public sealed record NodeStatus(
     /// <summary>Null unless the node has been at one entry or read for seconds. It applies and reads nothing else meanwhile.</summary>
     public ApplyStallStatus? ApplyStall { get; init; }
 
+    /// <summary>A recovery that has not ended keeps the node from serving.</summary>
+    public bool IsFrozen { get; init; }
+
     /// <summary>Null unless the shards share one sequence of revisions.</summary>
     public SequenceStatus? Sequence { get; init; }
 

@@ -85,7 +85,10 @@ internal static class BackupSources
                 : RestorePoint.Newest(catalog);
 
             // The end of the readable logs must not stand in for a later point.
-            if (unreadable.Count > bases && revision is null && !(catalog.ChainOf(point.Chain.Base).End.Time >= time)) throw unreadable[bases];
+            bool isAtEnd = revision is null && !(catalog.ChainOf(point.Chain.Base).End.Time >= time);
+            if (isAtEnd && unreadable.Count > bases) throw unreadable[bases];
+            if (isAtEnd && time is { } asked)
+                Warn($"the logs end at {RestorePoint.Show(point.Mark.Time)}, so writes from then until {RestorePoint.Show(asked)} are missing; an agent may still save them");
             foreach (BackupException failure in unreadable) Warn($"left out: {failure.Message}");
             return point;
         });

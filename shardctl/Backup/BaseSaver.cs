@@ -32,10 +32,10 @@ internal sealed class BaseSaver(IBackupSource source, BackupPlace place, long by
         }
     }
 
-    /// <param name="cluster">0: whichever answers, if it is not behind the folder.</param>
+    /// <param name="cluster">0: whichever answers, if it fits the folder.</param>
     public async Task<SavedFile> SaveAsync(ulong cluster, CancellationToken stop)
     {
-        if (cluster == 0 && place.File is null) await ExpectSameHistoryAsync();
+        if (cluster == 0 && place.File is null) await ExpectToFitAsync();
         BackupPage size = await source.AskAsync(new BackupQuestion(BackupTopic.Size, cluster));
         for (int attempt = 1; ; attempt++)
         {
@@ -52,23 +52,29 @@ internal sealed class BaseSaver(IBackupSource source, BackupPlace place, long by
         }
     }
 
-    /// <summary>The folder is listed first, because another agent may write to it.</summary>
-    private async Task ExpectSameHistoryAsync()
+    /// <summary>A base of another history or another key would spoil the folder. That is listed first, because an agent may write to it.</summary>
+    private async Task ExpectToFitAsync()
     {
-        BackupName[] names;
         try
         {
-            names = [.. place.Store.List().Select(static file => BackupName.TryParse(file.Name)).OfType<BackupName>()];
+            IReadOnlyList<StoredFile> files = place.Store.List();
+            BackupPage head = await source.AskAsync(new BackupQuestion(BackupTopic.Head, 0));
+            var (newest, name) = files.Select(static file => (File: file, Name: BackupName.TryParse(file.Name)))
+                .Where(one => one.Name?.Cluster == head.Cluster).OrderBy(static one => one.Name!.Last).LastOrDefault();
+            if (name is null) return;
+            ClusterPosition now = BackupRecords.NotesOf(head.Records).OfType<BackupNote.Mark>().Single().Value.Position;
+            if (now.Highest < name.Last) throw BackupRefusedException.OfOtherHistory($"{now}", $"revision {name.Last}");
+            _ = new BackupFile(place.Store, newest, place.Key);
         }
-        catch (IOException failure) when (S3Store.IsForbidden(failure) || failure.InnerException is UnauthorizedAccessException)
+        catch (BackupException failure) when (failure.IsBadRequest)
         {
-            return; // Whoever saves may have no other right than to add files.
+            throw new CommandException(ExitCode.Usage, $"all files of a folder need the same key, and {failure.Message}");
         }
-
-        BackupPage head = await source.AskAsync(new BackupQuestion(BackupTopic.Head, 0));
-        ulong saved = names.Where(name => name.Cluster == head.Cluster).Select(static name => name.Last).DefaultIfEmpty().Max();
-        ClusterPosition now = BackupRecords.NotesOf(head.Records).OfType<BackupNote.Mark>().Single().Value.Position;
-        if (now.Highest < saved) throw BackupRefusedException.OfOtherHistory($"{now}", $"revision {saved}");
+        catch (Exception failure) when (failure is BackupException or FileNotFoundException
+            || (failure is IOException io && (S3Store.IsForbidden(io) || io.InnerException is UnauthorizedAccessException)))
+        {
+            // A damaged file is one more reason to save. And whoever saves may have no other right than to add files.
+        }
     }
 
     private async Task<SavedFile> TryAsync(ulong cluster, double expectedBytes, CancellationToken stop)

@@ -77,6 +77,7 @@ internal sealed class Diagnosis(
         if (node.Stopped is { Count: > 0 } stopped)
             yield return $"{node.Node} has stopped its replica of {Named([.. stopped.Select(one => one.Shard)])}, because the store is damaged";
         if (node.Disk is { IsStalled: true }) yield return $"the disk of {node.Node} stands still";
+        if (node.IsFrozen) yield return $"a recovery has frozen {node.Node}; repeat 'shardctl recover apply', or end it with 'shardctl recover abort'";
         if (node.ApplyStall is { } stall) yield return $"APPLY of {node.Node} stands still at index {stall.Index} of shard {stall.Shard}";
         if (node.Sequence is { WaitedMillis: >= LongWaitMillis and var waited })
             yield return $"{node.Node} has waited {StatusVerb.Duration(waited)} for the sequencer, so its writes stand still";

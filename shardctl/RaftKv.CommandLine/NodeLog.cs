@@ -12,6 +12,7 @@ public static class NodeLog
     /// <param name="from">The log's length before the start in question.</param>
     public static string? LastComplaint(string file, long from)
     {
+        if (!File.Exists(file)) return null; // Somebody tries what a lost disk does.
         using FileStream log = new(file, FileMode.Open, FileAccess.Read, FileShare.ReadWrite);
         log.Position = Math.Min(from, log.Length);
         using StreamReader reader = new(log);

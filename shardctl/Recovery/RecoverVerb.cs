@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Diagnostics;
 using System.Globalization;
+using System.Runtime.InteropServices;
 using System.Text.Json;
 using RaftKv.Backup;
 using RaftKv.Client;
@@ -103,6 +104,8 @@ internal static class RecoverVerb
 
         Stopwatch watch = Stopwatch.StartNew();
         using OpenedBackup? backup = statement.From is { } pin ? BackupSources.Open(line, pin) : null;
+        using PosixSignalRegistration interrupt = PosixSignalRegistration.Create(
+            PosixSignal.SIGINT, _ => Tell(line, "Stopped. Nodes may be frozen now: repeat the command, or end it with 'recover abort'."));
         RecoveryOrder order = await line.Screen.WithSpinnerAsync("recovering", async spinner =>
         {
             RecoveryProgress progress = new(line.Screen, spinner, statement, TimeProvider.System);
@@ -177,7 +180,9 @@ internal static class RecoverVerb
     {
         try
         {
-            RecoveryStatement statement = JsonSerializer.Deserialize(File.ReadAllText(path), RecoveryJson.Default.RecoveryStatement) ?? throw new JsonException("it is null");
+            string text = File.ReadAllText(path);
+            if (string.IsNullOrWhiteSpace(text)) throw new JsonException("it is empty; has 'recover plan' failed?");
+            RecoveryStatement statement = JsonSerializer.Deserialize(text, RecoveryJson.Default.RecoveryStatement) ?? throw new JsonException("it is null");
             return (statement, statement.ToPlan());
         }
         catch (Exception failure) when (failure is IOException or UnauthorizedAccessException or JsonException or FormatException or ArgumentException)

@@ -26,13 +26,14 @@ internal sealed record PartStatement(ulong AfterRevision, string[] KeysBase64);
 /// <param name="RebuiltRanges">How many ranges get a new shard, with or without a loss.</param>
 /// <param name="UnconfirmedCommits">Revisions of transactions that may lack their part in a range with losses.</param>
 internal sealed record RecoveryStatement(
-    string Recovery, string ClusterId, string[] Lost, string[] Survivors, bool Empty, BackupPin? From, int KeptShards, int RebuiltRanges,
+    string Recovery, string ClusterId, ulong StateNumber, string[] Lost, string[] Survivors, bool Empty, BackupPin? From, int KeptShards, int RebuiltRanges,
     LossStatement[] Losses, ulong? HighestRevision, bool RightsMayBeOlder, bool MayTearTransactions, PartStatement[] UndecidedParts, ulong[] UnconfirmedCommits)
 {
     private const int MaxShown = 20;
 
     public static RecoveryStatement Of(ulong id, IReadOnlyList<SurvivorReport> reports, string[] lost, Assessment found, bool empty, BackupPin? from) => new(
-        HashRange.FormatBound(id), HashRange.FormatBound(reports[0].ClusterId), lost, [.. reports.Select(static report => report.Own.Name).Order(StringComparer.Ordinal)],
+        HashRange.FormatBound(id), HashRange.FormatBound(reports[0].ClusterId), found.State.Number, lost,
+        [.. reports.Select(static report => report.Own.Name).Order(StringComparer.Ordinal)],
         empty, from, found.Kept.Count, found.Ranges.Count,
         [
             .. found.Losses.Select(loss => new LossStatement(
@@ -51,7 +52,7 @@ internal sealed record RecoveryStatement(
             .. Losses.Select(static loss => new AcceptedLoss(
                 new HashRange(Hex(loss.Start), Hex(loss.End)), loss.SurvivesThrough, loss.EpochVersion, new LogPlace(new Term(loss.Term), new LogIndex(loss.Index)))),
         ],
-        !RightsMayBeOlder);
+        !RightsMayBeOlder, StateNumber);
 
     /// <summary>Of all hashes, from 0 to 1.</summary>
     public double ShareWithoutSurvivors() =>

@@ -48,11 +48,12 @@ internal static class RestoreVerb
         Argument<string> source = RestoreSources.NewArgument();
         Command command = new("plan", "Check a source, and write the plan of a new cluster to standard output.")
         {
-            source, s_cluster, s_shards, s_replicas, s_continueAt, s_firstRevision, MaxValueBytes,
+            source, s_cluster, s_shards, s_replicas, s_continueAt, s_firstRevision, MaxValueBytes, GlobalOptions.Output,
         };
         foreach (Option option in RestoreSources.ChoosingOptions) command.Options.Add(option);
         command.SetAction(async (line, _) =>
         {
+            GlobalOptions.IsJson(line); // A plan is JSON either way, but a wrong format is refused.
             RestoreRequest request = RequestOf(line);
             using OpenedSource opened = await RestoreSources.ChooseAsync(line, line.GetValue(source)!);
             RestorePlan plan = new RestorePlanner(line.Screen, opened, TimeProvider.System.GetUtcNow()).Plan(request);

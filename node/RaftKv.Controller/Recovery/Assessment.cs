@@ -80,6 +80,9 @@ public sealed class Assessment
 
     public static ClusterState NewestOf(IEnumerable<SurvivorReport> reports) => reports.Select(static report => report.State).MaxBy(static state => state.Number)!;
 
+    /// <summary>Only a recovery makes the state's number jump.</summary>
+    public bool WasRecoveredAfter(ulong stateNumber) => State.Number > stateNumber + (IndexMargin / 2);
+
     /// <param name="leastRevision">The cluster reopens at least here: see <see cref="Reopening"/>.</param>
     public RecoveryOrder ToOrder(ulong plan, IReadOnlySet<NodeId> lost, ulong leastRevision, Filling filling, long wallMillis)
     {

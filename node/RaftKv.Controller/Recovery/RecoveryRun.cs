@@ -24,12 +24,14 @@ public sealed record AcceptedLoss(HashRange Range, ulong Survives, ulong Version
 
 /// <param name="Id">Random, never 0.</param>
 /// <param name="HasController">No change of users, roles or settings may be lost.</param>
-public sealed record RecoveryPlan(ulong Id, ulong ClusterId, IReadOnlyList<string> Lost, IReadOnlyList<AcceptedLoss> Losses, bool HasController)
+/// <param name="StateNumber">Of the cluster's state that it was made for.</param>
+public sealed record RecoveryPlan(
+    ulong Id, ulong ClusterId, IReadOnlyList<string> Lost, IReadOnlyList<AcceptedLoss> Losses, bool HasController, ulong StateNumber)
 {
     public static RecoveryPlan Of(ulong id, ulong clusterId, IReadOnlyList<string> lost, Assessment assessment) =>
         new(id, clusterId, lost,
             [.. assessment.Losses.Select(static loss => new AcceptedLoss(loss.Range, loss.Survives!.Value, loss.Reach.Version, loss.Reach.Last))],
-            assessment.HasController);
+            assessment.HasController, assessment.State.Number);
 }
 
 /// <summary>What ranges without survivors are filled with.</summary>
@@ -117,6 +119,7 @@ public sealed class RecoveryRun(ISurvivors nodes)
     /// <summary>The statement holds for a log that reaches at least as far as the one that it was read from.</summary>
     private static void ExpectAccepted(RecoveryPlan plan, Assessment now, Filling? filling)
     {
+        if (now.WasRecoveredAfter(plan.StateNumber)) throw new RecoveryRefusedException("the plan is stale: another plan has recovered the cluster since");
         if (plan.HasController && !now.HasController)
             throw new RecoveryRefusedException("the plan is stale: the controller has lost its majority since; make a new one");
         foreach (RangeChoice loss in now.Losses)

@@ -30,17 +30,17 @@ internal sealed class NodeView(
     {
         access.Check(caller, AccessAction.Describe);
         // STEP answers only what it alone knows, so that this costs it little time.
-        ((GroupJson Group, KvStateMachine Machine)[] groups, StoppedReplicaJson[] stopped, bool isDiskStalled, ApplyStallJson? stall, SequenceJson? sequence) = await AskStepAsync(caller.TimeoutMillis, now => (
+        ((GroupJson Group, KvStateMachine Machine)[] groups, StoppedReplicaJson[] stopped, bool isDiskStalled, ApplyStallJson? stall, SequenceJson? sequence, bool isFrozen) = await AskStepAsync(caller.TimeoutMillis, now => (
             host.Machines.OfType<KvStateMachine>().Select(machine => (GroupOf(host.Worker.Find(machine.Group)!, machine), machine)).ToArray(),
             host.Worker.Stopped.Select(replica => new StoppedReplicaJson(replica.Group.Value, replica.Replica.ToString(), replica.Reason)).ToArray(),
-            host.Worker.IsDiskStalled, StallAt(now), SequenceAt(now)));
+            host.Worker.IsDiskStalled, StallAt(now), SequenceAt(now), host.Worker.IsFrozen));
         DiskSpace disk = space.Latest;
         return new StatusJson(
             identity.Name, identity.Node.ToString(), Hex(identity.DiskId), Hex(bootId), Hex(identity.ClusterId), clientUrl, peerAddress, (BootClock.NowMicros - _startedAt) / 1000,
             new SnapshotsJson(host.Snapshots.Sent, host.Snapshots.Installed, host.Snapshots.Failed, host.Snapshots.WaitForRoom),
             [.. groups.Select(group => group.Group with { Store = StoreOf(group.Machine) })], stopped,
             ProcessFacts.Read(), new RaftLogJson(logDisk.Syncs, logDisk.WrittenBytes, log.Usage.Bytes), new DiskJson(disk.FreeBytes, disk.FloorBytes, disk.TakesPuts, isDiskStalled),
-            Release.Own, Cluster(), stall, sequence, security.Describe(access.State.Settings.IsEnabled, caller.Identity.Grants));
+            Release.Own, Cluster(), stall, sequence, security.Describe(access.State.Settings.IsEnabled, caller.Identity.Grants), isFrozen ? true : null);
     }
 
     /// <summary>

@@ -140,7 +140,7 @@ public sealed partial class BackupRunTests : IDisposable
         foreach (string line in lines.Where(line => hasS3 || !line.Contains("s3://", StringComparison.Ordinal)))
         {
             bool isDrill = line.StartsWith("shardctl playground", StringComparison.Ordinal);
-            Process command = _folder.Start(isDrill ? $"{line} --client-port {port}" : line);
+            Process command = _folder.Start(line.Replace("3379", $"{port}", StringComparison.Ordinal));
             if (isDrill || line.StartsWith("shardctl backup run", StringComparison.Ordinal))
             {
                 await BackupFolder.SaysAsync(command, isDrill ? "ready after" : "saved 1 key");

@@ -45,10 +45,13 @@ public sealed class BackupVerbTests(ShardedNode node) : IDisposable
     }
 
     [Fact]
-    public async Task A_folder_that_is_ahead_of_the_cluster_gets_no_base_of_it()
+    public async Task A_folder_of_another_key_or_ahead_of_the_cluster_gets_no_base()
     {
         Assert.Equal(0, (await node.RunAsync($"backup save {_folder.Root}")).ExitCode);
         string own = Directory.GetDirectories(_folder.Root).Single();
+        File.WriteAllBytes(_folder["key"], new byte[32]);
+        Shardctl.Complained(await node.RunAsync($"backup save {_folder.Root} --key-file {_folder["key"]}"), ExitCode.Usage, "need the same key");
+        Shardctl.Complained(await node.RunAsync($"debug bundle {_folder["key"]}"), ExitCode.Usage, "is no bundle, so it is not replaced");
         File.WriteAllText(Path.Combine(own, "log-8000000-9000000-x.rkb"), "");
         Shardctl.Complained(await node.RunAsync($"backup save {_folder.Root}"), ExitCode.Precondition, "behind its backup at revision 9000000");
         Assert.Equal(2, Directory.GetFiles(own).Length);

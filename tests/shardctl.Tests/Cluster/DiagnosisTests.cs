@@ -42,6 +42,10 @@ public sealed class DiagnosisTests
         Findings(On("n2", node => node with { Disk = new(9, 1, true, IsStalled: true), ApplyStall = new(1, 12, 6_000) })));
 
     [Fact]
+    public void A_frozen_node_is_a_problem() =>
+        Assert.StartsWith("problem: a recovery has frozen n2;", Findings(On("n2", node => node with { IsFrozen = true })), StringComparison.Ordinal);
+
+    [Fact]
     public void The_controller_has_a_majority_if_any_node_hears_one()
     {
         Assert.Equal("", Findings(On("n1", Alone)));

@@ -31,6 +31,7 @@ public sealed class RecoverVerbTests : IAsyncDisposable
         await LoseAsync(cluster, 1, 2);
         Shardctl.Complained(await Shardctl.RunAsync("recover", "plan", "--lost", "n2", "--endpoints", address), ExitCode.Precondition, "node n3 does not answer");
 
+        File.WriteAllText(_shop.PathOf("earlier.json"), (await Shardctl.RunAsync("recover", "plan", "--lost", "n2,n3", "--endpoints", address)).Out);
         string commands = DisasterPage.CommandsOf("Recover");
         Shardctl.Ended ended = await Workshop.EndOfAsync(_shop.Start("bash", "-e", "-c", commands.Replace("127.0.0.1:2379", address, StringComparison.Ordinal)));
         TestContext.Current.TestOutputHelper!.WriteLine($"{ended.Error}{ended.Out}");
@@ -39,6 +40,8 @@ public sealed class RecoverVerbTests : IAsyncDisposable
         Assert.Equal(Keys, await CountAsync(address));
         Assert.True(await PutAsync(address, "after") > Math.Max(before, 1UL << 40));
         Assert.Equal(0, (await Shardctl.RunAsync("recover", "apply", _shop.PathOf("plan.json"), "--accept-loss", "--endpoints", address)).ExitCode);
+        Shardctl.Ended again = await Shardctl.RunAsync("recover", "apply", _shop.PathOf("earlier.json"), "--accept-loss", "--endpoints", address);
+        Assert.Equal((ExitCode.Precondition, true), (again.ExitCode, again.Error.Contains("another plan has recovered", StringComparison.Ordinal)));
 
         // The old disk ends, and a new one takes its name.
         cluster.Nodes[1].Start();

@@ -30,6 +30,15 @@ public sealed class BackupPlanTests : IDisposable
     public async Task The_first_revision_must_be_above_those_after_the_point_too() => Shardctl.Complained(
         await PlanAsync("--to-revision", "11", "--first-revision", "13"), ExitCode.Usage, "must be above the source's revision, 13");
 
+    [Theory]
+    [InlineData("13", false)]
+    [InlineData("18", true)]
+    public async Task A_time_after_the_last_log_is_restored_with_a_warning(string second, bool warns)
+    {
+        Shardctl.Ended planned = await PlanAsync("--to-time", $"2026-12-24 18:00:{second}Z", "--first-revision", "14", "-o", "json");
+        Assert.Equal((0, warns), (planned.ExitCode, planned.Error.Contains("the logs end at 2026-12-24 18:00:13Z", StringComparison.Ordinal)));
+    }
+
     [Fact]
     public async Task A_damaged_log_refuses_only_the_points_that_need_it()
     {
