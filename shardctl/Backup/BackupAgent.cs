@@ -4,7 +4,7 @@ using RaftKv.Contracts;
 
 namespace RaftKv.Shardctl.Backup;
 
-internal sealed record AgentSettings(TimeSpan Keep, TimeSpan BaseEvery, TimeSpan LogEvery, long BytesPerSecond);
+internal sealed record AgentSettings(TimeSpan Keep, TimeSpan BaseEvery, TimeSpan LogEvery, ScanRate Rate);
 
 /// <summary>
 /// <c>shardctl backup run</c>: writes logs without a pause, and beside them does one chore at a time, a base or retention. All that it needs to
@@ -174,7 +174,7 @@ internal sealed class BackupAgent(
     private async Task<SavedFile?> SaveBaseAsync(CancellationToken stop)
     {
         Stopwatch sinceTold = Stopwatch.StartNew();
-        BaseSaver saver = new(baseSource(stop), place, settings.BytesPerSecond)
+        BaseSaver saver = new(baseSource(stop), place, settings.Rate)
         {
             OnRestart = why => tell(new(AgentEventKind.Warning, why)),
             OnProgress = (share, keys, bytes) =>

@@ -19,7 +19,7 @@ internal static class BackupVerb
         new Argument<string>("DEST") { Description = "A file that ends with .rkb, a folder, or s3://BUCKET/PREFIX." }.AsPath();
 
     private static readonly Option<long?> s_rate = Amount(
-        "--rate", "SIZE", "Read the keys of a base at most so fast, per second. [default: 32MiB]", Quantity.Bytes, 16 * Limits.Kibi, 1024 * Limits.Gibi);
+        "--rate", "SIZE", "Read the keys of a base at most so fast, per second. [default: 32MiB, and less while the cluster is busy]", Quantity.Bytes, 16 * Limits.Kibi, 1024 * Limits.Gibi);
 
     private static readonly Option<long?> s_keep =
         Amount("--keep", "TIME", "Every point of so long ago stays restorable. [default: 7d]", Quantity.Millis, Second, 36_500 * Day);
@@ -197,7 +197,7 @@ internal static class BackupVerb
         return work(share => progress.Add((long)(share * Whole) - progress.Done));
     });
 
-    private static long RateIn(ParseResult line) => line.GetValue(s_rate) ?? 32 * Limits.Mebi;
+    private static ScanRate RateIn(ParseResult line) => line.GetValue(s_rate) is { } given ? new(given) : new(32 * Limits.Mebi, Yields: true);
 
     private static Option<long?> Amount(string name, string helpName, string description, Quantity unit, long least, long most)
     {

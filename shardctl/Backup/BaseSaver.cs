@@ -7,8 +7,8 @@ namespace RaftKv.Shardctl.Backup;
 internal sealed record SavedFile(string Path, long Length, BackupIndex Index);
 
 /// <summary>Takes a base into a store at a bounded rate. It begins again when a compaction has overtaken it.</summary>
-/// <param name="bytesPerSecond">Of the scan. Changes are read as fast as they come.</param>
-internal sealed class BaseSaver(IBackupSource source, BackupPlace place, long bytesPerSecond)
+/// <param name="rate">Of the scan. Changes are read as fast as they come.</param>
+internal sealed class BaseSaver(IBackupSource source, BackupPlace place, ScanRate rate)
 {
     /// <summary>Hears the share that is done, and the keys and bytes so far.</summary>
     public Action<double, long, long>? OnProgress { get; init; }
@@ -80,21 +80,18 @@ internal sealed class BaseSaver(IBackupSource source, BackupPlace place, long by
     private async Task<SavedFile> TryAsync(ulong cluster, double expectedBytes, CancellationToken stop)
     {
         // A pause after a page must stay short, because no changes are read during it.
-        TakingOptions options = new(static () => DateTimeOffset.UtcNow) { PageBytes = (uint)Math.Clamp(bytesPerSecond / 4, 4 * Limits.Kibi, BackupQuestion.MostBytes) };
+        TakingOptions options = new(static () => DateTimeOffset.UtcNow) { PageBytes = (uint)Math.Clamp(rate.BytesPerSecond / 4, 4 * Limits.Kibi, BackupQuestion.MostBytes) };
         BaseTaking taking = new(source, options, cluster);
         using IBackupUpload upload = place.Store.Create(() => place.File ?? BackupName.Make(cluster, null, taking.Follower.Position!, DateTimeOffset.UtcNow));
         BackupWriter writer = new(upload, place.Key);
-        (long began, TimeSpan due, double scanned) = (Time.GetTimestamp(), TimeSpan.Zero, 0);
+        (long began, ScanPace pace, double scanned) = (Time.GetTimestamp(), new(rate), 0);
         await taking.RunAsync(writer, bytes =>
         {
             // Hashes scatter the keys, so the shards that are done tell the whole better than the stores' sizes do.
             if (taking.ScannedShare > scanned) (scanned, expectedBytes) = (taking.ScannedShare, writer.KeyBytes / taking.ScannedShare);
             OnProgress?.Invoke(Math.Clamp(expectedBytes > 0 ? writer.KeyBytes / expectedBytes : 0, Math.Min(scanned, 0.99), 0.99), writer.Keys, writer.KeyBytes);
-
-            // Time that a slow page has lost is made up for only within a second.
-            TimeSpan now = Time.GetElapsedTime(began), least = now - TimeSpan.FromSeconds(1);
-            due = (due > least ? due : least) + TimeSpan.FromSeconds((double)bytes / bytesPerSecond);
-            return due > now ? Task.Delay(due - now, Time, stop) : Task.CompletedTask;
+            TimeSpan pause = pace.PauseAfter(Time.GetElapsedTime(began), bytes, taking.PageTime, writer.Changes);
+            return pause > TimeSpan.Zero ? Task.Delay(pause, Time, stop) : Task.CompletedTask;
         });
         BackupIndex index = writer.Finish(cluster, after: null);
         return new SavedFile(place.Store.PathOf(upload.Commit()), writer.Length, index);

@@ -18,6 +18,9 @@ public sealed class BaseTaking(IBackupSource source, TakingOptions options, ulon
     /// <summary>The share of the hashes whose scan has ended, from 0 to 1.</summary>
     public double ScannedShare { get; private set; }
 
+    /// <summary>How long the cluster took for the last page of keys.</summary>
+    public TimeSpan PageTime { get; private set; }
+
     /// <summary>Returns the position that the sink holds. Throws <see cref="BackupRefusedException"/>.</summary>
     /// <param name="afterPage">Is awaited after each page of keys, with its bytes. It may slow the scan down.</param>
     public async Task<TimeMark> RunAsync(IBackupSink sink, Func<int, Task>? afterPage = null)
@@ -28,8 +31,9 @@ public sealed class BaseTaking(IBackupSource source, TakingOptions options, ulon
         {
             PageWalk walk = new(source, new(BackupTopic.Keys, Follower.Cluster) { Hashes = hashes, After = revision, MaxBytes = options.PageBytes });
             HashRange? run = null;
-            while (await walk.NextAsync() is { } page)
+            for (DateTimeOffset askedAt = options.Now(); await walk.NextAsync() is { } page; askedAt = options.Now())
             {
+                PageTime = options.Now() - askedAt;
                 if (page.Covered != run) sink.BeginRun(page.Covered);
                 run = page.Covered;
                 for (ReadOnlyMemory<byte> rest = page.Records; !rest.IsEmpty;) sink.OnKey(BackupRecords.TakeVersion(ref rest));

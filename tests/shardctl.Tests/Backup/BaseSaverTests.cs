@@ -34,7 +34,7 @@ public sealed class BaseSaverTests : IDisposable
     {
         Source source = new(_time, slowPage);
         using BackupPlace place = new(_folder.Root, new FolderStore(_folder.Root), null, null, null);
-        SavedFile saved = await new BaseSaver(source, place, Rate) { Time = _time }.SaveAsync(cluster: 0, CancellationToken.None);
+        SavedFile saved = await new BaseSaver(source, place, new ScanRate(Rate)) { Time = _time }.SaveAsync(cluster: 0, CancellationToken.None);
         Assert.Equal(Pages, saved.Index.Keys);
         return source.Seconds;
     }
