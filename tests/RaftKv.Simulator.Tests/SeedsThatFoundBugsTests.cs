@@ -26,6 +26,7 @@ public sealed class SeedsThatFoundBugsTests
     [InlineData(6395, null, "a range over shards at a past revision was served by followers that had not applied an answered compaction")]
     [InlineData(154, "Disasters", "a frozen follower never applied the entries that it had gathered, and so never came to rest")]
     [InlineData(173, "Disasters", "a new shard got the id of one that only the lost nodes knew")]
+    [InlineData(1719, "Disasters", "a node that had missed the switch to one sequence answered a read below a revision that others had shown")]
     public void Stays_fixed(ulong seed, string? theme, string bug)
     {
         (_, Exception? failure) = Runs.TryRun(seed, 60, null, theme is null ? null : Enum.Parse<SimTheme>(theme));

@@ -598,6 +598,9 @@ public enum Mutant
 
     /// <summary>A shard that counts by itself applies entries that are not known as committed, at revisions that the lost nodes have used.</summary>
     UncommittedEntriesReuseRevisions,
+
+    /// <summary>A node that has missed the switch to one sequence answers a read with its shard's own revision.</summary>
+    ReadMissesAdoption,
 }
 
 /// <summary>The one mutant that is on in this process. It is set before a node or a simulated world starts.</summary>

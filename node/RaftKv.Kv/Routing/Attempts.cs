@@ -95,7 +95,9 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
 
         try
         {
-            return AnswersOf(group, term).Serve(state, asked, AgeMicros, TimeMillis, isExact: Mark is { IsExact: true });
+            KvResponse response = AnswersOf(group, term).Serve(state, asked, AgeMicros, TimeMillis, isExact: Mark is { IsExact: true });
+            response.IsFrameless = Mark is null;
+            return response;
         }
         finally
         {
@@ -148,7 +150,7 @@ internal sealed class LocalAttempt(Front front, KvCall call, AcknowledgedWrite? 
         acknowledged?.OnAppliedHere(response.Index);
         // A refusal may speak of this attempt only, and STEP may just be beginning another one.
         bool mayBeOfOneAttempt = call.IsWrite && call.IsRepeatable && (response.Error is not null || !response.Items.IsEmpty);
-        bool mayGoOn = response.Conflict is not null || (!call.IsWrite && Front.Map.HasOneSequence && response.IsAhead);
+        bool mayGoOn = response.Conflict is not null || Front.NeedsFrameAfter(call, response);
         if (mayBeOfOneAttempt || mayGoOn || response.IsMisrouted) Front.PostCompletion(call, response, _number);
         else call.TryComplete(response);
     }

@@ -338,6 +338,21 @@ public sealed class Front : IFront
         if (now < call.DeadlineMicros) Route(now, call);
     }
 
+    /// <summary>
+    /// Whether a read must be repeated at a frame. From any thread. It has named a revision that the replica lacks, and only a frame tells
+    /// whether that has come. Or its shard takes numbers, and this node had not heard that all do: others may show later revisions already.
+    /// </summary>
+    internal bool NeedsFrameAfter(KvCall call, KvResponse response)
+    {
+        if (call.IsWrite) return false;
+        if (_map.HasOneSequence && response.IsAhead) return true;
+#if MUTANTS
+        if (Mutants.On(Mutant.ReadMissesAdoption)) return false;
+#endif
+        return response.IsFrameless && call is { WantsFrame: true, HasAskedSequencer: false, Operation: not KvOperation.Changes } and not OwnCall
+            && _map.Current.Shards.Length > 1;
+    }
+
     /// <summary>Begins an attempt: at the replica here, or at the node that leads, or later.</summary>
     private void Route(long now, KvCall call)
     {
@@ -358,7 +373,7 @@ public sealed class Front : IFront
             return;
         }
 
-        if (_map.HasOneSequence && !PassesSequence(now, call)) return;
+        if (_map.HasOneSequence ? !PassesSequence(now, call) : call is { IsAhead: true, HasAskedSequencer: false } && Sequence.TryAwaitFrame(call)) return;
 
         LocalAttempt attempt = new(this, call, call.IsWrite ? _ownWrites.Of(call.Group) : null) { KnownVersion = call.RoutedVersion };
         bool mayRunHere = call.IsAtMark ? TryMark(call, shard, attempt) : !call.SeesOwnWrites || _ownWrites.TryCatchUp(call, attempt);
@@ -596,7 +611,7 @@ public sealed class Front : IFront
             return;
         }
 
-        if (call is { IsWrite: false, IsAtMark: false } && _map.HasOneSequence && response.IsAhead)
+        if (!call.IsAtMark && NeedsFrameAfter(call, response))
         {
             (call.IsAhead, call.WasReadHere) = (true, false);
             Route(now, call);

@@ -60,8 +60,11 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>It shows the state at <see cref="Frame"/>, and no later one.</summary>
     internal bool IsExact { get; init; }
 
-    /// <summary>It has named a revision that a replica lacks. Only a frame tells whether that has come.</summary>
+    /// <summary>An answer has shown that it needs a frame: see <see cref="Front.NeedsFrameAfter"/>.</summary>
     internal bool IsAhead { get; set; }
+
+    /// <summary>The sequencer has answered it. If it still has no frame, the shards had not all adopted the sequence when it began.</summary>
+    internal bool HasAskedSequencer { get; set; }
 
     /// <summary>
     /// With one sequence, it is read at a frame. A read index would let it miss a write that is numbered and not yet committed, after a

@@ -84,7 +84,7 @@ public sealed class SequenceRouting
     /// <summary>A sequencer that has not seen the adoption end gives no frame. The call then asks again.</summary>
     private void OnFrame(long now, KvCall call)
     {
-        (call.Frame, call.AwaitsFrame) = (call.Frame != 0 ? call.Frame : Frame.Newest, false);
+        (call.Frame, call.AwaitsFrame, call.HasAskedSequencer) = (call.Frame != 0 ? call.Frame : Frame.Newest, false, true);
         _resume(now, call);
     }
 }
