@@ -173,7 +173,12 @@ internal sealed class Disaster(World world, SplitMix random) : ISurvivors
     {
         if (world.Nodes.Find(node => node.IsOutside || IsLost(node) || !node.IsRunning) is { } absent) return $"{absent.Name} has not joined";
         ClusterState state = world.Nodes.Select(static node => node.Known!).MaxBy(static known => known.Number)!;
-        return state.Shards.Values.FirstOrDefault(shard => shard.Voters.Length < Math.Min(state.WantedVoters(shard.Id), world.Nodes.Count)) is { } weak
+
+        // A drain that was asked for before the disaster may reach the new controller.
+        int drained = state.Members.Count(node => state.Ended.Concat(state.Open).Any(
+            operation => operation is { Kind: OperationKind.Drain, State: not OperationState.Undone } && operation.From == node.Id && node.State != NodeState.Active));
+        int wanted = world.Nodes.Count - drained;
+        return state.Shards.Values.FirstOrDefault(shard => shard.Voters.Length < Math.Min(state.WantedVoters(shard.Id), wanted)) is { } weak
             ? $"{weak} lacks voters"
             : null;
     }
