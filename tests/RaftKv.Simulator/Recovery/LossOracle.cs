@@ -43,7 +43,7 @@ internal sealed class LossOracle
     /// <summary>The one that is applied.</summary>
     public RecoveryPlan? Plan { get; set; }
 
-    /// <summary>A plan may give up only what no survivor has applied, or what an undecided part puts in doubt.</summary>
+    /// <summary>A plan may give up only what no survivor has applied, and must give up what undecided parts put in doubt.</summary>
     public static void ExpectLeastLoss(RecoveryPlan plan, IReadOnlyList<SurvivorReport> reports)
     {
         foreach (AcceptedLoss loss in plan.Losses)
@@ -53,6 +53,11 @@ internal sealed class LossOracle
             ulong applied = holders.Select(static replica => replica.Revision).DefaultIfEmpty().Max();
             ulong certain = holders.SelectMany(static replica => replica.Parts).Select(static part => part.Number).Append(applied).Min();
             Invariant.Holds(loss.Survives >= certain, $"the plan keeps {loss.Range} up to revision {loss.Survives}, and a survivor has applied {certain}");
+
+            // Few worlds lose the decision of such a part too, and show it in their keys.
+            ulong doubtful = holders.SelectMany(static replica => replica.Parts).Select(static part => part.Number)
+                .Where(number => holders.All(replica => replica.Parts.Any(part => part.Number == number))).Append(ulong.MaxValue).Min();
+            Invariant.Holds(loss.Survives <= doubtful, $"the plan promises revision {loss.Survives}, and no survivor knows the end of part {doubtful}");
         }
     }
 
