@@ -11,7 +11,7 @@ export DOTNET_NOLOGO = 1
 export DOTNET_CLI_TELEMETRY_OPTOUT = 1
 
 .DEFAULT_GOAL := help
-.PHONY: help build up test test-long faults upgrade-test real-programs sim sim-scheduler etcd-diff golden mutants bench profile jepsen jepsen-all soak failover changes kill-table microbench dist dist-test fmt clean
+.PHONY: help build up test test-long faults upgrade-test real-programs sim sim-scheduler etcd-diff golden mutants bench profile jepsen jepsen-all soak failover changes kill-table microbench dist dist-test image deploy-test fmt clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z][a-z-]*:.*## / { printf "%-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -113,6 +113,9 @@ dist: ## Make what people install, in dist/: an archive for each platform, and t
 
 dist-test: ## Install the files of dist/ elsewhere and use each for what it is for
 	@build/dist-test.sh
+
+deploy-test: ## Run the image, the Compose file, the systemd units and the chart for real, as root; ONLY=compose for one part; last line: N passed, N failed
+	@tests/deploy/run.sh $(ONLY)
 
 fmt: ## Format the code
 	dotnet format RaftKv.sln
