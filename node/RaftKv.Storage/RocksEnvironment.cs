@@ -42,6 +42,12 @@ public sealed class RocksEnvironment : IDisposable
     /// <summary>The file of the RocksDB library in use.</summary>
     public string LibraryName { get; }
 
+    /// <summary>
+    /// Whether new table files get indexes that take less memory, and a little longer to search. The top of each open file's index stays in
+    /// memory. Without this it is about as large as the keys themselves, if they are long and begin alike.
+    /// </summary>
+    public bool PacksIndexes { get; init; }
+
     internal RocksCacheHandle Cache { get; }
 
     internal RocksEnvHandle Env { get; }

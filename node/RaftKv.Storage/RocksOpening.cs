@@ -144,7 +144,7 @@ internal static unsafe class RocksOpening
         rocksdb_options_set_bytes_per_sync(native, 1024 * 1024);
         ConfigureForManyStores(native);
         NeverStall(native);
-        ConfigureTables(native, cache);
+        ConfigureTables(native, cache, environment.PacksIndexes);
         ConfigureLevels(native, compression);
     }
 
@@ -190,7 +190,7 @@ internal static unsafe class RocksOpening
         rocksdb_options_set_stats_persist_period_sec(native, 0);
     }
 
-    private static void ConfigureTables(Options* native, RocksCacheHandle cache)
+    private static void ConfigureTables(Options* native, RocksCacheHandle cache, bool packsIndexes)
     {
         TableOptions* table = rocksdb_block_based_options_create();
         rocksdb_block_based_options_set_block_cache(table, cache.Pointer);
@@ -199,6 +199,12 @@ internal static unsafe class RocksOpening
         // them anew (measured: 2–5 ms of CPU for each write with an idempotency key, from some 650,000 on).
         rocksdb_block_based_options_set_index_type(table, TwoLevelIndex);
         rocksdb_block_based_options_set_partition_filters(table, 1);
+        if (packsIndexes)
+        {
+            rocksdb_block_based_options_set_index_block_restart_interval(table, 16); // Only every sixteenth key is stored whole.
+            rocksdb_block_based_options_set_metadata_block_size(table, 16 * 1024); // A piece holds several of the longest keys.
+        }
+
         rocksdb_block_based_options_set_format_version(table, TableFormatVersion);
         rocksdb_block_based_options_set_checksum(table, Xxh3Checksum);
         rocksdb_block_based_options_set_filter_policy(table, rocksdb_filterpolicy_create_bloom_full(BloomBitsPerKey));

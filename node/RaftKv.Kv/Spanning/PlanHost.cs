@@ -22,6 +22,11 @@ internal sealed class PlanHost(Front front, GroupWorker worker, Limits limits)
     /// <summary>Of the answers of shards that plans hold until they have them all.</summary>
     public long HeldBytes { get; set; }
 
+    /// <summary>
+    /// The one plan that may fill the full budget on a node with a reduced one. Otherwise a watcher there could never get a large revision.
+    /// </summary>
+    public PlanCalls? Largest { get; set; }
+
     /// <summary>Where the rows of a piece gather. A plan encodes them before it awaits anything.</summary>
     public ByteWriter MergedRows { get; } = new();
 
@@ -123,7 +128,11 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
         if (Frame.Since is { } since && revision < since) throw Failure(ErrorCode.RevisionCompacted, ShardAnswers.Compacted(revision, since), newest);
     }
 
-    public void Dispose() => (host.HeldBytes, _heldBytes, _isDisposed) = (host.HeldBytes - _heldBytes, 0, true);
+    public void Dispose()
+    {
+        (host.HeldBytes, _heldBytes, _isDisposed) = (host.HeldBytes - _heldBytes, 0, true);
+        if (host.Largest == this) host.Largest = null;
+    }
 
     private Pending<KvResponse> Send(KvRequest request, ulong hash, ulong version, ulong at)
     {
@@ -149,6 +158,7 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
     private KvResponse Hold(KvResponse read)
     {
         (long bytes, long limit) = (read.ValueBytes, host.Limits.MaxUntakenAnswerBytes);
+        if (host.HeldBytes + bytes > limit && (host.Largest ??= this) == this) limit = Math.Max(limit, Limits.Default.MaxUntakenAnswerBytes);
         if (host.HeldBytes + bytes > limit)
         {
             string detail = $"calls over shards hold {host.HeldBytes} bytes of answers, the limit is {limit}";

@@ -52,6 +52,15 @@ public sealed class WriteBatch
         Count++;
     }
 
+    /// <summary>
+    /// Makes room at once for rows of about so many bytes. A large batch that grows by doubling takes up to three times its size.
+    /// </summary>
+    public void Reserve(long bytes)
+    {
+        long needed = Math.Min(_length + bytes + MaxRetainedBytes, Array.MaxLength);
+        if (bytes > MaxRetainedBytes && needed > _bytes.Length) ByteWriter.Grow(ref _bytes, needed);
+    }
+
     public void Clear()
     {
         if (_bytes.Length > MaxRetainedBytes) _bytes = new byte[4096];

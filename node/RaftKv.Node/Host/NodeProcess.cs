@@ -31,8 +31,6 @@ namespace RaftKv.Node.Host;
 /// </summary>
 internal sealed partial class NodeProcess : IAsyncDisposable
 {
-    private const long BlockCacheBytes = 64L * Limits.Mebi;
-
     // These times have no options, but --time-scale-percent scales them too.
     private const int HibernateAfterMillis = 5_000;
     private const int DiskStallExitMillis = 20_000;
@@ -42,9 +40,6 @@ internal sealed partial class NodeProcess : IAsyncDisposable
 
     /// <summary>How long a hand-over may wait until STEP begins it. The hand-over itself takes its own time.</summary>
     private static readonly TimeSpan HandOverMargin = TimeSpan.FromSeconds(2);
-
-    /// <summary>Memory for all shards together, in equal shares. It holds a million short keys.</summary>
-    private const long VersionCacheBytes = 64L * Limits.Mebi;
 
     /// <summary>Per shard. This holds some hundred small rows, and fits into the nearest caches of a processor.</summary>
     private const int HeldRowBytes = 64 * 1024;
@@ -62,6 +57,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     private readonly StateKeeper _keeper;
     private readonly NodeSecurity _security;
     private readonly DescriptorPlan _files;
+    private readonly ResourcePlan _resources;
     private readonly HttpApi _api;
     private readonly WebApplication _web;
     private readonly NodeMetrics _metrics = new();
@@ -83,6 +79,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _directory = directory;
         _rocks = rocks;
         _files = files;
+        _resources = options.Resources;
         _logger = loggers.CreateLogger<NodeProcess>();
         DiskIdentity identity = node.Identity;
         ulong bootId = NodeBoot.RandomId();
@@ -158,7 +155,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         Maintenance maintenance = new(dispatcher, access, shards, view, rocks, stopping);
         Diagnostics diagnostics = new(view, _host.Worker, access, options, levels, _exporters.Scrape, loggers.CreateLogger<Diagnostics>());
         _recoveries = new Recoveries(survivor, view, access, loggers.CreateLogger<Recoveries>());
-        ClientBudgets clients = new(limits);
+        ClientBudgets clients = new(limits, _resources);
         _metrics.Watch(controller, () => view.PeersOfOtherRelease);
         _metrics.Watch(() => watches.Count, () => watches.HistoryReads);
         _metrics.Watch(clients);
@@ -183,9 +180,10 @@ internal sealed partial class NodeProcess : IAsyncDisposable
             node: new(view, diagnostics, access, bodies, limits), probes: new(view, limits), grpc, new JsonGateway(methods, bodies),
             new Authentication(access, _security.Logins), new(_metrics, loggers.CreateLogger<RequestTelemetry>()), name, loggers.CreateLogger<HttpApi>());
         DirectApi? direct = options.DirectPath ? new(keys, access, answers, etcdKv, _metrics, limits, name, () => !_api.WantsAll && !front.HasNoLeader) : null;
-        _web = WebHost.Build(ports, limits, clients, _api, grpc, direct, new PeerConnectionHandler(_links), gate, loggers);
+        _web = WebHost.Build(ports, limits, _resources, clients, _api, grpc, direct, new PeerConnectionHandler(_links), gate, loggers);
         if (files.Connections < options.Limits.MaxConnections) FewConnections(files.Connections, options.Limits.MaxConnections, files.Limit);
         Starts(identity.Name, NodeIdentity.FormatId(identity.ClusterId), Release.Own, _host.Machines.OfType<KvStateMachine>().Count(), ports.Client.ToString(), ports.Peer.ToString());
+        ProcessMemory.Report(options, _logger);
     }
 
     /// <summary>Completes when this node learns that it was removed from its cluster.</summary>
@@ -202,7 +200,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         NodeOptions options, DescriptorPlan files, BoundPorts ports, DataDirectory directory, Joiner? joiner,
         AuditLog? auditLog, SecurityAlarms alarms, ILoggerFactory loggers, LogSwitch levels)
     {
-        RocksEnvironment rocks = new(BlockCacheBytes);
+        RocksEnvironment rocks = new(options.Resources.BlockCacheBytes, options.Resources.MemtableBytes) { PacksIndexes = options.Resources.IsScarce };
         RocksShardStores stores = new(directory.Shards, rocks, RocksStoreOptions.Default with { MaxOpenFiles = files.TableFilesPerStore }, options.Limits);
         NewShards newShards = new(new RocksShardStores(directory.Recovering, rocks, RocksStoreOptions.Default, options.Limits), Limits.Default);
         BootedNode node = await NodeBoot.RunAsync(options, ports, directory, stores, newShards, joiner);
@@ -245,7 +243,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         Stopped();
     }
 
-    private static long VersionCacheShare(int shards) => VersionCacheBytes / Math.Max(1, shards);
+    private long VersionCacheShare(int shards) => _resources.VersionCacheBytes / Math.Max(1, shards);
 
     /// <summary>On the STEP thread. Each move and split ends with a new state, so this also sees replicas come and go.</summary>
     private void OnState(ClusterState state)
@@ -308,17 +306,23 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         DiskStallMicros = options.ScaledMicros(options.DiskStallTimeoutMillis),
         DiskStallExitMicros = options.ScaledMicros(Math.Max(DiskStallExitMillis, 2 * options.DiskStallTimeoutMillis)),
         MaxInFlightBytes = options.MaxInflightBytes,
-        MaxPersistQueueBytes = Math.Max(32L * Limits.Mebi, options.MaxInflightBytes),
+        MaxInboxBytes = options.Resources.Scaled(64 * Limits.Mebi, floor: 16 * Limits.Mebi),
+        MaxPersistQueueBytes = Math.Max(options.Resources.Scaled(32 * Limits.Mebi, floor: 8 * Limits.Mebi), options.MaxInflightBytes),
+        MaxApplyQueueBytes = options.Resources.Scaled(32 * Limits.Mebi, floor: 8 * Limits.Mebi),
         SnapshotEntries = (ulong)options.SnapshotEntries,
         SnapshotBytes = options.SnapshotBytes,
         CatchUpEntries = (ulong)options.CatchUpEntries,
         // A few of the largest values must always fit. Otherwise they could never be proposed.
-        MaxUncommittedBytes = Math.Max(16 * Limits.Mebi, 4 * options.Limits.MaxValueBytes),
+        // MaxUnappliedBytes does not shrink: a follower must hold all that a leader with more memory has left uncommitted.
+        MaxUncommittedBytes = Math.Max((int)options.Resources.Scaled(16 * Limits.Mebi, floor: 4 * Limits.Mebi), 4 * options.Limits.MaxValueBytes),
     };
 
     /// <summary>Where elections take longer, a shard may be silent for longer before it counts as cut off.</summary>
-    private static WatchOptions WatchOptionsOf(NodeOptions options) =>
-        new() { ConfirmMicros = Math.Max(new WatchOptions().ConfirmMicros, 6 * options.ScaledMicros(options.ElectionTimeoutMillis)) };
+    private static WatchOptions WatchOptionsOf(NodeOptions options) => new()
+    {
+        ConfirmMicros = Math.Max(new WatchOptions().ConfirmMicros, 6 * options.ScaledMicros(options.ElectionTimeoutMillis)),
+        RecentBytes = options.Resources.Scaled(new WatchOptions().RecentBytes, floor: 4 * Limits.Mebi),
+    };
 
     internal static FrontOptions FrontOptionsOf(NodeOptions options, DiskIdentity identity, ulong bootId) => new(identity.Name, bootId)
     {

@@ -38,7 +38,7 @@ internal static class Program
 #endif
         try
         {
-            return OptionParser.Parse(arguments, Environment.GetEnvironmentVariable) is { } options ? await RunAsync(options) : Stopped;
+            return OptionParser.Parse(arguments, Environment.GetEnvironmentVariable) is { } options ? await RunAsync(ProcessMemory.Fit(options)) : Stopped;
         }
         catch (OperationCanceledException)
         {

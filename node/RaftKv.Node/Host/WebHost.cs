@@ -9,6 +9,7 @@ using Microsoft.Extensions.Hosting;
 using RaftKv.Contracts;
 using RaftKv.Node.Direct;
 using RaftKv.Node.Etcd;
+using RaftKv.Node.Options;
 using RaftKv.Node.Sockets;
 using RaftKv.Node.Web;
 using RaftKv.Transport;
@@ -19,7 +20,7 @@ namespace RaftKv.Node.Host;
 internal static class WebHost
 {
     public static WebApplication Build(
-        BoundPorts ports, Limits limits, ClientBudgets clients, HttpApi api, GrpcApi grpc, DirectApi? direct,
+        BoundPorts ports, Limits limits, ResourcePlan resources, ClientBudgets clients, HttpApi api, GrpcApi grpc, DirectApi? direct,
         PeerConnectionHandler peers, ConnectionGate gate, ILoggerFactory loggers)
     {
         WebApplicationBuilder builder = WebApplication.CreateEmptyBuilder(new WebApplicationOptions());
@@ -29,7 +30,7 @@ internal static class WebHost
         builder.Services.AddSingleton(gate);
         builder.WebHost.UseKestrelCore().ConfigureKestrel(kestrel =>
         {
-            Limit(kestrel.Limits, limits);
+            Limit(kestrel.Limits, limits, resources);
             kestrel.AddServerHeader = false;
             kestrel.AllowAlternateSchemes = true; // A proxy that ends TLS passes "https" on.
             kestrel.RequestHeaderEncodingSelector = IgnoredAuthority.EncodingOf;
@@ -38,7 +39,7 @@ internal static class WebHost
             kestrel.Listen(ports.Peer, listen => listen.UseConnectionHandler<PeerConnectionHandler>());
         });
         builder.Services.AddSingleton(services => new LoopTransport(
-            ports, services.GetRequiredService<IMemoryPoolFactory<byte>>().Create(), loggers.CreateLogger<SocketLoop>()));
+            ports, resources, services.GetRequiredService<IMemoryPoolFactory<byte>>().Create(), loggers.CreateLogger<SocketLoop>()));
         // Kestrel asks the transport that was added last first.
         builder.Services.AddSingleton<IConnectionListenerFactory>(services => services.GetRequiredService<LoopTransport>());
         builder.Services.AddSingleton<IConnectionListenerFactory>(services => new SharedPortTransport(
@@ -79,7 +80,7 @@ internal static class WebHost
         connection.GetRequiredFeature<LoopConnection>().Draining
             .Register(connection.GetRequiredFeature<IConnectionLifetimeNotificationFeature>().RequestClose);
 
-    private static void Limit(KestrelServerLimits kestrel, Limits limits)
+    private static void Limit(KestrelServerLimits kestrel, Limits limits, ResourcePlan resources)
     {
         kestrel.MaxRequestLineSize = limits.MaxRequestLineBytes;
         kestrel.MaxRequestHeadersTotalSize = limits.MaxHeaderBytes;
@@ -88,8 +89,8 @@ internal static class WebHost
         // For small answers, which no budget sees. By default a client that is paused for some seconds could lose its connection.
         kestrel.MinResponseDataRate = new MinDataRate(bytesPerSecond: 240, TimeSpan.FromSeconds(ClientBudget.MaxIdleSeconds));
         kestrel.Http2.MaxStreamsPerConnection = ClientBudgets.MaxStreamsPerConnection;
-        kestrel.Http2.InitialStreamWindowSize = Limits.Mebi;
-        kestrel.Http2.InitialConnectionWindowSize = 4 * Limits.Mebi;
+        kestrel.Http2.InitialStreamWindowSize = (int)resources.Scaled(Limits.Mebi, floor: 128 * Limits.Kibi);
+        kestrel.Http2.InitialConnectionWindowSize = (int)resources.Scaled(4 * Limits.Mebi, floor: 256 * Limits.Kibi);
         kestrel.Http2.KeepAlivePingDelay = TimeSpan.FromSeconds(20);
         kestrel.Http2.KeepAlivePingTimeout = TimeSpan.FromMinutes(10); // A debugger or a moving machine may pause a client.
     }

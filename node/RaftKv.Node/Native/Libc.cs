@@ -11,7 +11,8 @@ internal struct ResourceLimit
 }
 
 /// <summary>
-/// The functions of libc that the process needs: a lock on its directory, its limit of open files, and an exit without any clean-up.
+/// The functions of libc that the process needs: a lock on its directory, its limit of open files, its allocator, and an exit
+/// without any clean-up.
 /// </summary>
 internal static partial class Libc
 {
@@ -39,6 +40,15 @@ internal static partial class Libc
 
     [LibraryImport("libc", EntryPoint = "setrlimit", SetLastError = true)]
     public static partial int SetLimit(int resource, in ResourceLimit limit);
+
+    /// <summary>M_ARENA_MAX.</summary>
+    public const int MaxArenas = -8;
+
+    /// <summary>M_MMAP_THRESHOLD: a block of this size is mapped by itself, and goes back to the kernel when it is freed.</summary>
+    public const int MapFromBytes = -3;
+
+    [LibraryImport("libc", EntryPoint = "mallopt")]
+    public static partial int SetAllocatorOption(int option, int value);
 
     /// <summary>Ends the process at once: no finally block, no finalizer, no flush, no other thread's next step.</summary>
     [LibraryImport("libc", EntryPoint = "_exit")]

@@ -110,6 +110,12 @@ internal sealed record NodeOptions
 
     public Limits Limits { get; init; } = Limits.Default;
 
+    /// <summary>Counts in place of the container's limit.</summary>
+    public long? MemoryBytes { get; init; }
+
+    /// <summary>Set by <see cref="With"/>.</summary>
+    public ResourcePlan Resources { get; private init; } = ResourcePlan.Unlimited;
+
     public LogLevel LogLevel { get; init; } = LogLevel.Information;
 
     public LogFormat LogFormat { get; init; }
@@ -119,6 +125,20 @@ internal sealed record NodeOptions
 
     /// <summary>The controller's times, scaled by --time-scale-percent.</summary>
     public Pace Pace => new(Pace.Default.RoundMillis * TimeScalePercent / 100);
+
+    /// <summary>These options with the budgets of the plan. A budget that was given as an option stays.</summary>
+    public NodeOptions With(ResourcePlan plan)
+    {
+        Limits fitted = plan.Fit(Limits);
+        return this with
+        {
+            Resources = plan,
+            Limits = IsGiven(OptionTable.MaxConnections) ? fitted with { MaxConnections = Limits.MaxConnections } : fitted,
+            MaxInflightBytes = IsGiven(OptionTable.MaxInflightBytes) ? MaxInflightBytes : (int)plan.Scaled(MaxInflightBytes, floor: 2 * Limits.Mebi),
+        };
+
+        bool IsGiven(OptionName option) => Given?.ContainsKey(option.Name) == true;
+    }
 
     /// <summary>One of the times of consensus, scaled by --time-scale-percent.</summary>
     public long ScaledMicros(int millis) => millis * 1000L * TimeScalePercent / 100;

@@ -78,6 +78,7 @@ internal static class OptionParser
             SnapshotBytes = read.Number(OptionTable.SnapshotBytes) ?? defaults.SnapshotBytes,
             CatchUpEntries = read.Number(OptionTable.CatchUpEntries) ?? defaults.CatchUpEntries,
             Limits = ReadLimits(read),
+            MemoryBytes = read.Number(OptionTable.MemoryBytes),
             LogLevel = read.Level(OptionTable.LogLevel) ?? defaults.LogLevel,
             LogFormat = CheckLogFormat(read),
             OtlpEndpoint = CheckCollector(read),

@@ -91,13 +91,17 @@ internal static class OptionTable
     public static readonly OptionName ElectionPriority = OptionName.Number("election-priority", "N", 10, 0, 10, "For each step below 10 this node waits one more election timeout before it begins an election. So nodes with a higher priority lead where they can.");
     public static readonly OptionName DiskStallTimeoutMillis = OptionName.Number("disk-stall-timeout", "MS", 600, 10, 20_000, "If a write of the raft log takes more milliseconds than this, the node gives its leaderships to others.");
     public static readonly OptionName TimeScalePercent = OptionName.Number("time-scale-percent", "N", 100, 10, 10_000, "Multiplies the times above, and those that follow from them. Must be alike on all nodes. Raise it on slow networks.");
-    public static readonly OptionName MaxInflightBytes = OptionName.Number("max-inflight-bytes", "BYTES", 8 * Mebi, 64 * Kibi, 64 * Mebi, "How many bytes of one shard's log may be on their way to one follower.");
+    public static readonly OptionName MaxInflightBytes = OptionName.Number("max-inflight-bytes", "BYTES", 8 * Mebi, 64 * Kibi, 64 * Mebi, "How many bytes of one shard's log may be on their way to one follower. The default shrinks with little memory.");
     public static readonly OptionName SegmentBytes = OptionName.Number("segment-bytes", "BYTES", 64 * Mebi, 64 * Kibi, Gibi, "The size of a file of the raft log.");
     public static readonly OptionName SnapshotEntries = OptionName.Number("snapshot-entries", "N", 100_000, 1, 1_000_000_000, "A shard's log is cut when it has more applied entries than this.");
     public static readonly OptionName SnapshotBytes = OptionName.Number("snapshot-bytes", "BYTES", 64 * Mebi, 64 * Kibi, 1024 * Gibi, "A shard's log is cut when it has more bytes than this.");
     public static readonly OptionName CatchUpEntries = OptionName.Number("catch-up-entries", "N", 10_000, 0, 1_000_000_000, "How many entries a cut leaves, so that followers a little behind need no snapshot. It never leaves more than half of them.");
     public static readonly OptionName MaxValueBytes = OptionName.Number("max-value-bytes", "BYTES", Limits.Default.MaxValueBytes, 1, Limits.MaxValueBytesCeiling, "The largest value that a client may store. Like every size, it may have a unit: 2MiB.");
-    public static readonly OptionName MaxConnections = OptionName.Number("max-connections", "N", Limits.Default.MaxConnections, 1, 1_000_000, "How many connections clients may have open at once. The node takes fewer when the process may open few files (ulimit -n).");
+    public static readonly OptionName MaxConnections = OptionName.Number("max-connections", "N", Limits.Default.MaxConnections, 1, 1_000_000, "How many connections clients may have open at once. The node takes fewer when the process may open few files (ulimit -n). The default shrinks with little memory.");
+    public static readonly OptionName MemoryBytes = OptionName.Number(
+        "memory-bytes", "BYTES", 0, ResourcePlan.StartBytes, long.MaxValue,
+        "How much memory the node may use. Below 4GiB it shrinks its caches and budgets, and limits its heap.") with
+    { Default = "the container's limit, if there is one" };
     public static readonly OptionName DirectPath = new(
         "direct-path", "true|false", "true", null,
         "Whether plain requests on keys pass the web framework by. Without that they take about three times the processor time. "
@@ -115,7 +119,7 @@ internal static class OptionTable
         TlsDirectory, ClientTlsDirectory, CertificateFile, KeyFile, AuthorityFile, AllowInsecure, AuditLog, TokenLife,
         InitialShards, Replicas, Revisions, LeaseReads, ClusterToken,
         TickMillis, HeartbeatMillis, ElectionTimeoutMillis, ElectionPriority, DiskStallTimeoutMillis, TimeScalePercent, MaxInflightBytes, SegmentBytes, SnapshotEntries, SnapshotBytes, CatchUpEntries,
-        MaxValueBytes, MaxConnections, DirectPath, MinFreeDiskBytes, MinFreeDiskPercent, LogLevel, LogFormat, OtlpEndpoint,
+        MaxValueBytes, MaxConnections, MemoryBytes, DirectPath, MinFreeDiskBytes, MinFreeDiskPercent, LogLevel, LogFormat, OtlpEndpoint,
     ];
 
     /// <summary>The one option that cannot stand in the file, because it names the file.</summary>

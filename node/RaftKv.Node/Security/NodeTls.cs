@@ -16,8 +16,9 @@ internal sealed class NodeTls : IPeerTls, IDisposable
         _options = options;
         try
         {
-            if (options.PeerTls is { } peer) Peer = new TlsPort(peer, options.Name, options.Allowed.HasFlag(Insecure.PlainPeers), logger);
-            if (options.ClientTls is { } client) Client = new TlsPort(client, node: null, options.Allowed.HasFlag(Insecure.PlainClients), logger);
+            if (options.PeerTls is { } peer) Peer = new TlsPort(peer, options.Name, options.Allowed.HasFlag(Insecure.PlainPeers), 1, logger);
+            if (options.ClientTls is { } client)
+                Client = new TlsPort(client, node: null, options.Allowed.HasFlag(Insecure.PlainClients), options.Resources.HandshakeThreads, logger);
         }
         catch (CertificateException wrong)
         {

@@ -29,11 +29,11 @@ internal sealed partial class TlsPort : IDisposable
 
     /// <summary>Throws <see cref="CertificateException"/>.</summary>
     /// <param name="node">This node's name for the peer port, and null for the client port.</param>
-    public TlsPort(TlsFiles files, string? node, bool allowsPlain, ILogger logger)
+    public TlsPort(TlsFiles files, string? node, bool allowsPlain, int handshakeThreads, ILogger logger)
     {
         (_files, _node, AllowsPlain, _logger) = (files, node, allowsPlain, logger);
         _current = PortCertificates.Read(files, node);
-        Handshakes = new HandshakeThreads(node is null ? Math.Clamp(Environment.ProcessorCount / 4, 1, 4) : 1);
+        Handshakes = new HandshakeThreads(handshakeThreads);
     }
 
     public string Name => _node is null ? "client" : "peer";

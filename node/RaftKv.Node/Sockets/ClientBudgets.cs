@@ -1,13 +1,22 @@
 using RaftKv.Contracts;
+using RaftKv.Node.Options;
 
 namespace RaftKv.Node.Sockets;
 
 /// <summary>What all connections of a port may hold together.</summary>
-internal sealed class ClientBudgets(Limits limits)
+internal sealed class ClientBudgets(Limits limits, ResourcePlan resources)
 {
     /// <summary>An open stream takes some 14 KB of the server's memory. There are more of them than a node may have watchers.</summary>
     public const int MaxStreams = 128 * 1024;
     public const int MaxStreamsPerConnection = 100_000;
+
+    public ClientBudgets(Limits limits)
+        : this(limits, ResourcePlan.Unlimited)
+    {
+    }
+
+    /// <summary>A connection is not read while so much waits for the server, and no read takes more.</summary>
+    public int InputBytes { get; } = (int)resources.Scaled(Limits.Mebi, floor: 64 * Limits.Kibi);
 
     /// <summary>In bytes that clients have not taken yet.</summary>
     public ClientBudget Answers { get; } = new(limits.MaxUntakenAnswerBytes);
@@ -15,8 +24,8 @@ internal sealed class ClientBudgets(Limits limits)
     /// <summary>In bytes of requests that have arrived in part.</summary>
     public ClientBudget Uploads { get; } = new(limits.MaxArrivingBodyBytes);
 
-    /// <summary>In HTTP/2 streams that Kestrel serves, and direct ranges.</summary>
-    public ClientBudget Streams { get; } = new(MaxStreams);
+    /// <summary>In HTTP/2 streams that Kestrel serves, and direct ranges. They shrink twice, because all of them take 1.8 GB.</summary>
+    public ClientBudget Streams { get; } = new(resources.Scaled(resources.Scaled(MaxStreams, floor: 0), floor: 2_048));
 
     public ConnectionShares NewShares() => new(new BudgetShare(Answers), new BudgetShare(Uploads), new BudgetShare(Streams));
 }

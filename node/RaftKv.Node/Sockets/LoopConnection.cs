@@ -21,8 +21,7 @@ namespace RaftKv.Node.Sockets;
 internal sealed class LoopConnection
     : DefaultConnectionContext, IFilteredConnection, IDuplexPipe, IConnectionSocketFeature, IMemoryPoolFeature, ILoopWork
 {
-    // Both as in Kestrel's own transport.
-    private const int MaxInputBytes = 1024 * 1024;
+    // As in Kestrel's own transport.
     private const int MaxOutputBytes = 64 * 1024;
 
     /// <summary>Of Kestrel's output, what one turn takes.</summary>
@@ -41,6 +40,7 @@ internal sealed class LoopConnection
     private readonly CancellationTokenSource _draining = new();
     private readonly TaskCompletionSource _closed = new(TaskCreationOptions.RunContinuationsAsynchronously);
     private readonly Action _touch;
+    private readonly int _maxInputBytes;
     private readonly ConnectionTls? _tls;
     private ValueTaskAwaiter<ReadResult> _read;
     private ValueTaskAwaiter<FlushResult> _flush;
@@ -60,24 +60,24 @@ internal sealed class LoopConnection
     private bool _isClosed;
 
     public LoopConnection(
-        SocketLoop loop, Socket socket, MemoryPool<byte> pool, Func<IFilteredConnection, ConnectionFilter> filter, ConnectionShares shares,
+        SocketLoop loop, Socket socket, MemoryPool<byte> pool, Func<IFilteredConnection, ConnectionFilter> filter, ClientBudgets budgets,
         TlsPort? tls)
     {
-        Shares = shares;
+        (Shares, _maxInputBytes) = (budgets.NewShares(), budgets.InputBytes);
         (_loop, Socket, Descriptor) = (loop, socket, (int)socket.SafeHandle.DangerousGetHandle());
         (LocalEndPoint, RemoteEndPoint) = (socket.LocalEndPoint, socket.RemoteEndPoint);
         Address = $"{(RemoteEndPoint as IPEndPoint)?.Address}";
         if (tls is not null) _tls = new ConnectionTls(tls, this, Descriptor, Address, () => Decrypt([]), () => _ = _draining.CancelAsync());
         Features.Set<IPeerIdentity>(_tls);
         ReadScheduler reads = new();
-        _toServer = new Pipe(OptionsOf(reads, PipeScheduler.Inline, MaxInputBytes));
+        _toServer = new Pipe(OptionsOf(reads, PipeScheduler.Inline, _maxInputBytes));
         _touch = () => Post(this);
         Transport = this;
         MemoryPool = pool;
         ConnectionClosed = _gone.Token;
         Filter = filter(this);
         Features.Set(this);
-        Features.Set(shares);
+        Features.Set(Shares);
         Features.Set<IMemoryPoolFeature>(this);
         Features.Set<IConnectionSocketFeature>(this);
         Features.Set<IInlineReads>(reads);
@@ -167,7 +167,7 @@ internal sealed class LoopConnection
             return;
         }
 
-        int count = SocketCalls.Receive(Descriptor, _loop.Received);
+        int count = SocketCalls.Receive(Descriptor, _loop.Received.AsSpan(0, Math.Min(_maxInputBytes, SocketLoop.ReceiveBytes)));
         Shares.Uploads.OnMoved(Math.Max(0, count));
         if (count > 0 && _tls is not null) Decrypt(_loop.Received.AsSpan(0, count));
         else if (count > 0) OnReceived(_loop.Received.AsSpan(0, count));
@@ -340,7 +340,7 @@ internal sealed class LoopConnection
             return;
         }
 
-        bytes += _unfiltered.Length + (_isFlushing ? MaxInputBytes : 0);
+        bytes += _unfiltered.Length + (_isFlushing ? _maxInputBytes : 0);
         _wait ??= AwaitClient(0, () => Close(new ConnectionAbortedException("the client takes no answers")));
         if (bytes < _wait.Bytes || (sent > 0 && Filter.HeldBytes == 0)) _wait.OnProgress();
         _wait.Bytes = bytes;

@@ -3,19 +3,16 @@ using System.Net;
 using System.Net.Sockets;
 using Microsoft.AspNetCore.Connections;
 using RaftKv.Contracts;
+using RaftKv.Node.Options;
 using RaftKv.Node.Security;
 
 namespace RaftKv.Node.Sockets;
 
 /// <summary>Kestrel's transport in a node: accepts connections, and deals them out to the socket loops.</summary>
-internal sealed class LoopTransport(BoundPorts ports, MemoryPool<byte> pool, ILogger<SocketLoop> logger)
+internal sealed class LoopTransport(BoundPorts ports, ResourcePlan resources, MemoryPool<byte> pool, ILogger<SocketLoop> logger)
     : IConnectionListenerFactory, IDisposable
 {
-    private const int MaxLoops = 8;
-
-    /// <summary>The other half of the cores is for the pumps and the stores.</summary>
-    private readonly SocketLoop[] _loops =
-        [.. Enumerable.Range(0, Math.Clamp(Environment.ProcessorCount / 2, 1, MaxLoops)).Select(_ => new SocketLoop(logger))];
+    private readonly SocketLoop[] _loops = [.. Enumerable.Range(0, resources.SocketLoops).Select(_ => new SocketLoop(logger))];
 
     /// <summary>Clients cannot make the connections of peers lose their buffers.</summary>
     private readonly ClientBudgets _peers = new(Limits.Default);
@@ -49,7 +46,7 @@ internal sealed class LoopTransport(BoundPorts ports, MemoryPool<byte> pool, ILo
                 {
                     accepted = await socket.AcceptAsync(cancellationToken);
                     accepted.NoDelay = true;
-                    return new LoopConnection(loops[_accepted++ % loops.Length], accepted, pool, filter, budgets.NewShares(), tls);
+                    return new LoopConnection(loops[_accepted++ % loops.Length], accepted, pool, filter, budgets, tls);
                 }
                 catch (ObjectDisposedException)
                 {

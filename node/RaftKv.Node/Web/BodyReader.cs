@@ -23,6 +23,11 @@ internal sealed class BodyReader(Limits limits)
     /// <summary>A byte-order mark and white space.</summary>
     private static readonly byte[] s_beforeJson = [0xEF, 0xBB, 0xBF, .. " \t\r\n"u8];
     private readonly long _maxBytesBeingRead = limits.MaxArrivingBodyBytes;
+
+    /// <summary>The shared pool keeps dozens of buffers of each size. Under a reduced budget they would take more than the budget itself.</summary>
+    private readonly ArrayPool<byte> _buffers = limits.MaxArrivingBodyBytes < Limits.Default.MaxArrivingBodyBytes
+        ? ArrayPool<byte>.Create(Limits.Mebi, maxArraysPerBucket: (int)Math.Max(1, limits.MaxArrivingBodyBytes / 4 / Limits.Mebi))
+        : ArrayPool<byte>.Shared;
     private long _bytesBeingRead;
 
     /// <summary>Memory of the bodies that have not arrived completely.</summary>
@@ -199,18 +204,18 @@ internal sealed class BodyReader(Limits limits)
         public void Dispose()
         {
             Interlocked.Add(ref reader._bytesBeingRead, -_buffer.Length);
-            if (_buffer.Length > 0) ArrayPool<byte>.Shared.Return(_buffer);
+            if (_buffer.Length > 0) reader._buffers.Return(_buffer);
             _buffer = [];
         }
 
         private void Grow(int least)
         {
-            byte[] grown = ArrayPool<byte>.Shared.Rent(least);
+            byte[] grown = reader._buffers.Rent(least);
             long all = Interlocked.Add(ref reader._bytesBeingRead, grown.Length) - _buffer.Length;
             if (all > reader._maxBytesBeingRead)
             {
                 Interlocked.Add(ref reader._bytesBeingRead, -grown.Length);
-                ArrayPool<byte>.Shared.Return(grown);
+                reader._buffers.Return(grown);
                 throw new ApiException(ErrorCode.Overloaded, $"bodies of {all} bytes are being received, the limit is {reader._maxBytesBeingRead}", reader._maxBytesBeingRead, all);
             }
 

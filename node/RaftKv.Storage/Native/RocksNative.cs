@@ -79,6 +79,8 @@ internal static unsafe partial class RocksNative
     [LibraryImport(Library)] internal static partial void rocksdb_block_based_options_set_index_type(TableOptions* table, int type);
     [LibraryImport(Library)] internal static partial void rocksdb_block_based_options_set_partition_filters(TableOptions* table, byte value);
     [LibraryImport(Library)] internal static partial void rocksdb_block_based_options_set_format_version(TableOptions* table, int version);
+    [LibraryImport(Library)] internal static partial void rocksdb_block_based_options_set_index_block_restart_interval(TableOptions* table, int keys);
+    [LibraryImport(Library)] internal static partial void rocksdb_block_based_options_set_metadata_block_size(TableOptions* table, ulong bytes);
     [LibraryImport(Library)] internal static partial void rocksdb_block_based_options_set_checksum(TableOptions* table, byte type);
     /// <summary>Takes ownership of <paramref name="policy"/>.</summary>
     [LibraryImport(Library)] internal static partial void rocksdb_block_based_options_set_filter_policy(TableOptions* table, FilterPolicy* policy);

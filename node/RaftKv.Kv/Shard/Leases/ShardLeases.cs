@@ -176,6 +176,9 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
         return KeysOf(id);
     }
 
+    /// <summary>What the end of the lease reads and writes at most, as far as its row has counted that.</summary>
+    public long EndBytesOf(long id) => _table.Find(id)?.EndBytes ?? 0;
+
     /// <summary>Voids the tickets that were given for the lease before this revision.</summary>
     public void OnEnded(long id, ulong revision)
     {

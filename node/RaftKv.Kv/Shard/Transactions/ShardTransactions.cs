@@ -61,6 +61,7 @@ internal sealed class ShardTransactions(
     /// <summary>The third stage. The versions carry the revision that they were planned for; the caller takes it.</summary>
     public void Write(TxnWrites writes)
     {
+        shard.Rows.Reserve(writes.Bytes);
         int count = writes.Count;
 #if MUTANTS
         if (Mutants.On(Mutant.HalfATransaction)) count = Math.Min(1, count);

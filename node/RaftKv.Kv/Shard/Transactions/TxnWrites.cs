@@ -10,8 +10,9 @@ internal sealed record TxnWrite(ReadOnlyMemory<byte> Key, KeyVersion Replaced, K
 internal sealed class TxnWrites
 {
     private readonly List<TxnWrite> _inOrder = [];
-    private readonly Dictionary<byte[], int>.AlternateLookup<ReadOnlySpan<byte>> _positions =
-        new Dictionary<byte[], int>(ByteArrayComparer.Instance).GetAlternateLookup<ReadOnlySpan<byte>>();
+
+    /// <summary>It shares its keys with the writes, because those of one transaction may take 85 MiB.</summary>
+    private readonly Dictionary<ReadOnlyMemory<byte>, int> _positions = new(KeyComparer.Instance);
 
     public int Count => _inOrder.Count;
 
@@ -23,21 +24,22 @@ internal sealed class TxnWrites
     /// <summary>Of two writes of one key the later one counts. It replaces what stood there before both.</summary>
     public void Add(TxnWrite write)
     {
-        if (_positions.TryGetValue(write.Key.Span, out int position))
+        if (_positions.TryGetValue(write.Key, out int position))
         {
             Bytes -= _inOrder[position].Bytes;
             _inOrder[position] = write = write with { Replaced = _inOrder[position].Replaced };
         }
         else
         {
-            _positions[write.Key.Span] = _inOrder.Count;
+            _positions[write.Key] = _inOrder.Count;
             _inOrder.Add(write);
         }
 
         Bytes += write.Bytes;
     }
 
-    public TxnWrite? Find(ReadOnlySpan<byte> key) => _positions.TryGetValue(key, out int position) ? _inOrder[position] : null;
+    public TxnWrite? Find(ReadOnlySpan<byte> key) =>
+        _positions.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(key, out int position) ? _inOrder[position] : null;
 
     /// <summary>The limit that a lease would pass with all these writes; null if none would.</summary>
     public ShardRefusal? RefusalBy(ShardLeases leases)
@@ -52,5 +54,20 @@ internal sealed class TxnWrites
         }
 
         return null;
+    }
+
+    private sealed class KeyComparer : IEqualityComparer<ReadOnlyMemory<byte>>, IAlternateEqualityComparer<ReadOnlySpan<byte>, ReadOnlyMemory<byte>>
+    {
+        public static readonly KeyComparer Instance = new();
+
+        public bool Equals(ReadOnlyMemory<byte> x, ReadOnlyMemory<byte> y) => x.Span.SequenceEqual(y.Span);
+
+        public int GetHashCode(ReadOnlyMemory<byte> obj) => GetHashCode(obj.Span);
+
+        public bool Equals(ReadOnlySpan<byte> alternate, ReadOnlyMemory<byte> other) => alternate.SequenceEqual(other.Span);
+
+        public int GetHashCode(ReadOnlySpan<byte> alternate) => ByteArrayComparer.Instance.GetHashCode(alternate);
+
+        public ReadOnlyMemory<byte> Create(ReadOnlySpan<byte> alternate) => alternate.ToArray();
     }
 }

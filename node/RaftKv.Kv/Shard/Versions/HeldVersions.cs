@@ -6,8 +6,11 @@ namespace RaftKv.Kv;
 /// <remarks>Most are never asked for, so they are indexed only when one is.</remarks>
 internal sealed class HeldVersions(WriteBatch batch)
 {
+    /// <summary>Room for more versions is given back, lest each shard keep that of its largest entry.</summary>
+    private const int MaxRetained = 16_384;
+
     private readonly List<(Range Key, KeyVersion Version, Range Value)> _all = [];
-    private readonly Dictionary<byte[], int> _newest = new(ByteArrayComparer.Instance);
+    private readonly Dictionary<Range, int> _newest = new(new KeysInBatch(batch));
     private int _indexed;
 
     /// <summary>The ranges are in the batch: of the user's key and value.</summary>
@@ -15,9 +18,8 @@ internal sealed class HeldVersions(WriteBatch batch)
 
     public bool TryGet(ReadOnlySpan<byte> key, out KeyVersion version, out ReadOnlySpan<byte> value)
     {
-        var newest = _newest.GetAlternateLookup<ReadOnlySpan<byte>>();
-        for (; _indexed < _all.Count; _indexed++) newest[batch.Bytes[_all[_indexed].Key]] = _indexed;
-        bool isHeld = newest.TryGetValue(key, out int index);
+        for (; _indexed < _all.Count; _indexed++) _newest[_all[_indexed].Key] = _indexed;
+        bool isHeld = _newest.GetAlternateLookup<ReadOnlySpan<byte>>().TryGetValue(key, out int index);
         version = isHeld ? _all[index].Version : default;
         value = isHeld ? batch.Bytes[_all[index].Value] : default;
         return isHeld;
@@ -28,5 +30,22 @@ internal sealed class HeldVersions(WriteBatch batch)
         _all.Clear();
         _newest.Clear();
         _indexed = 0;
+        if (_all.Capacity <= MaxRetained) return;
+        _all.TrimExcess();
+        _newest.TrimExcess();
+    }
+
+    /// <summary>Compares keys where they lie, so that the index copies none.</summary>
+    private sealed class KeysInBatch(WriteBatch batch) : IEqualityComparer<Range>, IAlternateEqualityComparer<ReadOnlySpan<byte>, Range>
+    {
+        public bool Equals(Range x, Range y) => Equals(batch.Bytes[x], y);
+
+        public int GetHashCode(Range obj) => GetHashCode(batch.Bytes[obj]);
+
+        public bool Equals(ReadOnlySpan<byte> alternate, Range other) => alternate.SequenceEqual(batch.Bytes[other]);
+
+        public int GetHashCode(ReadOnlySpan<byte> alternate) => ByteArrayComparer.Instance.GetHashCode(alternate);
+
+        public Range Create(ReadOnlySpan<byte> alternate) => throw new NotSupportedException("only a key in the batch has a range");
     }
 }

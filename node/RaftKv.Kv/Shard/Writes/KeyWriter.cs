@@ -74,6 +74,7 @@ internal sealed class KeyWriter(ShardBatch shard, VersionStore versions, TtlInde
     public void EndLease(long id, ulong decided = 0)
     {
         uint item = 0;
+        shard.Rows.Reserve(leases.EndBytesOf(id));
         foreach (byte[] key in leases.Remove(id))
         {
             shard.Work.OnRead(key.Length);

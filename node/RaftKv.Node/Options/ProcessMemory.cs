@@ -1,0 +1,70 @@
+using System.Globalization;
+using RaftKv.Contracts;
+using RaftKv.Node.Native;
+
+namespace RaftKv.Node.Options;
+
+/// <summary>Finds out how much memory the process may use, and holds the runtime and the C library to the <see cref="ResourcePlan"/>.</summary>
+internal static partial class ProcessMemory
+{
+    private const string HeapLimit = "GCHeapHardLimit";
+
+    /// <summary>Returns the options with their plan. Throws <see cref="OptionException"/> if the container is too small.</summary>
+    public static NodeOptions Fit(NodeOptions options)
+    {
+        ResourcePlan plan = new(options.MemoryBytes ?? ContainerBytes(), Environment.ProcessorCount);
+        if (plan.MemoryBytes is { } bytes and < ResourcePlan.StartBytes)
+            throw new OptionException(
+                $"this process may use {Mebibytes(bytes)} MiB of memory and needs {Mebibytes(ResourcePlan.StartBytes)} to start: "
+                + $"raise its limit to {Mebibytes(ResourcePlan.LargestRequestBytes)} MiB");
+        if (plan.HeapBytes is { } heap) Restrain(heap);
+        return options.With(plan);
+    }
+
+    /// <summary>Says what the node has found, and what it cannot do with so little.</summary>
+    public static void Report(NodeOptions options, ILogger logger)
+    {
+        ResourcePlan plan = options.Resources;
+        string source = options.MemoryBytes is null ? "the container's limit" : OptionTable.MemoryBytes.Flag;
+        string memory = plan.MemoryBytes is { } bytes ? $"{Mebibytes(bytes)} MiB ({source})" : "no limit";
+        string budgets = plan.IsScarce ? "reduced, see /v1/limits" : "full size";
+        Found(logger, memory, plan.Processors, budgets);
+        if (plan.MemoryBytes is not ({ } few and < ResourcePlan.LargestRequestBytes)) return;
+        string danger = few < ResourcePlan.LoadBytes ? "heavy load, or the delete of very many keys at once," : "the delete of very many keys at once";
+        TooLittle(logger, Mebibytes(few), Mebibytes(ResourcePlan.LargestRequestBytes), danger);
+    }
+
+    /// <summary>
+    /// .NET reads the limits of both versions of control groups, and limits its heap if it finds one. It tells the limit itself only as
+    /// the base of a percentage. Null: there is none.
+    /// </summary>
+    private static long? ContainerBytes()
+    {
+        IReadOnlyDictionary<string, object> settings = GC.GetConfigurationVariables();
+        if (Number(HeapLimit) == 0) return null;
+        double bytes = GC.GetGCMemoryInfo().HighMemoryLoadThresholdBytes * 100.0 / Number("GCHighMemPercent");
+        return (long)Math.Round(bytes / Limits.Mebi) * Limits.Mebi;
+
+        long Number(string name) => Convert.ToInt64(settings[name], CultureInfo.InvariantCulture);
+    }
+
+    private static void Restrain(long heapBytes)
+    {
+        AppContext.SetData(HeapLimit, (ulong)Math.Min(heapBytes, GC.GetGCMemoryInfo().TotalAvailableMemoryBytes));
+        GC.RefreshMemoryLimit();
+
+        // glibc makes up to eight arenas for each core of the host, and keeps freed blocks of up to 32 MiB in each.
+        _ = Libc.SetAllocatorOption(Libc.MaxArenas, 2);
+        _ = Libc.SetAllocatorOption(Libc.MapFromBytes, 256 * Limits.Kibi);
+    }
+
+    private static long Mebibytes(long bytes) => bytes / Limits.Mebi;
+
+    [LoggerMessage(7, LogLevel.Information, "Memory: {Memory}; processors: {Processors}; caches and budgets: {Budgets}")]
+    private static partial void Found(ILogger logger, string memory, int processors, string budgets);
+
+    [LoggerMessage(
+        8, LogLevel.Warning,
+        "This node has {Mebibytes} MiB of memory, and the largest legal request needs {Needed} MiB: {Danger} may end it, also at each restart, until it has more")]
+    private static partial void TooLittle(ILogger logger, long mebibytes, long needed, string danger);
+}

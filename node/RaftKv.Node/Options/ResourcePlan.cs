@@ -1,0 +1,81 @@
+using RaftKv.Contracts;
+
+namespace RaftKv.Node.Options;
+
+/// <summary>
+/// How a node sizes its caches, budgets and threads by its memory and processors. From <see cref="PlentyBytes"/> on, everything has its
+/// full size. Below that, each size shrinks in proportion, down to a floor at which the largest request still passes an idle node. Pure.
+/// </summary>
+/// <remarks>
+/// Nothing here decides what an entry does: nodes of one cluster may have different plans. The figures are measured by the tests that
+/// docs/operating/memory.md names.
+/// </remarks>
+/// <param name="MemoryBytes">What the whole process may use, at least <see cref="StartBytes"/>. Null: there is no limit.</param>
+/// <param name="Processors">At least 1.</param>
+internal sealed record ResourcePlan(long? MemoryBytes, int Processors)
+{
+    /// <summary>The runtime, the code and the floors take so much. A node with less does not start.</summary>
+    public const long StartBytes = 256 * Mebi;
+
+    /// <summary>The least memory in which a node is tested under load.</summary>
+    public const long LoadBytes = 512 * Mebi;
+
+    /// <summary>The least memory in which an entry of <see cref="Limits.MaxEntryBytes"/> applies beside full caches.</summary>
+    public const long LargestRequestBytes = 1024 * Mebi;
+
+    public const long PlentyBytes = 4 * Limits.Gibi;
+
+    private const long Mebi = Limits.Mebi;
+
+    public static ResourcePlan Unlimited { get; } = new(null, Environment.ProcessorCount);
+
+    public bool IsScarce => MemoryBytes < PlentyBytes;
+
+    /// <summary>
+    /// The limit of the managed heap; null leaves it to .NET. That would take three quarters of a container, and fill them with garbage.
+    /// Memtables, RocksDB and the runtime itself lie outside the heap, and need the rest.
+    /// </summary>
+    public long? HeapBytes => MemoryBytes switch
+    {
+        null or >= PlentyBytes => null,
+        < LargestRequestBytes and long few => Math.Min(few / 8 * 5, LargestRequestBytes / 2),
+        long more => Math.Max(more / 2, more - Limits.Gibi), // The rows of the largest request lie both in the heap and in a memtable.
+    };
+
+    public long BlockCacheBytes => Scaled(64 * Mebi, floor: 8 * Mebi);
+
+    /// <summary>A smaller budget would flush files so small that compactions do not keep up.</summary>
+    public long MemtableBytes => Scaled(64 * Mebi, floor: 16 * Mebi);
+
+    /// <summary>For all shards together, in equal shares. The full size holds a million short keys.</summary>
+    public long VersionCacheBytes => Scaled(64 * Mebi, floor: 4 * Mebi);
+
+    /// <summary>The other half of the cores is for the pumps and the stores.</summary>
+    public int SocketLoops => Math.Clamp(Processors / 2, 1, 8);
+
+    /// <summary>For the client port. The peer port has one.</summary>
+    public int HandshakeThreads => Math.Clamp(Processors / 4, 1, 4);
+
+    /// <summary>A size for this node: <paramref name="full"/> at most, and otherwise <paramref name="floor"/> at least.</summary>
+    public long Scaled(long full, long floor) =>
+        IsScarce ? Math.Min(full, Math.Max(floor, full * (MemoryBytes!.Value - StartBytes) / (PlentyBytes - StartBytes))) : full;
+
+    /// <summary>Shrinks the budgets that all clients of the node share. The limits of one request, and those of a shard, stay.</summary>
+    public Limits Fit(Limits full)
+    {
+        long request = Math.Max(full.MaxBatchBytes, full.MaxValueBytes);
+        return full with
+        {
+            // A call over shards counts twice, and a list makes a call for each shard.
+            MaxCallBytes = Scaled(full.MaxCallBytes, floor: 3 * request),
+            MaxCallsAtOnce = (int)Scaled(full.MaxCallsAtOnce, floor: 8_192),
+            // The buffer of a body is a power of two, and a step of a recovery is a little larger than the largest value.
+            MaxArrivingBodyBytes = Scaled(full.MaxArrivingBodyBytes, floor: 2L * Limits.MaxValueBytesCeiling),
+            // A read needs twice its size free, and slow clients may keep half of the budget.
+            MaxUntakenAnswerBytes = Scaled(full.MaxUntakenAnswerBytes, floor: 4 * request),
+            MaxListsAtOnce = (int)Scaled(full.MaxListsAtOnce, floor: 4),
+            MaxWatchers = (int)Scaled(full.MaxWatchers, floor: 4_096),
+            MaxConnections = (int)Scaled(full.MaxConnections, floor: 512),
+        };
+    }
+}

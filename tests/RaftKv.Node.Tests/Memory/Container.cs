@@ -1,0 +1,78 @@
+using System.Globalization;
+using RaftKv.CommandLine;
+using RaftKv.Contracts;
+using RaftKv.Node.Tests.Support;
+
+namespace RaftKv.Node.Tests.Memory;
+
+/// <summary>A control group without swap around one node, and the most memory that was seen in it.</summary>
+internal sealed class Container : IAsyncDisposable
+{
+    private readonly ControlGroup _group;
+    private readonly bool _isUnified;
+    private readonly Timer _sampler;
+    private long _anonymous;
+    private long _total;
+
+    private Container(NodeUnderTest node, ControlGroup group, bool isUnified)
+    {
+        (Node, _group, _isUnified) = (node, group, isUnified);
+        _sampler = new Timer(_ => Sample(), null, 0, 50);
+    }
+
+    public NodeUnderTest Node { get; }
+
+    /// <summary>Skips the test where no group can be made.</summary>
+    public static Container Around(NodeUnderTest node, long bytes)
+    {
+        Prerequisites.Root();
+        GroupTree? tree = GroupTree.Of(GroupController.Memory);
+        Assert.SkipWhen(tree is null, "this machine has no control groups for memory");
+
+        // In version 2 a group with processes can have no limited children.
+        string parent = tree.IsUnified ? tree.Root : tree.PathOf(File.ReadLines("/proc/self/cgroup"));
+        ControlGroup? group = null;
+        try
+        {
+            group = ControlGroup.Create(tree, Path.Combine(parent, $"raftkv-test-{Environment.ProcessId}-{node.Name}"));
+        }
+        catch (Exception refusal) when (refusal is IOException or UnauthorizedAccessException)
+        {
+            Assert.Skip($"no control group can be made here: {refusal.Message}");
+        }
+
+        Assert.True(group.TryLimitMemory(bytes));
+        string swap = Path.Combine(group.Path, tree.IsUnified ? "memory.swap.max" : "memory.swappiness");
+        if (File.Exists(swap)) File.WriteAllText(swap, "0");
+        return new Container(node, group, tree.IsUnified);
+    }
+
+    /// <summary>The process enters the group before it becomes the node, which looks for its limit only once.</summary>
+    public void Start() => Node.Start(before: ["/bin/sh", "-c", "echo $$ > \"$0/cgroup.procs\" && exec \"$@\"", _group.Path]);
+
+    /// <summary>The peaks since the last call. The total includes the page cache, which the kernel takes back when it must.</summary>
+    public string TakePeaks() =>
+        $"{Node.Name} {Interlocked.Exchange(ref _anonymous, 0) / Limits.Mebi} anonymous, {Interlocked.Exchange(ref _total, 0) / Limits.Mebi} total";
+
+    public void AssertUnharmed()
+    {
+        Assert.True(_group.OutOfMemoryKills == 0, $"the kernel has killed {Node.Name}");
+        string output = Node.Output;
+        Assert.False(output.Contains("OutOfMemory", StringComparison.Ordinal) || Node is { IsRunning: true, HasEnded: true }, output);
+    }
+
+    public async ValueTask DisposeAsync()
+    {
+        await _sampler.DisposeAsync();
+        await Node.DisposeAsync();
+        await _group.DeleteAsync();
+    }
+
+    private void Sample()
+    {
+        string name = _isUnified ? "anon " : "rss ";
+        string line = File.ReadLines(Path.Combine(_group.Path, "memory.stat")).First(line => line.StartsWith(name, StringComparison.Ordinal));
+        _anonymous = Math.Max(_anonymous, long.Parse(line[name.Length..], CultureInfo.InvariantCulture));
+        _total = Math.Max(_total, _group.MemoryBytes);
+    }
+}

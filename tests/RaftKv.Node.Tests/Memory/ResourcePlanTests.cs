@@ -1,0 +1,106 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.Node.Host;
+using RaftKv.Node.Options;
+using RaftKv.Node.Sockets;
+using RaftKv.Raft;
+
+namespace RaftKv.Node.Tests.Memory;
+
+public sealed class ResourcePlanTests
+{
+    private const long Mebi = Limits.Mebi;
+
+    [Theory]
+    [InlineData(null)]
+    [InlineData(ResourcePlan.PlentyBytes)]
+    [InlineData(long.MaxValue)]
+    public void Without_a_limit_or_with_plenty_everything_has_its_full_size(long? bytes)
+    {
+        ResourcePlan plan = new(bytes, 2);
+        Assert.Equal(Limits.Default, plan.Fit(Limits.Default));
+        Assert.Equal((64 * Mebi, 64 * Mebi, 64 * Mebi, null), (plan.BlockCacheBytes, plan.MemtableBytes, plan.VersionCacheBytes, plan.HeapBytes));
+        Assert.Equal(ClientBudgets.MaxStreams, new ClientBudgets(Limits.Default, plan).Streams.Limit);
+        HostOptions host = HostOf(plan);
+        Assert.Equal(new HostOptions { Node = host.Node, BootId = host.BootId, Seed = host.Seed, Clock = host.Clock }, host);
+    }
+
+    [Fact]
+    public void More_memory_never_makes_anything_smaller()
+    {
+        long[] before = new long[8];
+        for (long bytes = ResourcePlan.StartBytes; bytes < ResourcePlan.PlentyBytes; bytes += 64 * Mebi)
+        {
+            ResourcePlan plan = new(bytes, 2);
+            Limits limits = plan.Fit(Limits.Default);
+            long[] sizes =
+            [
+                plan.HeapBytes!.Value, bytes - plan.HeapBytes.Value, plan.BlockCacheBytes, plan.MemtableBytes, plan.VersionCacheBytes,
+                limits.MaxCallBytes, limits.MaxUntakenAnswerBytes, limits.MaxConnections,
+            ];
+            Assert.All(sizes.Zip(before), pair => Assert.InRange(pair.First, Math.Max(1, pair.Second), long.MaxValue));
+            before = sizes;
+        }
+    }
+
+    [Fact]
+    public void Only_budgets_that_clients_share_depend_on_the_memory()
+    {
+        Limits small = new ResourcePlan(ResourcePlan.StartBytes, 1).Fit(Limits.Default);
+        Assert.Equal(
+            ["MaxArrivingBodyBytes", "MaxCallBytes", "MaxCallsAtOnce", "MaxConnections", "MaxListsAtOnce", "MaxUntakenAnswerBytes", "MaxWatchers"],
+            typeof(Limits).GetProperties().Where(limit => !Equals(limit.GetValue(small), limit.GetValue(Limits.Default)))
+                .Select(limit => limit.Name).Order(StringComparer.Ordinal));
+    }
+
+    [Theory]
+    [InlineData(Limits.Mebi)]
+    [InlineData(Limits.MaxValueBytesCeiling)]
+    public void The_largest_request_and_answer_fit_the_smallest_budgets(int valueBytes)
+    {
+        Limits limits = new ResourcePlan(ResourcePlan.StartBytes, 1).Fit(Limits.Default with { MaxValueBytes = valueBytes });
+        long request = Math.Max(valueBytes, limits.MaxBatchBytes);
+        Assert.True(limits.MaxCallBytes > 2 * (request + Mebi));
+        Assert.True(limits.MaxArrivingBodyBytes >= Math.Max(valueBytes, limits.MaxBatchBodyBytes));
+
+        ClientBudgets budgets = new(limits);
+        budgets.NewShares().Answers.Take(limits.MaxUntakenAnswerBytes / 2);
+        Assert.True(budgets.NewShares().Answers.TryTake(request));
+    }
+
+    [Fact]
+    public void A_small_follower_holds_all_that_a_large_leader_may_leave_uncommitted() => Assert.True(
+        HostOf(new(ResourcePlan.StartBytes, 1)).MaxUnappliedBytes >= HostOf(ResourcePlan.Unlimited, "--max-value-bytes", "16MiB").MaxUncommittedBytes);
+
+    [Theory]
+    [InlineData(1, 1, 1)]
+    [InlineData(8, 4, 2)]
+    [InlineData(128, 8, 4)]
+    public void Threads_follow_the_processors(int processors, int loops, int handshakes)
+    {
+        ResourcePlan plan = new(null, processors);
+        Assert.Equal((loops, handshakes), (plan.SocketLoops, plan.HandshakeThreads));
+    }
+
+    [Fact]
+    public void Connections_that_were_asked_for_stay()
+    {
+        ResourcePlan plan = new(512 * Mebi, 1);
+        Assert.Equal(666, Parse().With(plan).Limits.MaxConnections);
+        Assert.Equal(10_000, Parse("--max-connections", "10000").With(plan).Limits.MaxConnections);
+    }
+
+    [Fact]
+    public void The_option_takes_a_size_in_which_a_node_can_start()
+    {
+        Assert.Equal((null, 768 * Mebi), (Parse().MemoryBytes, Parse("--memory-bytes", "768MiB").MemoryBytes));
+        Assert.Contains("--memory-bytes", Assert.Throws<OptionException>(() => Parse("--memory-bytes", "512")).Message, StringComparison.Ordinal);
+    }
+
+    private static NodeOptions Parse(params string[] more) =>
+        OptionParser.Parse(["--name", "n1", "--data-dir", "d", "--initial-cluster", "n1=127.0.0.1:2380", .. more], static _ => null)!;
+
+    private static HostOptions HostOf(ResourcePlan plan, params string[] more) =>
+        NodeProcess.HostOptionsOf(Parse(more).With(plan), new DiskIdentity(1, new NodeId(2), 3, "n1", default), 4);
+}

@@ -1,0 +1,54 @@
+using RaftKv.Contracts;
+using RaftKv.Node.Options;
+using RaftKv.Node.Tests.Support;
+
+namespace RaftKv.Node.Tests.Memory;
+
+/// <summary>Nodes in small control groups refuse what is too much for them, and never run out of memory.</summary>
+public sealed class SmallContainerTests
+{
+    [Fact, Trait("Stage", "long")]
+    public async Task Three_nodes_run_under_load_in_512_MiB_each()
+    {
+        await using ContainedCluster cluster = await ContainedCluster.StartAsync(ResourcePlan.LoadBytes, "--snapshot-bytes", "16MiB");
+        Container away = cluster.Containers[2];
+        await away.Node.SaysAsync($"the largest legal request needs {ResourcePlan.LargestRequestBytes / Limits.Mebi} MiB");
+        Assert.Equal(32 * Limits.Mebi, (await Client.GetJsonAsync(away.Node.Url, "/v1/limits")).GetProperty("maxUntakenAnswerBytes").GetInt64());
+
+        using HeavyLoad all = new(cluster.Nodes), two = new(cluster.Nodes[..2]);
+        await cluster.StepAsync("small keys", all.FillCachesAsync);
+        await cluster.StepAsync("values of 1 MiB from 384 clients", cancel => all.LargePutsAsync(384, 384, cancel));
+        await away.Node.KillAsync();
+        await cluster.StepAsync("one node is away", cancel => two.LargePutsAsync(64, 384, cancel));
+        away.Start();
+        await cluster.StepAsync("it catches up by snapshots", async cancel =>
+        {
+            await Task.WhenAll(two.LargePutsAsync(16, 128, cancel), two.SmallAsync(2_000, cancel));
+            await cluster.WaitLevelAsync();
+        });
+        Assert.NotEqual(0, (await MetricsText.OfAsync(away.Node))["raftkv_snapshots_installed_total"]);
+
+        await cluster.StepAsync("everything at once", async cancel =>
+        {
+            for (int i = 0; i < 96; i++) _ = await all.WatchAsync(i, i < 3 ? "large/" : "small/", cancel);
+            all.Stall(each: 24);
+            await Task.WhenAll(
+                all.LargePutsAsync(192, 256, cancel), all.EtcdPutsAsync(96, 128, cancel), all.LargeGetsAsync(192, 768, cancel),
+                all.ListsAsync(48, 96, cancel), all.SmallAsync(2_000, cancel));
+            await cluster.WaitLevelAsync();
+        });
+        TestContext.Current.TestOutputHelper!.WriteLine($"repeated: {string.Join(", ", all.Refusals)}");
+        Assert.Contains("overloaded", all.Refusals.Keys);
+    }
+
+    [Fact, Trait("Stage", "long")]
+    public async Task A_node_in_too_small_a_container_says_so_and_creates_nothing()
+    {
+        await using TestCluster cluster = TestCluster.Make(1);
+        await using Container container = Container.Around(cluster.Nodes[0], 200 * Limits.Mebi);
+        container.Start();
+        Assert.Equal(2, await container.Node.WaitForExitAsync());
+        Assert.StartsWith("raftkv-node: this process may use 200 MiB of memory and needs 256 to start", container.Node.Output, StringComparison.Ordinal);
+        Assert.False(Directory.Exists(container.Node.Directory));
+    }
+}
