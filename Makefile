@@ -11,7 +11,7 @@ export DOTNET_NOLOGO = 1
 export DOTNET_CLI_TELEMETRY_OPTOUT = 1
 
 .DEFAULT_GOAL := help
-.PHONY: help build up test test-long faults upgrade-test real-programs sim sim-scheduler etcd-diff golden mutants bench profile jepsen jepsen-all soak failover changes kill-table microbench dist dist-test image deploy-test fmt clean
+.PHONY: help build up test test-long faults upgrade-test real-programs sim sim-scheduler etcd-diff golden mutants bench profile jepsen jepsen-all soak failover changes kill-table microbench console console-test dist dist-test image deploy-test fmt clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z][a-z-]*:.*## / { printf "%-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -107,6 +107,14 @@ kill-table: ## Nodes with deliberate faults must be convicted by jepsen-style: M
 microbench: ## Measure the stages of the write path, each alone; FILTER=*Persist* for one of them
 	@dotnet build tests/RaftKv.Benchmarks --configuration Release --verbosity quiet
 	@artifacts/bin/RaftKv.Benchmarks/release/RaftKv.Benchmarks --filter '$(or $(FILTER),*)'
+
+console: ## Format the console's TypeScript and rebuild its committed bundle, node/console/dist; needs npm
+	@node/console/build.sh
+
+console-test: ## Drive the console in Chromium against real nodes; screenshots go to artifacts/console/screenshots
+	@tests/deps.sh test
+	@build/build.sh programs
+	@node/console/test.sh
 
 dist: ## Make what people install, in dist/: an archive for each platform, and the NuGet packages; ONLY=packages, linux-x64 or linux-arm64
 	@build/dist.sh $(ONLY)

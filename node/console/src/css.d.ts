@@ -1,0 +1,2 @@
+// esbuild gathers imported style sheets into console.css.
+declare module "*.css";

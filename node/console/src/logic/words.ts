@@ -1,0 +1,93 @@
+// The cluster's states, in the words that the console uses for them.
+
+import type { AdminNode, Member, Operation, Overview } from "../api/types";
+import { plural } from "./format";
+
+/** Colour has only these meanings. */
+export type Tone = "good" | "warning" | "problem" | "changing" | "plain";
+
+export interface Label {
+    text: string;
+    tone: Tone;
+}
+
+export function verdictOf({ findings, omittedFindings }: Overview): Label {
+    if (omittedFindings > 0 && findings.at(-1)?.severity === "problem") return { text: "The cluster has many problems", tone: "problem" };
+    const problems = findings.filter((finding) => finding.severity === "problem").length;
+    if (problems > 0) return { text: `The cluster has ${problems === 1 ? "a problem" : plural(problems, "problem")}`, tone: "problem" };
+    if (findings.length > 0)
+        return { text: `The cluster works, with ${plural(findings.length + omittedFindings, "warning")}`, tone: "warning" };
+    return { text: "The cluster is healthy", tone: "good" };
+}
+
+/** `member` is what the asked node hears, and `node` what the controller knows. Either may be missing. */
+export function nodeStateOf(member: Member | undefined, node: AdminNode | undefined): Label {
+    if (node?.health === "down") return { text: "Down", tone: "problem" };
+    if (node?.health === "suspect" || member?.answers === false) return { text: "Does not answer", tone: "problem" };
+    if (node?.state === "removing") return { text: "Being removed", tone: "changing" };
+    if (node?.state !== "draining") return { text: "Up", tone: "good" };
+    return node.replicas === 0 && !node.isController ? { text: "Drained", tone: "plain" } : { text: "Draining", tone: "changing" };
+}
+
+export function titleOf({ kind, node, shard, from, to, child }: Operation): string {
+    switch (kind) {
+        case "move":
+            if (from && to) return `Move shard ${shard} from ${from} to ${to}`;
+            return to ? `Copy shard ${shard} to ${to}` : `Drop shard ${shard} from ${from}`;
+        case "split":
+            return child === null ? `Split shard ${shard}` : `Split shard ${shard} into ${shard} and ${child}`;
+        case "transfer":
+            return `Let ${to} lead shard ${shard}`;
+        case "drain":
+            return `Drain ${node}`;
+        case "undrain":
+            return `Let ${node} take replicas again`;
+        case "remove":
+            return `Remove ${node}`;
+        case "join":
+            return `Add ${node}`;
+        case "configure":
+            return "Change settings";
+        default:
+            return kind;
+    }
+}
+
+const reasons: Record<string, string> = {
+    operator: "An operator asked for it",
+    down: "A node is down",
+    damaged: "A replica is damaged",
+    drain: "A node is being emptied",
+    "too-few-replicas": "The shard has too few replicas",
+    "too-many-replicas": "The shard has too many replicas",
+    zone: "To spread over more zones",
+    balance: "To even out the nodes",
+    size: "The shard has grown large",
+    load: "The shard is busy",
+    "hot-key": "One key is busy",
+    "new-disk": "A node has a new disk",
+};
+
+export const reasonOf = (operation: Operation) => reasons[operation.reason] ?? operation.reason;
+
+const states: Record<Operation["state"], Label> = {
+    planned: { text: "Planned", tone: "plain" },
+    running: { text: "Running", tone: "changing" },
+    cancelling: { text: "Being cancelled", tone: "changing" },
+    done: { text: "Done", tone: "good" },
+    undone: { text: "Undone", tone: "plain" },
+};
+
+export const stateOf = (operation: Operation) => states[operation.state];
+
+export const isOpen = (operation: Operation) => operation.state === "running" || operation.state === "cancelling";
+
+export const canCancel = (operation: Operation) => operation.state === "running" && ["move", "drain", "remove"].includes(operation.kind);
+
+/** The stages of a move, in their order. */
+export const stages = [
+    { id: "add-learner", text: "Adding the new replica" },
+    { id: "catch-up", text: "Copying the data" },
+    { id: "change-voters", text: "Switching over" },
+    { id: "finish", text: "Cleaning up" },
+];

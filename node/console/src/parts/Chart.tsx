@@ -1,0 +1,117 @@
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import uPlot from "uplot";
+import type { Points } from "../api/types";
+import { clock } from "../logic/format";
+import { theme } from "../state/page";
+import { useStore } from "../state/store";
+
+export interface Line {
+    name: string;
+    /** A custom property of the style sheet. */
+    colour: string;
+    points: Points;
+}
+
+interface Props {
+    title: string;
+    /** In seconds since 1970, one for each point. */
+    times: number[];
+    lines: Line[];
+    format: (value?: number | null) => string;
+    isBytes?: boolean;
+}
+
+const powersOfTwo = Array.from({ length: 60 }, (_, power) => 2 ** power);
+
+/** The figures above the lines are the newest ones, or those under the pointer. They are also what a screen reader gets. */
+export function Chart(props: Props) {
+    const box = useRef<HTMLDivElement>(null);
+    const plot = useRef<uPlot>(null);
+    const [pointed, setPointed] = useState<number | null>(null);
+    const colours = useStore(theme);
+
+    useLayoutEffect(() => {
+        const element = box.current;
+        if (!element) return;
+        const created = new uPlot(optionsOf(props, element, setPointed), [], element);
+        const observer = new ResizeObserver(() => created.setSize({ width: element.clientWidth, height: element.clientHeight }));
+        observer.observe(element);
+        plot.current = created;
+        return () => {
+            observer.disconnect();
+            created.destroy();
+        };
+    }, [colours]);
+    useLayoutEffect(() => plot.current?.setData([props.times, ...props.lines.map((line) => line.points)]), [props.times, colours]);
+
+    const pointedTime = pointed === null ? undefined : props.times[pointed];
+    return (
+        <section class="card chart" aria-label={props.title}>
+            <header>
+                <h2>{props.title}</h2>
+                {pointedTime !== undefined && <span class="faint">at {clock(1000 * pointedTime)}</span>}
+            </header>
+            <dl>
+                {props.lines.map((line) => (
+                    <div key={line.name} style={{ "--line": `var(${line.colour})` }}>
+                        <dt>{line.name}</dt>
+                        <dd>{props.format(line.points.at(pointed ?? -1))}</dd>
+                    </div>
+                ))}
+            </dl>
+            <div class="plot" ref={box} aria-hidden="true" />
+        </section>
+    );
+}
+
+/** A canvas knows no custom properties, so the element resolves them. */
+function resolved(element: HTMLElement, property: string): string {
+    element.style.color = `var(${property})`;
+    return getComputedStyle(element).color;
+}
+
+function optionsOf({ lines, format, isBytes }: Props, element: HTMLElement, onPoint: (index: number | null) => void): uPlot.Options {
+    const axis = { stroke: resolved(element, "--faint"), font: `11px ${getComputedStyle(element).fontFamily}`, ticks: { show: false } };
+    const timeOf = (seconds: number, step: number) => clock(1000 * seconds).slice(0, step < 60 ? 8 : 5);
+    return {
+        width: element.clientWidth,
+        height: element.clientHeight,
+        padding: [8, 4, 0, 0],
+        legend: { show: false },
+        cursor: { y: false, drag: { x: false, y: false }, points: { show: false } },
+        hooks: { setCursor: [(plot) => onPoint(plot.cursor.idx ?? null)] },
+        scales: {
+            x: { range: (_, min, max) => [Math.min(min, max - 60), max] },
+            y: { range: (_, _min, max) => [0, max > 0 ? 1.15 * max : 1] },
+        },
+        axes: [
+            {
+                ...axis,
+                grid: { show: false },
+                size: 24,
+                space: 90,
+                values: (_, ticks, _i, _space, step) => ticks.map((tick) => timeOf(tick, step)),
+            },
+            {
+                ...axis,
+                grid: { stroke: resolved(element, "--rule"), width: 1 },
+                size: 58,
+                space: 32,
+                incrs: isBytes ? powersOfTwo : undefined,
+                values: (_, ticks) => ticks.map(format),
+            },
+        ],
+        series: [
+            {},
+            ...lines.map((line, i) => {
+                const stroke = resolved(element, line.colour);
+                return {
+                    stroke,
+                    width: 1.5,
+                    points: { show: false },
+                    fill: i === 0 ? `color-mix(in srgb, ${stroke} 8%, transparent)` : undefined,
+                };
+            }),
+        ],
+    };
+}

@@ -1,0 +1,114 @@
+import { useState } from "preact/hooks";
+import { listFolder } from "../../api/keys";
+import type { Right } from "../../api/types";
+import { readableKeys } from "../../api/users";
+import { type Bytes, fromMembers, fromNotation, keyOf, toNotation } from "../../logic/bytes";
+import { type Position, parents, type Row, rowsPerPage } from "../../logic/folders";
+import { count, duration } from "../../logic/format";
+import { to } from "../../logic/links";
+import { ByteText } from "../../parts/ByteText";
+import { Lookup } from "../../parts/Controls";
+import { Loaded } from "../../parts/Loaded";
+import { Card, Empty } from "../../parts/Page";
+import { Pager, Table } from "../../parts/Table";
+import { go } from "../../state/page";
+import { session } from "../../state/session";
+import { useLoad } from "../../state/useLoad";
+import { Crumbs } from "./Links";
+
+export const Browse = ({ prefix }: { prefix: Bytes }) => (
+    <>
+        <Lookup
+            label="Prefix"
+            hint="Keys that begin with…"
+            value={toNotation(prefix)}
+            verb="List"
+            onSubmit={(text) => go(to.keys(fromNotation(text)))}
+        >
+            <a class="button" href={to.newKey(prefix)}>
+                New key
+            </a>
+        </Lookup>
+        <Folder key={toNotation(prefix)} prefix={prefix} />
+    </>
+);
+
+function Folder({ prefix }: { prefix: Bytes }) {
+    const [pages, setPages] = useState<Position[]>([]);
+    const load = useLoad(`page ${pages.length}`, (signal) => listFolder(prefix, pages.at(-1) ?? {}, signal), 5000);
+    const next = load.data?.next;
+    const folderBytes = parents(prefix).at(-1)?.length ?? 0;
+    const nameOf = ({ path }: Row) => (path.length > folderBytes ? path.slice(folderBytes) : path);
+    return (
+        <Card>
+            {prefix.length > 0 && <Crumbs path={prefix} />}
+            <Loaded of={load} withRefusal={<Readable />}>
+                {({ rows }) =>
+                    rows.length > 0 ? (
+                        <Table
+                            label="Keys"
+                            rows={rows}
+                            rowsPerPage={rowsPerPage}
+                            id={(row) => row.path.join()}
+                            columns={[
+                                {
+                                    name: "Key",
+                                    class: "wide",
+                                    cell: (row) => (
+                                        <a
+                                            class={row.item ? "entry" : "entry folder"}
+                                            href={row.item ? to.key(row.path) : to.keys(row.path)}
+                                        >
+                                            <ByteText bytes={nameOf(row)} />
+                                        </a>
+                                    ),
+                                },
+                                { name: "Expires in", class: "number extra", cell: ({ item }) => item?.ttl && duration(1000 * item.ttl) },
+                                { name: "Writes", class: "number extra", cell: ({ item }) => item && count(item.version) },
+                                { name: "Revision", class: "number", cell: ({ item }) => item?.revision },
+                            ]}
+                        />
+                    ) : next || pages.length > 0 ? (
+                        <Empty title="This page has no keys." />
+                    ) : (
+                        <Empty title={prefix.length > 0 ? "No key begins with this." : "There are no keys yet."}>
+                            <a href={to.newKey(prefix)}>Write the first one</a>
+                        </Empty>
+                    )
+                }
+            </Loaded>
+            <Pager
+                text={`Page ${pages.length + 1}`}
+                onPrevious={pages.length > 0 ? () => setPages(pages.slice(0, -1)) : null}
+                onNext={next ? () => setPages([...pages, next]) : null}
+            />
+        </Card>
+    );
+}
+
+/** A range is allowed as a whole or refused, so a viewer with few rights needs to be told where to begin. */
+function Readable() {
+    const { viewer } = session.value;
+    const { data: rights } = useLoad("rights", async (signal) => (viewer ? readableKeys(viewer, signal) : []));
+    if (!rights?.length) return null;
+    return (
+        <div class="readable">
+            You may read
+            {rights.slice(0, 50).map((right) => (
+                <RightLink key={JSON.stringify(right)} right={right} />
+            ))}
+        </div>
+    );
+}
+
+function RightLink({ right }: { right: Right }) {
+    const isPrefix = (right.prefix ?? right.prefixBase64) !== undefined;
+    const path = isPrefix ? fromMembers(right.prefix, right.prefixBase64) : keyOf(right);
+    const end = fromMembers(right.end, right.endBase64);
+    return (
+        <a class="button" href={isPrefix ? to.keys(path) : to.key(path)}>
+            <ByteText bytes={path} />
+            {(right.end ?? right.endBase64) !== undefined && <> up to {end.length > 0 ? <ByteText bytes={end} /> : "the last key"}</>}
+        </a>
+    );
+}

@@ -1,0 +1,85 @@
+import { useState } from "preact/hooks";
+import { changeNode, readNode } from "../../api/cluster";
+import type { Overview } from "../../api/types";
+import { count, day, duration, rate, size } from "../../logic/format";
+import { to } from "../../logic/links";
+import { nodeStateOf } from "../../logic/words";
+import { Loaded } from "../../parts/Loaded";
+import { Card, Fact, Facts, Heading, Status, Why } from "../../parts/Page";
+import { useLoad } from "../../state/useLoad";
+import { DryRun } from "../operations/DryRun";
+import { Disk } from "./Nodes";
+
+const verbs = {
+    drain: {
+        word: "Drain",
+        effect: "Its replicas move to other nodes, and it gets no new ones. It stays a member, and you can undrain it.",
+    },
+    undrain: { word: "Undrain", effect: "It takes replicas again." },
+    remove: {
+        word: "Remove",
+        effect: "Its replicas move to other nodes. Then its process ends, and the cluster refuses its disk for ever.",
+    },
+};
+
+export function NodePage({ name, overview }: { name: string; overview: Overview | undefined }) {
+    const load = useLoad(name, (signal) => readNode(name, signal), 2000);
+    const [verb, setVerb] = useState<keyof typeof verbs | null>(null);
+    const member = overview?.nodes.find((node) => node.name === name);
+    const state = load.data?.state;
+    const offered = state === "active" ? (["drain", "remove"] as const) : state === "draining" ? (["undrain", "remove"] as const) : [];
+    return (
+        <>
+            <Heading title={name} above={<a href={to.nodes}>Nodes</a>}>
+                {offered.map((verb) => (
+                    <button key={verb} type="button" onClick={() => setVerb(verb)}>
+                        {verbs[verb].word}…
+                    </button>
+                ))}
+            </Heading>
+            <Loaded of={load}>
+                {(node) => (
+                    <>
+                        <Card>
+                            <Facts>
+                                <Fact name="State">
+                                    <Status {...nodeStateOf(member, node)} />
+                                </Fact>
+                                <Fact name="Zone">{node.zone ?? "None"}</Fact>
+                                <Fact name="Release">{member?.release ?? "–"}</Fact>
+                                <Fact name="Running for">{duration(member?.uptimeMillis)}</Fact>
+                                <Fact name="Memory">{size(member?.residentBytes)}</Fact>
+                                <Fact name={`Disk of ${size(node.capacityBytes)}`}>
+                                    <Disk node={node} />
+                                </Fact>
+                                <Fact name="Replicas">
+                                    {count(node.replicas)}, with {size(node.bytes)}
+                                </Fact>
+                                <Fact name="Shards it leads">{count(node.leaders)}</Fact>
+                                <Fact name="Reads a second">{rate(node.readsPerSecond)}</Fact>
+                                <Fact name="Writes a second">{rate(node.writesPerSecond)}</Fact>
+                                <Fact name="Address for clients">{node.clientUrl ?? "–"}</Fact>
+                                <Fact name="Address for peers">{node.peerAddress}</Fact>
+                                {member?.certificates?.map(({ port, expires }) => (
+                                    <Fact key={port} name={`Certificate for ${port}`}>
+                                        until {day(expires)}
+                                    </Fact>
+                                ))}
+                            </Facts>
+                        </Card>
+                        <Why sentences={node.why} />
+                    </>
+                )}
+            </Loaded>
+            {verb && (
+                <DryRun
+                    title={`${verbs[verb].word} ${name}`}
+                    effect={verbs[verb].effect}
+                    change={changeNode(name, verb)}
+                    mustType={verb === "remove" ? name : undefined}
+                    onClose={() => setVerb(null)}
+                />
+            )}
+        </>
+    );
+}

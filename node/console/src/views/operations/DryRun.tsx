@@ -1,0 +1,86 @@
+import { useState } from "preact/hooks";
+import type { ClusterChange } from "../../api/cluster";
+import type { Operation } from "../../api/types";
+import { plural, sentence } from "../../logic/format";
+import { to } from "../../logic/links";
+import { Dialog, Form, verbatim } from "../../parts/Controls";
+import { ChangeFailure, Loaded } from "../../parts/Loaded";
+import { Notice } from "../../parts/Page";
+import { go } from "../../state/page";
+import { useChange } from "../../state/useChange";
+import { useLoad } from "../../state/useLoad";
+import { Remaining } from "./Remaining";
+
+interface Props {
+    /** Also the text of the button that makes the change. */
+    title: string;
+    effect: string;
+    change: ClusterChange;
+    /** For a change that cannot be taken back. */
+    mustType?: string;
+    onClose: () => void;
+}
+
+/** Every change of the cluster goes through here. There is no button for it until its dry run has succeeded. */
+export function DryRun({ title, effect, change, mustType, onClose }: Props) {
+    const plan = useLoad(title, (signal) => change(true, signal));
+    const [typed, setTyped] = useState("");
+    const { run, isBusy, error } = useChange();
+    const isOffered = plan.data !== undefined && error?.problem.outcome !== "unknown";
+    const isReady = isOffered && (mustType ?? typed) === typed;
+
+    async function apply() {
+        const { id } = await change(false);
+        onClose();
+        go(to.operation(id));
+    }
+
+    return (
+        <Dialog title={`${title}?`} onClose={onClose}>
+            <Form class="stack" onSubmit={() => isReady && run(apply)}>
+                <p>{effect}</p>
+                {plan.error && !plan.error.mayPass ? (
+                    <ChangeFailure error={plan.error} check="" />
+                ) : (
+                    <Loaded of={plan}>{(operation) => <Plan operation={operation} isSent={isBusy || error !== undefined} />}</Loaded>
+                )}
+                {isOffered && mustType && (
+                    <label>
+                        Type {mustType} to confirm
+                        <input value={typed} onInput={(event) => setTyped(event.currentTarget.value)} {...verbatim} />
+                    </label>
+                )}
+                <ChangeFailure error={error} check="Look at the operations before you repeat it." />
+                <div class="actions end">
+                    <button type="button" onClick={onClose}>
+                        Close
+                    </button>
+                    {isOffered && (
+                        <button type="submit" class={mustType ? "danger" : "primary"} aria-disabled={!isReady || isBusy}>
+                            {title}
+                        </button>
+                    )}
+                </div>
+            </Form>
+        </Dialog>
+    );
+}
+
+function Plan({ operation: { state, remaining, warnings }, isSent }: { operation: Operation; isSent: boolean }) {
+    const leaving = state === "planned" ? remaining : null;
+    return (
+        <>
+            {!isSent && (
+                <Notice tone="plain" title="This was a dry run.">
+                    {leaving && `${plural(leaving.length, "replica")} would leave. `}Nothing has changed yet.
+                </Notice>
+            )}
+            {warnings?.map((warning) => (
+                <Notice key={warning} tone="warning" title="Warning:">
+                    {sentence(warning)}
+                </Notice>
+            ))}
+            {leaving && leaving.length > 0 && <Remaining replicas={leaving} rowsPerPage={6} />}
+        </>
+    );
+}

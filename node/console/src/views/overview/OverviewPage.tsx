@@ -1,0 +1,143 @@
+import { useMemo, useState } from "preact/hooks";
+import type { History, Overview } from "../../api/types";
+import { byName, day, duration, latency, plural, rate, size } from "../../logic/format";
+import { to } from "../../logic/links";
+import { verdictOf } from "../../logic/words";
+import { Chart } from "../../parts/Chart";
+import { Loaded } from "../../parts/Loaded";
+import { Card, Heading, Status } from "../../parts/Page";
+import { Pager } from "../../parts/Table";
+import { mayMonitor, session } from "../../state/session";
+import type { Load } from "../../state/useLoad";
+
+export const OverviewPage = ({ overview }: { overview: Load<Overview> }) => (
+    <Loaded of={overview}>
+        {(data) => (
+            <>
+                <Verdict overview={data} isOld={overview.error !== undefined} />
+                {data.findings.length > 0 && <Findings overview={data} />}
+                <Charts history={data.history} />
+                <div class="three">
+                    <Members overview={data} />
+                    <Backup overview={data} />
+                    <Certificates overview={data} />
+                </div>
+            </>
+        )}
+    </Loaded>
+);
+
+function Verdict({ overview, isOld }: { overview: Overview; isOld: boolean }) {
+    const verdict = isOld ? ({ text: "The cluster's health is not known", tone: "plain" } as const) : verdictOf(overview);
+    const limit = mayMonitor(session.value.viewer) ? "" : " Some findings are shown only to the role raftkv:monitor.";
+    return (
+        <Heading
+            title="Overview"
+            heading={<Status {...verdict} />}
+            below={`Cluster ${overview.clusterId}, as ${overview.node} sees it.${limit}`}
+        />
+    );
+}
+
+const findingsPerPage = 5;
+
+function Findings({ overview: { findings, omittedFindings } }: { overview: Overview }) {
+    const [wanted, setFirst] = useState(0);
+    const first = wanted < findings.length ? wanted : 0;
+    return (
+        <Card title="What to do">
+            <ul class="list">
+                {findings.slice(first, first + findingsPerPage).map((finding) => (
+                    <li key={finding.text} class="finding">
+                        <Status text={finding.text} tone={finding.severity} />
+                        <p>{finding.remedy}</p>
+                        {finding.page && <p class="faint">In the manual: {finding.page}</p>}
+                    </li>
+                ))}
+            </ul>
+            <Pager
+                text={plural(findings.length, "finding") + (omittedFindings > 0 ? `, and ${omittedFindings} more that are not listed` : "")}
+                onPrevious={first > 0 ? () => setFirst(first - findingsPerPage) : null}
+                onNext={first + findingsPerPage < findings.length ? () => setFirst(first + findingsPerPage) : null}
+            />
+        </Card>
+    );
+}
+
+function Charts({ history }: { history: History }) {
+    const times = useMemo(
+        () => history.reads.map((_, i, all) => (Date.parse(history.endsAt) - (all.length - 1 - i) * history.stepMillis) / 1000),
+        [history],
+    );
+    return (
+        <div class="charts">
+            <Chart
+                title="Requests a second"
+                times={times}
+                format={rate}
+                lines={[
+                    { name: "Reads", colour: "--accent", points: history.reads },
+                    { name: "Writes", colour: "--second", points: history.writes },
+                    { name: "Failed", colour: "--problem", points: history.failures },
+                ]}
+            />
+            <Chart
+                title="Latency"
+                times={times}
+                format={latency}
+                lines={[
+                    { name: "Median", colour: "--accent", points: history.p50Millis },
+                    { name: "99th percentile", colour: "--second", points: history.p99Millis },
+                ]}
+            />
+            <Chart
+                title="Size"
+                times={times}
+                format={size}
+                isBytes
+                lines={[{ name: "Stored", colour: "--accent", points: history.bytes }]}
+            />
+        </div>
+    );
+}
+
+function Members({ overview: { nodes } }: { overview: Overview }) {
+    const releases = [...new Set(nodes.flatMap((node) => node.release ?? []))].sort();
+    return (
+        <Card title="Nodes">
+            <p class="figure">
+                <a href={to.nodes}>
+                    {nodes.filter((node) => node.answers).length} of {nodes.length} answer
+                </a>
+            </p>
+            <p class="faint">
+                {releases.length > 1 ? `They run releases ${releases.join(" and ")}.` : `Release ${releases[0] ?? "unknown"}.`}
+            </p>
+        </Card>
+    );
+}
+
+const Backup = ({ overview: { backup } }: { overview: Overview }) => (
+    <Card title="Last backup">
+        <p class="figure">{backup ? `${duration(backup.ageMillis)} ago` : "None reported"}</p>
+        <p class="faint">{backup ? "As its agent has told the cluster." : "shardctl backup takes one."}</p>
+    </Card>
+);
+
+function Certificates({ overview: { nodes } }: { overview: Overview }) {
+    const all = nodes
+        .toSorted(byName)
+        .flatMap((node) => (node.certificates ?? []).map((certificate) => ({ ...certificate, node: node.name })));
+    const first = all.sort((a, b) => Date.parse(a.expires) - Date.parse(b.expires))[0];
+    const left = first ? Date.parse(first.expires) - Date.now() : 0;
+    return (
+        <Card title="Certificates">
+            <p class="figure">{!first ? "None" : left > 0 ? `${duration(left)} left` : "Expired"}</p>
+            <p class="faint">
+                {first
+                    ? `The first to end is that of ${first.node} for ${first.port}, on ${day(first.expires)}.`
+                    : "No node reports a port with TLS."}
+            </p>
+        </Card>
+    );
+}
