@@ -1,6 +1,7 @@
 using System.Collections.Immutable;
 using RaftKv.Client;
 using RaftKv.Contracts.Admin;
+using RaftKv.Contracts.Health;
 using RaftKv.Shardctl.Cluster;
 using RaftKv.Shardctl.Security;
 
@@ -75,9 +76,10 @@ internal static class ClusterReport
         // A node that holds no replica of a shard learns of its changes later than those that do.
         IEnumerable<ShardEntry> newest = answers.SelectMany(answer => answer.Shards?.Shards ?? []).GroupBy(shard => shard.Id).OrderBy(shard => shard.Key).Select(shard => shard.MaxBy(entry => (entry.Version, entry.ConfVersion))!);
         ImmutableArray<ShardOutput> shards = [.. newest.Select(shard => ShardOf(shard, statuses))];
-        Diagnosis diagnosis = new(answers, statuses, nodes, shards);
-        ImmutableArray<string> problems = diagnosis.Problems();
-        return new StatusOutput(statuses.Values.First().ClusterId, problems.IsEmpty, problems, nodes, shards, diagnosis.Warnings())
+        ILookup<bool, string> findings = new Diagnosis(Conditions.Of(answers, statuses.Values, nodes, shards)).Findings()
+            .ToLookup(finding => finding.Kind.IsProblem, finding => finding.Line);
+        ImmutableArray<string> problems = [.. findings[true]];
+        return new StatusOutput(statuses.Values.First().ClusterId, problems.IsEmpty, problems, nodes, shards, [.. findings[false]])
         {
             Sequence = SequenceOf(statuses, shards),
             AuthEnabled = statuses.Values.All(status => status.Security is { AuthEnabled: true }),

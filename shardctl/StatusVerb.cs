@@ -1,6 +1,7 @@
 using System.CommandLine;
 using System.Globalization;
 using RaftKv.Client;
+using RaftKv.Contracts.Health;
 using RaftKv.Shardctl.Cluster;
 
 namespace RaftKv.Shardctl;
@@ -127,24 +128,9 @@ internal static class StatusVerb
     private static Cell Number<T>(T? number)
         where T : struct, IFormattable => number?.ToString(null, CultureInfo.InvariantCulture) ?? "?";
 
-    /// <summary>Three digits at most, with a unit of 1024: <c>0</c>, <c>512B</c>, <c>64K</c>, <c>1.2G</c>.</summary>
-    internal static string Size(long? bytes)
-    {
-        if (bytes is null) return "?";
-        double size = bytes.Value;
-        int unit = 0;
-        for (; Math.Round(size) >= 1000; unit++) size /= 1024;
-        if (unit == 0) return size == 0 ? "0" : string.Create(CultureInfo.InvariantCulture, $"{size}B");
-        return size.ToString(size < 9.95 ? "0.0" : "0", CultureInfo.InvariantCulture) + "KMGTPE"[unit - 1];
-    }
+    /// <inheritdoc cref="Amounts.Size"/>
+    internal static string Size(long? bytes) => bytes is { } known ? Amounts.Size(known) : "?";
 
-    /// <summary>The two largest units: <c>3d 4h</c>, <c>12s</c>.</summary>
-    internal static string Duration(long? millis)
-    {
-        if (millis is null) return "?";
-        TimeSpan span = TimeSpan.FromMilliseconds(millis.Value);
-        if (span.TotalDays >= 1) return $"{span.Days}d {span.Hours}h";
-        if (span.TotalHours >= 1) return $"{span.Hours}h {span.Minutes}m";
-        return span.TotalMinutes >= 1 ? $"{span.Minutes}m {span.Seconds}s" : $"{span.Seconds}s";
-    }
+    /// <inheritdoc cref="Amounts.Duration"/>
+    internal static string Duration(long? millis) => millis is { } known ? Amounts.Duration(known) : "?";
 }

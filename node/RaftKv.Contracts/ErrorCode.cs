@@ -62,6 +62,7 @@ public sealed class ErrorCode
     // 401, 403.
     public static readonly ErrorCode Unauthenticated = NotApplied("unauthenticated", 401, GrpcStatus.Unauthenticated, "No valid credentials.");
     public static readonly ErrorCode PermissionDenied = NotApplied("permission-denied", 403, GrpcStatus.PermissionDenied, "The credentials do not allow this.");
+    public static readonly ErrorCode ForeignOrigin = NotApplied("foreign-origin", 403, GrpcStatus.PermissionDenied, "A page of another site may change nothing.");
 
     // 404, 405: there is no such thing here.
     public static readonly ErrorCode KeyNotFound = Read("key-not-found", 404, GrpcStatus.Ok, "The key has no value.");
@@ -132,7 +133,7 @@ public sealed class ErrorCode
     [
         BadArgument, KeyEmpty, KeyTooLong, BadKeyEncoding, UnknownParameter, BadRevision, BadCondition, BadTtl,
         BadConsistency, BadCursor, BadDeadline, BadIdempotencyKey, IdempotencyKeyAhead,
-        Unauthenticated, PermissionDenied,
+        Unauthenticated, PermissionDenied, ForeignOrigin,
         KeyNotFound, NoSuchRoute, NoSuchShard, NoSuchNode, NoSuchOperation, NoSuchUser, NoSuchRole, LeaseNotFound, NotHeld, MethodNotAllowed,
         SpansShards, ChangeRefused, ShardBusy, LeaseExists, LeaseElsewhere, LeaseFull, LockHeld, PlaceLost, Fenced, MarkedCorrupt,
         IdempotencyWindowPassed, RevisionCompacted, PreconditionFailed,

@@ -14,6 +14,7 @@ namespace RaftKv.Contracts;
 /// DIR/restoring   there while a restore fills the directory, and after one that was cut off; no node starts on it
 /// DIR/denied      why this disk may not start again: a peer knows its name by another disk
 /// DIR/listened-at HOST:PORT: the node's entry in the list of members, when that last was the address it listened on
+/// DIR/backed-up   the newest restorable point that the node has heard of, in milliseconds since 1970, as text
 /// DIR/recovery    how far the node has come in a recovery: see RecoveryNote. Only the owner may read it
 /// DIR/recovering/ the stores that a recovery has prepared, laid out as DIR/shards/
 /// DIR/log/        the raft log's segments
@@ -44,6 +45,8 @@ public sealed class NodeLayout(string directory)
     public string Denied => System.IO.Path.Combine(directory, "denied");
 
     public string ListenedAt => System.IO.Path.Combine(directory, "listened-at");
+
+    public string BackedUp => System.IO.Path.Combine(directory, "backed-up");
 
     public string Recovery => System.IO.Path.Combine(directory, "recovery");
 

@@ -2,6 +2,7 @@ using System.CommandLine;
 using System.Diagnostics;
 using RaftKv.Client;
 using RaftKv.Contracts.Admin;
+using RaftKv.Contracts.Health;
 
 namespace RaftKv.Shardctl.Cluster;
 
@@ -28,11 +29,7 @@ internal static class CheckVerb
             session.Client.TrustReplicaAsync(session.Line.GetValue(shard), new TrustRequest(session.Line.GetValue(node)!) { DryRun = isDryRun }));
     }
 
-    public static string TextOf(MismatchInfo mismatch) =>
-        $"the replicas of shard {mismatch.Shard} differ ({string.Join(" against ", mismatch.Sides.Select(side => string.Join(", ", side)))})"
-        + (mismatch.IsDisputed
-            ? $", so its moves and splits pause; choose the right one with 'shardctl shard trust {mismatch.Shard} NODE'"
-            : $"; set aside and being replaced: {string.Join(", ", mismatch.SetAside)}");
+    public static string TextOf(MismatchInfo mismatch) => Diagnosis.Of(mismatch).Line;
 
     private static async Task CheckAsync(Session session, ulong shard)
     {

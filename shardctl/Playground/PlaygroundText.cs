@@ -16,6 +16,8 @@ internal sealed class PlaygroundText(Screen screen, PlaygroundSettings settings,
         screen.Line();
         screen.Table(["node", "clients", "peers", "process", "data"], [.. nodes.Select(node => Row(node.Node, node.IsUp))], "peers", "process");
         screen.Line();
+        screen.Line($"The console, in a browser: {screen.Paint($"{up[0].Client.Url}ui/", CommandStyle)}");
+        screen.Line();
         screen.Line("Try it from another terminal:");
         string root = Path.GetFullPath(PlaygroundCertificates.In(directory).PathOf(CertificateFolder.RootUser));
         string curl = settings.Secure ? $"curl --cacert \"$T/ca.crt\" --cert \"$T/tls.crt\" --key \"$T/tls.key\"" : "curl";

@@ -41,6 +41,9 @@ public enum FrameKind : byte
 
     /// <summary>What has become of a forwarded request? Since protocol 4.</summary>
     Inquiry = 12,
+
+    /// <summary>A node's summary, or the time of the last backup: see MonitoringLinks. The pumps never see it. Since protocol 4.</summary>
+    Monitoring = 13,
 }
 
 /// <summary>What a connection between two nodes is for. The numbers are on the wire.</summary>

@@ -239,6 +239,7 @@ internal sealed class DirectApi(
         TimeSpan elapsed = new((BootClock.NowMicros - startedAt) * TimeSpan.TicksPerMicrosecond);
         metrics.ServedDirectly();
         metrics.Requested(call, status, elapsed);
+        metrics.Traffic.Add(isWrite: operation != KvOperation.Get, status, elapsed);
         if (call == Call.EtcdKv) metrics.Grpc.Handled(operation, code, elapsed);
     }
 }

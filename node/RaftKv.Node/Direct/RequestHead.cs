@@ -117,7 +117,7 @@ internal sealed class RequestHead
     }
 
     /// <summary>A name, or an IPv6 address in brackets, and perhaps a port.</summary>
-    private static bool IsHost(ReadOnlySpan<byte> host)
+    public static bool IsHost(ReadOnlySpan<byte> host)
     {
         int colon = host.LastIndexOfAnyExceptInRange((byte)'0', (byte)'9');
         if (colon > 0 && colon < host.Length - 1 && host[colon] == ':') host = host[..colon];

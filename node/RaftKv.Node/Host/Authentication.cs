@@ -47,7 +47,7 @@ internal sealed class Authentication(Access access, Logins logins)
     /// <summary>These need nothing, not even a certificate.</summary>
     private static bool IsOpen(string path, Call call) => call switch
     {
-        Call.None or Call.Live or Call.Ready or Call.Health or Call.Version or Call.Login => true,
+        Call.None or Call.Live or Call.Ready or Call.Health or Call.Version or Call.Login or Call.Console => true,
         Call.Grpc => path is "/etcdserverpb.Auth/Authenticate" or "/etcdserverpb.Auth/AuthStatus" || path.StartsWith("/grpc.health.", StringComparison.Ordinal),
         Call.EtcdJson => path is "/v3/auth/authenticate" or "/v3/auth/status" or "/v3beta/auth/authenticate" or "/v3beta/auth/status",
         _ => false,

@@ -26,7 +26,7 @@ internal sealed partial class HttpApi(
     KvEndpoint kv, BatchEndpoint batch, TxnEndpoint txn, ListEndpoint list, WatchEndpoint watch, LeaseEndpoint leases, LockEndpoint locks,
     BackupEndpoint backup, RecoveryEndpoint recovery,
     ShardsEndpoint shards, TransferEndpoint transfer, AdminEndpoint admin, UsersEndpoint users, NodeEndpoint node, ProbeEndpoint probes, GrpcApi grpc,
-    JsonGateway etcdJson, Authentication authentication, RequestTelemetry telemetry, string nodeName, ILogger<HttpApi> logger)
+    JsonGateway etcdJson, CrossOrigin origins, Authentication authentication, RequestTelemetry telemetry, string nodeName, ILogger<HttpApi> logger)
 {
     private static readonly TimeSpan LongestDrain = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan Quiet = TimeSpan.FromMilliseconds(100);
@@ -68,14 +68,17 @@ internal sealed partial class HttpApi(
         RequestTarget target = RequestTarget.Parse(http.Features.GetRequiredFeature<IHttpRequestFeature>().RawTarget);
         Route? route = Route.Find(target.Path);
         Call call = route?.CallOf(http.Request.Method, target) ?? Call.None;
+        // Lists and events quote values too. The answers on one key are left as the direct path has them.
+        if (call is not (Call.Put or Call.Get or Call.Delete or Call.EtcdKv)) http.Response.Headers.XContentTypeOptions = ApiResponse.NoSniff;
         RequestTelemetry.Request request = RequestTelemetry.Begin(http, target, route, call);
         bool isClientGone = false;
         try
         {
             using IDisposable? attention = call.MayWaitForEver(target) ? connection.ForbidHalfClose() : null;
+            bool isPreflight = origins.Admit(http, route);
             if (_isStopping && !call.IsProbe()) throw new ApiException(ErrorCode.ShuttingDown, $"node {nodeName} is stopping");
             if (connection.Origin is { IsRefusedAsPlain: true }) throw new ApiException(ErrorCode.BadArgument, Origin.PlainClientRefusal);
-            if (await authentication.TryAdmitAsync(http, target.Path, call)) await AnswerAsync(http, target, route, call);
+            if (!isPreflight && await authentication.TryAdmitAsync(http, target.Path, call)) await AnswerAsync(http, target, route, call);
             await http.FlushRestAsync();
         }
         catch (ApiException) when (http.Response.HasStarted)
@@ -144,9 +147,10 @@ internal sealed partial class HttpApi(
             Call.EtcdJson => new(etcdJson.HandleAsync(http, target.Path)),
             Call.EtcdKv or Call.Grpc => new(grpc.HandleAsync(http, target.Path)),
             Call.Shards => new(shards.HandleAsync(http, target)),
-            Call.Nodes or Call.Status or Call.Limits or Call.OpenApi or Call.Metrics or Call.DebugGroups or Call.DebugGroup or Call.LogLevel
+            Call.Nodes or Call.Status or Call.Overview or Call.Limits or Call.OpenApi or Call.Metrics or Call.DebugGroups or Call.DebugGroup or Call.LogLevel
                 or Call.DebugOptions or Call.DebugFiles or Call.DebugLog
                 or Call.SetLogLevel => new(node.HandleAsync(http, call, route!.ParameterOf(target.Path))),
+            Call.Console => new(ConsoleEndpoint.HandleAsync(http, target.Path)),
             Call.Recovery => new(recovery.HandleAsync(http)),
             Call.TransferLeader => new(transfer.HandleAsync(http, route!.ParameterOf(target.Path))),
             >= Call.AdminNodes and <= Call.Cancel => new(admin.HandleAsync(http, target, route!, call)),

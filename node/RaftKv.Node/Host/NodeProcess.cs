@@ -56,6 +56,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     private readonly PeerMembership _membership;
     private readonly StateKeeper _keeper;
     private readonly NodeSecurity _security;
+    private readonly NodeMonitoring _monitoring;
     private readonly DescriptorPlan _files;
     private readonly ResourcePlan _resources;
     private readonly HttpApi _api;
@@ -150,7 +151,9 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         (Leases leases, Renewals renewals) = (new(dispatcher, access, shards), new(dispatcher, access, front.Map));
         Watches watches = new(dispatcher, access, shards, front.Map, WatchOptionsOf(options));
         _locks = new Locks(transactions, watches, leases, access, shards, limits, name, stopping);
-        Backups backups = new(identity.ClusterId, dispatcher, access, controller, front.Map);
+        _monitoring = new NodeMonitoring(view, controller, _links, _metrics.Traffic, directory, access, _logger);
+        receiver.Monitoring = _monitoring.Links;
+        Backups backups = new(identity.ClusterId, dispatcher, access, controller, front.Map, _monitoring.Backup);
         Administration administration = new(controller, dispatcher, access, front.Map);
         Maintenance maintenance = new(dispatcher, access, shards, view, rocks, stopping);
         Diagnostics diagnostics = new(view, _host.Worker, access, options, levels, _exporters.Scrape, loggers.CreateLogger<Diagnostics>());
@@ -159,7 +162,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _metrics.Watch(controller, () => view.PeersOfOtherRelease);
         _metrics.Watch(() => watches.Count, () => watches.HistoryReads);
         _metrics.Watch(clients);
-        _metrics.WatchBackups(() => backups.AgeSeconds);
+        _metrics.WatchBackups(() => _monitoring.Backup.AgeMillis / 1000);
         _metrics.Watch(ports.Tls, alarms);
         _metrics.Watch(front.Sequence.Counts);
 
@@ -177,8 +180,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
             locks: new(_locks, bodies, limits, name, stopping), backup: new(backups, bodies, limits), recovery: new(_recoveries, bodies, limits),
             shards: new(view, limits), transfer: new(administration, bodies, answers, limits),
             admin: new(administration, bodies, limits), users: new(_security.Users, _security.Logins, bodies, limits),
-            node: new(view, diagnostics, access, bodies, limits), probes: new(view, limits), grpc, new JsonGateway(methods, bodies),
-            new Authentication(access, _security.Logins), new(_metrics, loggers.CreateLogger<RequestTelemetry>()), name, loggers.CreateLogger<HttpApi>());
+            node: new(view, _monitoring.Overviews, diagnostics, access, bodies, limits), probes: new(view, limits), grpc, new JsonGateway(methods, bodies),
+            new CrossOrigin(options.AllowedOrigins), new Authentication(access, _security.Logins), new(_metrics, loggers.CreateLogger<RequestTelemetry>()), name, loggers.CreateLogger<HttpApi>());
         DirectApi? direct = options.DirectPath ? new(keys, access, answers, etcdKv, _metrics, limits, name, () => !_api.WantsAll && !front.HasNoLeader) : null;
         _web = WebHost.Build(ports, limits, _resources, clients, _api, grpc, direct, new PeerConnectionHandler(_links), gate, loggers);
         if (files.Connections < options.Limits.MaxConnections) FewConnections(files.Connections, options.Limits.MaxConnections, files.Limit);
@@ -225,6 +228,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         using (CancellationTokenSource deadline = new(HttpStopTimeout)) await _web.StopAsync(deadline.Token);
         _recoveries.Dispose();
         _newShards.Dispose();
+        await _monitoring.DisposeAsync();
         await _links.DisposeAsync();
         _pumps.Stop();
         _host.LogWriter.SaveLives(BootClock.NowMicros);
@@ -361,8 +365,14 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     {
         public GroupWorker? Target { get; set; }
 
+        public MonitoringLinks? Monitoring { get; set; }
+
         /// <inheritdoc/>
-        public void OnFrame(NodeId from, FrameKind kind, byte[] body) => Target!.OnFrame(from, kind, body);
+        public void OnFrame(NodeId from, FrameKind kind, byte[] body)
+        {
+            if (kind == FrameKind.Monitoring) Monitoring!.OnFrame(from, body);
+            else Target!.OnFrame(from, kind, body);
+        }
 
         /// <inheritdoc/>
         public void OnConnection(NodeId peer, ulong bootId) => Target!.OnConnection(peer, bootId);

@@ -42,6 +42,7 @@ internal sealed partial class RequestTelemetry(NodeMetrics metrics, ILogger<Requ
         int status = isClientGone ? ClientGone : request.Call is Call.EtcdKv or Call.Grpc ? GrpcApi.HttpStatusOf(http) : http.Response.StatusCode;
         TimeSpan elapsed = Stopwatch.GetElapsedTime(request.BeganAt);
         metrics.Requested(request.Call, status, elapsed);
+        if (TrafficCounts.IsWrite(request.Call, http.Request.Path.Value) is { } isWrite) metrics.Traffic.Add(isWrite, status, elapsed);
         if (request.Call is Call.EtcdKv or Call.Grpc) metrics.Grpc.Handled(http.Request.Path.Value ?? "", GrpcApi.CodeOf(http), elapsed);
         if (logger.IsEnabled(LogLevel.Debug)) Log(request.Call, http, status, elapsed);
         if (request.Span is not null) EndSpan(request.Span, http, status);

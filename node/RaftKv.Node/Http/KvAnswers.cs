@@ -68,6 +68,9 @@ internal sealed class KvAnswers(string nodeName, LiveMap map)
         if (!read.Existed) return ApiResponse.Problem(headers, ErrorCode.KeyNotFound, "the key has no value");
         string etag = ApiResponse.ETagOf(read.Revision);
         headers.Set("ETag", etag);
+        // Anybody may have stored the value. It must not run in a browser with the console's origin, as a page or as a script.
+        headers.Set("X-Content-Type-Options", ApiResponse.NoSniff);
+        headers.Set("Content-Security-Policy", "sandbox");
         headers.Set("RaftKv-Created", read.Created);
         headers.Set("RaftKv-Version", read.Version);
         if (read.Lease != 0) headers.Set("RaftKv-Lease", LeaseText.Of(read.Lease));

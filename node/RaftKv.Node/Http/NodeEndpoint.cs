@@ -10,7 +10,7 @@ using RaftKv.Raft;
 namespace RaftKv.Node.Http;
 
 /// <summary>What this node tells about itself, its metrics, and /debug. Every method throws <see cref="ApiException"/>.</summary>
-internal sealed class NodeEndpoint(NodeView view, Diagnostics diagnostics, Access access, BodyReader bodies, Limits limits)
+internal sealed class NodeEndpoint(NodeView view, Overviews overviews, Diagnostics diagnostics, Access access, BodyReader bodies, Limits limits)
 {
     /// <param name="id">The shard that the path names.</param>
     public async Task HandleAsync(HttpContext http, Call call, string id)
@@ -22,6 +22,7 @@ internal sealed class NodeEndpoint(NodeView view, Diagnostics diagnostics, Acces
         {
             Call.Nodes => ApiResponse.WriteJsonAsync(http, view.Nodes(untimed), api.NodesJson),
             Call.Status => ApiResponse.WriteJsonAsync(http, await view.StatusAsync(http.Caller(limits)), api.StatusJson),
+            Call.Overview => ApiResponse.WriteJsonAsync(http, await overviews.LookAsync(untimed), AdminJson.Readable.OverviewJson),
             Call.Limits => ApiResponse.WriteJsonAsync(http, view.LimitsFor(untimed), api.Limits),
             Call.OpenApi => ApiResponse.WriteBytesAsync(http, OpenApiDocument.Json, ApiBody.JsonType),
             Call.Metrics => ApiResponse.WriteBytesAsync(http, diagnostics.Metrics(untimed), PrometheusText.ContentType),

@@ -75,6 +75,9 @@ internal sealed record NodeOptions
     /// <summary>False: Kestrel serves every request.</summary>
     public bool DirectPath { get; init; } = true;
 
+    /// <summary>As <see cref="WebOrigin.TryNormalize"/> writes them.</summary>
+    public IReadOnlyList<string> AllowedOrigins { get; init; } = [];
+
     public string ClusterToken { get; init; } = "";
 
     public int TickMillis { get; init; } = 50;

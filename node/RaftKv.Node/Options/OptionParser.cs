@@ -54,6 +54,7 @@ internal static class OptionParser
                 read, read.Path(OptionTable.TlsDirectory) is { } certificates ? TlsFiles.In(certificates) : null,
                 OptionTable.ListenPeer, OptionTable.AdvertisePeer, OptionTable.InitialCluster, OptionTable.Join),
             Allowed = CheckInsecure(read),
+            AllowedOrigins = CheckOrigins(read),
             AuditLog = read.Path(OptionTable.AuditLog),
             TokenSeconds = (int)(read.Number(OptionTable.TokenLife) ?? defaults.TokenSeconds),
             AdvertisePeer = CheckAdvertisePeer(read, name),
@@ -145,6 +146,13 @@ internal static class OptionParser
             "anonymous" => Insecure.Anonymous,
             _ => throw read.Wrong(OptionTable.AllowInsecure, $"'{name}' is none of {OptionTable.AllowInsecure.Range}"),
         });
+
+    private static string[] CheckOrigins(Reader read) =>
+    [
+        .. (read.Text(OptionTable.AllowOrigin) ?? "").Split(',', StringSplitOptions.TrimEntries | StringSplitOptions.RemoveEmptyEntries)
+            .Select(text => WebOrigin.TryNormalize(text)
+                ?? throw read.Wrong(OptionTable.AllowOrigin, $"'{text}' is not http(s)://HOST[:PORT] in ASCII, without a path or a wildcard")),
+    ];
 
     private static RevisionScope CheckRevisions(Reader read) => read.Text(OptionTable.Revisions) is not { } text ? RevisionScope.Cluster
         : RevisionScopes.TryParse(text) ?? throw read.Wrong(OptionTable.Revisions, $"'{text}' is neither cluster nor shard");

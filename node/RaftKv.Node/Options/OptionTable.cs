@@ -61,6 +61,10 @@ internal static class OptionTable
     public static readonly OptionName AllowInsecure = new(
         "allow-insecure", "NAME,…", "none", "plain-clients, plain-peers and anonymous",
         "Exceptions for the time in which a cluster moves to TLS: a port also takes plain text, or clients need no certificate.");
+    public static readonly OptionName AllowOrigin = new(
+        "allow-origin", "ORIGIN,…", "none", "origins such as https://app.example.com:8443, without wildcards",
+        "Other sites whose pages may use the API from a browser. The node refuses a change whose Origin is neither listed nor its own.");
+
     public static readonly OptionName InitialCluster = new(
         "initial-cluster", "NAME=HOST:PORT,…", "the founders of the last start", null,
         "The founders of a new cluster with their peer addresses, this node included. Later, "
@@ -116,7 +120,7 @@ internal static class OptionTable
     public static readonly IReadOnlyList<OptionName> All =
     [
         Name, DataDirectory, ListenClient, ListenPeer, AdvertiseClient, AdvertisePeer, InitialCluster, WaitForFounders, Join, Zone,
-        TlsDirectory, ClientTlsDirectory, CertificateFile, KeyFile, AuthorityFile, AllowInsecure, AuditLog, TokenLife,
+        TlsDirectory, ClientTlsDirectory, CertificateFile, KeyFile, AuthorityFile, AllowInsecure, AllowOrigin, AuditLog, TokenLife,
         InitialShards, Replicas, Revisions, LeaseReads, ClusterToken,
         TickMillis, HeartbeatMillis, ElectionTimeoutMillis, ElectionPriority, DiskStallTimeoutMillis, TimeScalePercent, MaxInflightBytes, SegmentBytes, SnapshotEntries, SnapshotBytes, CatchUpEntries,
         MaxValueBytes, MaxConnections, MemoryBytes, DirectPath, MinFreeDiskBytes, MinFreeDiskPercent, LogLevel, LogFormat, OtlpEndpoint,

@@ -7,6 +7,7 @@ namespace RaftKv.Node.Services;
 
 [JsonSerializable(typeof(NodeInfos))]
 [JsonSerializable(typeof(ShardInfos))]
+[JsonSerializable(typeof(OverviewJson))]
 [JsonSerializable(typeof(CheckInfo))]
 [JsonSerializable(typeof(HotKeys))]
 [JsonSerializable(typeof(ClusterConfig))]

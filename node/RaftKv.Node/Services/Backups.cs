@@ -5,23 +5,12 @@ using RaftKv.Kv;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Cluster;
-using RaftKv.Node.Native;
 
 namespace RaftKv.Node.Services;
 
-/// <summary>Answers the questions of backups, and remembers the newest one that was reported. Any thread.</summary>
-internal sealed class Backups(ulong clusterId, RequestDispatcher dispatcher, Access access, ControllerClient controller, LiveMap map)
+/// <summary>Answers the questions of backups, and passes their reports on. Any thread.</summary>
+internal sealed class Backups(ulong clusterId, RequestDispatcher dispatcher, Access access, ControllerClient controller, LiveMap map, LastBackup last)
 {
-    private const long NeverSaved = long.MinValue;
-    private const ulong MaxAgeMillis = 1UL << 42;
-    private readonly Lock _lock = new();
-
-    /// <summary>On <see cref="BootClock"/>.</summary>
-    private long _savedAtMicros = NeverSaved;
-
-    /// <summary>Of the newest restorable point that was reported to this process; null if none was.</summary>
-    public long? AgeSeconds => Volatile.Read(ref _savedAtMicros) is var at and not NeverSaved ? (BootClock.NowMicros - at) / 1_000_000 : null;
-
     /// <summary>For a backup that this node takes for a caller. Each question gets the caller's timeout, and none is tried twice.</summary>
     public IBackupSource SourceFor(Caller caller) => new Source(this, caller);
 
@@ -62,13 +51,8 @@ internal sealed class Backups(ulong clusterId, RequestDispatcher dispatcher, Acc
         BackupAnswers answers = new(clusterId, map, state, access.State, (request, hash) =>
             dispatcher.Begin(reader, request.Encode(), request.Operation, hash).Completion.AsTask());
         BackupPage page = await answers.AnswerAsync(asked);
-        if (asked.Topic == BackupTopic.Saved) OnSaved(BootClock.NowMicros - ((long)Math.Min(asked.AgeMillis, MaxAgeMillis) * 1000));
+        if (asked.Topic == BackupTopic.Saved) last.OnReported(asked.AgeMillis);
         return asked.Topic == BackupTopic.Size ? page with { Number = await SizeAsync(caller) } : page;
-    }
-
-    private void OnSaved(long atMicros)
-    {
-        lock (_lock) _savedAtMicros = Math.Max(_savedAtMicros, atMicros);
     }
 
     /// <summary>0 if the controller does not say within a second. A backup does not need it.</summary>

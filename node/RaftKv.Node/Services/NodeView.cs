@@ -3,6 +3,7 @@ using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Cluster;
 using RaftKv.Node.Native;
@@ -91,6 +92,11 @@ internal sealed class NodeView(
         access.Check(caller, AccessAction.Describe);
         return new([.. controller.State.Members.OrderBy(node => node.Name, StringComparer.Ordinal).Select(NodeOf)]);
     }
+
+    /// <summary>The members that give signs of life. Release 1.0 sends heartbeats only within its groups, so its connection counts.</summary>
+    public Task<HashSet<NodeId>> HeardAsync(int timeoutMillis) => AskStepAsync(timeoutMillis, now => controller.State.Members.Select(node => node.Id)
+        .Where(node => host.Worker.IsAlive(now, node) || (links.ProtocolOf(node) is > 0 and < Hello.ControllerProtocol && host.Worker.IsConnected(node)))
+        .ToHashSet());
 
     public Limits LimitsFor(in Caller caller)
     {

@@ -84,7 +84,7 @@ internal sealed class DataDirectory : IDisposable
     /// <summary>Call this before the disk gets its identity. It durably clears what an earlier disk has left here.</summary>
     public void BeginDisk(bool isJoined)
     {
-        string[] left = Array.FindAll([_layout.Joined, _layout.Cluster, _layout.Access, _layout.Peers, _layout.ListenedAt, _layout.Denied, _layout.Recovery], File.Exists);
+        string[] left = Array.FindAll([_layout.Joined, _layout.Cluster, _layout.Access, _layout.Peers, _layout.ListenedAt, _layout.Denied, _layout.Recovery, _layout.BackedUp], File.Exists);
         Array.ForEach(left, File.Delete);
         if (isJoined) Replace(_layout.Joined, []);
         else if (left.Length > 0) PosixDisk.SyncDirectory(Path);
@@ -161,6 +161,13 @@ internal sealed class DataDirectory : IDisposable
 
     /// <summary>Durably. An order has the hashes of passwords.</summary>
     public void WriteRecovery(RecoveryNote note) => Replace(_layout.Recovery, note.ToFile(), isSecret: true);
+
+    /// <summary>Null if the file is missing or damaged. The other nodes then tell the time.</summary>
+    public long? ReadBackedUp() =>
+        File.Exists(_layout.BackedUp) && long.TryParse(File.ReadAllText(_layout.BackedUp), CultureInfo.InvariantCulture, out long millis) ? millis : null;
+
+    /// <summary>Durably.</summary>
+    public void WriteBackedUp(long wallMillis) => Replace(_layout.BackedUp, Encoding.UTF8.GetBytes($"{wallMillis}\n"));
 
     public string? ReadListenedAt() => File.Exists(_layout.ListenedAt) ? File.ReadAllText(_layout.ListenedAt).Trim() : null;
 

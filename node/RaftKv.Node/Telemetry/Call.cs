@@ -26,8 +26,12 @@ internal enum Call
     Shards,
     Nodes,
     Status,
+    Overview,
     Limits,
     OpenApi,
+
+    /// <summary>A file of the console, or the way to it.</summary>
+    Console,
     TransferLeader,
     Backup,
     Recovery,

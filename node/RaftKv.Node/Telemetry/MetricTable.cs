@@ -127,8 +127,8 @@ internal static class MetricTable
         "Above 0: a disk, memory or a bug has changed data. If `shardctl status` names the shard, choose a replica with `shardctl shard trust`.");
 
     public static readonly MetricName BackupAge = Gauge(
-        "raftkv.backup.age", "s", "Age of the newest restorable point that `shardctl backup` has reported to this node since it started",
-        "The least over all nodes is above what you may lose, or no node has it: see the output of `shardctl backup run`.");
+        "raftkv.backup.age", "s", "Age of the newest restorable point that `shardctl backup` has reported to any node",
+        "Above what you may lose, or absent: see the output of `shardctl backup run`.");
     public static readonly MetricName ClusterAlarms = Gauge(
         "raftkv.cluster.alarms", "{alarm}", "Alarms that clients of etcd's API have raised",
         "Above 0: puts are refused. See `etcdctl alarm list`, and end them with `etcdctl alarm disarm`.");

@@ -64,6 +64,8 @@ internal sealed class NodeMetrics : IDisposable
 
     public GrpcMetrics Grpc { get; } = new();
 
+    public TrafficCounts Traffic { get; } = new();
+
     /// <summary>
     /// Adds the metrics that are read only when somebody asks for them. Called once, when everything they read from exists.
     /// </summary>

@@ -21,6 +21,9 @@ internal static class ApiResponse
     /// wants to save a transfer sends If-None-Match.
     /// </summary>
     public const string NoStore = "no-store";
+
+    /// <summary>A browser takes the answer for its Content-Type only, and so never for a page or a script.</summary>
+    public const string NoSniff = "nosniff";
     private const string ProblemType = "application/problem+json";
 
     public static string ETagOf(ulong revision) => string.Create(CultureInfo.InvariantCulture, $"\"{revision}\"");

@@ -24,7 +24,7 @@ public sealed class WireGoldenTests
             Assert.Equal($"frame {kind}", name);
         }
 
-        FrameKind[] later = [FrameKind.Control, FrameKind.Exchange, FrameKind.Inquiry];
+        FrameKind[] later = [FrameKind.Control, FrameKind.Exchange, FrameKind.Inquiry, FrameKind.Monitoring];
         Assert.Equal(Enum.GetValues<FrameKind>().Except(later).Select(kind => $"frame {kind}").Order(StringComparer.Ordinal), GoldenHex.Load(File).Keys.Where(name => name.StartsWith("frame ", StringComparison.Ordinal)).Order(StringComparer.Ordinal));
     }
 

@@ -46,7 +46,7 @@ public sealed class BadInputTests(SingleNode single)
     [InlineData("GET", "/v1/kv/a", "RaftKv-Timeout: 0", 400, "bad-deadline", "60000")]
     [InlineData("GET", "/v1/kv/a", "RaftKv-Timeout: 60001", 400, "bad-deadline", "60000")]
     [InlineData("GET", "/v1/kvs", "", 404, "no-such-route", "/v1/kvs")]
-    [InlineData("GET", "/", "", 404, "no-such-route", "/")]
+    [InlineData("GET", "/ui/../metrics", "", 404, "no-such-route", "/ui/../metrics")]
     [InlineData("GET", "/v1/status?x=1", "", 400, "unknown-parameter", "x")]
     [InlineData("GET", "/livez?x=1", "", 400, "unknown-parameter", "x")]
     [InlineData("GET", "/readyz", "RaftKv-Timeout: soon", 400, "bad-deadline", "soon")]

@@ -53,7 +53,7 @@ public sealed class OpenApiTests(SingleNode single)
         await node.ControlledAsync();
         await node.DoAsync("POST /v1/admin/shards/1/split", """{"dryRun":true,"at":"4000000000000000"}""");
         long id = (await node.DoAsync("PATCH /v1/admin/config", """{"downAfterMillis":600000}""")).Number("id");
-        foreach (string view in (string[])["shards", "nodes", "status", "limits"]) await node.DoAsync($"GET /v1/{view}");
+        foreach (string view in (string[])["shards", "nodes", "status", "overview", "limits"]) await node.DoAsync($"GET /v1/{view}");
         foreach (string view in
             (string[])["nodes", "nodes/n1", "shards", "shards/0", "top/keys", "config", "operations", $"operations/{id}"])
             await node.DoAsync($"GET /v1/admin/{view}");

@@ -55,7 +55,8 @@ internal static class OpenApiCheck
     {
         schema = Resolved(schema);
         if (schema["anyOf"] is JsonArray choices) return choices.Any(choice => MisfitOf(choice!, value) is null) ? null : "no schema fits";
-        if (!WordsOf(schema["type"]).Contains(TypeOf(value))) return $"{schema.GetPath()} does not allow {TypeOf(value)}";
+        if (!WordsOf(schema["type"]).Any(type => type == TypeOf(value) || (type, TypeOf(value)) == ("number", "integer")))
+            return $"{schema.GetPath()} does not allow {TypeOf(value)}";
         if (schema["enum"] is { } allowed && !WordsOf(allowed).Contains($"{value}")) return $"{schema.GetPath()} does not allow {value}";
         IEnumerable<string?> misfits = value switch
         {

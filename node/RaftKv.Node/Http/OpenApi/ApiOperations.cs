@@ -96,6 +96,7 @@ internal static class ApiOperations
         },
         Of<NodesJson>("GET /v1/nodes", "getMembers", "The members of the cluster"),
         Of<StatusJson>("GET /v1/status", "getStatus", "What this node holds and uses"),
+        Of<OverviewJson>("GET /v1/overview", "getOverview", "The health of the whole cluster, and its last ten minutes"),
         Of<Limits>("GET /v1/limits", "getLimits", "Every limit of this node"),
     ];
 

@@ -26,14 +26,22 @@ internal sealed class SchemaSet
         if (type == typeof(int)) return new() { ["type"] = "integer", ["format"] = "int32" };
         if (type == typeof(long)) return new() { ["type"] = "integer", ["format"] = "int64" };
         if (type == typeof(ulong) || type == typeof(uint)) return new() { ["type"] = "integer", ["format"] = "int64", ["minimum"] = 0 };
+        if (type == typeof(double)) return new() { ["type"] = "number" };
         if (type == typeof(DateTimeOffset) || type == typeof(DateTime)) return new() { ["type"] = "string", ["format"] = "date-time" };
         if (type.IsValueType) throw new NotSupportedException($"there is no schema for {type}");
         if ((type.GetElementType() ?? type.GenericTypeArguments.SingleOrDefault()) is { } item)
-            return new() { ["type"] = "array", ["items"] = Of(item, isRequest) };
+            return new() { ["type"] = "array", ["items"] = OfItem(item, isRequest) };
 
         string name = type.Name.Replace("Json", "", StringComparison.Ordinal);
         Named[name] ??= OfRecord(type, isRequest);
         return new() { ["$ref"] = "#/components/schemas/" + name };
+    }
+
+    private JsonObject OfItem(Type type, bool isRequest)
+    {
+        JsonObject schema = Of(type, isRequest);
+        if (Nullable.GetUnderlyingType(type) is not null) schema["type"] = new JsonArray((string?)schema["type"], "null");
+        return schema;
     }
 
     private JsonObject OfRecord(Type type, bool isRequest)
@@ -64,6 +72,8 @@ internal sealed class SchemaSet
             schema["enum"] = new JsonArray([.. allowed.Values.Select(word => (JsonNode?)(string?)word)]);
         else if (isOptional && (string?)schema["type"] is { } kind)
             schema["type"] = new JsonArray(kind, "null");
+        else if (isOptional && !isRequest)
+            return new() { ["anyOf"] = new JsonArray(schema, new JsonObject { ["type"] = "null" }) };
         return schema;
     }
 }

@@ -1,0 +1,74 @@
+using RaftKv.Contracts.Admin;
+
+namespace RaftKv.Contracts.Health;
+
+/// <summary>What <see cref="Diagnosis"/> judges by. shardctl gathers it over the client ports, and a node over its links.</summary>
+/// <param name="Answers">Of the nodes that have told their condition.</param>
+/// <param name="Rules">Null if every node that answers is of a release up to 1.1.</param>
+public sealed record ClusterCondition(
+    IReadOnlyList<MemberCondition> Members, IReadOnlyList<NodeCondition> Answers, IReadOnlyList<ShardCondition> Shards, ClusterRules? Rules)
+{
+    /// <summary>The endpoints that were asked belong to several clusters.</summary>
+    public bool IsMixedUp { get; init; }
+
+    /// <summary>For people: why endpoints have not answered.</summary>
+    public IReadOnlyList<string> Failures { get; init; } = [];
+
+    /// <summary>Null if there was no backup, or its age is not known.</summary>
+    public long? BackupAgeMillis { get; init; }
+}
+
+/// <param name="IsSilent">It was asked, and gives no sign of life.</param>
+public sealed record MemberCondition(string Name, string? Release, bool IsSilent)
+{
+    /// <summary>It gives signs of life and knows the question, but has not answered in time.</summary>
+    public bool IsLate { get; init; }
+}
+
+public sealed record ShardCondition(ulong Id, string? Leader, int Voters, long? DataBytes);
+
+/// <summary>What the newest state of the cluster says.</summary>
+/// <param name="Replicas">How many voters each shard should have.</param>
+/// <param name="Controllers">The nodes with a voter of shard 0. There should be <paramref name="WantedControllers"/>.</param>
+/// <param name="Alarms">The kinds of alarm that clients of etcd's API have raised.</param>
+public sealed record ClusterRules(
+    int Replicas, int WantedControllers, IReadOnlyList<string> Controllers, IReadOnlyList<string> Alarms, IReadOnlyList<MismatchInfo> Disputes);
+
+/// <summary>What one node says of itself.</summary>
+/// <param name="Stopped">The shards whose store is damaged there.</param>
+/// <param name="Stuck">Transactions over shards that shards led there have held for long.</param>
+public sealed record NodeCondition(
+    string Node, IReadOnlyList<ulong> Stopped, IReadOnlyList<StuckCondition> Stuck, IReadOnlyList<SecurityCondition> Alarms)
+{
+    /// <summary>Null from releases up to 1.1.</summary>
+    public ControllerContact? Controllers { get; init; }
+
+    public bool IsDiskStalled { get; init; }
+
+    /// <summary>The floor of its disk, while less than that is free.</summary>
+    public long? MissedFloorBytes { get; init; }
+
+    public bool IsFrozen { get; init; }
+
+    public StallCondition? ApplyStall { get; init; }
+
+    /// <summary>For how long the sequencer has owed it an answer. Null unless the shards share one sequence.</summary>
+    public long? WaitedMillis { get; init; }
+
+    /// <summary>Its connections without TLS. Null unless that port has TLS and still allows plain text; so is <see cref="PlainPeers"/>.</summary>
+    public int? PlainClients { get; init; }
+
+    public int? PlainPeers { get; init; }
+}
+
+/// <param name="Voters">How many voters of shard 0 the node knows.</param>
+/// <param name="Heard">Those of them that it hears.</param>
+public sealed record ControllerContact(int Voters, IReadOnlyList<string> Heard);
+
+public sealed record StallCondition(ulong Shard, ulong Index);
+
+/// <param name="WaitsFor">For people. Completes "waits for".</param>
+public sealed record StuckCondition(ulong Shard, string Id, long Millis, string WaitsFor);
+
+/// <param name="Kind">As in the node's status, such as <c>certificate-expires</c>.</param>
+public sealed record SecurityCondition(string Kind, string Text);

@@ -1,0 +1,160 @@
+using RaftKv.Contracts.Admin;
+
+namespace RaftKv.Contracts.Health;
+
+/// <summary>
+/// Finds what is wrong with a cluster in what its nodes say now, so a finding ends with its cause. <c>shardctl status</c> and
+/// <c>GET /v1/overview</c> both show this. Pure.
+/// </summary>
+public sealed class Diagnosis(ClusterCondition cluster)
+{
+    /// <summary>A nightly backup may take an hour longer than the last one.</summary>
+    public const long OldBackupMillis = 25 * 3_600_000;
+
+    private const long LargeOnlyShardBytes = 8L << 30;
+    private const int MaxNamedShards = 10;
+    private const long LongWaitMillis = 2_000;
+
+    private readonly NodeCondition[] _answering = [.. cluster.Answers.OrderBy(node => node.Node, StringComparer.Ordinal)];
+    private readonly ClusterRules? _rules = cluster.Rules;
+
+    /// <summary>The problems, and then the warnings.</summary>
+    public IReadOnlyList<Finding> Findings() =>
+    [
+        .. Silences(), .. ControllerWithoutMajority(), .. MissingVoters(), .. _answering.SelectMany(Faults), .. Alarms(),
+        .. (_rules?.Disputes ?? []).Select(Of),
+        .. LateNodes(), .. FullDisks(), .. FewReplicas(), .. FewControllers(), .. MixedReleases(), .. LargeOnlyShard(), .. OldBackup(),
+        .. SecurityAlarms(), .. PlainText(),
+    ];
+
+    public static Finding Of(MismatchInfo mismatch)
+    {
+        string sides = string.Join(" against ", mismatch.Sides.Select(side => string.Join(", ", side)));
+        string differ = $"the replicas of shard {mismatch.Shard} differ ({sides})";
+        return mismatch.IsDisputed
+            ? new(FindingKind.Disputed, $"{differ}, so its moves and splits pause", $"choose the right one with 'shardctl shard trust {mismatch.Shard} NODE'")
+            : new(FindingKind.Disputed, $"{differ}; set aside and being replaced: {string.Join(", ", mismatch.SetAside)}");
+    }
+
+    private IEnumerable<Finding> Alarms() =>
+        from alarm in _rules?.Alarms ?? []
+        select new Finding(FindingKind.Alarm, $"the alarm {alarm} is raised, so puts are refused", "'etcdctl alarm disarm' ends it");
+
+    private IEnumerable<Finding> SecurityAlarms() =>
+        from node in _answering
+        from alarm in node.Alarms
+        let kind = alarm.Kind.StartsWith("certificate-", StringComparison.Ordinal) ? FindingKind.Certificate : FindingKind.Security
+        select new Finding(kind, $"{node.Node}: {alarm.Text}");
+
+    private IEnumerable<Finding> PlainText() =>
+        from port in ((string Who, Func<NodeCondition, int?> Of)[])[("clients", one => one.PlainClients), ("peers", one => one.PlainPeers)]
+        let open = _answering.Where(node => port.Of(node) is not null).ToArray()
+        where open.Length > 0
+        let names = string.Join(", ", open.Select(node => node.Node))
+        select new Finding(FindingKind.PlainText, $"plain text from {port.Who} is still allowed on {names}; such connections now: {open.Sum(port.Of)}");
+
+    private IEnumerable<Finding> Silences()
+    {
+        if (cluster.IsMixedUp) yield return new(FindingKind.MixedUp, "the endpoints belong to different clusters");
+        string[] silent = [.. cluster.Members.Where(node => node.IsSilent).Select(node => node.Name)];
+        if (silent.Length > 0) yield return new(FindingKind.Silent, $"{string.Join(", ", silent)} {(silent.Length == 1 ? "does" : "do")} not answer");
+        foreach (string failure in cluster.Failures) yield return new(FindingKind.Silent, failure);
+        ulong[] leaderless = [.. cluster.Shards.Where(shard => shard.Leader is null || silent.Contains(shard.Leader)).Select(shard => shard.Id)];
+        if (leaderless.Length > 0) yield return new(FindingKind.Leaderless, $"no leader of {Named(leaderless)}");
+    }
+
+    private IEnumerable<Finding> LateNodes()
+    {
+        string late = string.Join(", ", cluster.Members.Where(node => node.IsLate).Select(node => node.Name));
+        if (late.Length > 0) yield return new(FindingKind.Late, $"the condition of {late} is unknown: heartbeats come, but no answer came in time");
+    }
+
+    /// <summary>It has a majority if some node hears one. A voter whose store is damaged is heard, and does not count.</summary>
+    private IEnumerable<Finding> ControllerWithoutMajority()
+    {
+        ControllerContact[] views = [.. _answering.Select(node => node.Controllers).OfType<ControllerContact>()];
+        if (_rules is null || views.Length == 0) yield break;
+        HashSet<string> damaged = [.. _answering.Where(node => node.Stopped.Contains(0UL)).Select(node => node.Node)];
+        if (views.Any(view => 2 * Voting(view) > view.Voters)) yield break;
+        string effect = _answering.Any(node => node.WaitedMillis is not null) ? "so no key can be written, and" : "so";
+        yield return new(
+            FindingKind.NoController,
+            $"the controller has no majority ({views.Max(Voting)} of {string.Join(", ", _rules.Controllers)} can vote), {effect} nothing is repaired, moved or split");
+
+        int Voting(ControllerContact view) => view.Heard.Count(name => !damaged.Contains(name));
+    }
+
+    private IEnumerable<Finding> MissingVoters() =>
+        from shard in cluster.Shards
+        where shard.Voters < _rules?.Replicas
+        group shard.Id by shard.Voters into same
+        orderby same.Key
+        select new Finding(FindingKind.MissingVoters, $"{Named([.. same])} {(same.Count() == 1 ? "has" : "have")} {same.Key} of {_rules!.Replicas} voters");
+
+    private IEnumerable<Finding> Faults(NodeCondition node)
+    {
+        string name = node.Node;
+        if (node.Stopped.Count > 0)
+            yield return new(FindingKind.Stopped, $"{name} has stopped its replica of {Named([.. node.Stopped])}, because the store is damaged");
+        if (node.IsDiskStalled) yield return new(FindingKind.DiskStalled, $"the disk of {name} stands still");
+        if (node.IsFrozen)
+            yield return new(FindingKind.Frozen, $"a recovery has frozen {name}", "repeat 'shardctl recover apply', or end it with 'shardctl recover abort'");
+        if (node.ApplyStall is { } stall)
+            yield return new(FindingKind.ApplyStalled, $"APPLY of {name} stands still at index {stall.Index} of shard {stall.Shard}");
+        if (node.WaitedMillis is >= LongWaitMillis and var waited)
+            yield return new(FindingKind.NoSequencer, $"{name} has waited {Amounts.Duration(waited)} for the sequencer, so its writes stand still");
+        foreach (var (shard, id, millis, waitsFor) in node.Stuck.DistinctBy(one => one.Shard))
+            yield return new(FindingKind.Stuck, $"shard {shard} has held transaction {id} for {Amounts.Duration(millis)}, which waits for {waitsFor}");
+        if (node.MissedFloorBytes is not null && LedBy(node) is { Length: > 0 } led)
+            yield return new(FindingKind.DiskFull, $"{BelowFloor(node)}, so puts to {Named(led)} are refused");
+    }
+
+    private IEnumerable<Finding> FullDisks() =>
+        from node in _answering
+        where node.MissedFloorBytes is not null && LedBy(node).Length == 0
+        select new Finding(FindingKind.DiskLow, $"{BelowFloor(node)}; it gets no replicas or leaders, and stops when no byte is left");
+
+    private IEnumerable<Finding> FewReplicas()
+    {
+        int nodes = cluster.Members.Count;
+        if (_rules is not { Replicas: < 3 } || nodes < 2) yield break;
+        string loss = _rules.Replicas == 1 ? "a lost disk loses its keys" : "a shard stops when either of its voters fails";
+        string advice = $"{(nodes < 3 ? "add a node, and run" : "run")} 'shardctl config set replicas=3'";
+        yield return new(FindingKind.FewReplicas, $"the cluster has {nodes} nodes and replicas={_rules.Replicas}, so {loss}", advice);
+    }
+
+    private IEnumerable<Finding> FewControllers()
+    {
+        if (_rules?.Controllers.Count < _rules?.WantedControllers)
+            yield return new(FindingKind.FewControllers, $"the controller has {_rules!.Controllers.Count} of {_rules.WantedControllers} voters");
+    }
+
+    private IEnumerable<Finding> MixedReleases()
+    {
+        string[] releases =
+        [
+            .. cluster.Members.Where(node => node.Release is not null).GroupBy(node => node.Release, node => node.Name)
+                .Select(same => $"{same.Key} on {string.Join(", ", same)}"),
+        ];
+        if (releases.Length > 1) yield return new(FindingKind.MixedReleases, $"the nodes run different releases: {string.Join("; ", releases)}");
+    }
+
+    private IEnumerable<Finding> LargeOnlyShard()
+    {
+        if (cluster.Shards is not [{ DataBytes: >= LargeOnlyShardBytes and var bytes } only]) yield break;
+        string advice = $"'shardctl shard split {only.Id}' says what a split would change";
+        yield return new(FindingKind.LargeShard, $"the only shard holds {Amounts.Size(bytes)}, and never splits by itself", advice);
+    }
+
+    private IEnumerable<Finding> OldBackup()
+    {
+        if (cluster.BackupAgeMillis is > OldBackupMillis and var age) yield return new(FindingKind.OldBackup, $"the last backup is {Amounts.Duration(age)} old");
+    }
+
+    private ulong[] LedBy(NodeCondition node) => [.. cluster.Shards.Where(shard => shard.Leader == node.Node).Select(shard => shard.Id)];
+
+    private static string BelowFloor(NodeCondition node) => $"the disk of {node.Node} is below its floor of {Amounts.Size(node.MissedFloorBytes!.Value)}";
+
+    private static string Named(ulong[] ids) => (ids.Length == 1 ? "shard " : "shards ") + string.Join(", ", ids.Take(MaxNamedShards))
+        + (ids.Length > MaxNamedShards ? $" and {ids.Length - MaxNamedShards} more" : "");
+}

@@ -1,0 +1,63 @@
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using RaftKv.Contracts.Health;
+using RaftKv.Node.Telemetry;
+
+namespace RaftKv.Node.Services;
+
+/// <summary>What a node tells another one for the overview. It travels as JSON, so later releases may add members.</summary>
+/// <param name="Led">The shards that it leads.</param>
+/// <param name="LedBytes">About how large their data is.</param>
+/// <param name="Samples">Its newest ones, oldest first.</param>
+/// <param name="SampledMillisAgo">Since the end of the last of them. The asker needs no clock of the node to place them.</param>
+internal sealed record NodeSummary(
+    NodeCondition Condition, ulong[] Led, long LedBytes, long UptimeMillis, long ResidentBytes, CertificateJson[] Certificates,
+    TrafficSample?[] Samples, long SampledMillisAgo)
+{
+    public static NodeSummary Of(StatusJson status, TrafficSample?[] samples, long sampledMillisAgo)
+    {
+        GroupJson[] led = [.. status.Groups.Where(group => group.Role == "leader")];
+        IEnumerable<CertificateJson> certificates =
+            from port in ((string Name, TlsJson? Tls)[])[("clients", status.Security.Clients), ("peers", status.Security.Peers)]
+            where port.Tls is not null
+            select new CertificateJson(port.Name, port.Tls!.Expires);
+        return new NodeSummary(
+            ConditionOf(status), [.. led.Select(group => group.Shard)], led.Sum(group => group.Store?.LiveBytes + group.Store?.MemoryBytes ?? 0),
+            status.UptimeMillis, status.Process.ResidentBytes, [.. certificates], samples, sampledMillisAgo);
+    }
+
+    /// <summary>Null if the bytes are no summary.</summary>
+    public static NodeSummary? TryDecode(byte[] bytes)
+    {
+        try
+        {
+            return JsonSerializer.Deserialize(bytes, SummaryJson.Default.NodeSummary)
+                is { Condition: not null, Led: not null, Certificates: not null, Samples.Length: <= TrafficRing.Steps } whole ? whole : null;
+        }
+        catch (JsonException)
+        {
+            return null;
+        }
+    }
+
+    public byte[] Encode() => JsonSerializer.SerializeToUtf8Bytes(this, SummaryJson.Default.NodeSummary);
+
+    private static NodeCondition ConditionOf(StatusJson node) => new(
+        node.Node, [.. node.Stopped.Select(replica => replica.Shard)],
+        [.. (node.Sequence?.Stuck ?? []).Select(stuck => new StuckCondition(stuck.Shard, stuck.Id, stuck.Millis, stuck.WaitsFor))],
+        [.. node.Security.Alarms.Select(alarm => new SecurityCondition(alarm.Kind, alarm.Text))])
+    {
+        Controllers = new ControllerContact(node.Cluster.Controllers.Length, node.Cluster.HeardControllers),
+        IsDiskStalled = node.Disk.IsStalled,
+        MissedFloorBytes = node.Disk.TakesPuts ? null : node.Disk.FloorBytes,
+        IsFrozen = node.IsFrozen == true,
+        ApplyStall = node.ApplyStall is { } stall ? new StallCondition(stall.Shard, stall.Index) : null,
+        WaitedMillis = node.Sequence?.WaitedMillis,
+        PlainClients = node.Security.Clients is { AllowsPlain: true } clients ? clients.PlainConnections : null,
+        PlainPeers = node.Security.Peers is { AllowsPlain: true } peers ? peers.PlainConnections : null,
+    };
+}
+
+[JsonSerializable(typeof(NodeSummary))]
+[JsonSourceGenerationOptions(GenerationMode = JsonSourceGenerationMode.Metadata, DefaultIgnoreCondition = JsonIgnoreCondition.WhenWritingDefault)]
+internal sealed partial class SummaryJson : JsonSerializerContext;

@@ -1,0 +1,127 @@
+using RaftKv.Contracts.Health;
+using RaftKv.Controller;
+using RaftKv.Node.Telemetry;
+
+namespace RaftKv.Node.Services;
+
+/// <summary>GET /v1/overview.</summary>
+/// <param name="Findings">The problems, and then the warnings.</param>
+/// <param name="OmittedFindings">How many more there are.</param>
+/// <param name="Backup">Null if none was reported.</param>
+internal sealed record OverviewJson(
+    string Node, string ClusterId, FindingJson[] Findings, int OmittedFindings, MemberJson[] Nodes, BackupAgeJson? Backup, TrafficJson History);
+
+/// <param name="Severity">problem or warning.</param>
+internal sealed record FindingJson(string Kind, string Severity, string Text, string Remedy, string Page);
+
+/// <param name="Answers">It has answered, or sends heartbeats. A node of a release up to 1.1 tells nothing more.</param>
+internal sealed record MemberJson(
+    string Name, bool Answers, string? ClientUrl, string? Release, long? UptimeMillis, long? ResidentBytes, CertificateJson[] Certificates);
+
+/// <param name="Port">clients or peers.</param>
+internal sealed record CertificateJson(string Port, DateTimeOffset Expires);
+
+internal sealed record BackupAgeJson(long AgeMillis);
+
+/// <summary>The whole cluster, oldest first. All arrays have one length; reads, writes and failures are per second.</summary>
+internal sealed record TrafficJson(
+    int StepMillis, DateTimeOffset EndsAt, double?[] Reads, double?[] Writes, double?[] Failures, double?[] P50Millis, double?[] P99Millis, long?[] Bytes);
+
+/// <summary>What the node that gathers has learned of one member.</summary>
+/// <param name="IsHeard">It sends heartbeats.</param>
+/// <param name="IsAsked">Its release knows the question.</param>
+internal sealed record Gathered(NodeJson Node, bool IsHeard, bool IsAsked, NodeSummary? Summary)
+{
+    public bool Answers => IsHeard || Summary is not null;
+}
+
+/// <summary>Makes the parts of the overview. Pure.</summary>
+internal static class OverviewDocuments
+{
+    public const int MaxFindings = 50;
+
+    public static MemberJson MemberOf(Gathered one) => new(
+        one.Node.Name, one.Answers, one.Node.ClientUrl, one.Node.Release, one.Summary?.UptimeMillis, one.Summary?.ResidentBytes,
+        one.Summary?.Certificates ?? []);
+
+    public static ClusterCondition ConditionOf(ClusterState state, ClusterJson cluster, IReadOnlyList<Gathered> members, long? backupAgeMillis)
+    {
+        NodeSummary[] summaries = [.. members.Select(one => one.Summary).OfType<NodeSummary>()];
+        Dictionary<ulong, NodeSummary> leaders = [];
+        foreach (NodeSummary summary in summaries)
+            foreach (ulong shard in summary.Led) leaders[shard] = summary;
+
+        // A node that runs and has not said what it leads may lead any shard that it votes on.
+        HashSet<string> untold = [.. members.Where(one => one is { IsHeard: true, Summary: null }).Select(one => one.Node.Name)];
+        IEnumerable<ShardCondition> shards =
+            from shard in state.Shards.Values
+            where !shard.Id.IsController
+            let leader = leaders.GetValueOrDefault(shard.Id.Value)
+            let name = leader?.Condition.Node ?? shard.Voters.Select(voter => state.NameOf(voter.Node)).FirstOrDefault(untold.Contains)
+            select new ShardCondition(shard.Id.Value, name, shard.Voters.Length, state.HasOneShard ? leader?.LedBytes : null);
+
+        return new ClusterCondition(
+            [.. members.Select(one => new MemberCondition(one.Node.Name, one.Node.Release, !one.Answers) { IsLate = one.IsAsked && untold.Contains(one.Node.Name) })],
+            [.. summaries.Select(summary => summary.Condition)], [.. shards],
+            new ClusterRules(cluster.Replicas, cluster.WantedControllers, cluster.Controllers, cluster.Alarms, cluster.Disputes ?? []))
+        {
+            BackupAgeMillis = backupAgeMillis,
+        };
+    }
+
+    public static OverviewJson With(OverviewJson overview, IEnumerable<Finding> findings)
+    {
+        Finding[] all = [.. findings];
+        return overview with { Findings = [.. all.Take(MaxFindings).Select(Document)], OmittedFindings = Math.Max(0, all.Length - MaxFindings) };
+
+        FindingJson Document(Finding finding) => new(
+            finding.Kind.Name, finding.Kind.IsProblem ? "problem" : "warning", Sentence(finding.Text),
+            finding.Advice is { } advice ? Sentence(advice) : finding.Kind.Remedy, finding.Kind.Page);
+
+        // A node's name keeps its spelling.
+        string Sentence(string clause) => clause.Split([' ', ',', ':'], 2)[0] is var first && overview.Nodes.Any(node => node.Name == first)
+            ? clause + "."
+            : char.ToUpperInvariant(clause[0]) + clause[1..] + ".";
+    }
+
+    /// <summary>Sums the nodes up to the step <paramref name="last"/>. It begins with the first step of which any node has a sample.</summary>
+    public static TrafficJson HistoryOf(IReadOnlyCollection<TrafficRing> nodes, long last, DateTimeOffset endsAt)
+    {
+        TrafficSample[][] steps =
+        [
+            .. Enumerable.Range(0, TrafficRing.Steps)
+                .Select(i => nodes.Select(ring => ring[last - TrafficRing.Steps + 1 + i]).OfType<TrafficSample>().ToArray())
+                .SkipWhile(samples => samples.Length == 0),
+        ];
+        long[][] latencies = [.. steps.Select(LatenciesOf)];
+        return new TrafficJson(
+            TrafficRing.StepMillis, endsAt, Rate(one => one.Reads), Rate(one => one.Writes), Rate(one => one.Failures),
+            [.. latencies.Select(counts => MillisAt(counts, 0.5))], [.. latencies.Select(counts => MillisAt(counts, 0.99))],
+            [.. steps.Select(samples => samples.Max(one => one.Bytes))]);
+
+        double?[] Rate(Func<TrafficSample, long> count) =>
+            [.. steps.Select(samples => samples.Length == 0 ? (double?)null : samples.Sum(count) * 1000.0 / TrafficRing.StepMillis)];
+    }
+
+    private static long[] LatenciesOf(TrafficSample[] samples)
+    {
+        long[] counts = new long[TrafficCounts.Buckets];
+        foreach (int[] pairs in samples.Select(one => one.Latencies).OfType<int[]>())
+            for (int i = 0; i + 1 < pairs.Length; i += 2) counts[Math.Clamp(pairs[i], 0, counts.Length - 1)] += pairs[i + 1];
+        return counts;
+    }
+
+    /// <summary>The latency that this share of the requests stays below. Within a bucket they count as spread evenly.</summary>
+    private static double? MillisAt(long[] counts, double share)
+    {
+        double rank = share * counts.Sum();
+        for (int bucket = 0; bucket < counts.Length; rank -= counts[bucket++])
+        {
+            if (counts[bucket] == 0 || rank > counts[bucket]) continue;
+            (long start, long end) = (TrafficCounts.StartMicrosOf(bucket), TrafficCounts.StartMicrosOf(bucket + 1));
+            return Math.Round(start + ((end - start) * rank / counts[bucket])) / 1000;
+        }
+
+        return null;
+    }
+}

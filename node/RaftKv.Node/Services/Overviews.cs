@@ -1,0 +1,113 @@
+using RaftKv.Contracts;
+using RaftKv.Contracts.Health;
+using RaftKv.Node.Calls;
+using RaftKv.Node.Cluster;
+using RaftKv.Node.Native;
+using RaftKv.Node.Telemetry;
+using RaftKv.Raft;
+
+namespace RaftKv.Node.Services;
+
+/// <summary>Gathers the overview from the members while somebody asks for it, and answers their gatherings. Any thread.</summary>
+/// <remarks>One gathering runs at a time, and all viewers share it. It needs no controller.</remarks>
+internal sealed class Overviews(
+    NodeView view, ControllerClient controller, MonitoringLinks links, TrafficSampler sampler, LastBackup backup, Access access)
+{
+    private const int FreshMillis = 1_500;
+    private const int AnswerMillis = 1_000;
+
+    /// <summary>A node whose heartbeats do not count may still answer, for example while its disk stands still.</summary>
+    private const int UnheardAnswerMillis = 200;
+
+    /// <summary>After the end of a step the nodes need a moment to close their samples.</summary>
+    private const int SettleMillis = 250;
+
+    private static readonly Caller s_self = new(Identity.Node, AnswerMillis);
+
+    private readonly Lock _lock = new();
+
+    /// <summary>By member: all that it has told. So each gathering asks only for new samples, and a node that dies leaves its past.</summary>
+    /// <remarks>Owned by the gathering that runs.</remarks>
+    private Dictionary<string, TrafficRing> _rings = [];
+
+    private Task<(OverviewJson ForMonitors, OverviewJson ForUsers)>? _latest;
+    private long _staleAt;
+
+    /// <summary>Throws <see cref="ApiException"/>.</summary>
+    public async Task<OverviewJson> LookAsync(Caller caller)
+    {
+        access.Check(caller, AccessAction.Describe);
+        Task<(OverviewJson ForMonitors, OverviewJson ForUsers)> latest;
+        lock (_lock)
+        {
+            if (_latest is null || (_latest.IsCompleted && BootClock.NowMicros >= _staleAt))
+                (_staleAt, _latest) = (BootClock.DeadlineIn(FreshMillis), Task.Run(GatherAsync));
+            latest = _latest;
+        }
+
+        return caller.Identity.Grants is { MayMonitor: false } ? (await latest).ForUsers : (await latest).ForMonitors;
+    }
+
+    /// <summary>For another node. Null if STEP is too busy.</summary>
+    public async Task<byte[]?> SummarizeAsync(int steps)
+    {
+        try
+        {
+            return SummaryOf(await view.StatusAsync(s_self), steps).Encode();
+        }
+        catch (ApiException)
+        {
+            return null;
+        }
+    }
+
+    private static NodeId IdOf(NodeJson node) => new(NodeIdentity.IdOf(node.Name));
+
+    private NodeSummary SummaryOf(StatusJson status, int steps)
+    {
+        long newest = sampler.Own.Newest;
+        TrafficSample?[] samples = newest == 0 ? [] : sampler.Own.Until(newest, Math.Min(steps, TrafficRing.Steps));
+        return NodeSummary.Of(status, samples, sampler.NowMillis - ((newest + 1) * TrafficRing.StepMillis));
+    }
+
+    private async Task<(OverviewJson, OverviewJson)> GatherAsync()
+    {
+        long last = ((sampler.NowMillis - SettleMillis) / TrafficRing.StepMillis) - 1;
+        NodeJson[] nodes = view.Nodes(s_self).Nodes;
+        _rings = nodes.ToDictionary(node => node.Name, node => node.IsSelf ? sampler.Own : _rings.GetValueOrDefault(node.Name) ?? new TrafficRing());
+
+        HashSet<NodeId> heard = await view.HeardAsync(AnswerMillis);
+        NodeSummary?[] summaries = await Task.WhenAll(nodes.Select(node => AskAsync(node, last, heard.Contains(IdOf(node)))));
+        StatusJson own = await view.StatusAsync(s_self);
+        heard = await view.HeardAsync(AnswerMillis); // A node may have died meanwhile.
+        Gathered[] members =
+        [
+            .. nodes.Zip(summaries, (node, summary) =>
+                new Gathered(node, heard.Contains(IdOf(node)), links.Understands(IdOf(node)), node.IsSelf ? SummaryOf(own, steps: 0) : summary)),
+        ];
+
+        long? age = backup.AgeMillis;
+        long endedMillisAgo = sampler.NowMillis - ((last + 1) * TrafficRing.StepMillis);
+        DateTimeOffset endsAt = DateTimeOffset.FromUnixTimeSeconds((DateTimeOffset.UtcNow.ToUnixTimeMilliseconds() - endedMillisAgo + 500) / 1000);
+        OverviewJson overview = new(
+            own.Node, own.ClusterId, [], 0, [.. members.Select(OverviewDocuments.MemberOf)], age is { } millis ? new BackupAgeJson(millis) : null,
+            OverviewDocuments.HistoryOf(_rings.Values, last, endsAt));
+        IReadOnlyList<Finding> findings = new Diagnosis(OverviewDocuments.ConditionOf(controller.State, own.Cluster, members, age)).Findings();
+        return (OverviewDocuments.With(overview, findings), OverviewDocuments.With(overview, findings.Where(one => !one.Kind.IsForMonitors)));
+    }
+
+    private async Task<NodeSummary?> AskAsync(NodeJson node, long last, bool isHeard)
+    {
+        if (node.IsSelf) return null;
+        TrafficRing ring = _rings[node.Name];
+        int steps = (int)Math.Clamp(last - ring.Newest + 2, 1, TrafficRing.Steps);
+        long askedAt = sampler.NowMillis;
+        byte[]? answer = await links.AskAsync(IdOf(node), steps, isHeard ? AnswerMillis : UnheardAnswerMillis);
+        if (answer is null || NodeSummary.TryDecode(answer) is not { } summary) return null;
+
+        // The node has read its clock between question and answer. Its last sample counts for the step here that ends nearest.
+        long endedAt = ((askedAt + sampler.NowMillis) / 2) - Math.Clamp(summary.SampledMillisAgo, -TrafficRing.StepMillis, int.MaxValue);
+        ring.Put(((endedAt + (TrafficRing.StepMillis / 2)) / TrafficRing.StepMillis) - 1, summary.Samples);
+        return summary;
+    }
+}
