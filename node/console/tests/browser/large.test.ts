@@ -1,0 +1,116 @@
+// A real node serves the page. The answers about 100 nodes and 10,000 shards are made up. Times are reported, and not asserted.
+
+import assert from "node:assert/strict";
+import type { TestContext } from "node:test";
+import type { Page } from "playwright-core";
+import type { Operation, Overview } from "../../src/api/types";
+import { madeNodes, madeShards } from "../made";
+import { columnOf, elementsOn, field, follow, look, press, rowsOf, sees, testsOn } from "./browser";
+import { Playground } from "./playground";
+
+const test = testsOn(new Playground(1, 1));
+
+const [nodes, shards] = [madeNodes(100), madeShards(10_000, 100)];
+const operations = shards.slice(2, 202).map((shard, i): Operation => {
+    const [from, to] = [shard.leader, `n${((shard.id * 7 + 10) % 100) + 1}`];
+    shard.operation = i + 1;
+    shard.replicas.push({ node: to, replicaId: "4", role: "learner", isHealthy: true, lag: 12 * i, isDiskFull: false });
+    const unused = { node: null, child: null, note: null, endedAt: null, waitsFor: null, remaining: null };
+    return {
+        ...unused,
+        id: i + 1,
+        kind: "move",
+        state: "running",
+        reason: "balance",
+        shard: shard.id,
+        from,
+        to,
+        startedAt: "",
+        stage: "catch-up",
+    };
+});
+
+async function pretend(page: Page) {
+    for (const [path, answer] of Object.entries({ nodes: { nodes }, shards: { shards }, "operations*": { operations } })) {
+        const body = JSON.stringify(answer);
+        await page.route(`**/v1/admin/${path}`, (route) => route.fulfill({ body }));
+    }
+    const real: Overview = await (await page.request.get("../v1/overview")).json();
+    const certificates = (i: number) => [
+        { port: "peers", expires: new Date(Date.now() + (i === 41 ? 9.5 : 300) * 86_400_000).toISOString() },
+    ];
+    const members = nodes.map(({ name }, i) => ({ ...real.nodes[0], name, certificates: certificates(i) }));
+    await page.route("**/v1/overview", (route) =>
+        route.fulfill({ json: { ...real, findings: [], nodes: members, backup: { ageMillis: 185_000 } } }),
+    );
+}
+
+async function timed(context: TestContext, what: string, action: () => Promise<unknown>) {
+    const began = performance.now();
+    await action();
+    context.diagnostic(`${what}: ${Math.round(performance.now() - began)} ms`);
+}
+
+test("10,000 shards take few elements, and each can be found", async (page, context) => {
+    await pretend(page);
+    await timed(context, "from the address to the grid", async () => {
+        await page.goto("#/shards");
+        await sees(page, /^10,000 shards/);
+    });
+    const elements = await elementsOn(page);
+    context.diagnostic(`${elements} elements`);
+    assert.ok(elements < 4000);
+    await sees(page, "Step 2 of 4: copying the data");
+    await page.getByRole("img", { name: /^Learner on n\d+, 12 behind/ }).waitFor();
+    await look(page, "large-shards");
+    await timed(context, "next page", async () => {
+        await press(page.getByRole("region", { name: "Replicas" }), "Next");
+        await sees(page, "26–50 of 10,000");
+    });
+    await timed(context, "order by lag", async () => {
+        await page.getByLabel("Order").selectOption("Most lag first");
+        await sees(rowsOf(page, "Replicas by shard and node").first(), "Shard 202");
+    });
+    await timed(context, "search", async () => {
+        await field(page, "Shard or node").fill("9876");
+        assert.deepEqual(await columnOf(page, "Replicas by shard and node", 1), ["Shard 9876"]);
+    });
+});
+
+test("100 nodes take few elements, and the overview names the backup and the first certificate to end", async (page, context) => {
+    await pretend(page);
+    await page.goto("");
+    await sees(page, "3 min ago");
+    await sees(page, "9 days left");
+    await sees(page, "that of n42 for peers");
+    await timed(context, "nodes", async () => {
+        await follow(page, "Nodes");
+        await sees(page, "100 nodes in 3 zones");
+    });
+    assert.equal(await rowsOf(page, "Nodes").count(), 100);
+    assert.ok((await elementsOn(page)) < 2000);
+    await look(page, "large-nodes");
+});
+
+test("an edit names a revision beyond 2^53 exactly", async (page) => {
+    const revision = "9007199254740993";
+    const headers = { "RaftKv-Revision": revision, "RaftKv-Created": revision, "RaftKv-Version": "1", "RaftKv-Shard": "1" };
+    await page.route("**/v1/kv?keysOnly*", (route) =>
+        route.fulfill({ body: `{"items":[{"key":"k","revision":${revision},"version":1}],"more":false}` }),
+    );
+    await page.route("**/v1/kv?key64=*", (route) => route.fulfill({ headers, body: "{}" }));
+    await page.goto("#/keys");
+    await sees(page, revision);
+    await follow(page, "k");
+    await press(page, "Edit");
+    const [put] = await Promise.all([page.waitForRequest((request) => request.method() === "PUT"), press(page, "Save")]);
+    assert.equal(put.headers()["if-match"], `"${revision}"`);
+});
+
+test("of 100,000 leases the page reads only the first", async (page) => {
+    const leases = Array.from({ length: 100_000 }, (_, i) => ({ id: `${i}`.padStart(16, "0"), ttl: 60, remainingMillis: 30_000 }));
+    await page.route("**/v1/leases", (route) => route.fulfill({ json: { leases } }));
+    await page.goto("#/keys/leases");
+    await sees(page, "There are more than these 500.");
+    assert.equal(await rowsOf(page, "Leases").count(), 25);
+});
