@@ -10,6 +10,8 @@ export interface Line {
     /** A custom property of the style sheet. */
     colour: string;
     points: Points;
+    /** Zero is the good case, and is not drawn. */
+    isAlarm?: boolean;
 }
 
 interface Props {
@@ -19,9 +21,18 @@ interface Props {
     lines: Line[];
     format: (value?: number | null) => string;
     isBytes?: boolean;
+    /** So that one slow request does not flatten all others. */
+    isLogarithmic?: boolean;
 }
 
 const powersOfTwo = Array.from({ length: 60 }, (_, power) => 2 ** power);
+const decades = [0.01, 0.1, 1, 10, 100, 1000, 10_000, 100_000];
+
+/** Without points, both bounds are null. */
+const decadesAround = (min: number | null, max: number | null): [number, number] => [
+    decades.findLast((decade) => decade <= (min ?? 1)) ?? 0.01,
+    decades.find((decade) => decade > (max ?? 1)) ?? 100_000,
+];
 
 /** The figures above the lines are the newest ones, or those under the pointer. They are also what a screen reader gets. */
 export function Chart(props: Props) {
@@ -42,7 +53,7 @@ export function Chart(props: Props) {
             created.destroy();
         };
     }, [colours]);
-    useLayoutEffect(() => plot.current?.setData([props.times, ...props.lines.map((line) => line.points)]), [props.times, colours]);
+    useLayoutEffect(() => plot.current?.setData([props.times, ...props.lines.map(drawnOf)]), [props.times, colours]);
 
     const pointedTime = pointed === null ? undefined : props.times[pointed];
     return (
@@ -64,25 +75,40 @@ export function Chart(props: Props) {
     );
 }
 
+const drawnOf = ({ points, isAlarm }: Line) =>
+    isAlarm ? points.map((point, i) => (point || points[i - 1] || points[i + 1] ? point : null)) : points;
+
+/** A point between two gaps has no line, so it gets a dot. */
+function lonePoints(plot: uPlot, series: number): number[] {
+    const points = Array.from<number | null | undefined>(plot.data[series] ?? []);
+    return points.flatMap((point, i) => (point != null && points[i - 1] == null && points[i + 1] == null ? [i] : []));
+}
+
 /** A canvas knows no custom properties, so the element resolves them. */
 function resolved(element: HTMLElement, property: string): string {
     element.style.color = `var(${property})`;
     return getComputedStyle(element).color;
 }
 
-function optionsOf({ lines, format, isBytes }: Props, element: HTMLElement, onPoint: (index: number | null) => void): uPlot.Options {
+function optionsOf(
+    { lines, format, isBytes, isLogarithmic }: Props,
+    element: HTMLElement,
+    onPoint: (index: number | null) => void,
+): uPlot.Options {
     const axis = { stroke: resolved(element, "--faint"), font: `11px ${getComputedStyle(element).fontFamily}`, ticks: { show: false } };
     const timeOf = (seconds: number, step: number) => clock(1000 * seconds).slice(0, step < 60 ? 8 : 5);
     return {
         width: element.clientWidth,
         height: element.clientHeight,
-        padding: [8, 4, 0, 0],
+        padding: [8, 24, 0, 0],
         legend: { show: false },
         cursor: { y: false, drag: { x: false, y: false }, points: { show: false } },
         hooks: { setCursor: [(plot) => onPoint(plot.cursor.idx ?? null)] },
         scales: {
             x: { range: (_, min, max) => [Math.min(min, max - 60), max] },
-            y: { range: (_, _min, max) => [0, max > 0 ? 1.15 * max : 1] },
+            y: isLogarithmic
+                ? { distr: 3, range: (_, min, max) => decadesAround(min, max) }
+                : { range: (_, _min, max) => [0, max > 0 ? 1.15 * max : 1] },
         },
         axes: [
             {
@@ -95,9 +121,13 @@ function optionsOf({ lines, format, isBytes }: Props, element: HTMLElement, onPo
             {
                 ...axis,
                 grid: { stroke: resolved(element, "--rule"), width: 1 },
-                size: 58,
+                size: 62,
                 space: 32,
                 incrs: isBytes ? powersOfTwo : undefined,
+                ...(isLogarithmic && {
+                    splits: (_, _axis, min, max) => decades.filter((tick) => tick >= min && tick <= max),
+                    filter: (_, ticks) => ticks,
+                }),
                 values: (_, ticks) => ticks.map(format),
             },
         ],
@@ -108,7 +138,7 @@ function optionsOf({ lines, format, isBytes }: Props, element: HTMLElement, onPo
                 return {
                     stroke,
                     width: 1.5,
-                    points: { show: false },
+                    points: { show: false, filter: lonePoints, size: 4, fill: stroke },
                     fill: i === 0 ? `color-mix(in srgb, ${stroke} 8%, transparent)` : undefined,
                 };
             }),

@@ -65,7 +65,7 @@ export const Fact = (props: Parent & { name: string }) => (
 );
 
 export const Why = ({ sentences = [] }: { sentences?: string[] }) => (
-    <Card title="Why it is as it is">
+    <Card title="Explanation">
         <ul class="why">
             {sentences.map((sentence) => (
                 <li key={sentence}>{sentence}</li>

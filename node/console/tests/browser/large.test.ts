@@ -65,7 +65,7 @@ test("10,000 shards take few elements, and each can be found", async (page, cont
     await look(page, "large-shards");
     await timed(context, "next page", async () => {
         await press(page.getByRole("region", { name: "Replicas" }), "Next");
-        await sees(page, "26–50 of 10,000");
+        await sees(page, "16–30 of 10,000");
     });
     await timed(context, "order by lag", async () => {
         await page.getByLabel("Order").selectOption("Most lag first");
@@ -82,7 +82,7 @@ test("100 nodes take few elements, and the overview names the backup and the fir
     await page.goto("");
     await sees(page, "3 min ago");
     await sees(page, "9 days left");
-    await sees(page, "that of n42 for peers");
+    await sees(page, "n42 for peers");
     await timed(context, "nodes", async () => {
         await follow(page, "Nodes");
         await sees(page, "100 nodes in 3 zones");

@@ -80,7 +80,7 @@ export function LeasePage({ id }: { id: string }) {
                                         id={(item) => keyOf(item).join()}
                                         columns={[
                                             {
-                                                name: "Keys that end with it",
+                                                name: "Its keys",
                                                 class: "wide",
                                                 cell: (item) => <KeyLink path={keyOf(item)} />,
                                             },

@@ -67,7 +67,7 @@ export function DryRun({ title, effect, change, mustType, onClose }: Props) {
 }
 
 function Plan({ operation: { state, remaining, warnings }, isSent }: { operation: Operation; isSent: boolean }) {
-    const leaving = state === "planned" ? remaining : null;
+    const leaving = state === "planned" && remaining?.length ? remaining : null;
     return (
         <>
             {!isSent && (
@@ -80,7 +80,7 @@ function Plan({ operation: { state, remaining, warnings }, isSent }: { operation
                     {sentence(warning)}
                 </Notice>
             ))}
-            {leaving && leaving.length > 0 && <Remaining replicas={leaving} rowsPerPage={6} />}
+            {leaving && <Remaining replicas={leaving} rowsPerPage={6} />}
         </>
     );
 }

@@ -1,7 +1,7 @@
 import { useState } from "preact/hooks";
 import { listOperations, readOperation } from "../../api/cluster";
 import type { Operation } from "../../api/types";
-import { duration, moment } from "../../logic/format";
+import { duration, latency, moment } from "../../logic/format";
 import { to } from "../../logic/links";
 import { canCancel, isOpen, reasonOf, stateOf, titleOf } from "../../logic/words";
 import { Loaded } from "../../parts/Loaded";
@@ -11,7 +11,10 @@ import { useLoad } from "../../state/useLoad";
 import { Cancel, Progress, UnderWay } from "./Progress";
 import { Remaining } from "./Remaining";
 
-const took = ({ startedAt, endedAt }: Operation) => duration(endedAt ? Date.parse(endedAt) - Date.parse(startedAt) : null);
+function took({ startedAt, endedAt }: Operation) {
+    const millis = endedAt ? Date.parse(endedAt) - Date.parse(startedAt) : null;
+    return millis !== null && millis < 10_000 ? latency(millis) : duration(millis);
+}
 
 export function Operations() {
     const load = useLoad("operations", (signal) => listOperations("all", signal), 1000);

@@ -78,13 +78,14 @@ function Charts({ history }: { history: History }) {
                 lines={[
                     { name: "Reads", colour: "--accent", points: history.reads },
                     { name: "Writes", colour: "--second", points: history.writes },
-                    { name: "Failed", colour: "--problem", points: history.failures },
+                    { name: "Failed", colour: "--problem", points: history.failures, isAlarm: true },
                 ]}
             />
             <Chart
                 title="Latency"
                 times={times}
                 format={latency}
+                isLogarithmic
                 lines={[
                     { name: "Median", colour: "--accent", points: history.p50Millis },
                     { name: "99th percentile", colour: "--second", points: history.p99Millis },
@@ -120,7 +121,7 @@ function Members({ overview: { nodes } }: { overview: Overview }) {
 const Backup = ({ overview: { backup } }: { overview: Overview }) => (
     <Card title="Last backup">
         <p class="figure">{backup ? `${duration(backup.ageMillis)} ago` : "None reported"}</p>
-        <p class="faint">{backup ? "As its agent has told the cluster." : "shardctl backup takes one."}</p>
+        <p class="faint">{backup ? "The age of the newest point to restore." : "Take one with shardctl backup save."}</p>
     </Card>
 );
 
@@ -134,9 +135,7 @@ function Certificates({ overview: { nodes } }: { overview: Overview }) {
         <Card title="Certificates">
             <p class="figure">{!first ? "None" : left > 0 ? `${duration(left)} left` : "Expired"}</p>
             <p class="faint">
-                {first
-                    ? `The first to end is that of ${first.node} for ${first.port}, on ${day(first.expires)}.`
-                    : "No node reports a port with TLS."}
+                {first ? `First to end: ${first.node} for ${first.port}, ${day(first.expires)}.` : "No node reports a port with TLS."}
             </p>
         </Card>
     );

@@ -49,6 +49,7 @@ export function Placement({ shards, nodes }: { shards: Shard[]; nodes: AdminNode
                     label="Replicas by shard and node"
                     class={nodes.length > maxWideNodes ? "grid dense" : "grid"}
                     rows={rows}
+                    rowsPerPage={nodes.length > maxWideNodes ? 15 : 25}
                     id={(shard) => shard.id}
                     columns={(shown) => columnsOf(shown, nodes)}
                 />
