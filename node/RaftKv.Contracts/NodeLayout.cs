@@ -18,6 +18,7 @@ namespace RaftKv.Contracts;
 /// DIR/recovery    how far the node has come in a recovery: see RecoveryNote. Only the owner may read it
 /// DIR/recovering/ the stores that a recovery has prepared, laid out as DIR/shards/
 /// DIR/log/        the raft log's segments
+/// DIR/erased/     the raft log of a removed node that joins again, until it is deleted
 /// DIR/shards/     &lt;id&gt;/&lt;generation&gt;/, a store each
 /// DIR/quarantine/ the last few stores that differed from the other replicas of their shards
 /// </code>
@@ -53,6 +54,8 @@ public sealed class NodeLayout(string directory)
     public string Recovering => System.IO.Path.Combine(directory, "recovering");
 
     public string Log => System.IO.Path.Combine(directory, "log");
+
+    public string Erased => System.IO.Path.Combine(directory, "erased");
 
     public string Shards => System.IO.Path.Combine(directory, "shards");
 

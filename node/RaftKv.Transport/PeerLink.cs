@@ -1,4 +1,5 @@
 using System.IO.Pipelines;
+using System.Net;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 
@@ -14,9 +15,10 @@ namespace RaftKv.Transport;
 /// <see cref="RunAsync"/>. While there is no connection, the queue is closed and empty. Only the channel for snapshots then holds the
 /// frames that it is dialled for.
 /// </remarks>
+/// <param name="origin">The <see cref="Origin"/> of the peer's channel for messages.</param>
 internal sealed class PeerLink(
     Hello own, PeerAddress[] addresses, PeerChannel channel, TransportOptions options, TransportMetrics metrics, TransportLog log,
-    TimeProvider time, IMembership membership) : IDisposable
+    TimeProvider time, IMembership membership, Func<string?> origin) : IDisposable
 {
     /// <summary>A frame for snapshots may come before the loop has begun.</summary>
     private readonly SendQueue _queue = channel == PeerChannel.Bulk
@@ -60,6 +62,12 @@ internal sealed class PeerLink(
 
     /// <summary>The release from the last handshake. Empty before the first, and if the peer names none.</summary>
     public string Release => _release;
+
+    /// <summary>The host from which the peer has dialled this channel. Null while no such connection is open.</summary>
+    public string? Origin
+    {
+        get { lock (_gate) return _accepted?.Remote; }
+    }
 
     public long QueuedBytes => _queue.Bytes;
 
@@ -181,7 +189,7 @@ internal sealed class PeerLink(
     private async Task<(PeerConnection Connection, Hello Hello)?> TryOpenAnyAsync(CancellationToken stopping)
     {
         PeerAddress last = _peer;
-        foreach (PeerAddress address in _addresses.OrderBy(candidate => candidate != last))
+        foreach (PeerAddress address in _addresses.OrderBy(candidate => candidate != last).Concat(Origins()))
         {
             _peer = address;
             if (await TryOpenAsync(stopping) is { } opened) return opened;
@@ -189,6 +197,17 @@ internal sealed class PeerLink(
 
         _peer = last;
         return null;
+    }
+
+    /// <summary>
+    /// The address from which the peer has dialled, in place of its name. After a move a name may lead to the old address for a while:
+    /// Kubernetes' DNS keeps answers for 30 s.
+    /// </summary>
+    private IEnumerable<PeerAddress> Origins()
+    {
+        if (origin() is not { } host) yield break;
+        foreach (PeerAddress named in _addresses.Where(address => !IPAddress.TryParse(address.Host, out _)).DistinctBy(address => address.Port))
+            yield return named with { Host = host };
     }
 
     /// <summary>Waits until a frame is queued. Returns false if <paramref name="stopping"/> comes first.</summary>

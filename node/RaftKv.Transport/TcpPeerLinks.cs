@@ -45,7 +45,8 @@ public sealed class TcpPeerLinks : IPeerLinks, IAsyncDisposable
         time ??= TimeProvider.System;
         _metrics = new TransportMetrics(own.Name);
         TransportLog log = new(logger, new LogLimiter(options.RepeatLogAfter, time));
-        _makeLink = (addresses, channel) => new PeerLink(own, addresses, channel, options, _metrics, log, time, membership);
+        _makeLink = (addresses, channel) => new PeerLink(
+            own, addresses, channel, options, _metrics, log, time, membership, () => LinkTo(addresses[0].Node, PeerChannel.Messages)?.Origin);
         Listener = new PeerListener(own, LinkTo, receiver, options, _metrics, log, membership);
         SetPeers(peers);
     }

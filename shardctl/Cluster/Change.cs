@@ -24,11 +24,15 @@ internal static class Change
     public delegate Task<AdminResult<OperationInfo>> Send(Session session, bool isDryRun);
 
     /// <param name="goal">The state in which the operation should end.</param>
-    public static Command Verb(Command command, Send send, string goal = OperationStates.Done)
+    /// <param name="isNeedless">Asked first. If it says true, nothing is sent.</param>
+    public static Command Verb(Command command, Send send, string goal = OperationStates.Done, Func<Session, Task<bool>>? isNeedless = null)
     {
         command.Options.Add(DryRun);
         command.Options.Add(Wait);
-        return Session.Verb(command, session => RunAsync(session, send, goal));
+        return Session.Verb(command, async session =>
+        {
+            if (isNeedless is null || !await isNeedless(session)) await RunAsync(session, send, goal);
+        });
     }
 
     /// <summary>Gives a bare <c>--wait</c> its value. Otherwise the parser would take the node or shard behind it for a timeout.</summary>

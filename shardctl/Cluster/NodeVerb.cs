@@ -7,20 +7,30 @@ namespace RaftKv.Shardctl.Cluster;
 /// <summary><c>shardctl node …</c>. A node is added by starting it with <c>--join</c>, so there is no verb for that.</summary>
 internal static class NodeVerb
 {
+    private static readonly Option<bool> s_ifMember = new("--if-member") { Description = "Succeed, and do nothing, if there is no such node." };
+
     public static Command Create()
     {
         Argument<string> node = Subjects.Node();
         Command list = new("list", "Show each node's state, zone, disk, replicas, leaders, load and lag.");
-        Command drain = new("drain", "Move all replicas away from a node, and give it no new ones.") { node };
+        Command drain = new("drain", "Move all replicas away from a node, and give it no new ones.") { node, s_ifMember };
         Command undrain = new("undrain", "Let a node take replicas again.") { node };
-        Command remove = new("remove", "Empty a node, running or gone, and take it out of the cluster for good.") { node };
+        Command remove = new("remove", "Empty a node, running or gone, and take it out of the cluster for good.") { node, s_ifMember };
         return new Command("node", "List, drain and remove nodes. To add one, start it with --join.")
         {
             Session.Verb(list, ListAsync),
-            Change.Verb(drain, (session, isDryRun) => session.Client.DrainNodeAsync(session.Line.GetValue(node)!, isDryRun)),
+            Change.Verb(drain, (session, isDryRun) => session.Client.DrainNodeAsync(session.Line.GetValue(node)!, isDryRun), isNeedless: IsAbsentAsync),
             Change.Verb(undrain, (session, isDryRun) => session.Client.UndrainNodeAsync(session.Line.GetValue(node)!, isDryRun)),
-            Change.Verb(remove, (session, isDryRun) => RemoveAsync(session, session.Line.GetValue(node)!, isDryRun)),
+            Change.Verb(remove, (session, isDryRun) => RemoveAsync(session, session.Line.GetValue(node)!, isDryRun), isNeedless: IsAbsentAsync),
         };
+
+        async Task<bool> IsAbsentAsync(Session session)
+        {
+            string name = session.Line.GetValue(node)!;
+            if (!session.Line.GetValue(s_ifMember) || session.ValueOf(await session.Client.ListNodesAsync()).Nodes.Any(member => member.Name == name)) return false;
+            session.Screen.Error.WriteLine($"there is no node {TerminalText.Escape(name)}, so there is nothing to do");
+            return true;
+        }
     }
 
     /// <summary>A removed node keeps its certificate and the key of the tokens. Ask first, because it may be the only endpoint.</summary>

@@ -42,7 +42,8 @@ internal sealed class PlaygroundRun(
                 await WaitUntilReadyAsync(
                     taken => say($"{starting}: {taken} of {PlaygroundSettings.Plural(settings.Shards, "shard")} ready"),
                     screen.IsTerminal ? say : text.Waiting, signals.Stop);
-                if (settings.Secure) await PlaygroundRoot.EnableAsync(access, [.. nodes.Select(node => node.Client)], StartPatience, signals.Stop);
+                if (settings.Secure)
+                    await new AuthSetup(rootPassword: () => null).RunAsync(access, [.. nodes.Select(node => node.Client)], StartPatience, _ => { }, signals.Stop);
                 return true;
             });
             text.Welcome(_clock.Elapsed, nodes.Select(node => (node, IsUp: _started.Any(started => started.Node == node && !started.Exited.IsCompleted))));

@@ -1,7 +1,6 @@
 using System.Net;
 using System.Security.Cryptography;
 using System.Security.Cryptography.X509Certificates;
-using System.Text;
 using RaftKv.CommandLine.Native;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Tls;
@@ -67,6 +66,8 @@ public sealed class CertificateFolder(string directory)
 
     public string PathOf(string name) => Path.Combine(directory, name);
 
+    public bool HasCertificate(string name) => File.Exists(Path.Combine(PathOf(name), PemFile.CertificateName));
+
     public X509Certificate2 CertificateOf(string name) => PemFile.Read(Path.Combine(PathOf(name), PemFile.CertificateName)).Certificates()[0];
 
     public X509Certificate2Collection Authorities() => PemFile.Read(AuthorityPath).Certificates();
@@ -82,7 +83,7 @@ public sealed class CertificateFolder(string directory)
             request.Create(request.SubjectName, X509SignatureGenerator.CreateForECDsa(key), Now - s_skew, Now.AddDays(AuthorityDays), NewSerial());
         if (!Directory.Exists(directory)) Durable.SyncNameOf(Directory.CreateDirectory(directory).FullName);
         Trust([.. HasAuthority ? Authorities() : [], authority]);
-        Write(KeyPath, key.ExportPkcs8PrivateKeyPem(), isSecret: true);
+        Durable.WriteText(KeyPath, key.ExportPkcs8PrivateKeyPem(), isSecret: true);
     }
 
     /// <summary>Trusts only the CA that signs. Every certificate here must be from it.</summary>
@@ -113,7 +114,7 @@ public sealed class CertificateFolder(string directory)
         if (!chain.Build(old) || ShownCertificate.Of(old).CommonName != name)
             throw new CertificateException($"{PathOf(name)} holds no certificate that a CA of {AuthorityPath} has made for '{name}'; delete the folder, and make a new one");
         string certificate = Sign(name, old.PublicKey, old.Extensions[AlternativeNames]);
-        Write(Path.Combine(PathOf(name), PemFile.CertificateName), certificate);
+        Durable.WriteText(Path.Combine(PathOf(name), PemFile.CertificateName), certificate);
     }
 
     private static CertificateRequest RequestOf(string commonName, PublicKey key, X509KeyUsageFlags usage)
@@ -128,34 +129,23 @@ public sealed class CertificateFolder(string directory)
 
     private static byte[] NewSerial() => [1, .. RandomNumberGenerator.GetBytes(15)];
 
-    private static void Write(string path, string text, bool isSecret = false)
-    {
-        FileStreamOptions options = new() { Mode = FileMode.CreateNew, Access = FileAccess.Write };
-        if (isSecret && !OperatingSystem.IsWindows()) options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
-        File.Delete(path + ".new");
-        using (FileStream file = new(path + ".new", options)) file.Write(Encoding.ASCII.GetBytes(text + "\n"));
-        Durable.Sync(path + ".new");
-        File.Move(path + ".new", path, overwrite: true);
-        Durable.SyncNameOf(path);
-    }
-
     private void Trust(X509Certificate2Collection authorities)
     {
         foreach (string folder in Names.Select(PathOf).Append(directory).ToArray())
-            Write(Path.Combine(folder, PemFile.AuthorityName), authorities.ExportCertificatePems());
+            Durable.WriteText(Path.Combine(folder, PemFile.AuthorityName), authorities.ExportCertificatePems());
     }
 
     private void Issue(string name, X509Extension? names)
     {
         string folder = PathOf(name);
-        if (File.Exists(Path.Combine(folder, PemFile.CertificateName)))
+        if (HasCertificate(name))
             throw new CertificateException($"{folder} has a certificate already; renew that, or delete the folder for a new key");
         using ECDsa key = ECDsa.Create(ECCurve.NamedCurves.nistP256);
         string certificate = Sign(name, new PublicKey(key), names);
         Durable.SyncNameOf(Directory.CreateDirectory(folder).FullName);
-        Write(Path.Combine(folder, PemFile.AuthorityName), Authorities().ExportCertificatePems());
-        Write(Path.Combine(folder, PemFile.KeyName), key.ExportPkcs8PrivateKeyPem(), isSecret: true);
-        Write(Path.Combine(folder, PemFile.CertificateName), certificate);
+        Durable.WriteText(Path.Combine(folder, PemFile.AuthorityName), Authorities().ExportCertificatePems());
+        Durable.WriteText(Path.Combine(folder, PemFile.KeyName), key.ExportPkcs8PrivateKeyPem(), isSecret: true);
+        Durable.WriteText(Path.Combine(folder, PemFile.CertificateName), certificate);
     }
 
     /// <param name="names">Null for a user, whose certificate is of no use to a server.</param>

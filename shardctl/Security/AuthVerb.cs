@@ -28,6 +28,7 @@ internal static class AuthVerb
             Session.Verb(new("status", "Show the settings of authentication."), async session =>
                 session.Show(await session.AskAsync(users => users.GetAuthAsync()), SecurityJson.Readable.AuthInfo, Draw)),
             Session.Verb(new("enable", "Turn authentication on. It adds the user root if that is missing.") { Secrets.FromInput }, AuthEnabling.RunAsync),
+            AuthInitVerb.Create(),
             Session.Verb(new("disable", "Turn authentication off. Users and roles are kept."), session =>
                 session.ChangeAsync("authentication is off: every client that the nodes admit may do everything", users => users.DisableAuthAsync())),
             Session.Verb(new("whoami", "Show who the cluster takes you for."), async session =>

@@ -25,6 +25,8 @@ internal static class CertVerb
         DefaultValueFactory = _ => 365,
     };
 
+    private static readonly Option<bool> s_ifMissing = new("--if-missing") { Description = "Make only what is not there yet, so that a script may repeat this." };
+
     public static Command Create()
     {
         Argument<string[]> nodes = Many("node", "NAME=HOST,… with the names and addresses by which clients reach it. NAME,NAME=… makes one for several nodes.");
@@ -32,24 +34,25 @@ internal static class CertVerb
         Argument<string[]> names = new("name") { Description = "Folders of the directory. [default: all]", Arity = ArgumentArity.ZeroOrMore };
         return new Command("cert", "Make, renew and revoke the certificates of nodes and users.")
         {
-            Verb(new("init", "Make a CA, and a folder of certificates for each node and for root.") { s_directory, nodes, s_days }, (folder, line) =>
+            Verb(new("init", "Make a CA, and a folder of certificates for each node and for root.") { s_directory, nodes, s_days, s_ifMissing }, (folder, line) =>
             {
-                if (folder.HasAuthority) throw new CertificateException($"{line.GetValue(s_directory)} has a CA already; 'cert node' adds a node");
+                if (folder.HasAuthority && !line.GetValue(s_ifMissing))
+                    throw new CertificateException($"{line.GetValue(s_directory)} has a CA already; 'cert node' adds a node");
                 (string[] Names, string[] Hosts)[] wanted = NodesOf(line.GetValue(nodes)!, taken: [CertificateFolder.RootUser]);
-                folder.AddAuthority();
-                foreach (var node in wanted) folder.IssueNode(node.Names, node.Hosts);
-                folder.IssueUser(CertificateFolder.RootUser);
+                if (!folder.HasAuthority) folder.AddAuthority();
+                IssueNodes(folder, line, wanted);
+                IssueUsers(folder, line, [CertificateFolder.RootUser]);
                 return $"Give each node its folder, and start it with --tls-dir. No node needs ca.key; keep it safe. Then:\n"
                     + $"  export {ClusterAccess.DirectoryVariable}={ShellWord.Quote(Path.GetFullPath(folder.PathOf(CertificateFolder.RootUser)))}";
             }),
-            Verb(new("node", "Make the folders of further nodes.") { s_directory, nodes, s_days }, (folder, line) =>
+            Verb(new("node", "Make the folders of further nodes.") { s_directory, nodes, s_days, s_ifMissing }, (folder, line) =>
             {
-                foreach (var node in NodesOf(line.GetValue(nodes)!, taken: [])) folder.IssueNode(node.Names, node.Hosts);
+                IssueNodes(folder, line, NodesOf(line.GetValue(nodes)!, taken: []));
                 return null;
             }),
-            Verb(new("user", "Make the folders of users.") { s_directory, users, s_days }, (folder, line) =>
+            Verb(new("user", "Make the folders of users.") { s_directory, users, s_days, s_ifMissing }, (folder, line) =>
             {
-                foreach (string user in line.GetValue(users)!) folder.IssueUser(user);
+                IssueUsers(folder, line, line.GetValue(users)!);
                 return null;
             }),
             Verb(new("renew", "Sign certificates anew, with the keys that they have.") { s_directory, names, s_days }, (folder, line) =>
@@ -72,6 +75,18 @@ internal static class CertVerb
             RevokeVerb.Create(),
         };
     }
+
+    private static void IssueNodes(CertificateFolder folder, ParseResult line, (string[] Names, string[] Hosts)[] nodes)
+    {
+        foreach (var (names, hosts) in nodes.Where(node => IsWanted(folder, line, node.Names[0]))) folder.IssueNode(names, hosts);
+    }
+
+    private static void IssueUsers(CertificateFolder folder, ParseResult line, string[] users)
+    {
+        foreach (string user in users.Where(user => IsWanted(folder, line, user))) folder.IssueUser(user);
+    }
+
+    private static bool IsWanted(CertificateFolder folder, ParseResult line, string name) => !line.GetValue(s_ifMissing) || !folder.HasCertificate(name);
 
     private static Argument<string[]> Many(string name, string description) => new(name) { Description = description, Arity = ArgumentArity.OneOrMore };
 

@@ -25,6 +25,18 @@ public sealed class MembershipTests
     }
 
     [Fact]
+    public async Task A_peer_whose_name_leads_nowhere_is_dialled_where_it_came_from()
+    {
+        await using TestNode first = await TestNode.ListenAsync(1);
+        await using TestNode moved = await TestNode.ListenAsync(2);
+        first.Start(null, moved.Address with { Host = new string('x', 300) }); // Too long, so no resolver is asked.
+        moved.Start(null, first.Address);
+        await first.UpAsync(moved);
+        first.Links.SendBulk(moved.Hello.Node, Frames.Make(FrameKind.SnapshotChunk, []));
+        await first.UpAsync(moved.Hello, channel: "bulk");
+    }
+
+    [Fact]
     public async Task A_hello_has_the_map_number_and_a_connection_ends_when_it_is_no_longer_kept()
     {
         using RawListener listener = new(TestNode.HelloOf(2));

@@ -5,24 +5,28 @@ using RaftKv.Transport;
 
 namespace RaftKv.Node.Cluster;
 
-/// <summary>--wait-for-founders: asks the other founders and answers them, until <see cref="Founding"/> has decided.</summary>
+/// <summary>--wait-for-founders and --may-found: asks the other founders and answers them, until <see cref="Founding"/> has decided.</summary>
 internal static class FounderMeeting
 {
     /// <summary>
-    /// Returns the founders' disks. Throws <see cref="StartRefusedException"/>, and <see cref="OperationCanceledException"/> at a signal.
+    /// Returns the founders' disks, or null if this node is to join. Throws <see cref="StartRefusedException"/>, and
+    /// <see cref="OperationCanceledException"/> at a signal.
     /// </summary>
-    public static async Task<IReadOnlyDictionary<string, ulong>> AwaitAsync(NodeOptions options, BoundPorts ports, FounderState own)
+    public static async Task<IReadOnlyDictionary<string, ulong>?> AwaitAsync(NodeOptions options, BoundPorts ports, FounderState own)
     {
         TransportOptions transport = ports.Tls.Transport;
         ClusterMember[] others = [.. options.InitialCluster!.Where(member => member.Name != options.Name)];
-        Founding founding = new(options.Name, own);
+        Founding founding = new(options.Name, own, isFounder: others.Length < options.InitialCluster!.Count);
         await using InterimServer server = new(
             ports.SocketOf(ports.Peer), ports.Tls.Peer, transport.HelloTimeout, (stream, asker, cancel) => PeerExchange.AnswerAsync(stream, asker, Answer, cancel));
         while (true)
         {
-            switch (founding.OnRound(await Task.WhenAll(others.Select(AskAsync))))
+            ClusterMember[] members = options.MayFound ? await JoinAddresses.ResolveAsync(options, ports.Wait.Stop) : [];
+            FounderReply[] replies = await Task.WhenAll(others.Concat(members).Select(AskAsync));
+            switch (founding.OnRound(replies[..others.Length], options.MayFound ? replies[others.Length..] : null))
             {
                 case FoundingStep.Found found: return found.Disks;
+                case FoundingStep.Join: return null;
                 case FoundingStep.Refuse refuse: throw new StartRefusedException($"{options.DataDirectory} is empty, but {refuse.Reason}");
                 case FoundingStep.Wait wait:
                     await ports.Wait.PauseAsync("for all founders", wait.Reason);

@@ -61,6 +61,8 @@ internal abstract record FoundingStep
     /// <param name="Disks">The founders' disks. No other disk may ever vote in their names.</param>
     public sealed record Found(IReadOnlyDictionary<string, ulong> Disks) : FoundingStep;
 
+    public sealed record Join : FoundingStep;
+
     public sealed record AskAgain : FoundingStep;
 
     public sealed record Wait(string Reason) : FoundingStep;
@@ -76,27 +78,36 @@ internal abstract record FoundingStep
 /// A founder that has this proof keeps the disks, and vouches for them to the founders that were slower or have crashed meanwhile.
 /// </remarks>
 /// <param name="own">What this node answers. Its disk id must be durable before anybody hears it.</param>
-internal sealed class Founding(string name, FounderState own)
+/// <param name="isFounder">False for a node that only waits until it can join.</param>
+internal sealed class Founding(string name, FounderState own, bool isFounder = true)
 {
     private Dictionary<string, ulong>? _emptyBefore;
 
     /// <param name="replies">One for each other founder, all asked after the round before had ended.</param>
-    public FoundingStep OnRound(IReadOnlyList<FounderReply> replies)
+    /// <param name="possibleMembers">
+    /// With --may-found, one for each address of --join. Each of them may hold the cluster's data, so all must answer and be empty.
+    /// </param>
+    public FoundingStep OnRound(IReadOnlyList<FounderReply> replies, IReadOnlyList<FounderReply>? possibleMembers = null)
     {
         Dictionary<string, ulong>? before = _emptyBefore;
         _emptyBefore = null;
-        FounderReply[] running = [.. replies.Where(reply => reply.State is { IsEmpty: false } state && state.ClusterId == own.ClusterId)];
+        FounderReply[] inhabited = [.. replies.Concat(possibleMembers ?? []).Where(reply => reply.State is { IsEmpty: false })];
+        FounderReply[] running = Array.FindAll(inhabited, reply => reply.State!.ClusterId == own.ClusterId);
         if (running.FirstOrDefault(reply => OwnDiskBy(reply) is { } disk && disk != own.Disks[name]) is { } denier)
         {
-            return new FoundingStep.Refuse(
+            return possibleMembers is not null ? new FoundingStep.Join() : new FoundingStep.Refuse(
                 $"the cluster exists, and {denier.Member.Name} knows {name} with another disk: the data directory was lost or swapped, "
                 + "or its volume is not mounted. If the disk is lost, start this node with --join");
         }
 
         if (running.FirstOrDefault(reply => OwnDiskBy(reply) is not null && reply.State!.MapDigest == own.MapDigest) is { } witness)
             return new FoundingStep.Found(witness.State!.Disks);
+        if (possibleMembers is not null && inhabited.Length > 0) return new FoundingStep.Join();
         if (replies.Select(ObstacleOf).OfType<string>().ToArray() is [_, ..] obstacles)
             return new FoundingStep.Wait(string.Join("; ", obstacles));
+        if (possibleMembers?.FirstOrDefault(reply => reply.State is null) is { } silent)
+            return new FoundingStep.Wait($"cannot ask {silent.Member.Address}, which may hold the cluster's data: {silent.Failure}");
+        if (!isFounder) return new FoundingStep.Wait("they have not founded the cluster yet");
 
         Dictionary<string, ulong> empty = new(own.Disks);
         foreach (FounderReply reply in replies) empty[reply.Member.Name] = reply.State!.Disks[reply.Member.Name];

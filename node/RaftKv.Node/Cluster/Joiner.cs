@@ -10,7 +10,7 @@ namespace RaftKv.Node.Cluster;
 /// --join: asks the given members in turn, for as long as it takes, and logs what it waits for. Throws <see cref="OptionException"/> or
 /// <see cref="StartRefusedException"/> if waiting will not help, and <see cref="OperationCanceledException"/> at a signal to stop.
 /// </summary>
-internal sealed class Joiner(NodeOptions options, IReadOnlyList<ClusterMember> members, StartWait wait)
+internal sealed class Joiner(NodeOptions options, StartWait wait)
 {
     /// <summary>
     /// A node that was just killed counts as running for a few rounds. A joiner must not wait much longer: if its name is a mistake, it
@@ -21,7 +21,8 @@ internal sealed class Joiner(NodeOptions options, IReadOnlyList<ClusterMember> m
     private Description? _cluster;
     private int _turn;
 
-    private ClusterMember Member => members[_turn % members.Count];
+    /// <summary>The one that was asked last.</summary>
+    private ClusterMember Member { get; set; } = options.Join![0];
 
     /// <summary>Only the first call asks.</summary>
     public async Task<Description> DescribeAsync()
@@ -69,6 +70,8 @@ internal sealed class Joiner(NodeOptions options, IReadOnlyList<ClusterMember> m
     {
         while (true)
         {
+            ClusterMember[] members = await JoinAddresses.ResolveAsync(options, wait.Stop);
+            Member = members[_turn % members.Length];
             try
             {
                 return await question.AskAsync(Member, wait.Tls.Transport, wait.Stop);

@@ -61,9 +61,15 @@ internal static class NodeBoot
         {
             if (recovered.Identity is null)
             {
-                recovered = joiner is null
-                    ? await FoundAsync(options, ports, directory, log, stores)
-                    : BeginJoined(options, await joiner.DescribeAsync(), directory, log, stores);
+                recovered = (joiner is null || options.MayFound ? await TryFoundAsync(options, ports, directory, log, stores) : null)
+                    ?? BeginJoined(options, await joiner!.DescribeAsync(), directory, log, stores);
+            }
+            else if (options.Rejoins && IsLeftOver(directory, recovered.Identity))
+            {
+                log.Dispose();
+                directory.Erase();
+                await ports.Wait.PauseAsync("to join again", "this node was removed from its cluster, and has emptied its data directory");
+                return await RunAsync(options, ports, directory, stores, newShards, joiner);
             }
 
             directory.ForgetFoundingDisk();
@@ -111,12 +117,18 @@ internal static class NodeBoot
             + $"--election-timeout-ms and --time-scale-percent make it {election / 1000} ms";
     }
 
-    private static async Task<RecoveredLog> FoundAsync(
+    /// <summary>A disk that a recovery has given up is kept: it may have writes that the cluster lacks.</summary>
+    private static bool IsLeftOver(DataDirectory directory, DiskIdentity identity) =>
+        directory.ReadState(identity.DiskId)?.Nodes.GetValueOrDefault(identity.Node) is { State: NodeState.Removed, IsLost: false } record
+        && record.Facts.DiskId == identity.DiskId;
+
+    /// <summary>Null if the cluster exists and this node is to join it.</summary>
+    private static async Task<RecoveredLog?> TryFoundAsync(
         NodeOptions options, BoundPorts ports, DataDirectory directory, SegmentedRaftLog log, RocksShardStores stores)
     {
         IReadOnlyList<ClusterMember> members = options.InitialCluster ?? [];
         string[] names = [.. members.Select(member => member.Name)];
-        if (!names.Contains(options.Name))
+        if (!names.Contains(options.Name) && !options.MayFound)
             throw new StartRefusedException(
                 $"{directory.Path} holds no node yet: the first start needs --initial-cluster with it, or --join");
         if (options.Replicas > names.Length)
@@ -125,11 +137,11 @@ internal static class NodeBoot
         ShardMap map = new(initial.Shards, initial.LeaseReads, initial.LeaseElectionMicros) { FirstRevision = 1, Revisions = options.Revisions };
         ulong diskId = directory.ReadFoundingDisk() ?? RandomId();
         DiskIdentity identity = new(ClusterIdOf(options.ClusterToken, names), IdOf(options.Name), diskId, options.Name, map.ToFile());
-        if (options.WaitForFounders)
+        if (options.WaitForFounders || options.MayFound)
         {
             directory.WriteFoundingDisk(diskId);
             FounderState own = new(identity.ClusterId, map.Digest(), IsEmpty: true, new Dictionary<string, ulong> { [options.Name] = diskId });
-            IReadOnlyDictionary<string, ulong> disks = await FounderMeeting.AwaitAsync(options, ports, own);
+            if (await FounderMeeting.AwaitAsync(options, ports, own) is not { } disks) return null;
             PeerDisks.Replace(
                 PosixDisk.OpenDirectory(directory.Path),
                 disks.Where(disk => disk.Key != options.Name).Select(disk => (IdOf(disk.Key), disk.Value)));

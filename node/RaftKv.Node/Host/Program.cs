@@ -38,6 +38,7 @@ internal static class Program
 #endif
         try
         {
+            if (arguments is [OptionSources.CheckReady, .. var others]) return await ReadyCheck.RunAsync(others);
             return OptionParser.Parse(arguments, Environment.GetEnvironmentVariable) is { } options ? await RunAsync(ProcessMemory.Fit(options)) : Stopped;
         }
         catch (OperationCanceledException)
@@ -93,8 +94,8 @@ internal static class Program
         await using AuditLog? auditLog = options.AuditLog is { } path ? new(path) : null;
         StartWait wait = new(options, tls, static why => ApiResponse.ProblemOf(ErrorCode.NoLeader, why), loggers.CreateLogger<StartWait>(), stop);
         using BoundPorts ports = await BoundPorts.BindAsync(options, wait);
-        Joiner? joiner = options.Join is { } members ? new(options, members, wait) : null;
-        if (isNew && joiner is not null)
+        Joiner? joiner = options.Join is null ? null : new(options, wait);
+        if (isNew && joiner is not null && !options.MayFound)
             await joiner.CheckAsync(OwnFacts.PeerAddressOf(options, ports.Peer, options.InitialCluster ?? [], listenedAt: null));
 
         using DataDirectory directory = DataDirectory.Open(options.DataDirectory);

@@ -59,6 +59,12 @@ internal sealed record NodeOptions
     /// <summary>Peer addresses of members, without names.</summary>
     public IReadOnlyList<ClusterMember>? Join { get; init; }
 
+    /// <summary>Whether an empty disk founds the cluster in place of joining, if there is none yet. Then both lists are given.</summary>
+    public bool MayFound { get; init; }
+
+    /// <summary>Whether a disk that was removed is emptied, and joins again.</summary>
+    public bool Rejoins { get; init; }
+
     /// <summary>Empty: the node is a zone of its own.</summary>
     public string Zone { get; init; } = "";
 

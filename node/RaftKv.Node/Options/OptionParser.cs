@@ -11,6 +11,14 @@ internal static class OptionParser
     public static NodeOptions? Parse(string[] arguments, Func<string, string?> variable) =>
         OptionSources.Gather(arguments, variable) is { } given ? Check(new Reader(given)) with { Given = given } : null;
 
+    /// <summary>Only where the node serves clients. Null if the command line asks for help. Throws <see cref="OptionException"/>.</summary>
+    public static (IPEndPoint Port, bool IsTls)? ParseClientPort(string[] arguments, Func<string, string?> variable)
+    {
+        if (OptionSources.Gather(arguments, variable) is not { } given) return null;
+        Reader read = new(given);
+        return (read.EndPoint(OptionTable.ListenClient) ?? IPEndPoint.Parse(OptionTable.ListenClient.Default!), CheckClientTls(read) is not null);
+    }
+
     /// <summary>Reads lines of the form NAME=HOST:PORT and leaves out the others.</summary>
     public static IEnumerable<ClusterMember> ParseMembers(IEnumerable<string> lines) => lines.Select(TryParseMember).OfType<ClusterMember>();
 
@@ -61,6 +69,8 @@ internal static class OptionParser
             InitialCluster = CheckCluster(read),
             WaitForFounders = read.IsTrue(OptionTable.WaitForFounders),
             Join = CheckJoin(read),
+            MayFound = CheckSwitch(read, OptionTable.MayFound, OptionTable.InitialCluster, OptionTable.Join),
+            Rejoins = CheckSwitch(read, OptionTable.Rejoin, OptionTable.Join),
             Zone = CheckZone(read),
             InitialShards = (int)(read.Number(OptionTable.InitialShards) ?? defaults.InitialShards),
             Revisions = CheckRevisions(read),
@@ -103,6 +113,9 @@ internal static class OptionParser
         MinFreeDiskBytes = read.Number(OptionTable.MinFreeDiskBytes) ?? Limits.Default.MinFreeDiskBytes,
         MinFreeDiskPercent = (int)(read.Number(OptionTable.MinFreeDiskPercent) ?? Limits.Default.MinFreeDiskPercent),
     };
+
+    private static bool CheckSwitch(Reader read, OptionName name, params OptionName[] needed) =>
+        read.IsTrue(name) && (Array.Find(needed, other => read.Text(other) is null) is { } missing ? throw read.Wrong(name, $"it needs {missing.Flag} too") : true);
 
     private static void CheckTimes(NodeOptions options)
     {

@@ -10,6 +10,9 @@ internal readonly record struct GivenOption(string Text, string Source);
 /// <summary>Gathers the options as texts. A flag beats a variable, which beats the file.</summary>
 internal static class OptionSources
 {
+    /// <summary>As the first argument, it makes the program a health check in place of a node.</summary>
+    public const string CheckReady = "--check-ready";
+
     /// <summary>.NET reads appsettings.json with the same leniency.</summary>
     private static readonly JsonDocumentOptions s_asPeopleWriteIt = new() { CommentHandling = JsonCommentHandling.Skip, AllowTrailingCommas = true };
 
@@ -20,7 +23,9 @@ internal static class OptionSources
     public static Dictionary<string, GivenOption>? Gather(string[] arguments, Func<string, string?> variable)
     {
         // A RootCommand would show the name of the program's file in the help, and users never type that.
-        Command root = new("raftkv-node", "RaftKv node: a member of a replicated, sharded key-value store.") { new HelpOption(), new VersionOption() };
+        const string About = "RaftKv node: a member of a replicated, sharded key-value store.\n"
+            + $"With {CheckReady} before its options it starts no node, but asks the running one: exit code 0 if that is ready, else 1.";
+        Command root = new("raftkv-node", About) { new HelpOption(), new VersionOption() };
         Dictionary<OptionName, Option<string>> flags = [];
         foreach (OptionName name in OptionTable.All.Append(OptionTable.ConfigFile))
         {

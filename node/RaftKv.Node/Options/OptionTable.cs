@@ -75,7 +75,15 @@ internal static class OptionTable
         + "Then founders that have lost their disks cannot serve an empty store. Set it on all founders.");
     public static readonly OptionName Join = new(
         "join", "HOST:PORT,…", "none", null,
-        "Peer addresses of members of a running cluster. A node with an empty directory joins through any of them. A member ignores it.");
+        "Peer addresses of members of a running cluster. A node with an empty directory joins through any of them. A member ignores it. "
+        + "A name with several addresses stands for all of them.");
+    public static readonly OptionName MayFound = new(
+        "may-found", "true|false", "false", null,
+        "Lets all nodes have the same --initial-cluster and --join for ever. The founders found the cluster if they and all nodes of --join "
+        + "answer and are empty. Once a cluster runs, a node with an empty directory joins it.");
+    public static readonly OptionName Rejoin = new(
+        "rejoin", "true|false", "false", null,
+        "Whether a node that was removed from its cluster deletes its data at its next start, and joins again by --join.");
     public static readonly OptionName Zone = new(
         "zone", "NAME", "a zone of its own", "the same characters as --name",
         "Nodes of one zone may fail together. The replicas of a shard are spread over zones.");
@@ -119,7 +127,7 @@ internal static class OptionTable
 
     public static readonly IReadOnlyList<OptionName> All =
     [
-        Name, DataDirectory, ListenClient, ListenPeer, AdvertiseClient, AdvertisePeer, InitialCluster, WaitForFounders, Join, Zone,
+        Name, DataDirectory, ListenClient, ListenPeer, AdvertiseClient, AdvertisePeer, InitialCluster, WaitForFounders, Join, MayFound, Rejoin, Zone,
         TlsDirectory, ClientTlsDirectory, CertificateFile, KeyFile, AuthorityFile, AllowInsecure, AllowOrigin, AuditLog, TokenLife,
         InitialShards, Replicas, Revisions, LeaseReads, ClusterToken,
         TickMillis, HeartbeatMillis, ElectionTimeoutMillis, ElectionPriority, DiskStallTimeoutMillis, TimeScalePercent, MaxInflightBytes, SegmentBytes, SnapshotEntries, SnapshotBytes, CatchUpEntries,

@@ -4,6 +4,7 @@ using System.Text;
 using Microsoft.Win32.SafeHandles;
 using RaftKv.Contracts;
 using RaftKv.Controller;
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Node.Native;
@@ -66,6 +67,7 @@ internal sealed class DataDirectory : IDisposable
     /// <summary>Makes DIR/log and says who lives here now.</summary>
     public void MoveIn()
     {
+        DeleteFolder(_layout.Erased);
         Directory.CreateDirectory(Log);
         File.WriteAllText(_layout.Pid, Environment.ProcessId.ToString(CultureInfo.InvariantCulture) + "\n");
         PosixDisk.SyncDirectory(Path);
@@ -88,6 +90,18 @@ internal sealed class DataDirectory : IDisposable
         Array.ForEach(left, File.Delete);
         if (isJoined) Replace(_layout.Joined, []);
         else if (left.Length > 0) PosixDisk.SyncDirectory(Path);
+    }
+
+    /// <summary>
+    /// Deletes the data of a removed node. The raft log goes last and in one step: until then a start finds the removal, and erases again.
+    /// </summary>
+    public void Erase()
+    {
+        foreach (string folder in (string[])[Shards, Recovering, _layout.Quarantine]) DeleteFolder(folder);
+        File.Delete(System.IO.Path.Combine(Path, PeerDisks.FileName));
+        PosixDisk.SyncDirectory(Path);
+        Directory.Move(Log, _layout.Erased);
+        PosixDisk.SyncDirectory(Path);
     }
 
     /// <summary>The id that this empty disk has told the other founders; null if it has told none.</summary>
@@ -184,6 +198,11 @@ internal sealed class DataDirectory : IDisposable
     public void MoveOut() => File.Delete(_layout.Pid);
 
     public void Dispose() => _lock.Dispose();
+
+    private static void DeleteFolder(string path)
+    {
+        if (Directory.Exists(path)) Directory.Delete(path, recursive: true);
+    }
 
     private static void TryKeepToOwner(string path, UnixFileMode more = UnixFileMode.None)
     {

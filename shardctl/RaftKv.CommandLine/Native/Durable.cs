@@ -1,4 +1,5 @@
 using System.Runtime.InteropServices;
+using System.Text;
 using Microsoft.Win32.SafeHandles;
 
 namespace RaftKv.CommandLine.Native;
@@ -24,6 +25,18 @@ public static partial class Durable
 
     /// <summary>Makes the name of a new or renamed file or directory durable. Throws <see cref="IOException"/>.</summary>
     public static void SyncNameOf(string path) => Sync(Path.GetFullPath(Path.Combine(path, "..")));
+
+    /// <summary>Replaces a file as a whole by ASCII text and a line end. Only its owner may read a secret.</summary>
+    public static void WriteText(string path, string text, bool isSecret = false)
+    {
+        FileStreamOptions options = new() { Mode = FileMode.CreateNew, Access = FileAccess.Write };
+        if (isSecret && !OperatingSystem.IsWindows()) options.UnixCreateMode = UnixFileMode.UserRead | UnixFileMode.UserWrite;
+        File.Delete(path + ".new");
+        using (FileStream file = new(path + ".new", options)) file.Write(Encoding.ASCII.GetBytes(text + "\n"));
+        Sync(path + ".new");
+        File.Move(path + ".new", path, overwrite: true);
+        SyncNameOf(path);
+    }
 
     [LibraryImport("libc", EntryPoint = "open", SetLastError = true, StringMarshalling = StringMarshalling.Utf8)]
     private static partial int Open(string path, int flags);

@@ -1,3 +1,5 @@
+using System.Net;
+using System.Net.Sockets;
 using RaftKv.Node.Cluster;
 using RaftKv.Node.Options;
 
@@ -43,6 +45,48 @@ public sealed class FoundingTests
         string ReasonFor(FounderState? third) => Assert.IsType<FoundingStep.Wait>(Round(Empty("n2", 12), third)).Reason;
     }
 
+    [Fact]
+    public void A_node_that_may_found_joins_a_cluster_that_does_not_vouch_for_its_disk()
+    {
+        Assert.IsType<FoundingStep.Join>(Round(Running(new() { ["n1"] = 99 }), null, fourth: null));
+        Assert.IsType<FoundingStep.Join>(Round(Running([]), null, fourth: null));
+        Assert.IsType<FoundingStep.Join>(Round(Empty("n2", 12), Empty("n3", 13), Running([]) with { ClusterId = 1 }));
+    }
+
+    [Fact]
+    public void Empty_founders_do_not_found_while_a_node_that_may_have_joined_is_silent()
+    {
+        for (int round = 0; round < 3; round++)
+            Assert.StartsWith("cannot ask h:4", Assert.IsType<FoundingStep.Wait>(Round(Empty("n2", 12), Empty("n3", 13), fourth: null)).Reason, StringComparison.Ordinal);
+        Assert.IsType<FoundingStep.AskAgain>(Round(Empty("n2", 12), Empty("n3", 13), Empty("n4", 14)));
+        Assert.Equal(s_disks, Assert.IsType<FoundingStep.Found>(Round(Empty("n2", 12), Empty("n3", 13), Empty("n4", 14))).Disks);
+    }
+
+    /// <summary>If both slower founders joined instead, the first would never have a majority.</summary>
+    [Fact]
+    public void A_founder_that_has_founded_between_its_two_answers_of_a_round_vouches() =>
+        Assert.Equal(s_disks, Assert.IsType<FoundingStep.Found>(Round(Empty("n2", 12), Empty("n3", 13), Running(s_disks))).Disks);
+
+    [Fact]
+    public void A_node_that_is_no_founder_never_founds()
+    {
+        Founding fourth = new("n4", Empty("n4", 14), isFounder: false);
+        FounderReply[] empty = [.. s_disks.Select(disk => Reply(disk.Key, Empty(disk.Key, disk.Value)))];
+        for (int round = 0; round < 3; round++) Assert.IsType<FoundingStep.Wait>(fourth.OnRound(empty, empty));
+        Assert.IsType<FoundingStep.Join>(fourth.OnRound([Reply("n1", Running(s_disks)), .. empty[1..]], empty));
+    }
+
+    [Theory]
+    [InlineData("", "peers")]
+    [InlineData("::1 127.0.0.1", "peers")]
+    [InlineData("10.0.0.2 fd00::1 10.0.0.1 fd00::2", "10.0.0.1 10.0.0.2")]
+    [InlineData("fd00::2 fd00::1", "fd00::1 fd00::2")]
+    public void A_name_of_join_stands_for_each_of_its_nodes_once(string addresses, string hosts)
+    {
+        IPAddress[] found = [.. addresses.Split(' ', StringSplitOptions.RemoveEmptyEntries).Select(IPAddress.Parse)];
+        Assert.Equal(hosts.Split(' '), JoinAddresses.Expand(new("", "peers", 2380), found, AddressFamily.InterNetwork).Select(node => node.Host));
+    }
+
     /// <summary>
     /// Questions are answered one at a time, in any order among the nodes, with crashes and lost disks between them. Some disk of the first
     /// cluster always survives: if none does, nothing tells a first start from a later one.
@@ -85,6 +129,9 @@ public sealed class FoundingTests
         new(new ClusterMember(name, "h", name[1] - '0'), state is null ? null : FounderState.Decode(state.Encode()), "silent");
 
     private FoundingStep Round(FounderState? second, FounderState? third) => _founding.OnRound([Reply("n2", second), Reply("n3", third)]);
+
+    private FoundingStep Round(FounderState? second, FounderState? third, FounderState? fourth) =>
+        _founding.OnRound([Reply("n2", second), Reply("n3", third)], [Reply("n4", fourth)]);
 
     private sealed class ModelNode(string name, ulong disk)
     {

@@ -29,6 +29,16 @@ public sealed class CertVerbTests : IDisposable
     }
 
     [Fact]
+    public async Task If_missing_keeps_what_is_there_and_makes_the_rest()
+    {
+        JsonElement[] first = await RunAsync("init", "n1", "--if-missing");
+        await RunAsync("user", "root", "alice", "--if-missing");
+        JsonElement[] then = await RunAsync("init", "n1", "n2", "--if-missing");
+        Assert.Equal(5, then.Length);
+        Assert.Subset(then.Select(one => $"{one}").ToHashSet(), first.Select(one => $"{one}").ToHashSet());
+    }
+
+    [Fact]
     public async Task A_new_key_of_the_CA_that_cannot_be_synced_does_not_replace_the_old_one()
     {
         string strace = Prerequisites.Program("strace", "strace"), key = Path.Combine(Certs, "ca.key");
