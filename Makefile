@@ -122,6 +122,9 @@ dist: ## Make what people install, in dist/: an archive for each platform, and t
 dist-test: ## Install the files of dist/ elsewhere and use each for what it is for
 	@build/dist-test.sh
 
+image: ## Make the container image raftkv:VERSION for this machine, or ONLY=linux-x64, linux-arm64; ENGINE=podman or docker; ARCHIVES=dist takes what make dist has made
+	@build/image.sh $(ONLY)
+
 deploy-test: ## Run the image, the Compose file, the systemd units and the chart for real, as root; ONLY=compose for one part; last line: N passed, N failed
 	@tests/deploy/run.sh $(ONLY)
 

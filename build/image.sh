@@ -1,0 +1,116 @@
+#!/usr/bin/env bash
+# Makes the container image from a release archive and Debian's libraries. It pulls no image, and needs no root.
+#
+#   build/image.sh [linux-x64|linux-arm64]...     this machine's platform, or those named
+#
+# The tags are raftkv:VERSION-amd64 and raftkv:VERSION-arm64. The image for this machine's processor is also raftkv:VERSION.
+#
+#   ENGINE=podman|docker   what builds and keeps the image. The default is podman if it is installed
+#   ARCHIVES=DIR           takes the archives from there. Without it, build/dist.sh makes them first
+#   DEBIAN_MIRROR=URL      has debian/ and debian-security/
+set -euo pipefail
+shopt -s inherit_errexit
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+export DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1
+umask 022
+
+readonly debian=bookworm mirror=${DEBIAN_MIRROR:-http://deb.debian.org} keyring=/usr/share/keyrings/debian-archive-keyring.gpg
+readonly packages=(libc6 libgcc-s1 libstdc++6 gcc-12-base libssl3 ca-certificates base-files)
+readonly libraries='ld-linux-.*|lib(c|m|dl|rt|pthread|gcc_s|stdc\+\+|ssl|crypto)\.so\..*'
+readonly user=10001
+# A new volume gets the owner of the directory that it is mounted on. deploy/compose writes certificates to those below certs/.
+readonly directories_of_the_user=(var/lib/raftkv etc/raftkv/tls certs certs/{n1,n2,n3,root,prometheus})
+
+fail() { echo "build/image.sh: $1" >&2; exit 2; }
+
+# Unpacks the packages in $work/debian. Apt gets lists and settings of its own, so it runs none of the system's hooks and changes nothing there.
+fetch_debian() {
+  local package
+  mkdir -p "$work"/apt/{lists/partial,etc/apt.conf.d,etc/preferences.d} "$work/debian"
+  cat >"$work/apt/etc/sources.list" <<END
+deb [signed-by=$keyring] $mirror/debian $debian main
+deb [signed-by=$keyring] $mirror/debian-security $debian-security main
+END
+  cat >"$work/apt/apt.conf" <<END
+Dir { Etc "$work/apt/etc"; Cache "$work/apt"; State "$work/apt"; State::Status "/dev/null"; };
+APT { Architecture "$architecture"; Architectures "$architecture"; Sandbox::User "$(id -un)"; Update::Error-Mode "any"; };
+Acquire::Languages "none";
+$(apt-config dump | grep -E '^Acquire::(https?::|Check-)' || true)
+END
+  (cd "$work/apt" && export APT_CONFIG=$PWD/apt.conf && apt-get --quiet=2 update && apt-get --quiet=2 download "${packages[@]}")
+  for package in "$work"/apt/*.deb; do dpkg-deb --extract "$package" "$work/debian"; done
+}
+
+# The libraries, the CAs that S3 and OIDC are checked against, and their licences. Scanners for known flaws read status.d and os-release.
+assemble_system() {
+  local root=$work/system package
+  mkdir -p "$root"/{etc/ssl/certs,usr/lib/ssl,var/lib/dpkg/status.d}
+  (
+    cd "$work/debian"
+    find . -regextype posix-extended -regex ".*/($libraries)" ! -name '*.py' -exec cp --no-dereference --parents --target-directory "$root" {} +
+    cp --dereference --recursive --parents --target-directory "$root" usr/share/doc/*/copyright usr/share/common-licenses etc/{os-release,debian_version}
+    awk 1 usr/share/ca-certificates/mozilla/*.crt >"$root/etc/ssl/certs/ca-certificates.crt"
+  )
+  ln -s /etc/ssl/certs/ca-certificates.crt "$root/usr/lib/ssl/cert.pem"
+  for package in "$work"/apt/*.deb; do
+    dpkg-deb --field "$package" >"$root/var/lib/dpkg/status.d/$(dpkg-deb --field "$package" Package)"
+  done
+  echo "raftkv:x:$user:$user::/nonexistent:/usr/sbin/nologin" >"$root/etc/passwd"
+  echo "raftkv:x:$user:" >"$root/etc/group"
+  echo 'hosts: files dns' >"$root/etc/nsswitch.conf"
+  mkdir --mode=1777 "$root/tmp"
+  mkdir "$root/etc/raftkv"
+  pack "$work/context/system.tar" "$root" --create --owner=0 --group=0 .
+  (cd "$root" && mkdir -p "${directories_of_the_user[@]}")
+  pack "$work/context/system.tar" "$root" --append --owner=$user --group=$user --no-recursion "${directories_of_the_user[@]/#/./}"
+}
+
+# The archive without the harness, .NET's debugger, tracer and other collectors, and the assemblies that neither program can load.
+assemble_programs() {
+  local root=$work/programs/opt/raftkv loadable file
+  mkdir -p "$root"
+  tar --extract --gzip --no-same-owner --file "$archive" --directory "$root" --strip-components 1
+  loadable=$("$finder" "$root/lib" RaftKv.Node.dll shardctl.dll)
+  for file in "$root"/lib/*.dll; do
+    [[ $file == *.r2r.dll ]] || grep -qxF "${file##*/}" <<<"$loadable" || rm -f "$file" "${file%.dll}.pdb"
+  done
+  rm "$root"/{bin,lib}/jepsen-style* "$root"/lib/{createdump,libmscordaccore.so,libmscordbi.so,libcoreclrtraceptprovider.so,libclrgc*.so}
+  rm "$root"/*.service "$root/README.txt"
+  pack "$work/context/raftkv.tar" "$work/programs" --create --owner=0 --group=0 .
+}
+
+pack() { tar --file "$1" --directory "$2" --numeric-owner --sort=name "${@:3}"; }
+
+image() {
+  local platform=$1 architecture=${architectures[$1]} archive=${ARCHIVES:-dist}/raftkv-$version-$1.tar.gz work=$PWD/artifacts/image/$1
+  local options=(--tag "raftkv:$version-$architecture") revision
+  [ -n "${ARCHIVES:-}" ] || build/dist.sh "$platform"
+  [ -f "$archive" ] || fail "there is no $archive"
+  echo "making raftkv:$version-$architecture with $engine"
+  rm -rf "$work"
+  mkdir -p "$work/context"
+  fetch_debian
+  assemble_system
+  assemble_programs
+  revision=$(grep -aoP -m 1 "\Q$version\E\+\K[0-9a-f]{40}" "$work/programs/opt/raftkv/lib/RaftKv.Node.dll") || revision=unknown
+  [ "$platform" != "$this_platform" ] || options+=(--tag "raftkv:$version")
+  [[ $engine != *podman ]] || options+=(--format docker) # OCI's format has no health check.
+  cp deploy/image/Containerfile "$work/context/Dockerfile"
+  "$engine" build --quiet --platform "linux/$architecture" --build-arg VERSION="$version" --build-arg REVISION="$revision" "${options[@]}" "$work/context"
+  echo "raftkv:$version-$architecture has $(($(cat "$work"/context/*.tar | wc -c) / 1000000)) MB unpacked"
+  rm -rf "$work"
+}
+
+declare -rA architectures=([linux-x64]=amd64 [linux-arm64]=arm64)
+this_platform=linux-$(uname -m | sed 's/x86_64/x64/; s/aarch64/arm64/')
+version=$(sed -n 's:.*<Version>\(.*\)</Version>.*:\1:p' Directory.Build.props)
+engine=${ENGINE:-$(command -v podman >/dev/null && echo podman || echo docker)}
+readonly finder=artifacts/bin/LoadableAssemblies/release/LoadableAssemblies
+
+[ $# -gt 0 ] || set -- "$this_platform"
+for platform in "$@"; do [ -n "${architectures[$platform]:-}" ] || fail "there is no platform '$platform'; name linux-x64 or linux-arm64"; done
+command -v "$engine" >/dev/null || fail "$engine is missing: install podman or docker"
+command -v apt-get >/dev/null || fail "apt-get is missing: the image is made on Debian or Ubuntu"
+[ -f "$keyring" ] || fail "$keyring is missing: install debian-archive-keyring"
+[ "$finder" -nt build/LoadableAssemblies/Program.cs ] || dotnet build build/LoadableAssemblies --configuration Release --verbosity quiet
+for platform in "$@"; do image "$platform"; done
