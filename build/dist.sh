@@ -47,7 +47,7 @@ archive() {
   done
   mv "$root/lib/RaftKv.Node" "$root/lib/raftkv-node"
   for program in raftkv-node shardctl jepsen-style; do ln -s "../lib/$program" "$root/bin/$program"; done
-  cp LICENSE deploy/raftkv-node.service "$root"
+  cp LICENSE deploy/raftkv-{node,backup}.service "$root"
   cp deploy/archive-readme.txt "$root/README.txt"
   notices "$platform" >"$root/third-party-notices.txt"
   chmod --recursive u=rwX,go=rX "$root"
