@@ -3,6 +3,7 @@
 #
 #   tests/deps.sh run     to build and run: the .NET SDK, no package of the system
 #   tests/deps.sh test    also the tools that tests use: Debian's packages, and clients of etcd from npm
+#   tests/deps.sh long    also what only make test-long uses: Prometheus
 #
 # It installs what it can: Debian's packages as root, npm's for any user, into artifacts/. If something is still missing then, it prints
 # the command that installs it and exits with 2. When nothing is missing it says nothing and touches neither apt nor the network.
@@ -27,13 +28,14 @@ missing_packages() {
   have_faketime || echo libfaketime
   have_command chromium || have_command chromium-browser || echo chromium
   have_command mkfs.ext4 || echo e2fsprogs
+  [ "$what" != long ] || have_command promtool || echo prometheus
 }
 
 main() {
   local what=${1:-} packages status=0
   case "$what" in
-    run | test) ;;
-    *) echo "usage: tests/deps.sh run|test" >&2; exit 2 ;;
+    run | test | long) ;;
+    *) echo "usage: tests/deps.sh run|test|long" >&2; exit 2 ;;
   esac
 
   if ! have_command dotnet; then
@@ -41,7 +43,7 @@ main() {
     exit 2
   fi
 
-  [ "$what" = test ] || exit 0
+  [ "$what" != run ] || exit 0
   mapfile -t packages < <(missing_packages)
   if [ "${#packages[@]}" -gt 0 ] && [ "$(id -u)" -eq 0 ] && have_command apt-get; then
     install "${packages[@]}"
@@ -91,10 +93,12 @@ install() {
   # One package that this system does not know must not keep the others out.
   local package
   apt install -y --no-install-recommends "$@" || for package in "$@"; do apt install -y --no-install-recommends "$package" || true; done
-  # The package starts a server of its own on port 2379, RaftKv's default; the tests start theirs when they need one.
-  case " $* " in
-    *" etcd-server "*) if [ -d /run/systemd/system ]; then systemctl disable --now etcd.service || true; fi ;;
-  esac
+  # These packages start servers of their own, etcd on RaftKv's default port. The tests start theirs when they need one.
+  for package in "$@"; do
+    case $package in
+      etcd-server | prometheus) if [ -d /run/systemd/system ]; then systemctl disable --now "${package%-server}.service" || true; fi ;;
+    esac
+  done
 }
 
 main "$@"

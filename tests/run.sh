@@ -218,7 +218,7 @@ build() { sdk build "$1" --configuration Release --verbosity quiet --property:Re
 format() { sdk format whitespace . --folder --exclude artifacts --verify-no-changes; }
 
 # If something cannot be installed, the tests that need it say so.
-install_tools() { [ "${INSTALL_TOOLS:-}" = false ] || tests/deps.sh test || echo "going on; the tests that cannot run are named at the end"; }
+install_tools() { [ "${INSTALL_TOOLS:-}" = false ] || tests/deps.sh "${1:-test}" || echo "going on; the tests that cannot run are named at the end"; }
 
 compile_node() { sdk publish node/RaftKv.Node --configuration Release --verbosity quiet --property:ReleaseFor=tests; }
 
@@ -309,7 +309,7 @@ run_long() {
   [ "$failed" -eq 0 ] || return 0
   stall_seconds=${STALL_SECONDS:-1800} # A test of the upgrade builds the last release.
   check dependencies tests/deps.sh run || return 0
-  install_tools
+  install_tools long
   for stage in "$@"; do "long_${stage//-/_}"; done
 }
 

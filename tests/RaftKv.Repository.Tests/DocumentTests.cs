@@ -26,6 +26,22 @@ public sealed partial class DocumentTests
         ExpectNone(Documents.Where(document => document.StartsWith("docs/", StringComparison.Ordinal)).Except(named));
     }
 
+    [Fact]
+    public void Every_alert_has_a_runbook_a_unit_test_and_a_row_on_the_page_about_monitoring()
+    {
+        string rules = Repository.ReadText("deploy/monitoring/alerts.yml");
+        string[] alerts = Found(rules, "(?<=- alert: ).+"), runbooks = Found(rules, "(?<=runbook: ).+");
+        Assert.Equal(alerts.Length, runbooks.Length);
+        ExpectNone(runbooks.Where(runbook => ProblemOf(Readme, runbook) is not null));
+        Assert.Equal(alerts, Found(Repository.ReadText("deploy/monitoring/alerts.test.yml"), "(?<=- alertname: ).+"));
+
+        string[] tables = Found(Repository.ReadText("docs/operating/monitoring.md"), @"(?<=\| alert \|\n.+\n)(\|.+\n)+");
+        string[] cells = Found(string.Concat(tables), @"[^|]+(?=\|\n)");
+        Assert.Equal(alerts.Order(), cells.SelectMany(cell => cell.Split(',')).Select(name => name.Trim(' ', '`')).Distinct().Order());
+
+        static string[] Found(string text, string pattern) => [.. Regex.Matches(text, pattern).Select(found => found.Value)];
+    }
+
     /// <summary>A block of kind <c>console</c> shows commands with what they print. A reader may rely on it, so a test must run it.</summary>
     [Fact]
     public void Only_pages_that_a_test_runs_have_console_blocks()

@@ -100,6 +100,7 @@ internal sealed class NumberGate(FrontOptions options, GroupWorker worker, Known
 
     public void OnTick(long now)
     {
+        Counts.WaitedMicros = HasCalls ? WaitedMicros(now) : 0;
         if (_open is null) return;
         if (!IsStalled && now - _openedAt >= options.LeaderlessMicros) Stall();
         _reads.RemoveAll(static read => read.IsCompleted);
@@ -257,6 +258,9 @@ public sealed class GateCounts
     public long Writes { get; private set; }
 
     public long Fills { get; private set; }
+
+    /// <summary>For how long calls had waited for the sequencer at the last tick.</summary>
+    public long WaitedMicros { get; internal set; }
 
     internal void OnAsked() => Questions++;
 

@@ -45,6 +45,8 @@ internal static class MetricTable
         "raftkv.tls.handshakes.failed", "{handshake}", "Handshakes that failed, or whose certificate was refused", "Any growth: the log names address and reason.", Port);
     public static readonly MetricName PlainConnections = Gauge(
         "raftkv.tls.plain_connections", "{connection}", "Open connections without TLS to a port that has it", "Above 0: `--allow-insecure` is still needed.", Port);
+    public static readonly MetricName PlainAllowed = Gauge(
+        "raftkv.tls.plain_allowed", "", "1 while a port that has TLS also takes plain text, else 0", "1 after a move to TLS: restart the node without `--allow-insecure`.", Port);
 
     public static readonly MetricName Write = Seconds("raftkv.write.duration", "A put or delete that a client sent to this node, from its hand-over to consensus until its answer is written", "Slow: the stages below tell where the time goes.");
     public static readonly MetricName Persist = Seconds("raftkv.write.persist.duration", "A leader's batch of one shard, from its proposal until it is on this node's disk", "Slow: the disk is. Compare `raftkv.log.sync.duration`.");
@@ -87,6 +89,9 @@ internal static class MetricTable
     public static readonly MetricName ControllerMajority = Gauge(
         "raftkv.controller.has_majority", "", "1 while this node hears a majority of the controller's voters, else 0",
         "0 on all nodes: nothing is repaired, moved or split, and with one sequence of revisions nothing is written. Bring a node back. 0 on one node: it is cut off.");
+    public static readonly MetricName Frozen = Gauge(
+        "raftkv.recovery.frozen", "", "1 while a recovery has frozen this node, else 0",
+        "1: the node serves nothing. Repeat `shardctl recover apply`, or end it with `shardctl recover abort`.");
     public static readonly MetricName OtherReleases = Gauge(
         "raftkv.peers.other_release", "{node}", "Members that run another release than this node",
         "Above 0 after an upgrade: a node still runs the old build. `shardctl status` names it.");
@@ -100,6 +105,9 @@ internal static class MetricTable
     public static readonly MetricName SequenceFills = Counter(
         "raftkv.sequence.fills", "{entry}", "Empty entries that let reads go on in a shard whose last revision was never written",
         "Steady growth: the sequencer or the shards change their leaders all the time.");
+    public static readonly MetricName SequenceWait = Gauge(
+        "raftkv.sequence.wait", "s", "For how long calls of this node have waited for the sequencer, in whole seconds",
+        "2 or more: its writes stand still. See that the controller has a leader, and that this node reaches it.");
     public static readonly MetricName StuckTransactions = Gauge(
         "raftkv.transactions.stuck", "{transaction}", "Transactions over shards that a shard led here has held for more than two seconds",
         "Above 0: their keys are locked, and watches over the shard wait. `shardctl status` says for what.");
@@ -200,13 +208,13 @@ internal static class MetricTable
     public static IReadOnlyList<MetricSection> Sections { get; } =
     [
         new("Requests", [Requests, DirectRequests, Connections, ConnectionsRefused, OpenStreams, UntakenBytes, SlowClients, Watchers, WatchHistoryReads]),
-        new("Security", [SecurityAlarms, CertificateExpiry, FailedHandshakes, PlainConnections]),
+        new("Security", [SecurityAlarms, CertificateExpiry, FailedHandshakes, PlainConnections, PlainAllowed]),
         new("Writes, stage by stage", [Write, Persist, Commit, Apply, Reply]),
         new("The raft log", [SyncTime, Syncs, LogWritten, LogSize, LogBudget]),
         new("Stores and disk", [StoreSize, StoreLive, StoreMemory, DiskFree, DiskFloor, DiskFull, DiskStalled, ReplicasStopped]),
         new("Shards and their leaders", [Groups, LeaderChanges, RoleChanges]),
-        new("The cluster, as each node sees it", [ControllerMajority, OtherReleases]),
-        new("One sequence of revisions", [SequenceQuestions, SequenceEntries, SequenceFills, StuckTransactions]),
+        new("The cluster, as each node sees it", [ControllerMajority, Frozen, OtherReleases]),
+        new("One sequence of revisions", [SequenceQuestions, SequenceEntries, SequenceFills, SequenceWait, StuckTransactions]),
         new(
             "The cluster, on the controller's leader only",
             [ClusterNodes, ClusterShards, ClusterLeaderless, ClusterMissingVoters, ClusterDegraded, ClusterReplicas, ClusterOperations, ClusterLag, ClusterAlarms,

@@ -84,6 +84,7 @@ internal sealed class NodeMetrics : IDisposable
         Gauge(MetricTable.DiskFull, () => space.Latest.TakesPuts ? 0 : 1);
         Gauge(MetricTable.DiskStalled, () => pumps.IsDiskStalled ? 1 : 0);
         Gauge(MetricTable.ReplicasStopped, () => host.Worker.StoppedCount);
+        Gauge(MetricTable.Frozen, () => host.Worker.IsFrozen ? 1 : 0);
         Gauge(MetricTable.ApplyStalled, () => pumps.IsApplyStalled ? 1 : 0);
         Counter(MetricTable.DirectRequests, () => Interlocked.Read(ref _direct));
         Gauge(MetricTable.Connections, () => gate.Open);
@@ -129,6 +130,7 @@ internal sealed class NodeMetrics : IDisposable
         Counter(MetricTable.SequenceQuestions, () => sequence.Questions);
         Counter(MetricTable.SequenceEntries, () => sequence.Writes);
         Counter(MetricTable.SequenceFills, () => sequence.Fills);
+        Gauge(MetricTable.SequenceWait, () => sequence.WaitedMicros / 1_000_000);
     }
 
     /// <param name="ageSeconds">Null leaves the metric out.</param>
@@ -147,6 +149,7 @@ internal sealed class NodeMetrics : IDisposable
             kind => new Measurement<long>(alarms.Raised.Count(alarm => alarm.Kind == kind), Tag("raftkv.kind", kind))));
         Gauges(MetricTable.CertificateExpiry, () => OfPorts(port => (long)(port.Own.NotAfter - DateTimeOffset.UtcNow).TotalSeconds));
         Gauges(MetricTable.PlainConnections, () => OfPorts(port => port.PlainConnections));
+        Gauges(MetricTable.PlainAllowed, () => OfPorts(port => port.AllowsPlain ? 1 : 0));
         MetricName failed = MetricTable.FailedHandshakes;
         _meter.CreateObservableCounter(failed.Name, () => OfPorts(port => port.FailedHandshakes), failed.Unit, failed.Description);
 

@@ -96,7 +96,9 @@ public sealed class RecoverVerbTests : IAsyncDisposable
         await LoseAsync(cluster, 0);
         string planned = (await UntilPlanAsync("n1", plan => plan.ExitCode == 0)).Out;
 
+        Assert.Equal(0, (await MetricsText.OfAsync(frozen))["raftkv_recovery_frozen"]);
         await ApplyUpToSecondOrderAsync(planned, ordered);
+        Assert.Equal(1, (await MetricsText.OfAsync(frozen))["raftkv_recovery_frozen"]);
         await dying.KillAsync();
         await frozen.KillAsync();
         Shardctl.Ended exported = await Shardctl.RunAsync("export", _shop.PathOf("n2.jsonl"), "--data-dir", frozen.Directory, "--with-uncommitted");

@@ -1,0 +1,291 @@
+# Alerts for RaftKv. Give each cluster one job whose name begins with "raftkv", with all its nodes as targets.
+# "page" needs somebody now, "ticket" by day. "runbook" is the page of the manual that says what to do.
+groups:
+  - name: raftkv-nodes
+    rules:
+      - alert: NodeAway
+        expr: up{job=~"raftkv.*"} == 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} does not answer"
+          runbook: docs/operating/nodes.md#a-node-that-is-gone
+      # Service discovery drops the target of a pod that is gone, so NodeAway misses it.
+      - alert: MembersDown
+        expr: max by (job) (raftkv_cluster_nodes{raftkv_health="down"}) > 0
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "the controller of {{ $labels.job }} counts members as down"
+          runbook: docs/operating/nodes.md#a-node-that-is-gone
+      - alert: NodeFrozen
+        expr: raftkv_recovery_frozen == 1
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "a recovery has frozen {{ $labels.instance }}, and has not ended"
+          runbook: docs/operating/disaster.md#recover
+      - alert: MixedClusters
+        expr: count by (job) (count by (job, raftkv_cluster) (target_info{job=~"raftkv.*"})) > 1
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "the targets of {{ $labels.job }} belong to different clusters"
+          runbook: docs/operating/monitoring.md#what-status-finds
+      - alert: NoLeader
+        expr: etcd_server_has_leader{job=~"raftkv.*"} == 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} knows no leader of one of its shards"
+          runbook: docs/operating/disaster.md
+      - alert: ShardsLeaderless
+        expr: max by (job) (raftkv_cluster_shards_leaderless) > 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "shards of {{ $labels.job }} have no leader, so their keys are not served"
+          runbook: docs/operating/disaster.md
+      - alert: NoController
+        expr: count by (job) (up{job=~"raftkv.*"}) unless count by (job) (raftkv_cluster_shards)
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "the controller of {{ $labels.job }} has no leader"
+          runbook: docs/operating/revisions.md#what-needs-the-controllers-leader
+      - alert: NodeCutOff
+        expr: raftkv_controller_has_majority == 0
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} hears no majority of the controller"
+          runbook: docs/operating/revisions.md#what-needs-the-controllers-leader
+      # The gauge is 0 between the attempts of a client that writes seldom.
+      - alert: SequencerSilent
+        expr: max_over_time(raftkv_sequence_wait_seconds[90s]) >= 2
+        for: 2m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} waits for the sequencer, so its writes stand still"
+          runbook: docs/operating/revisions.md#what-needs-the-controllers-leader
+      - alert: TransactionStuck
+        expr: raftkv_transactions_stuck > 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "a shard led by {{ $labels.instance }} holds the keys of a transaction that does not end"
+          runbook: docs/operating/monitoring.md#what-status-finds
+      - alert: ElectionsRepeat
+        expr: sum by (job, instance) (increase(raftkv_group_leader_changes_total[10m])) / sum by (job, instance) (raftkv_groups) > 2
+        for: 30m
+        labels: { severity: ticket }
+        annotations:
+          summary: "the shards on {{ $labels.instance }} keep changing their leaders"
+          runbook: docs/operating/monitoring.md#why-is-it-slow
+      - alert: SequenceHasHoles
+        expr: increase(raftkv_sequence_fills_total[10m]) > 10
+        for: 30m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} keeps filling revisions that were never written"
+          runbook: docs/operating/monitoring.md#why-is-it-slow
+      - alert: MixedReleases
+        expr: max by (job) (raftkv_peers_other_release) > 0
+        for: 6h
+        labels: { severity: ticket }
+        annotations:
+          summary: "the nodes of {{ $labels.job }} run different releases"
+          runbook: docs/operating/upgrade.md
+  - name: raftkv-replicas
+    rules:
+      - alert: VotersMissing
+        expr: max by (job) (raftkv_cluster_shards_missing_voters) > 0
+        for: 15m
+        labels: { severity: page }
+        annotations:
+          summary: "shards or the controller of {{ $labels.job }} have too few voters"
+          runbook: docs/operating/nodes.md#add-a-node
+      - alert: ReplicaStopped
+        expr: raftkv_replicas_stopped > 0
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} has stopped a damaged replica"
+          runbook: docs/operating/disks.md#damaged-files
+      - alert: ReplicasDiffer
+        expr: max by (job) (raftkv_cluster_shards_mismatched) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "replicas of {{ $labels.job }} have held different data"
+          runbook: docs/operating/replicas.md
+      - alert: ShardsDegraded
+        expr: max by (job) (raftkv_cluster_shards_degraded) > 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "shards of {{ $labels.job }} survive fewer failures than they should"
+          runbook: docs/operating/monitoring.md#what-status-finds
+      - alert: FewReplicas
+        expr: max by (job) (raftkv_cluster_replicas) < 3 and sum by (job) (raftkv_cluster_nodes) > 1
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.job }} has several nodes, and fewer than three replicas"
+          runbook: docs/operating/shards.md#settings
+      - alert: OperationStuck
+        expr: max by (job) (raftkv_cluster_operations_open) > 0
+        for: 6h
+        labels: { severity: ticket }
+        annotations:
+          summary: "moves or splits of {{ $labels.job }} do not end"
+          runbook: docs/operating/monitoring.md#where-to-look
+      - alert: ReplicaLags
+        expr: max by (job) (raftkv_cluster_lag) > 100000
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "a replica of {{ $labels.job }} is far behind"
+          runbook: docs/operating/monitoring.md#why-is-it-slow
+      - alert: OnlyShardIsLarge
+        expr: max by (job) (raftkv_store_size_bytes) >= 8589934592 and max by (job) (raftkv_cluster_shards) == 1
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: "the only shard of {{ $labels.job }} holds 8 GiB, and never splits by itself"
+          runbook: docs/operating/shards.md#a-cluster-of-one-shard
+  - name: raftkv-disks
+    rules:
+      - alert: DiskFull
+        expr: raftkv_disk_full == 1
+        labels: { severity: page }
+        annotations:
+          summary: "the disk of {{ $labels.instance }} is below its floor"
+          runbook: docs/operating/disks.md#a-disk-that-fills-up
+      - alert: DiskStalled
+        expr: raftkv_disk_stalled == 1
+        labels: { severity: page }
+        annotations:
+          summary: "the disk of {{ $labels.instance }} stands still"
+          runbook: docs/operating/disks.md#a-slow-disk
+      - alert: ApplyStalled
+        expr: raftkv_apply_stalled == 1
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} applies and reads nothing"
+          runbook: docs/operating/monitoring.md#when-apply-stands-still
+      - alert: AlarmRaised
+        expr: max by (job) (raftkv_cluster_alarms) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "an alarm makes {{ $labels.job }} refuse writes"
+          runbook: docs/reference/etcd.md#alarms
+      - alert: DiskNearFloor
+        expr: raftkv_disk_free_bytes / raftkv_disk_floor_bytes < 2
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "the disk of {{ $labels.instance }} has less than twice its floor"
+          runbook: docs/operating/disks.md#a-disk-that-fills-up
+      - alert: LogOverBudget
+        expr: raftkv_log_size_bytes / raftkv_log_budget_bytes > 1
+        for: 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: "the raft log of {{ $labels.instance }} does not shrink"
+          runbook: docs/operating/monitoring.md#signs-of-trouble
+      - alert: SnapshotWaits
+        expr: raftkv_snapshots_waiting > 0
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} has no free space for a snapshot that it needs"
+          runbook: docs/operating/disks.md#a-disk-that-fills-up
+  - name: raftkv-backups
+    rules:
+      - alert: BackupOld
+        expr: min by (job) (raftkv_backup_age_seconds) > 93600
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "the newest backup of {{ $labels.job }} is older than 26 hours"
+          runbook: docs/operating/backup.md#check-it
+      - alert: NoBackup
+        expr: count by (job) (up{job=~"raftkv.*"}) unless count by (job) (raftkv_backup_age_seconds)
+        for: 26h
+        labels: { severity: ticket }
+        annotations:
+          summary: "no backup of {{ $labels.job }} has been reported"
+          runbook: docs/operating/backup.md
+  - name: raftkv-security
+    rules:
+      - alert: SecurityAlarm
+        expr: raftkv_security_alarms > 0
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} has raised the alarm {{ $labels.raftkv_kind }}"
+          runbook: docs/operating/security.md
+      - alert: CertificateExpires
+        expr: min by (job, instance) (raftkv_tls_certificate_remaining_seconds) < 259200
+        for: 5m
+        labels: { severity: page }
+        annotations:
+          summary: "a certificate of {{ $labels.instance }} expires within three days"
+          runbook: docs/operating/tls.md#renew
+      - alert: PlainTextAllowed
+        expr: max by (job, instance) (raftkv_tls_plain_allowed) == 1
+        for: 6h
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} has TLS, and still allows plain text"
+          runbook: docs/operating/tls.md#move-a-running-cluster-to-tls
+  - name: raftkv-requests
+    rules:
+      - alert: ConnectionsRefused
+        expr: increase(raftkv_server_connections_refused_total[5m]) > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} refuses connections"
+          runbook: docs/operating/monitoring.md#signs-of-trouble
+      - alert: RequestsRefused
+        expr: sum by (job, instance) (rate(raftkv_server_request_duration_seconds_count{http_response_status_code="429"}[5m])) > 0
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} refuses requests because it has too much to do"
+          runbook: docs/operating/monitoring.md#why-is-it-slow
+      - alert: WritesSlow
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(raftkv_write_duration_seconds_bucket[5m]))) > 1
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "writes are slow on {{ $labels.instance }}"
+          runbook: docs/operating/monitoring.md#why-is-it-slow
+      - alert: PersistSlow
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(raftkv_write_persist_duration_seconds_bucket[5m]))) > 0.5
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "writes wait for the raft log on {{ $labels.instance }}"
+          runbook: docs/operating/monitoring.md#why-is-it-slow
+      - alert: CommitSlow
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(raftkv_write_commit_duration_seconds_bucket[5m]))) > 0.5
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "writes wait for other nodes on {{ $labels.instance }}"
+          runbook: docs/operating/monitoring.md#why-is-it-slow
+      - alert: ApplySlow
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(raftkv_write_apply_duration_seconds_bucket[5m]))) > 0.5
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "writes wait for the stores on {{ $labels.instance }}"
+          runbook: docs/operating/monitoring.md#why-is-it-slow
+      - alert: ReplySlow
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(raftkv_write_reply_duration_seconds_bucket[5m]))) > 0.5
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "answers wait to be written on {{ $labels.instance }}"
+          runbook: docs/operating/monitoring.md#why-is-it-slow
