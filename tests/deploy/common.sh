@@ -112,7 +112,7 @@ runroot = "$place/run"
 END
   cat >"$place/containers.conf" <<END
 [containers]
-default_ulimits = ["nofile=$(ulimit -Hn):$(ulimit -Hn)", "nproc=$(ulimit -Hu | sed 's/unlimited/-1/; s/.*/&:&/')"]
+default_ulimits = ["nofile=$(ulimit -Hn):$(ulimit -Hn)", "nproc=8192:8192"]
 log_driver = "k8s-file"
 [engine]
 runtime = "runc"
