@@ -60,7 +60,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} hears no majority of the controller"
           runbook: docs/operating/revisions.md#what-needs-the-controllers-leader
-      # The gauge is 0 between the attempts of a client that writes seldom.
+      # The gauge falls to 0 when no client has called for 30 s.
       - alert: SequencerSilent
         expr: max_over_time(raftkv_sequence_wait_seconds[90s]) >= 2
         for: 2m

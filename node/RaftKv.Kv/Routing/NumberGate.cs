@@ -100,7 +100,7 @@ internal sealed class NumberGate(FrontOptions options, GroupWorker worker, Known
 
     public void OnTick(long now)
     {
-        Counts.WaitedMicros = HasCalls ? WaitedMicros(now) : 0;
+        Counts.WaitedMicros = now - _sentAt < GateCounts.ShownMicros ? WaitedMicros(now) : 0;
         if (_open is null) return;
         if (!IsStalled && now - _openedAt >= options.LeaderlessMicros) Stall();
         _reads.RemoveAll(static read => read.IsCompleted);
@@ -259,7 +259,10 @@ public sealed class GateCounts
 
     public long Fills { get; private set; }
 
-    /// <summary>For how long calls had waited for the sequencer at the last tick.</summary>
+    /// <summary>A stalled gate refuses calls at once. Its wait is shown for this long after the last one, so that a scrape can see it.</summary>
+    internal const long ShownMicros = 30_000_000;
+
+    /// <summary>For how long the open question had waited for the sequencer at the last tick.</summary>
     public long WaitedMicros { get; internal set; }
 
     internal void OnAsked() => Questions++;

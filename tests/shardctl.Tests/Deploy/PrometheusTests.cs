@@ -60,6 +60,13 @@ public sealed partial class PrometheusTests : IAsyncDisposable
             Assert.True(waits < 3, "NodeAway waits for a minute, and has not fired after a minute and a half");
         secure.Start(cluster.Nodes[2]);
         await Wait.UntilAsync("no alert fires", async () => (await QueryAsync("ALERTS{alertstate='firing'}")).Count == 0);
+
+        foreach (NodeUnderTest node in cluster.Nodes.Take(2)) await node.KillAsync();
+        await Wait.UntilAsync("the last node waits for the sequencer", async () =>
+        {
+            await secure.RunAsAsync("root", "list", "--timeout", "2");
+            return (await QueryAsync("ALERTS{alertname='SequencerSilent'}")).Count > 0;
+        });
     }
 
     private static string PathOf(string name) => DocumentExamples.PathOf($"deploy/monitoring/{name}");
