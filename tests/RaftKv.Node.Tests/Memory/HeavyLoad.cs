@@ -6,12 +6,16 @@ using Google.Protobuf;
 using Grpc.Core;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
+using RaftKv.Node.Services;
 using RaftKv.Node.Tests.Etcd;
 using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Memory;
 
-/// <summary>Clients that fill a node's caches and budgets. Each repeats a request that was refused for now, and fails on any other error.</summary>
+/// <summary>
+/// Clients that fill a node's caches and budgets. Each repeats a request that was refused for now, at the pace of the node's own
+/// <see cref="Backoff"/>, and fails on any other error.
+/// </summary>
 internal sealed class HeavyLoad(params NodeUnderTest[] nodes) : IDisposable
 {
     public const int LargeKeys = 128;
@@ -92,18 +96,20 @@ internal sealed class HeavyLoad(params NodeUnderTest[] nodes) : IDisposable
     /// <summary>Sends the batch until all its operations have succeeded.</summary>
     public async Task BatchAsync(int i, IEnumerable<object> operations, CancellationToken cancel)
     {
+        Backoff backoff = new();
         for (object[] left = [.. operations]; left.Length > 0;)
         {
             using HttpResponseMessage answer = await AskAsync(i, HttpMethod.Post, "/v1/batch", JsonSerializer.SerializeToUtf8Bytes(new { operations = left }), cancel);
             JsonElement[] results = [.. (await Client.ReadJsonAsync(answer)).GetProperty("results").EnumerateArray()];
             left = [.. left.Where((_, at) => results[at].TryGetProperty("error", out JsonElement error) && NoteRefusal(error))];
-            if (left.Length > 0) await PauseAsync(cancel);
+            if (left.Length > 0) await backoff.PauseAsync(cancel);
         }
     }
 
     /// <summary>Repeats a call of etcd's API while the node is overloaded or has no leader.</summary>
     public async Task<T> EtcdAsync<T>(Func<Task<T>> call, CancellationToken cancel)
     {
+        Backoff backoff = new();
         while (true)
         {
             try
@@ -116,7 +122,7 @@ internal sealed class HeavyLoad(params NodeUnderTest[] nodes) : IDisposable
                 Count($"gRPC {error.StatusCode}");
             }
 
-            await PauseAsync(cancel);
+            await backoff.PauseAsync(cancel);
         }
     }
 
@@ -128,8 +134,6 @@ internal sealed class HeavyLoad(params NodeUnderTest[] nodes) : IDisposable
 
     /// <summary>In no order, so that every flush overlaps the older files. Long, so that few fill the caches.</summary>
     private static string SmallKey(int i) => $"small/{(uint)i * 2_654_435_761:x8}".PadRight(250, 'k');
-
-    private static Task PauseAsync(CancellationToken cancel) => Task.Delay(Random.Shared.Next(100, 1_000), cancel);
 
     private async Task SendAsync(int i, HttpMethod method, string path, ReadOnlyMemory<byte> body, CancellationToken cancel)
     {
@@ -146,6 +150,7 @@ internal sealed class HeavyLoad(params NodeUnderTest[] nodes) : IDisposable
 
     private async Task<HttpResponseMessage> AskAsync(int i, HttpMethod method, string path, ReadOnlyMemory<byte> body, CancellationToken cancel)
     {
+        Backoff backoff = new();
         while (true)
         {
             using HttpRequestMessage request = new(method, new Uri(nodes[i % nodes.Length].Url, path));
@@ -162,7 +167,7 @@ internal sealed class HeavyLoad(params NodeUnderTest[] nodes) : IDisposable
                 Count("cut off");
             }
 
-            await PauseAsync(cancel);
+            await backoff.PauseAsync(cancel);
         }
     }
 
