@@ -170,6 +170,12 @@ internal sealed class ForwardedAttempt(Front front, NodeId origin, ulong originB
     /// <summary>It has its answer, which may not have left yet.</summary>
     public bool IsAnswered => _isAnswered;
 
+    /// <summary>
+    /// An answer that the link does not take is kept for <see cref="OpenForwards"/>, which bounds it. Any other is dropped at once: APPLY
+    /// holds all attempts of its turn, and their values would have no bound.
+    /// </summary>
+    public required bool KeepsUnsent { get; init; }
+
     /// <summary>The memory that an answer holds which could not be sent; else 0.</summary>
     public long UnsentBytes => _isAnswered && _unsent is { } unsent ? OwnBytes + RequestBytes + unsent.ValueBytes : 0;
 
@@ -195,7 +201,7 @@ internal sealed class ForwardedAttempt(Front front, NodeId origin, ulong originB
 
     protected override void Complete(KvResponse response)
     {
-        _unsent = Front.TryAnswer(origin, new AnswerFrame(originBoot, number, response)) ? null : response;
+        _unsent = Front.TryAnswer(origin, new AnswerFrame(originBoot, number, response)) || !KeepsUnsent ? null : response;
         _isAnswered = true;
     }
 }

@@ -48,11 +48,16 @@ internal sealed class ForwardedRequests(Front front, ulong bootId, GroupWorker w
             request = KvRequest.Decode(encoded);
         }
 
-        ForwardedAttempt attempt = new(front, from, frame.OriginBoot, frame.Number, encoded) { KnownVersion = frame.EpochVersion, Mark = mark };
         bool isKept = !KvCall.MayRepeat(request.Operation, encoded);
 #if MUTANTS
         isKept &= !Mutants.On(Mutant.LostAnswerAwaited);
 #endif
+        ForwardedAttempt attempt = new(front, from, frame.OriginBoot, frame.Number, encoded)
+        {
+            KnownVersion = frame.EpochVersion,
+            Mark = mark,
+            KeepsUnsent = isKept,
+        };
         if (isKept) _open.Add(now, attempt, now + (long)Math.Min(frame.RemainingMicros, LongestWaitMicros));
         bool hasOldRights = frame.AccessNumber < front.LeastAccessNumber;
 #if MUTANTS
@@ -92,7 +97,7 @@ internal sealed class ForwardedRequests(Front front, ulong bootId, GroupWorker w
     {
         if (!IsCurrent(from, inquiry.OriginBoot, inquiry.AddresseeBoot)) return;
         if (_open.Find(inquiry.OriginBoot, inquiry.Number) is { } open && WillAnswer(now, open)) return;
-        ForwardedAttempt reply = new(front, from, inquiry.OriginBoot, inquiry.Number, request: default) { KnownVersion = 0 };
+        ForwardedAttempt reply = new(front, from, inquiry.OriginBoot, inquiry.Number, request: default) { KnownVersion = 0, KeepsUnsent = true };
         _open.Add(now, reply, now + ReplyWaitMicros);
         bool hasArrived = !WindowOf(from, inquiry.OriginBoot).TryTake(inquiry.Number);
 #if MUTANTS

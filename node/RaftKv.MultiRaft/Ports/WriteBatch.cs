@@ -43,6 +43,15 @@ public sealed class WriteBatch
         return _length - value.Length;
     }
 
+    /// <summary>Puts a value that is given in two parts. Returns where in <see cref="Bytes"/> the first one begins.</summary>
+    public int Put(ReadOnlySpan<byte> key, ReadOnlySpan<byte> head, ReadOnlySpan<byte> rest)
+    {
+        int at = Put(key, head);
+        BinaryPrimitives.WriteInt32LittleEndian(_bytes.AsSpan(at - 4), head.Length + rest.Length);
+        rest.CopyTo(Take(rest.Length));
+        return at;
+    }
+
     public void Delete(ReadOnlySpan<byte> key)
     {
         Span<byte> room = Take(1 + 4 + key.Length);

@@ -27,7 +27,9 @@ internal sealed class PendingCall : DispatchedCall, IValueTaskSource<KvResponse>
     {
         _abandonment.Unregister();
         _memory?.Keep(CountedBytes);
-        return _completion.GetResult(token).Merged();
+        KvResponse response = _completion.GetResult(token);
+        _completion.Reset(); // The front and APPLY hold the call for a while yet. The values must not outlive their count.
+        return response.Merged();
     }
 
     ValueTaskSourceStatus IValueTaskSource<KvResponse>.GetStatus(short token) => _completion.GetStatus(token);

@@ -86,11 +86,27 @@ internal sealed class WatchEndpoint(Watches watches, Limits limits, string nodeN
             foreach (WatchEvent change in revision)
             {
                 Write(stream.Body, change.Parse(note.WantsPrevious));
-                await stream.Body.YieldAsync();
+                await YieldAsync(stream, change);
             }
 
             stream.Body.Json.WriteEndArray();
             stream.End();
+        }
+    }
+
+    /// <summary>While the client lags, the event and its parsed copy count too, not only their JSON.</summary>
+    private static async ValueTask YieldAsync(EventStream stream, WatchEvent change)
+    {
+        ValueTask flush = stream.Body.YieldAsync();
+        long bytes = flush.IsCompleted ? 0 : 2L * change.Bytes;
+        if (bytes > 0) stream.Share.Take(bytes);
+        try
+        {
+            await flush;
+        }
+        finally
+        {
+            if (bytes > 0) stream.Share.GiveBack(bytes);
         }
     }
 

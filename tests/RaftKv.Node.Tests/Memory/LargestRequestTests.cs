@@ -32,12 +32,17 @@ public sealed class LargestRequestTests
     public Task The_end_of_the_largest_lease_applies() => AppliesAndIsReplayedAsync(LeaseAsync);
 
     [Fact, Trait("Stage", "long")]
-    public Task A_transaction_on_the_largest_values_applies() => AppliesAndIsReplayedAsync(ValuesAsync);
+    public Task A_transaction_on_the_most_large_values_applies() =>
+        AppliesAndIsReplayedAsync(static (load, etcd, cancel) => ValuesAsync(load, etcd, Limits.Default.MaxValueBytes, cancel));
+
+    [Fact, Trait("Stage", "long")]
+    public Task A_transaction_on_the_largest_values_applies() => AppliesAndIsReplayedAsync(
+        static (load, etcd, cancel) => ValuesAsync(load, etcd, Limits.MaxValueBytesCeiling, cancel), "--max-value-bytes", "16MiB");
 
     /// <param name="prepare">Writes the keys, and returns the request.</param>
-    private static async Task AppliesAndIsReplayedAsync(Preparation prepare)
+    private static async Task AppliesAndIsReplayedAsync(Preparation prepare, params string[] options)
     {
-        await using ContainedCluster cluster = await ContainedCluster.StartAsync(ResourcePlan.LargestRequestBytes, "--max-value-bytes", "16MiB");
+        await using ContainedCluster cluster = await ContainedCluster.StartAsync(ResourcePlan.LargestRequestBytes, options);
         using HeavyLoad load = new(cluster.Nodes);
         using EtcdClient etcd = new(cluster.Nodes[0].Url);
         Func<Task> request = null!;
@@ -98,13 +103,13 @@ public sealed class LargestRequestTests
         };
     }
 
-    /// <summary>A put that keeps its value reads and writes it. An eighth one would be too much.</summary>
-    private static async Task<Func<Task>> ValuesAsync(HeavyLoad load, EtcdClient etcd, CancellationToken cancel)
+    /// <summary>A put that keeps its value reads and writes it. One more would be too much: it makes 127 of 1 MiB, or 7 of 16 MiB.</summary>
+    private static async Task<Func<Task>> ValuesAsync(HeavyLoad load, EtcdClient etcd, int valueBytes, CancellationToken cancel)
     {
         TxnRequest txn = new();
-        for (int i = 0; i < 7; i++)
+        for (int i = 0; i < (s_entryBytes / 2 / valueBytes) - 1; i++)
         {
-            await load.PutAsync(i, $"big/%7Ba%7D{i}", Limits.MaxValueBytesCeiling, cancel);
+            await load.PutAsync(i, $"big/%7Ba%7D{i}", valueBytes, cancel);
             txn.Success.Add(new RequestOp { RequestPut = new() { Key = ByteString.CopyFromUtf8($"big/{{a}}{i}"), IgnoreValue = true } });
         }
 

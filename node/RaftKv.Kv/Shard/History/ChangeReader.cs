@@ -14,7 +14,11 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
 
     /// <summary>Requests for a revision that has not come. A node has one for each shard, so its next one replaces its last.</summary>
     private readonly List<(NodeId Node, HashRange Hashes, Action Serve)> _awaiting = [];
-    private readonly ByteWriter _row = new();
+    private readonly ByteWriter _key = new();
+
+    /// <summary>Where an event is encoded. All shards share it, or each would keep room for two of its largest values.</summary>
+    [ThreadStatic]
+    private static ByteWriter? t_event;
 
     public FeedReserve Reserve => field ??= new FeedReserve(ReadChanges);
 
@@ -52,7 +56,7 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
 #endif
         if (asked.Revision < kept) return chunk;
 
-        cursor.Seek(ChangeRow.StartKey(_row, asked.Revision, asked.Item));
+        cursor.Seek(ChangeRow.StartKey(_key, asked.Revision, asked.Item));
         for (long steps = 0, bytes = 0, passed = 0; cursor.IsValid; steps++, cursor.Next())
         {
             ChangeRow row = new(cursor.Key, cursor.Value);
@@ -81,7 +85,7 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
 
         // A compaction of feature level 2 keeps them. There may be none, because the revision may be of another shard.
         if (shard.Meta.Sweep.NextLimit != 0) return swept;
-        cursor.Seek(ChangeRow.StartKey(_row, swept));
+        cursor.Seek(ChangeRow.StartKey(_key, swept));
         return cursor.IsValid && new ChangeRow(cursor.Key, cursor.Value).Revision == swept ? swept : swept + 1;
     }
 
@@ -92,17 +96,18 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
         ulong revision = change.Revision;
         ReadOnlySpan<byte> row = change.HasVersion ? change.Version : versions.RowAt(key, revision, isInRun: false);
         KeyVersion version = RowLayout.ReadVersion(revision, row);
-        _row.Clear();
-        if (version.IsDelete) _row.Raw(DeleteType);
-        EtcdWire.WriteRow(_row, Event.KvFieldNumber, key, version, RowLayout.ValueOf(row), wantsTtl ? version.TtlLeft(shard.Meta.ShardTimeMillis) : 0);
-        int previousAt = _row.Length;
+        ByteWriter encoded = t_event ??= new ByteWriter();
+        encoded.Clear();
+        if (version.IsDelete) encoded.Raw(DeleteType);
+        EtcdWire.WriteRow(encoded, Event.KvFieldNumber, key, version, RowLayout.ValueOf(row), wantsTtl ? version.TtlLeft(shard.Meta.ShardTimeMillis) : 0);
+        int previousAt = encoded.Length;
         if (previous.Superseded != 0 && revision > shard.Meta.SweptRevision)
         {
             row = versions.RowAt(key, previous.Superseded, isInRun: previous.SupersededRun != 0);
             KeyVersion superseded = RowLayout.ReadVersion(previous.Superseded, row);
-            EtcdWire.WriteRow(_row, Event.PrevKvFieldNumber, key, superseded, RowLayout.ValueOf(row));
+            EtcdWire.WriteRow(encoded, Event.PrevKvFieldNumber, key, superseded, RowLayout.ValueOf(row));
         }
 
-        return new WatchEvent(revision, version.IsDelete, key.ToArray(), _row.ToArray(), previousAt);
+        return new WatchEvent(revision, version.IsDelete, key.ToArray(), encoded.ToArray(), previousAt);
     }
 }

@@ -14,6 +14,8 @@ namespace RaftKv.Kv;
 /// <param name="cacheBytes">The shard's share. Versions take as much again once ranges read so much, and links a sixteenth.</param>
 internal sealed class Runs(IOrderedStore store, GroupId group, long cacheBytes)
 {
+    private const int MaxLastBytes = 32 * 1024;
+
     private readonly KeyCache _versions = new(cacheBytes);
     private readonly ByteWriter _key = new();
 
@@ -66,6 +68,12 @@ internal sealed class Runs(IOrderedStore store, GroupId group, long cacheBytes)
 
     /// <summary>Between batches nothing large is kept.</summary>
     public void Rest() => (_last, _scanned) = (default, null);
+
+    /// <summary>Call this after a read, or each shard would keep the last large value that was asked for.</summary>
+    public void ForgetLarge()
+    {
+        if (_last.Row.Length > MaxLastBytes) Rest();
+    }
 
     public StoreDamagedException Lost(ulong revision) => new($"{group}: the store has lost revision {revision} of a key");
 

@@ -15,6 +15,8 @@ internal sealed class VersionStore : IDisposable
     private readonly Runs _runs;
     private readonly EmptyRanges _emptyRanges;
     private readonly ByteWriter _key = new();
+
+    /// <summary>Only what stands before a user's value, or each shard would keep room for its largest one.</summary>
     private readonly ByteWriter _value = new();
     private IOrderedCursor? _cursor;
 
@@ -60,6 +62,9 @@ internal sealed class VersionStore : IDisposable
         _cursor = null;
         if (_known.Parent is { IsClosed: true }) _known.Parent = null;
     }
+
+    /// <inheritdoc cref="Runs.ForgetLarge"/>
+    public void ForgetLarge() => _runs.ForgetLarge();
 
     public void Dispose()
     {
@@ -149,8 +154,8 @@ internal sealed class VersionStore : IDisposable
     private (int, int) PutAlone(ReadOnlySpan<byte> key, in KeyVersion version, ReadOnlySpan<byte> value, in Change change, uint item)
     {
         _value.Clear();
-        RowLayout.WriteVersionValue(_value, version, value);
-        int valueEnd = _rows.Put(RowLayout.VersionKey(_key, key, version.Revision), _value.Written) + _value.Length;
+        RowLayout.WriteVersionValue(_value, version, value: []);
+        int valueEnd = _rows.Put(RowLayout.VersionKey(_key, key, version.Revision), _value.Written, value) + _value.Length + value.Length;
         ChangeRow.WriteKey(_key, version.Revision, item, change);
         return (_rows.Put(_key.Written, key) + key.Length, valueEnd);
     }
@@ -164,9 +169,9 @@ internal sealed class VersionStore : IDisposable
         _value.Clear();
         ChangeRow.WriteHead(_value, change, key);
         int keyEnd = _value.Length;
-        RowLayout.WriteVersionValue(_value, version, value);
-        int at = _rows.Put(ChangeRow.StartKey(_key, version.Revision), _value.Written);
-        return (at + keyEnd, at + _value.Length);
+        RowLayout.WriteVersionValue(_value, version, value: []);
+        int at = _rows.Put(ChangeRow.StartKey(_key, version.Revision), _value.Written, value);
+        return (at + keyEnd, at + _value.Length + value.Length);
     }
 
     /// <summary><see cref="Find"/> in the store. The cursor stays on the version's row.</summary>
