@@ -67,7 +67,21 @@ public sealed class ByteWriter(int capacity = 256)
 
     /// <summary>Doubles an array, as far as one can grow. Throws <see cref="OverflowException"/> if none holds what is needed.</summary>
     [MethodImpl(MethodImplOptions.NoInlining)]
-    internal static void Grow(ref byte[] bytes, long needed) => Array.Resize(ref bytes, GrownLength(bytes.Length, needed));
+    internal static void Grow(ref byte[] bytes, long needed)
+    {
+        int length = GrownLength(bytes.Length, needed);
+        try
+        {
+            Array.Resize(ref bytes, length);
+        }
+        catch (OutOfMemoryException)
+        {
+            // Under a limit, .NET counts the empty regions that it keeps for later, and refuses a large array in a half-empty heap.
+            // Only this kind of collection gives them back.
+            GC.Collect(GC.MaxGeneration, GCCollectionMode.Aggressive, blocking: true, compacting: true);
+            Array.Resize(ref bytes, length);
+        }
+    }
 
     public static int GrownLength(int length, long needed) => needed <= Array.MaxLength
         ? (int)Math.Clamp(2L * length, needed, Array.MaxLength)
