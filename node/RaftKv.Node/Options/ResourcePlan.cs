@@ -20,7 +20,7 @@ internal sealed record ResourcePlan(long? MemoryBytes, int Processors)
     /// <summary>The least memory in which a node is tested under load.</summary>
     public const long LoadBytes = 512 * Mebi;
 
-    /// <summary>The least memory in which an entry of <see cref="Limits.MaxEntryBytes"/> applies beside full caches.</summary>
+    /// <summary>The least memory in which an entry of <see cref="Limits.MaxEntryBytes"/> is tested beside full caches.</summary>
     public const long LargestRequestBytes = 1024 * Mebi;
 
     public const long PlentyBytes = 4 * Limits.Gibi;
