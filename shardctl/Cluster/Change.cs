@@ -24,15 +24,15 @@ internal static class Change
     public delegate Task<AdminResult<OperationInfo>> Send(Session session, bool isDryRun);
 
     /// <param name="goal">The state in which the operation should end.</param>
-    /// <param name="isNeedless">Asked first. If it says true, nothing is sent.</param>
-    public static Command Verb(Command command, Send send, string goal = OperationStates.Done, Func<Session, Task<bool>>? isNeedless = null)
+    public static Command Verb(Command command, Send send, string goal = OperationStates.Done) =>
+        VerbOfMany(command, _ => Task.FromResult<Send[]>([send]), goal);
+
+    /// <summary>A verb that makes any number of changes. It begins all of them before it waits for the first.</summary>
+    public static Command VerbOfMany(Command command, Func<Session, Task<Send[]>> choose, string goal = OperationStates.Done)
     {
         command.Options.Add(DryRun);
         command.Options.Add(Wait);
-        return Session.Verb(command, async session =>
-        {
-            if (isNeedless is null || !await isNeedless(session)) await RunAsync(session, send, goal);
-        });
+        return Session.Verb(command, async session => await RunAsync(session, await choose(session), goal));
     }
 
     /// <summary>Gives a bare <c>--wait</c> its value. Otherwise the parser would take the node or shard behind it for a timeout.</summary>
@@ -43,17 +43,25 @@ internal static class Change
     ];
 
     /// <summary>Shows the operation that <paramref name="ask"/> gets: at once, or with <c>--wait</c> when it has ended.</summary>
-    public static async Task FollowAsync(Session session, Func<Task<AdminResult<OperationInfo>>> ask, string goal)
+    public static Task FollowAsync(Session session, Func<Task<AdminResult<OperationInfo>>> ask, string goal) => FollowAsync(session, [ask], goal);
+
+    private static async Task FollowAsync(Session session, IEnumerable<Func<Task<AdminResult<OperationInfo>>>> asks, string goal)
     {
         if (session.Line.GetValue(Wait) is not { } limit)
         {
-            Show(session, Begun(session, await ask()));
+            foreach (var ask in asks) Show(session, Begun(session, await ask()));
             return;
         }
 
         // Learn the other nodes first, because the change may end the only node that the command line names.
         using OperationWait wait = new(session, session.ValueOf(await session.Client.ListNodesAsync()));
-        OperationInfo begun = Begun(session, await ask());
+        List<OperationInfo> begun = [];
+        foreach (var ask in asks) begun.Add(Begun(session, await ask()));
+        foreach (OperationInfo operation in begun) await AwaitEndAsync(session, wait, operation, limit, goal);
+    }
+
+    private static async Task AwaitEndAsync(Session session, OperationWait wait, OperationInfo begun, TimeSpan limit, string goal)
+    {
         var (operation, failure) = await wait.RunAsync(begun, limit);
         Show(session, operation with { Warnings = begun.Warnings });
         if (failure is not null) throw new CommandException(ExitCode.OutcomeUnknown, failure);
@@ -63,10 +71,16 @@ internal static class Change
             : $"operation {operation.Id} was undone{(operation.Note is null ? "" : $": {operation.Note}")}");
     }
 
-    private static async Task RunAsync(Session session, Send send, string goal)
+    private static async Task RunAsync(Session session, Send[] sends, string goal)
     {
-        if (!session.Line.GetValue(DryRun)) await FollowAsync(session, () => send(session, isDryRun: false), goal);
-        else session.Show(session.ValueOf(await send(session, isDryRun: true)), ClusterJson.Readable.OperationInfo, OperationText.DrawPlan);
+        if (!session.Line.GetValue(DryRun))
+        {
+            await FollowAsync(session, sends.Select(Func<Task<AdminResult<OperationInfo>>> (send) => () => send(session, isDryRun: false)), goal);
+            return;
+        }
+
+        foreach (Send send in sends)
+            session.Show(session.ValueOf(await send(session, isDryRun: true)), ClusterJson.Readable.OperationInfo, OperationText.DrawPlan);
     }
 
     /// <summary>Warns at once, while the change may still be cancelled.</summary>

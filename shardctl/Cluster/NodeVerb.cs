@@ -7,30 +7,45 @@ namespace RaftKv.Shardctl.Cluster;
 /// <summary><c>shardctl node …</c>. A node is added by starting it with <c>--join</c>, so there is no verb for that.</summary>
 internal static class NodeVerb
 {
-    private static readonly Option<bool> s_ifMember = new("--if-member") { Description = "Succeed, and do nothing, if there is no such node." };
+    private static readonly Option<bool> s_andHigher = new("--and-higher")
+    {
+        Description = "Also the nodes whose names differ only by a higher number at the end. None of them need exist.",
+    };
 
     public static Command Create()
     {
         Argument<string> node = Subjects.Node();
         Command list = new("list", "Show each node's state, zone, disk, replicas, leaders, load and lag.");
-        Command drain = new("drain", "Move all replicas away from a node, and give it no new ones.") { node, s_ifMember };
-        Command undrain = new("undrain", "Let a node take replicas again.") { node };
-        Command remove = new("remove", "Empty a node, running or gone, and take it out of the cluster for good.") { node, s_ifMember };
+        Command drain = new("drain", "Move all replicas away from a node, and give it no new ones.") { node, s_andHigher };
+        Command undrain = new("undrain", "Let a node take replicas again.") { node, s_andHigher };
+        Command remove = new("remove", "Empty a node, running or gone, and take it out of the cluster for good.") { node, s_andHigher };
         return new Command("node", "List, drain and remove nodes. To add one, start it with --join.")
         {
             Session.Verb(list, ListAsync),
-            Change.Verb(drain, (session, isDryRun) => session.Client.DrainNodeAsync(session.Line.GetValue(node)!, isDryRun), isNeedless: IsAbsentAsync),
-            Change.Verb(undrain, (session, isDryRun) => session.Client.UndrainNodeAsync(session.Line.GetValue(node)!, isDryRun)),
-            Change.Verb(remove, (session, isDryRun) => RemoveAsync(session, session.Line.GetValue(node)!, isDryRun), isNeedless: IsAbsentAsync),
+            Verb(drain, static name => (session, isDryRun) => session.Client.DrainNodeAsync(name, isDryRun)),
+            Verb(undrain, static name => (session, isDryRun) => session.Client.UndrainNodeAsync(name, isDryRun)),
+            Verb(remove, static name => (session, isDryRun) => RemoveAsync(session, name, isDryRun)),
         };
 
-        async Task<bool> IsAbsentAsync(Session session)
-        {
-            string name = session.Line.GetValue(node)!;
-            if (!session.Line.GetValue(s_ifMember) || session.ValueOf(await session.Client.ListNodesAsync()).Nodes.Any(member => member.Name == name)) return false;
-            session.Screen.Error.WriteLine($"there is no node {TerminalText.Escape(name)}, so there is nothing to do");
-            return true;
-        }
+        Command Verb(Command command, Converter<string, Change.Send> changeOf) =>
+            Change.VerbOfMany(command, async session => Array.ConvertAll(await ChooseAsync(session, session.Line.GetValue(node)!), changeOf));
+    }
+
+    private static async Task<string[]> ChooseAsync(Session session, string name)
+    {
+        if (!session.Line.GetValue(s_andHigher)) return [name];
+        if (PartsOf(name) is not (var stem, { } lowest))
+            throw new CommandException(ExitCode.Usage, $"{s_andHigher.Name}: the name '{name}' must end in a number, as raftkv-3 does");
+        NodeInfos cluster = session.ValueOf(await session.Client.ListNodesAsync());
+        string[] chosen = [.. cluster.Nodes.Select(node => node.Name).Where(other => PartsOf(other) is var parts && parts.Stem == stem && parts.Number >= lowest)];
+        if (chosen.Length == 0) session.Screen.Error.WriteLine($"there is no node {name} or higher, so there is nothing to do");
+        return chosen;
+    }
+
+    private static (string Stem, ulong? Number) PartsOf(string name)
+    {
+        int digitsAt = name.AsSpan().LastIndexOfAnyExceptInRange('0', '9') + 1;
+        return (name[..digitsAt], ulong.TryParse(name.AsSpan(digitsAt), out ulong number) ? number : null);
     }
 
     /// <summary>A removed node keeps its certificate and the key of the tokens. Ask first, because it may be the only endpoint.</summary>

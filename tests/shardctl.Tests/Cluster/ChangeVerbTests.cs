@@ -33,6 +33,20 @@ public sealed class ChangeVerbTests
     }
 
     [Theory]
+    [InlineData("kv-3", "nodes/kv-3/drain nodes/kv-10/drain operations/7 operations/7")]
+    [InlineData("kv-4", "nodes/kv-10/drain operations/7")]
+    [InlineData("kv-11", "")]
+    public async Task Nodes_with_higher_numbers_all_begin_to_drain_before_one_is_waited_for(string lowest, string calls)
+    {
+        NodeInfo[] members = [.. "kv-2 kv-3 kv-10 kv- kv-1-4 other-5".Split(' ').Select(name => new NodeInfo(name, "", "active", "up", 0, null, null, null, 0, 0, true, 0, 0, 0, 0, 0, 0))];
+        FakeReply listed = new(200, OutputJson.Write(new NodeInfos(members), ClusterJson.Readable.NodeInfos));
+        await using FakeNode node = new(request => request.Target == "/v1/admin/nodes" ? listed : Reply(request.Method == "POST" ? Move : Done));
+        Assert.Equal(ExitCode.Ok, (await RunAsync($"node drain {lowest} --and-higher --wait", node)).ExitCode);
+        Assert.Equal(calls, string.Join(' ', node.Requests.Select(request => request.Target["/v1/admin/".Length..]).Where(call => call != "nodes")));
+    }
+
+    [Theory]
+    [InlineData("node remove kv --and-higher", "'kv' must end in a number")]
     [InlineData("node drain ..", "node '..': must be 1 to 64 of")]
     [InlineData("node drain n1 --wait=soon", "--wait=soon: must be a duration")]
     [InlineData("node drain n1 --wait=31d", "from 1ms to 30d")]
