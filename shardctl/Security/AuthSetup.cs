@@ -31,6 +31,8 @@ internal sealed class AuthSetup(Func<string?> rootPassword, params (string User,
     {
         AdminResult<CallerInfo> caller = await users.WhoAmIAsync(stop);
         if (caller.Value is null || (caller.Value.AuthEnabled && grants.Length == 0)) return caller.Error;
+        if (caller.Value is { AuthEnabled: false, User: not UserRecord.Root and var other })
+            throw new CommandException(ExitCode.Precondition, $"this would lock you out: you come as {other ?? "nobody"}, and need the certificate of root");
         AdminResult<UserInfos> listed = await users.ListUsersAsync(stop);
         if (listed.Value?.Users.ToDictionary(user => user.Name) is not { } known) return listed.Error;
 

@@ -12,7 +12,7 @@ internal static class FounderMeeting
     /// Returns the founders' disks, or null if this node is to join. Throws <see cref="StartRefusedException"/>, and
     /// <see cref="OperationCanceledException"/> at a signal.
     /// </summary>
-    public static async Task<IReadOnlyDictionary<string, ulong>?> AwaitAsync(NodeOptions options, BoundPorts ports, FounderState own)
+    public static async Task<IReadOnlyDictionary<string, ulong>?> AwaitAsync(NodeOptions options, BoundPorts ports, FounderState own, Joiner? joiner)
     {
         TransportOptions transport = ports.Tls.Transport;
         ClusterMember[] others = [.. options.InitialCluster!.Where(member => member.Name != options.Name)];
@@ -26,7 +26,11 @@ internal static class FounderMeeting
             switch (founding.OnRound(replies[..others.Length], options.MayFound ? replies[others.Length..] : null))
             {
                 case FoundingStep.Found found: return found.Disks;
-                case FoundingStep.Join: return null;
+                case FoundingStep.Join join:
+                    // The meeting goes on until the cluster has described itself, because that node may have been the last of a deleted one.
+                    if (await joiner!.TryChooseAsync(join.Through) is not { } obstacle) return null;
+                    await ports.Wait.PauseAsync("to join", obstacle);
+                    break;
                 case FoundingStep.Refuse refuse: throw new StartRefusedException($"{options.DataDirectory} is empty, but {refuse.Reason}");
                 case FoundingStep.Wait wait:
                     await ports.Wait.PauseAsync("for all founders", wait.Reason);

@@ -61,7 +61,8 @@ internal abstract record FoundingStep
     /// <param name="Disks">The founders' disks. No other disk may ever vote in their names.</param>
     public sealed record Found(IReadOnlyDictionary<string, ulong> Disks) : FoundingStep;
 
-    public sealed record Join : FoundingStep;
+    /// <param name="Through">Runs a cluster: the one that this node would have founded, if any node that has answered does.</param>
+    public sealed record Join(ClusterMember Through) : FoundingStep;
 
     public sealed record AskAgain : FoundingStep;
 
@@ -95,14 +96,14 @@ internal sealed class Founding(string name, FounderState own, bool isFounder = t
         FounderReply[] running = Array.FindAll(inhabited, reply => reply.State!.ClusterId == own.ClusterId);
         if (running.FirstOrDefault(reply => OwnDiskBy(reply) is { } disk && disk != own.Disks[name]) is { } denier)
         {
-            return possibleMembers is not null ? new FoundingStep.Join() : new FoundingStep.Refuse(
+            return possibleMembers is not null ? new FoundingStep.Join(denier.Member) : new FoundingStep.Refuse(
                 $"the cluster exists, and {denier.Member.Name} knows {name} with another disk: the data directory was lost or swapped, "
                 + "or its volume is not mounted. If the disk is lost, start this node with --join");
         }
 
         if (running.FirstOrDefault(reply => OwnDiskBy(reply) is not null && reply.State!.MapDigest == own.MapDigest) is { } witness)
             return new FoundingStep.Found(witness.State!.Disks);
-        if (possibleMembers is not null && inhabited.Length > 0) return new FoundingStep.Join();
+        if (possibleMembers is not null && inhabited.Length > 0) return new FoundingStep.Join(running.FirstOrDefault(inhabited[0]).Member);
         if (replies.Select(ObstacleOf).OfType<string>().ToArray() is [_, ..] obstacles)
             return new FoundingStep.Wait(string.Join("; ", obstacles));
         if (possibleMembers?.FirstOrDefault(reply => reply.State is null) is { } silent)

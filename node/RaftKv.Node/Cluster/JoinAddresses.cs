@@ -14,6 +14,15 @@ internal static class JoinAddresses
         return [.. options.Join!.Zip(found).SelectMany(pair => Expand(pair.First, pair.Second, options.ListenPeer.AddressFamily))];
     }
 
+    /// <summary>Leaves out this node, which answers no peer while it joins, unless there is no other.</summary>
+    public static async Task<ClusterMember[]> ResolveOthersAsync(NodeOptions options, CancellationToken cancel)
+    {
+        ClusterMember[] all = await ResolveAsync(options, cancel);
+        if ((options.AdvertisePeer ?? options.InitialCluster?.FirstOrDefault(member => member.Name == options.Name)) is not { } own) return all;
+        string[] hosts = [own.Host, .. (await LookUpAsync(own.Host, cancel)).Select(address => $"{address}")];
+        return Array.FindAll(all, member => member.Port != own.Port || !hosts.Contains(member.Host)) is [_, ..] others ? others : all;
+    }
+
     /// <summary>A node may have an address of each family, so only one family counts: that of this node's own port, if the name has it.</summary>
     public static IEnumerable<ClusterMember> Expand(ClusterMember given, IPAddress[] found, AddressFamily own)
     {

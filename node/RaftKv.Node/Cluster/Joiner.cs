@@ -36,6 +36,29 @@ internal sealed class Joiner(NodeOptions options, StartWait wait)
             : _cluster;
     }
 
+    /// <summary>
+    /// --may-found: chooses the cluster of this member, or says why not. A name may still lead to an address that another cluster has now.
+    /// </summary>
+    public async Task<string?> TryChooseAsync(ClusterMember member)
+    {
+        try
+        {
+            Description cluster = await new Question().AskAsync(member, wait.Tls.Transport, wait.Stop);
+            if (options.InitialCluster!.All(founder => cluster.State.NodeNamed(founder.Name) is null)
+                || Founders.IsOtherToken(options.ClusterToken, cluster.ClusterId, cluster.Map, cluster.State))
+            {
+                return $"{member.Address} belongs to cluster {cluster.ClusterId:x16}, which has another --cluster-token or no node of --initial-cluster";
+            }
+
+            (_cluster, Member) = (cluster, member);
+            return null;
+        }
+        catch (Exception failure) when (failure is IOException or MalformedException)
+        {
+            return $"cannot ask {member.Address}: {failure.Message}";
+        }
+    }
+
     /// <summary>Refuses options that do not suit the cluster. It changes nothing, here or there.</summary>
     public async Task CheckAsync(string ownAddress)
     {
@@ -70,7 +93,7 @@ internal sealed class Joiner(NodeOptions options, StartWait wait)
     {
         while (true)
         {
-            ClusterMember[] members = await JoinAddresses.ResolveAsync(options, wait.Stop);
+            ClusterMember[] members = await JoinAddresses.ResolveOthersAsync(options, wait.Stop);
             Member = members[_turn % members.Length];
             try
             {

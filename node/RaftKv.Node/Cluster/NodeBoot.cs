@@ -61,10 +61,11 @@ internal static class NodeBoot
         {
             if (recovered.Identity is null)
             {
-                recovered = (joiner is null || options.MayFound ? await TryFoundAsync(options, ports, directory, log, stores) : null)
+                bool mayFound = joiner is null || (options.MayFound && !directory.IsJoined);
+                recovered = (mayFound ? await TryFoundAsync(options, ports, directory, log, stores, joiner) : null)
                     ?? BeginJoined(options, await joiner!.DescribeAsync(), directory, log, stores);
             }
-            else if (options.Rejoins && IsLeftOver(directory, recovered.Identity))
+            else if (options.Rejoins && recovered.Identity.Name == options.Name && IsLeftOver(directory, recovered.Identity))
             {
                 log.Dispose();
                 directory.Erase();
@@ -120,11 +121,11 @@ internal static class NodeBoot
     /// <summary>A disk that a recovery has given up is kept: it may have writes that the cluster lacks.</summary>
     private static bool IsLeftOver(DataDirectory directory, DiskIdentity identity) =>
         directory.ReadState(identity.DiskId)?.Nodes.GetValueOrDefault(identity.Node) is { State: NodeState.Removed, IsLost: false } record
-        && record.Facts.DiskId == identity.DiskId;
+        && (record.Facts.DiskId == identity.DiskId || record is { JoinedAt: 0, Facts.DiskId: 0 }); // A founder may never have reported its disk.
 
     /// <summary>Null if the cluster exists and this node is to join it.</summary>
     private static async Task<RecoveredLog?> TryFoundAsync(
-        NodeOptions options, BoundPorts ports, DataDirectory directory, SegmentedRaftLog log, RocksShardStores stores)
+        NodeOptions options, BoundPorts ports, DataDirectory directory, SegmentedRaftLog log, RocksShardStores stores, Joiner? joiner)
     {
         IReadOnlyList<ClusterMember> members = options.InitialCluster ?? [];
         string[] names = [.. members.Select(member => member.Name)];
@@ -141,7 +142,7 @@ internal static class NodeBoot
         {
             directory.WriteFoundingDisk(diskId);
             FounderState own = new(identity.ClusterId, map.Digest(), IsEmpty: true, new Dictionary<string, ulong> { [options.Name] = diskId });
-            if (await FounderMeeting.AwaitAsync(options, ports, own) is not { } disks) return null;
+            if (await FounderMeeting.AwaitAsync(options, ports, own, joiner) is not { } disks) return null;
             PeerDisks.Replace(
                 PosixDisk.OpenDirectory(directory.Path),
                 disks.Where(disk => disk.Key != options.Name).Select(disk => (IdOf(disk.Key), disk.Value)));

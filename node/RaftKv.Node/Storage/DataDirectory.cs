@@ -99,6 +99,7 @@ internal sealed class DataDirectory : IDisposable
     {
         foreach (string folder in (string[])[Shards, Recovering, _layout.Quarantine]) DeleteFolder(folder);
         File.Delete(System.IO.Path.Combine(Path, PeerDisks.FileName));
+        Replace(_layout.Joined, []); // The cluster exists, so this directory must never found it again.
         PosixDisk.SyncDirectory(Path);
         Directory.Move(Log, _layout.Erased);
         PosixDisk.SyncDirectory(Path);

@@ -55,6 +55,28 @@ public sealed class SameOptionsTests
         ]);
     }
 
+    [Fact, Trait("Stage", "long")]
+    public async Task A_founder_does_not_join_a_stranger_at_an_address_of_join_and_founds_when_that_has_gone()
+    {
+        await using TestCluster stranger = await TestCluster.StartAsync(1);
+        await using NodeUnderTest founder = stranger.Outsider("a"), second = stranger.Outsider("b");
+        int address = stranger.Nodes[0].PeerPort;
+        Start(founder, founder.PeerPort);
+        await founder.SaysAsync("or no node of --initial-cluster");
+
+        await stranger.Nodes[0].KillAsync();
+        Start(second, address);
+        await founder.WaitReadyAsync();
+        await second.WaitReadyAsync();
+
+        void Start(NodeUnderTest node, int peerPort) => node.Start(arguments:
+        [
+            "--name", node.Name, "--data-dir", node.Directory, "--initial-shards", "1",
+            "--listen-client", $"127.0.0.1:{node.ClientPort}", "--listen-peer", $"127.0.0.1:{peerPort}",
+            "--initial-cluster", $"a=127.0.0.1:{founder.PeerPort},b=127.0.0.1:{address}", "--join", $"127.0.0.1:{address}", "--may-found", "true",
+        ]);
+    }
+
     private static async Task<(int ExitCode, string? FirstLine)> CheckReadyAsync(NodeUnderTest node)
     {
         ProcessStartInfo start = new(NodeUnderTest.Program, "--check-ready") { RedirectStandardOutput = true };

@@ -54,6 +54,10 @@ public sealed class FoundingTests
     }
 
     [Fact]
+    public void A_node_joins_through_a_member_of_its_own_cluster_when_a_stranger_answers_too() =>
+        Assert.Equal("n4", Assert.IsType<FoundingStep.Join>(Round(Running([]) with { ClusterId = 1 }, null, Running([]))).Through.Name);
+
+    [Fact]
     public void Empty_founders_do_not_found_while_a_node_that_may_have_joined_is_silent()
     {
         for (int round = 0; round < 3; round++)

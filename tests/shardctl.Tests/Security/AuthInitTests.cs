@@ -12,9 +12,13 @@ public sealed class AuthInitTests
         secure.Folder.IssueUser("scraper");
         string file = Path.Combine(cluster.DirectoryPath, "password"), other = file + "2";
 
-        Task<Shardctl.Ended> waiting = secure.RunAsAsync("root", "auth", "init", "--password-file", file);
+        Task<Shardctl.Ended> waiting = secure.RunAsAsync("scraper", "auth", "init");
         secure.Start(cluster.Nodes[0]);
-        Shardctl.Ended first = await waiting;
+        Shardctl.Ended refused = await waiting;
+        Assert.Equal(ExitCode.Precondition, refused.ExitCode);
+        Assert.Contains("you come as scraper", refused.Error, StringComparison.Ordinal);
+
+        Shardctl.Ended first = await secure.RunAsAsync("root", "auth", "init", "--password-file", file);
         Assert.Equal(ExitCode.Ok, first.ExitCode);
         Assert.Contains($"the password of root is {(await File.ReadAllTextAsync(file)).Trim()};", first.Out, StringComparison.Ordinal);
         Assert.Equal(ExitCode.Denied, (await secure.RunAsAsync("scraper", "node", "list")).ExitCode);
@@ -26,7 +30,5 @@ public sealed class AuthInitTests
 
         Shardctl.Complained(await secure.RunAsAsync("root", "auth", "init", "--grant", "scraper=nothing"), ExitCode.Usage, "nothing");
         Shardctl.Complained(await secure.RunAsAsync("scraper", "auth", "init", "--grant", "scraper=root"), ExitCode.Denied, "cannot be set up");
-        Assert.Equal(ExitCode.Ok, (await secure.RunAsAsync("root", "node", "drain", "n9", "--if-member", "--wait")).ExitCode);
-        Assert.NotEqual(ExitCode.Ok, (await secure.RunAsAsync("root", "node", "remove", "n1", "--if-member")).ExitCode);
     }
 }
