@@ -1,3 +1,4 @@
+using Grpc.Core;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;
 using RaftKv.Node.Sockets;
@@ -7,7 +8,7 @@ namespace RaftKv.Node.Etcd;
 /// <summary>The rows of a Range that sorts or filters. They must all be in memory, but for those that its limit rules out.</summary>
 /// <remarks>
 /// They count in the connection's share, and further pieces are refused when that is used up. But one range at a time may grow to the size
-/// of a message. Only a third of the node's limit counts for it then, so that other reads go on.
+/// of a message, or to a quarter of the heap. Only a third of the node's limit counts for it then, so that other reads go on.
 /// </remarks>
 internal sealed class SortedRows(RangeRequest request, BudgetShare share) : IDisposable
 {
@@ -33,7 +34,12 @@ internal sealed class SortedRows(RangeRequest request, BudgetShare share) : IDis
         if (request.Limit > 0 && _rows.Count / 2 > request.Limit) KeepFirst(request.Limit + 1);
         RangeCall.CheckSize(_bytes - (long)_rows.Count * RowOverheadBytes);
         long most = share.Budget.Limit / 3;
-        if (_bytes > most) Interlocked.CompareExchange(ref s_oversized, this, null);
+        if (_bytes > most)
+        {
+            CheckHeap();
+            Interlocked.CompareExchange(ref s_oversized, this, null);
+        }
+
         long counted = s_oversized == this ? Math.Min(_bytes, most) : _bytes;
         share.Take(counted - _taken);
         _taken = counted;
@@ -49,6 +55,14 @@ internal sealed class SortedRows(RangeRequest request, BudgetShare share) : IDis
     }
 
     private static long SizeOf(KeyValue row) => row.CalculateSize() + RowOverheadBytes;
+
+    private void CheckHeap()
+    {
+        long limit = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes / 4;
+        if (_bytes <= limit) return;
+        string detail = $"a range that sorts or filters may keep {limit} bytes in this node's memory, and this one keeps {_bytes} or more: give it a limit";
+        throw new RpcException(new Status(StatusCode.ResourceExhausted, detail));
+    }
 
     /// <summary>The rows that remain stay in the order of their keys, which decides between equal ones.</summary>
     private void KeepFirst(long count)

@@ -1,5 +1,8 @@
+using Grpc.Core;
 using RaftKv.Contracts;
+using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Options;
+using RaftKv.Node.Tests.Etcd;
 using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Memory;
@@ -18,6 +21,13 @@ public sealed class SmallContainerTests
         using HeavyLoad all = new(cluster.Nodes), two = new(cluster.Nodes[..2]);
         await cluster.StepAsync("small keys", all.FillCachesAsync);
         await cluster.StepAsync("values of 1 MiB from 384 clients", cancel => all.LargePutsAsync(384, 384, cancel));
+        await cluster.StepAsync("a range that sorts them all", async cancel =>
+        {
+            using EtcdClient etcd = new(away.Node.Url);
+            RangeRequest sorted = new() { Key = EtcdClient.Bytes("large/"), RangeEnd = EtcdClient.Bytes("large0"), SortOrder = RangeRequest.Types.SortOrder.Descend };
+            RpcException refusal = await Assert.ThrowsAsync<RpcException>(() => all.EtcdAsync(() => etcd.CallAsync<RangeRequest, RangeResponse>("KV", "Range", sorted), cancel));
+            Assert.Contains($"may keep {80 * Limits.Mebi} bytes", refusal.Status.Detail, StringComparison.Ordinal);
+        });
         await away.Node.KillAsync();
         await cluster.StepAsync("one node is away", cancel => two.LargePutsAsync(64, 384, cancel));
         away.Start();
