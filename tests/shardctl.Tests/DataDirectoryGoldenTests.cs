@@ -55,7 +55,7 @@ public sealed class DataDirectoryGoldenTests
         await cluster.Nodes[0].SplitAsync(2, child: 4);
         await load.MoreAppliedAsync(30);
         await load.StopAsync();
-        Assert.Equal(0, load.NotAcknowledged);
+        load.AssertAllAcknowledged();
 
         await Task.WhenAll(StopAsync(cluster.Nodes[0]), cluster.Nodes[1].KillAsync(), cluster.Nodes[2].KillAsync());
         foreach (NodeUnderTest node in cluster.Nodes)

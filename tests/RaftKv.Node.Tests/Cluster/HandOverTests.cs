@@ -59,7 +59,7 @@ public sealed class HandOverTests
         Assert.Equal(0, await stopped.WaitForExitAsync());
         await load.MoreAppliedAsync(100);
         await load.StopAsync();
-        Assert.Equal(0, load.NotAcknowledged);
+        load.AssertAllAcknowledged();
         await load.CheckAsync([.. cluster.Others(stopped)]);
         Assert.DoesNotContain("not handed over in time", stopped.Output, StringComparison.Ordinal);
     }

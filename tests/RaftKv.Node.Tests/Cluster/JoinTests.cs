@@ -26,7 +26,7 @@ public sealed class JoinTests
         await joined.OrderAsync("/v1/admin/nodes/n1/drain");
         await joined.SaysAsync("is done: drain n1");
         await load.StopAsync();
-        Assert.Equal(0, load.NotAcknowledged);
+        load.AssertAllAcknowledged();
         await joined.OrderAsync("/v3/cluster/member/remove", $$"""{"ID":"{{NodeIdentity.IdOf("n1")}}"}""");
         Assert.Equal(0, await founder.WaitForExitAsync());
         founder.Start();

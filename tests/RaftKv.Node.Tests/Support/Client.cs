@@ -19,7 +19,7 @@ internal static class Client
         Timeout = TimeSpan.FromSeconds(10),
     };
 
-    public static async Task<Outcome> PutAsync(Uri node, string key, string value, int timeoutMillis = 5_000)
+    public static async Task<Outcome> PutAsync(Uri node, string key, string value, int timeoutMillis = 5_000, Action<string>? onProblem = null)
     {
         using HttpRequestMessage request = new(HttpMethod.Put, new Uri(node, "/v1/kv/" + key)) { Content = new StringContent(value) };
         request.Headers.Add("RaftKv-Timeout", timeoutMillis.ToString());
@@ -28,6 +28,7 @@ internal static class Client
             using HttpResponseMessage response = await Http.SendAsync(request);
             if (response.IsSuccessStatusCode) return Outcome.Applied;
             JsonElement problem = await ReadJsonAsync(response);
+            onProblem?.Invoke(problem.GetRawText());
             return problem.TryGetProperty("outcome", out JsonElement outcome) && outcome.GetString() == "not-applied" ? Outcome.NotApplied : Outcome.Unknown;
         }
         catch (HttpRequestException exception) when (exception.HttpRequestError == HttpRequestError.ConnectionError)

@@ -11,7 +11,8 @@ internal sealed class WriteLoad
     private const int TimeoutMillis = 2_000;
     private const int ReadersAtOnce = 8;
 
-    private readonly Uri[] _endpoints;
+    private readonly NodeUnderTest[] _nodes;
+    private readonly List<string> _failures = [];
     private readonly Lock _lock = new();
     private readonly List<(string Key, Outcome Outcome, DateTime Began)> _history = [];
     private readonly List<(int Count, TaskCompletionSource Reached)> _waiting = [];
@@ -21,7 +22,7 @@ internal sealed class WriteLoad
 
     public WriteLoad(IEnumerable<NodeUnderTest> nodes, int clients = 4, string prefix = "load")
     {
-        _endpoints = [.. nodes.Select(node => node.Url)];
+        _nodes = [.. nodes];
         _clients = [.. Enumerable.Range(0, clients).Select(client => Task.Run(() => RunAsync(prefix, client)))];
     }
 
@@ -30,11 +31,9 @@ internal sealed class WriteLoad
         get { lock (_lock) return _applied; }
     }
 
-    /// <summary>Writes that ended in an error, definite or not.</summary>
-    public int NotAcknowledged
-    {
-        get { lock (_lock) return _history.Count - _applied; }
-    }
+    /// <summary>After the load has stopped: no write has ended in an error, definite or not.</summary>
+    public void AssertAllAcknowledged() =>
+        Assert.True(_failures.Count == 0, string.Join('\n', _failures.Take(10).Concat(_nodes.Select(node => node.Output))));
 
     /// <summary>Writes that were acknowledged although they began after that time.</summary>
     public int AppliedOfThoseBegunAfter(DateTime time)
@@ -80,9 +79,11 @@ internal sealed class WriteLoad
         {
             string key = $"{prefix}/{client}/{i}";
             DateTime began = DateTime.UtcNow;
-            Outcome outcome = await Client.PutAsync(_endpoints[endpoint % _endpoints.Length], key, ValueOf(key), TimeoutMillis);
-            if (outcome != Outcome.Applied) endpoint++;
+            string problem = "no answer";
+            Outcome outcome = await Client.PutAsync(_nodes[endpoint % _nodes.Length].Url, key, ValueOf(key), TimeoutMillis, said => problem = said);
             Note(key, outcome, began);
+            if (outcome == Outcome.Applied) continue;
+            lock (_lock) _failures.Add($"{key} at {_nodes[endpoint++ % _nodes.Length].Name}, {began:HH:mm:ss.fff} to {DateTime.UtcNow:ss.fff}: {problem}");
         }
     }
 
