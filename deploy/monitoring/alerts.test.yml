@@ -93,7 +93,7 @@ tests:
   - name: NoController
     interval: 1m
     input_series:
-      - { series: 'up{job="raftkv",instance="n1"}', values: 1x14 }
+      - { series: 'up{job="raftkv",instance="n1"}', values: 1x4 stale }
       - { series: 'up{job="raftkv-well",instance="n1"}', values: 1x14 }
       - { series: 'raftkv_cluster_shards{job="raftkv-well",instance="n1"}', values: 1x14 }
     alert_rule_test:

@@ -46,8 +46,9 @@ groups:
         annotations:
           summary: "shards of {{ $labels.job }} have no leader, so their keys are not served"
           runbook: docs/operating/disaster.md
+      # It looks back a day, because service discovery leaves no target when all pods are gone.
       - alert: NoController
-        expr: count by (job) (up{job=~"raftkv.*"}) unless count by (job) (raftkv_cluster_shards)
+        expr: count by (job) (last_over_time(up{job=~"raftkv.*"}[1d])) unless count by (job) (raftkv_cluster_shards)
         for: 2m
         labels: { severity: page }
         annotations:

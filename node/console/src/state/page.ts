@@ -3,7 +3,16 @@
 import { Store } from "./store";
 
 export const hash = new Store(location.hash);
-addEventListener("hashchange", () => hash.set(location.hash));
+
+/** While this is true, the viewer is asked before the view or the page changes. */
+export const hasUnsavedText = new Store(false);
+addEventListener("beforeunload", (event) => {
+    if (hasUnsavedText.value) event.preventDefault();
+});
+addEventListener("hashchange", () => {
+    if (!hasUnsavedText.value || confirm("Your text is not saved. Discard it?")) hash.set(location.hash);
+    else history.pushState(null, "", hash.value);
+});
 
 export function go(link: string) {
     location.hash = link;

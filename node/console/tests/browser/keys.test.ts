@@ -82,6 +82,21 @@ test("an edit that meets a conflict keeps both values until the viewer decides",
     assert.equal(`${await cluster.get("colour")}`, "mine");
 });
 
+test("leaving an edit asks first", async (page) => {
+    await cluster.put("draft", "old");
+    await edit(page, "draft", "mine");
+    const leave = (answer: "accept" | "dismiss") =>
+        Promise.all([
+            page.waitForEvent("dialog").then((question) => question[answer]()),
+            page.getByRole("link", { name: "Nodes" }).click(),
+        ]);
+    await leave("dismiss");
+    await page.waitForURL(/key=draft/);
+    assert.equal(await page.locator("textarea").inputValue(), "mine");
+    await leave("accept");
+    await page.locator("textarea").waitFor({ state: "detached" });
+});
+
 test("a delete spares a version that the viewer has not seen", async (page) => {
     await cluster.put("spared", "old");
     await page.goto("#/keys/key?key=spared");

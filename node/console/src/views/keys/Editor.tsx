@@ -6,7 +6,7 @@ import { to } from "../../logic/links";
 import { Form, verbatim } from "../../parts/Controls";
 import { ChangeFailure, Loaded } from "../../parts/Loaded";
 import { Card, Heading, Notice } from "../../parts/Page";
-import { go } from "../../state/page";
+import { go, hasUnsavedText } from "../../state/page";
 import { useChange } from "../../state/useChange";
 import { useLoad } from "../../state/useLoad";
 import { Crumbs } from "./Links";
@@ -17,10 +17,20 @@ export const maxEditedBytes = maxShownBytes;
 
 const escapesHint = "\\xNN is one byte, and \\\\ is a backslash.";
 
+function useDraft(original: string) {
+    const draft = useState(original);
+    const isChanged = draft[0] !== original;
+    useLayoutEffect(() => {
+        hasUnsavedText.set(isChanged);
+        return () => hasUnsavedText.set(false);
+    }, [isChanged]);
+    return draft;
+}
+
 /** Saves only over a version that the viewer has seen: the one that was read, or the one that is shown after a conflict. */
 export function Editor({ path, read, onClose }: { path: Bytes; read: Entry; onClose: () => void }) {
     const plain = useMemo(() => plainText(read.value), [read]);
-    const [text, setText] = useState(() => plain ?? toNotation(read.value, true));
+    const [text, setText] = useDraft(useMemo(() => plain ?? toNotation(read.value, true), [plain, read]));
     const [conflicts, setConflicts] = useState(0);
     const theirs = useLoad<Entry | null>(`conflict ${conflicts}`, async (signal, shown) =>
         conflicts === 0 ? read : shown === undefined ? readKey(path, signal) : shown,
@@ -82,15 +92,16 @@ export function Editor({ path, read, onClose }: { path: Bytes; read: Entry; onCl
 
 export function NewKey({ prefix }: { prefix: Bytes }) {
     const [name, setName] = useState(toNotation(prefix));
-    const [text, setText] = useState("");
+    const [text, setText] = useDraft("");
     const [taken, setTaken] = useState<Bytes | null>(null);
     const { run, isBusy, error } = useChange();
 
     async function create() {
         const path = fromNotation(name);
         setTaken(null);
-        if (await unless("precondition-failed", putKey(path, utf8(text), null))) go(to.key(path));
-        else setTaken(path);
+        if (!(await unless("precondition-failed", putKey(path, utf8(text), null)))) return setTaken(path);
+        hasUnsavedText.set(false);
+        go(to.key(path));
     }
 
     return (
