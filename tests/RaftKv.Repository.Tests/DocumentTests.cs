@@ -42,6 +42,14 @@ public sealed partial class DocumentTests
         static string[] Found(string text, string pattern) => [.. Regex.Matches(text, pattern).Select(found => found.Value)];
     }
 
+    [Theory]
+    [InlineData("deploy/compose/compose.yaml", "raftkv:")]
+    [InlineData("deploy/helm/raftkv/Chart.yaml", "\nversion: ")]
+    [InlineData("deploy/helm/raftkv/Chart.yaml", "appVersion: ")]
+    [InlineData("docs/operating/kubernetes.md", "push raftkv:")]
+    public void Deployments_name_the_image_of_this_version(string file, string before) =>
+        Assert.Contains(before + typeof(DocumentTests).Assembly.GetName().Version!.ToString(3), Repository.ReadText(file), StringComparison.Ordinal);
+
     /// <summary>A block of kind <c>console</c> shows commands with what they print. A reader may rely on it, so a test must run it.</summary>
     [Fact]
     public void Only_pages_that_a_test_runs_have_console_blocks()
@@ -82,7 +90,7 @@ public sealed partial class DocumentTests
         if (Elsewhere().IsMatch(target)) return null;
         string[] parts = target.Split('#', 2);
         string path = parts[0].Length == 0 ? document : Path.GetRelativePath(Repository.Root, Path.GetFullPath(Path.Combine(Repository.Root, Path.GetDirectoryName(document)!, parts[0]))).Replace('\\', '/');
-        bool isThere = Repository.TextFiles.Contains(path) || Repository.TextFiles.Any(file => file.StartsWith(path.TrimEnd('/') + "/", StringComparison.Ordinal));
+        bool isThere = Repository.Files.Contains(path) || Repository.Files.Any(file => file.StartsWith(path.TrimEnd('/') + "/", StringComparison.Ordinal));
         if (!isThere) return "there is no such file";
         return parts.Length == 1 || Anchors(Repository.ReadLines(path)).Contains(parts[1]) ? null : $"{path} has no such heading";
     }

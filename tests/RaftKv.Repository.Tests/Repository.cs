@@ -11,8 +11,10 @@ internal static class Repository
 
     public static readonly string Root = FindRoot();
 
-    /// <summary>Paths of all text files relative to <see cref="Root"/>, with <c>/</c>, sorted.</summary>
-    public static readonly string[] TextFiles = [.. Walk(Root).Where(IsText).Select(Relative).Order(StringComparer.Ordinal)];
+    /// <summary>Paths of all files relative to <see cref="Root"/>, with <c>/</c>, sorted.</summary>
+    public static readonly string[] Files = [.. Walk(Root).Select(Relative).Order(StringComparer.Ordinal)];
+
+    public static readonly string[] TextFiles = [.. Files.Where(path => IsText(Path.Combine(Root, path)))];
 
     public static string[] ReadLines(string path) => File.ReadAllLines(Path.Combine(Root, path));
 

@@ -90,12 +90,13 @@ need_image() {
   podman image exists "$image" || { echo "failed: $part: podman has no image $image; run make image ENGINE=podman"; exit 1; }
 }
 
+# isolate [OPTION OF UNSHARE...]
 # Starts the part anew in network and mount namespaces of its own. Its ports, bridges, iptables rules and mounts then end with it.
 isolate() {
   need ip="Debian's iproute2"
   if [ "${RAFTKV_ISOLATED:-}" != "$part" ]; then
     rmdir "$place"
-    RAFTKV_ISOLATED=$part exec unshare --net --mount "tests/deploy/$part.sh"
+    RAFTKV_ISOLATED=$part exec unshare --net --mount "$@" "tests/deploy/$part.sh"
   fi
   ip link set lo up
 }

@@ -1,0 +1,44 @@
+{{- /* Fills the founders' volumes before the chart is installed. This is no part of the release, because a plan must be applied only once. */}}
+{{- if .Values.restorePlan }}
+{{- $name := include "raftkv.name" . }}
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "raftkv.metadata" (list . "-restore" "restore") | nindent 2 }}
+data:
+  plan.json: {{ quote .Values.restorePlan }}
+{{- range until 3 }}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: data-{{ $name }}-{{ . }}
+  namespace: {{ quote $.Release.Namespace }}
+  labels: {{- include "raftkv.labels" (list $ "node") | nindent 4 }}
+spec: {{- include "raftkv.claimSpec" $ | nindent 2 }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata: {{- include "raftkv.metadata" (list $ (print "-restore-" .) "restore") | nindent 2 }}
+spec:
+  backoffLimit: 0
+  template:
+    {{- include "raftkv.pod" (list $ "restore") | nindent 4 }}
+      {{- include "raftkv.spread" (list $ "restore") | nindent 6 }}
+      restartPolicy: Never
+      containers:
+        - name: restore
+          {{- include "raftkv.container" $ | nindent 10 }}
+          command: [shardctl, restore, apply, /etc/raftkv/restore/plan.json]
+          args: ["--name={{ $name }}-{{ . }}", --data-dir=/var/lib/raftkv/data, --key-file=/etc/raftkv/backup/backup.key]
+          resources: {{ toJson $.Values.resources }}
+          env: [{ name: TMPDIR, value: /scratch }]
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/raftkv }
+            - { name: plan, mountPath: /etc/raftkv/restore }
+          {{- include "raftkv.backupAccess" $ | nindent 10 }}
+      volumes:
+        - { name: data, persistentVolumeClaim: { claimName: data-{{ $name }}-{{ . }} } }
+        - { name: plan, configMap: { name: {{ $name }}-restore } }
+        {{- include "raftkv.backupVolumes" $ | nindent 8 }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,199 @@
+#!/usr/bin/env bash
+# Installs the chart into a real Kubernetes, and lives with it as docs/operating/kubernetes.md says.
+# shellcheck source=tests/deploy/common.sh
+. "$(dirname "$0")/common.sh"
+# shellcheck source=tests/deploy/kubernetes.sh
+. tests/deploy/kubernetes.sh
+
+readonly chart=deploy/helm/raftkv certs=$place/certs domain=raftkv-nodes.kv.svc.cluster.local
+readonly values=(--set image.repository=localhost/raftkv --set resources.requests.cpu=100m)
+readonly backup=(--set 'backup.enabled=true,backup.claim=backups,backup.keySecret=backup-key')
+
+show_pods() {
+  kubectl get pods --output wide
+  kubectl logs --selector app.kubernetes.io/name=raftkv --prefix --tail 6 --ignore-errors
+  false
+}
+install_chart() { helm install raftkv $chart "${values[@]}" --wait "$@" || show_pods; }
+upgrade() { helm upgrade raftkv $chart --reuse-values --wait "$@" || show_pods; }
+password() { kubectl get secret raftkv-root-password --output 'jsonpath={.data.password}' | base64 --decode; }
+as_root() { password | kubectl exec --stdin raftkv-0 -- shardctl --user root --password-file /dev/stdin "$@"; }
+members() { as_root node list -o json | jq --raw-output '[.nodes[] | select(.replicas > 0 and .health == "up") | .name[7:]] | sort | join(" ")'; }
+field() { kubectl get "$1" --output "jsonpath={$2}"; }
+is_healthy() { wait_until 180 as_root status || show_pods; }
+
+# ask PATH [OPTION...]: through the service, as a client in a pod would.
+ask() {
+  curl --silent --show-error --cacert "$certs/ca.crt" --resolve "raftkv.kv:2379:$(field service/raftkv .spec.clusterIP)" "https://raftkv.kv:2379$1" "${@:2}"
+}
+
+# under_load COMMAND...: meanwhile one client writes over a connection that it keeps, and one reads over new ones. Neither tries again.
+under_load() {
+  local clients=() options=(--cert "$certs/root/tls.crt" --key "$certs/root/tls.key" --max-time 10 --output /dev/null --write-out '%{http_code} %{errormsg}\n')
+  : >"$place/answers"
+  touch "$place/loading"
+  while [ -e "$place/loading" ]; do ask '/v1/kv/load/[1-200]' "${options[@]}" --rate 20/s --request PUT --data x || true; done >>"$place/answers" &
+  clients+=($!)
+  while [ -e "$place/loading" ]; do ask '/v1/kv/greeting#[1-50]' "${options[@]}" --rate 5/s --http1.1 --header 'Connection: close' || true; done >>"$place/answers" &
+  clients+=($!)
+  trap 'rm -f "$place/loading"' EXIT
+  "$@"
+  rm "$place/loading"
+  wait "${clients[@]}"
+  sort "$place/answers" | uniq --count | tee --append "$logs/answers.log"
+  expect '^[0-9]{3,}$' grep --count '^20[01] $' "$place/answers"
+  expect_exit 1 '^0$' grep --count --invert-match '^20[01] $' "$place/answers"
+}
+
+refuses_mistakes() {
+  kubectl create namespace kv
+  kubectl label namespace kv pod-security.kubernetes.io/enforce=restricted
+  kubectl config set-context --current --namespace kv
+  wait_until 60 kubectl get configmap/kube-root-ca.crt serviceaccount/default
+  helm lint --strict $chart "${values[@]}" "${backup[@]}" --set tls.source=cert-manager,monitoring.enabled=true --set-file monitoring.rules=deploy/monitoring/alerts.yml
+  expect_exit 1 'image.repository is empty' helm install raftkv $chart
+  expect_exit 1 'there is no secret raftkv-node-tls' helm install raftkv $chart "${values[@]}"
+  expect_exit 1 'replicas.*3' helm install raftkv $chart "${values[@]}" --set replicas=2
+  expect_exit 1 'replicaCount' helm install raftkv $chart "${values[@]}" --set replicaCount=5
+  expect_exit 1 'give exactly one' helm install raftkv $chart "${values[@]}" --set backup.enabled=true
+}
+
+installs() {
+  local holder
+  shardctl cert init "$certs" "$(seq -s , -f raftkv-%g 0 15)=raftkv,raftkv.kv,raftkv.kv.svc.cluster.local,*.$domain"
+  shardctl cert user "$certs" backup prometheus
+  kubectl create secret generic raftkv-node-tls --from-file "$certs/raftkv-0"
+  for holder in root backup prometheus; do kubectl create secret generic raftkv-$holder-tls --from-file "$certs/$holder"; done
+  # No operator runs here. This definition only lets the API server keep the ServiceMonitor.
+  jq -n '{apiVersion: "apiextensions.k8s.io/v1", kind: "CustomResourceDefinition", metadata: {name: "servicemonitors.monitoring.coreos.com"},
+    spec: {group: "monitoring.coreos.com", scope: "Namespaced", names: {kind: "ServiceMonitor", plural: "servicemonitors"},
+      versions: [{name: "v1", served: true, storage: true, schema: {openAPIV3Schema: {type: "object", "x-kubernetes-preserve-unknown-fields": true}}}]}}' |
+    kubectl create --filename -
+  wait_until 30 kubectl get servicemonitors
+  install_chart --set monitoring.enabled=true
+  is_healthy
+  as_root put greeting hello
+  expect 'raftkv-2 +up +zone-a' as_root node list
+}
+
+is_secure() {
+  local monitor=(--cert "$certs/prometheus/tls.crt" --key "$certs/prometheus/tls.key")
+  expect unauthenticated ask /v1/kv/greeting
+  expect '^hello$' ask /v1/kv/greeting --user "root:$(password)"
+  expect permission-denied ask /v1/kv/greeting "${monitor[@]}"
+  expect '^raftkv_groups' ask /metrics "${monitor[@]}"
+  expect '^raftkv-nodes$' kubectl get services --output 'jsonpath={.items[*].metadata.name}' \
+    --selector "$(field servicemonitor/raftkv .spec.selector.matchLabels | jq --raw-output 'to_entries | map("\(.key)=\(.value)") | join(",")')"
+}
+
+rolls() {
+  under_load upgrade --set image.tag=next
+  expect '^(localhost/raftkv:next ?){3}$' field pods '.items[*].spec.containers[0].image'
+  is_healthy
+}
+
+evict() { jq -n --arg name "$1" '{apiVersion: "policy/v1", kind: "Eviction", metadata: {$name}}' | kubectl create --raw "/api/v1/namespaces/kv/pods/$1/eviction" --filename -; }
+
+finds_new_addresses() {
+  local before
+  before=$(field pod/raftkv-0 .status.podIP)
+  wait_until 60 evict raftkv-2
+  expect_exit 1 'disruption budget' evict raftkv-1
+  kubectl delete pods --all --grace-period 1
+  is_healthy
+  [ "$(field pod/raftkv-0 .status.podIP)" != "$before" ]
+  expect hello as_root get greeting
+}
+
+grows() {
+  local founder
+  founder=$(field pod/raftkv-0 .metadata.uid)
+  upgrade --set replicas=5
+  wait_until 180 expect '^0 1 2 3 4$' members
+  expect "$founder" field pod/raftkv-0 .metadata.uid
+}
+
+has_shrunk() {
+  expect '^3$' jq '.nodes | length' <<<"$(as_root node list -o json)"
+  kubectl wait --for delete pod/raftkv-{3,4} --timeout 60s
+  is_healthy
+}
+
+shrinks() {
+  under_load upgrade --set replicas=3
+  has_shrunk
+}
+
+grows_and_rolls_back() {
+  grows
+  under_load helm rollback raftkv --wait
+  has_shrunk
+}
+
+replaces_a_volume() {
+  as_root config set down-after=30s # In place of five minutes.
+  kubectl delete persistentvolumeclaim/data-raftkv-0 pod/raftkv-0
+  is_healthy
+  expect '^0 1 2$' members
+  expect hello as_root get greeting --consistency stale
+  expect 'remove raftkv-0' as_root op list
+}
+
+backs_up() {
+  head -c 32 /dev/urandom >"$place/backup.key"
+  kubectl create secret generic backup-key --from-file "$place/backup.key"
+  jq -n '{apiVersion: "v1", kind: "PersistentVolumeClaim", metadata: {name: "backups"},
+    spec: {accessModes: ["ReadWriteOnce"], resources: {requests: {storage: "1Gi"}}}}' | kubectl create --filename -
+  upgrade "${backup[@]}"
+  wait_until 90 expect '^raftkv_backup_age_seconds' ask /metrics --user "root:$(password)" || show_pods
+  kubectl exec deployment/raftkv-backup -- shardctl backup verify /backups --key-file /etc/raftkv/backup/backup.key
+}
+
+restores() {
+  kubectl delete statefulset/raftkv --cascade=foreground
+  kubectl exec deployment/raftkv-backup -- shardctl restore plan /backups --key-file /etc/raftkv/backup/backup.key \
+    --initial-cluster "$(for pod in raftkv-{0,1,2}; do echo "$pod=$pod.$domain:2380"; done | paste -sd ,)" >"$place/plan.json"
+  helm uninstall raftkv --wait
+  kubectl delete persistentvolumeclaims --selector app.kubernetes.io/instance=raftkv
+  helm template raftkv $chart "${values[@]}" "${backup[@]}" --set-file "restorePlan=$place/plan.json" --show-only templates/restore.yaml | kubectl create --filename -
+  kubectl wait jobs --selector app.kubernetes.io/component=restore --for condition=Complete --timeout 120s || show_pods
+  kubectl delete jobs,configmaps --selector app.kubernetes.io/component=restore
+  install_chart "${backup[@]}" --set replicas=4,options.may-found=false
+  is_healthy
+  expect hello as_root get greeting
+  wait_until 90 expect '^raftkv_backup_age_seconds' ask /metrics --user "root:$(password)" || show_pods
+  helm uninstall raftkv --wait
+}
+
+runs_without_tls() {
+  helm install plain $chart "${values[@]}" --wait --set tls.source=none,options.initial-shards=1 --set-json options.max-value-bytes=2097152 || show_pods
+  expect '"maxValueBytes": ?2097152' curl --silent "http://$(field service/plain-raftkv .spec.clusterIP):2379/v1/limits"
+  helm uninstall plain
+}
+
+# These hosts have no kubelet. Most of them are in one zone, and have more room.
+spreads() {
+  local host
+  for host in a1 a2 a3 a4 b1 c1; do
+    jq -n --arg name $host '{apiVersion: "v1", kind: "Node", status: {allocatable: {cpu: "8", memory: (if $name < "b" then "64Gi" else "8Gi" end), pods: "9"}},
+      metadata: {$name, labels: {idle: "yes", "kubernetes.io/hostname": $name, "topology.kubernetes.io/zone": $name[:1]}}}'
+  done | kubectl create --filename -
+  kubectl create namespace spread
+  helm install raftkv $chart --namespace spread "${values[@]}" --set tls.source=none,nodeSelector.idle=yes,zones=required
+  wait_until 60 expect '^a. b1 c1$' kubectl get pods --namespace spread --sort-by .spec.nodeName --output 'jsonpath={.items[*].spec.nodeName}'
+}
+
+check_or_stop "Kubernetes starts" start_kubernetes
+check "the chart passes its lint, and refuses mistakes with a reason" refuses_mistakes
+check_or_stop "three pods found a cluster under the restricted standard, and know their zone" installs
+check "strangers are refused, root's password works, and Prometheus may read only metrics" is_secure
+check "a rolling upgrade fails no request" rolls
+check "only one pod may be evicted, and all find each other under new addresses" finds_new_addresses
+check "raising replicas joins nodes, and restarts none" grows
+check "lowering replicas by two drains and removes them, and fails no request" shrinks
+check "removed nodes join again on their old volumes, and a rollback drains them too" grows_and_rolls_back
+check "a pod with an empty volume gets its replicas back" replaces_a_volume
+check "the agent takes backups" backs_up
+check "a backup is restored into a new installation" restores
+check "it runs without TLS, and with options" runs_without_tls
+check "pods spread over zones" spreads
