@@ -27,7 +27,7 @@ build: ## Build everything in Release; the programs are in bin/
 test: ## Build, check the format, run all tests but the long ones, and SIM_SEEDS=16 simulations; last line: N passed, N failed
 	@tests/run.sh
 
-test-long: ## What is too long for make test: searches, simulator, mutants, clusters, faults, upgrade-test, real-programs, dist-test; ONLY=clusters for one stage; last line: N passed, N failed
+test-long: ## What is too long for make test: searches, simulator, mutants, clusters, console, faults, upgrade-test, real-programs, dist-test; ONLY=clusters for one stage; last line: N passed, N failed
 	@tests/run.sh --long $(ONLY)
 
 faults: ## Real nodes with full disks and stalled clients, and every sync and write made to fail, each in a life of its own; some ten minutes, needs strace

@@ -27,6 +27,7 @@ missing_packages() {
   have_command iptables || echo iptables
   have_faketime || echo libfaketime
   have_command chromium || have_command chromium-browser || echo chromium
+  have_command shellcheck || echo shellcheck
   have_command mkfs.ext4 || echo e2fsprogs
   [ "$what" != long ] || have_command promtool || echo prometheus
 }

@@ -14,7 +14,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 readonly results=artifacts/test-results
-readonly long_stages=(searches simulator mutants clusters faults upgrade-test real-programs dist-test)
+readonly long_stages=(searches simulator mutants clusters console faults upgrade-test real-programs dist-test)
 readonly long_trait=Stage=long
 readonly cores_are_taken=$results/cores-are-taken
 readonly progress_pattern=' \[(STARTING|FINISHED)\]( Time: .*)?$'
@@ -217,6 +217,9 @@ build() { sdk build "$1" --configuration Release --verbosity quiet --property:Re
 # Whitespace only. The build enforces style and analyzers, and UsingOrderTests the order of usings.
 format() { sdk format whitespace . --folder --exclude artifacts --verify-no-changes; }
 
+# with_tool PROGRAM COMMAND...: a command for record, or a line "not run" if the program is missing.
+readonly with_tool=(bash -c 'command -v "$0" >/dev/null && exec "$@"; echo "not run: $0 is missing; run: sudo apt-get install $0 ($1)"')
+
 # If something cannot be installed, the tests that need it say so.
 install_tools() { [ "${INSTALL_TOOLS:-}" = false ] || tests/deps.sh "${1:-test}" || echo "going on; the tests that cannot run are named at the end"; }
 
@@ -278,7 +281,7 @@ run_all() {
   wait "${lanes[@]}"
   lanes=()
   for name in $(all_suites); do if only_computes "$name"; then add_suite "$name"; fi; done
-  add_computed simulator
+  for name in scripts console simulator; do add_computed "$name"; done
 }
 
 # lane COMMAND...: in the background, for programs of the lowest priority. There are two, so that a program of one thread leaves no core idle.
@@ -296,6 +299,8 @@ run_simulator() { record simulator nice -n 19 "$(program_of RaftKv.Simulator)" r
 run_computing() {
   local name
   for name in $(all_suites); do if only_computes "$name"; then run_suite "$name" "${in_idle_time[@]}"; fi; done
+  record scripts nice -n 19 "${with_tool[@]}" shellcheck tests/scripts.sh
+  record console nice -n 19 "${with_tool[@]}" npm node/console/check.sh
 }
 
 run_long() {
@@ -333,6 +338,12 @@ long_clusters() {
     (use_compiled_node && run_tests "clusters-$name" "${with_processes[@]}" "$(program_of "$name")" -trait "$long_trait")
     add_suite "clusters-$name"
   done
+}
+
+long_console() {
+  check build-programs build/build.sh programs || return 0
+  (record console-in-chromium node/console/test.sh)
+  add_computed console-in-chromium
 }
 
 long_faults() {

@@ -17,7 +17,7 @@ export RAFTKV_NODE=$PWD/artifacts/mutants/bin/RaftKv.Node/release/RaftKv.Node
 passed=0
 failed=0
 names=("$@")
-[ ${#names[@]} -gt 0 ] || names=($(cd tests/mutants/plans && ls -- *.json | sed 's/\.json$//'))
+[ ${#names[@]} -gt 0 ] || mapfile -t names < <(basename --suffix .json tests/mutants/plans/*.json)
 for name in "${names[@]}"; do
   verdict="NOT caught"
   for seed in $(seq 1 "${TRIES:-3}"); do

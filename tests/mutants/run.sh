@@ -109,6 +109,7 @@ search() {
 
 if [ "${1:-}" = --search ]; then
   shift
+  # shellcheck disable=SC2046 # Each name is one word.
   [ $# -gt 0 ] || set -- $(names)
   search "$@"
 else
