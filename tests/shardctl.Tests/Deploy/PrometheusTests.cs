@@ -64,7 +64,7 @@ public sealed partial class PrometheusTests : IAsyncDisposable
         foreach (NodeUnderTest node in cluster.Nodes.Take(2)) await node.KillAsync();
         await Wait.UntilAsync("the last node waits for the sequencer", async () =>
         {
-            await secure.RunAsAsync("root", "list", "--timeout", "2");
+            await secure.RunAsAsync("root", "export", "--timeout", "2"); // Unlike a list, it asks for the newest revision.
             return (await QueryAsync("ALERTS{alertname='SequencerSilent'}")).Count > 0;
         });
     }
