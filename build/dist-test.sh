@@ -4,11 +4,12 @@
 #   archive   this platform's archive: three nodes take a put, and jepsen-style finds nothing wrong when it kills one, without .NET
 #   client    a new C# project with the package RaftKv.Client writes and reads
 #   adapters  the same with RaftKv.Caching, and with RaftKv.DistributedLock
+#   web       the first application of the client's page, trimmed
 #   tool      the .NET tool shardctl reads from the nodes, and what a stopped one has left
 #   foreign   the other platform's archive has the same files, compiled for that platform
 #   clone     a clone by URL builds what make up starts
 #
-#   build/dist-test.sh [archive|client|adapters|tool|foreign|clone]...     all of them, or those named
+#   build/dist-test.sh [archive|client|adapters|web|tool|foreign|clone]...     all of them, or those named
 #
 # The last line is "N passed, N failed".
 set -euo pipefail
@@ -84,14 +85,18 @@ archive() {
     expect 'raftkv-node: libssl is missing: install ' without_libssl "$root/bin/raftkv-node" --name n1 --data-dir "$place/none"
 }
 
+# new_project TEMPLATE PACKAGE: makes it, and goes there.
+new_project() {
+  mkdir -p "$place/$2/program"
+  cd "$place/$2/program"
+  cat >nuget.config <<<"<configuration><packageSources><add key=\"dist\" value=\"$checkout/dist\" /></packageSources></configuration>"
+  dotnet new "$1" --output . && dotnet add package "$2" --version "$version"
+}
+
 # run_readme PACKAGE TEXT [FILE]...: the package has these files too, and the program in its README prints the text.
 run_readme() {
   local package=$NUGET_PACKAGES/${1,,}/$version file
-  mkdir -p "$place/$1/program"
-  cd "$place/$1/program"
-  cat >nuget.config <<<"<configuration><packageSources><add key=\"dist\" value=\"$checkout/dist\" /></packageSources></configuration>"
-  dotnet new console --output . || return 1
-  dotnet add package "$1" --version "$version" || return 1
+  new_project console "$1" || return 1
   for file in README.md lib/net10.0/"$1".{dll,xml} "${@:3}"; do
     [ -s "$package/$file" ] || { echo "the package has no $file"; return 1; }
   done
@@ -100,9 +105,23 @@ run_readme() {
   expect "$2" bash -c 'set -o pipefail; dotnet run | paste --serial --delimiters " "'
 }
 
-client() { run_readme RaftKv.Client 'Applied green Rejected green' lib/net10.0/RaftKv.Contracts.{dll,xml}; }
+client() { run_readme RaftKv.Client 'green 1 greenish' lib/net10.0/RaftKv.Contracts.{dll,xml}; }
 
 adapters() { run_readme RaftKv.Caching ada && run_readme RaftKv.DistributedLock 'True Applied'; }
+
+# The trimmer looks at all of both packages, and any warning fails. The program gets a JsonTypeInfo, as the page asks of trimmed ones.
+web() {
+  local url=http://127.0.0.1:$((port + 50))
+  new_project web RaftKv.Extensions || return 1
+  awk '/^```$/ && found { exit } found; /^```csharp$/ { found = 1 }' "$checkout/docs/reference/csharp-client.md" | sed 's/n + 1)/n + 1, Json.Default.Int32)/' >Program.cs
+  echo '[System.Text.Json.Serialization.JsonSerializable(typeof(int))] partial class Json : System.Text.Json.Serialization.JsonSerializerContext;' >>Program.cs
+  echo '<Project><ItemGroup><TrimmerRootAssembly Include="RaftKv.Client;RaftKv.Extensions" /></ItemGroup></Project>' >Directory.Build.props
+  dotnet publish --property:PublishTrimmed=true --property:TrimmerSingleWarn=false --property:TreatWarningsAsErrors=true --output out || return 1
+  "$root/bin/shardctl" put app/Shop/Greeting Welcome || return 1
+  RaftKv__Endpoints=127.0.0.1:$port out/program --urls "$url" &
+  trap 'kill $!' EXIT
+  expect Healthy curl --silent --retry 30 --retry-delay 1 --retry-connrefused "$url/healthz" && expect 'Welcome, visitor 1' curl --silent "$url"
+}
 
 tool() {
   local node
@@ -139,7 +158,7 @@ clone() {
 
 passed=0
 failed=0
-[ $# -gt 0 ] || set -- archive client adapters tool foreign clone
+[ $# -gt 0 ] || set -- archive client adapters web tool foreign clone
 for part in "$@"; do
   began=$SECONDS
   if start_cluster && ("$part") >"$place/$part.log" 2>&1; then

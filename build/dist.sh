@@ -3,6 +3,7 @@
 #
 #   raftkv-VERSION-linux-x64.tar.gz, -linux-arm64.tar.gz   raftkv-node, shardctl and jepsen-style, with the .NET runtime
 #   RaftKv.Client.VERSION.nupkg                            the client library
+#   RaftKv.Extensions.VERSION.nupkg                        the client in ASP.NET Core and other hosts
 #   RaftKv.Caching.VERSION.nupkg                           an IDistributedCache on it
 #   RaftKv.DistributedLock.VERSION.nupkg                   a provider for DistributedLock on it
 #   shardctl.VERSION.nupkg                                 shardctl as a .NET tool
@@ -56,7 +57,7 @@ archive() {
 
 packages() {
   local library
-  for library in RaftKv.{Client,Caching,DistributedLock}; do
+  for library in RaftKv.{Client,Extensions,Caching,DistributedLock}; do
     echo "making $library.$version.nupkg"
     dotnet pack "node/$library" --configuration Release --verbosity quiet --property:ClientPackage=true --output dist
   done

@@ -28,7 +28,7 @@ public sealed class RaftKvCache(RaftKvClient client, string prefix = "cache/", T
 
     public async Task RefreshAsync(string key, CancellationToken token = default)
     {
-        if ((await UseAsync(KeyOf(key), token)).Slide is { Error.Status: not 412 } failed) Check(failed);
+        if ((await UseAsync(KeyOf(key), token)).Slide is { Error.Status: not 412 } failed) failed.EnsureSuccess();
     }
 
     public async Task SetAsync(string key, byte[] value, DistributedCacheEntryOptions options, CancellationToken token = default)
@@ -42,11 +42,11 @@ public sealed class RaftKvCache(RaftKvClient client, string prefix = "cache/", T
         if (absolute <= now)
             throw new ArgumentOutOfRangeException(nameof(options), options.AbsoluteExpiration, "AbsoluteExpiration must be in the future");
         CacheEntry entry = new(absolute, absolute, MillisOf(options.SlidingExpiration) ?? 0, value);
-        Check(await PutAsync(KeyOf(key), entry.UsedAt(now), now, WriteCondition.None, token));
+        (await PutAsync(KeyOf(key), entry.UsedAt(now), now, WriteCondition.None, token)).EnsureSuccess();
     }
 
     public async Task RemoveAsync(string key, CancellationToken token = default) =>
-        Check(await client.DeleteAsync(KeyOf(key), cancellation: token));
+        (await client.DeleteAsync(KeyOf(key), cancellation: token)).EnsureSuccess();
 
     // These run on the thread pool. Otherwise they would deadlock on a thread with a synchronization context.
     public byte[]? Get(string key) => Task.Run(() => GetAsync(key)).GetAwaiter().GetResult();
@@ -60,11 +60,6 @@ public sealed class RaftKvCache(RaftKvClient client, string prefix = "cache/", T
 
     private static long? MillisOf(TimeSpan? span) => span is null ? null : (long)Math.Ceiling(span.Value.TotalMilliseconds);
 
-    private static void Check(WriteResult written)
-    {
-        if (written.Error is { } error) throw new RaftKvException(written.Outcome, error);
-    }
-
     /// <summary>A key that is too long, or no Unicode text, is hashed. No text has the byte 0xFF, so no other key is the same.</summary>
     private byte[] KeyOf(string key)
     {
@@ -77,8 +72,7 @@ public sealed class RaftKvCache(RaftKvClient client, string prefix = "cache/", T
     /// <summary>Reads an entry and slides it. The write demands the revision that was read, so it undoes no Set and no Remove.</summary>
     private async Task<(byte[]? Value, WriteResult? Slide)> UseAsync(byte[] key, CancellationToken token)
     {
-        GetResult read = await client.GetAsync(key, cancellation: token);
-        if (read.Error is { } error) throw new RaftKvException(read.Outcome, error);
+        GetResult read = (await client.GetAsync(key, cancellation: token)).EnsureSuccess();
         long now = NowMillis;
         if (CacheEntry.TryDecode(read.Value) is not { } entry || entry.ExpiresAtMillis <= now) return default;
         if (!entry.MustSlide(now)) return (entry.Value, null);

@@ -1,8 +1,10 @@
+using System.ComponentModel;
 using RaftKv.Contracts;
 
 namespace RaftKv.Client;
 
 /// <summary>What became of one attempt of a request.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum AttemptResult
 {
     /// <summary>Done: 2xx, or a read of a key that is definitely absent.</summary>
@@ -46,6 +48,7 @@ public enum AttemptResult
 }
 
 /// <summary>From an HTTP answer to what it says of the attempt.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public static class AttemptClassifier
 {
     /// <param name="status">The HTTP status.</param>

@@ -1,9 +1,11 @@
+using System.ComponentModel;
 using System.Diagnostics.CodeAnalysis;
 using System.Globalization;
 
 namespace RaftKv.Client;
 
 /// <summary>Where a node serves clients. Port 1…65535.</summary>
+[TypeConverter(typeof(FromText))]
 public sealed record ClientEndpoint(string Host, int Port)
 {
     /// <summary>Whether it is spoken to with TLS. A client that has a <see cref="ClientTls"/> does that with every endpoint.</summary>
@@ -35,4 +37,16 @@ public sealed record ClientEndpoint(string Host, int Port)
 
     /// <summary>What <see cref="TryParse"/> reads. Only <c>https://</c> is written.</summary>
     public override string ToString() => IsTls ? $"https://{Address}" : Address;
+
+    /// <summary>Lets .NET's configuration bind an endpoint.</summary>
+    private sealed class FromText : TypeConverter
+    {
+        public override bool CanConvertFrom(ITypeDescriptorContext? context, Type sourceType) => sourceType == typeof(string);
+
+        /// <summary>Serializers that find a way to text would stop writing an endpoint as an object.</summary>
+        public override bool CanConvertTo(ITypeDescriptorContext? context, [NotNullWhen(true)] Type? destinationType) => false;
+
+        public override object ConvertFrom(ITypeDescriptorContext? context, CultureInfo? culture, object value) =>
+            TryParse((string)value, out ClientEndpoint? endpoint) ? endpoint : throw new FormatException($"'{value}' is no endpoint such as 127.0.0.1:2379");
+    }
 }

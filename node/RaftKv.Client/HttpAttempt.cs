@@ -29,6 +29,8 @@ internal sealed record HttpAttempt(AttemptResult Result, ClientEndpoint Endpoint
     {
         int status = (int)answer.StatusCode;
         ProblemDocument? problem = answer.IsSuccessStatusCode ? null : TryReadProblem(body);
+        if (problem is null && status == 503 && body.AsSpan().StartsWith("not ready\n"u8))
+            problem = new(null, string.Join(": ", Encoding.UTF8.GetString(body).Trim().Split('\n').Take(2)), RequestError.NotReady, null, null, null, null);
         bool isOfNode = problem?.Code is not null || answer.Headers.Contains(NodeHeader);
         AttemptResult result = isOfNode ? AttemptClassifier.Classify(status, problem?.Code, problem?.Outcome, problem?.Retryable) : AttemptClassifier.ClassifyForeign(status, answer.RequestMessage?.Method == HttpMethod.Get);
         RequestError? error = result == AttemptResult.Answered

@@ -48,8 +48,11 @@ internal static class HttpConnections
     /// <param name="connectTimeout">
     /// Ends an attempt to connect. The request that began it may have gone elsewhere long before; the next one finds the connection ready.
     /// </param>
-    public static HttpClient Create(TimeSpan connectTimeout, ClientTls? tls) =>
-        new(new SocketsHttpHandler
+    /// <param name="wrap">See <see cref="RaftKvClientOptions.HttpHandler"/>.</param>
+    /// <param name="countsConnections">Whether requests are known to reach our handler, which keeps each <see cref="EndpointLink"/>.</param>
+    public static HttpClient Create(TimeSpan connectTimeout, ClientTls? tls, Func<HttpMessageHandler, HttpMessageHandler>? wrap, out bool countsConnections)
+    {
+        SocketsHttpHandler own = new()
         {
             AllowAutoRedirect = false,
             UseCookies = false,
@@ -57,10 +60,12 @@ internal static class HttpConnections
             ConnectTimeout = connectTimeout,
             ConnectCallback = (context, cancellation) => ConnectAsync(context, tls, cancellation),
             PooledConnectionIdleTimeout = TimeSpan.FromSeconds(30),
-        })
-        {
-            Timeout = Timeout.InfiniteTimeSpan,
         };
+        HttpMessageHandler outer = wrap?.Invoke(own) ?? own, innermost = outer;
+        while (innermost is DelegatingHandler { InnerHandler: { } inner }) innermost = inner;
+        countsConnections = innermost == own;
+        return new(outer) { Timeout = Timeout.InfiniteTimeSpan };
+    }
 
     /// <summary>
     /// Whether a request has failed on its way. A bare <see cref="SocketException"/> is such a failure too. The framework lets it through

@@ -1,5 +1,6 @@
 using System.Buffers.Text;
 using System.Collections.Immutable;
+using System.Runtime.CompilerServices;
 
 namespace RaftKv.Client;
 
@@ -27,6 +28,16 @@ public sealed record Operation(OperationKind Kind, ReadOnlyMemory<byte> Key, Rea
     public static Operation Get(ReadOnlyMemory<byte> key, ulong revision = 0) => new(OperationKind.Get, key, Revision: revision);
 
     public static Operation Delete(ReadOnlyMemory<byte> key, WriteCondition condition = default) => new(OperationKind.Delete, key, Condition: condition);
+
+    [OverloadResolutionPriority(-1)]
+    public static Operation Put(string key, string value, TimeSpan? ttl = null, WriteCondition condition = default) =>
+        Put(RaftKvClient.BytesOf(key), RaftKvClient.BytesOf(value), ttl, condition);
+
+    [OverloadResolutionPriority(-1)]
+    public static Operation Get(string key, ulong revision = 0) => Get(RaftKvClient.BytesOf(key), revision);
+
+    [OverloadResolutionPriority(-1)]
+    public static Operation Delete(string key, WriteCondition condition = default) => Delete(RaftKvClient.BytesOf(key), condition);
 }
 
 /// <summary>
@@ -40,13 +51,15 @@ public sealed record Operation(OperationKind Kind, ReadOnlyMemory<byte> Key, Rea
 /// <param name="Revision">
 /// As in <see cref="GetResult"/> and <see cref="WriteResult"/>. After a refused condition it is the key's revision, 0 if the key is absent.
 /// </param>
-public sealed record OperationResult(RequestOutcome Outcome, byte[]? Value, bool Existed, ulong Revision, ulong PrevRevision, ulong Created, ulong Version, Position Position, RequestError? Error);
+public sealed record OperationResult(RequestOutcome Outcome, byte[]? Value, bool Existed, ulong Revision, ulong PrevRevision, ulong Created, ulong Version, Position Position, RequestError? Error)
+    : IRequestResult;
 
 /// <summary>
 /// How a batch ended. If it is Applied, <c>Items</c> has an outcome for each operation, in their order. Else there are no items, and
 /// <c>Error</c> says why.
 /// </summary>
-public sealed record BatchResult(RequestOutcome Outcome, ImmutableArray<OperationResult> Items, RequestError? Error);
+public sealed record BatchResult(RequestOutcome Outcome, ImmutableArray<OperationResult> Items, RequestError? Error)
+    : IRequestResult;
 
 /// <summary>The property of a key that a transaction compares.</summary>
 public enum CompareTarget
@@ -78,6 +91,15 @@ public sealed record Compare(ReadOnlyMemory<byte> Key, CompareTarget Target, Com
     public static Compare ValueIs(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value) => new(key, CompareTarget.Value, CompareRelation.Equal, Value: value);
 
     public static Compare Exists(ReadOnlyMemory<byte> key, bool exists = true) => new(key, CompareTarget.Exists, CompareRelation.Equal, exists ? 1UL : 0);
+
+    [OverloadResolutionPriority(-1)]
+    public static Compare RevisionIs(string key, ulong revision) => RevisionIs(RaftKvClient.BytesOf(key), revision);
+
+    [OverloadResolutionPriority(-1)]
+    public static Compare ValueIs(string key, string value) => ValueIs(RaftKvClient.BytesOf(key), RaftKvClient.BytesOf(value));
+
+    [OverloadResolutionPriority(-1)]
+    public static Compare Exists(string key, bool exists = true) => Exists(RaftKvClient.BytesOf(key), exists);
 }
 
 /// <summary>
@@ -89,7 +111,8 @@ public sealed record Txn(ImmutableArray<Compare> Compare, ImmutableArray<Operati
 /// <summary>How a transaction ended. If it is Applied, <c>Items</c> are the results of <c>Then</c> or <c>Else</c>, whichever ran.</summary>
 /// <param name="Revision">The revision of the transaction. If it changed nothing, the last revision of the shard.</param>
 /// <param name="IsReplay">An earlier attempt had been applied; this is its result.</param>
-public sealed record TxnResult(RequestOutcome Outcome, bool Succeeded, ulong Revision, ImmutableArray<OperationResult> Items, bool IsReplay, Position Position, RequestError? Error);
+public sealed record TxnResult(RequestOutcome Outcome, bool Succeeded, ulong Revision, ImmutableArray<OperationResult> Items, bool IsReplay, Position Position, RequestError? Error)
+    : IRequestResult;
 
 /// <summary>Which keys to list: those that begin with <c>Prefix</c> and are in [Start, End). An empty one restricts nothing.</summary>
 public sealed record ListQuery(ReadOnlyMemory<byte> Prefix = default, ReadOnlyMemory<byte> Start = default, ReadOnlyMemory<byte> End = default, bool KeysOnly = false)
@@ -111,6 +134,8 @@ public sealed record ListQuery(ReadOnlyMemory<byte> Prefix = default, ReadOnlyMe
     /// over shards, and has no revision.
     /// </summary>
     public ReadConsistency Consistency { get; init; }
+
+    public static ListQuery OfPrefix(string prefix) => new(RaftKvClient.BytesOf(prefix));
 }
 
 /// <summary>One key of a list.</summary>
@@ -126,7 +151,8 @@ public sealed record ListItem(byte[] Key, byte[]? Value, ulong Revision, ulong C
 }
 
 /// <summary>How a count ended.</summary>
-public sealed record CountResult(RequestOutcome Outcome, long Count, RequestError? Error);
+public sealed record CountResult(RequestOutcome Outcome, long Count, RequestError? Error)
+    : IRequestResult;
 
 /// <summary>A list could not go on.</summary>
 public sealed class ListFailedException(RequestError error) : Exception(error.ToString())

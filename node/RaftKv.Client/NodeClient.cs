@@ -11,7 +11,7 @@ namespace RaftKv.Client;
 /// <param name="tls">See <see cref="RaftKvClientOptions.Tls"/>.</param>
 public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
 {
-    private readonly HttpClient _http = HttpConnections.Create(timeout, tls);
+    private readonly HttpClient _http = HttpConnections.Create(timeout, tls, wrap: null, out _);
 
     public NodeClient(TimeSpan timeout)
         : this(timeout, tls: null)

@@ -36,7 +36,7 @@ public sealed partial class RaftKvClient
     /// <summary>Runs a transaction, atomically and at one revision.</summary>
     public async Task<TxnResult> TxnAsync(Txn txn, CancellationToken cancellation = default)
     {
-        Run run = await PostAsync("v1/txn", ManyKeysJson.Write(txn), txn.Then.Concat(txn.Else).Any(operation => operation.IsWrite), cancellation);
+        Run run = await PostAsync("txn", ManyKeysJson.Write(txn), txn.Then.Concat(txn.Else).Any(operation => operation.IsWrite), cancellation);
         HttpAttempt last = run.Last;
         if (run.Outcome != RequestOutcome.Applied) return new TxnResult(run.Outcome, false, 0, [], false, last.Position, last.Error);
         TxnDocument? document = Read(last, ClientJson.Default.TxnDocument);
@@ -57,7 +57,7 @@ public sealed partial class RaftKvClient
         for (string? cursor = query.Cursor ?? ""; cursor is not null;)
         {
             string page = target + StateOf(query) + (cursor.Length == 0 ? "" : $"&cursor={Uri.EscapeDataString(cursor)}");
-            Run run = await RunAsync(RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, page), cancellation);
+            Run run = await RunAsync("list", RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, page), cancellation);
             if (run.Outcome != RequestOutcome.Applied) throw new ListFailedException(run.Last.Error!);
             if (Read(run.Last, ClientJson.Default.ListDocument) is not { Items: { } items } document) throw new ListFailedException(NotRaftKv(run.Last));
             foreach (ItemDocument item in items) yield return ItemOf(item, query.KeysOnly) with { ListRevision = document.Revision };
@@ -69,24 +69,24 @@ public sealed partial class RaftKvClient
     /// <summary>How many keys a list would show.</summary>
     public async Task<CountResult> CountAsync(ListQuery query, CancellationToken cancellation = default)
     {
-        Run run = await RunAsync(RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, $"v1/kv?countOnly{BoundsOf(query)}{StateOf(query)}"), cancellation);
+        Run run = await RunAsync("count", RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, $"v1/kv?countOnly{BoundsOf(query)}{StateOf(query)}"), cancellation);
         if (run.Outcome != RequestOutcome.Applied) return new CountResult(run.Outcome, 0, run.Last.Error);
         return Read(run.Last, ClientJson.Default.CountDocument) is { } document ? new CountResult(run.Outcome, document.Count, null) : new CountResult(RequestOutcome.Rejected, 0, NotRaftKv(run.Last));
     }
 
     private async Task<BatchResult> SendBatchAsync(IReadOnlyList<Operation> operations, RequestPlanOptions plan, CancellationToken cancellation)
     {
-        Run run = await PostAsync("v1/batch", ManyKeysJson.Write(operations), operations.Any(operation => operation.IsWrite), cancellation, plan);
+        Run run = await PostAsync("batch", ManyKeysJson.Write(operations), operations.Any(operation => operation.IsWrite), cancellation, plan);
         if (run.Outcome != RequestOutcome.Applied) return new BatchResult(run.Outcome, [], run.Last.Error);
         if (Read(run.Last, ClientJson.Default.BatchDocument) is not { Results: { } results } || results.Length != operations.Count) return new BatchResult(RequestOutcome.Unknown, [], NotRaftKv(run.Last));
         return new BatchResult(run.Outcome, [.. results.Select((result, i) => ResultOf(result, operations[i], run))], null);
     }
 
-    private Task<Run> PostAsync(string target, ReadOnlyMemory<byte> document, bool hasWrites, CancellationToken cancellation, RequestPlanOptions? plan = null)
+    private Task<Run> PostAsync(string operation, ReadOnlyMemory<byte> document, bool hasWrites, CancellationToken cancellation, RequestPlanOptions? plan = null)
     {
         WriteKey? writeKey = hasWrites ? MakeKey() : null;
         RequestKind kind = !hasWrites ? RequestKind.Read : writeKey is null ? RequestKind.Write : RequestKind.KeyedWrite;
-        return RunAsync(kind, () => Fenced(JsonRequest(HttpMethod.Post, target, document)), cancellation, writeKey, plan);
+        return RunAsync(operation, kind, () => Fenced(JsonRequest(HttpMethod.Post, "v1/" + operation, document)), cancellation, writeKey, plan);
     }
 
     internal static HttpRequestMessage JsonRequest(HttpMethod method, string target, ReadOnlyMemory<byte> document) =>

@@ -17,9 +17,9 @@ public sealed partial class RaftKvClient
             for (; ; _preferred++)
             {
                 if (!HasWrongCredential
-                    && await ReadAsync("v1/nodes", disposed) is { Outcome: RequestOutcome.Applied } nodes
+                    && await ReadAsync("map", "v1/nodes", disposed) is { Outcome: RequestOutcome.Applied } nodes
                     && Read(nodes.Last, ClientJson.Default.NodeList) is { } members
-                    && await ReadAsync("v1/shards", disposed) is { Outcome: RequestOutcome.Applied } shards
+                    && await ReadAsync("map", "v1/shards", disposed) is { Outcome: RequestOutcome.Applied } shards
                     && Read(shards.Last, ClientJson.Default.ShardList) is { } map)
                 {
                     _routes.Update(nodes.Last.Endpoint, members, map);

@@ -13,7 +13,7 @@ public sealed partial class RaftKvClient
     private static readonly UTF8Encoding s_strict = new(encoderShouldEmitUTF8Identifier: false, throwOnInvalidBytes: true);
 
     /// <summary>A client with the usual options, for example <c>new RaftKvClient("10.0.0.1:2379", "10.0.0.2:2379")</c>.</summary>
-    /// <param name="endpoints">Where nodes serve clients, as <c>host:port</c>; at least one. Any node answers for any key.</param>
+    /// <param name="endpoints">Where nodes serve clients, as <c>host:port</c>; at least one. A text may have several, with commas.</param>
     [OverloadResolutionPriority(-1)]
     public RaftKvClient(params string[] endpoints) : this(new RaftKvClientOptions { Endpoints = Parse(endpoints) })
     {
@@ -35,6 +35,9 @@ public sealed partial class RaftKvClient
 
     private static ClientEndpoint[] Parse(string[] endpoints)
     {
+        if (endpoints.Any(static text => text.AsSpan().ContainsAny('=', '@'))) // It is not quoted, because it may hold a password.
+            throw new ArgumentException("an endpoint is host:port; a connection string needs RaftKvOptions.Parse of RaftKv.Extensions", nameof(endpoints));
+        endpoints = [.. endpoints.SelectMany(static text => text?.Split(',') ?? [""])];
         if (endpoints.Length == 0) throw new ArgumentException("name at least one endpoint, such as 127.0.0.1:2379", nameof(endpoints));
         return [.. endpoints.Select(text => ClientEndpoint.TryParse(text, out ClientEndpoint? endpoint) ? endpoint : throw new ArgumentException($"'{text}' is no endpoint such as 127.0.0.1:2379", nameof(endpoints)))];
     }

@@ -15,7 +15,7 @@ namespace RaftKv.Client;
 /// Thread-safe. Cancellation abandons the wait, not the write: then its outcome is unknown. Requests on several keys are in
 /// RaftKvClient.ManyKeys.cs; watches, leases and locks are in Coordination/.
 /// </remarks>
-public sealed partial class RaftKvClient : IDisposable
+public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
 {
     /// <summary>The most that is taken off a node's deadline for its answer to arrive, and again for a connection to be made.</summary>
     private const int MaxMarginMillis = 1_000;
@@ -24,6 +24,9 @@ public sealed partial class RaftKvClient : IDisposable
     private readonly RequestPlanOptions _plan;
     private readonly TimeProvider _time;
     private readonly HttpClient _http;
+
+    /// <summary>False with a handler that connects by itself. Every endpoint then counts as connected.</summary>
+    private readonly bool _countsConnections;
     private readonly ServerClock _serverClock;
     private readonly Routes _routes;
     private readonly CancellationTokenSource _disposed = new();
@@ -50,8 +53,8 @@ public sealed partial class RaftKvClient : IDisposable
         _seed = options.Seed;
         _serverClock = new ServerClock(_time);
         _routes = new Routes([.. options.Endpoints.Select(endpoint => options.Tls is null ? endpoint : endpoint with { IsTls = true })], options.Seed);
-        _http = HttpConnections.Create(options.Timeout, options.Tls);
-        if (options.FollowMap) _ = Task.Run(((RaftKvClient)MemberwiseClone()).FollowMapAsync);
+        _http = HttpConnections.Create(options.Timeout, options.Tls, options.HttpHandler, out _countsConnections);
+        if (options.FollowMap) _ = Background.Run(((RaftKvClient)MemberwiseClone()).FollowMapAsync);
     }
 
     internal TimeProvider Time => _time;
@@ -62,7 +65,7 @@ public sealed partial class RaftKvClient : IDisposable
     public async Task<GetResult> GetAsync(ReadOnlyMemory<byte> key, GetOptions options = default, CancellationToken cancellation = default)
     {
         string target = TargetOf(key) + options.Query;
-        Run run = await RunAsync(RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, target), cancellation, key: key);
+        Run run = await RunAsync("get", RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, target), cancellation, key: key);
         HttpAttempt last = run.Last;
         if (run.Outcome != RequestOutcome.Applied) return new GetResult(run.Outcome, null, 0, 0, 0, last.Position, last.Error, "", null);
         bool exists = last.Status == HttpStatusCode.OK;
@@ -84,8 +87,7 @@ public sealed partial class RaftKvClient : IDisposable
         WriteAsync(HttpMethod.Put, key, ttl is null ? "" : string.Create(CultureInfo.InvariantCulture, $"&ttl={(long)Math.Ceiling(ttl.Value.TotalSeconds)}"), value, condition, idempotencyKey, cancellation);
 
     /// <summary>
-    /// Deletes a key. If there was nothing to delete, the outcome is Applied and PrevRevision 0. <see cref="WriteCondition.IfAbsent"/> is
-    /// not allowed.
+    /// Deletes a key. If there was nothing to delete, the outcome is Applied and PrevRevision 0.
     /// </summary>
     /// <param name="idempotencyKey">As for a put.</param>
     public Task<WriteResult> DeleteAsync(ReadOnlyMemory<byte> key, WriteCondition condition = default, string? idempotencyKey = null, CancellationToken cancellation = default) =>
@@ -103,6 +105,15 @@ public sealed partial class RaftKvClient : IDisposable
         return view;
     }
 
+    IRaftKvClient IRaftKvClient.WithFence(Fence fence) => WithFence(fence);
+
+    /// <inheritdoc/>
+    public async Task PingAsync(CancellationToken cancellation = default)
+    {
+        foreach (string target in (string[])["readyz", "v1/limits"]) // A node answers the first to anybody.
+            if (await ReadAsync("ping", target, cancellation) is { Outcome: not RequestOutcome.Applied } failed) throw FailureOf(failed);
+    }
+
     /// <summary>Also ends its watches, and stops renewing its leases.</summary>
     public void Dispose()
     {
@@ -116,8 +127,9 @@ public sealed partial class RaftKvClient : IDisposable
 
     private async Task<WriteResult> WriteAsync(HttpMethod method, ReadOnlyMemory<byte> key, string query, ReadOnlyMemory<byte> value, WriteCondition condition, string? idempotencyKey, CancellationToken cancellation)
     {
+        string operation = method == HttpMethod.Put ? "put" : "delete";
         WriteKey? writeKey = idempotencyKey is null ? MakeKey() : WriteKey.Named(idempotencyKey);
-        Run run = await RunAsync(writeKey is null ? RequestKind.Write : RequestKind.KeyedWrite, Request, cancellation, writeKey, key: key);
+        Run run = await RunAsync(operation, writeKey is null ? RequestKind.Write : RequestKind.KeyedWrite, Request, cancellation, writeKey, key: key);
         HttpAttempt last = run.Last;
         bool isReplay = last.Text("Idempotency-Replayed") == "true";
         if (run.Outcome == RequestOutcome.Applied) return new WriteResult(run.Outcome, last.Number("RaftKv-Revision"), last.Number("RaftKv-Prev-Revision"), 0, last.Position, null, isReplay);
@@ -148,17 +160,19 @@ public sealed partial class RaftKvClient : IDisposable
     /// <summary>The key of a new write; null if the client's options want none.</summary>
     private WriteKey? MakeKey() => _options.IdempotencyKeys ? WriteKey.Make(_serverClock.Now, _options.Timeout) : null;
 
+    /// <param name="operation">Its name in spans, metrics and logs.</param>
     /// <param name="writeKey">For a write that has one: all its attempts carry it.</param>
     /// <param name="options">Null: those of the client.</param>
     /// <param name="first">The endpoint to begin with; null: the one that answered last.</param>
     /// <param name="key">Of a request on one key: if the map is known, it goes to the nodes of that key's shard.</param>
     /// <param name="mayRenew">Whether a refused token is replaced, once.</param>
     private async Task<Run> RunAsync(
-        RequestKind kind, Func<HttpRequestMessage> makeRequest, CancellationToken cancellation, WriteKey? writeKey = null,
+        string operation, RequestKind kind, Func<HttpRequestMessage> makeRequest, CancellationToken cancellation, WriteKey? writeKey = null,
         RequestPlanOptions? options = null, int? first = null, ReadOnlyMemory<byte> key = default, bool mayRenew = true)
     {
         Route[] any = _routes.Any;
-        ArgumentOutOfRangeException.ThrowIfZero(any.Length, nameof(RaftKvClientOptions.Endpoints));
+        if (any.Length == 0) throw new ArgumentOutOfRangeException(null, "RaftKvClientOptions.Endpoints is empty: name at least one, such as 127.0.0.1:2379");
+        using ObservedCall? call = ObservedCall.TryBegin(operation, _options.OnEvent, _time);
         int begin = (first ?? _preferred) % any.Length;
         Route[]? ofShard = key.IsEmpty ? null : _routes.For(key.Span, last: any[begin]);
         Route[] routes = ofShard ?? any;
@@ -192,10 +206,12 @@ public sealed partial class RaftKvClient : IDisposable
             if (last.Result == AttemptResult.Answered && ofShard is null) _preferred = step.Endpoint;
             if (writeKey is { IsOwn: true } && AttemptClassifier.IsMistimed(last.Error?.Code)) last = last with { Result = AttemptResult.Mistimed, Error = WithClock(last.Error!) };
             step = plan.OnAttempt(last.Result, NowMicros, last.RetryAfterMicros);
+            if (step.Outcome is null) call?.OnRetry(last);
             if (!step.NeedsNewKey) telling = last.OrMoreTelling(telling, plan.MayBeApplied);
         }
 
         if (last!.Error is not null) last = last with { Error = (telling ?? last).Error }; // A plan begins with an attempt.
+        call?.OnEnd(step.Outcome.Value, last);
         return new Run(step.Outcome.Value, last, plan.MayBeApplied, sent.Endpoint, sent.AtMicros);
     }
 
@@ -242,7 +258,7 @@ public sealed partial class RaftKvClient : IDisposable
         ClientEndpoint endpoint = route.Endpoint;
         request.RequestUri = new Uri(endpoint.Url, request.RequestUri!.OriginalString);
         EndpointLink link = route.Link;
-        (int madeBefore, bool wasOpen) = (link.Made, link.IsOpen);
+        (int madeBefore, bool wasOpen) = (link.Made, link.IsOpen || !_countsConnections);
         // The node counts from the request's arrival. The first connection of a process may take half a second, to compile its code.
         int serverMillis = step.ServerTimeoutMillis - (wasOpen ? 0 : Math.Min(step.ServerTimeoutMillis / 4, MaxMarginMillis));
         request.Headers.Add("RaftKv-Timeout", serverMillis.ToString(CultureInfo.InvariantCulture));
@@ -251,7 +267,7 @@ public sealed partial class RaftKvClient : IDisposable
         using CancellationTokenSource abandon = new(Until(step.AbandonAtMicros), _time);
         using CancellationTokenSource both = CancellationTokenSource.CreateLinkedTokenSource(abandon.Token, cancellation);
         // The request gives up its wait for a connection. The attempt to connect goes on, for the next request that comes here.
-        using CancellationTokenSource connecting = new(link.IsOpen ? Timeout.InfiniteTimeSpan : Until(step.ConnectByMicros), _time);
+        using CancellationTokenSource connecting = new(wasOpen ? Timeout.InfiniteTimeSpan : Until(step.ConnectByMicros), _time);
         using CancellationTokenRegistration givesUp = connecting.Token.Register(GiveUpUnlessOpen);
         try
         {

@@ -39,6 +39,16 @@ public sealed record RaftKvClientOptions
     /// </summary>
     public bool FollowMap { get; init; }
 
+    /// <summary>
+    /// Gets the client's own handler, and returns the one to use, which the client disposes of. One that does not end in the client's own
+    /// does without <see cref="Tls"/> and <see cref="ConnectTimeout"/>. It must not repeat requests: the client could then report a write as
+    /// rejected that the first try has applied.
+    /// </summary>
+    public Func<HttpMessageHandler, HttpMessageHandler>? HttpHandler { get; init; }
+
+    /// <summary>Is told of failures, for a log. It runs on any thread, and must be quick. What it throws is ignored.</summary>
+    public Action<ClientEvent>? OnEvent { get; init; }
+
     /// <summary>Seeds the random part of the waits between attempts, so that clients that failed together do not return together.</summary>
     public int Seed { get; init; } = Environment.ProcessId;
 }

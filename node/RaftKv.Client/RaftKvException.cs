@@ -1,6 +1,6 @@
 namespace RaftKv.Client;
 
-/// <summary>A call on a watch, a lease, a lock or an election has failed.</summary>
+/// <summary>A call, or one operation of a batch, has failed. Unless this is an <see cref="OutcomeUnknownException"/>, that was not applied.</summary>
 public class RaftKvException(RequestOutcome outcome, RequestError error) : Exception($"{error} ({error.Code})")
 {
     /// <summary>Rejected or Unknown.</summary>
@@ -10,4 +10,14 @@ public class RaftKvException(RequestOutcome outcome, RequestError error) : Excep
 
     /// <inheritdoc cref="HttpAttempt.MayPassLater"/>
     internal bool MayPassLater { get; init; }
+
+    internal static RaftKvException Of(RequestOutcome outcome, RequestError error, bool mayPassLater = false) => outcome == RequestOutcome.Unknown
+        ? new OutcomeUnknownException(error) { MayPassLater = mayPassLater }
+        : new RaftKvException(outcome, error) { MayPassLater = mayPassLater };
+}
+
+/// <summary>A write may have been applied, or may be applied yet. Repeat it only if applying it twice does no harm.</summary>
+public sealed class OutcomeUnknownException(RequestError error) : RaftKvException(RequestOutcome.Unknown, error)
+{
+    public override string Message => $"the write may or may not be applied: {base.Message}";
 }

@@ -1,6 +1,9 @@
+using System.ComponentModel;
+
 namespace RaftKv.Client;
 
 /// <summary>Whether a request has an effect, and so may be repeated.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public enum RequestKind
 {
     /// <summary>It has none.</summary>
@@ -14,6 +17,7 @@ public enum RequestKind
 }
 
 /// <summary>How a request is tried. Times are in µs. Invariants: Endpoints ≥ 1; 0 &lt; BackoffMin ≤ BackoffMax; Timeout &gt; 0.</summary>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed record RequestPlanOptions
 {
     /// <summary>How many nodes there are to ask; the plan speaks of them as 0…Endpoints − 1.</summary>
@@ -53,6 +57,7 @@ public sealed record RequestPlanOptions
 /// <param name="ServerTimeoutMillis">
 /// What to tell the server; ends before <paramref name="AbandonAtMicros"/>, so that its own honest answer arrives. ≥ 1.
 /// </param>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public readonly record struct PlanStep(RequestOutcome? Outcome, int Endpoint = 0, long SendAtMicros = 0, long AbandonAtMicros = 0, int ServerTimeoutMillis = 0)
 {
     /// <summary>
@@ -82,6 +87,7 @@ public readonly record struct PlanStep(RequestOutcome? Outcome, int Endpoint = 0
 /// <remarks>
 /// Owned by one request; not thread-safe. Call <see cref="Start"/> once, then <see cref="OnAttempt"/> after each attempt.
 /// </remarks>
+[EditorBrowsable(EditorBrowsableState.Never)]
 public sealed class RequestPlan
 {
     /// <summary>The least time worth another attempt, unless a quarter of the timeout is less.</summary>

@@ -16,12 +16,8 @@ public readonly record struct WriteCondition
     /// <summary>The revision that the key must have; 0 if any will do.</summary>
     public ulong Revision { get; private init; }
 
-    /// <summary>The key's revision is <paramref name="revision"/> ≥ 1.</summary>
-    public static WriteCondition IfRevision(ulong revision)
-    {
-        ArgumentOutOfRangeException.ThrowIfZero(revision);
-        return new WriteCondition { Revision = revision };
-    }
+    /// <summary>The key's revision is <paramref name="revision"/>. An absent key has the revision 0.</summary>
+    public static WriteCondition IfRevision(ulong revision) => revision == 0 ? IfAbsent : new() { Revision = revision };
 }
 
 /// <summary>
@@ -41,10 +37,22 @@ public sealed record RequestError(string Code, int Status, string Detail, Client
     /// <summary>The token callback of <see cref="ClientCredential"/> has failed; this attempt was not sent.</summary>
     public const string NoCredential = "no-credential";
 
+    /// <summary>The node has answered a ping, and cannot serve keys now.</summary>
+    public const string NotReady = "not-ready";
+
+    /// <summary>An update or a transaction has given up, because others kept changing its keys.</summary>
+    public const string TooManyConflicts = "too-many-conflicts";
+
+    /// <summary>The keys of a mirror take more memory than it may use.</summary>
+    public const string MirrorTooLarge = "mirror-too-large";
+
     /// <summary>With the code <c>shard-busy</c>: the id of the operation that is in the way.</summary>
     public ulong? Operation { get; init; }
 
-    public override string ToString() => string.Create(CultureInfo.InvariantCulture, $"{Endpoint}: {Detail}");
+    public override string ToString() => Endpoint is { Port: 0 } ? Detail : string.Create(CultureInfo.InvariantCulture, $"{Endpoint}: {Detail}");
+
+    /// <summary>An error that no endpoint has caused.</summary>
+    internal static RequestError Local(string code, string detail) => new(code, 0, detail, new ClientEndpoint("", 0));
 }
 
 /// <summary>Where a result comes from: the node that served it, the shard, and the index in the shard's log.</summary>
@@ -96,7 +104,13 @@ public readonly record struct GetOptions(ReadConsistency Consistency = ReadConsi
 /// <paramref name="Version"/> counts from 1.
 /// </param>
 public sealed record GetResult(RequestOutcome Outcome, byte[]? Value, ulong Revision, ulong Created, ulong Version, Position Position, RequestError? Error, string Consistency, TimeSpan? Age, TimeSpan? Ttl = null)
+    : IRequestResult
 {
+    /// <summary>For tests: a read that has found this text, or with null no key.</summary>
+    public static GetResult Of(string? text, ulong revision = 1) => text is null
+        ? new(RequestOutcome.Applied, null, 0, 0, 0, Position.None, null, "linearizable", null)
+        : new(RequestOutcome.Applied, RaftKvClient.BytesOf(text), revision, revision, 1, Position.None, null, "linearizable", null);
+
     /// <summary>The lease that the value was put with; null for none.</summary>
     public LeaseId? Lease { get; init; }
 
@@ -109,10 +123,15 @@ public sealed record GetResult(RequestOutcome Outcome, byte[]? Value, ulong Revi
 /// <param name="PrevRevision">The revision of the value that was replaced or deleted; 0 if there was none.</param>
 /// <param name="CurrentRevision">After a refused condition, the key's revision; 0 if the key is absent.</param>
 /// <param name="IsReplay">An earlier attempt had been applied or refused; this is its result.</param>
-public sealed record WriteResult(RequestOutcome Outcome, ulong Revision, ulong PrevRevision, ulong CurrentRevision, Position Position, RequestError? Error, bool IsReplay = false);
+public sealed record WriteResult(RequestOutcome Outcome, ulong Revision, ulong PrevRevision, ulong CurrentRevision, Position Position, RequestError? Error, bool IsReplay = false)
+    : IRequestResult
+{
+    /// <summary>For tests: a write that was applied.</summary>
+    public static WriteResult Of(ulong revision, ulong prevRevision = 0) => new(RequestOutcome.Applied, revision, prevRevision, 0, Position.None, null);
+}
 
 /// <summary>How a transfer of leadership ended. If it is Applied, <c>Leader</c> leads in <c>Term</c>. Else <c>Error</c> says why.</summary>
-public sealed record TransferResult(RequestOutcome Outcome, string? Leader, ulong Term, RequestError? Error)
+public sealed record TransferResult(RequestOutcome Outcome, string? Leader, ulong Term, RequestError? Error) : IRequestResult
 {
     /// <summary>The id under which the controller has recorded it; null if it has not answered in time.</summary>
     public ulong? Operation { get; init; }
@@ -120,5 +139,5 @@ public sealed record TransferResult(RequestOutcome Outcome, string? Leader, ulon
 
 /// <summary>How a call to the controller ended. If it is Applied, <c>Value</c> is the answer. Else <c>Error</c> says why.</summary>
 /// <remarks>A change is Applied when its operation is recorded. The operation may still run, and may yet be undone.</remarks>
-public sealed record AdminResult<T>(RequestOutcome Outcome, T? Value, RequestError? Error)
+public sealed record AdminResult<T>(RequestOutcome Outcome, T? Value, RequestError? Error) : IRequestResult
     where T : class;

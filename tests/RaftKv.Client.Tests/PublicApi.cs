@@ -3,6 +3,7 @@ using System.Runtime.CompilerServices;
 using RaftKv.Caching;
 using RaftKv.Contracts;
 using RaftKv.DistributedLock;
+using RaftKv.Extensions;
 
 namespace RaftKv.Client.Tests;
 
@@ -14,7 +15,7 @@ internal static class PublicApi
     /// <summary>What the compiler makes for every record.</summary>
     private static readonly string[] s_ofRecords = ["<Clone>$", "Equals", "GetHashCode", "ToString", "op_Equality", "op_Inequality"];
 
-    public static IEnumerable<Type> Types() => new[] { typeof(RaftKvClient), typeof(ErrorCode), typeof(RaftKvCache), typeof(RaftKvLock) }
+    public static IEnumerable<Type> Types() => new[] { typeof(RaftKvClient), typeof(ErrorCode), typeof(RaftKvCache), typeof(RaftKvLock), typeof(RaftKvOptions) }
         .SelectMany(type => type.Assembly.GetExportedTypes())
         .OrderBy(type => type.FullName, StringComparer.Ordinal);
 

@@ -50,8 +50,9 @@ public sealed class ProjectReferenceTests
             select $"{project.Path} does not reference {tested}");
 
     [Fact]
-    public void Only_transport_and_node_use_AspNet() =>
-        Assert.Empty(Projects.Where(p => !p.IsTest && p.UsesAspNet && !MayUseAspNet.Contains(p.Name)).Select(p => p.Path));
+    public void Only_transport_node_and_samples_use_AspNet() =>
+        Assert.Empty(Projects.Where(p => !p.IsTest && p.UsesAspNet && !MayUseAspNet.Contains(p.Name)).Select(p => p.Path)
+            .Where(path => !path.StartsWith("samples/", StringComparison.Ordinal)).ToArray());
 
     [Fact]
     public void Every_project_is_in_the_solution_which_names_no_other()

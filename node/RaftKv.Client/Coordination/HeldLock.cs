@@ -10,7 +10,7 @@ public sealed record LockHolder(byte[] Value, LeaseId? Lease, Fence Fence, long 
 }
 
 /// <summary>A lock that this process holds, or an election that it leads. It has a lease of its own. Thread-safe.</summary>
-public sealed class HeldLock : IAsyncDisposable
+public sealed class HeldLock : IHeldLock
 {
     private readonly RaftKvClient _client;
     private readonly Contender _contender;
@@ -35,7 +35,7 @@ public sealed class HeldLock : IAsyncDisposable
     {
         get
         {
-            if (Interlocked.Exchange(ref _isWatched, 1) == 0) _ = Task.Run(() => _client.GuardAsync(_contender, Token));
+            if (Interlocked.Exchange(ref _isWatched, 1) == 0) _ = Background.Run(() => _client.GuardAsync(_contender, Token));
             return _contender.Lease.Lost;
         }
     }

@@ -1,7 +1,7 @@
 namespace RaftKv.Client;
 
 /// <summary>A lease that renews itself after each third of its ttl, until it is disposed or lost. Thread-safe.</summary>
-public sealed class Lease : IAsyncDisposable
+public sealed class Lease : ILease
 {
     /// <summary>A longer ttl counts as this one, because timers cannot wait for years.</summary>
     private const long MaxTtlMicros = 30 * TimeSpan.MicrosecondsPerDay;
@@ -12,6 +12,7 @@ public sealed class Lease : IAsyncDisposable
     /// <summary>Never disposed, so that its token stays usable. Cancelling it frees its timer.</summary>
     private readonly CancellationTokenSource _lost;
     private readonly Lazy<Task> _end;
+    private volatile bool _isEndedInTime;
 
     /// <param name="sentAtMicros">When the acknowledged grant or renewal was sent.</param>
     internal Lease(RaftKvClient client, LeaseInfo lease, long sentAtMicros, CancellationToken clientDisposed)
@@ -21,7 +22,7 @@ public sealed class Lease : IAsyncDisposable
         _lost = new CancellationTokenSource(Timeout.InfiniteTimeSpan, client.Time);
         _end = new Lazy<Task>(EndAsync);
         TrustFrom(sentAtMicros);
-        _ = Task.Run(() => RenewAsync(sentAtMicros, clientDisposed), CancellationToken.None);
+        _ = Background.Run(() => RenewAsync(sentAtMicros, clientDisposed));
     }
 
     public LeaseId Id { get; }
@@ -78,11 +79,15 @@ public sealed class Lease : IAsyncDisposable
         catch (Exception exception) when (exception is RaftKvException or OperationCanceledException or ObjectDisposedException)
         {
             GiveUp();
+            if (_isEndedInTime || clientDisposed.IsCancellationRequested) return;
+            RequestError why = (exception as RaftKvException)?.Error ?? RequestError.Local(RequestError.NoAnswer, $"lease {Id} was not renewed in time, or its lock is gone");
+            _client.Tell(new(ClientEventKind.LeaseLost, "lease renew", why));
         }
     }
 
     private async Task EndAsync()
     {
+        _isEndedInTime = !_lost.IsCancellationRequested;
         GiveUp();
         try
         {

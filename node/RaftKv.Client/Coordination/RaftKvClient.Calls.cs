@@ -11,6 +11,8 @@ public sealed partial class RaftKvClient
 
     internal static string TextOf(byte[] bytes) => s_strict.GetString(bytes);
 
+    internal void Tell(ClientEvent happened) => happened.Tell(_options.OnEvent);
+
     /// <summary>Between two tries of work that has no deadline. It is random, so that clients do not return together.</summary>
     internal Task PauseAsync(CancellationToken cancellation) =>
         Task.Delay(TimeSpan.FromMilliseconds(new Random(Interlocked.Increment(ref _seed)).Next(50, 150)), _time, cancellation);
@@ -20,7 +22,7 @@ public sealed partial class RaftKvClient
     private static HttpRequestMessage Writing(HttpMethod method, string target, ReadOnlyMemory<byte> body = default) =>
         new(method, target) { Content = new WriteContent(body) };
 
-    private static RaftKvException FailureOf(Run run) => new(run.Outcome, run.Last.Error!) { MayPassLater = run.Last.MayPassLater };
+    private static RaftKvException FailureOf(Run run) => RaftKvException.Of(run.Outcome, run.Last.Error!, run.Last.MayPassLater);
 
     private static T DocumentOf<T>(Run run, JsonTypeInfo<T> type)
         where T : class
@@ -29,6 +31,6 @@ public sealed partial class RaftKvClient
         return Read(run.Last, type) ?? throw new RaftKvException(RequestOutcome.Rejected, NotRaftKv(run.Last));
     }
 
-    private Task<Run> ReadAsync(string target, CancellationToken cancellation) =>
-        RunAsync(RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, target), cancellation);
+    private Task<Run> ReadAsync(string operation, string target, CancellationToken cancellation) =>
+        RunAsync(operation, RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, target), cancellation);
 }

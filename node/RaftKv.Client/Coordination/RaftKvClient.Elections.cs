@@ -27,10 +27,13 @@ public sealed partial class RaftKvClient
         }
     }
 
+    async Task<IHeldLock> IRaftKvClient.CampaignAsync(string name, string value, TimeSpan? ttl, CancellationToken cancellation) =>
+        await CampaignAsync(name, value, ttl, cancellation);
+
     /// <summary>It is a fenced put, because that has an idempotency key: a late attempt cannot undo a later value.</summary>
     internal async Task ProclaimAsync(Contender leader, Fence fence, string value, CancellationToken cancellation)
     {
         WriteResult written = await WithFence(fence).PutAsync(leader.Key, value, leader.Lease.Id, cancellation: cancellation);
-        if (written.Error is { } error) throw new RaftKvException(written.Outcome, error);
+        written.EnsureSuccess();
     }
 }

@@ -35,7 +35,7 @@ public sealed partial class RaftKvClient
     /// <summary>Ends a lease, and deletes its keys at one revision. False if it is known to have ended before this call.</summary>
     public async Task<bool> RevokeLeaseAsync(LeaseId id, CancellationToken cancellation = default)
     {
-        Run run = await RunAsync(RequestKind.KeyedWrite, () => Writing(HttpMethod.Delete, $"v1/leases/{id}"), cancellation);
+        Run run = await RunAsync("lease revoke", RequestKind.KeyedWrite, () => Writing(HttpMethod.Delete, $"v1/leases/{id}"), cancellation);
         if (run.Outcome == RequestOutcome.Applied) return true;
         return run.Last.Error?.Code == ErrorCode.LeaseNotFound.Code ? run.MayBeApplied : throw FailureOf(run);
     }
@@ -43,14 +43,14 @@ public sealed partial class RaftKvClient
     /// <summary>Null if there is no such lease.</summary>
     public async Task<LeaseInfo?> GetLeaseAsync(LeaseId id, bool withKeys = false, CancellationToken cancellation = default)
     {
-        Run run = await ReadAsync($"v1/leases/{id}{(withKeys ? "?keys" : "")}", cancellation);
+        Run run = await ReadAsync("lease get", $"v1/leases/{id}{(withKeys ? "?keys" : "")}", cancellation);
         return run.Last.Error?.Code == ErrorCode.LeaseNotFound.Code ? null : LeaseOf(run);
     }
 
     /// <summary>The leases of all shards, without their keys.</summary>
     public async Task<IReadOnlyList<LeaseInfo>> ListLeasesAsync(CancellationToken cancellation = default)
     {
-        Run run = await ReadAsync("v1/leases", cancellation);
+        Run run = await ReadAsync("lease list", "v1/leases", cancellation);
         return [.. DocumentOf(run, CoordinationJson.Default.LeasesDocument).Leases.Select(lease => lease.ToInfo())];
     }
 
@@ -67,11 +67,16 @@ public sealed partial class RaftKvClient
         string key, string value, LeaseId lease, WriteCondition condition = default, string? idempotencyKey = null,
         CancellationToken cancellation = default) => PutAsync(BytesOf(key), BytesOf(value), lease, condition, idempotencyKey, cancellation);
 
+    async Task<ILease> IRaftKvClient.KeepLeaseAsync(TimeSpan ttl, string? tag, CancellationToken cancellation) =>
+        await KeepLeaseAsync(ttl, tag, cancellation);
+
+    async Task<ILease> IRaftKvClient.KeepLeaseAsync(LeaseId id, CancellationToken cancellation) => await KeepLeaseAsync(id, cancellation);
+
     internal async Task<(LeaseInfo Lease, long SentAtMicros)> RenewWithinAsync(LeaseId id, long micros, CancellationToken cancellation)
     {
         // A renewal is repeated whatever its outcome, so its little time goes to the node and not to a margin.
         RequestPlanOptions plan = micros < _plan.TimeoutMicros ? _plan with { TimeoutMicros = micros, AnswerMarginMicros = 0 } : _plan;
-        Run run = await RunAsync(RequestKind.KeyedWrite, () => Writing(HttpMethod.Post, $"v1/leases/{id}/renew"), cancellation, null, plan);
+        Run run = await RunAsync("lease renew", RequestKind.KeyedWrite, () => Writing(HttpMethod.Post, $"v1/leases/{id}/renew"), cancellation, null, plan);
         return (LeaseOf(run), run.SentAtMicros);
     }
 
@@ -81,6 +86,6 @@ public sealed partial class RaftKvClient
     private Task<Run> GrantAsync(TimeSpan ttl, string? tag, CancellationToken cancellation)
     {
         byte[] body = JsonSerializer.SerializeToUtf8Bytes(new GrantRequest(WholeSeconds(ttl), tag), CoordinationJson.Default.GrantRequest);
-        return RunAsync(RequestKind.Read, () => JsonRequest(HttpMethod.Post, "v1/leases", body), cancellation);
+        return RunAsync("lease grant", RequestKind.Read, () => JsonRequest(HttpMethod.Post, "v1/leases", body), cancellation);
     }
 }

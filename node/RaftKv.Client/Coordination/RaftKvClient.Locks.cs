@@ -25,10 +25,16 @@ public sealed partial class RaftKvClient
     /// <summary>Who holds a lock or leads an election; null if nobody does.</summary>
     public async Task<LockHolder?> GetHolderAsync(string name, CancellationToken cancellation = default)
     {
-        Run run = await ReadAsync(LockPath(name), cancellation);
+        Run run = await ReadAsync("lock get", LockPath(name), cancellation);
         if (run.Outcome == RequestOutcome.Applied) return HolderOf(run.Last);
         return run.Last.Error?.Code == ErrorCode.NotHeld.Code ? null : throw FailureOf(run);
     }
+
+    async Task<IHeldLock> IRaftKvClient.AcquireLockAsync(string name, TimeSpan? ttl, CancellationToken cancellation) =>
+        await AcquireLockAsync(name, ttl, cancellation);
+
+    async Task<IHeldLock?> IRaftKvClient.TryAcquireLockAsync(string name, TimeSpan wait, TimeSpan? ttl, CancellationToken cancellation) =>
+        await TryAcquireLockAsync(name, wait, ttl, cancellation);
 
     /// <summary>Gives the lease up when the holder's key is gone, or can no longer be watched.</summary>
     internal async Task GuardAsync(Contender holder, ulong token)
@@ -95,12 +101,17 @@ public sealed partial class RaftKvClient
     {
         HttpAttempt? telling = null;
         long? refusedAt = null;
+        using ObservedCall? call = ObservedCall.TryBegin("lock", _options.OnEvent, _time);
         for (int position = _preferred; ; position++)
         {
             long waitMicros = Math.Clamp(deadline - NowMicros, 0, MaxWaitMicros);
             HttpAttempt answer = await AwaitTurnAsync(contender, path, RouteAt(position), waitMicros, cancellation);
-            if (answer.Error is not { } error) return HolderOf(answer).Fence;
-            if (error.Code == ErrorCode.LockHeld.Code && waitMicros < MaxWaitMicros) return null;
+            if (answer.Error is not { } error || (error.Code == ErrorCode.LockHeld.Code && waitMicros < MaxWaitMicros))
+            {
+                call?.OnEnd(RequestOutcome.Applied, answer);
+                return answer.Error is null ? HolderOf(answer).Fence : null;
+            }
+
             if (error.Code == ErrorCode.LeaseNotFound.Code) contender.Lease.GiveUp();
             bool mayPass = answer.MayPassLater || error.Code == ErrorCode.PlaceLost.Code || error.Code == ErrorCode.LockHeld.Code;
             if (answer.IsUnauthenticated && _options.Credential is not null)
@@ -111,7 +122,13 @@ public sealed partial class RaftKvClient
             }
 
             telling = answer.OrMoreTelling(telling, mayBeApplied: false);
-            if (!mayPass || NowMicros - deadline >= _plan.TimeoutMicros) throw new RaftKvException(RequestOutcome.Rejected, telling.Error!);
+            if (!mayPass || NowMicros - deadline >= _plan.TimeoutMicros)
+            {
+                call?.OnEnd(RequestOutcome.Rejected, telling);
+                throw new RaftKvException(RequestOutcome.Rejected, telling.Error!);
+            }
+
+            call?.OnRetry(answer);
             await Task.Delay(TimeSpan.FromMicroseconds(answer.RetryAfterMicros), _time, cancellation);
             await PauseAsync(cancellation);
         }
@@ -146,7 +163,7 @@ public sealed partial class RaftKvClient
         while (true)
         {
             await Task.Delay(_options.Timeout, _time, cancellation);
-            HttpAttempt look = (await ReadAsync(path, cancellation)).Last;
+            HttpAttempt look = (await ReadAsync("lock get", path, cancellation)).Last;
             if (look.Error is null && HolderOf(look).Lease == contender.Lease.Id) return look;
             if (await GetAsync(contender.Key, cancellation: cancellation) is { Error: null, Value: null })
                 return HttpAttempt.Failed(route.Endpoint, AttemptResult.Lost, "no answer in time");
@@ -156,7 +173,7 @@ public sealed partial class RaftKvClient
     /// <summary>The revision at which the contender's key was created; 0 if it is gone.</summary>
     private async Task<ulong> PlaceOfAsync(Contender contender, CancellationToken cancellation)
     {
-        Run run = await ReadAsync(TargetOf(BytesOf(contender.Key)), cancellation);
+        Run run = await ReadAsync("get", TargetOf(BytesOf(contender.Key)), cancellation);
         return run.Outcome == RequestOutcome.Applied ? run.Last.Number("RaftKv-Created") : throw FailureOf(run);
     }
 }

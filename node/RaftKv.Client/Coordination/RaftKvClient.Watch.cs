@@ -26,7 +26,7 @@ public sealed partial class RaftKvClient
         bool isRenewed = false;
         for (int? next = null; ; await PauseAsync(end.Token))
         {
-            Run run = await RunAsync(RequestKind.Read, () => new EventRequest(target, seen), end.Token, first: next, mayRenew: !isRenewed);
+            Run run = await RunAsync("watch", RequestKind.Read, () => new EventRequest(target, seen), end.Token, first: next, mayRenew: !isRenewed);
             bool isFirst = next is null;
             next = run.Endpoint + 1;
             ClientEndpoint endpoint = run.Last.Endpoint;
@@ -62,7 +62,9 @@ public sealed partial class RaftKvClient
                 else if (query.WithProgress) yield return new WatchChange(id, []);
             }
 
-            Reconnecting(canceled ?? new RequestError(RequestError.NoAnswer, 0, reader.Failure, endpoint));
+            canceled ??= new RequestError(RequestError.NoAnswer, 0, reader.Failure, endpoint);
+            Tell(new(ClientEventKind.WatchInterrupted, "watch", canceled));
+            Reconnecting(canceled);
         }
 
         void Reconnecting(RequestError why) =>

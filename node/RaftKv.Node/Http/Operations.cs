@@ -97,7 +97,6 @@ internal static class Operations
                 place.Refuse(json.Ttl is not null, "ttl", "delete");
                 place.Refuse(json.Lease is not null, "lease", "delete");
                 place.Refuse(json.Revision is not null, "revision", "delete");
-                place.Refuse(json.IfAbsent is not null, "ifAbsent", "delete");
                 (condition, revision) = ReadCondition(json, place);
                 return new KvRequest(KvOperation.Delete, key, default, condition, revision);
             case "get":

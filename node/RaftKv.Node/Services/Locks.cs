@@ -48,7 +48,7 @@ internal sealed class Locks(
         LockQueue queue = new(name);
         shards.Resolve(queue.Keys.Hash, count =>
             $"this cluster has {count} shards, so the name {ApiException.Show(name.Span)} needs a {{tag}}: the same as its "
-            + "lease, and as the keys that it guards (curl drops braces without -g). Or set revisions=cluster");
+            + "lease, and as the keys that it guards. Or set revisions=cluster");
         return queue;
     }
 

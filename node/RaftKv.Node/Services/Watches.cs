@@ -37,7 +37,7 @@ internal sealed class Watches
         ApiException.ThrowIf(KeyRefusal.Of(keys, _dispatcher.Limits));
         _shards.Resolve(keys.Hash, count =>
             $"the keys from {ApiException.Show(keys.Start.Span)} on may be in any of {count} shards. Watch one key, or give the keys the "
-            + "same {tag} and watch a prefix that includes it (curl drops braces without -g), or set revisions=cluster");
+            + "same {tag} and watch a prefix that includes it, or set revisions=cluster");
         Task<KvResponse> read = _dispatcher.AskAsync(Caller.OfNode(caller.Deadline), ChangesRequest.Head(keys).ToRequest(), keys.Hashes.Start);
         KvResponse answer = await read.WaitAsync(caller.Gone);
         return (ChangesChunk.Of(answer), answer.Term.Value);

@@ -158,7 +158,7 @@ public sealed class BatchTests(SingleNode single)
     [InlineData("""{"operations":[{"op":"put","key":"a","value":"x","ifRevision":0}]}""", "bad-revision", "operations[0]: ifRevision 0")]
     [InlineData("""{"operations":[{"op":"put","key":"a","value":"x","ifRevision":1,"ifAbsent":true}]}""", "bad-condition", "exclude each other")]
     [InlineData("""{"operations":[{"op":"delete","key":"a","value":"x"}]}""", "bad-argument", "is a delete, which has no value")]
-    [InlineData("""{"operations":[{"op":"delete","key":"a","ifAbsent":true}]}""", "bad-argument", "is a delete, which has no ifAbsent")]
+    [InlineData("""{"operations":[{"op":"delete","key":"a","ifAbsent":true,"ifRevision":1}]}""", "bad-condition", "exclude each other")]
     [InlineData("""{"operations":[{"op":"get","key":"a","ttl":1}]}""", "bad-argument", "is a get, which has no ttl")]
     [InlineData("""{"operations":[{"op":"get","key":"a","ifRevision":1}]}""", "bad-argument", "is a get, which has no condition")]
     [InlineData("""{"operations":[{"op":"get","key":"a","revision":0}]}""", "bad-revision", "revision 0")]

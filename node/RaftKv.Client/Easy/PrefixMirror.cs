@@ -1,0 +1,149 @@
+using System.Runtime.CompilerServices;
+using RaftKv.Contracts;
+
+namespace RaftKv.Client;
+
+/// <summary>
+/// A copy of a prefix in memory, which a watch keeps current. When the watch cannot resume, as after a compaction, the mirror lists the keys
+/// again, and shows the old ones until it has all. Thread-safe.
+/// </summary>
+public sealed class PrefixMirror : IAsyncDisposable
+{
+    private const int FirstPauseMillis = 100;
+    private const int MaxPauseMillis = 30_000;
+
+    private readonly IRaftKvClient _client;
+    private readonly WatchQuery _watch;
+    private readonly long _maxBytes;
+
+    /// <summary>Never disposed: it has no timer, and the mirror may be disposed twice.</summary>
+    private readonly CancellationTokenSource _stop = new();
+    private readonly Task _running;
+
+    /// <summary>Only the running task writes this and the pause.</summary>
+    private volatile State _state = new(PrefixSnapshot.Empty);
+    private int _pauseMillis = FirstPauseMillis;
+
+    private PrefixMirror(IRaftKvClient client, string prefix, long maxBytes)
+    {
+        (_client, _maxBytes) = (client, maxBytes);
+        _watch = WatchQuery.OfPrefix(prefix) with { WithProgress = true, OnStatus = status => ShowError(status.Error) };
+        _running = Background.Run(RunAsync);
+    }
+
+    /// <summary>The newest copy. It lags behind the store as a watch does, so it may lack a write that was just acknowledged.</summary>
+    public PrefixSnapshot Current => _state.Snapshot;
+
+    /// <summary>
+    /// The current copy, and a newer one whenever its keys or its error have changed. A slow reader skips those between, and holds up nobody.
+    /// It ends when the mirror or its client is disposed.
+    /// </summary>
+    public async IAsyncEnumerable<PrefixSnapshot> FollowAsync([EnumeratorCancellation] CancellationToken cancellation = default)
+    {
+        for (State state = _state; ; state = _state)
+        {
+            cancellation.ThrowIfCancellationRequested();
+            yield return state.Snapshot;
+            if (!await state.HasNext.Task.WaitAsync(cancellation)) yield break;
+        }
+    }
+
+    /// <summary>Ends the watch. The last copy stays readable.</summary>
+    public async ValueTask DisposeAsync()
+    {
+        await _stop.CancelAsync().ConfigureAwait(false);
+        await _running.ConfigureAwait(false);
+    }
+
+    internal static async Task<PrefixMirror> OpenAsync(IRaftKvClient client, string prefix, bool isOptional, long maxBytes, CancellationToken cancellation)
+    {
+        PrefixMirror mirror = new(client, prefix, maxBytes);
+        try
+        {
+            PrefixSnapshot first = await mirror.FollowAsync(cancellation).FirstAsync(static one => !ReferenceEquals(one, PrefixSnapshot.Empty), cancellation);
+            return first is { Revision: 0, Error: { } error } && !isOptional ? throw new RaftKvException(RequestOutcome.Rejected, error) : mirror;
+        }
+        catch
+        {
+            await mirror.DisposeAsync();
+            throw;
+        }
+    }
+
+    private async Task RunAsync()
+    {
+        try
+        {
+            while (true)
+            {
+                try
+                {
+                    await ListAndWatchAsync();
+                }
+                catch (Exception failure) when (failure is not (OperationCanceledException or ObjectDisposedException))
+                {
+                    RequestError error = (failure as RaftKvException)?.Error ?? (failure as ListFailedException)?.Error ?? RequestError.Local(RequestError.NoAnswer, failure.Message);
+                    if (error.Status == 401) _pauseMillis = MaxPauseMillis; // Repeating a wrong password slows down the user's logins.
+                    ShowError(error);
+                }
+
+                await Task.Delay(Random.Shared.Next(_pauseMillis / 2, _pauseMillis), _stop.Token);
+                _pauseMillis = Math.Min(2 * _pauseMillis, MaxPauseMillis);
+            }
+        }
+        catch (Exception ended) when (ended is OperationCanceledException or ObjectDisposedException)
+        {
+            if (!_stop.IsCancellationRequested) ShowError(RequestError.Local(RequestError.CannotConnect, "the mirror's client is disposed"));
+            _state.HasNext.SetResult(false);
+        }
+    }
+
+    /// <summary>The watch begins first, and names the revision at which the keys are listed. So no change falls between the two.</summary>
+    private async Task ListAndWatchAsync()
+    {
+        PrefixSnapshot? copy = null;
+        await foreach (WatchChange change in _client.WatchAsync(_watch, _stop.Token))
+        {
+            if (copy is null) copy = await ListAsync(change.Revision);
+            else if (change.Events.IsEmpty && Current.Error is null) continue;
+            foreach (KeyEvent one in change.Events) copy = copy.With(one.Key, one.Current?.Value, change.Revision);
+            Show(copy = Bounded(copy) with { Revision = change.Revision });
+            _pauseMillis = FirstPauseMillis;
+        }
+    }
+
+    /// <summary>Nodes of 1.1, and shards that count by themselves, list only their newest keys. The watch then repeats the changes up to there.</summary>
+    private async Task<PrefixSnapshot> ListAsync(ulong revision)
+    {
+        PrefixSnapshot copy = PrefixSnapshot.Empty;
+        try
+        {
+            await foreach (ListItem item in _client.ListAsync(new ListQuery(_watch.Key) { Revision = revision > 0 ? revision : null }, _stop.Token))
+                copy = Bounded(copy.With(item.Key, item.Value, item.Revision));
+            return copy;
+        }
+        catch (ListFailedException refusal) when (revision > 0 && (refusal.Error.Code == ErrorCode.SpansShards.Code || refusal.Error.Code == ErrorCode.UnknownParameter.Code))
+        {
+            return await ListAsync(revision: 0);
+        }
+    }
+
+    private PrefixSnapshot Bounded(PrefixSnapshot copy) => copy.Bytes <= _maxBytes ? copy : throw new RaftKvException(
+        RequestOutcome.Rejected, RequestError.Local(RequestError.MirrorTooLarge, $"the keys take {copy.Bytes} bytes or more, and maxBytes is {_maxBytes}"));
+
+    /// <summary>A compaction during the first list is no reason to fail the opening.</summary>
+    private void ShowError(RequestError? error)
+    {
+        if (error is null || error == Current.Error) return;
+        if (error.Code == ErrorCode.RevisionCompacted.Code && Current.Revision == 0 && _pauseMillis < MaxPauseMillis) return;
+        Show(Current with { Error = error });
+    }
+
+    private void Show(PrefixSnapshot snapshot) => Interlocked.Exchange(ref _state, new(snapshot)).HasNext.SetResult(true);
+
+    /// <summary>It does not point to its successor, so a reader that stalls keeps only one copy alive.</summary>
+    private sealed record State(PrefixSnapshot Snapshot)
+    {
+        public TaskCompletionSource<bool> HasNext { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+    }
+}

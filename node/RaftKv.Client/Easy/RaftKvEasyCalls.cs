@@ -1,0 +1,132 @@
+using System.Diagnostics.CodeAnalysis;
+using System.Runtime.CompilerServices;
+using System.Text.Json;
+using System.Text.Json.Serialization.Metadata;
+using RaftKv.Contracts;
+using static RaftKv.Client.StoredJson;
+
+namespace RaftKv.Client;
+
+/// <summary>
+/// Calls on texts and JSON that throw <see cref="RaftKvException"/> when they fail, and <see cref="OutcomeUnknownException"/> when a write
+/// may have been applied. JSON is that of <see cref="JsonSerializerOptions.Web"/>, unless a call is given a <see cref="JsonTypeInfo{T}"/>.
+/// </summary>
+public static class RaftKvEasyCalls
+{
+    /// <summary>Reads a text. Null means that there is no such key; a failure throws.</summary>
+    public static async Task<string?> GetStringAsync(this IRaftKvClient client, string key, CancellationToken cancellation = default) =>
+        (await client.GetAsync(key, cancellation: cancellation)).EnsureSuccess().Text();
+
+    /// <summary>Reads JSON. Null, or the default of a value type, means that there is no such key; a failure throws.</summary>
+    public static async Task<T?> GetJsonAsync<T>(this IRaftKvClient client, string key, JsonTypeInfo<T> type, CancellationToken cancellation = default) =>
+        Read(key, (await client.GetAsync(key, cancellation: cancellation)).EnsureSuccess().Value, type);
+
+    /// <summary>Reads JSON. Null, or the default of a value type, means that there is no such key; a failure throws.</summary>
+    [RequiresUnreferencedCode(NeedsReflection), RequiresDynamicCode(NeedsReflection)]
+    public static Task<T?> GetJsonAsync<T>(this IRaftKvClient client, string key, CancellationToken cancellation = default) =>
+        client.GetJsonAsync(key, TypeOf<T>(), cancellation);
+
+    /// <summary>Stores a text, and returns the write's revision. The key lives for ever, unless it gets a ttl or a lease here.</summary>
+    public static async Task<ulong> PutStringAsync(
+        this IRaftKvClient client, string key, string value, TimeSpan? ttl = null, LeaseId? lease = null, CancellationToken cancellation = default) =>
+        (await PutAsync(client, key, value, WriteCondition.None, ttl, lease, cancellation)).EnsureSuccess().Revision;
+
+    /// <summary>Stores JSON, and returns the write's revision. The key lives for ever, unless it gets a ttl or a lease here.</summary>
+    public static Task<ulong> PutJsonAsync<T>(
+        this IRaftKvClient client, string key, T value, JsonTypeInfo<T> type, TimeSpan? ttl = null, LeaseId? lease = null,
+        CancellationToken cancellation = default) => client.PutStringAsync(key, JsonSerializer.Serialize(value, type), ttl, lease, cancellation);
+
+    /// <summary>Stores JSON, and returns the write's revision. The key lives for ever, unless it gets a ttl or a lease here.</summary>
+    [RequiresUnreferencedCode(NeedsReflection), RequiresDynamicCode(NeedsReflection)]
+    public static Task<ulong> PutJsonAsync<T>(
+        this IRaftKvClient client, string key, T value, TimeSpan? ttl = null, LeaseId? lease = null, CancellationToken cancellation = default) =>
+        client.PutJsonAsync(key, value, TypeOf<T>(), ttl, lease, cancellation);
+
+    /// <summary>Deletes a key. False means that there was none; a failure throws.</summary>
+    public static async Task<bool> RemoveAsync(this IRaftKvClient client, string key, CancellationToken cancellation = default) =>
+        (await client.DeleteAsync(key, cancellation: cancellation)).EnsureSuccess().PrevRevision > 0;
+
+    /// <summary>The keys of a prefix in byte order, with their JSON. Keys that are written meanwhile may be shown or not.</summary>
+    public static async IAsyncEnumerable<KeyValuePair<string, T>> ListJsonAsync<T>(
+        this IRaftKvClient client, string prefix, JsonTypeInfo<T> type, [EnumeratorCancellation] CancellationToken cancellation = default)
+    {
+        await using IAsyncEnumerator<ListItem> items = client.ListAsync(ListQuery.OfPrefix(prefix), cancellation).GetAsyncEnumerator(cancellation);
+        while (true)
+        {
+            try
+            {
+                if (!await items.MoveNextAsync()) yield break;
+            }
+            catch (ListFailedException failure)
+            {
+                throw new RaftKvException(RequestOutcome.Rejected, failure.Error);
+            }
+
+            string key = RaftKvClient.TextOf(items.Current.Key);
+            yield return new(key, Read(key, items.Current.Value, type)!);
+        }
+    }
+
+    /// <summary>The keys of a prefix in byte order, with their JSON. Keys that are written meanwhile may be shown or not.</summary>
+    [RequiresUnreferencedCode(NeedsReflection), RequiresDynamicCode(NeedsReflection)]
+    public static IAsyncEnumerable<KeyValuePair<string, T>> ListJsonAsync<T>(this IRaftKvClient client, string prefix, CancellationToken cancellation = default) =>
+        client.ListJsonAsync(prefix, TypeOf<T>(), cancellation);
+
+    /// <summary>
+    /// Reads JSON, changes it, and writes it if nobody else has meanwhile; else it begins again. Returns what it has written. As after any
+    /// put, the key has only the ttl or lease that it gets here.
+    /// </summary>
+    /// <param name="change">Gets the type's default for an absent key. It may run many times.</param>
+    public static async Task<T> UpdateAsync<T>(
+        this IRaftKvClient client, string key, Func<T?, T> change, JsonTypeInfo<T> type, TimeSpan? ttl = null, LeaseId? lease = null,
+        CancellationToken cancellation = default)
+    {
+        for (int tries = 1; ; await Conflicts.BackOffAsync(tries++, cancellation))
+        {
+            GetResult read = (await client.GetAsync(key, cancellation: cancellation)).EnsureSuccess();
+            T changed = change(Read(key, read.Value, type));
+            WriteResult written = await PutAsync(client, key, JsonSerializer.Serialize(changed, type), WriteCondition.IfRevision(read.Revision), ttl, lease, cancellation);
+            if (written.Outcome == RequestOutcome.Rejected && written.Error?.Code == ErrorCode.PreconditionFailed.Code) continue;
+            written.EnsureSuccess();
+            return changed;
+        }
+    }
+
+    /// <inheritdoc cref="UpdateAsync{T}(IRaftKvClient, string, Func{T, T}, JsonTypeInfo{T}, TimeSpan?, LeaseId?, CancellationToken)"/>
+    [RequiresUnreferencedCode(NeedsReflection), RequiresDynamicCode(NeedsReflection)]
+    public static Task<T> UpdateAsync<T>(
+        this IRaftKvClient client, string key, Func<T?, T> change, TimeSpan? ttl = null, LeaseId? lease = null, CancellationToken cancellation = default) =>
+        client.UpdateAsync(key, change, TypeOf<T>(), ttl, lease, cancellation);
+
+    /// <summary>
+    /// Runs the work on keys of any shards as if nothing else ran meanwhile. Its writes are applied together, if none of the keys that it has
+    /// read has changed; else it begins again. If it throws, nothing is written.
+    /// </summary>
+    /// <param name="work">It may run many times, so it should have no effect outside the transaction.</param>
+    public static Task<T> TransactAsync<T>(this IRaftKvClient client, Func<RaftKvTransaction, Task<T>> work, CancellationToken cancellation = default) =>
+        RaftKvTransaction.RunAsync(client, work, cancellation);
+
+    /// <inheritdoc cref="TransactAsync{T}"/>
+    public static Task TransactAsync(this IRaftKvClient client, Func<RaftKvTransaction, Task> work, CancellationToken cancellation = default) =>
+        client.TransactAsync(async transaction =>
+        {
+            await work(transaction);
+            return true;
+        }, cancellation);
+
+    /// <summary>Copies the keys of a prefix into memory, and keeps the copy current until it is disposed.</summary>
+    /// <param name="optional">If the keys cannot be read, begin without any and keep trying, instead of throwing.</param>
+    /// <param name="maxBytes">About the most memory that one copy may take. A mirror that would grow beyond it stays as it is.</param>
+    /// <param name="cancellation">Ends only the wait for the first copy.</param>
+    public static Task<PrefixMirror> MirrorAsync(
+        this IRaftKvClient client, string prefix, bool optional = false, long maxBytes = 256 * Limits.Mebi, CancellationToken cancellation = default) =>
+        PrefixMirror.OpenAsync(client, prefix, optional, maxBytes, cancellation);
+
+    private static Task<WriteResult> PutAsync(
+        IRaftKvClient client, string key, string value, WriteCondition condition, TimeSpan? ttl, LeaseId? lease, CancellationToken cancellation) => (ttl, lease) switch
+        {
+            (_, null) => client.PutAsync(key, value, condition, ttl, cancellation: cancellation),
+            (null, { } id) => client.PutAsync(key, value, id, condition, cancellation: cancellation),
+            _ => throw new ArgumentException($"a key has a ttl or a lease, not both: {ttl} and {lease}", nameof(lease)),
+        };
+}

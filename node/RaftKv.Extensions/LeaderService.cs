@@ -1,0 +1,70 @@
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+using RaftKv.Client;
+
+namespace RaftKv.Extensions;
+
+/// <summary>A hosted service that works only while its process leads an election. Register it with <c>AddHostedService</c>.</summary>
+/// <param name="election">The name under which all instances campaign. The keys that begin with it and a slash are its queue.</param>
+public abstract class LeaderService(IRaftKvClient client, string election, ILogger logger) : BackgroundService
+{
+    private static readonly TimeSpan s_pause = TimeSpan.FromSeconds(1);
+
+    /// <summary>A refused credential or right needs a person, and repeating a wrong password slows down the user's logins.</summary>
+    private static readonly TimeSpan s_pauseAfterRefusal = TimeSpan.FromSeconds(30);
+
+    /// <summary>How long the others wait for a leader that has died or hangs: 10 s by default.</summary>
+    protected virtual TimeSpan Ttl => TimeSpan.FromSeconds(10);
+
+    /// <summary>What observers of the election see of this leader: by default its machine and process.</summary>
+    protected virtual string Value => $"{Environment.MachineName}/{Environment.ProcessId}";
+
+    /// <summary>
+    /// The leader's work. When it returns, or a call to the store throws, the service resigns and campaigns again. Any other exception ends
+    /// the service, as in every <see cref="BackgroundService"/>.
+    /// </summary>
+    /// <param name="kv">Its writes are refused once this leadership has ended, even if the process was paused and has not noticed.</param>
+    /// <param name="fence">For other systems: its token is higher for each later leader.</param>
+    /// <param name="stop">Fires when the leadership is lost, or the host stops.</param>
+    protected abstract Task LeadAsync(IRaftKvClient kv, Fence fence, CancellationToken stop);
+
+    /// <inheritdoc/>
+    protected sealed override async Task ExecuteAsync(CancellationToken stoppingToken)
+    {
+        while (true)
+        {
+            TimeSpan pause = s_pause;
+            try
+            {
+                await CampaignAndLeadAsync(stoppingToken);
+            }
+            catch (Exception failure) when (((failure as RaftKvException)?.Error ?? (failure as ListFailedException)?.Error) is { } error)
+            {
+                logger.CampaignsAgain(election, error, error.Code);
+                if (error.Status is 401 or 403) pause = s_pauseAfterRefusal;
+            }
+
+            await Task.Delay(pause, stoppingToken);
+        }
+    }
+
+    /// <summary>It resigns only when the work has ended, so that a successor does not begin beside it.</summary>
+    private async Task CampaignAndLeadAsync(CancellationToken stopping)
+    {
+        await using IHeldLock held = await client.CampaignAsync(election, Value, Ttl, stopping);
+        using CancellationTokenSource stop = CancellationTokenSource.CreateLinkedTokenSource(stopping, held.Lost);
+        logger.Leads(election, held.Token);
+        try
+        {
+            await LeadAsync(client.WithFence(held.Fence), held.Fence, stop.Token);
+        }
+        catch (OperationCanceledException) when (stop.IsCancellationRequested)
+        {
+            // This is how the work is meant to end.
+        }
+        finally
+        {
+            logger.LeadsNoMore(election);
+        }
+    }
+}

@@ -1,0 +1,103 @@
+using Microsoft.Extensions.Options;
+using RaftKv.Client;
+using RaftKv.Contracts.Tls;
+
+namespace RaftKv.Extensions;
+
+/// <summary>How to reach a cluster, as a section of the configuration or a connection string says it.</summary>
+public sealed class RaftKvOptions
+{
+    private static readonly TimeSpan s_shortestTime = TimeSpan.FromMilliseconds(1), s_longestTime = TimeSpan.FromSeconds(60);
+
+    /// <summary>Where nodes serve clients, each as <c>host:port</c>; at least one.</summary>
+    public IList<string> Endpoints { get; set; } = [];
+
+    /// <summary>A folder with ca.crt, and with tls.crt and tls.key if the client has a certificate. It turns TLS on.</summary>
+    public string? TlsDirectory { get; set; }
+
+    /// <summary>The CAs to believe, in place of <see cref="TlsDirectory"/>. It turns TLS on.</summary>
+    public string? CaFile { get; set; }
+
+    /// <summary>The client's certificate, in place of <see cref="TlsDirectory"/>. It turns TLS on.</summary>
+    public string? CertificateFile { get; set; }
+
+    /// <summary>The key of <see cref="CertificateFile"/>, if that file does not have it.</summary>
+    public string? KeyFile { get; set; }
+
+    /// <summary>The user whose <see cref="Password"/> is given.</summary>
+    public string? User { get; set; }
+
+    /// <summary>The password of <see cref="User"/>.</summary>
+    public string? Password { get; set; }
+
+    /// <summary>A file with a token, in place of a password. It is read again when a node refuses the token.</summary>
+    public string? TokenFile { get; set; }
+
+    /// <summary>For a whole request with all its attempts: 5 s by default, and up to 60 s.</summary>
+    public TimeSpan? Timeout { get; set; }
+
+    /// <summary>How long an endpoint may take to accept a connection before the next one is asked: 1 s by default.</summary>
+    public TimeSpan? ConnectTimeout { get; set; }
+
+    /// <inheritdoc cref="RaftKvClientOptions.FollowMap"/>
+    public bool FollowMap { get; set; }
+
+    /// <summary>Changes what no text can say, such as the handler for HTTP or a callback for tokens.</summary>
+    public Func<RaftKvClientOptions, RaftKvClientOptions>? ConfigureClient { get; set; }
+
+    /// <summary>Reads <c>host:port,host:port;Name=value;…</c>, where the names are those of this class.</summary>
+    /// <exception cref="OptionsValidationException">A name or a value is wrong.</exception>
+    public static RaftKvOptions Parse(string connectionString) => OptionReader.Read(new(), connectionString);
+
+    /// <summary>Checks the options, and reads the files of TLS.</summary>
+    /// <exception cref="OptionsValidationException">An option or a file is wrong.</exception>
+    public RaftKvClientOptions ToClientOptions()
+    {
+        if (Endpoints.Count == 0) throw Wrong($"{nameof(Endpoints)} is missing: name at least one, such as 127.0.0.1:2379");
+        RaftKvClientOptions options = new() { Endpoints = [.. Endpoints.Select(EndpointOf)], Tls = ReadTls(), Credential = ReadCredential(), FollowMap = FollowMap };
+        options = options with
+        {
+            Timeout = Checked(nameof(Timeout), Timeout ?? options.Timeout),
+            ConnectTimeout = Checked(nameof(ConnectTimeout), ConnectTimeout ?? options.ConnectTimeout),
+        };
+        return ConfigureClient?.Invoke(options) ?? options;
+    }
+
+    internal static OptionsValidationException Wrong(string why) => new(Options.DefaultName, typeof(RaftKvOptions), [$"RaftKv: {why}"]);
+
+    /// <summary>Text with these signs is not quoted, because it may be a password in the syntax of another client.</summary>
+    private static ClientEndpoint EndpointOf(string text) => ClientEndpoint.TryParse(text, out ClientEndpoint? endpoint) ? endpoint
+        : throw Wrong(text.AsSpan().ContainsAny('=', '@')
+            ? $"{nameof(Endpoints)} has one with '=' or '@': options follow after semicolons, as in host:2379;User=ada"
+            : $"{nameof(Endpoints)} has '{text}', which is not host:port, such as 127.0.0.1:2379");
+
+    private static TimeSpan Checked(string name, TimeSpan time) =>
+        time >= s_shortestTime && time <= s_longestTime ? time : throw Wrong($"{name} is {time}, and must be from 1 ms to {s_longestTime.TotalSeconds} s");
+
+    private ClientTls? ReadTls()
+    {
+        bool hasFiles = (CaFile ?? CertificateFile ?? KeyFile) is not null;
+        const string Files = $"{nameof(CaFile)}, {nameof(CertificateFile)} or {nameof(KeyFile)}";
+        if (hasFiles && TlsDirectory is not null) throw Wrong($"{nameof(TlsDirectory)} cannot stand beside {Files}");
+        try
+        {
+            return hasFiles ? ClientTls.FromFiles(CaFile, CertificateFile, KeyFile) : TlsDirectory is null ? null : ClientTls.FromDirectory(TlsDirectory);
+        }
+        catch (CertificateException unusable)
+        {
+            throw Wrong($"{(hasFiles ? Files : nameof(TlsDirectory))}: {unusable.Message}");
+        }
+    }
+
+    private ClientCredential? ReadCredential() => (User, Password, TokenFile) switch
+    {
+        (null, null, null) => null,
+        (null, null, { } file) when File.Exists(file) => ClientCredential.FromTokens(cancellation => File.ReadAllTextAsync(file, cancellation)),
+        (null, null, { } file) => throw Wrong($"{nameof(TokenFile)} is '{file}', and there is no such file"),
+        (_, _, not null) => throw Wrong($"{nameof(TokenFile)} cannot stand beside {nameof(User)} or {nameof(Password)}"),
+        (null or "", _, _) => throw Wrong($"{nameof(Password)} needs {nameof(User)}"),
+        ({ } user, _, _) when user.Contains(':', StringComparison.Ordinal) => throw Wrong($"{nameof(User)} has a colon, and such a user needs {nameof(TokenFile)}"),
+        (_, null or "", _) => throw Wrong($"{nameof(User)} needs {nameof(Password)}; a client with a certificate needs neither"),
+        ({ } user, { } password, _) => ClientCredential.FromPassword(user, password),
+    };
+}

@@ -1,0 +1,109 @@
+using System.Text;
+using Microsoft.Extensions.Configuration;
+using Microsoft.Extensions.Hosting;
+using Microsoft.Extensions.Logging;
+using Microsoft.Extensions.Logging.Abstractions;
+using RaftKv.Client;
+
+namespace RaftKv.Extensions;
+
+internal sealed record SettingsSource(RaftKvClientOptions Options, string Prefix, bool IsOptional) : IConfigurationSource
+{
+    public IConfigurationProvider Build(IConfigurationBuilder builder) => new SettingsProvider(this);
+}
+
+/// <summary>The keys of a prefix as settings. Only one task changes them, and it waits for the listeners, so they see no change half done.</summary>
+internal sealed class SettingsProvider(SettingsSource source) : ConfigurationProvider, IDisposable
+{
+    private RaftKvClient? _client;
+    private PrefixMirror? _mirror;
+    private volatile ILogger _logger = NullLogger.Instance;
+
+    public string Prefix => source.Prefix;
+
+    public RequestError? Error => _mirror?.Current.Error;
+
+    public static IEnumerable<SettingsProvider> AllOf(IConfiguration? configuration) =>
+        (configuration as IConfigurationRoot)?.Providers.OfType<SettingsProvider>() ?? [];
+
+    /// <summary>Only the first call has anything to do. It waits on the thread pool, because the caller may have a synchronization context.</summary>
+    public override void Load()
+    {
+        if (_mirror is not null) return;
+        _client = new RaftKvClient(source.Options);
+        try
+        {
+            _mirror = Task.Run(() => _client.MirrorAsync(Prefix, source.IsOptional)).GetAwaiter().GetResult();
+        }
+        catch (RaftKvException failure)
+        {
+            _client.Dispose();
+            throw new RaftKvException(failure.Outcome, failure.Error with { Detail = $"the settings under '{Prefix}' cannot be read: {failure.Error.Detail}" });
+        }
+
+        TryTake(_mirror.Current);
+        _ = Task.Run(() => FollowAsync(_mirror));
+    }
+
+    /// <summary>Settings are read before the host has a log.</summary>
+    public void LogTo(ILogger logger)
+    {
+        _logger = logger;
+        if (Error is { } error) logger.SettingsAreStale(Prefix, error);
+    }
+
+    public override string ToString() => $"RaftKv, under '{Prefix}'";
+
+    public void Dispose()
+    {
+        _mirror?.DisposeAsync().AsTask().GetAwaiter().GetResult();
+        _client?.Dispose();
+    }
+
+    private async Task FollowAsync(PrefixMirror mirror)
+    {
+        RequestError? told = null;
+        await foreach (PrefixSnapshot keys in mirror.FollowAsync())
+        {
+            try
+            {
+                if (TryTake(keys)) OnReload();
+            }
+            catch (AggregateException refusal)
+            {
+                _logger.SettingsAreRefused(refusal.GetBaseException(), Prefix); // The next change may mend the value.
+            }
+
+            if (keys.Error?.Code == told?.Code) continue;
+            if ((told = keys.Error) is null) _logger.SettingsFollowAgain(Prefix);
+            else _logger.SettingsAreStale(Prefix, told);
+        }
+    }
+
+    /// <summary>False if no setting has changed. A value may be a file that somebody has stored, with a byte order mark and a last line end.</summary>
+    private bool TryTake(PrefixSnapshot keys)
+    {
+        Dictionary<string, string?> settings = new(StringComparer.OrdinalIgnoreCase);
+        foreach (string key in keys.Keys)
+        {
+            if (key[Prefix.Length..].Trim('/').Replace('/', ':') is { Length: > 0 } name)
+                settings[name] = Encoding.UTF8.GetString(keys.Get(key)!).TrimStart('\uFEFF').TrimEnd('\r', '\n');
+        }
+
+        if (settings.Count == Data.Count && settings.All(Data.Contains)) return false;
+        Data = settings;
+        return true;
+    }
+}
+
+/// <summary>Gives the settings the host's log, once there is one.</summary>
+internal sealed class SettingsLogging(ILogger<SettingsProvider> logger, IConfiguration? configuration = null) : IHostedService
+{
+    public Task StartAsync(CancellationToken cancellationToken)
+    {
+        foreach (SettingsProvider settings in SettingsProvider.AllOf(configuration)) settings.LogTo(logger);
+        return Task.CompletedTask;
+    }
+
+    public Task StopAsync(CancellationToken cancellationToken) => Task.CompletedTask;
+}
