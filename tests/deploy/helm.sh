@@ -60,7 +60,7 @@ refuses_mistakes() {
 
 installs() {
   local holder
-  shardctl cert init "$certs" "$(seq -s , -f raftkv-%g 0 15)=raftkv,raftkv.kv,raftkv.kv.svc.cluster.local,*.$domain"
+  shardctl cert init "$certs" "$(seq -s , -f raftkv-%g 0 15)=raftkv,raftkv.kv,raftkv.kv.svc,raftkv.kv.svc.cluster.local,*.$domain"
   shardctl cert user "$certs" backup prometheus
   kubectl create secret generic raftkv-node-tls --from-file "$certs/raftkv-0"
   for holder in root backup prometheus; do kubectl create secret generic raftkv-$holder-tls --from-file "$certs/$holder"; done
