@@ -38,6 +38,9 @@ internal sealed class PlaygroundText(Screen screen, PlaygroundSettings settings,
             Command("shardctl user add alice; shardctl role add app --readwrite app/; shardctl user grant alice app");
             Command("shardctl --user alice put app/a 1");
             Command($"etcdctl --endpoints {up[0].Client} --cacert \"$T/ca.crt\" --user alice get app/a");
+            screen.Line();
+            screen.Line("The console asks for a password, and root starts without one. To sign in as root, set one:");
+            Command("shardctl user passwd root");
         }
 
         if (settings.Restored)

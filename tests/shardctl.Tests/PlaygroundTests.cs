@@ -142,6 +142,7 @@ public sealed class PlaygroundTests : IDisposable
         string[] root = ["--endpoints", $"https://127.0.0.1:{port + 10}", "--tls-dir", Path.Combine(_directory, "certs", "root")];
         using Job first = Playground("--client-port", $"{port}", "--shards", "2", "--secure");
         await first.LineAsync($"export SHARDCTL_TLS_DIR={root[^1]}");
+        await first.LineAsync("shardctl user passwd root");
         Assert.Contains("Authentication is on.", (await RunAsync(["status", .. root])).Out, StringComparison.Ordinal);
         Assert.Equal(0, (await RunAsync(["put", "greeting", "hello", .. root])).ExitCode);
 
