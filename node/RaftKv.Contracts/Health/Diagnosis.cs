@@ -57,10 +57,23 @@ public sealed class Diagnosis(ClusterCondition cluster)
     {
         if (cluster.IsMixedUp) yield return new(FindingKind.MixedUp, "the endpoints belong to different clusters");
         string[] silent = [.. cluster.Members.Where(node => node.IsSilent).Select(node => node.Name)];
-        if (silent.Length > 0) yield return new(FindingKind.Silent, $"{string.Join(", ", silent)} {(silent.Length == 1 ? "does" : "do")} not answer");
+        if (silent.Length > 0)
+        {
+            FindingKind kind = FindingKind.Silent with { Remedy = RemedyForSilent(silent.Length) };
+            yield return new(kind, $"{string.Join(", ", silent)} {(silent.Length == 1 ? "does" : "do")} not answer");
+        }
+
         foreach (string failure in cluster.Failures) yield return new(FindingKind.Silent, failure);
         ulong[] leaderless = [.. cluster.Shards.Where(shard => shard.Leader is null || silent.Contains(shard.Leader)).Select(shard => shard.Id)];
         if (leaderless.Length > 0) yield return new(FindingKind.Leaderless, $"no leader of {Named(leaderless)}");
+    }
+
+    private string RemedyForSilent(int nodes)
+    {
+        string them = nodes == 1 ? "it" : "them";
+        return ControllerWithoutMajority().Any()
+            ? $"Start {them}. No node can be removed until the controller has a majority."
+            : $"Start {them}, or remove {them}.";
     }
 
     private IEnumerable<Finding> LateNodes()

@@ -18,7 +18,8 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
     public static readonly FindingKind MixedUp = Problem("different-clusters", "Correct --endpoints.", "monitoring.md#what-status-finds");
     public static readonly FindingKind Silent = Problem("node-silent", "Start it, or remove it.", "nodes.md#a-node-that-is-gone");
     public static readonly FindingKind Leaderless = Problem("no-leader", "Bring back a majority of the shard's nodes.", "nodes.md#a-node-that-is-gone");
-    public static readonly FindingKind NoController = Problem("no-controller", "Bring back one of these nodes.", "disaster.md");
+    public static readonly FindingKind NoController =
+        Problem("no-controller", "Bring back a majority of these nodes. If their disks are lost, recover the cluster.", "disaster.md");
     public static readonly FindingKind MissingVoters =
         Problem("voters-missing", "Wait for the open operations. If there are none, add a node.", "nodes.md#add-a-node");
     public static readonly FindingKind Stopped =
