@@ -60,10 +60,13 @@ export function plainText(bytes: Bytes): string | null {
     return all.some((piece) => piece.isEscape) ? null : (all[0]?.text ?? "");
 }
 
+/** Doubles the backslashes in a run of text. */
+export const asTyped = (piece: Piece): Piece => (piece.isEscape ? piece : { ...piece, text: piece.text.replaceAll("\\", "\\\\") });
+
 /** What people type for any bytes: text, `\xNN` for one byte, and `\\` for a backslash. `fromNotation` undoes it exactly. */
 export const toNotation = (bytes: Bytes, keepsLines = false) =>
     pieces(bytes, keepsLines)
-        .map((piece) => (piece.isEscape ? piece.text : piece.text.replaceAll("\\", "\\\\")))
+        .map((piece) => asTyped(piece).text)
         .join("");
 
 /** A backslash that begins no escape stands for itself. */

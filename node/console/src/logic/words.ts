@@ -1,6 +1,6 @@
 // The cluster's states, in the words that the console uses for them.
 
-import type { AdminNode, Member, Operation, Overview } from "../api/types";
+import type { AdminNode, Finding, Member, Operation, Overview } from "../api/types";
 import { plural } from "./format";
 
 /** Colour has only these meanings. */
@@ -18,6 +18,21 @@ export function verdictOf({ findings, omittedFindings }: Overview): Label {
     if (findings.length > 0)
         return { text: `The cluster works, with ${plural(findings.length + omittedFindings, "warning")}`, tone: "warning" };
     return { text: "The cluster is healthy", tone: "good" };
+}
+
+/** The kinds of finding that stop requests, the worst first. */
+const outages = ["no-controller", "no-leader", "sequencer-silent", "alarm", "disk-full"];
+
+export const worstFirst = (findings: Finding[]) => [
+    ...outages.flatMap((kind) => findings.filter((finding) => finding.kind === kind)),
+    ...findings.filter((finding) => !outages.includes(finding.kind)),
+];
+
+/** Names the controller's replica separately, because a node's count of replicas leaves it out. */
+export function replicasOf(replicas: { shard: number }[]): string {
+    const ofShards = replicas.filter((replica) => replica.shard !== 0).length;
+    if (ofShards === replicas.length) return plural(ofShards, "replica");
+    return ofShards === 0 ? "The controller's replica" : `${plural(ofShards, "replica")} and the controller's`;
 }
 
 /** `member` is what the asked node hears, and `node` what the controller knows. Either may be missing. */

@@ -57,8 +57,8 @@ export const Notice = (props: Parent & { tone: "warning" | "problem" | "plain"; 
 
 export const Facts = (props: Parent) => <dl class="facts">{props.children}</dl>;
 
-export const Fact = (props: Parent & { name: string }) => (
-    <div>
+export const Fact = (props: Parent & { name: string; isLong?: boolean }) => (
+    <div class={props.isLong ? "long" : undefined}>
         <dt>{props.name}</dt>
         <dd>{props.children}</dd>
     </div>

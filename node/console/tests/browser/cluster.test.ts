@@ -96,7 +96,7 @@ async function enter(page: Page, text: string) {
 test("a drain shows its dry run first, and needs only the keyboard", async (page) => {
     await page.goto("");
     for (const text of ["Nodes", "n4", "Drain…"]) await enter(page, text);
-    await sees(page, /\d replicas would leave/);
+    await sees(page, /\d replicas.* would move/);
     assert.equal(await stateOf("n4"), "active");
     await look(page, "dry-run");
     await page.keyboard.press("Escape");
@@ -114,7 +114,7 @@ test("an operation shows what it waits for, and can be cancelled", async (page) 
     // n4 is drained, so the replicas of n3 have nowhere to go.
     await cluster.call("POST", "admin/nodes/n3/drain");
     await page.goto("#/operations");
-    await sees(page, /\d replicas left/);
+    await sees(page, /\d replicas.* to go/);
     await sees(page, "Waits for");
     await look(page, "operations");
     await follow(page, "Drain n3");

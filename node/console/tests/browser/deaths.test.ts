@@ -1,11 +1,19 @@
 // Nodes that die while the page is open.
 
 import assert from "node:assert/strict";
-import { follow, look, rowsOf, sees, testsOn } from "./browser";
+import { follow, look, press, rowsOf, sees, testsOn } from "./browser";
 import { Playground } from "./playground";
 
 const cluster = new Playground(3, 4);
 const test = testsOn(cluster);
+
+test("a drain warns that no node can take the replicas", async (page) => {
+    await page.goto("#/nodes/n3");
+    await press(page, "Drain…");
+    await sees(page.getByRole("alert"), /4 replicas.* cannot move now/);
+    assert.doesNotMatch(await page.getByRole("dialog").innerText(), /would move/);
+    await look(page, "dry-run-waits");
+});
 
 test("another node dies: the page says so, says what to do, and keeps working", async (page) => {
     await cluster.put("greeting", "hello");
@@ -20,6 +28,12 @@ test("another node dies: the page says so, says what to do, and keeps working", 
     await follow(page, "Shards");
     await sees(page, "2 of 3 voters");
     await look(page, "shards-problem");
+    await page.goto("#/nodes/n3");
+    await sees(page, "Its replicas are rebuilt elsewhere after");
+    await press(page, "Remove…");
+    await sees(page, /4 replicas.* would be dropped without a successor/);
+    await look(page, "removal-of-dead");
+    await press(page, "Close");
     await follow(page, "Keys");
     await follow(page, "greeting");
     await sees(page, "hello");
@@ -53,4 +67,14 @@ test("a watch misses nothing that is written while its node is down", async (pag
     await cluster.put("w/meanwhile", "2");
     await sees(page, "w/meanwhile");
     await sees(page, "2 changes so far");
+});
+
+test("two of three nodes die: the lost majority comes first, and no removal is advised", async (page) => {
+    await page.goto("");
+    await sees(page, "The cluster is healthy");
+    for (const node of [2, 3]) cluster.kill(node);
+    const findings = page.getByRole("region", { name: "What to do" }).getByRole("listitem");
+    await sees(findings.first(), "no key can be written");
+    await sees(findings, "Start them. No node can be removed until the controller has a majority.");
+    await look(page, "overview-no-majority");
 });

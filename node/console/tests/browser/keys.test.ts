@@ -156,7 +156,7 @@ test("odd keys open, and an edit changes no byte that it was not meant to", asyn
     await cluster.put(key, value);
     await page.goto("#/keys?prefix=odd/");
     await follow(page, "../");
-    await follow(page, "%2F\\\\xe2\\x80\\xae\\x00\\xff");
+    await follow(page, "%2F\\\\\\xe2\\x80\\xae\\x00\\xff");
     await shownValue(page).waitFor();
     await look(page, "key-bytes");
     await press(page, "Edit");

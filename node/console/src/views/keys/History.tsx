@@ -35,7 +35,9 @@ export function History({ path, newest }: { path: Bytes; newest: Revision }) {
                                 {
                                     name: "Value",
                                     class: "wide",
-                                    cell: ({ value, bytes }) => <ByteText bytes={value} maxBytes={120} isCut={bytes > value.length} />,
+                                    cell: ({ value, bytes }) => (
+                                        <ByteText bytes={value} isValue maxBytes={120} isCut={bytes > value.length} />
+                                    ),
                                 },
                                 { name: "Size", class: "number extra", cell: ({ bytes }) => size(bytes) },
                             ]}

@@ -53,7 +53,7 @@ function Queue({ name }: { name: Bytes }) {
                                 <Fact name="Waiting">{count(holder.waiting)}</Fact>
                                 {value.length > 0 && (
                                     <Fact name="Value">
-                                        <ByteText bytes={value} />
+                                        <ByteText bytes={value} isValue />
                                     </Fact>
                                 )}
                             </Facts>

@@ -15,7 +15,7 @@ function download(bytes: Bytes) {
 }
 
 export function Value({ bytes }: { bytes: Bytes }) {
-    const text = useMemo(() => <ByteText bytes={bytes} maxBytes={maxShownBytes} isBlock />, [bytes]);
+    const text = useMemo(() => <ByteText bytes={bytes} isValue maxBytes={maxShownBytes} isBlock />, [bytes]);
     if (bytes.length === 0) return <p class="faint">The value is empty.</p>;
     return (
         <>

@@ -42,7 +42,7 @@ const columns: Column<ShownChange>[] = [
         name: "Value",
         class: "wide",
         cell: (change) =>
-            change.op === "delete" ? <span class="faint">Deleted</span> : <ByteText bytes={change.preview} isCut={change.isCut} />,
+            change.op === "delete" ? <span class="faint">Deleted</span> : <ByteText bytes={change.preview} isValue isCut={change.isCut} />,
     },
 ];
 

@@ -13,12 +13,12 @@ import { Disk } from "./Nodes";
 const verbs = {
     drain: {
         word: "Drain",
-        effect: "Its replicas move to other nodes, and it gets no new ones. It stays a member, and you can undrain it.",
+        effect: "It gets no new replicas, and keeps its own until other nodes can take them. It stays a member, and you can undrain it.",
     },
     undrain: { word: "Undrain", effect: "It takes replicas again." },
     remove: {
         word: "Remove",
-        effect: "Its replicas move to other nodes. Then its process ends, and the cluster refuses its disk for ever.",
+        effect: "It loses its replicas, and the cluster refuses its disk for ever. If its process still runs, it ends.",
     },
 };
 
@@ -54,12 +54,17 @@ export function NodePage({ name, overview }: { name: string; overview: Overview 
                                 </Fact>
                                 <Fact name="Replicas">
                                     {count(node.replicas)}, with {size(node.bytes)}
+                                    {node.isController && <p class="faint">and the controller's</p>}
                                 </Fact>
                                 <Fact name="Shards it leads">{count(node.leaders)}</Fact>
                                 <Fact name="Reads a second">{rate(node.readsPerSecond)}</Fact>
                                 <Fact name="Writes a second">{rate(node.writesPerSecond)}</Fact>
-                                <Fact name="Address for clients">{node.clientUrl ?? "–"}</Fact>
-                                <Fact name="Address for peers">{node.peerAddress}</Fact>
+                                <Fact name="Address for clients" isLong>
+                                    {node.clientUrl ?? "–"}
+                                </Fact>
+                                <Fact name="Address for peers" isLong>
+                                    {node.peerAddress}
+                                </Fact>
                                 {member?.certificates?.map(({ port, expires }) => (
                                     <Fact key={port} name={`Certificate for ${port}`}>
                                         until {day(expires)}

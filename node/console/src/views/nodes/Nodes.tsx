@@ -64,12 +64,12 @@ export function Nodes({ overview }: { overview: Load<Overview> }) {
     );
 }
 
-/** Free is what the disk can take before the node refuses puts. */
+/** Free is what the disk can take before the node refuses puts. The bar shows the free part, as its label does. */
 export function Disk({ node: { roomBytes, capacityBytes } }: { node: AdminNode }) {
     if (roomBytes === null || !capacityBytes) return <>–</>;
     return (
         <span class="metered">
-            <Meter part={1 - roomBytes / capacityBytes} isAlarming={roomBytes <= 0} />
+            <Meter part={roomBytes / capacityBytes} isAlarming={roomBytes <= 0} />
             {roomBytes > 0 ? `${size(roomBytes)} free` : "Full"}
         </span>
     );

@@ -1,8 +1,9 @@
 import { useState } from "preact/hooks";
 import type { ClusterChange } from "../../api/cluster";
 import type { Operation } from "../../api/types";
-import { plural, sentence } from "../../logic/format";
+import { sentence } from "../../logic/format";
 import { to } from "../../logic/links";
+import { replicasOf } from "../../logic/words";
 import { Dialog, Form, verbatim } from "../../parts/Controls";
 import { ChangeFailure, Loaded } from "../../parts/Loaded";
 import { Notice } from "../../parts/Page";
@@ -67,12 +68,22 @@ export function DryRun({ title, effect, change, mustType, onClose }: Props) {
 }
 
 function Plan({ operation: { state, remaining, warnings }, isSent }: { operation: Operation; isSent: boolean }) {
-    const leaving = state === "planned" && remaining?.length ? remaining : null;
+    const leaving = state === "planned" ? (remaining ?? []) : [];
+    const moving = leaving.filter((replica) => replica.to);
+    const waiting = leaving.filter((replica) => !replica.to && replica.waitsFor);
+    const dropped = leaving.filter((replica) => !replica.to && !replica.waitsFor);
     return (
         <>
             {!isSent && (
                 <Notice tone="plain" title="This was a dry run.">
-                    {leaving && `${plural(leaving.length, "replica")} would leave. `}Nothing has changed yet.
+                    {moving.length > 0 && `${replicasOf(moving)} would move. `}
+                    {dropped.length > 0 && `${replicasOf(dropped)} would be dropped without a successor. `}
+                    Nothing has changed yet.
+                </Notice>
+            )}
+            {waiting.length > 0 && (
+                <Notice tone="warning" title="Warning:">
+                    {replicasOf(waiting)} cannot move now. The operation would stay open, and the table says what it waits for.
                 </Notice>
             )}
             {warnings?.map((warning) => (
@@ -80,7 +91,7 @@ function Plan({ operation: { state, remaining, warnings }, isSent }: { operation
                     {sentence(warning)}
                 </Notice>
             ))}
-            {leaving && <Remaining replicas={leaving} rowsPerPage={6} />}
+            {leaving.length > 0 && <Remaining replicas={leaving} rowsPerPage={6} />}
         </>
     );
 }

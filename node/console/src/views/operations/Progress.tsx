@@ -1,9 +1,8 @@
 import { useState } from "preact/hooks";
 import { cancelOperation } from "../../api/cluster";
 import type { Operation } from "../../api/types";
-import { plural } from "../../logic/format";
 import { to } from "../../logic/links";
-import { canCancel, reasonOf, stages, stateOf, titleOf } from "../../logic/words";
+import { canCancel, reasonOf, replicasOf, stages, stateOf, titleOf } from "../../logic/words";
 import { Card, Empty, Meter, Status } from "../../parts/Page";
 import { Table } from "../../parts/Table";
 import { DryRun } from "./DryRun";
@@ -21,7 +20,7 @@ export function Progress({ operation }: { operation: Operation }) {
                     Step {step + 1} of {stages.length}: {stages[step]?.text.toLowerCase()}
                 </span>
             ) : (
-                <Status tone="changing" text={operation.remaining ? `${plural(operation.remaining.length, "replica")} left` : "Running"} />
+                <Status tone="changing" text={operation.remaining ? `${replicasOf(operation.remaining)} to go` : "Running"} />
             )}
             {waitsFor && <p class="faint">Waits for: {waitsFor}</p>}
         </>

@@ -10,7 +10,7 @@ export const Remaining = (props: { replicas: NonNullable<Operation["remaining"]>
         id={(replica) => replica.shard}
         columns={[
             { name: "Replica of", cell: ({ shard }) => (shard === 0 ? "Controller" : `Shard ${shard}`) },
-            { name: "Moves to", cell: (replica) => replica.to ?? "–" },
+            { name: "Moves to", cell: (replica) => replica.to ?? "Nowhere" },
             { name: "Waits for", class: "wide", cell: (replica) => replica.waitsFor ?? <span class="faint">Nothing</span> },
         ]}
     />

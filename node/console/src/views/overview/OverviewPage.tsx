@@ -2,7 +2,7 @@ import { useMemo, useState } from "preact/hooks";
 import type { History, Overview } from "../../api/types";
 import { byName, day, duration, latency, plural, rate, size } from "../../logic/format";
 import { to } from "../../logic/links";
-import { verdictOf } from "../../logic/words";
+import { verdictOf, worstFirst } from "../../logic/words";
 import { Chart } from "../../parts/Chart";
 import { Loaded } from "../../parts/Loaded";
 import { Card, Heading, Status } from "../../parts/Page";
@@ -47,13 +47,15 @@ function Findings({ overview: { findings, omittedFindings } }: { overview: Overv
     return (
         <Card title="What to do">
             <ul class="list">
-                {findings.slice(first, first + findingsPerPage).map((finding) => (
-                    <li key={finding.text} class="finding">
-                        <Status text={finding.text} tone={finding.severity} />
-                        <p>{finding.remedy}</p>
-                        {finding.page && <p class="faint">In the manual: {finding.page}</p>}
-                    </li>
-                ))}
+                {worstFirst(findings)
+                    .slice(first, first + findingsPerPage)
+                    .map((finding) => (
+                        <li key={finding.text} class="finding">
+                            <Status text={finding.text} tone={finding.severity} />
+                            <p>{finding.remedy}</p>
+                            {finding.page && <p class="faint">In the manual: {finding.page}</p>}
+                        </li>
+                    ))}
             </ul>
             <Pager
                 text={plural(findings.length, "finding") + (omittedFindings > 0 ? `, and ${omittedFindings} more that are not listed` : "")}

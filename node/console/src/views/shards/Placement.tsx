@@ -108,9 +108,10 @@ function Mark({ shard, replica }: { shard: Shard; replica: Replica }) {
     const words = `${role} on ${replica.node}${replica.isHealthy ? "" : ", silent or damaged"}${replica.lag ? `, ${count(replica.lag)} behind` : ""}`;
     const shape = !replica.isHealthy ? "failed" : role === "Follower" ? "voter" : role.toLowerCase();
     return (
-        <i class={`replica ${shape}`} role="img" aria-label={words} title={words}>
+        <span class="mark" role="img" aria-label={words} title={words}>
+            <i class={`replica ${shape}`} />
             {replica.lag ? <small>{count(replica.lag)}</small> : null}
-        </i>
+        </span>
     );
 }
 
