@@ -10,14 +10,17 @@ public sealed class DataDirectoryGoldenTests
 {
     private const int RunVersions = 20;
 
+    /// <summary>A build before release 1.0 wrote it, with the first format of the meta row and another chain hash.</summary>
+    private const string Early = "data-v1";
+
     /// <summary>
-    /// Names of fixtures, one for each format that was released. None is ever changed. RocksDB 7.8.3 wrote the stores of data-v1, as the first
-    /// release did; today's library opens them. Nodes of release 1.1 (d19a109) wrote data-v1.1.
+    /// Names of fixtures, one for each format that was released. None is ever changed. Nodes of release 1.0 (d5c8987) wrote data-v1.0, with
+    /// RocksDB 7.8.3; today's library opens their stores. Nodes of release 1.1 (d19a109) wrote data-v1.1.
     /// </summary>
-    public static TheoryData<string> Fixtures => ["data-v1", "data-v1.1"];
+    public static TheoryData<string> Fixtures => ["data-v1.0", "data-v1.1"];
 
     [Theory]
-    [MemberData(nameof(Fixtures))]
+    [MemberData(nameof(Fixtures)), InlineData(Early)]
     public async Task Directories_of_a_release_verify_and_hold_what_they_held(string fixture)
     {
         await using TestCluster cluster = TestCluster.Make(3);
@@ -48,6 +51,10 @@ public sealed class DataDirectoryGoldenTests
         Assert.Equal((200, "{rewritten} 2"), (past.Status, past.Text));
         Assert.Equal(200, (await SendAsync(cluster.Nodes[2], "PUT", "/v1/kv/rewritten", "today")).Status);
 
+        // The release has applied the last entries on some replicas, and today's build on the others.
+        await Wait.UntilAsync("all nodes are known to compare replicas", async () => (await cluster.Nodes[0].PostAsync("/v1/admin/shards/1/check", "")).Status < 300);
+        await Task.WhenAll(AssertReplicasAreEqualAsync(cluster, 1), AssertReplicasAreEqualAsync(cluster, 2));
+
         keys = await DataDirectoryFixture.KeysAsync(cluster.Nodes[0]);
         await cluster.Nodes[0].SplitAsync(1, child: 3);
         Assert.Equal(keys, await DataDirectoryFixture.KeysAsync(cluster.Nodes[1]));
@@ -74,6 +81,23 @@ public sealed class DataDirectoryGoldenTests
         await cluster.WaitReadyAsync();
         await load.CheckAsync(cluster.Nodes);
         Assert.Equal("true", (await PutKeyedAsync(cluster.Nodes[0])).Headers.GetValueOrDefault("Idempotency-Replayed"));
+    }
+
+    /// <summary>n3 had not applied the last entry of each shard, and so gets another chain hash than the early build has left on the others.</summary>
+    [Fact, Trait("Stage", "long")]
+    public async Task Directories_from_before_the_first_release_are_served_and_replicas_with_another_hash_are_replaced()
+    {
+        await using TestCluster cluster = TestCluster.Make(3);
+        DataDirectoryFixture.Extract(Early, cluster.DirectoryPath);
+        foreach (NodeUnderTest node in cluster.Nodes) node.Start();
+        for (int shard = 1; shard <= 2; shard++)
+        {
+            await cluster.Nodes[0].SaysAsync($"is done: add a replica of shard {shard} on n3");
+            await AssertReplicasAreEqualAsync(cluster, shard);
+        }
+
+        await cluster.Nodes[0].SplitAsync(1, child: 3);
+        foreach (NodeUnderTest node in cluster.Nodes) Assert.Equal(DataDirectoryFixture.Text(Early + ".keys.txt"), await DataDirectoryFixture.KeysAsync(node));
     }
 
     [Fact]
@@ -178,6 +202,12 @@ public sealed class DataDirectoryGoldenTests
             Assert.True(answer.Status == 200, $"{method} {target}: {answer.Text}");
             return answer;
         }
+    }
+
+    private static async Task AssertReplicasAreEqualAsync(TestCluster cluster, int shard)
+    {
+        Shardctl.Ended compared = await Shardctl.RunAsync("shard", "check", $"{shard}", "--endpoints", cluster.Nodes[0].Url.Authority);
+        Assert.True(compared.ExitCode == ExitCode.Ok, compared.Out + compared.Error);
     }
 
     /// <summary>Large enough for a run.</summary>
