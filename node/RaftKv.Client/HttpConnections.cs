@@ -11,8 +11,13 @@ internal sealed class EndpointLink
     /// <summary>Ties a request to the endpoint that it goes to.</summary>
     public static readonly HttpRequestOptionsKey<EndpointLink> Option = new("RaftKv-Link");
 
+    /// <summary>Says whether a request is still under way.</summary>
+    public static readonly HttpRequestOptionsKey<Func<bool>> IsWaiting = new("RaftKv-Waiting");
+
     private int _open;
     private int _made;
+
+    public HandshakeGate Handshakes { get; } = new(TimeProvider.System);
 
     public bool IsOpen => Volatile.Read(ref _open) > 0;
 
@@ -58,7 +63,7 @@ internal static class HttpConnections
             UseCookies = false,
             UseProxy = false,
             ConnectTimeout = connectTimeout,
-            ConnectCallback = (context, cancellation) => ConnectAsync(context, tls, cancellation),
+            ConnectCallback = (context, cancellation) => new(ConnectInTurnAsync(context, tls, cancellation)),
             PooledConnectionIdleTimeout = TimeSpan.FromSeconds(30),
         };
         HttpMessageHandler outer = wrap?.Invoke(own) ?? own, innermost = outer;
@@ -86,8 +91,14 @@ internal static class HttpConnections
         _ => exception.Message.ReplaceLineEndings(" "),
     };
 
+    private static Task<Stream> ConnectInTurnAsync(SocketsHttpConnectionContext context, ClientTls? tls, CancellationToken cancellation) =>
+        context.InitialRequestMessage is { RequestUri.Scheme: "https", Options: var options }
+        && options.TryGetValue(EndpointLink.Option, out EndpointLink? link) && options.TryGetValue(EndpointLink.IsWaiting, out Func<bool>? isWaiting)
+            ? link.Handshakes.RunAsync(() => ConnectAsync(context, tls, cancellation), isWaiting, cancellation)
+            : ConnectAsync(context, tls, cancellation);
+
     /// <summary>As the framework connects by itself, but the connection is counted, and has the newest certificates.</summary>
-    private static async ValueTask<Stream> ConnectAsync(SocketsHttpConnectionContext context, ClientTls? tls, CancellationToken cancellation)
+    private static async Task<Stream> ConnectAsync(SocketsHttpConnectionContext context, ClientTls? tls, CancellationToken cancellation)
     {
         Socket socket = new(SocketType.Stream, ProtocolType.Tcp) { NoDelay = true };
         SslStream? encrypted = null;

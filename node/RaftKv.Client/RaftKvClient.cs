@@ -20,6 +20,11 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
     /// <summary>The most that is taken off a node's deadline for its answer to arrive, and again for a connection to be made.</summary>
     private const int MaxMarginMillis = 1_000;
 
+    private const int RequestsAtOnceWithTls = 64;
+
+    /// <summary>This operation waits for no turn, because a burst of other requests must not cost the client its leases.</summary>
+    private const string Renewal = "lease renew";
+
     private readonly RaftKvClientOptions _options;
     private readonly RequestPlanOptions _plan;
     private readonly TimeProvider _time;
@@ -29,6 +34,7 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
     private readonly bool _countsConnections;
     private readonly ServerClock _serverClock;
     private readonly Routes _routes;
+    private readonly RequestTurns? _turns;
     private readonly CancellationTokenSource _disposed = new();
     private int _seed;
 
@@ -53,6 +59,9 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
         _seed = options.Seed;
         _serverClock = new ServerClock(_time);
         _routes = new Routes([.. options.Endpoints.Select(endpoint => options.Tls is null ? endpoint : endpoint with { IsTls = true })], options.Seed);
+        int? atOnce = options.MaxRequestsAtOnce ?? (_routes.Any.Any(static route => route.Endpoint.IsTls) ? RequestsAtOnceWithTls : null);
+        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(atOnce ?? 1, nameof(options.MaxRequestsAtOnce));
+        _turns = atOnce is null ? null : new RequestTurns(atOnce.Value, options.Timeout, _time);
         _http = HttpConnections.Create(options.Timeout, options.Tls, options.HttpHandler, out _countsConnections);
         if (options.FollowMap) _ = Background.Run(((RaftKvClient)MemberwiseClone()).FollowMapAsync);
     }
@@ -173,7 +182,16 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
         Route[] any = _routes.Any;
         if (any.Length == 0) throw new ArgumentOutOfRangeException(null, "RaftKvClientOptions.Endpoints is empty: name at least one, such as 127.0.0.1:2379");
         using ObservedCall? call = ObservedCall.TryBegin(operation, _options.OnEvent, _time);
+        RequestTurns? turns = operation == Renewal ? null : _turns;
+        using RequestTurns.Turn? turn = turns is null ? null : await turns.TryTakeAsync(cancellation);
         int begin = (first ?? _preferred) % any.Length;
+        if (turns is not null && turn is null)
+        {
+            HttpAttempt unsent = new(AttemptResult.NotSent, any[begin].Endpoint, 0, null, [], turns.RefusalAt(any[begin].Endpoint));
+            call?.OnEnd(RequestOutcome.Rejected, unsent);
+            return new Run(RequestOutcome.Rejected, unsent, MayBeApplied: false, begin, NowMicros);
+        }
+
         Route[]? ofShard = key.IsEmpty ? null : _routes.For(key.Span, last: any[begin]);
         Route[] routes = ofShard ?? any;
         options ??= _plan;
@@ -263,6 +281,8 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
         int serverMillis = step.ServerTimeoutMillis - (wasOpen ? 0 : Math.Min(step.ServerTimeoutMillis / 4, MaxMarginMillis));
         request.Headers.Add("RaftKv-Timeout", serverMillis.ToString(CultureInfo.InvariantCulture));
         request.Options.Set(EndpointLink.Option, link);
+        bool isWaiting = true;
+        if (endpoint.IsTls) request.Options.Set(EndpointLink.IsWaiting, () => Volatile.Read(ref isWaiting));
         long sentAt = _time.GetTimestamp();
         using CancellationTokenSource abandon = new(Until(step.AbandonAtMicros), _time);
         using CancellationTokenSource both = CancellationTokenSource.CreateLinkedTokenSource(abandon.Token, cancellation);
@@ -284,6 +304,10 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
             return exception is OperationCanceledException
                 ? HttpAttempt.Failed(endpoint, AttemptResult.NoConnection, "no connection in time")
                 : HttpAttempt.Failed(endpoint, AttemptResult.NotSent, HttpConnections.Explain(exception));
+        }
+        finally
+        {
+            Volatile.Write(ref isWaiting, false);
         }
 
         TimeSpan Until(long micros) => TimeSpan.FromMicroseconds(Math.Max(0, micros - NowMicros));

@@ -46,6 +46,12 @@ public sealed record RaftKvClientOptions
     /// </summary>
     public Func<HttpMessageHandler, HttpMessageHandler>? HttpHandler { get; init; }
 
+    /// <summary>
+    /// Further requests wait for a turn, for up to <see cref="Timeout"/> before their own time begins. Open watches, waits for locks and
+    /// renewals of leases do not count. Null: 64 with TLS, where connections are costly, and else no limit.
+    /// </summary>
+    public int? MaxRequestsAtOnce { get; init; }
+
     /// <summary>Is told of failures, for a log. It runs on any thread, and must be quick. What it throws is ignored.</summary>
     public Action<ClientEvent>? OnEvent { get; init; }
 

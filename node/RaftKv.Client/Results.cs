@@ -37,6 +37,9 @@ public sealed record RequestError(string Code, int Status, string Detail, Client
     /// <summary>The token callback of <see cref="ClientCredential"/> has failed; this attempt was not sent.</summary>
     public const string NoCredential = "no-credential";
 
+    /// <summary>The client had too many requests under way; this one was not sent.</summary>
+    public const string ClientBusy = "client-busy";
+
     /// <summary>The node has answered a ping, and cannot serve keys now.</summary>
     public const string NotReady = "not-ready";
 

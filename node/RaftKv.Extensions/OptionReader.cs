@@ -24,6 +24,8 @@ internal static class OptionReader
         [nameof(RaftKvOptions.TokenFile)] = static (options, text) => options.TokenFile = text,
         [nameof(RaftKvOptions.Timeout)] = static (options, text) => options.Timeout = TimeOf(nameof(options.Timeout), text),
         [nameof(RaftKvOptions.ConnectTimeout)] = static (options, text) => options.ConnectTimeout = TimeOf(nameof(options.ConnectTimeout), text),
+        [nameof(RaftKvOptions.MaxRequestsAtOnce)] = static (options, text) => options.MaxRequestsAtOnce = text is null ? null
+            : int.TryParse(text, out int count) ? count : throw Wrong($"{nameof(options.MaxRequestsAtOnce)} is '{text}', and must be a number"),
         [nameof(RaftKvOptions.FollowMap)] = static (options, text) => options.FollowMap =
             bool.TryParse(text ?? "false", out bool isOn) ? isOn : throw Wrong($"{nameof(options.FollowMap)} is '{text}', and must be true or false"),
     };

@@ -4,7 +4,7 @@ using RaftKv.Client;
 
 namespace RaftKv.Extensions;
 
-/// <summary>Unhealthy if no node is ready or the credential is refused. Degraded while settings do not follow the store.</summary>
+/// <summary>Unhealthy if no node is ready or the credential is refused. Degraded while settings are stale or refused.</summary>
 internal sealed class RaftKvHealthCheck(IRaftKvClient client, IConfiguration? configuration = null) : IHealthCheck
 {
     public async Task<HealthCheckResult> CheckHealthAsync(HealthCheckContext context, CancellationToken cancellationToken = default)
@@ -19,7 +19,7 @@ internal sealed class RaftKvHealthCheck(IRaftKvClient client, IConfiguration? co
         }
 
         foreach (SettingsProvider settings in SettingsProvider.AllOf(configuration))
-            if (settings.Error is { } error) return HealthCheckResult.Degraded($"the settings under '{settings.Prefix}' may be out of date: {error}");
+            if (settings.Trouble is { } trouble) return HealthCheckResult.Degraded(trouble);
         return HealthCheckResult.Healthy();
     }
 }

@@ -42,6 +42,9 @@ public sealed class RaftKvOptions
     /// <inheritdoc cref="RaftKvClientOptions.FollowMap"/>
     public bool FollowMap { get; set; }
 
+    /// <inheritdoc cref="RaftKvClientOptions.MaxRequestsAtOnce"/>
+    public int? MaxRequestsAtOnce { get; set; }
+
     /// <summary>Changes what no text can say, such as the handler for HTTP or a callback for tokens.</summary>
     public Func<RaftKvClientOptions, RaftKvClientOptions>? ConfigureClient { get; set; }
 
@@ -59,6 +62,7 @@ public sealed class RaftKvOptions
         {
             Timeout = Checked(nameof(Timeout), Timeout ?? options.Timeout),
             ConnectTimeout = Checked(nameof(ConnectTimeout), ConnectTimeout ?? options.ConnectTimeout),
+            MaxRequestsAtOnce = MaxRequestsAtOnce < 1 ? throw Wrong($"{nameof(MaxRequestsAtOnce)} is {MaxRequestsAtOnce}, and must be 1 or more") : MaxRequestsAtOnce,
         };
         return ConfigureClient?.Invoke(options) ?? options;
     }

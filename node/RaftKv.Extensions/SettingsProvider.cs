@@ -18,10 +18,15 @@ internal sealed class SettingsProvider(SettingsSource source) : ConfigurationPro
     private RaftKvClient? _client;
     private PrefixMirror? _mirror;
     private volatile ILogger _logger = NullLogger.Instance;
+    private volatile bool _isRefused;
 
-    public string Prefix => source.Prefix;
+    /// <summary>Null while the settings follow the store, and their listeners take them.</summary>
+    public string? Trouble => Error is { } error ? $"the settings under '{Prefix}' may be out of date: {error}"
+        : _isRefused ? $"options or a listener have refused the settings under '{Prefix}'" : null;
 
-    public RequestError? Error => _mirror?.Current.Error;
+    private string Prefix => source.Prefix;
+
+    private RequestError? Error => _mirror?.Current.Error;
 
     public static IEnumerable<SettingsProvider> AllOf(IConfiguration? configuration) =>
         (configuration as IConfigurationRoot)?.Providers.OfType<SettingsProvider>() ?? [];
@@ -65,18 +70,24 @@ internal sealed class SettingsProvider(SettingsSource source) : ConfigurationPro
         RequestError? told = null;
         await foreach (PrefixSnapshot keys in mirror.FollowAsync())
         {
-            try
-            {
-                if (TryTake(keys)) OnReload();
-            }
-            catch (AggregateException refusal)
-            {
-                _logger.SettingsAreRefused(refusal.GetBaseException(), Prefix); // The next change may mend the value.
-            }
-
+            if (TryTake(keys)) TellListeners();
             if (keys.Error?.Code == told?.Code) continue;
             if ((told = keys.Error) is null) _logger.SettingsFollowAgain(Prefix);
             else _logger.SettingsAreStale(Prefix, told);
+        }
+    }
+
+    private void TellListeners()
+    {
+        _isRefused = false;
+        try
+        {
+            OnReload();
+        }
+        catch (AggregateException refusal)
+        {
+            _isRefused = true; // The next change may mend the value.
+            _logger.SettingsAreRefused(refusal.GetBaseException(), Prefix);
         }
     }
 

@@ -34,6 +34,7 @@ async Task WorkAsync()
 {
     await using Lease lease = await kv.KeepLeaseAsync(TimeSpan.FromSeconds(5));
     await using PrefixMirror mirror = await kv.MirrorAsync("queue/");
+    Console.WriteLine("waiting for items");
     await foreach (PrefixSnapshot queue in mirror.FollowAsync(lease.Lost))
     {
         // The mirror only suggests an item. Whoever wins the claim changes the queue, so this loop comes round again.

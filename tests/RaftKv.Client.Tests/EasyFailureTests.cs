@@ -1,5 +1,5 @@
 using System.Net;
-using System.Reflection;
+using NSubstitute;
 using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Client.Tests;
@@ -47,8 +47,13 @@ public sealed class EasyFailureTests
         RequestError.TooManyConflicts, (await Assert.ThrowsAsync<RaftKvException>(() => Conflicts.BackOffAsync(Conflicts.MaxTries, default))).Error.Code);
 
     [Fact]
-    public async Task The_easy_calls_work_on_a_stand_in_that_knows_only_texts() =>
-        Assert.Equal(42, await DispatchProxy.Create<IRaftKvClient, StandIn>().UpdateAsync<int>("counter", n => n + 1));
+    public async Task The_easy_calls_work_on_a_mock_that_knows_only_texts()
+    {
+        IRaftKvClient kv = Substitute.For<IRaftKvClient>();
+        kv.GetAsync("visits").Returns(GetResult.Of("41", revision: 7));
+        kv.PutAsync("visits", "42", WriteCondition.IfRevision(7)).Returns(WriteResult.Of(revision: 8));
+        Assert.Equal(42, await kv.UpdateAsync<int>("visits", n => n + 1));
+    }
 
     [Fact]
     public async Task A_handler_that_connects_by_itself_is_not_cut_off_at_the_connect_timeout()
@@ -62,17 +67,6 @@ public sealed class EasyFailureTests
         };
         using RaftKvClient kv = new(options, time);
         Assert.Equal("cancelled: False", await kv.GetStringAsync("a"));
-    }
-
-    /// <summary>As a mocking library makes it.</summary>
-    public class StandIn : DispatchProxy
-    {
-        protected override object? Invoke(MethodInfo? targetMethod, object?[]? args) => (targetMethod!.Name, args) switch
-        {
-            ("GetAsync", ["counter", ..]) => Task.FromResult(GetResult.Of("41", revision: 7)),
-            ("PutAsync", ["counter", "42", WriteCondition { Revision: 7 }, ..]) => Task.FromResult(WriteResult.Of(revision: 8)),
-            _ => throw new NotSupportedException(targetMethod.Name),
-        };
     }
 
     private sealed class SlowHandler(ManualTime time) : HttpMessageHandler

@@ -31,6 +31,7 @@ public sealed class OptionTests
     [InlineData("""{ "Endpoints": [{ "Host": "a" }] }""", "'RaftKv:Endpoints:0' is no option")]
     [InlineData(""" "a:1;Timeout=90" """, "Timeout is 00:01:30, and must be from 1 ms to 60 s")]
     [InlineData(""" "a:1;ConnectTimeout=NaN" """, "ConnectTimeout is 'NaN'")]
+    [InlineData(""" "a:1;MaxRequestsAtOnce=0" """, "MaxRequestsAtOnce is 0, and must be 1 or more")]
     [InlineData(""" "a:1;FollowMap=yes" """, "FollowMap is 'yes'")]
     [InlineData(""" "a:1;TlsDirectory=nowhere" """, "nowhere/ca.crt")]
     [InlineData(""" "a:1;TlsDirectory=x;CaFile=y" """, "TlsDirectory cannot stand beside")]

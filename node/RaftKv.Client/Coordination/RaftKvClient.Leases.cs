@@ -76,7 +76,7 @@ public sealed partial class RaftKvClient
     {
         // A renewal is repeated whatever its outcome, so its little time goes to the node and not to a margin.
         RequestPlanOptions plan = micros < _plan.TimeoutMicros ? _plan with { TimeoutMicros = micros, AnswerMarginMicros = 0 } : _plan;
-        Run run = await RunAsync("lease renew", RequestKind.KeyedWrite, () => Writing(HttpMethod.Post, $"v1/leases/{id}/renew"), cancellation, null, plan);
+        Run run = await RunAsync(Renewal, RequestKind.KeyedWrite, () => Writing(HttpMethod.Post, $"v1/leases/{id}/renew"), cancellation, null, plan);
         return (LeaseOf(run), run.SentAtMicros);
     }
 

@@ -38,8 +38,9 @@ public sealed class HostTests(SequencedNode node)
 
         await _kv.PutStringAsync("app/Shop/Price", "two");
         await LogsAsync("Error: The settings under 'app/' have changed");
+        Assert.Equal(HealthStatus.Degraded, (await HealthOfAsync(host)).Status);
         await _kv.PutStringAsync("app/Shop/Price", "2");
-        Assert.Equal(2, await NextAsync(prices));
+        Assert.Equal((2, HealthStatus.Healthy), (await NextAsync(prices), (await HealthOfAsync(host)).Status));
         await _kv.RemoveAsync("app/Shop/Price");
         Assert.Equal(99, await NextAsync(prices));
     }

@@ -1,0 +1,43 @@
+using System.Net;
+using RaftKv.Tests.Fakes;
+
+namespace RaftKv.Client.Tests;
+
+public sealed class RequestTurnTests
+{
+    [Fact]
+    public async Task Requests_beyond_the_limit_wait_are_refused_unsent_or_leave_and_only_renewals_pass_them()
+    {
+        ManualTime time = new();
+        using HeldHandler node = new();
+        using RaftKvClient kv = new(new RaftKvClientOptions { Endpoints = [FakeNode.Nobody()], MaxRequestsAtOnce = 1, HttpHandler = _ => node }, time);
+        using CancellationTokenSource leave = new();
+        _ = kv.GetAsync("a");
+        Task leaving = Task.WhenAll(Enumerable.Range(0, 1_000).Select(_ => kv.GetAsync("a", cancellation: leave.Token)));
+        Task<WriteResult> late = kv.PutAsync("a", "1");
+        await leave.CancelAsync();
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => leaving);
+        time.MoveTo(5);
+        Assert.Equal((RequestOutcome.Rejected, RequestError.ClientBusy, 1), ((await late).Outcome, (await late).Error!.Code, node.Requests));
+
+        Task<GetResult> next = kv.GetAsync("a");
+        _ = kv.RenewLeaseAsync(new LeaseId(1));
+        Assert.Equal(2, node.Requests);
+        node.MayAnswer.SetResult();
+        Assert.Equal(RequestOutcome.Applied, (await next.WaitAsync(ManualTime.Limit)).Outcome);
+    }
+
+    private sealed class HeldHandler : HttpMessageHandler
+    {
+        public TaskCompletionSource MayAnswer { get; } = new();
+
+        public int Requests { get; private set; }
+
+        protected override async Task<HttpResponseMessage> SendAsync(HttpRequestMessage request, CancellationToken cancellationToken)
+        {
+            Requests++;
+            await MayAnswer.Task;
+            return new HttpResponseMessage(HttpStatusCode.OK) { Headers = { { "RaftKv-Node", "own" } } };
+        }
+    }
+}
