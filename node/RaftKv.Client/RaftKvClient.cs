@@ -20,10 +20,8 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
     /// <summary>The most that is taken off a node's deadline for its answer to arrive, and again for a connection to be made.</summary>
     private const int MaxMarginMillis = 1_000;
 
-    private const int RequestsAtOnceWithTls = 64;
-
-    /// <summary>This operation waits for no turn, because a burst of other requests must not cost the client its leases.</summary>
-    private const string Renewal = "lease renew";
+    /// <summary>These operations wait for no turn, because a burst of other requests must neither lose a lock nor prolong it.</summary>
+    private const string Renewal = "lease renew", Revocation = "lease revoke", LockCheck = "lock check";
 
     private readonly RaftKvClientOptions _options;
     private readonly RequestPlanOptions _plan;
@@ -59,9 +57,7 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
         _seed = options.Seed;
         _serverClock = new ServerClock(_time);
         _routes = new Routes([.. options.Endpoints.Select(endpoint => options.Tls is null ? endpoint : endpoint with { IsTls = true })], options.Seed);
-        int? atOnce = options.MaxRequestsAtOnce ?? (_routes.Any.Any(static route => route.Endpoint.IsTls) ? RequestsAtOnceWithTls : null);
-        ArgumentOutOfRangeException.ThrowIfNegativeOrZero(atOnce ?? 1, nameof(options.MaxRequestsAtOnce));
-        _turns = atOnce is null ? null : new RequestTurns(atOnce.Value, options.Timeout, _time);
+        _turns = RequestTurns.Of(options, _routes.Any.Any(static route => route.Endpoint.IsTls), _time);
         _http = HttpConnections.Create(options.Timeout, options.Tls, options.HttpHandler, out _countsConnections);
         if (options.FollowMap) _ = Background.Run(((RaftKvClient)MemberwiseClone()).FollowMapAsync);
     }
@@ -182,7 +178,7 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
         Route[] any = _routes.Any;
         if (any.Length == 0) throw new ArgumentOutOfRangeException(null, "RaftKvClientOptions.Endpoints is empty: name at least one, such as 127.0.0.1:2379");
         using ObservedCall? call = ObservedCall.TryBegin(operation, _options.OnEvent, _time);
-        RequestTurns? turns = operation == Renewal ? null : _turns;
+        RequestTurns? turns = operation is Renewal or Revocation or LockCheck ? null : _turns;
         using RequestTurns.Turn? turn = turns is null ? null : await turns.TryTakeAsync(cancellation);
         int begin = (first ?? _preferred) % any.Length;
         if (turns is not null && turn is null)

@@ -47,8 +47,8 @@ public sealed record RaftKvClientOptions
     public Func<HttpMessageHandler, HttpMessageHandler>? HttpHandler { get; init; }
 
     /// <summary>
-    /// Further requests wait for a turn, for up to <see cref="Timeout"/> before their own time begins. Open watches, waits for locks and
-    /// renewals of leases do not count. Null: 64 with TLS, where connections are costly, and else no limit.
+    /// Further requests wait for a turn, for up to <see cref="Timeout"/> before their own time begins. Open watches, waits for locks, and
+    /// renewals and revocations do not count. Null: with TLS 64, each for its first second; else no limit.
     /// </summary>
     public int? MaxRequestsAtOnce { get; init; }
 

@@ -6,7 +6,7 @@ namespace RaftKv.Client.Tests;
 public sealed class RequestTurnTests
 {
     [Fact]
-    public async Task Requests_beyond_the_limit_wait_are_refused_unsent_or_leave_and_only_renewals_pass_them()
+    public async Task Requests_beyond_the_limit_wait_are_refused_unsent_or_leave_and_leases_pass_them()
     {
         ManualTime time = new();
         using HeldHandler node = new();
@@ -22,9 +22,24 @@ public sealed class RequestTurnTests
 
         Task<GetResult> next = kv.GetAsync("a");
         _ = kv.RenewLeaseAsync(new LeaseId(1));
-        Assert.Equal(2, node.Requests);
+        _ = kv.RevokeLeaseAsync(new LeaseId(1));
+        Assert.Equal(3, node.Requests);
         node.MayAnswer.SetResult();
         Assert.Equal(RequestOutcome.Applied, (await next.WaitAsync(ManualTime.Limit)).Outcome);
+    }
+
+    [Fact]
+    public async Task By_default_slow_requests_hold_up_others_only_for_a_second()
+    {
+        ManualTime time = new();
+        RequestTurns turns = RequestTurns.Of(new() { Endpoints = [] }, isTls: true, time)!;
+        List<RequestTurns.Turn> taken = [];
+        while (taken.Count < RequestTurns.AtOnceWithTls) taken.Add((await turns.TryTakeAsync(default))!);
+        Task<RequestTurns.Turn?> next = turns.TryTakeAsync(default).AsTask();
+        Assert.False(next.IsCompleted);
+        time.MoveTo(1);
+        Assert.NotNull(await next.WaitAsync(ManualTime.Limit));
+        taken.ForEach(turn => turn.Dispose()); // It would throw if a turn came back twice.
     }
 
     private sealed class HeldHandler : HttpMessageHandler

@@ -35,7 +35,7 @@ public sealed partial class RaftKvClient
     /// <summary>Ends a lease, and deletes its keys at one revision. False if it is known to have ended before this call.</summary>
     public async Task<bool> RevokeLeaseAsync(LeaseId id, CancellationToken cancellation = default)
     {
-        Run run = await RunAsync("lease revoke", RequestKind.KeyedWrite, () => Writing(HttpMethod.Delete, $"v1/leases/{id}"), cancellation);
+        Run run = await RunAsync(Revocation, RequestKind.KeyedWrite, () => Writing(HttpMethod.Delete, $"v1/leases/{id}"), cancellation);
         if (run.Outcome == RequestOutcome.Applied) return true;
         return run.Last.Error?.Code == ErrorCode.LeaseNotFound.Code ? run.MayBeApplied : throw FailureOf(run);
     }

@@ -27,6 +27,7 @@ internal sealed class Joiner(NodeOptions options, StartWait wait)
     /// <summary>Only the first call asks.</summary>
     public async Task<Description> DescribeAsync()
     {
+        while (_cluster is null && options.MayFound && await TryChooseAsync(await NextMemberAsync()) is { } obstacle) await WaitAsync(obstacle);
         _cluster ??= await AskAsync(new Question());
         if (Founders.IsOtherToken(options.ClusterToken, _cluster.ClusterId, _cluster.Map, _cluster.State))
             throw new OptionException(
@@ -77,7 +78,12 @@ internal sealed class Joiner(NodeOptions options, StartWait wait)
         {
             Description answer = await AskAsync(wasMember ? new Question() : new Question(own, clusterId));
             if (answer.ClusterId != clusterId)
-                throw Refusal($"it belongs to cluster {answer.ClusterId:x16}, and {options.DataDirectory} to cluster {clusterId:x16}");
+            {
+                string stranger = $"belongs to cluster {answer.ClusterId:x16}, and {options.DataDirectory} to cluster {clusterId:x16}";
+                await (options.MayFound ? WaitAsync($"{Member.Address} {stranger}") : throw Refusal($"it {stranger}"));
+                continue;
+            }
+
             if (answer.State.Nodes.GetValueOrDefault(own.Id)?.Facts.DiskId == own.DiskId) return answer.State;
             if (wasMember)
                 throw Refusal($"it does not know disk {own.DiskId:x16}; if this node was replaced, join with an empty directory");
@@ -93,21 +99,26 @@ internal sealed class Joiner(NodeOptions options, StartWait wait)
     {
         while (true)
         {
-            ClusterMember[] members = await JoinAddresses.ResolveOthersAsync(options, wait.Stop);
-            Member = members[_turn % members.Length];
+            Member = await NextMemberAsync();
             try
             {
                 return await question.AskAsync(Member, wait.Tls.Transport, wait.Stop);
             }
-            catch (MalformedException other)
+            catch (MalformedException other) when (!options.MayFound)
             {
                 throw new OptionException($"--join {Member.Address} is not the peer port of a node: {other.Message}");
             }
-            catch (IOException silence)
+            catch (Exception silence) when (silence is IOException or MalformedException)
             {
                 await WaitAsync($"cannot ask {Member.Address}: {silence.Message}");
             }
         }
+    }
+
+    private async Task<ClusterMember> NextMemberAsync()
+    {
+        ClusterMember[] members = await JoinAddresses.ResolveOthersAsync(options, wait.Stop);
+        return members[_turn % members.Length];
     }
 
     private Task WaitAsync(string reason)

@@ -77,6 +77,27 @@ public sealed class SameOptionsTests
         ]);
     }
 
+    [Fact, Trait("Stage", "long")]
+    public async Task A_node_joins_and_rejoins_its_own_cluster_although_a_stranger_stands_first_in_join()
+    {
+        await using TestCluster stranger = await TestCluster.StartAsync(1), own = await TestCluster.StartAsync(1, shards: 1, "--cluster-token", "own");
+        await using NodeUnderTest joiner = own.Outsider("n2");
+        for (int life = 1; life <= 2; life++)
+        {
+            joiner.Start(arguments:
+            [
+                "--name", joiner.Name, "--data-dir", joiner.Directory, "--cluster-token", "own", "--may-found", "true", "--rejoin", "true",
+                "--listen-client", $"127.0.0.1:{joiner.ClientPort}", "--listen-peer", $"127.0.0.1:{joiner.PeerPort}",
+                "--initial-cluster", $"n1=127.0.0.1:{own.Nodes[0].PeerPort}", "--join", $"127.0.0.1:{stranger.Nodes[0].PeerPort},127.0.0.1:{own.Nodes[0].PeerPort}",
+            ]);
+            await joiner.WaitReadyAsync();
+            await own.Nodes[0].OrderAsync("/v1/admin/nodes/n2/remove");
+            Assert.Equal(0, await joiner.WaitForExitAsync());
+        }
+
+        Assert.Equal(1, (await Client.GetJsonAsync(stranger.Nodes[0].Url, "/v1/nodes")).GetProperty("nodes").GetArrayLength());
+    }
+
     private static async Task<(int ExitCode, string? FirstLine)> CheckReadyAsync(NodeUnderTest node)
     {
         ProcessStartInfo start = new(NodeUnderTest.Program, "--check-ready") { RedirectStandardOutput = true };
