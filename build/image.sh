@@ -75,7 +75,7 @@ assemble_programs() {
     [[ $file == *.r2r.dll ]] || grep -qxF "${file##*/}" <<<"$loadable" || rm -f "$file" "${file%.dll}.pdb"
   done
   rm "$root"/{bin,lib}/jepsen-style* "$root"/lib/{createdump,libmscordaccore.so,libmscordbi.so,libcoreclrtraceptprovider.so,libclrgc*.so}
-  rm "$root"/*.service "$root/README.txt"
+  rm "$root"/*.service "$root/README.txt" "$root/lib/shardctl.pdb"
   pack "$work/context/raftkv.tar" "$work/programs" --create --owner=0 --group=0 .
 }
 
