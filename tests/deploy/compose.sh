@@ -18,6 +18,16 @@ compose() { docker-compose --ansi never "$@" </dev/null; }
 shardctl() { compose run --rm shardctl "$@"; }
 ask() { curl --silent --show-error --cacert "$certs/ca.crt" "$@"; }
 
+# copy SERVICE:FOLDER TO FILE...
+copy() {
+  local file
+  mkdir "$2"
+  for file in "${@:3}"; do
+    compose cp "$1/$file" "$2"
+    [ -s "$2/$file" ]
+  done
+}
+
 # Without systemd, podman runs a health check only when it is asked.
 all_are_healthy() {
   local node
@@ -32,7 +42,7 @@ up() {
 
 starts() {
   up
-  compose cp auth:/etc/raftkv/tls/. "$certs"
+  copy auth:/etc/raftkv/tls "$certs" ca.crt password
   expect "the password of root is $(cat "$certs/password")" compose logs auth
   wait_until 30 shardctl status
 }
@@ -72,6 +82,7 @@ keeps_its_data() {
 }
 
 replaces_a_lost_volume() {
+  shardctl config set down-after=30s # In place of five minutes.
   compose rm --stop --force n2
   podman volume rm raftkv_n2
   up
@@ -90,7 +101,7 @@ is_monitored() {
   compose --profile monitoring up --detach prometheus
   wait_until 60 expect '^3$' query 'sum(up{job="raftkv"})' || { compose logs prometheus; false; }
   expect NodeAway curl --silent http://127.0.0.1:9090/api/v1/rules
-  compose cp prometheus:/tls/. "$key"
+  copy prometheus:/tls "$key" tls.crt tls.key
   expect '^403$' ask --output /dev/null --write-out '%{http_code}' --cert "$key/tls.crt" --key "$key/tls.key" https://localhost:2379/v1/kv/greeting
 }
 
