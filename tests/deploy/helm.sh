@@ -24,22 +24,24 @@ is_healthy() { wait_until 180 as_root status || show_pods; }
 
 # ask PATH [OPTION...]: through the service, as a client in a pod would.
 ask() {
-  curl --silent --show-error --cacert "$certs/ca.crt" --resolve "raftkv.kv:2379:$(field service/raftkv .spec.clusterIP)" "https://raftkv.kv:2379$1" "${@:2}"
+  stdbuf --output L curl --silent --show-error --cacert "$certs/ca.crt" \
+    --resolve "raftkv.kv:2379:$(field service/raftkv .spec.clusterIP)" "https://raftkv.kv:2379$1" "${@:2}"
 }
 
-# under_load COMMAND...: meanwhile one client writes over a connection that it keeps, and one reads over new ones. Neither tries again.
+# under_load COMMAND...: meanwhile clients of several paces write over connections that they keep, and one reads over new ones. None tries again.
 under_load() {
-  local clients=() options=(--cert "$certs/root/tls.crt" --key "$certs/root/tls.key" --max-time 10 --output /dev/null --write-out '%{http_code} %{errormsg}\n')
+  local rate clients=()
+  local options=(--cert "$certs/root/tls.crt" --key "$certs/root/tls.key" --max-time 10 --output /dev/null --write-out '%{http_code} %{errormsg}\n')
   : >"$place/answers"
-  touch "$place/loading"
-  while [ -e "$place/loading" ]; do ask '/v1/kv/load/[1-200]' "${options[@]}" --rate 20/s --request PUT --data x || true; done >>"$place/answers" &
+  for rate in 1 3 5 6 7 20; do
+    ask "/v1/kv/load/$rate#[1-$((rate * 600))]" "${options[@]}" --rate $rate/s --request PUT --data x >>"$place/answers" &
+    clients+=($!)
+  done
+  ask '/v1/kv/greeting#[1-3000]' "${options[@]}" --rate 5/s --http1.1 --header 'Connection: close' >>"$place/answers" &
   clients+=($!)
-  while [ -e "$place/loading" ]; do ask '/v1/kv/greeting#[1-50]' "${options[@]}" --rate 5/s --http1.1 --header 'Connection: close' || true; done >>"$place/answers" &
-  clients+=($!)
-  trap 'rm -f "$place/loading"' EXIT
+  # shellcheck disable=SC2064 # The ids are known now.
+  trap "pkill --parent $(IFS=, && echo "${clients[*]}")" EXIT
   "$@"
-  rm "$place/loading"
-  wait "${clients[@]}"
   sort "$place/answers" | uniq --count | tee --append "$logs/answers.log"
   expect '^[0-9]{3,}$' grep --count '^20[01] $' "$place/answers"
   expect_exit 1 '^0$' grep --count --invert-match '^20[01] $' "$place/answers"

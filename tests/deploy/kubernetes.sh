@@ -126,7 +126,7 @@ start_kubernetes() {
   add_volumes 20
 }
 
-mkdir -p "$logs"
+rm -rf "$logs" && mkdir -p "$logs"
 tar --create --dereference --directory "$(dirname "$(command -v catatonit)")" catatonit |
   podman import --quiet --change 'ENTRYPOINT ["/catatonit", "-P"]' - localhost/pause:1 >/dev/null
 podman tag "$image" "localhost/raftkv:$version" localhost/raftkv:next

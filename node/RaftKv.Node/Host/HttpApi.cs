@@ -37,6 +37,9 @@ internal sealed partial class HttpApi(
     /// <summary>Every request must come here: to be closed after its answer, to get a span, or to be logged.</summary>
     public bool WantsAll => _isDraining || telemetry.IsDetailed;
 
+    /// <summary>From now on the node is not ready, and closes each connection with its next answer.</summary>
+    public void BeginDrain() => _isDraining = true;
+
     /// <summary>
     /// This node is stopping. It goes on serving for a moment and closes each connection with its next answer. So clients move to other
     /// nodes one by one, and no request is cut off. When no request has come for <see cref="Quiet"/>, or after <see cref="LongestDrain"/>,
@@ -44,7 +47,7 @@ internal sealed partial class HttpApi(
     /// </summary>
     public async Task DrainAsync()
     {
-        _isDraining = true;
+        BeginDrain();
         shards.EndWaits();
         Stopwatch watch = Stopwatch.StartNew();
         long before;

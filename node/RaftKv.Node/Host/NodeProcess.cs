@@ -215,6 +215,13 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         return process;
     }
 
+    /// <summary>Serves on while clients move away. The stop itself waits only for those that ask many times a second.</summary>
+    public Task SendClientsAwayAsync(TimeSpan delay)
+    {
+        _api.BeginDrain();
+        return Task.WhenAny(Removed, Task.Delay(delay));
+    }
+
     /// <summary>
     /// First gives its leaderships away, while it still serves and forwards. Then stops the parts in the order of the write path, so that
     /// requests under way are finished. At last flushes the stores.

@@ -67,8 +67,8 @@ internal static class Program
     {
         using CancellationTokenSource stop = new();
         using Timer deadline = new(_ => Libc.ExitNow(Stopped)); // Every acknowledged write is in the raft log already.
-        using PosixSignalRegistration terminate = OnSignal(PosixSignal.SIGTERM, stop, deadline);
-        using PosixSignalRegistration interrupt = OnSignal(PosixSignal.SIGINT, stop, deadline);
+        using PosixSignalRegistration terminate = OnSignal(PosixSignal.SIGTERM, stop, deadline, options.StopDelay);
+        using PosixSignalRegistration interrupt = OnSignal(PosixSignal.SIGINT, stop, deadline, options.StopDelay);
 
         ProgramFiles.OpenAll();
         while (await ServeAsync(options, () => deadline.Change(StopTimeout, Timeout.InfiniteTimeSpan), stop.Token)) continue;
@@ -101,6 +101,7 @@ internal static class Program
         using DataDirectory directory = DataDirectory.Open(options.DataDirectory);
         NodeProcess node = await NodeProcess.StartAsync(options, files, ports, directory, joiner, auditLog, alarms, loggers, levels);
         await Task.WhenAny(node.Removed, node.Ordered, Task.Delay(Timeout.Infinite, stop));
+        if (stop.IsCancellationRequested && options.StopDelay > TimeSpan.Zero) await node.SendClientsAwayAsync(options.StopDelay);
         if (!stop.IsCancellationRequested && node.Removed.IsCompleted) onRemoved();
         if (node.Removed.IsCompleted) Complain(PeerMembership.RemovalOf(options.Name), Stopped);
         await node.DisposeAsync();
@@ -118,12 +119,12 @@ internal static class Program
     }
 
     /// <summary>The deadline runs from the signal on. A start that hangs on its disk would otherwise never end.</summary>
-    private static PosixSignalRegistration OnSignal(PosixSignal signal, CancellationTokenSource stop, Timer deadline) =>
+    private static PosixSignalRegistration OnSignal(PosixSignal signal, CancellationTokenSource stop, Timer deadline, TimeSpan delay) =>
         PosixSignalRegistration.Create(signal, context =>
         {
             context.Cancel = true;
             if (stop.IsCancellationRequested) return;
-            deadline.Change(StopTimeout, Timeout.InfiniteTimeSpan);
+            deadline.Change(delay + StopTimeout, Timeout.InfiniteTimeSpan);
             _ = stop.CancelAsync();
         });
 

@@ -65,6 +65,9 @@ internal sealed record NodeOptions
     /// <summary>Whether a disk that was removed is emptied, and joins again.</summary>
     public bool Rejoins { get; init; }
 
+    /// <summary>For how long the node sends its clients away after a signal, before it begins to stop.</summary>
+    public TimeSpan StopDelay { get; init; }
+
     /// <summary>Empty: the node is a zone of its own.</summary>
     public string Zone { get; init; } = "";
 

@@ -71,6 +71,7 @@ internal static class OptionParser
             Join = CheckJoin(read),
             MayFound = CheckSwitch(read, OptionTable.MayFound, OptionTable.InitialCluster, OptionTable.Join),
             Rejoins = CheckSwitch(read, OptionTable.Rejoin, OptionTable.Join),
+            StopDelay = TimeSpan.FromMilliseconds(read.Number(OptionTable.StopDelay) ?? 0),
             Zone = CheckZone(read),
             InitialShards = (int)(read.Number(OptionTable.InitialShards) ?? defaults.InitialShards),
             Revisions = CheckRevisions(read),

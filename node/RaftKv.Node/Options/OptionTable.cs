@@ -84,6 +84,9 @@ internal static class OptionTable
     public static readonly OptionName Rejoin = new(
         "rejoin", "true|false", "false", null,
         "Whether a node that was removed from its cluster deletes its data at its next start, and joins again by --join.");
+    public static readonly OptionName StopDelay = OptionName.Number(
+        "stop-delay-ms", "MS", 0, 0, 600_000,
+        "For how long a node serves on after SIGTERM. Meanwhile it is not ready, and closes each connection with its next answer, so clients move away.");
     public static readonly OptionName Zone = new(
         "zone", "NAME", "a zone of its own", "the same characters as --name",
         "Nodes of one zone may fail together. The replicas of a shard are spread over zones.");
@@ -127,7 +130,7 @@ internal static class OptionTable
 
     public static readonly IReadOnlyList<OptionName> All =
     [
-        Name, DataDirectory, ListenClient, ListenPeer, AdvertiseClient, AdvertisePeer, InitialCluster, WaitForFounders, Join, MayFound, Rejoin, Zone,
+        Name, DataDirectory, ListenClient, ListenPeer, AdvertiseClient, AdvertisePeer, InitialCluster, WaitForFounders, Join, MayFound, Rejoin, StopDelay, Zone,
         TlsDirectory, ClientTlsDirectory, CertificateFile, KeyFile, AuthorityFile, AllowInsecure, AllowOrigin, AuditLog, TokenLife,
         InitialShards, Replicas, Revisions, LeaseReads, ClusterToken,
         TickMillis, HeartbeatMillis, ElectionTimeoutMillis, ElectionPriority, DiskStallTimeoutMillis, TimeScalePercent, MaxInflightBytes, SegmentBytes, SnapshotEntries, SnapshotBytes, CatchUpEntries,

@@ -89,6 +89,23 @@ public sealed class HandOverTests
     }
 
     [Fact, Trait("Stage", "long")]
+    public async Task With_a_stop_delay_a_client_that_asks_seldom_is_served_and_sent_away_too()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(1, shards: 1, "--stop-delay-ms", "20000");
+        NodeUnderTest node = cluster.Nodes[0];
+        using RawHttp seldom = new(node.ClientPort);
+        Assert.Equal(200, (await seldom.SendAsync("PUT", "/v1/kv/clock?ttl=10", [1])).Status);
+        node.Signal(Posix.Terminate);
+        await Wait.UntilAsync("longer than any other stop lasts", async () => await Client.GetAsync(node.Url, "clock") is null);
+
+        RawResponse answer = await seldom.SendAsync("PUT", "/v1/kv/key", [1]);
+        Assert.Equal((200, "close"), (answer.Status, answer.Headers["Connection"]));
+        Assert.Equal(503, (await RawHttp.OnceAsync(node.ClientPort, "GET", "/readyz")).Status);
+        Assert.Equal(0, await node.WaitForExitAsync());
+        Assert.Contains("the stores are flushed", node.Output, StringComparison.Ordinal);
+    }
+
+    [Fact, Trait("Stage", "long")]
     public async Task An_idle_group_is_handed_over_and_not_left_to_an_election()
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3);

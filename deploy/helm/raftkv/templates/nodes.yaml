@@ -4,6 +4,7 @@
 {{- $_ := set $options "advertise-peer" (printf "$(POD).%s:2380" $domain) }}
 {{- $_ := set $options "advertise-client" (printf "%s://$(POD).%s:2379" $scheme $domain) }}
 {{- $_ := set $options "cluster-token" .Release.Namespace }}
+{{- $_ := set $options "stop-delay-ms" 10000 }}
 {{- /* A folder in the volume, because the node cannot keep the volume's root to its own user. */}}
 {{- $_ := set $options "data-dir" "/var/lib/raftkv/data" }}
 {{- if include "raftkv.tls" . }}{{ $_ := set $options "tls-dir" "/etc/raftkv/tls" }}{{ end }}
@@ -21,6 +22,7 @@ spec:
   template:
     {{- include "raftkv.pod" (list . "node") | nindent 4 }}
       {{- include "raftkv.spread" (list . "node") | nindent 6 }}
+      terminationGracePeriodSeconds: {{ add 20 (div (get $options "stop-delay-ms") 1000) }}
       containers:
         - name: node
           {{- include "raftkv.container" . | nindent 10 }}
@@ -54,8 +56,8 @@ spec:
             httpGet: { path: /readyz, port: client, scheme: {{ upper $scheme }} }
             periodSeconds: 3
             timeoutSeconds: 5
-          # The node serves on until the hosts have taken it out of the service.
-          lifecycle: { preStop: { sleep: { seconds: 10 } } }
+          # The hosts take the node out of the service first, so that the clients that it sends away do not come back.
+          lifecycle: { preStop: { sleep: { seconds: 5 } } }
           volumeMounts:
             - { name: data, mountPath: /var/lib/raftkv }
             - { name: tls, mountPath: /etc/raftkv/tls, readOnly: true }
