@@ -33,6 +33,7 @@ boots() {
     --volume /usr:/usr:ro --env SYSTEMD_UNIT_PATH=/etc/systemd/system --env SYSTEMD_GENERATOR_PATH=/nonexistent \
     --rootfs "$root" /usr/lib/systemd/systemd
   wait_until 30 inside systemctl is-system-running
+  inside mount --make-rshared /run # systemd does this on a host, but not in a container. Without it no unit sees its credentials.
 }
 
 are_sound() {
