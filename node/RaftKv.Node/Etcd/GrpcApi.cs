@@ -22,8 +22,8 @@ namespace RaftKv.Node.Etcd;
 /// <remarks>The framework's own routing would cost 50 ms at the start, and 7 % of a call's CPU time.</remarks>
 internal sealed class GrpcApi(EtcdMethods methods, HealthCalls health, Access access)
 {
-    /// <summary>More than <see cref="EtcdCall.MaxRequestBytes"/>, so that a request a little too large gets etcd's own error.</summary>
-    private const int MaxMessageBytes = 2 * Limits.Mebi;
+    /// <summary>gRPC accepts this much beyond the request limit, so that a slightly larger request gets etcd's own error.</summary>
+    private const int OverheadBytes = 512 * Limits.Kibi;
 
     private readonly ArrivingMessages _arriving = new(methods.Limits.MaxArrivingBodyBytes);
     private readonly string[] _stayOpen = [.. methods.All.Where(method => method.StaysOpen).Select(method => $"/{method.Service}/{method.Name}")];
@@ -50,7 +50,7 @@ internal sealed class GrpcApi(EtcdMethods methods, HealthCalls health, Access ac
 
     public void AddTo(IServiceCollection services)
     {
-        services.AddGrpc(grpc => grpc.MaxReceiveMessageSize = MaxMessageBytes);
+        services.AddGrpc(grpc => grpc.MaxReceiveMessageSize = methods.Limits.MaxEtcdRequestBytes + OverheadBytes);
         services.TryAddEnumerable(ServiceDescriptor.Singleton<IServiceMethodProvider<EtcdMethods>>(methods));
         services.AddSingleton(methods);
         services.AddSingleton(health);

@@ -325,7 +325,9 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         CatchUpEntries = (ulong)options.CatchUpEntries,
         // A few of the largest values must always fit. Otherwise they could never be proposed.
         // MaxUnappliedBytes does not shrink: a follower must hold all that a leader with more memory has left uncommitted.
-        MaxUncommittedBytes = Math.Max((int)options.Resources.Scaled(16 * Limits.Mebi, floor: 4 * Limits.Mebi), 4 * options.Limits.MaxValueBytes),
+        MaxUncommittedBytes = Math.Max(
+            (int)options.Resources.Scaled(16 * Limits.Mebi, floor: 4 * Limits.Mebi),
+            Math.Max(4 * options.Limits.MaxValueBytes, 2 * options.Limits.MaxEtcdRequestBytes)),
     };
 
     /// <summary>Where elections take longer, a shard may be silent for longer before it counts as cut off.</summary>

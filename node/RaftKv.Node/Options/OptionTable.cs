@@ -112,6 +112,9 @@ internal static class OptionTable
     public static readonly OptionName SnapshotBytes = OptionName.Number("snapshot-bytes", "BYTES", 64 * Mebi, 64 * Kibi, 1024 * Gibi, "A shard's log is cut when it has more bytes than this.");
     public static readonly OptionName CatchUpEntries = OptionName.Number("catch-up-entries", "N", 10_000, 0, 1_000_000_000, "How many entries a cut leaves, so that followers a little behind need no snapshot. It never leaves more than half of them.");
     public static readonly OptionName MaxValueBytes = OptionName.Number("max-value-bytes", "BYTES", Limits.Default.MaxValueBytes, 1, Limits.MaxValueBytesCeiling, "The largest value that a client may store. Like every size, it may have a unit: 2MiB.");
+    public static readonly OptionName MaxRequestBytes = OptionName.Number(
+        "max-request-bytes", "BYTES", Limits.Default.MaxEtcdRequestBytes, 1, 10 * Mebi,
+        "The largest request of etcd's API, as in etcd. The upper bound is the most that etcd recommends.");
     public static readonly OptionName MaxConnections = OptionName.Number("max-connections", "N", Limits.Default.MaxConnections, 1, 1_000_000, "How many connections clients may have open at once. The node takes fewer when the process may open few files (ulimit -n). The default shrinks with little memory.");
     public static readonly OptionName MemoryBytes = OptionName.Number(
         "memory-bytes", "BYTES", 0, ResourcePlan.StartBytes, long.MaxValue,
@@ -134,7 +137,8 @@ internal static class OptionTable
         TlsDirectory, ClientTlsDirectory, CertificateFile, KeyFile, AuthorityFile, AllowInsecure, AllowOrigin, AuditLog, TokenLife,
         InitialShards, Replicas, Revisions, LeaseReads, ClusterToken,
         TickMillis, HeartbeatMillis, ElectionTimeoutMillis, ElectionPriority, DiskStallTimeoutMillis, TimeScalePercent, MaxInflightBytes, SegmentBytes, SnapshotEntries, SnapshotBytes, CatchUpEntries,
-        MaxValueBytes, MaxConnections, MemoryBytes, DirectPath, MinFreeDiskBytes, MinFreeDiskPercent, LogLevel, LogFormat, OtlpEndpoint,
+        MaxValueBytes, MaxRequestBytes, MaxConnections, MemoryBytes, DirectPath,
+        MinFreeDiskBytes, MinFreeDiskPercent, LogLevel, LogFormat, OtlpEndpoint,
     ];
 
     /// <summary>The one option that cannot stand in the file, because it names the file.</summary>

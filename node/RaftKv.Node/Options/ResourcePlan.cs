@@ -63,7 +63,7 @@ internal sealed record ResourcePlan(long? MemoryBytes, int Processors)
     /// <summary>Shrinks the budgets that all clients of the node share. The limits of one request, and those of a shard, stay.</summary>
     public Limits Fit(Limits full)
     {
-        long request = Math.Max(full.MaxBatchBytes, full.MaxValueBytes);
+        long request = Math.Max(full.MaxBatchBytes, Math.Max(full.MaxValueBytes, full.MaxEtcdRequestBytes));
         return full with
         {
             // A call over shards counts twice, and a list makes a call for each shard.
