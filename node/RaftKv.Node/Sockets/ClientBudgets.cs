@@ -8,6 +8,7 @@ internal sealed class ClientBudgets(Limits limits, ResourcePlan resources)
 {
     /// <summary>An open stream takes some 14 KB of the server's memory. There are more of them than a node may have watchers.</summary>
     public const int MaxStreams = 128 * 1024;
+    public const int MinStreams = 2_048;
     public const int MaxStreamsPerConnection = 100_000;
 
     public ClientBudgets(Limits limits)
@@ -25,7 +26,7 @@ internal sealed class ClientBudgets(Limits limits, ResourcePlan resources)
     public ClientBudget Uploads { get; } = new(limits.MaxArrivingBodyBytes);
 
     /// <summary>In HTTP/2 streams that Kestrel serves, and direct ranges. They shrink twice, because all of them take 1.8 GB.</summary>
-    public ClientBudget Streams { get; } = new(resources.Scaled(resources.Scaled(MaxStreams, floor: 0), floor: 2_048));
+    public ClientBudget Streams { get; } = new(resources.Scaled(resources.Scaled(MaxStreams, MinStreams), MinStreams));
 
     public ConnectionShares NewShares() => new(new BudgetShare(Answers), new BudgetShare(Uploads), new BudgetShare(Streams));
 }
