@@ -82,6 +82,7 @@ internal static class Program
         RocksDbLibrary.Probe();
         RequireOpenSsl();
         DataDirectory.RefuseIfRestoring(options.DataDirectory);
+        DataDirectory.RefuseIfOfEtcd(options.DataDirectory);
         bool isNew = !DataDirectory.IsInhabited(options.DataDirectory);
         if (isNew && options.InitialCluster is null && options.Join is null)
             throw new OptionException($"--data-dir {options.DataDirectory} holds no node yet: the first start needs --initial-cluster or --join");

@@ -50,6 +50,18 @@ internal sealed class DataDirectory : IDisposable
             throw new StartRefusedException($"{path} is being restored, or its restore was cut off: 'shardctl restore apply' must end first");
     }
 
+    /// <summary>
+    /// Throws <see cref="OptionException"/> if the directory holds etcd's data and no node: a new node would serve an empty store in etcd's
+    /// place. Release 1.2 did start there, and such a node keeps its directory, even after it has erased its data to join again.
+    /// </summary>
+    public static void RefuseIfOfEtcd(string path)
+    {
+        if (!Directory.Exists(System.IO.Path.Combine(path, "member")) || IsInhabited(path) || File.Exists(new NodeLayout(path).Joined))
+            return;
+        throw new OptionException($"--data-dir {path} holds etcd's data (member/), which a node cannot open: "
+            + "migrate it as docs/operating/from-etcd.md describes, or choose another directory");
+    }
+
     /// <summary>Makes the directory if need be and locks it. Throws <see cref="OptionException"/> without rights, also to make it durable, or if another process has it.</summary>
     public static DataDirectory Open(string path)
     {
