@@ -15,6 +15,9 @@ internal enum AccessAction
     /// <summary>Reads or writes the keys of its footprint.</summary>
     Use,
 
+    /// <summary>Gives up a place in a lock or an election. It needs the same rights as <see cref="Use"/>.</summary>
+    Release,
+
     /// <summary>Grants or revokes a lease.</summary>
     WriteLease,
 
@@ -62,10 +65,44 @@ internal sealed class Access(AccessCopy copy, bool allowsAnonymous, Audit audit)
     {
         if (caller.Identity.IsNode) return caller.LeaseUser;
         Grants? grants = Demand(caller, action, keys);
-        if (caller.Identity.Usage is { } usage) Count(usage, action, keys);
-        bool isChange = action is AccessAction.Operate or AccessAction.BackUp or AccessAction.Administer && caller.Identity.Call?.Method is not ("GET" or "HEAD");
-        if (isChange || grants is { User.IsAudited: true }) audit.OnAllowed(caller.Identity, keys, isFlood: !isChange);
+        if (caller.Identity.Usage is { } usage && Charge(usage, action, keys) is { } over) throw Throttle(caller, usage, over, keys);
+        bool isPrivileged = action >= AccessAction.Operate && caller.Identity.Call?.Method is not ("GET" or "HEAD");
+        if (isPrivileged || grants is { User.IsAudited: true }) audit.OnAllowed(caller.Identity, keys, isFlood: !isPrivileged);
         return grants?.LeaseUserFor(keys) ?? 0;
+    }
+
+    /// <summary>Allows one request of a backup, and counts it as a read.</summary>
+    /// <param name="isAlwaysAudited">If false, the request is audited only for a user who is marked for audit.</param>
+    public void CheckBackup(in Caller caller, string what, bool isAlwaysAudited)
+    {
+        Grants? grants = Demand(caller, AccessAction.BackUp);
+        if (caller.Identity.Usage is { } usage && usage.Charge(reads: 1, writes: 0) is { } over) throw Throttle(caller, usage, over);
+        if (isAlwaysAudited || grants is { User.IsAudited: true }) audit.OnAllowed(caller.Identity, default, !isAlwaysAudited, what);
+    }
+
+    /// <summary>Allows a change of the cluster or of this node, makes it, and audits how it has ended.</summary>
+    /// <param name="what">Describes the change in the audit log.</param>
+    /// <param name="errorOf">Finds the error of a change that returns its failure instead of throwing it.</param>
+    public async Task<T> ChangeAsync<T>(
+        Caller caller, AccessAction action, string what, Func<Task<T>> change, Func<T, ErrorCode?>? errorOf = null)
+    {
+        string? user = Demand(caller, action)?.User.Name;
+        ErrorCode? error = ErrorCode.OutcomeUnknown; // A change may take effect even though its call is cancelled.
+        try
+        {
+            T result = await change();
+            error = errorOf?.Invoke(result);
+            return result;
+        }
+        catch (ApiException failure)
+        {
+            error = failure.Error;
+            throw;
+        }
+        finally
+        {
+            audit.OnChange(caller.Identity, user, what, error);
+        }
     }
 
     /// <summary>For a step of a call: it neither counts, nor is it audited unless it is refused. Null: everything is allowed.</summary>
@@ -90,7 +127,21 @@ internal sealed class Access(AccessCopy copy, bool allowsAnonymous, Audit audit)
     {
         try
         {
-            return IsCurrent && (GrantsOf(identity) is not { } grants || (!grants.User.IsAudited && grants.LackFor(keys) is null));
+            return IsCurrent && (GrantsOf(identity) is not { } grants
+                || (!grants.User.IsAudited && grants.LackFor(keys) is null && identity.Usage is not { IsInDebt: true }));
+        }
+        catch (ApiException)
+        {
+            return false;
+        }
+    }
+
+    /// <summary>Whether this identity's reads are served even if the copy is too old, so that they need not wait.</summary>
+    public bool ReadsAtAnyAge(Identity identity)
+    {
+        try
+        {
+            return copy.IsCurrent && GrantsOf(identity) is { IsRoot: true };
         }
         catch (ApiException)
         {
@@ -99,10 +150,12 @@ internal sealed class Access(AccessCopy copy, bool allowsAnonymous, Audit audit)
     }
 
     /// <summary>For a refusal that only a shard's answer has shown.</summary>
-    public ApiException Deny(in Caller caller, string why)
+    public ApiException Deny(in Caller caller, string why) => Refuse(caller.Identity, new(ErrorCode.PermissionDenied, why));
+
+    /// <summary>Audits a refusal that another guard has decided on, and returns it.</summary>
+    public ApiException Refuse(Identity identity, ApiException refusal)
     {
-        ApiException refusal = new(ErrorCode.PermissionDenied, why);
-        audit.OnRefused(caller.Identity, refusal);
+        audit.OnRefused(identity, refusal);
         return refusal;
     }
 
@@ -125,8 +178,12 @@ internal sealed class Access(AccessCopy copy, bool allowsAnonymous, Audit audit)
         Changes.Tell();
     }
 
-    private static void Count(Usage usage, AccessAction action, in Footprint keys)
+    private static ApiException? Charge(Usage usage, AccessAction action, in Footprint keys)
     {
+        // A lock is also released by revoking its lease, or by deleting its key, as etcd's Unlock does.
+        bool isRevocation = action == AccessAction.WriteLease && keys.Leases.Count > 0;
+        if (action == AccessAction.Release || isRevocation || keys.Uses is [{ Use: KeyUse.Delete, Keys.IsOneKey: true }])
+            return usage.ChargeRelease();
         (int reads, int writes) = (action == AccessAction.ReadLease ? 1 : 0, action == AccessAction.WriteLease ? 1 : 0);
         foreach (UsedRange used in keys.Uses)
         {
@@ -134,16 +191,29 @@ internal sealed class Access(AccessCopy copy, bool allowsAnonymous, Audit audit)
             else reads++;
         }
 
-        if (reads + writes > 0) usage.Admit(reads, writes);
+        return reads + writes > 0 ? usage.Charge(reads, writes) : null;
+    }
+
+    /// <summary>Root must be able to export the keys and to repair the cluster when the controller is lost.</summary>
+    private static bool IsNeededForRepair(AccessAction action, in Footprint keys) => action switch
+    {
+        AccessAction.Use => !keys.Ranges(KeyUse.Write).Any(),
+        AccessAction.Describe or AccessAction.ReadLease or AccessAction.Monitor or AccessAction.Operate or AccessAction.Administer => true,
+        _ => false,
+    };
+
+    /// <summary>A busy user may be throttled all day. That must neither crowd out other refusals nor raise the alarm audit-lost.</summary>
+    private ApiException Throttle(in Caller caller, Usage usage, ApiException refusal, in Footprint keys = default)
+    {
+        if (caller.Identity.Call is not null && usage.TryTakeAuditTurn()) audit.OnRefused(caller.Identity, refusal, keys);
+        return refusal;
     }
 
     private static ApiException Unknown(AccessRefusal refusal, string why) => new(ErrorCode.Unauthenticated, why) { Refusal = refusal };
 
     private ApiException? RefusalOf(Grants grants, AccessAction action, in Footprint keys)
     {
-        // Root must be able to mend the cluster.
-        if (WhyTooOld is { } tooOld && !(grants.IsRoot && action is AccessAction.Describe or >= AccessAction.Monitor and not AccessAction.BackUp))
-            return new(ErrorCode.NoLeader, tooOld);
+        if (WhyTooOld is { } tooOld && !(grants.IsRoot && IsNeededForRepair(action, keys))) return new(ErrorCode.NoLeader, tooOld);
         string? lack = action switch
         {
             AccessAction.Monitor when !grants.MayMonitor => $"the role {RoleRecord.Monitor}",

@@ -22,6 +22,9 @@ internal sealed class ApiException(ErrorCode error, string detail, long? limit =
     /// <summary>Only for shard-busy: the id of the operation that is in the way.</summary>
     public ulong? Operation { get; init; }
 
+    /// <summary>How long a rate-limited user must wait, if that is known.</summary>
+    public long? RetryAfterSeconds { get; init; }
+
     /// <summary>Chooses etcd's text.</summary>
     public AccessRefusal Refusal { get; init; }
 

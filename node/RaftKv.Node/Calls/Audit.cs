@@ -24,9 +24,10 @@ internal sealed class Audit(AuditLog? log)
             : $"{verb} the keys from {Show(keys.Start)} up to {Show(end)}";
     }
 
-    public void OnAllowed(Identity identity, in Footprint keys, bool isFlood)
+    public void OnAllowed(Identity identity, in Footprint keys, bool isFlood, string? detail = null)
     {
-        if (log is not null && EventOf(identity, "allowed") is { } line) log.Add(line with { Keys = TextsOf(keys) }, isFlood);
+        if (log is not null && EventOf(identity, "allowed") is { } line)
+            log.Add(line with { Keys = TextsOf(keys), Detail = detail }, isFlood);
     }
 
     public void OnRefused(Identity identity, ApiException refusal, in Footprint keys = default)
@@ -44,7 +45,7 @@ internal sealed class Audit(AuditLog? log)
         else log.AddRefusal(line);
     }
 
-    /// <param name="failure">Null: the rights have changed, or were as wanted.</param>
+    /// <param name="failure">Null if the change was made, or was not needed.</param>
     public void OnChange(Identity identity, string? user, string what, ErrorCode? failure)
     {
         if (log is not null && EventOf(identity, failure?.Code ?? "done") is { } line) log.Add(line with { User = user ?? line.User, Detail = what }, isFlood: false);

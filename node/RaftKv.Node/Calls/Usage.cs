@@ -8,19 +8,53 @@ namespace RaftKv.Node.Calls;
 /// <summary>What a user with limits has used at this node, since those were set. Any thread. Hot path.</summary>
 internal sealed class Usage(string user, UserLimits limits)
 {
-    private readonly Rate _reads = new(), _writes = new(), _bytes = new();
+    /// <summary>The releases a second that are left to a user who is in debt for bytes and has no limit on writes.</summary>
+    public const int ReleasesInDebt = 100;
+
+    private readonly Rate _reads = new(), _writes = new(), _bytes = new(), _releases = new();
+    private long _auditedSecond = -1;
 
     public UserLimits Limits => limits;
 
-    /// <summary>Throws <see cref="ApiException"/> while the user is in debt.</summary>
-    public void Admit(int reads, int writes)
+    public bool IsInDebt => BootClock.NowMicros is var now && !(_reads.HasRoom(now) && _writes.HasRoom(now) && _bytes.HasRoom(now));
+
+    /// <summary>Counts a call and returns null, or returns the refusal for the longest debt that stands in its way.</summary>
+    public ApiException? Charge(int reads, int writes)
     {
         long now = BootClock.NowMicros;
-        if (reads > 0 && !_reads.HasRoom(now)) throw Over(limits.Reads, "reads");
-        if (writes > 0 && !_writes.HasRoom(now)) throw Over(limits.Writes, "writes");
-        if (!_bytes.HasRoom(now)) throw Over(limits.Bytes, "bytes");
+        (long forReads, long forWrites) = (reads > 0 ? _reads.WaitSeconds(now) : 0, writes > 0 ? _writes.WaitSeconds(now) : 0);
+        long wait = Math.Max(Math.Max(forReads, forWrites), _bytes.WaitSeconds(now));
+        if (wait > 0)
+        {
+            return wait == forReads ? Over(limits.Reads, "reads", wait)
+                : wait == forWrites ? Over(limits.Writes, "writes", wait)
+                : Over(limits.Bytes, "bytes", wait);
+        }
+
         _reads.Take(now, reads, limits.Reads);
         _writes.Take(now, writes, limits.Writes);
+        return null;
+    }
+
+    /// <summary>
+    /// Counts a release as a write and returns null, or returns its refusal. Only earlier releases can delay it, because other users may be
+    /// waiting for the lock.
+    /// </summary>
+    public ApiException? ChargeRelease()
+    {
+        long now = BootClock.NowMicros;
+        if (_releases.WaitSeconds(now) is > 0 and var wait)
+            return limits.Writes > 0 ? Over(limits.Writes, "writes", wait) : Over(limits.Bytes, "bytes", wait);
+        _releases.Take(now, 1, limits.Writes > 0 || _bytes.HasRoom(now) ? limits.Writes : ReleasesInDebt);
+        _writes.Take(now, 1, limits.Writes);
+        return null;
+    }
+
+    /// <summary>Returns true at most once in each second.</summary>
+    public bool TryTakeAuditTurn()
+    {
+        long second = BootClock.NowMicros / TimeSpan.MicrosecondsPerSecond;
+        return Interlocked.Exchange(ref _auditedSecond, second) != second;
     }
 
     /// <summary>What a call has turned out to cost.</summary>
@@ -31,5 +65,9 @@ internal sealed class Usage(string user, UserLimits limits)
         _reads.Take(now, listedKeys, limits.Reads);
     }
 
-    private ApiException Over(long limit, string what) => new(ErrorCode.RateLimited, $"the user '{user}' has used up the limit of {limit} {what} a second at this node");
+    private ApiException Over(long limit, string what, long waitSeconds) =>
+        new(ErrorCode.RateLimited, $"the user '{user}' has used up the limit of {limit} {what} a second at this node")
+        {
+            RetryAfterSeconds = waitSeconds,
+        };
 }

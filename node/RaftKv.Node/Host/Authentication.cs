@@ -17,12 +17,12 @@ internal sealed class Authentication(Access access, Logins logins)
     public async ValueTask<bool> TryAdmitAsync(HttpContext http, string path, Call call)
     {
         LoopConnection connection = http.Features.GetRequiredFeature<LoopConnection>();
-        Identity identity = new(connection.Origin, credential: null, connection.Address, (http.Request.Method, path));
+        Identity identity = UnverifiedOf(http, connection, path);
         try
         {
             if (!IsOpen(path, call))
             {
-                if (!access.IsCurrent) await access.AwaitCurrentAsync(http.RequestAborted);
+                if (!access.IsCurrent && !IsReadByRoot(http, connection)) await access.AwaitCurrentAsync(http.RequestAborted);
                 if (HeaderOf(http.Request.Headers) is { } header)
                 {
                     bool isEtcd = call is Call.Grpc or Call.EtcdKv or Call.EtcdJson;
@@ -43,6 +43,20 @@ internal sealed class Authentication(Access access, Logins logins)
             return false;
         }
     }
+
+    /// <summary>Audits a request that was refused before its credential was verified.</summary>
+    public void OnRefused(HttpContext http, string path, ApiException refusal) =>
+        access.Refuse(UnverifiedOf(http, http.Features.GetRequiredFeature<LoopConnection>(), path), refusal);
+
+    private static Identity UnverifiedOf(HttpContext http, LoopConnection connection, string path) =>
+        new(connection.Origin, credential: null, connection.Address, (http.Request.Method, path));
+
+    /// <summary>
+    /// Keeps each page of root's export from waiting for a lost controller. It guesses by the connection's last credential, which is safe
+    /// because the request is still checked.
+    /// </summary>
+    private bool IsReadByRoot(HttpContext http, LoopConnection connection) =>
+        http.Request.Method == "GET" && access.ReadsAtAnyAge(new Identity(connection.Origin, connection.Credential));
 
     /// <summary>These need nothing, not even a certificate.</summary>
     private static bool IsOpen(string path, Call call) => call switch

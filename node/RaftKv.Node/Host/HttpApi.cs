@@ -94,6 +94,7 @@ internal sealed partial class HttpApi(
         }
         catch (ApiException problem)
         {
+            if (problem.Error == ErrorCode.ForeignOrigin) authentication.OnRefused(http, target.Path, problem);
             await (GrpcApi.IsGrpc(http) ? GrpcApi.AnswerAsync(http, EtcdError.Of(problem.Error, problem.Message)) : ApiResponse.WriteProblemAsync(http, problem));
         }
         catch (BadHttpRequestException exception) when (!http.Response.HasStarted)

@@ -33,7 +33,8 @@ internal sealed class NodeEndpoint(NodeView view, Overviews overviews, Diagnosti
             Call.DebugFiles => ApiResponse.WriteJsonAsync(http, await diagnostics.FilesAsync(untimed), debug.DebugFilesJson),
             Call.DebugLog => ApiResponse.WriteBytesAsync(http, diagnostics.RecentLines(untimed), "text/plain; charset=utf-8"),
             Call.LogLevel => ApiResponse.WriteJsonAsync(http, diagnostics.LogLevelFor(untimed), debug.LogLevelJson),
-            Call.SetLogLevel => ApiResponse.WriteJsonAsync(http, diagnostics.LogLevelFor(untimed, await ReadLevelAsync(http)), debug.LogLevelJson),
+            Call.SetLogLevel => ApiResponse.WriteJsonAsync(
+                http, await diagnostics.SetLogLevelAsync(untimed, await ReadLevelAsync(http)), debug.LogLevelJson),
             _ => throw new ArgumentOutOfRangeException(nameof(call), call, "not a call about the node"),
         });
     }

@@ -10,7 +10,10 @@ internal sealed class Rate
     /// <summary>When all that was taken is paid for, in ns.</summary>
     private long _paidAt;
 
-    public bool HasRoom(long now) => Volatile.Read(ref _paidAt) - (now * 1000) < NanosPerSecond;
+    public bool HasRoom(long now) => WaitSeconds(now) == 0;
+
+    /// <summary>The least number of whole seconds after which the bucket has room again.</summary>
+    public long WaitSeconds(long now) => Math.Max(0, Volatile.Read(ref _paidAt) - (now * 1000)) / NanosPerSecond;
 
     /// <param name="perSecond">0: there is no limit.</param>
     public void Take(long now, long count, long perSecond)

@@ -35,13 +35,55 @@ internal sealed class Administration(ControllerClient controller, RequestDispatc
     public async Task<ClusterView> LookAsync(Caller caller, AccessAction action = AccessAction.Monitor)
     {
         access.Check(caller, action);
-        return Accepted(await controller.AskAsync(s_look, caller.TimeoutMillis)).Census!.ToView();
+        return await ViewAsync(caller);
     }
 
     /// <summary>A dry run is the controller's own decision, made here on a copy of its view.</summary>
-    public async Task<OperationInfo> ChangeAsync(Caller caller, Command command, bool isDryRun)
+    public Task<OperationInfo> ChangeAsync(Caller caller, Command command, bool isDryRun) =>
+        OperateAsync(caller, ChangeText.Of(command, isDryRun), () => SubmitAsync(caller, command, isDryRun));
+
+    /// <summary>Begins a deep check of a shard, unless one is open.</summary>
+    public Task<CheckInfo> CheckAsync(Caller caller, GroupId shard)
     {
-        access.Check(caller, AccessAction.Operate);
+        Command command = new(CommandKind.Check) { Shard = shard };
+        return OperateAsync(caller, ChangeText.Of(command), async () =>
+        {
+            int leftMillis = caller.RemainingMillis;
+            await ExpectComparingAsync(leftMillis);
+            return CheckDocuments.Of(shard, Accepted(await controller.AskAsync(command, leftMillis)).Census!.ToView());
+        });
+    }
+
+    /// <summary>Raises or disarms an alarm. All nodes that are alive go by that afterwards. False: there was none to disarm.</summary>
+    public Task<bool> SetAlarmAsync(Caller caller, Alarm alarm, bool isRaised)
+    {
+        Command command = new(isRaised ? CommandKind.RaiseAlarm : CommandKind.DisarmAlarm) { Alarm = alarm };
+        return OperateAsync(caller, ChangeText.Of(command), () => SubmitAlarmAsync(caller, command, isRaised));
+    }
+
+    /// <summary>Hands a shard's leadership over. If the shard's answer is an error, there is no document.</summary>
+    /// <param name="to">Null: the node that can take over soonest.</param>
+    public Task<(KvResponse Answer, TransferJson? Done)> TransferAsync(Caller caller, ShardDescription shard, string? to) => OperateAsync(
+        caller, ChangeText.OfTransfer(shard.Id, to, isDryRun: false), () => SubmitTransferAsync(caller, shard, to),
+        errorOf: static result => result.Answer.Error);
+
+    /// <summary>The dry run of a transfer. It judges by the controller's reports, and answers with the leadership as it is.</summary>
+    public Task<TransferJson> PlanTransferAsync(Caller caller, GroupId id, string? to) =>
+        OperateAsync(caller, ChangeText.OfTransfer(id.Value, to, isDryRun: true), () => JudgeTransferAsync(caller, id, to));
+
+    /// <summary>Hands all shards to one node. False: it is no member.</summary>
+    public Task<bool> TryTransferAllAsync(Caller caller, NodeId to) => OperateAsync(
+        caller, $"transfer the leadership of all shards to member {to.Value:x}", () => TrySubmitTransfersAsync(caller, to),
+        errorOf: static isMember => isMember ? null : ErrorCode.NoSuchNode);
+
+    private Task<T> OperateAsync<T>(Caller caller, string what, Func<Task<T>> change, Func<T, ErrorCode?>? errorOf = null) =>
+        access.ChangeAsync(caller, AccessAction.Operate, what, change, errorOf);
+
+    private async Task<ClusterView> ViewAsync(Caller caller) =>
+        Accepted(await controller.AskAsync(s_look, caller.TimeoutMillis)).Census!.ToView();
+
+    private async Task<OperationInfo> SubmitAsync(Caller caller, Command command, bool isDryRun)
+    {
         int leftMillis = caller.RemainingMillis;
         if (command.Settings.Any(one => one.Setting >= Setting.HistoryMillis) && !await IsUpgradedAsync(leftMillis, needsAnswer: true))
             throw new ApiException(ErrorCode.UpgradeUnfinished, "not every node is known to run a release with the settings of history");
@@ -54,33 +96,17 @@ internal sealed class Administration(ControllerClient controller, RequestDispatc
         return Risks.Of(view, command) is { Count: > 0 } risks ? operation with { Warnings = risks } : operation;
     }
 
-    /// <summary>Begins a deep check of a shard, unless one is open.</summary>
-    public async Task<CheckInfo> CheckAsync(Caller caller, GroupId shard)
+    private async Task<bool> SubmitAlarmAsync(Caller caller, Command command, bool isRaised)
     {
-        access.Check(caller, AccessAction.Operate);
-        int leftMillis = caller.RemainingMillis;
-        await ExpectComparingAsync(leftMillis);
-        CommandResult result = Accepted(await controller.AskAsync(new Command(CommandKind.Check) { Shard = shard }, leftMillis));
-        return CheckDocuments.Of(shard, result.Census!.ToView());
-    }
-
-    /// <summary>Raises or disarms an alarm. All nodes that are alive go by that afterwards. False: there was none to disarm.</summary>
-    public async Task<bool> SetAlarmAsync(Caller caller, Alarm alarm, bool isRaised)
-    {
-        access.Check(caller, AccessAction.Operate);
         if (!await IsUpgradedAsync(caller.TimeoutMillis, needsAnswer: false))
             return isRaised ? throw new ApiException(ErrorCode.UpgradeUnfinished, "not every node is known to run a release with alarms") : false;
-        Command command = new(isRaised ? CommandKind.RaiseAlarm : CommandKind.DisarmAlarm) { Alarm = alarm };
         CommandResult result = Accepted(await controller.AskAsync(command, caller.TimeoutMillis));
         await controller.SpreadAsync(caller.TimeoutMillis / 2);
         return isRaised || result.Operation is not null;
     }
 
-    /// <summary>Hands a shard's leadership over. If the shard's answer is an error, there is no document.</summary>
-    /// <param name="to">Null: the node that can take over soonest.</param>
-    public async Task<(KvResponse Answer, TransferJson? Done)> TransferAsync(Caller caller, ShardDescription shard, string? to)
+    private async Task<(KvResponse Answer, TransferJson? Done)> SubmitTransferAsync(Caller caller, ShardDescription shard, string? to)
     {
-        access.Check(caller, AccessAction.Operate);
         KvRequest transfer = KvRequest.TransferTo(NodeOf(to));
         KvResponse answer = await dispatcher.CallAsync(transfer.Encode(), transfer.Operation, shard.Range.Start, caller.Deadline);
         if (answer.Error is not null) return (answer, null);
@@ -88,18 +114,16 @@ internal sealed class Administration(ControllerClient controller, RequestDispatc
         return (answer, new TransferJson(shard.Id, leader, answer.Term.Value, await RecordAsync(new GroupId(shard.Id), leader, caller.Deadline)));
     }
 
-    /// <summary>The dry run of a transfer. It judges by the controller's reports, and answers with the leadership as it is.</summary>
-    public async Task<TransferJson> PlanTransferAsync(Caller caller, GroupId id, string? to)
+    private async Task<TransferJson> JudgeTransferAsync(Caller caller, GroupId id, string? to)
     {
-        access.Check(caller, AccessAction.Operate);
         _ = NodeOf(to);
-        ClusterView view = await LookAsync(caller);
+        ClusterView view = await ViewAsync(caller);
         // Just after a hand-over the old leader may have reported, and the new one not yet.
         long until = (BootClock.NowMicros + caller.Deadline) / 2;
         while (ClusterDocuments.Shard(id, view).Leader is null && BootClock.NowMicros < until)
         {
             await Task.Delay(LookAgainMillis, caller.Gone);
-            view = await LookAsync(caller);
+            view = await ViewAsync(caller);
         }
 
         ShardInfo shard = ClusterDocuments.Shard(id, view);
@@ -107,10 +131,8 @@ internal sealed class Administration(ControllerClient controller, RequestDispatc
         return new TransferJson(shard.Id, shard.Leader!, view.Shards[id].Report!.Term.Value, DryRun: true);
     }
 
-    /// <summary>Hands all shards to one node. False: it is no member.</summary>
-    public async Task<bool> TryTransferAllAsync(Caller caller, NodeId to)
+    private async Task<bool> TrySubmitTransfersAsync(Caller caller, NodeId to)
     {
-        access.Check(caller, AccessAction.Operate);
         if (controller.State.Members.All(node => node.Id != to)) return false;
         foreach (ShardDescription shard in map.Current.Shards) await dispatcher.AskAsync(caller, KvRequest.TransferTo(to), shard.Range.Start);
         return true;

@@ -37,9 +37,7 @@ internal sealed class Backups(ulong clusterId, RequestDispatcher dispatcher, Acc
     private async Task<BackupPage> AnswerAsync(Caller caller, BackupQuestion asked)
     {
         // Each base and each start of an agent asks for the users. So the audit log gets a line for those, and not one for each page.
-        if (asked.Topic == BackupTopic.Access) access.Check(caller, AccessAction.BackUp);
-        else Admit(caller);
-        caller.Identity.Usage?.Admit(reads: 1, writes: 0);
+        access.CheckBackup(caller, $"backup: {AdminJson.WordOf(asked.Topic)}", isAlwaysAudited: asked.Topic == BackupTopic.Access);
         if (controller.State.Version < ClusterState.BudgetVersion)
             await controller.AskAsync(new Command(CommandKind.Look), caller.RemainingMillis / 2); // It may only be about to raise the version.
 

@@ -54,18 +54,19 @@ internal sealed partial class Diagnostics(
         return Encoding.UTF8.GetBytes(string.Concat(levels.Recent.Lines.Select(line => line + "\n")));
     }
 
-    /// <summary>Sets the level if there is a <paramref name="next"/> one, and returns it.</summary>
-    public LogLevelJson LogLevelFor(in Caller caller, LogLevel? next = null)
+    public LogLevelJson LogLevelFor(in Caller caller)
     {
         access.Check(caller, AccessAction.Operate);
-        if (next is { } level)
+        return new LogLevelJson(LogSwitch.NameOf(levels.Level));
+    }
+
+    public Task<LogLevelJson> SetLogLevelAsync(Caller caller, LogLevel level) =>
+        access.ChangeAsync(caller, AccessAction.Operate, $"set the log level to {LogSwitch.NameOf(level)}", () =>
         {
             LevelChanges(LogSwitch.NameOf(levels.Level), LogSwitch.NameOf(level));
             levels.Level = level;
-        }
-
-        return new LogLevelJson(LogSwitch.NameOf(levels.Level));
-    }
+            return Task.FromResult(new LogLevelJson(LogSwitch.NameOf(level)));
+        });
 
     /// <summary>Runs on the STEP thread, which owns the group.</summary>
     private DebugGroupJson Describe(long now, RaftGroup group, bool withRoleChanges)

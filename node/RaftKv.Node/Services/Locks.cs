@@ -60,9 +60,10 @@ internal sealed class Locks(
         Footprint keys = Footprint.Of(contender.Queue.Keys, KeyUse.Read | KeyUse.Write) with { Fence = contender.Fence, Leases = [LeaseName.Of(contender.Lease)] };
         contender = contender with { User = access.Check(caller, AccessAction.Use, keys) };
         if (contender.Lease == 0) contender = contender with { Lease = (await leases.GrantAsync(caller, 0, contender.Queue.Keys.Hash, DefaultTtlSeconds)).Id };
+        ChargeBytes(caller, contender.Queue, contender.Value);
         using HeldRight right = new(access, caller, keys, caller.Gone);
         using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(right.End, stopping);
-        Task<Holding> contending = ContendAsync(contender, wait, caller.Deadline, end.Token);
+        Task<Holding> contending = ContendAsync(caller.Identity, contender, wait, caller.Deadline, end.Token);
         _contending[contending] = true;
         try
         {
@@ -92,8 +93,9 @@ internal sealed class Locks(
             TxnResponse all = await RunAsync(queue.Holder(), deadline);
             if (LockQueue.KeyIn(all) is not { } oldest) return new Holding(null, 0, all.Header);
             TxnResponse one = await RunAsync(EtcdTxn.Of(new() { RequestRange = new() { Key = oldest.Key } }), deadline);
-            if (LockQueue.KeyIn(one) is { } holder && holder.CreateRevision == oldest.CreateRevision)
-                return new Holding(holder, all.Responses[0].ResponseRange.Count - 1, one.Header);
+            if (LockQueue.KeyIn(one) is not { } holder || holder.CreateRevision != oldest.CreateRevision) continue;
+            ChargeBytes(caller, queue, holder.Value);
+            return new Holding(holder, all.Responses[0].ResponseRange.Count - 1, one.Header);
         }
     }
 
@@ -101,12 +103,14 @@ internal sealed class Locks(
     public async IAsyncEnumerable<Holding> ObserveAsync(Caller caller, LockQueue queue, [EnumeratorCancellation] CancellationToken gone)
     {
         Check(caller, queue, KeyUse.Read);
+        using IDisposable? watcher = watches.ReserveFor(caller.Identity);
         using HeldRight right = new(access, caller, Footprint.Of(queue.Keys, KeyUse.Read), gone);
         await using IAsyncEnumerator<Holding> holdings = HoldingsAsync(queue, right.End).GetAsyncEnumerator(right.End);
-        while (true)
+        for (bool isFirst = true; ; isFirst = false)
         {
             await right.AwaitAsync(holdings.MoveNextAsync().AsTask());
             await right.ConfirmAsync();
+            if (isFirst) ChargeBytes(caller, queue, holdings.Current.Holder?.Value); // Later values are events, which are free.
             yield return holdings.Current;
         }
     }
@@ -134,7 +138,8 @@ internal sealed class Locks(
     /// <param name="token">With it the call may be repeated: it then never releases a later hold of the same lease.</param>
     public async Task<(bool IsDeleted, ulong Revision)> ReleaseAsync(Caller caller, LockQueue queue, long lease, ulong? token, Fence? fence)
     {
-        Check(caller, queue, KeyUse.Read | KeyUse.Write, fence);
+        access.Check(caller, AccessAction.Release, Footprint.Of(queue.Keys, KeyUse.Read | KeyUse.Write) with { Fence = fence });
+        ChargeBytes(caller, queue, value: null);
         ByteString key = queue.KeyOf(lease);
         TxnRequest leave = token is { } held
             ? LockQueue.Leave(new Fence(key.Memory, held))
@@ -147,10 +152,15 @@ internal sealed class Locks(
     public async Task<long> ProclaimAsync(Caller caller, Contender leader, ulong token)
     {
         Check(caller, leader.Queue, KeyUse.Read | KeyUse.Write, leader.Fence);
+        ChargeBytes(caller, leader.Queue, leader.Value);
         Fence place = new(leader.Queue.KeyOf(leader.Lease).Memory, token);
         TxnResponse done = await RunAsync(LockQueue.Proclaim(place, leader.Value), caller.Deadline, leader.Fence);
         return done.Succeeded ? done.Header.Revision : throw new ApiException(ErrorCode.Fenced, $"the lease does not lead with token {token}");
     }
+
+    /// <summary>The steps of a call run as the node, so that none is refused halfway. The user pays for the name and the value.</summary>
+    private static void ChargeBytes(in Caller caller, LockQueue queue, ByteString? value) =>
+        caller.Identity.Usage?.OnServed(queue.Keys.Start.Length + (value?.Length ?? 0));
 
     private void Check(in Caller caller, LockQueue queue, KeyUse use, Fence? fence = null) =>
         access.Check(caller, AccessAction.Use, Footprint.Of(queue.Keys, use) with { Fence = fence });
@@ -158,18 +168,19 @@ internal sealed class Locks(
     private Task<TxnResponse> RunAsync(TxnRequest txn, long deadline, Fence? fence = null, ulong user = 0) =>
         transactions.RunAsync(Caller.OfNode(deadline) with { LeaseUser = user }, txn, fence, isResolved: true);
 
-    private async Task<Holding> ContendAsync(Contender contender, TimeSpan wait, long deadline, CancellationToken gone)
+    private async Task<Holding> ContendAsync(Identity client, Contender contender, TimeSpan wait, long deadline, CancellationToken gone)
     {
         gone.ThrowIfCancellationRequested();
         LockQueue queue = contender.Queue;
         KeyValue own = await EnterAsync(contender, deadline, gone);
         Fence place = LockQueue.PlaceOf(own);
         using CancellationTokenSource patience = CancellationTokenSource.CreateLinkedTokenSource(gone);
-        patience.CancelAfter(wait);
+        if (wait == TimeSpan.Zero) await patience.CancelAsync();
+        else patience.CancelAfter(wait);
         TxnResponse look;
         try
         {
-            look = await AwaitTurnAsync(queue, place, patience.Token);
+            look = await AwaitTurnAsync(client, queue, place, patience.Token);
         }
         catch (Exception reason) when (reason is OperationCanceledException or ApiException)
         {
@@ -251,23 +262,36 @@ internal sealed class Locks(
         && (await RunAsync(LockQueue.WithdrawBehind(own, holder), Deadline)).Succeeded;
 
     /// <summary>Returns the look that shows the lock held, or the place lost. Each contender watches only the one before it.</summary>
-    private async Task<TxnResponse> AwaitTurnAsync(LockQueue queue, Fence place, CancellationToken patience)
+    private async Task<TxnResponse> AwaitTurnAsync(Identity client, LockQueue queue, Fence place, CancellationToken patience)
     {
         Backoff backoff = new();
-        while (true)
+        IDisposable? watcher = null;
+        try
         {
-            try
+            while (true)
             {
-                TxnResponse look = await RunAsync(queue.Look(place), Deadline);
-                if (LockQueue.KeyIn(look) is not { } before) return look;
-                backoff.Reset();
-                await EventsAsync([DeletesOf(before.Key.Memory), DeletesOf(place.Key)], look.Header.Revision, patience).AnyAsync(patience);
-            }
-            catch (ApiException problem) when (problem.Error.Retryable && problem.Error != ErrorCode.Overloaded)
-            {
-                await backoff.PauseAsync(patience);
+                try
+                {
+                    TxnResponse look = await RunAsync(queue.Look(place), Deadline);
+                    if (LockQueue.KeyIn(look) is not { } before) return look;
+                    backoff.Reset();
+                    patience.ThrowIfCancellationRequested(); // A contender that does not wait needs no watcher.
+                    watcher ??= watches.ReserveFor(client);
+                    WatchQuery[] deletes = [DeletesOf(before.Key.Memory), DeletesOf(place.Key)];
+                    await EventsAsync(deletes, look.Header.Revision, patience).AnyAsync(patience);
+                }
+                catch (ApiException problem) when (IsTransient(problem.Error))
+                {
+                    await backoff.PauseAsync(patience);
+                }
             }
         }
+        finally
+        {
+            watcher?.Dispose();
+        }
+
+        static bool IsTransient(ErrorCode error) => error.Retryable && error != ErrorCode.Overloaded && error != ErrorCode.RateLimited;
 
         static WatchQuery DeletesOf(ReadOnlyMemory<byte> key) => new(new EtcdRange(key, null)) { SkipsPuts = true };
     }

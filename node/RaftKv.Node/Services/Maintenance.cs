@@ -20,10 +20,11 @@ internal sealed class Maintenance(
     /// <param name="isPhysical">As in etcd, this waits until the rows are swept on this node, for as long as the client does.</param>
     public async Task<KvResponse> CompactAsync(Caller caller, long revision, bool isPhysical, Fence? fence)
     {
-        access.Check(caller, AccessAction.Administer, new Footprint { Fence = fence });
-        ExpectOneSequence("a compaction");
-        KvRequest compact = KvRequest.CompactTo((ulong)Math.Max(0, revision)) with { Fence = fence };
-        KvResponse answer = await dispatcher.AskAsync(caller, compact, hash: 0);
+        KvResponse answer = await access.ChangeAsync(caller, AccessAction.Administer, $"compact to revision {revision}", () =>
+        {
+            ExpectOneSequence("a compaction");
+            return dispatcher.AskAsync(caller, KvRequest.CompactTo((ulong)Math.Max(0, revision)) with { Fence = fence }, hash: 0);
+        });
         foreach (ShardDescription shard in isPhysical ? shards.Map.Shards : []) await AwaitSweepAsync(shard, (ulong)revision, caller.Gone);
         return answer;
     }
@@ -32,9 +33,12 @@ internal sealed class Maintenance(
     /// Rewrites this node's stores without their deleted rows, while requests continue. It first waits for the sweep of a compaction, which
     /// operators send just before. Returns the directory of a store that could not be rewritten, or null.
     /// </summary>
-    public async Task<string?> DefragmentAsync(Caller caller)
+    public Task<string?> DefragmentAsync(Caller caller) => access.ChangeAsync(
+        caller, AccessAction.Operate, $"defragment node {view.NodeName}", () => RewriteStoresAsync(caller),
+        errorOf: static failed => failed is null ? null : ErrorCode.Internal);
+
+    private async Task<string?> RewriteStoresAsync(Caller caller)
     {
-        access.Check(caller, AccessAction.Operate);
         foreach (ShardDescription shard in shards.Map.Shards)
             if (await HistoryAsync(shard, caller.Gone) is { } history) await AwaitSweepAsync(shard, history.Compacted, caller.Gone);
         using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(caller.Gone, stopping);

@@ -17,16 +17,32 @@ internal sealed partial class Recoveries(Survivor survivor, NodeView view, Acces
     public Task Ordered => _ordered.Task;
 
     /// <summary>Reports have the hashes of passwords, so even a look is for root.</summary>
-    public void Admit(in Caller caller) => access.Check(caller, AccessAction.Administer);
+    public void Admit(in Caller caller) => access.Demand(caller, AccessAction.Administer);
 
     /// <param name="encoded">A <see cref="RecoveryStep"/>.</param>
     public async Task<byte[]> TakeAsync(Caller caller, ReadOnlyMemory<byte> encoded)
     {
-        Admit(caller);
-        if (!await _turn.WaitAsync(caller.RemainingMillis, caller.Gone)) throw new ApiException(ErrorCode.Deadline, "another step of a recovery is under way");
         try
         {
             RecoveryStep step = RecoveryStep.Decode(encoded);
+            string what = $"recovery {step.Plan:x16}: {AdminJson.WordOf(step.Kind)}";
+            return await access.ChangeAsync(caller, AccessAction.Administer, what, () => TakeAsync(caller, step));
+        }
+        catch (MalformedException malformed)
+        {
+            throw RefusalOf(malformed);
+        }
+    }
+
+    private static ApiException RefusalOf(MalformedException malformed) =>
+        new(ErrorCode.BadArgument, $"the body is no step of a recovery: {malformed.Message}");
+
+    private async Task<byte[]> TakeAsync(Caller caller, RecoveryStep step)
+    {
+        if (!await _turn.WaitAsync(caller.RemainingMillis, caller.Gone))
+            throw new ApiException(ErrorCode.Deadline, "another step of a recovery is under way");
+        try
+        {
             if (step is { Kind: not StepKind.Look, Piece: null or { Number: 0 } }) Takes(step.Kind, step.Plan);
             KvStateMachine? source = await view.AskStepAsync(caller.TimeoutMillis, _ => survivor.SourceOf(step));
             await Task.Factory.StartNew(() => survivor.Take(step, source), CancellationToken.None, TaskCreationOptions.LongRunning, TaskScheduler.Default);
@@ -34,7 +50,7 @@ internal sealed partial class Recoveries(Survivor survivor, NodeView view, Acces
         }
         catch (MalformedException malformed)
         {
-            throw new ApiException(ErrorCode.BadArgument, $"the body is no step of a recovery: {malformed.Message}");
+            throw RefusalOf(malformed);
         }
         catch (Exception refusal) when (refusal is RecoveryRefusedException or StoreFailedException or DiskFailedException)
         {

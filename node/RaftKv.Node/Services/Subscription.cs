@@ -32,7 +32,7 @@ internal sealed class Subscription : IDisposable
     public void Add(long id, WatchQuery query, ulong start, ChangesChunk head) => With(stream =>
     {
         _access.Check(_caller, AccessAction.Use, Footprint.Of(query.Keys, KeyUse.Read));
-        _counts.Admit(_caller.Identity.Grants?.User);
+        _counts.Admit(_caller.Identity);
         stream.Add(id, query, start, head);
     });
 

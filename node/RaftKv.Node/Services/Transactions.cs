@@ -45,7 +45,8 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
     public async Task<TxnResponse> RunAsync(Caller caller, TxnRequest txn, Fence? fence = null, bool isResolved = false)
     {
         Footprint keys = Footprint.Of(txn) with { Fence = fence };
-        ulong user = access.Check(caller, AccessAction.Use, keys);
+        ulong user = access.Check(caller, IsResignation(txn) ? AccessAction.Release : AccessAction.Use, keys);
+        if (caller.Identity.Usage is { Limits.Reads: > 0 } && keys.HasRanges) await ChargeComparedKeysAsync(caller, txn);
         if (fence is null && EtcdTxn.AsConditionalPut(txn) is { } put && await TryPutAsync(caller, put with { User = user }) is { } written) return written;
         KvRequest request = EtcdTxn.HasWrites(txn)
             ? new(KvOperation.EtcdTxn, default, txn.ToByteArray()) { Fence = fence, User = user }
@@ -57,6 +58,31 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
         response.Header = new ResponseHeader { Revision = (long)answer.Revision, RaftTerm = answer.Term.Value };
         caller.Identity.Usage?.OnServed(bytes: 0, FurtherKeysIn(response));
         return response;
+    }
+
+    /// <summary>Whether the transaction has the shape of <see cref="LockQueue.Leave"/>.</summary>
+    private static bool IsResignation(TxnRequest txn) => txn is
+    {
+        Compare: [{ Target: Compare.Types.CompareTarget.Create, CreateRevision: > 0, RangeEnd.IsEmpty: true }],
+        Success: [{ RequestDeleteRange: { PrevKv: false, RangeEnd.IsEmpty: true } }],
+        Failure: [],
+    };
+
+    /// <summary>
+    /// A shard does not report how many keys it has compared, so the user pays for a count of each compared range. The count comes first,
+    /// because the transaction may delete the keys.
+    /// </summary>
+    private async Task ChargeComparedKeysAsync(Caller caller, TxnRequest txn)
+    {
+        foreach (Compare compare in txn.Compare.Where(static compare => !compare.RangeEnd.IsEmpty))
+        {
+            RangeRequest count = new() { Key = compare.Key, RangeEnd = compare.RangeEnd, CountOnly = true, Serializable = true };
+            using RangeReader reader = new(dispatcher, shards, count, caller);
+            await reader.FinishAsync();
+        }
+
+        foreach (RequestOp operation in txn.Success.Concat(txn.Failure))
+            if (operation.RequestTxn is { } nested) await ChargeComparedKeysAsync(caller, nested);
     }
 
     /// <summary>The keys that its ranges have listed or counted, but for the first of each: that was paid for beforehand.</summary>

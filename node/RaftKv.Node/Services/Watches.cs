@@ -21,7 +21,7 @@ internal sealed class Watches
     {
         (_dispatcher, _access, _shards) = (dispatcher, access, shards);
         _hub = new WatchHub(options, map, (request, hash, timeout, then) => _ = ReadAsync(request, hash, timeout, then), then => _ = LaterAsync(then));
-        _counts = new WatcherCounts(_hub, dispatcher.Limits.MaxWatchers);
+        _counts = new WatcherCounts(_hub, access, dispatcher.Limits.MaxWatchers);
     }
 
     public int Count => _hub.Watchers;
@@ -29,6 +29,22 @@ internal sealed class Watches
     public long HistoryReads => _hub.HistoryReads;
 
     public Subscription Subscribe(Caller caller) => new(_hub, _lock, _counts, _access, caller);
+
+    /// <summary>
+    /// Counts one watcher against the user's limit while the node watches on the user's behalf. Returns null while authentication is off.
+    /// Throws <see cref="ApiException"/>.
+    /// </summary>
+    public IDisposable? ReserveFor(Identity identity)
+    {
+        if (identity.Grants?.User.Id is not { } user) return null;
+        lock (_lock)
+        {
+            _counts.AdmitForUser(identity);
+            _counts.Add(user, 1);
+        }
+
+        return new Reservation(this, user);
+    }
 
     /// <summary>Where the shard of these keys stands, by a linearizable read. Throws <see cref="ApiException"/>.</summary>
     public async Task<(ChangesChunk Head, ulong Term)> HeadAsync(Caller caller, EtcdRange keys)
@@ -74,6 +90,14 @@ internal sealed class Watches
         catch (Exception reason)
         {
             FatalError.Exit("WATCH", reason);
+        }
+    }
+
+    private sealed class Reservation(Watches watches, ulong user) : IDisposable
+    {
+        public void Dispose()
+        {
+            lock (watches._lock) watches._counts.Add(user, -1);
         }
     }
 }

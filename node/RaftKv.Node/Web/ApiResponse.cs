@@ -37,12 +37,13 @@ internal static class ApiResponse
     public static Task WriteProblemAsync(HttpContext http, ApiException problem)
     {
         if (problem.Allow is not null) http.Response.Headers.Allow = problem.Allow;
-        return WriteProblemAsync(http, problem.Error, problem.Message, problem.Limit, problem.Actual, problem.Operation);
+        Answer answer = Problem(new KestrelHeaders(http), problem.Error, problem.Message, problem.Limit, problem.Actual, problem.Operation);
+        if (problem.RetryAfterSeconds is { } seconds) http.Response.Headers.RetryAfter = Text((ulong)seconds);
+        return WriteAsync(http, answer);
     }
 
-    public static Task WriteProblemAsync(
-        HttpContext http, ErrorCode error, string detail, long? limit = null, long? actual = null, ulong? operation = null) =>
-        WriteAsync(http, Problem(new KestrelHeaders(http), error, detail, limit, actual, operation));
+    public static Task WriteProblemAsync(HttpContext http, ErrorCode error, string detail) =>
+        WriteAsync(http, Problem(new KestrelHeaders(http), error, detail));
 
     public static Answer Problem(
         IAnswerHeaders headers, ErrorCode error, string detail, long? limit = null, long? actual = null, ulong? operation = null)
