@@ -16,10 +16,7 @@ internal sealed class LeaderlessShards(GroupWorker worker, long graceMicros)
     private bool _hasKnownLeader;
 
     /// <summary>The node has replicas, and none has known a leader for the time of grace, which a hand-over needs. From any thread.</summary>
-    /// <remarks>
-    /// After a start the grace is longer. etcd's Go client ends a watch for good when it hears that there is no leader, and it reconnects as
-    /// soon as the port is open.
-    /// </remarks>
+    /// <remarks>After a start the grace is longer, because clients reconnect as soon as the port is open.</remarks>
     public bool AreAll => _areAll;
 
     /// <summary>For how long the shard has had no leader, in µs. Null if no replica here can tell.</summary>

@@ -205,8 +205,8 @@ internal sealed class DirectApi(
         KvRequest? single = asked.Request.Operation switch
         {
             KvOperation.Put => etcd.SingleOf(PutRequest.Parser.ParseFrom(message)),
-            KvOperation.Get => KvCalls.SingleOf(range = RangeRequest.Parser.ParseFrom(message)),
-            _ => KvCalls.SingleOf(DeleteRangeRequest.Parser.ParseFrom(message)),
+            KvOperation.Get => etcd.SingleOf(range = RangeRequest.Parser.ParseFrom(message)),
+            _ => etcd.SingleOf(DeleteRangeRequest.Parser.ParseFrom(message)),
         };
         if (single is null && range is not null && EtcdRows.IsPlain(range)
             && access.AllowsDirect(asked.Identity, Footprint.Of(EtcdRange.Of(range.Key, range.RangeEnd), KeyUse.Read))) rpc = range;

@@ -1,6 +1,7 @@
 using System.Buffers;
 using System.IO.Pipelines;
 using Grpc.Core;
+using Microsoft.AspNetCore.Connections;
 using Microsoft.AspNetCore.Http;
 using Microsoft.AspNetCore.Http.Features;
 using RaftKv.Contracts;
@@ -51,6 +52,11 @@ internal sealed class ArrivingMessages(long maxBytes)
             catch (OperationCanceledException) when (stopping.IsCancellationRequested)
             {
                 throw new RpcException(EtcdError.Stopped);
+            }
+            catch (Exception broken) when (broken is IOException or ConnectionAbortedException)
+            {
+                // The read fails before RequestAborted fires, so gRPC would log a cancelled call as a fault of this node.
+                throw new RpcException(broken is BadHttpRequestException ? EtcdError.TimedOut : Status.DefaultCancelled);
             }
         }
 

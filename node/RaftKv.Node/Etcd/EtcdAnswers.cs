@@ -25,7 +25,7 @@ internal abstract class EtcdAnswers(HttpResponse response) : IRangeAnswer
         RangeResponse rest, long rowBytes, IAsyncEnumerable<ReadOnlyMemory<byte>> rows, CancellationToken gone);
 
     /// <summary>Waits while the client has no room.</summary>
-    public async ValueTask FlushAsync(CancellationToken gone)
+    public virtual async ValueTask FlushAsync(CancellationToken gone)
     {
         if ((await response.HttpContext.FlushAsync(gone)).IsCompleted) throw new OperationCanceledException();
     }

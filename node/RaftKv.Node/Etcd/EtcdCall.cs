@@ -14,8 +14,11 @@ namespace RaftKv.Node.Etcd;
 /// <summary>What a call of etcd's API brings along, over gRPC or JSON.</summary>
 internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, Caller Caller)
 {
-    /// <summary>As etcd's default, whatever the limits of the HTTP API are.</summary>
-    public const int MaxRequestBytes = 3 * Limits.Mebi / 2;
+    /// <summary>Fires when the call demands a leader and the node has had none for a while. See <see cref="LeaderMonitor"/>.</summary>
+    public CancellationToken LeaderLost { get; init; }
+
+    /// <summary>A stream that was opened at a starting node waits until this time of <see cref="BootClock"/> for the first leader.</summary>
+    public long? StartupDeadline { get; init; }
 
     /// <summary>For the small requests of leases and locks. They get 7 s at most, as in etcd, so that the client can try another node.</summary>
     public Caller Short =>
@@ -34,21 +37,22 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, Caller
 
     private CancellationToken Stopping => Http.RequestServices.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
 
-    /// <summary>Refuses what is wrong with a request, and one that is larger than etcd takes.</summary>
-    public static void Check(IMessage request, EtcdRefusal? refusal)
+    /// <summary>Refuses what is wrong with a request, and one that is larger than --max-request-bytes.</summary>
+    public static void Check(IMessage request, EtcdRefusal? refusal, Limits limits)
     {
         if (refusal is { } reason) throw new RpcException(EtcdError.Of(reason));
-        if (request.CalculateSize() > MaxRequestBytes) throw new RpcException(EtcdError.TooLarge);
+        if (request.CalculateSize() > limits.MaxEtcdRequestBytes) throw new RpcException(EtcdError.TooLarge);
     }
 
     /// <summary>The metadata raftkv-fence. Throws <see cref="ApiException"/>.</summary>
     public Fence? ReadFence() => LeaseText.ReadFence(Http.Request.Headers);
 
     /// <param name="deadline">UTC; <see cref="DateTime.MaxValue"/> if the client named none.</param>
-    public static EtcdCall Of(HttpContext http, DateTime deadline, Limits limits)
+    /// <param name="gone">Must fire at the deadline too. RequestAborted does not, because gRPC then completes the response normally.</param>
+    public static EtcdCall Of(HttpContext http, DateTime deadline, Limits limits, CancellationToken gone)
     {
         long? named = deadline == DateTime.MaxValue ? null : BootClock.NowMicros + (long)Math.Max(1, (deadline - DateTime.UtcNow).TotalMicroseconds);
-        return new EtcdCall(http, limits, Caller.OfEtcd(http.Identity(), named, limits, http.NewAnswerMemory(), http.RequestAborted));
+        return new EtcdCall(http, limits, Caller.OfEtcd(http.Identity(), named, limits, http.NewAnswerMemory(), gone));
     }
 
     /// <summary>A call that may go on for long asks this between its steps. Otherwise it would hold up the node's stop.</summary>
@@ -57,16 +61,22 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, Caller
         if (Stopping.IsCancellationRequested) throw new RpcException(EtcdError.Stopped);
     }
 
-    /// <summary>For a call that waits without an end of its own.</summary>
-    public CancellationTokenSource UntilGoneOrStopping() => CancellationTokenSource.CreateLinkedTokenSource(Gone, Stopping);
+    /// <summary>For a call that waits without an end of its own. It also ends with <see cref="LeaderLost"/>.</summary>
+    public CancellationTokenSource UntilGoneOrStopping() => CancellationTokenSource.CreateLinkedTokenSource(Gone, Stopping, LeaderLost);
 
     /// <summary>A stream tries again after this error, unless its client wants to hear that there is no leader.</summary>
     public void ThrowUnlessPatient(ErrorCode error)
     {
         if (!error.Retryable || error == ErrorCode.ShuttingDown) throw new RpcException(EtcdError.Of(error, error.Title));
         bool isLeaderless = error == ErrorCode.NoLeader || error == ErrorCode.Deadline || error == ErrorCode.OutcomeUnknown;
-        if (isLeaderless && NeedsLeader) throw new RpcException(EtcdError.Of(ErrorCode.NoLeader, ""));
+        bool awaitsStartup = BootClock.NowMicros < StartupDeadline;
+        if (isLeaderless && NeedsLeader && !awaitsStartup) throw NoLeaderError();
     }
+
+    /// <summary>Ends a stream whose request has found no leader. The last request of the startup wait may fail well after that wait.</summary>
+    public RpcException NoLeaderError() => BootClock.NowMicros < StartupDeadline + (2_000L * Limits.DefaultDeadlineMillis)
+        ? new RpcException(EtcdError.Starting)
+        : EtcdError.From(ErrorCode.NoLeader, "");
 
     /// <summary>What the client is told of an exception that is not yet in etcd's terms; null for any other.</summary>
     public RpcException? ErrorOf(Exception exception) => exception switch
@@ -74,6 +84,11 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, Caller
         ApiException problem => EtcdError.FromAdmitted(problem),
         OperationCanceledException when Stopping.IsCancellationRequested => new RpcException(EtcdError.Stopped),
         OperationCanceledException or IOException when Gone.IsCancellationRequested => new RpcException(Status.DefaultCancelled),
+        OperationCanceledException when LeaderLost.IsCancellationRequested => EtcdError.From(ErrorCode.NoLeader, ""),
+
+        // At the deadline gRPC completes the response before it cancels the call, so a write in between fails.
+        InvalidOperationException when Gone.IsCancellationRequested || GrpcApi.CodeOf(Http) == StatusCode.DeadlineExceeded =>
+            new RpcException(Status.DefaultCancelled),
         OperationCanceledException or IOException => EtcdError.From(ErrorCode.OutcomeUnknown, exception.Message),
         _ => null,
     };

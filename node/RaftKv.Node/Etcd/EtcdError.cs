@@ -34,6 +34,9 @@ internal static class EtcdError
 
     /// <summary>For a stream. Clients open it again upon UNAVAILABLE; RESOURCE_EXHAUSTED would end all its watchers for good.</summary>
     public static readonly Status StreamOverloaded = new(StatusCode.Unavailable, Prefix + "too many requests");
+
+    /// <summary>Clients resume a stream after this error, but not after "no leader".</summary>
+    public static readonly Status Starting = new(StatusCode.Unavailable, "this node is starting and has not found a leader yet");
     public static readonly Status OldLeader = Of(ErrorCode.UpgradeUnfinished, "the node that leads the shard still runs the first release");
 
     public static Status Of(EtcdRefusal refusal) => refusal switch

@@ -1,4 +1,3 @@
-using System.Text;
 using System.Text.Json;
 using Google.Protobuf;
 using Grpc.AspNetCore.Server.Model;
@@ -9,8 +8,6 @@ namespace RaftKv.Node.Etcd;
 /// <summary>A call of etcd's API: its names over gRPC and JSON, and what it does.</summary>
 internal abstract record EtcdMethod(string Service, string Name, string? JsonPath)
 {
-    private static readonly JsonParser s_json = new(JsonParser.Settings.Default.WithIgnoreUnknownFields(true));
-
     /// <summary>Its client keeps the request open, to send more.</summary>
     public virtual bool StaysOpen => false;
 
@@ -19,20 +16,6 @@ internal abstract record EtcdMethod(string Service, string Name, string? JsonPat
 
     /// <summary>Answers it in JSON. Only for methods that have a <see cref="JsonPath"/>.</summary>
     public abstract Task AnswerAsync(ReadOnlyMemory<byte> json, EtcdAnswers answers, EtcdCall call);
-
-    protected static T Parse<T>(ReadOnlyMemory<byte> json)
-        where T : IMessage, new()
-    {
-        try
-        {
-            return json.IsEmpty ? new T() : s_json.Parse<T>(Encoding.UTF8.GetString(json.Span));
-        }
-        catch (InvalidJsonException) when (new T().Descriptor.FindFieldByName("password") is not null)
-        {
-            // The parser's message quotes the text that it has stopped at.
-            throw new RpcException(new Status(StatusCode.InvalidArgument, "the body is no JSON; the password must be a string in quotation marks"));
-        }
-    }
 
     protected static async Task StreamAsync<T>(EtcdStream<T> answer, T request, EtcdCall call)
     {
@@ -85,7 +68,7 @@ internal sealed record EtcdMethod<TRequest, TResponse>(string Service, string Na
     public override void AddTo(ServiceMethodProviderContext<EtcdMethods> context) => context.AddUnaryMethod(
         MethodOf<TRequest, TResponse>(MethodType.Unary), [], async (methods, request, server) =>
         {
-            EtcdCall call = methods.CallOf(server);
+            EtcdCall call = methods.CallOf(server, this);
             try
             {
                 return await Answer(request, call);
@@ -97,7 +80,7 @@ internal sealed record EtcdMethod<TRequest, TResponse>(string Service, string Na
         });
 
     public override async Task AnswerAsync(ReadOnlyMemory<byte> json, EtcdAnswers answers, EtcdCall call) =>
-        await answers.WriteWholeAsync(await Answer(Parse<TRequest>(json), call), [], call.Gone);
+        await answers.WriteWholeAsync(await Answer(JsonRequests.Parse<TRequest>(json), call), [], call.Gone);
 }
 
 /// <summary>A call that writes its answers itself. On the wire a stream of one message is the same as one answer.</summary>
@@ -109,10 +92,10 @@ internal sealed record EtcdStreamMethod<TRequest, TResponse>(string Service, str
     public override void AddTo(ServiceMethodProviderContext<EtcdMethods> context) => context.AddServerStreamingMethod(
         MethodOf<TRequest, TResponse>(MethodType.ServerStreaming),
         [],
-        (methods, request, _, server) => StreamAsync(Answer, request, methods.CallOf(server)));
+        (methods, request, _, server) => StreamAsync(Answer, request, methods.CallOf(server, this)));
 
     public override Task AnswerAsync(ReadOnlyMemory<byte> json, EtcdAnswers answers, EtcdCall call) =>
-        Answer(Parse<TRequest>(json), answers, call);
+        Answer(JsonRequests.Parse<TRequest>(json), answers, call);
 }
 
 /// <summary>A call with a stream in each direction. In JSON the body has all requests, one after another.</summary>
@@ -126,7 +109,7 @@ internal sealed record EtcdDuplexMethod<TRequest, TResponse>(
     public override void AddTo(ServiceMethodProviderContext<EtcdMethods> context) => context.AddDuplexStreamingMethod(
         MethodOf<TRequest, TResponse>(MethodType.DuplexStreaming),
         [],
-        (methods, requests, _, server) => StreamAsync(Answer, requests.ReadAllAsync(), methods.CallOf(server)));
+        (methods, requests, _, server) => StreamAsync(Answer, requests.ReadAllAsync(), methods.CallOf(server, this)));
 
     public override Task AnswerAsync(ReadOnlyMemory<byte> json, EtcdAnswers answers, EtcdCall call)
     {
@@ -136,7 +119,7 @@ internal sealed record EtcdDuplexMethod<TRequest, TResponse>(
         {
             int start = (int)reader.TokenStartIndex;
             reader.Skip();
-            requests.Enqueue(Parse<TRequest>(json[start..(int)reader.BytesConsumed]));
+            requests.Enqueue(JsonRequests.Parse<TRequest>(json[start..(int)reader.BytesConsumed]));
         }
 
         return Answer(Drain().ToAsyncEnumerable(), answers, call);

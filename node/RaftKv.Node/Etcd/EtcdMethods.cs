@@ -3,14 +3,14 @@ using Grpc.AspNetCore.Server.Model;
 using Grpc.Core;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
-using RaftKv.Kv;
 
 namespace RaftKv.Node.Etcd;
 
 /// <summary>All calls of etcd's API that this node answers: the one table for gRPC and for the JSON gateway.</summary>
 internal sealed class EtcdMethods(
     Limits limits, KvCalls kv, ClusterCalls cluster, MaintenanceCalls maintenance, AuthCalls auth,
-    EtcdStream<IAsyncEnumerable<WatchRequest>> watch, LeaseCalls leases, LockCalls locks, SnapshotCall snapshot, Front front) : IServiceMethodProvider<EtcdMethods>
+    EtcdStream<IAsyncEnumerable<WatchRequest>> watch, LeaseCalls leases, LockCalls locks, SnapshotCall snapshot, LeaderMonitor leader)
+    : IServiceMethodProvider<EtcdMethods>
 {
     private const string Package = "etcdserverpb.";
     private const string Kv = Package + "KV";
@@ -82,10 +82,10 @@ internal sealed class EtcdMethods(
         foreach (EtcdMethod method in All) method.AddTo(context);
     }
 
-    public EtcdCall CallOf(ServerCallContext context) => Admit(EtcdCall.Of(context.GetHttpContext(), context.Deadline, limits));
+    public EtcdCall CallOf(ServerCallContext context, EtcdMethod method) =>
+        Admit(EtcdCall.Of(context.GetHttpContext(), context.Deadline, limits, context.CancellationToken), method);
 
-    /// <summary>Refuses any call that demands a leader while this node has none, as etcd does.</summary>
-    public EtcdCall Admit(EtcdCall call) => front.HasNoLeader && call.NeedsLeader ? throw EtcdError.From(ErrorCode.NoLeader, "") : call;
+    public EtcdCall Admit(EtcdCall call, EtcdMethod method) => leader.Admit(call, method.StaysOpen);
 
     /// <summary>The methods of the JSON gateway by their paths.</summary>
     public FrozenDictionary<string, EtcdMethod> ByJsonPath() => All.Where(method => method.JsonPath is not null).ToFrozenDictionary(method => method.JsonPath!, StringComparer.Ordinal);

@@ -14,6 +14,9 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
 
     private static readonly JsonFormatter s_formatter = new(JsonFormatter.Settings.Default.WithPreserveProtoFieldNames(true));
 
+    private readonly Queue<byte[]> _lines = [];
+    private long _lineBytes;
+
     public override Task StartAsync()
     {
         if (!Response.HasStarted) Response.ContentType = ContentType;
@@ -34,7 +37,7 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
         string json = s_formatter.Format(message);
         if (!Response.HasStarted) return ApiResponse.WriteBytesAsync(Response.HttpContext, Encoding.UTF8.GetBytes(json), ContentType);
         WriteLine("result", json);
-        return Task.CompletedTask;
+        return SendLinesAsync(gone);
     }
 
     public override async Task WriteRowsAsync(
@@ -64,7 +67,28 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
         }
     }
 
-    public void WriteLine(string member, string json) => WriteText($"{{\"{member}\":{json}}}\n");
+    public override async ValueTask FlushAsync(CancellationToken gone)
+    {
+        await SendLinesAsync(gone);
+        await base.FlushAsync(gone);
+    }
+
+    public void WriteLine(string member, string json)
+    {
+        byte[] line = Encoding.UTF8.GetBytes($"{{\"{member}\":{json}}}\n");
+        _lines.Enqueue(line);
+        _lineBytes += line.Length;
+    }
+
+    /// <summary>Sends each line as one HTTP chunk, because etcd3gw parses every chunk as a message. Call this at the end too.</summary>
+    public async Task SendLinesAsync(CancellationToken gone)
+    {
+        while (_lines.TryDequeue(out byte[]? line))
+        {
+            _lineBytes -= line.Length;
+            await Response.HttpContext.SendChunkAsync(line, _lineBytes, gone);
+        }
+    }
 
     private void WriteText(string text) => Response.BodyWriter.Write(Encoding.UTF8.GetBytes(text));
 }

@@ -18,7 +18,7 @@ internal sealed class JsonGateway(EtcdMethods methods, BodyReader bodies)
 
     public async Task HandleAsync(HttpContext http, string path)
     {
-        EtcdCall call = EtcdCall.Of(http, DateTime.MaxValue, methods.Limits);
+        EtcdCall call = EtcdCall.Of(http, DateTime.MaxValue, methods.Limits, http.RequestAborted);
         JsonAnswers answers = new(http.Response);
         try
         {
@@ -26,7 +26,7 @@ internal sealed class JsonGateway(EtcdMethods methods, BodyReader bodies)
             path = path.Replace("/kv/lease/", "/lease/", StringComparison.Ordinal).Replace("/v3beta/", "/v3/", StringComparison.Ordinal);
             if (!_methods.TryGetValue(path, out EtcdMethod? method))
                 throw new RpcException(new Status(StatusCode.NotFound, "Not Found"));
-            methods.Admit(call);
+            call = methods.Admit(call, method);
             await method.AnswerAsync(await bodies.ReadDocumentAsync(http.Request, call.Caller.Deadline), answers, call);
         }
         catch (Exception exception) when (StatusOf(exception, call) is { } status)
@@ -34,6 +34,8 @@ internal sealed class JsonGateway(EtcdMethods methods, BodyReader bodies)
             if (http.Response.HasStarted) answers.WriteLine("error", JsonSerializer.Serialize(ProblemOf(status), ApiJson.Readable.EtcdProblemJson));
             else await AnswerAsync(http, status);
         }
+
+        await answers.SendLinesAsync(call.Gone);
     }
 
     /// <summary>An error, before anything else was answered.</summary>

@@ -15,15 +15,20 @@ internal sealed class KvCalls(Keys keys, Transactions transactions, Lists lists,
 {
     public async Task RangeStreamAsync(RangeRequest request, EtcdAnswers answers, EtcdCall call)
     {
-        KvRequest? single = SingleOf(request);
-        if (!EtcdRows.IsPlain(request))
-            throw new RpcException(new Status(StatusCode.Unimplemented, "a stream of a range is in the order of the keys, without filters by revision"));
-        RangeResponse last =
-            single is { } get ? AnswerOfGet(request, await AskAsync(get, call)) : await StreamRowsAsync(request, answers, call);
-        await answers.WriteWholeAsync(new RangeStreamResponse { RangeResponse = last }, [], call.Gone);
+        bool isSingle = SingleOf(request) is not null, isPlain = EtcdRows.IsPlain(request);
+        if (!isPlain && EtcdRows.NeedsAll(request))
+        {
+            bool hasOrder = request.SortOrder != RangeRequest.Types.SortOrder.None
+                && request is not { SortOrder: RangeRequest.Types.SortOrder.Ascend, SortTarget: RangeRequest.Types.SortTarget.Key };
+            string feature = hasOrder ? "custom sort orders" : "revision filters";
+            throw new RpcException(new Status(StatusCode.Unimplemented, $"RangeStream does not support {feature}"));
+        }
+
+        RangeStreamCall stream = new(answers, call);
+        await (isPlain && !isSingle ? stream.StreamAsync(lists.Open(call.Caller, request), headers) : RangeAsync(request, stream, call));
     }
 
-    public async Task RangeAsync(RangeRequest request, EtcdAnswers answers, EtcdCall call)
+    public async Task RangeAsync(RangeRequest request, IRangeAnswer answers, EtcdCall call)
     {
         if (SingleOf(request) is { } get)
         {
@@ -59,23 +64,6 @@ internal sealed class KvCalls(Keys keys, Transactions transactions, Lists lists,
         }
     }
 
-    private async Task<RangeResponse> StreamRowsAsync(RangeRequest request, EtcdAnswers answers, EtcdCall call)
-    {
-        using RangeReader reader = lists.Open(call.Caller, request);
-        for (; reader.WantsMore; reader.GiveBack())
-        {
-            call.ThrowIfStopping();
-            if ((await reader.ReadAsync()).Rows is not { IsEmpty: false } rows) continue;
-            byte[] head = EtcdWire.HeadOf(RangeStreamResponse.RangeResponseFieldNumber, rows.Length);
-            await answers.WriteWholeAsync(new RangeStreamResponse(), [head, rows], call.Gone);
-            await answers.FlushAsync(call.Gone);
-        }
-
-        RangeResponse last = await reader.FinishAsync();
-        last.Header = headers.Of(last.Header);
-        return last;
-    }
-
     public async Task<PutResponse> PutAsync(PutRequest request, EtcdCall call)
     {
         if (SingleOf(request) is { } put) return AnswerOfPut(await AskAsync(put, call));
@@ -90,23 +78,23 @@ internal sealed class KvCalls(Keys keys, Transactions transactions, Lists lists,
     /// <summary>Checks the call. Returns the ordinary request that it comes to; null if it takes more.</summary>
     public KvRequest? SingleOf(PutRequest request)
     {
-        EtcdCall.Check(request, EtcdTxn.RefusalOf(request));
+        EtcdCall.Check(request, EtcdTxn.RefusalOf(request), limits);
         CheckKey(request.Key.Memory);
         if (request.PrevKv || request.IgnoreValue || request.IgnoreLease) return null;
         return new KvRequest(KvOperation.Put, request.Key.Memory, request.Value.Memory) { Lease = request.Lease };
     }
 
     /// <inheritdoc cref="SingleOf(PutRequest)"/>
-    public static KvRequest? SingleOf(DeleteRangeRequest request)
+    public KvRequest? SingleOf(DeleteRangeRequest request)
     {
-        EtcdCall.Check(request, EtcdTxn.RefusalOf(request));
+        EtcdCall.Check(request, EtcdTxn.RefusalOf(request), limits);
         return request.PrevKv || !request.RangeEnd.IsEmpty ? null : new KvRequest(KvOperation.Delete, request.Key.Memory);
     }
 
     /// <inheritdoc cref="SingleOf(PutRequest)"/>
-    public static KvRequest? SingleOf(RangeRequest request)
+    public KvRequest? SingleOf(RangeRequest request)
     {
-        EtcdCall.Check(request, EtcdTxn.RefusalOf(request));
+        EtcdCall.Check(request, EtcdTxn.RefusalOf(request), limits);
         if (!request.RangeEnd.IsEmpty) return null;
         ulong revision = (ulong)Math.Max(0, request.Revision);
         return new KvRequest(KvOperation.Get, request.Key.Memory, Revision: revision, Consistency: RangeReader.ConsistencyOf(request.Serializable));
@@ -126,7 +114,7 @@ internal sealed class KvCalls(Keys keys, Transactions transactions, Lists lists,
     /// <summary>Refuses what is wrong with a transaction. Returns its keys.</summary>
     public Footprint Check(TxnRequest request)
     {
-        EtcdCall.Check(request, EtcdTxn.RefusalOf(request));
+        EtcdCall.Check(request, EtcdTxn.RefusalOf(request), limits);
         Footprint named = Footprint.Of(request);
         foreach (UsedRange used in named.Uses)
             if (used.Use.HasFlag(KeyUse.Put)) CheckKey(used.Keys.Start);

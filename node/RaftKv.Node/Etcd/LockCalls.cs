@@ -21,7 +21,7 @@ internal sealed class LockCalls(EtcdHeaders headers, Locks locks, KvCalls kv)
 
     public async Task<CampaignResponse> CampaignAsync(CampaignRequest request, EtcdCall call)
     {
-        EtcdCall.Check(request, null);
+        EtcdCall.Check(request, null, call.Limits);
         Holding held = await AcquireAsync(request.Name, request.Lease, request.Value, call);
         LeaderKey leader = new() { Name = request.Name, Key = held.Holder!.Key, Rev = held.Holder.CreateRevision, Lease = held.Holder.Lease };
         return new CampaignResponse { Header = headers.Of(held.At), Leader = leader };

@@ -15,6 +15,9 @@ internal sealed class MaintenanceCalls(EtcdHeaders headers, NodeView view, Maint
     /// <summary>The release of etcd whose API this is. Clients look at it before they use what is newer.</summary>
     public const string EtcdVersion = "3.6.0";
 
+    /// <summary>Even a node without a replica reports one page, because etcdctl divides by the size.</summary>
+    private const long MinDbBytes = 4 * Limits.Kibi;
+
     public async Task<StatusResponse> StatusAsync(StatusRequest request, EtcdCall call)
     {
         StatusJson status = await view.StatusAsync(call.Untimed).WaitAsync(call.Gone);
@@ -25,8 +28,8 @@ internal sealed class MaintenanceCalls(EtcdHeaders headers, NodeView view, Maint
             Header = headers.OfCluster(group?.Term ?? 0, status.Groups.Max(static one => (ulong?)one.Revision) ?? 0),
             Version = EtcdVersion,
             StorageVersion = EtcdVersion,
-            DbSize = status.Groups.Sum(one => one.Store?.FileBytes + one.Store?.MemoryBytes ?? 0),
-            DbSizeInUse = status.Groups.Sum(one => one.Store?.LiveBytes + one.Store?.MemoryBytes ?? 0),
+            DbSize = Math.Max(MinDbBytes, status.Groups.Sum(one => one.Store?.FileBytes + one.Store?.MemoryBytes ?? 0)),
+            DbSizeInUse = Math.Max(MinDbBytes, status.Groups.Sum(one => one.Store?.LiveBytes + one.Store?.MemoryBytes ?? 0)),
             Leader = group?.Leader is { } leader ? NodeIdentity.IdOf(leader) : 0,
             RaftIndex = group?.Commit ?? 0,
             RaftTerm = group?.Term ?? 0,

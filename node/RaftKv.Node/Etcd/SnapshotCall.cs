@@ -1,3 +1,4 @@
+using System.Security.Cryptography;
 using Google.Protobuf;
 using Grpc.Core;
 using RaftKv.Contracts;
@@ -35,13 +36,19 @@ internal sealed class SnapshotCall(EtcdHeaders headers, EtcdSnapshots snapshots,
         using CancellationTokenSource stalled = new();
         using CancellationTokenRegistration abort = stalled.Token.Register(call.Http.Abort);
         await answers.StartAsync();
-        for (int read; (read = await file.ReadAsync(piece, caller.Gone)) > 0;)
+
+        // As in etcd, the checksum at the end of the file is a message of its own, and does not count among the remaining bytes.
+        long databaseBytes = file.Length - SHA256.HashSizeInBytes;
+        while (file.Position < file.Length)
         {
+            int read = (int)Math.Min(piece.Length, (file.Position < databaseBytes ? databaseBytes : file.Length) - file.Position);
+            await file.ReadExactlyAsync(piece.AsMemory(0, read), caller.Gone);
             access.Demand(caller, AccessAction.BackUp);
             answers.Write(new SnapshotResponse
             {
                 Header = header,
-                RemainingBytes = (ulong)(file.Length - file.Position),
+                RemainingBytes = (ulong)Math.Max(0, databaseBytes - file.Position),
+                Version = MaintenanceCalls.EtcdVersion,
                 Blob = UnsafeByteOperations.UnsafeWrap(piece.AsMemory(0, read)),
             });
             stalled.CancelAfter(patience);

@@ -231,7 +231,7 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
         (List<ReadOnlyMemory<byte>> pieces, long bytes) = ([], 0);
         foreach (ReadOnlyMemory<byte> change in note.Events.Select(change => change.EncodedWith(note.WantsPrevious)))
         {
-            if (bytes > 0 && bytes + change.Length > EtcdCall.MaxRequestBytes && _fragmenting.Contains(note.Id))
+            if (bytes > 0 && bytes + change.Length > call.Limits.MaxEtcdRequestBytes && _fragmenting.Contains(note.Id))
             {
                 await answers.WriteWholeAsync(ResponseOf(note, isFragment: true), pieces, end);
                 (pieces, bytes) = ([], 0);
@@ -250,7 +250,7 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
 
     private void SetEnd(WatchResponse response, WatchEnd end)
     {
-        if (end.Error == ErrorCode.NoLeader) throw new RpcException(EtcdError.Of(end.Error, end.Detail));
+        if (end.Error == ErrorCode.NoLeader) throw call.NoLeaderError();
         _fragmenting.Remove(response.WatchId);
         response.Canceled = true;
         if (end.Error == ErrorCode.RevisionCompacted) (response.CompactRevision, response.Header.Revision) = ((long)end.ResumeAt, 0);

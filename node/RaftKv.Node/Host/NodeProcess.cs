@@ -169,10 +169,13 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         // The ways in.
         (BodyReader bodies, KvAnswers answers, EtcdHeaders headers) = (new(limits), new(name, front.Map), new(identity, front.Map));
         KvCalls etcdKv = new(keys, transactions, lists, leases, headers, limits);
+        LeaderMonitor leader = new(() => front.HasNoLeader, () => view.HasBeenReady);
+        TimeSpan leaderInterval = TimeSpan.FromMicroseconds(options.ScaledMicros(LeaderMonitor.CheckMillis));
+        _ = leader.RunAsync(() => view.WhyNotReadyAsync(limits.DefaultDeadlineMillis), leaderInterval, stopping);
         EtcdMethods methods = new(
             limits, etcdKv, new(headers, view, administration, access), new(headers, view, maintenance, administration, access),
             new(headers, _security.Users, _security.Logins), WatchCall.Of(headers, watches), new(headers, leases, renewals), new(headers, _locks, etcdKv),
-            new(headers, new(backups, access, shards, directory.Path, limits), access, TimeSpan.FromMicroseconds(options.ScaledMicros(SnapshotCall.PatienceMillis))), front);
+            new(headers, new(backups, access, shards, directory.Path, limits), access, TimeSpan.FromMicroseconds(options.ScaledMicros(SnapshotCall.PatienceMillis))), leader);
         GrpcApi grpc = new(methods, new HealthCalls(view, limits, stopping), access);
         _api = new HttpApi(
             kv: new(keys, bodies, answers, limits), batch: new(keys, bodies, limits), txn: new(transactions, bodies, answers, limits),

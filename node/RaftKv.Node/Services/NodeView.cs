@@ -58,6 +58,9 @@ internal sealed class NodeView(
         });
     }
 
+    /// <summary>Whether <see cref="WhyNotReadyAsync"/> has found this node ready at least once since its start.</summary>
+    public bool HasBeenReady { get => Volatile.Read(ref field); private set => Volatile.Write(ref field, value); }
+
     /// <summary>
     /// For probes. Why this node is not ready: a shard here knows no leader, or has applied nothing of its leader's term; the disk or APPLY hangs; STEP
     /// does not answer; it has no voter and hears nobody; its rights are missing or too old. An empty list means that it is ready.
@@ -68,7 +71,7 @@ internal sealed class NodeView(
         try
         {
             await access.AwaitCurrentAsync(CancellationToken.None);
-            return await AskStepAsync(timeoutMillis, now => host.Worker.Groups.Select(WhyNotReady)
+            string[] reasons = await AskStepAsync(timeoutMillis, now => host.Worker.Groups.Select(WhyNotReady)
                 .Prepend(host.Worker.IsDiskStalled ? "the raft log's disk stands still" : null)
                 .Prepend(StallAt(now) is { } stall ? $"shard {stall.Shard}: APPLY has stood still at index {stall.Index} for {stall.Millis / 1000} s" : null)
                 .Prepend(front.IsReopening || access.State.Settings.LacksKey ? Front.NotReopened : null)
@@ -76,6 +79,8 @@ internal sealed class NodeView(
                 .Append(IsCutOff(now) ? "this node has no voter of a shard, and hears no other member" : null)
                 .Append(front.Map.IsAdopted && !controller.Vitals.HearsControllerMajority ? "writes need the sequencer, and this node hears no majority of shard 0" : null)
                 .OfType<string>().ToArray());
+            if (reasons.Length == 0) HasBeenReady = true;
+            return reasons;
         }
         catch (ApiException busy)
         {

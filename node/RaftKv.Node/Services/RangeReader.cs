@@ -84,6 +84,7 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
     public RangeReader Fork(bool isAdmitted) => new(dispatcher, shards, asked, _caller)
     {
         Counts = Counts,
+        LargePieces = LargePieces,
         Header = Header,
         _earlierPage = _earlierPage,
         _lastKey = _lastKey,

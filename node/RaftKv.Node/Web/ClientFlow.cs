@@ -95,6 +95,11 @@ internal static class ClientFlow
         while (!body.IsEmpty);
     }
 
+    /// <summary>Writes and flushes one HTTP/1.1 chunk. Kestrel would divide and join buffered writes by the size of its buffers.</summary>
+    /// <param name="queuedBytes">What the caller holds to send afterwards. It counts while the client lags.</param>
+    public static ValueTask<FlushResult> SendChunkAsync(this HttpContext http, byte[] chunk, long queuedBytes, CancellationToken cancel) =>
+        Counted(http, http.Response.BodyWriter.WriteAsync(chunk, cancel), chunk.Length + queuedBytes);
+
     /// <summary>
     /// Call this at the end of an answer. Kestrel would send the rest by itself, but no longer let it be aborted. A small rest is left to
     /// Kestrel: it then leaves together with the trailers, which saves a packet.

@@ -1,3 +1,4 @@
+using Grpc.Core;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
 using RaftKv.Node.Calls;
@@ -25,11 +26,20 @@ public sealed class EtcdCallTests
         Assert.InRange(absurd.Deadline, made, BootClock.DeadlineIn(Limits.Default.MaxDeadlineMillis));
     }
 
+    [Fact]
+    public void A_write_after_the_deadline_is_not_a_fault_of_the_node()
+    {
+        EtcdCall call = new(new DefaultHttpContext(), Limits.Default, default);
+        Assert.Null(call.ErrorOf(new InvalidOperationException()));
+        call.Http.Response.Headers.GrpcStatus = $"{(int)StatusCode.DeadlineExceeded}";
+        Assert.Equal(StatusCode.Cancelled, call.ErrorOf(new InvalidOperationException())?.StatusCode);
+    }
+
     private static Caller CallerOf(DateTime deadline)
     {
         DefaultHttpContext http = new();
         http.Features.Set(Identity.Node);
         http.Features.Set(new ClientBudgets(Limits.Default).NewShares());
-        return EtcdCall.Of(http, deadline, Limits.Default).Caller;
+        return EtcdCall.Of(http, deadline, Limits.Default, CancellationToken.None).Caller;
     }
 }

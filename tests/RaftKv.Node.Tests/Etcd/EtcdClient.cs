@@ -102,11 +102,15 @@ internal sealed class EtcdClient(Uri url, SslClientAuthenticationOptions tls, pa
         return _channel.CreateCallInvoker().AsyncServerStreamingCall(called, null, OptionsOf(patience), request);
     }
 
-    public EtcdWatch Watch()
+    public EtcdWatch Watch() => new(Duplex<WatchRequest, WatchResponse>("Watch", "Watch"));
+
+    public AsyncDuplexStreamingCall<TRequest, TResponse> Duplex<TRequest, TResponse>(string service, string method)
+        where TRequest : class, IMessage<TRequest>, new()
+        where TResponse : class, IMessage<TResponse>, new()
     {
-        Method<WatchRequest, WatchResponse> called =
-            new(MethodType.DuplexStreaming, NameOf("Watch"), "Watch", MarshallerOf<WatchRequest>(), MarshallerOf<WatchResponse>());
-        return new EtcdWatch(_channel.CreateCallInvoker().AsyncDuplexStreamingCall(called, null, OptionsOf(TimeSpan.FromHours(1))));
+        Method<TRequest, TResponse> called =
+            new(MethodType.DuplexStreaming, NameOf(service), method, MarshallerOf<TRequest>(), MarshallerOf<TResponse>());
+        return _channel.CreateCallInvoker().AsyncDuplexStreamingCall(called, null, OptionsOf(TimeSpan.FromHours(1)));
     }
 
     /// <summary>Returns the revision.</summary>

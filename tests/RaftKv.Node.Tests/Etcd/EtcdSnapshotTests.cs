@@ -116,7 +116,9 @@ public sealed class EtcdSnapshotTests
     private static async Task<EtcdSnapshot> SaveAsync(EtcdClient etcd)
     {
         MemoryStream file = new();
-        foreach (SnapshotResponse piece in await etcd.StreamAsync<SnapshotRequest, SnapshotResponse>("Maintenance", "Snapshot", new())) piece.Blob.WriteTo(file);
+        List<SnapshotResponse> pieces = await etcd.StreamAsync<SnapshotRequest, SnapshotResponse>("Maintenance", "Snapshot", new());
+        Assert.Equal(("3.6.0", 0UL, 32), (pieces[0].Version, pieces[^2].RemainingBytes, pieces[^1].Blob.Length));
+        foreach (SnapshotResponse piece in pieces) piece.Blob.WriteTo(file);
         return new EtcdSnapshot(file);
     }
 }

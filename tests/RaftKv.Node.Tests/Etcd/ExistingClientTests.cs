@@ -19,6 +19,7 @@ public sealed class ExistingClientTests
 
     [Theory, Trait("Stage", "long")]
     [InlineData("/usr/bin/python3", "python-etcd3.py")] // Debian's Python has Debian's modules.
+    [InlineData("/usr/bin/python3", "python-etcd3gw.py")]
     [InlineData("node", "grpc-js.js")]
     public Task A_further_client_prints_the_same_with_RaftKv_as_with_etcd(string program, string script) => CompareAsync(program, script);
 
@@ -48,10 +49,11 @@ public sealed class ExistingClientTests
                 Prerequisites.Program("etcdctl", "etcd-client");
                 break;
             case ".py":
-                using (Process python = Process.Start("sh", ["-c", "/usr/bin/python3 -c 'import etcd3' 2>/dev/null"]))
+                string module = Path.GetFileNameWithoutExtension(script)["python-".Length..];
+                using (Process python = Process.Start("sh", ["-c", $"/usr/bin/python3 -c 'import {module}' 2>/dev/null"]))
                 {
                     await python.WaitForExitAsync();
-                    Prerequisites.Package(python.ExitCode == 0, "Python's module etcd3", "python3-etcd3");
+                    Prerequisites.Package(python.ExitCode == 0, $"Python's module {module}", $"python3-{module}");
                 }
 
                 break;

@@ -102,6 +102,19 @@ public sealed class GrpcStreamTests
         Assert.Equal((1, 0), (uploads.Ended, uploads.Used));
     }
 
+    /// <summary>gRPC logs every other exception as an error.</summary>
+    [Fact]
+    public async Task A_request_that_its_client_resets_is_cancelled()
+    {
+        Pipe pipe = new();
+        await pipe.Writer.CompleteAsync(new IOException("The client reset the request stream."));
+        DefaultHttpContext call = new();
+        call.Features.Set<IRequestBodyPipeFeature>(new Body(pipe.Reader));
+        using IDisposable counted = new ArrivingMessages(Limits.Mebi).Count(call, CancellationToken.None);
+        RpcException end = await Assert.ThrowsAsync<RpcException>(async () => await call.Request.BodyReader.ReadAsync());
+        Assert.Equal(StatusCode.Cancelled, end.StatusCode);
+    }
+
     private static async Task<HttpContext> BeginAsync(int kibibytes, ClientBudget? uploads = null)
     {
         Pipe pipe = new();

@@ -31,6 +31,7 @@ public sealed class JsonGatewayTests
         ("election/leader", """{"name":"ZQ=="}"""),
         ("election/resign", "{}"),
         ("kv/lease/revoke", """{"ID":8}"""),
+        ("lease/grant", """{"ID":7587862072907233541,"TTL":3600}"""),
         ("auth/enable", "{}"),
         ("auth/authenticate", """{"name":"root","password":"x"}"""),
         ("auth/user/get", """{"name":"nobody"}"""),
@@ -56,7 +57,7 @@ public sealed class JsonGatewayTests
     private static readonly string[] s_malformed =
     [
         "{", "hello", "[]", "null", """{"key":"YQ==",}""", """{"key":"!"}""", """{"key":7}""", """{"limit":1e99}""", """{"limit":"99999999999999999999"}""",
-        """{"key":"\ud800"}""",
+        """{"key":"\ud800"}""", """{"\ud800":1}""", """{"limit":""", " ",
     ];
 
     [Fact]

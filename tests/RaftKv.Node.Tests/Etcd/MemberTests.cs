@@ -32,6 +32,18 @@ public sealed class MemberTests
         Assert.Equal(last, await SerializableRevisionAsync(client, new RangeRequest(s_get)));
     }
 
+    /// <summary>etcdctl divides by the size.</summary>
+    [Fact, Trait("Stage", "long")]
+    public async Task A_node_without_a_replica_reports_a_size()
+    {
+        await using TestCluster cluster = await TestCluster.StartAsync(2, 1, "--replicas", "1");
+        foreach (NodeUnderTest node in cluster.Nodes)
+        {
+            using EtcdClient client = new(node.Url);
+            Assert.NotEqual(0, (await StatusAsync(client)).DbSize);
+        }
+    }
+
     private static async Task ExpectOwnWritesAsync(EtcdClient client)
     {
         for (int i = 0; i < 20; i++)

@@ -1,0 +1,83 @@
+using System.Collections.Concurrent;
+using System.Text;
+using System.Text.Json;
+using Google.Protobuf;
+using Google.Protobuf.Reflection;
+using Grpc.Core;
+
+namespace RaftKv.Node.Etcd;
+
+/// <summary>Parses the requests of the JSON gateway. A 64-bit integer is exact, whether it comes as a number or as a string.</summary>
+internal static class JsonRequests
+{
+    private static readonly JsonParser s_parser = new(JsonParser.Settings.Default.WithIgnoreUnknownFields(true));
+    private static readonly ConcurrentDictionary<MessageDescriptor, string[]> s_longFields = new();
+
+    public static T Parse<T>(ReadOnlyMemory<byte> json)
+        where T : IMessage, new()
+    {
+        T empty = new();
+        if (json.IsEmpty) return empty;
+        try
+        {
+            return s_parser.Parse<T>(QuoteNumbers(json.Span, s_longFields.GetOrAdd(empty.Descriptor, LongFieldsOf)));
+        }
+        catch (Exception malformed)
+            when (malformed is InvalidJsonException or JsonException && empty.Descriptor.FindFieldByName("password") is not null)
+        {
+            // The parser's message quotes the text that it has stopped at.
+            const string Detail = "the body is no JSON; the password must be a string in quotation marks";
+            throw new RpcException(new Status(StatusCode.InvalidArgument, Detail));
+        }
+    }
+
+    /// <summary>Turns the numbers of these fields into strings, because Protobuf's parser reads every number as a double.</summary>
+    private static string QuoteNumbers(ReadOnlySpan<byte> json, string[] fields)
+    {
+        StringBuilder quoted = new();
+        Utf8JsonReader reader = new(json, new JsonReaderOptions { MaxDepth = int.MaxValue }); // The parser limits the depth.
+        int copied = 0;
+        while (reader.Read())
+        {
+            if (!IsAtField(ref reader, fields) || !reader.Read() || reader.TokenType != JsonTokenType.Number) continue;
+            int start = (int)reader.TokenStartIndex;
+            quoted.Append(Encoding.UTF8.GetString(json[copied..start]));
+            quoted.Append('"').Append(Encoding.UTF8.GetString(reader.ValueSpan)).Append('"');
+            copied = start + reader.ValueSpan.Length;
+        }
+
+        return quoted + Encoding.UTF8.GetString(json[copied..]);
+    }
+
+    private static bool IsAtField(ref Utf8JsonReader reader, string[] fields)
+    {
+        if (reader.TokenType != JsonTokenType.PropertyName) return false;
+        try
+        {
+            foreach (string field in fields)
+                if (reader.ValueTextEquals(field)) return true;
+            return false;
+        }
+        catch (InvalidOperationException loneSurrogate)
+        {
+            throw new JsonException(loneSurrogate.Message, loneSurrogate);
+        }
+    }
+
+    /// <summary>Both spellings of every 64-bit field in the request and in the messages that it may contain.</summary>
+    private static string[] LongFieldsOf(MessageDescriptor request)
+    {
+        HashSet<string> names = [];
+        List<MessageDescriptor> messages = [request];
+        for (int i = 0; i < messages.Count; i++)
+        {
+            foreach (FieldDescriptor field in messages[i].Fields.InDeclarationOrder())
+            {
+                if (field.FieldType is FieldType.Int64 or FieldType.UInt64) names.UnionWith([field.Name, field.JsonName]);
+                else if (field.FieldType == FieldType.Message && !messages.Contains(field.MessageType)) messages.Add(field.MessageType);
+            }
+        }
+
+        return [.. names];
+    }
+}

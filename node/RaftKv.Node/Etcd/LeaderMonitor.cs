@@ -1,0 +1,59 @@
+using RaftKv.Contracts;
+using RaftKv.Node.Native;
+
+namespace RaftKv.Node.Etcd;
+
+/// <summary>Refuses calls with the metadata <c>hasleader</c> while this node has no leader, and ends their streams. Thread-safe.</summary>
+/// <remarks>
+/// A failed read is not enough to notice a lost leader. An idle stream reads nothing, and a shard without a leader still answers reads
+/// while the sequencer confirms that the shard has had no write.
+/// </remarks>
+internal sealed class LeaderMonitor(Func<bool> hasNoLeader, Func<bool> hasBeenReady)
+{
+    public const int CheckMillis = 1_000;
+
+    /// <summary>As in etcd, an open stream survives an ordinary election.</summary>
+    private const int MaxLeaderlessChecks = 3;
+
+    /// <summary>The wait is bounded because the client may know another node that already serves.</summary>
+    private const int StartupWaitMillis = 15_000;
+
+    private volatile Generation _streams = new(new CancellationTokenSource());
+    private int _leaderlessChecks;
+
+    /// <summary>Returns the call with its <see cref="EtcdCall.LeaderLost"/>, or throws etcd's "no leader".</summary>
+    /// <param name="staysOpen">
+    /// The call is a watch or a keep-alive. etcd's clients give these up for good upon "no leader". A starting etcd never says that,
+    /// because it accepts no call before it is ready.
+    /// </param>
+    public EtcdCall Admit(EtcdCall call, bool staysOpen)
+    {
+        if (!call.NeedsLeader) return call;
+        call = call with { LeaderLost = _streams.End.Token };
+        if (staysOpen && !hasBeenReady()) return call with { StartupDeadline = BootClock.DeadlineIn(StartupWaitMillis) };
+        return hasNoLeader() ? throw EtcdError.From(ErrorCode.NoLeader, "") : call;
+    }
+
+    /// <param name="probe">Checks whether the node is ready. Without it, only a client's probe would end the startup.</param>
+    public async Task RunAsync(Func<Task> probe, TimeSpan interval, CancellationToken stopping)
+    {
+        while (!stopping.IsCancellationRequested)
+        {
+            await (hasBeenReady() ? CheckAsync() : probe());
+            await Task.Delay(hasBeenReady() ? interval : interval / 10, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        }
+    }
+
+    /// <summary>Call this once per interval, from one thread at a time.</summary>
+    internal Task CheckAsync()
+    {
+        _leaderlessChecks = hasNoLeader() ? _leaderlessChecks + 1 : 0;
+        if (_leaderlessChecks < MaxLeaderlessChecks) return Task.CompletedTask;
+        Generation ended = _streams;
+        _streams = new Generation(new CancellationTokenSource());
+        return ended.End.CancelAsync();
+    }
+
+    /// <summary>The streams that were opened since the last loss. The source is never disposed of, because calls may still read it.</summary>
+    private sealed record Generation(CancellationTokenSource End);
+}

@@ -1,0 +1,68 @@
+using Google.Protobuf;
+using RaftKv.Contracts.Etcd;
+using RaftKv.Kv;
+using RaftKv.Node.Services;
+
+namespace RaftKv.Node.Etcd;
+
+/// <summary>Writes the answer to a range as the messages of a RangeStream.</summary>
+/// <remarks>
+/// As in etcd 3.7, the message with the last keys also has the header, the count and "more", and no earlier message lacks keys.
+/// Kubernetes relies on that: it stops reading at the message that fills its page.
+/// </remarks>
+internal sealed class RangeStreamCall(EtcdAnswers answers, EtcdCall call) : IRangeAnswer
+{
+    public bool HasStarted => answers.HasStarted;
+
+    /// <summary>Sends keys in their stored order while it reads them. It disposes of the reader.</summary>
+    public async Task StreamAsync(RangeReader reader, EtcdHeaders headers)
+    {
+        // Only deleted keys may follow a piece, so it is held back until more keys are found. Its reader keeps its memory counted.
+        RangeReader? holder = null;
+        ReadOnlyMemory<byte> held = default;
+        try
+        {
+            for (; reader.WantsMore; reader.GiveBack())
+            {
+                call.ThrowIfStopping();
+                if ((await reader.ReadAsync()).Rows is not { IsEmpty: false } rows) continue;
+                if (!held.IsEmpty) await SendAsync(held);
+                holder?.Dispose();
+                (held, holder, reader) = (rows, reader, reader.Fork(isAdmitted: false));
+            }
+
+            RangeResponse rest = await reader.FinishAsync();
+            rest.Header = headers.Of(rest.Header);
+            await WriteWholeAsync(rest, [held], call.Gone);
+        }
+        finally
+        {
+            holder?.Dispose();
+            reader.Dispose();
+        }
+    }
+
+    public Task WriteWholeAsync(IMessage message, IReadOnlyList<ReadOnlyMemory<byte>> moreFields, CancellationToken gone)
+    {
+        byte[] fields = message.ToByteArray();
+        int length = fields.Length + moreFields.Sum(static piece => piece.Length);
+        byte[] head = EtcdWire.HeadOf(RangeStreamResponse.RangeResponseFieldNumber, length);
+        return answers.WriteWholeAsync(new RangeStreamResponse(), [head, fields, .. moreFields], gone);
+    }
+
+    public async Task WriteRowsAsync(RangeResponse rest, long rowBytes, IAsyncEnumerable<ReadOnlyMemory<byte>> rows, CancellationToken gone)
+    {
+        await foreach (ReadOnlyMemory<byte> piece in rows)
+        {
+            call.ThrowIfStopping();
+            rowBytes -= piece.Length;
+            if (!piece.IsEmpty) await WriteWholeAsync(rowBytes == 0 ? rest : new RangeResponse(), [piece], gone);
+        }
+    }
+
+    private async Task SendAsync(ReadOnlyMemory<byte> rows)
+    {
+        await WriteWholeAsync(new RangeResponse(), [rows], call.Gone);
+        await answers.FlushAsync(call.Gone);
+    }
+}
