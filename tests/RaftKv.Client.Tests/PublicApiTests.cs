@@ -1,37 +1,51 @@
 using System.Reflection;
 using System.Runtime.CompilerServices;
+using RaftKv.Caching;
+using RaftKv.Contracts;
+using RaftKv.DistributedLock;
+using RaftKv.Extensions;
 using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Client.Tests;
 
 /// <summary>
-/// A program that was compiled or written against a release finds every type and member that it may use, with the same parameters,
-/// defaults and numbers.
+/// The build compares the client packages with their <c>PublicAPI.Shipped.txt</c>. These tests catch the changes that break a program
+/// although the analyzer accepts them.
 /// </summary>
 public sealed class PublicApiTests
 {
-    [Theory]
-    [InlineData("1.0", 749)]
-    [InlineData("1.1", 4371)]
-    public void Nothing_of_a_release_is_gone(string release, int lines)
+    private const string Abstract = " requires ";
+
+    private static readonly Type[] s_types =
+    [
+        .. new[] { typeof(RaftKvClient), typeof(ErrorCode), typeof(RaftKvCache), typeof(RaftKvLock), typeof(RaftKvOptions) }
+            .SelectMany(type => type.Assembly.GetExportedTypes())
+            .OrderBy(type => type.FullName, StringComparer.Ordinal),
+    ];
+
+    [Fact]
+    public void Released_types_keep_their_base_types_and_interfaces_and_do_not_become_sealed() =>
+        Assert.Empty(Released().Except(s_types.SelectMany(InheritanceOf)));
+
+    /// <summary>A program's own implementation would lack the member. A new member of an interface needs a default body.</summary>
+    [Fact]
+    public void Released_types_gain_no_abstract_member()
     {
-        using StreamReader file = new(typeof(PublicApiTests).Assembly.GetManifestResourceStream($"public-api-{release}.txt")!);
-        string[] released = [.. file.ReadToEnd().Split('\n', StringSplitOptions.RemoveEmptyEntries).Where(line => line[0] != '#')];
-        Assert.Equal(lines, released.Length);
-        string gone = string.Join('\n', released.Except(PublicApi.Lines()));
-        Assert.True(gone.Length == 0, $"removed or changed since release {release}:\n{gone}");
+        HashSet<string> names = [.. Released().Select(line => line.Split(' ')[0])];
+        IEnumerable<string> today = s_types.Where(type => names.Contains($"{type}")).SelectMany(InheritanceOf);
+        Assert.DoesNotContain(today.Except(Released()), line => line.Contains(Abstract, StringComparison.Ordinal));
     }
 
     /// <summary>Run it with <c>-explicit only</c> at the commit of a release. The file appears beside the test program.</summary>
     [Fact(Explicit = true)]
     public void Make_the_file_of_a_release() =>
-        File.WriteAllLines(Path.Combine(AppContext.BaseDirectory, "public-api-NEXT.txt"), PublicApi.Lines());
+        File.WriteAllLines(Path.Combine(AppContext.BaseDirectory, "released-inheritance.txt"), s_types.SelectMany(InheritanceOf));
 
     /// <summary>A program that makes such an object does not set a member that became required later.</summary>
     [Fact]
     public void Nothing_more_is_required() => Assert.Equal(
         ["RaftKv.Client.RaftKvClientOptions Endpoints", "RaftKv.Client.RequestPlanOptions Endpoints"],
-        from type in PublicApi.Types()
+        from type in s_types
         from property in type.GetProperties()
         where property.IsDefined(typeof(RequiredMemberAttribute))
         select $"{type} {property.Name}");
@@ -47,5 +61,22 @@ public sealed class PublicApiTests
         Assert.Equal(RequestOutcome.Applied, (await client.GetAsync(new(key))).Outcome);
         Assert.Equal(RequestOutcome.Applied, (await client.DeleteAsync(new(key))).Outcome);
         Assert.Equal(RequestOutcome.Applied, (await client.PutAsync(new(key), default)).Outcome);
+    }
+
+    private static string[] Released()
+    {
+        using StreamReader file = new(typeof(PublicApiTests).Assembly.GetManifestResourceStream("released-inheritance.txt")!);
+        return file.ReadToEnd().Split('\n', StringSplitOptions.RemoveEmptyEntries);
+    }
+
+    private static IEnumerable<string> InheritanceOf(Type type)
+    {
+        const BindingFlags All = BindingFlags.Public | BindingFlags.NonPublic | BindingFlags.Instance | BindingFlags.Static;
+        List<string> facts = [type.IsInterface ? $"{type} is an interface" : $"{type} : {type.BaseType}"];
+        facts.AddRange(type.GetInterfaces().Except(type.BaseType?.GetInterfaces() ?? []).Select(one => $"{type} : {one}"));
+        if (type is { IsClass: true, IsSealed: false }) facts.Add($"{type} is not sealed");
+        Type[] declaring = type.IsInterface ? [type, .. type.GetInterfaces()] : [type];
+        facts.AddRange(from one in declaring from method in one.GetMethods(All) where method.IsAbstract select $"{type}{Abstract}{method}");
+        return facts.Order(StringComparer.Ordinal);
     }
 }
