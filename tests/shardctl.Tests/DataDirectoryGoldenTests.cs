@@ -13,14 +13,17 @@ public sealed class DataDirectoryGoldenTests
     /// <summary>A build before release 1.0 wrote it, with the first format of the meta row and another chain hash.</summary>
     private const string Early = "data-v1";
 
+    /// <summary>Nodes of release 1.2 (c5daea82) wrote it. It has three shards with one sequence, and <see cref="StoredUsersAndLeases"/>.</summary>
+    private const string WithUsers = "data-v1.2";
+
     /// <summary>
-    /// Names of fixtures, one for each format that was released. None is ever changed. Nodes of release 1.0 (d5c8987) wrote data-v1.0, with
+    /// The fixtures with two shards and no users. No fixture is ever changed. Nodes of release 1.0 (d5c8987) wrote data-v1.0, with
     /// RocksDB 7.8.3; today's library opens their stores. Nodes of release 1.1 (d19a109) wrote data-v1.1.
     /// </summary>
     public static TheoryData<string> Fixtures => ["data-v1.0", "data-v1.1"];
 
     [Theory]
-    [MemberData(nameof(Fixtures)), InlineData(Early)]
+    [MemberData(nameof(Fixtures)), InlineData(Early), InlineData(WithUsers)]
     public async Task Directories_of_a_release_verify_and_hold_what_they_held(string fixture)
     {
         await using TestCluster cluster = TestCluster.Make(3);
@@ -39,10 +42,38 @@ public sealed class DataDirectoryGoldenTests
     public async Task Nodes_start_on_the_directories_of_a_release_serve_what_they_hold_and_split_it_under_load(string fixture)
     {
         await using TestCluster cluster = TestCluster.Make(3);
+        await StartOnAsync(fixture, cluster);
+        await ServeAndSplitAsync(cluster, fixture, shards: 2);
+    }
+
+    [Fact]
+    public async Task Keys_users_a_cross_shard_lease_and_twin_leases_of_release_1_2_hold_as_they_did()
+    {
+        await using TestCluster cluster = TestCluster.Make(3);
+        await StartOnAsync(WithUsers, cluster);
+        string keys = DataDirectoryFixture.Text(WithUsers + ".keys.txt");
+        foreach (NodeUnderTest node in cluster.Nodes) Assert.Equal(keys, await DataDirectoryFixture.KeysAsync(node, StoredUsersAndLeases.Root));
+        await new StoredUsersAndLeases(cluster.Nodes[0]).CheckAsync();
+    }
+
+    [Fact, Trait("Stage", "long")]
+    public async Task Nodes_on_the_directories_of_release_1_2_split_them_under_load()
+    {
+        await using TestCluster cluster = TestCluster.Make(3);
+        await StartOnAsync(WithUsers, cluster);
+        await new StoredUsersAndLeases(cluster.Nodes[0]).DisableAuthenticationAsync();
+        await ServeAndSplitAsync(cluster, WithUsers, shards: 3);
+    }
+
+    private static Task StartOnAsync(string fixture, TestCluster cluster)
+    {
         DataDirectoryFixture.Extract(fixture, cluster.DirectoryPath);
         foreach (NodeUnderTest node in cluster.Nodes) node.Start();
-        await cluster.WaitReadyAsync();
+        return cluster.WaitReadyAsync();
+    }
 
+    private static async Task ServeAndSplitAsync(TestCluster cluster, string fixture, int shards)
+    {
         string keys = DataDirectoryFixture.Text(fixture + ".keys.txt");
         foreach (NodeUnderTest node in cluster.Nodes) Assert.Equal(keys, await DataDirectoryFixture.KeysAsync(node));
         RawResponse replayed = await PutKeyedAsync(cluster.Nodes[0]);
@@ -53,13 +84,13 @@ public sealed class DataDirectoryGoldenTests
 
         // The release has applied the last entries on some replicas, and today's build on the others.
         await Wait.UntilAsync("all nodes are known to compare replicas", async () => (await cluster.Nodes[0].PostAsync("/v1/admin/shards/1/check", "")).Status < 300);
-        await Task.WhenAll(AssertReplicasAreEqualAsync(cluster, 1), AssertReplicasAreEqualAsync(cluster, 2));
+        await Task.WhenAll(Enumerable.Range(1, shards).Select(shard => AssertReplicasAreEqualAsync(cluster, shard)));
 
         keys = await DataDirectoryFixture.KeysAsync(cluster.Nodes[0]);
-        await cluster.Nodes[0].SplitAsync(1, child: 3);
+        await cluster.Nodes[0].SplitAsync(1, child: shards + 1);
         Assert.Equal(keys, await DataDirectoryFixture.KeysAsync(cluster.Nodes[1]));
         WriteLoad load = new(cluster.Nodes, clients: 3);
-        await cluster.Nodes[0].SplitAsync(2, child: 4);
+        await cluster.Nodes[0].SplitAsync(2, child: shards + 2);
         await load.MoreAppliedAsync(30);
         await load.StopAsync();
         load.AssertAllAcknowledged();
@@ -72,7 +103,7 @@ public sealed class DataDirectoryGoldenTests
         }
 
         Assert.Matches(
-            @"n1 n2 n3 +4 +founder(?s:.*)\n0 +1 +- +1\.1 ", (await Shardctl.RunAsync("inspect", cluster.Nodes[0].Directory)).Out);
+            $@"n1 n2 n3 +{shards + 2} +founder(?s:.*)\n0 +1 +- +1\.1 ", (await Shardctl.RunAsync("inspect", cluster.Nodes[0].Directory)).Out);
         await File.AppendAllTextAsync(Path.Combine(cluster.Nodes[0].Directory, "cluster"), "rot");
         Shardctl.Ended rotten = await Shardctl.RunAsync("verify", cluster.Nodes[0].Directory);
         Assert.Contains("cluster: its checksum is wrong", rotten.Out + rotten.Error, StringComparison.Ordinal);
@@ -104,9 +135,7 @@ public sealed class DataDirectoryGoldenTests
     public async Task Leases_locks_history_and_the_compaction_of_release_1_1_hold_as_they_did()
     {
         await using TestCluster cluster = TestCluster.Make(3);
-        DataDirectoryFixture.Extract("data-v1.1", cluster.DirectoryPath);
-        foreach (NodeUnderTest one in cluster.Nodes) one.Start();
-        await cluster.WaitReadyAsync();
+        await StartOnAsync("data-v1.1", cluster);
         NodeUnderTest node = cluster.Nodes[0];
 
         long compacted = RevisionOf(await SendAsync(node, "GET", "/v1/kv/{etcd}/compacted-here"));
@@ -123,8 +152,8 @@ public sealed class DataDirectoryGoldenTests
     }
 
     /// <summary>
-    /// Makes the fixture of a release that has none yet: run it with <c>-explicit only</c> and
-    /// <c>RAFTKV_NODE=$(build/released-node.sh COMMIT)</c>, name the files, and add them to the list.
+    /// Makes the fixture of a release that has none yet: run it with <c>-explicit only</c>, with that release's programs in
+    /// <c>RAFTKV_NODE</c> and <c>RELEASED_SHARDCTL</c>. Then rename the files, and add them to the tests above.
     /// </summary>
     [Fact(Explicit = true)]
     public async Task Make_a_fixture()
@@ -134,15 +163,18 @@ public sealed class DataDirectoryGoldenTests
         NodeUnderTest node = cluster.Nodes[0];
         await WriteWhatEtcdHasAsync(node);
         await node.SplitAsync(1, child: 2);
+        await node.SplitAsync(2, child: 3);
         await WriteSomethingOfEverythingAsync(node);
         await StopAsync(cluster.Nodes[2]);
-        for (int i = 0; i < 100; i++) await SendAsync(node, "PUT", $"/v1/kv/many/{i % 10}", $"value {i}"); // n3 is down and misses these entries, which the others then cut from their logs.
+        for (int i = 0; i < 200; i++) await SendAsync(node, "PUT", $"/v1/kv/many/{i % 10}", $"value {i}"); // n3 is down and misses these entries, which the others then cut from their logs.
         cluster.Nodes[2].Start();
         await cluster.WaitReadyAsync();
         await Wait.UntilAsync("n3 has got snapshots", async () => (await SendAsync(cluster.Nodes[2], "GET", "/v1/status")).Json.GetProperty("snapshots").GetProperty("installed").GetInt32() >= 2);
         for (int i = 0; i < 10; i++) await SendAsync(node, "PUT", $"/v1/kv/last/{i}", $"value {i}");
         await cluster.WaitLevelAsync();
-        string keys = await DataDirectoryFixture.KeysAsync(node);
+        await new StoredUsersAndLeases(node).WriteAsync();
+        await DataDirectoryFixture.SaveBackupAsync("data-vNEXT", node);
+        string keys = await DataDirectoryFixture.KeysAsync(node, StoredUsersAndLeases.Root);
         await Task.WhenAll(cluster.Nodes.Select(StopAsync));
         await DataDirectoryFixture.WriteAsync("data-vNEXT", cluster, keys);
     }

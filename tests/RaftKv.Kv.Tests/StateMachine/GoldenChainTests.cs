@@ -20,7 +20,7 @@ public sealed class GoldenChainTests
         GoldenHex.AssertEqual("chain-level-1.txt", Chains(static _ => 1, maxEntryBytes: 1));
 
     [Fact]
-    public void Entries_of_feature_level_2_leave_the_state_that_is_on_record() =>
+    public void Entries_of_feature_level_2_leave_exactly_the_state_that_release_1_2_made_of_them() =>
         GoldenHex.AssertEqual("chain-level-2.txt", Chains(static i => i < 150 ? (byte)1 : (byte)2, maxEntryBytes: 900));
 
     /// <summary>Also shows that the entries reach what the golden files are meant to pin.</summary>

@@ -9,7 +9,7 @@ using RaftKv.Simulator;
 namespace RaftKv.Kv.Tests.StateMachine;
 
 /// <summary>
-/// One log through all feature levels, with what <see cref="GoldenChainTests"/> lacks: idempotency keys of every kind, revision floors,
+/// One log through feature levels 0 to 2, with what <see cref="GoldenChainTests"/> lacks: idempotency keys of every kind, revision floors,
 /// history rules and purges. Besides the chain hash it pins every result, and what reads see in between.
 /// </summary>
 public sealed class GoldenUpgradeTests
@@ -25,7 +25,7 @@ public sealed class GoldenUpgradeTests
     private readonly XxHash3 _answers = new();
 
     [Fact]
-    public void A_log_through_all_levels_leaves_the_state_and_gives_the_answers_that_are_on_record()
+    public void A_log_through_levels_0_to_2_leaves_the_state_and_gives_the_answers_of_release_1_2()
     {
         GoldenHex.AssertEqual("chain-upgrade.txt", [.. Enumerable.Range(1, 24).Select(seed => ($"seed {seed}", Run(seed)))]);
         string[] wanted =

@@ -60,9 +60,10 @@ internal sealed class Workshop : IAsyncDisposable
         Assert.True(plan.ExitCode == 0, plan.Error);
         NodeUnderTest[] nodes = [.. peerPorts.Select((port, i) => new NodeUnderTest($"n{i + 1}", PathOf($"node{_nodes.Count + i}"), members, FreePorts.Next(), port, []))];
         _nodes.AddRange(nodes);
+        string[] apply = ["restore", "apply", "-", .. options.SkipWhile(option => option != "--key-file").Take(2)];
         foreach (NodeUnderTest node in nodes)
         {
-            Shardctl.Ended applied = await Shardctl.RunAsync(plan.Out, ["restore", "apply", "-", "--name", node.Name, "--data-dir", node.Directory]);
+            Shardctl.Ended applied = await Shardctl.RunAsync(plan.Out, [.. apply, "--name", node.Name, "--data-dir", node.Directory]);
             Assert.True(applied.ExitCode == 0, applied.Error);
             await VerifyAsync(node);
             node.Founders = nodes;
