@@ -19,13 +19,14 @@ internal static class Client
         Timeout = TimeSpan.FromSeconds(10),
     };
 
-    public static async Task<Outcome> PutAsync(Uri node, string key, string value, int timeoutMillis = 5_000, Action<string>? onProblem = null)
+    public static async Task<Outcome> PutAsync(
+        Uri node, string key, string value, int timeoutMillis = 5_000, Action<string>? onProblem = null, HttpClient? http = null)
     {
         using HttpRequestMessage request = new(HttpMethod.Put, new Uri(node, "/v1/kv/" + key)) { Content = new StringContent(value) };
         request.Headers.Add("RaftKv-Timeout", timeoutMillis.ToString());
         try
         {
-            using HttpResponseMessage response = await Http.SendAsync(request);
+            using HttpResponseMessage response = await (http ?? Http).SendAsync(request);
             if (response.IsSuccessStatusCode) return Outcome.Applied;
             JsonElement problem = await ReadJsonAsync(response);
             onProblem?.Invoke(problem.GetRawText());
@@ -46,9 +47,9 @@ internal static class Client
     }
 
     /// <summary>The value, or null when there is none. Any other answer fails the test.</summary>
-    public static async Task<string?> GetAsync(Uri node, string key)
+    public static async Task<string?> GetAsync(Uri node, string key, HttpClient? http = null)
     {
-        using HttpResponseMessage response = await Http.GetAsync(new Uri(node, "/v1/kv/" + key));
+        using HttpResponseMessage response = await (http ?? Http).GetAsync(new Uri(node, "/v1/kv/" + key));
         string body = await response.Content.ReadAsStringAsync();
         if (response.StatusCode == HttpStatusCode.NotFound && body.Contains("key-not-found", StringComparison.Ordinal)) return null;
         Assert.True(response.IsSuccessStatusCode, $"{response.StatusCode}: {body}");

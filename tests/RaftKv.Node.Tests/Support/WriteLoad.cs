@@ -12,6 +12,7 @@ internal sealed class WriteLoad
     private const int ReadersAtOnce = 8;
 
     private readonly NodeUnderTest[] _nodes;
+    private readonly HttpClient? _http;
     private readonly List<string> _failures = [];
     private readonly Lock _lock = new();
     private readonly List<(string Key, Outcome Outcome, DateTime Began)> _history = [];
@@ -20,8 +21,10 @@ internal sealed class WriteLoad
     private volatile bool _isStopping;
     private int _applied;
 
-    public WriteLoad(IEnumerable<NodeUnderTest> nodes, int clients = 4, string prefix = "load")
+    /// <param name="http">A client that sends credentials, if the nodes need them.</param>
+    public WriteLoad(IEnumerable<NodeUnderTest> nodes, int clients = 4, string prefix = "load", HttpClient? http = null)
     {
+        _http = http;
         _nodes = [.. nodes];
         _clients = [.. Enumerable.Range(0, clients).Select(client => Task.Run(() => RunAsync(prefix, client)))];
     }
@@ -62,7 +65,7 @@ internal sealed class WriteLoad
         await Parallel.ForEachAsync(_history.Select((write, i) => (write, nodes[i % nodes.Length])), options, async (item, _) =>
         {
             var ((key, outcome, _), node) = item;
-            string? value = await Client.GetAsync(node.Url, key);
+            string? value = await Client.GetAsync(node.Url, key, _http);
             string story = $"{key} was {outcome}, {node.Name} reads {value ?? "nothing"}";
             if (outcome == Outcome.Applied) Assert.True(value == ValueOf(key), story);
             else if (outcome == Outcome.NotApplied) Assert.True(value is null, story);
@@ -80,7 +83,8 @@ internal sealed class WriteLoad
             string key = $"{prefix}/{client}/{i}";
             DateTime began = DateTime.UtcNow;
             string problem = "no answer";
-            Outcome outcome = await Client.PutAsync(_nodes[endpoint % _nodes.Length].Url, key, ValueOf(key), TimeoutMillis, said => problem = said);
+            Uri node = _nodes[endpoint % _nodes.Length].Url;
+            Outcome outcome = await Client.PutAsync(node, key, ValueOf(key), TimeoutMillis, said => problem = said, _http);
             Note(key, outcome, began);
             if (outcome == Outcome.Applied) continue;
             lock (_lock) _failures.Add($"{key} at {_nodes[endpoint++ % _nodes.Length].Name}, {began:HH:mm:ss.fff} to {DateTime.UtcNow:ss.fff}: {problem}");

@@ -18,6 +18,7 @@ internal sealed class EtcdTraffic : IAsyncDisposable
 
     private readonly NodeUnderTest[] _nodes;
     private readonly EtcdClient[] _clients;
+    private readonly string? _token;
 
     /// <summary>For each watcher, the revision of the last item that it was told.</summary>
     private readonly long[] _told;
@@ -30,16 +31,17 @@ internal sealed class EtcdTraffic : IAsyncDisposable
     private int _items;
     private int _calls;
 
-    private EtcdTraffic(NodeUnderTest[] nodes)
+    private EtcdTraffic(NodeUnderTest[] nodes, string? token)
     {
+        _token = token;
         _nodes = nodes;
         _clients = [.. nodes.Select(ClientOf)];
         _told = new long[nodes.Length];
     }
 
-    public static async Task<EtcdTraffic> StartAsync(NodeUnderTest[] nodes, bool compacts = true)
+    public static async Task<EtcdTraffic> StartAsync(NodeUnderTest[] nodes, bool compacts = true, string? token = null)
     {
-        EtcdTraffic traffic = new(nodes) { _compacts = compacts };
+        EtcdTraffic traffic = new(nodes, token) { _compacts = compacts };
         traffic._held = await traffic.GrantAsync(HeldSeconds);
         Array.Fill(traffic._told, await traffic.PutAsync("held", lease: traffic._held));
         traffic._watchers = [.. Enumerable.Range(0, nodes.Length).Select(traffic.WatchAsync)];
@@ -109,7 +111,7 @@ internal sealed class EtcdTraffic : IAsyncDisposable
         _stopping.Dispose();
     }
 
-    private static EtcdClient ClientOf(NodeUnderTest node) => new(node.Url, ("raftkv-tag", "up"));
+    private EtcdClient ClientOf(NodeUnderTest node) => new(node.Url, ("raftkv-tag", "up")) { Token = _token };
 
     private static string ItemOf(int number) => $"{Folder}/item/{number:D6}";
 
@@ -180,20 +182,24 @@ internal sealed class EtcdTraffic : IAsyncDisposable
             LockResponse taken = await CallAsync<LockRequest, LockResponse>(EtcdClient.Lock, "Lock", take);
             await CallAsync<UnlockRequest, UnlockResponse>(EtcdClient.Lock, "Unlock", new() { Key = taken.Key });
             if (round % 4 != 0) continue;
-            await PutMortalAsync($"mortal/{round}");
+            await PutMortalAsync($"mortal/{round}", id: round % 8 == 0 ? 0 : Random.Shared.NextInt64());
             if (_compacts && _told.Min() is var seen and > 50) await CompactAsync(seen - 50);
         }
     }
 
-    private async Task PutMortalAsync(string name)
+    private async Task PutMortalAsync(string name, long id)
     {
         try
         {
-            await PutAsync(name, lease: await GrantAsync(seconds: 3));
+            await PutAsync(name, lease: await GrantAsync(seconds: 3, id));
         }
         catch (RpcException error) when (error.StatusCode == StatusCode.NotFound)
         {
             // The lease has ended while a node that was starting held the put.
+        }
+        catch (RpcException error) when (id != 0 && error.Status.Detail == "etcdserver: lease already exists")
+        {
+            // The grant was applied, its answer was lost, and it was sent again.
         }
     }
 
@@ -234,8 +240,8 @@ internal sealed class EtcdTraffic : IAsyncDisposable
     private async Task<string[]> KeysAsync(string prefix) =>
         [.. (await CallAsync<RangeRequest, RangeResponse>("KV", "Range", RangeOf(prefix))).Kvs.Select(found => found.Key.ToStringUtf8())];
 
-    private async Task<long> GrantAsync(int seconds) =>
-        (await CallAsync<LeaseGrantRequest, LeaseGrantResponse>("Lease", "LeaseGrant", new() { TTL = seconds })).ID;
+    private async Task<long> GrantAsync(int seconds, long id = 0) =>
+        (await CallAsync<LeaseGrantRequest, LeaseGrantResponse>("Lease", "LeaseGrant", new() { ID = id, TTL = seconds })).ID;
 
     /// <summary>Returns the revision.</summary>
     private async Task<long> PutAsync(string name, int valueBytes = 0, long lease = 0)

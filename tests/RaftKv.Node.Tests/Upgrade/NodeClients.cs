@@ -26,18 +26,19 @@ internal sealed class NodeClients(NodeUnderTest[] nodes, SslClientAuthentication
     public HttpClient At(NodeUnderTest node) => _clients[node];
 
     /// <param name="line">The method, a space, and the target.</param>
-    public async Task<(int Status, string Text)> AskAsync(NodeUnderTest node, string line, string? json = null)
+    public async Task<(int Status, string Text)> AskAsync(NodeUnderTest node, string line, string? json = null, string? tag = null)
     {
         using HttpRequestMessage request = new(new HttpMethod(line.Split(' ')[0]), line.Split(' ')[1]);
         request.Content = json is null ? null : new StringContent(json, Encoding.UTF8, "application/json");
+        if (tag is not null) request.Headers.Add("RaftKv-Tag", tag);
         using HttpResponseMessage answer = await At(node).SendAsync(request);
         return ((int)answer.StatusCode, await answer.Content.ReadAsStringAsync());
     }
 
     /// <summary>It must succeed.</summary>
-    public async Task<JsonElement> DoAsync(NodeUnderTest node, string line, string? json = null)
+    public async Task<JsonElement> DoAsync(NodeUnderTest node, string line, string? json = null, string? tag = null)
     {
-        (int status, string text) = await AskAsync(node, line, json);
+        (int status, string text) = await AskAsync(node, line, json, tag);
         Assert.True(status is >= 200 and < 300, $"{line} at {node.Name}: {text}");
         return JsonElement.Parse(text);
     }

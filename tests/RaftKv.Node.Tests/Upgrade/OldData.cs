@@ -3,10 +3,10 @@ using RaftKv.Node.Tests.Support;
 namespace RaftKv.Node.Tests.Upgrade;
 
 /// <summary>
-/// What a client has got from the last release and may still rely on: two versions of keys in all shards, a lease with keys, and a revision
+/// What a client has got from release 1.1 and may still rely on: two versions of keys in all shards, a lease with keys, and a revision
 /// to watch from.
 /// </summary>
-/// <param name="tag">Of the leased and the watched keys. The last release needs one on several shards.</param>
+/// <param name="tag">Of the leased and the watched keys. Release 1.1 needs one on several shards.</param>
 internal sealed class OldData(string tag, string lease)
 {
     private const int Keys = 16;

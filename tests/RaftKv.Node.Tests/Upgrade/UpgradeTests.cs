@@ -12,73 +12,112 @@ using RaftKv.Storage;
 
 namespace RaftKv.Node.Tests.Upgrade;
 
-/// <summary>What upgrade.md and tls.md of docs/operating promise, with real nodes of the last release: <c>make upgrade-test</c>.</summary>
+/// <summary>What upgrade.md and tls.md of docs/operating promise, with real nodes of earlier releases: <c>make upgrade-test</c>.</summary>
 public sealed class UpgradeTests
 {
-    private const string LastRelease = "d19a109"; // 1.1
-    private const byte LevelOfLastRelease = 1;
+    private const string Release11 = "d19a109";
+    private const string Release12 = "c5daea82";
     private const int SnapshotEntries = 200;
 
+    /// <param name="oldLevel">The newest feature level that the release knows.</param>
     [Theory(Explicit = true)]
-    [InlineData(1)]
-    [InlineData(3)]
-    public async Task Nodes_of_the_last_release_are_upgraded_one_by_one_under_load_and_can_go_back_until_the_last(int shards)
+    [InlineData(Release12, 2, 1)]
+    [InlineData(Release12, 2, 4)]
+    [InlineData(Release11, 1, 3)]
+    public async Task Nodes_of_a_release_are_upgraded_one_by_one_under_load_and_can_go_back_until_the_last(
+        string release, byte oldLevel, int shards)
     {
-        (string old, string today) = (await BuildLastReleaseAsync(), NodeUnderTest.Program);
+        (string old, string today) = (await BuildAsync(release), NodeUnderTest.Program);
         await using TestCluster cluster =
             TestCluster.Make(3, shards, "--snapshot-entries", $"{SnapshotEntries}", "--catch-up-entries", "100");
         (NodeUnderTest n1, NodeUnderTest n2, NodeUnderTest n3) = (cluster.Nodes[0], cluster.Nodes[1], cluster.Nodes[2]);
         foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: old);
         await cluster.WaitReadyAsync();
         await n1.ControlledAsync();
-        await using EtcdTraffic traffic = await EtcdTraffic.StartAsync(cluster.Nodes);
+
+        // Release 1.1 has neither users nor cross-shard leases.
+        bool hasUsers = release != Release11;
+        using NodeClients stranger = new(cluster.Nodes);
+        using NodeClients root = new(cluster.Nodes, login: hasUsers ? "root:other" : null);
+        using NodeClients alice = new(cluster.Nodes, login: hasUsers ? "alice:secret" : null);
+        string? token = hasUsers ? await EnableAuthenticationAsync(stranger, n1) : null;
+        GrantedLeases leases = new(alice);
+        await using EtcdTraffic traffic = await EtcdTraffic.StartAsync(cluster.Nodes, token: token);
         List<WriteLoad> loads = [];
         await traffic.MoreAsync(50);
+        await ActAsUsersAsync();
 
-        await RestartAsync(n1, today, needsSnapshot: true); // From a leader of the last release.
+        await RestartAsync(n1, today, needsSnapshot: true); // From a leader of the old release.
         await RestartAsync(n2, today);
         await RestartAsync(n3, old, needsSnapshot: true); // From a leader of today.
         await RestartAsync(n2, old);
-        await RestartAsync(n1, old, isKilled: true); // The last release replays a log of today.
+        await RestartAsync(n1, old, isKilled: true); // The old release replays a log of today.
         await RestartAsync(n1, today, isKilled: true);
         await RestartAsync(n2, today);
         await RestartAsync(n3, today);
+        WriteLoad last = StartLoad(); // A shard reaches the new level with its next entry.
         await traffic.MoreAsync(SnapshotEntries);
+        await ActAsUsersAsync();
+        await last.StopAsync();
 
         await traffic.CheckAsync();
         foreach (WriteLoad load in loads) await load.CheckAsync(cluster.Nodes);
+        if (hasUsers)
+        {
+            await leases.EndAllAsync(cluster.Nodes);
+            await root.DoAsync(n1, "PATCH /v1/admin/auth", """{"enabled":false}""");
+        }
+
         await cluster.WaitLevelAsync();
         await Task.WhenAll(cluster.Nodes.Select(node => node.TerminateAsync()));
-        Assert.True(FeatureLevel.Newest > LevelOfLastRelease);
         Assert.All(cluster.Nodes.SelectMany(LevelsOf), level => Assert.Equal(FeatureLevel.Newest, level));
+
+        WriteLoad StartLoad()
+        {
+            loads.Add(new(cluster.Nodes, clients: 1, prefix: $"app/step-{loads.Count}", alice.At(n1)));
+            return loads[^1];
+        }
+
+        // Each node changes a user and some leases, so that both builds read what the other has written.
+        async Task ActAsUsersAsync()
+        {
+            if (!hasUsers) return;
+            await leases.ChangeAsync(cluster.Nodes);
+            foreach ((int index, NodeUnderTest node) in cluster.Nodes.Index())
+            {
+                await root.DoAsync(node, "PATCH /v1/admin/users/alice", $$$"""{"limits":{"watchers":{{{index + 1}}}}}""");
+                Assert.Equal(401, (await stranger.AskAsync(node, "GET /v1/kv/app/any")).Status);
+                Assert.Equal(403, (await alice.AskAsync(node, "GET /v1/kv/other")).Status);
+            }
+        }
 
         // Stops the node, starts that program on its directory, and makes it the leader of all shards.
         async Task RestartAsync(NodeUnderTest node, string program, bool needsSnapshot = false, bool isKilled = false)
         {
-            WriteLoad load = new(cluster.Nodes, clients: 1, prefix: $"step-{loads.Count}");
-            loads.Add(load);
+            WriteLoad load = StartLoad();
             await traffic.MoreAsync(10);
             await (isKilled ? node.KillAsync() : node.TerminateAsync());
-            Assert.All(LevelsOf(node), level => Assert.Equal(LevelOfLastRelease, level));
+            Assert.All(LevelsOf(node), level => Assert.Equal(oldLevel, level));
             await traffic.MoreAsync(needsSnapshot ? 2 * SnapshotEntries : 10);
             node.Start(program: program);
             await node.WaitReadyAsync();
-            if (needsSnapshot) await Wait.UntilAsync($"{node.Name} has installed a snapshot", async () => await SnapshotsAsync(node) > 0);
-            for (int shard = 1; shard <= shards; shard++) await LeadAsync(node, shard);
+            if (needsSnapshot) await Wait.UntilAsync($"{node.Name} has installed a snapshot", async () => await SnapshotsAsync(root, node) > 0);
+            for (int shard = 1; shard <= shards; shard++) await LeadAsync(root, node, shard);
+            await ActAsUsersAsync();
             await traffic.MoreAsync(30);
             await traffic.ExpectEqualReplicasAsync();
             await load.StopAsync();
             Assert.NotEqual(0, load.Applied);
-            TestContext.Current.TestOutputHelper?.WriteLine($"{node.Name} runs {(program == old ? LastRelease : "today's build")}");
+            TestContext.Current.TestOutputHelper?.WriteLine($"{node.Name} runs {(program == old ? release : "today's build")}");
         }
     }
 
     [Theory(Explicit = true)]
     [InlineData(1)]
     [InlineData(4)]
-    public async Task Upgraded_nodes_adopt_one_sequence_under_load_and_keep_history_etags_watches_and_leases(int shards)
+    public async Task Upgraded_nodes_of_release_1_1_adopt_one_sequence_under_load_and_keep_history_etags_watches_and_leases(int shards)
     {
-        string old = await BuildLastReleaseAsync();
+        string old = await BuildAsync(Release11);
         await using TestCluster cluster = TestCluster.Make(3, shards);
         (NodeUnderTest n1, NodeUnderTest n2, NodeUnderTest n3) = (cluster.Nodes[0], cluster.Nodes[1], cluster.Nodes[2]);
         foreach (NodeUnderTest node in cluster.Nodes) node.Start(program: old);
@@ -118,9 +157,9 @@ public sealed class UpgradeTests
 
     /// <summary>The steps of "Move a running cluster to TLS", of which the first is the upgrade.</summary>
     [Fact(Explicit = true)]
-    public async Task A_plain_cluster_of_the_last_release_moves_to_TLS_and_authentication_under_load()
+    public async Task A_plain_cluster_of_release_1_1_moves_to_TLS_and_authentication_under_load()
     {
-        string old = await BuildLastReleaseAsync();
+        string old = await BuildAsync(Release11);
         await using TestCluster cluster = TestCluster.Make(3, shards: 2);
         (NodeUnderTest[] nodes, NodeUnderTest n1) = (cluster.Nodes, cluster.Nodes[0]);
         CertificateFolder certs = new(Path.Combine(cluster.DirectoryPath, "certs"));
@@ -146,15 +185,7 @@ public sealed class UpgradeTests
         plain.Dispose();
         await UntilAllAsync("no client speaks plain text", security => security.GetProperty("clients").GetProperty("plainConnections").GetInt32() == 0);
 
-        await root.DoAsync(n1, "POST /v1/admin/roles", """{"role":"app"}""");
-        await root.DoAsync(n1, "POST /v1/admin/roles/app/grant", """{"access":"readwrite","prefix":"app/"}""");
-        foreach ((string user, string role, string password) in (List<(string, string, string)>)[("alice", "app", "secret"), ("root", "root", "other")])
-        {
-            await root.DoAsync(n1, "POST /v1/admin/users", $$"""{"name":"{{user}}","password":"{{password}}"}""");
-            await root.DoAsync(n1, $"POST /v1/admin/users/{user}/grant", $$"""{"role":"{{role}}"}""");
-        }
-
-        await root.DoAsync(n1, "PATCH /v1/admin/auth", """{"enabled":true}""");
+        await EnableAuthenticationAsync(root, n1);
         foreach (NodeUnderTest node in nodes) Assert.Equal(401, (await stranger.AskAsync(node, "GET /v1/kv/app/0-1")).Status);
         await load.MoreAsync();
 
@@ -190,6 +221,22 @@ public sealed class UpgradeTests
             foreach (NodeUnderTest node in nodes)
                 await Wait.UntilAsync(what, async () => holds(security = (await root.DoAsync(node, "GET /v1/status")).GetProperty("security")), () => $"{security}");
         }
+    }
+
+    /// <summary>Adds root and alice, and returns a token of root.</summary>
+    private static async Task<string> EnableAuthenticationAsync(NodeClients admin, NodeUnderTest node)
+    {
+        await admin.DoAsync(node, "POST /v1/admin/roles", """{"role":"app"}""");
+        foreach (string prefix in (string[])["app/", "{tag"])
+            await admin.DoAsync(node, "POST /v1/admin/roles/app/grant", $$"""{"access":"readwrite","prefix":"{{prefix}}"}""");
+        foreach (var (user, role, password) in (List<(string, string, string)>)[("alice", "app", "secret"), ("root", "root", "other")])
+        {
+            await admin.DoAsync(node, "POST /v1/admin/users", $$"""{"name":"{{user}}","password":"{{password}}"}""");
+            await admin.DoAsync(node, $"POST /v1/admin/users/{user}/grant", $$"""{"role":"{{role}}"}""");
+        }
+
+        await admin.DoAsync(node, "PATCH /v1/admin/auth", """{"enabled":true}""");
+        return (await admin.DoAsync(node, "POST /v1/login", """{"name":"root","password":"other"}""")).GetProperty("token").GetString()!;
     }
 
     /// <summary>One shard adopts by its first split, several by the setting.</summary>
@@ -241,12 +288,13 @@ public sealed class UpgradeTests
         Assert.True(listed.Json.GetProperty("items").EnumerateArray().DistinctBy(item => item.GetProperty("shard").GetInt32()).Count() > 1);
     }
 
-    private static async Task<int> SnapshotsAsync(NodeUnderTest node) =>
-        (await Client.GetJsonAsync(node.Url, "/v1/status")).GetProperty("snapshots").GetProperty("installed").GetInt32();
+    private static async Task<int> SnapshotsAsync(NodeClients root, NodeUnderTest node) =>
+        (await root.DoAsync(node, "GET /v1/status")).GetProperty("snapshots").GetProperty("installed").GetInt32();
 
-    private static Task LeadAsync(NodeUnderTest node, int shard) => Wait.UntilAsync(
+    private static Task LeadAsync(NodeClients root, NodeUnderTest node, int shard) => Wait.UntilAsync(
         $"{node.Name} leads shard {shard}",
-        async () => (await node.PostAsync($"/v1/admin/shards/{shard}/transfer-leader", $$"""{"to":"{{node.Name}}"}""")).Status == 200,
+        async () =>
+            (await root.AskAsync(node, $"POST /v1/admin/shards/{shard}/transfer-leader", $$"""{"to":"{{node.Name}}"}""")).Status == 200,
         () => node.Output);
 
     /// <summary>The feature level in the store of each shard of a node that does not run.</summary>
@@ -271,13 +319,13 @@ public sealed class UpgradeTests
         return levels;
     }
 
-    private static async Task<string> BuildLastReleaseAsync()
+    private static async Task<string> BuildAsync(string release)
     {
         using Process build = Process.Start(
-            new ProcessStartInfo(DocumentExamples.PathOf("build/released-node.sh"), [LastRelease]) { RedirectStandardOutput = true })!;
+            new ProcessStartInfo(DocumentExamples.PathOf("build/released-node.sh"), [release]) { RedirectStandardOutput = true })!;
         string? program = await build.StandardOutput.ReadLineAsync();
         await build.WaitForExitAsync();
-        Assert.True(build.ExitCode == 0, $"build/released-node.sh {LastRelease} has ended with {build.ExitCode}");
+        Assert.True(build.ExitCode == 0, $"build/released-node.sh {release} has ended with {build.ExitCode}");
         return program!;
     }
 }
