@@ -27,13 +27,13 @@ build: ## Build everything in Release; the programs are in bin/
 test: ## Build, check the format, run all tests but the long ones, and SIM_SEEDS=16 simulations; last line: N passed, N failed
 	@tests/run.sh
 
-test-long: ## What is too long for make test: searches, simulator, mutants, clusters, console, faults, upgrade-test, real-programs, dist-test; ONLY=clusters for one stage; last line: N passed, N failed
+test-long: ## What is too long for make test: searches, simulator, clusters, faults, upgrade-test, real-programs, console, io-searches, mutants, dist-test; ONLY=clusters for one stage; resumes by stage (FRESH=1: start over); last line: N passed, N failed
 	@tests/run.sh --long $(ONLY)
 
 faults: ## Real nodes with full disks and stalled clients, and every sync and write made to fail, each in a life of its own; some ten minutes, needs strace
-	@tests/run.sh --long faults
+	@FRESH=1 tests/run.sh --long faults
 
-upgrade-test: ## Upgrade real nodes of the last release one by one under load, and go back; builds that release from git, once
+upgrade-test: ## Upgrade real nodes of releases 1.2 and 1.1 one by one under load, and go back; builds them from git, once
 	@dotnet build tests/RaftKv.Node.Tests --configuration Release --verbosity quiet
 	@artifacts/bin/RaftKv.Node.Tests/release/RaftKv.Node.Tests -explicit only -class '*.UpgradeTests' -showLiveOutput
 

@@ -6,7 +6,8 @@
 #   tests/run.sh --long [STAGE...]    make test-long: all of long_stages, or those named
 #
 # Variables: SIM_SEEDS (16) seeds for the simulator; STALL_SECONDS (600, with --long 1800) for which a program may make no progress;
-# CI=true makes a test that could not run a failure; INSTALL_TOOLS=false installs nothing.
+# CI=true makes a test that could not run a failure; INSTALL_TOOLS=false installs nothing; FRESH=1 makes --long repeat the
+# stages that have passed on these very sources.
 #
 # Prints a line per stage. The closing lines name each test that failed, "failed: <test>: <message>" (its beginning), and each
 # that could not run, "not run: <reason> (<test>)"; the last line is always "N passed, N failed". Exits 0 only when nothing failed.
@@ -14,7 +15,10 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 readonly results=artifacts/test-results
-readonly long_stages=(searches simulator mutants clusters console faults upgrade-test real-programs dist-test)
+# The idle stages run at the lowest priority beside the others. Those that wait on real nodes come first, because they leave the most over.
+readonly idle_stages=(searches simulator)
+readonly node_stages=(clusters faults upgrade-test real-programs)
+readonly long_stages=("${idle_stages[@]}" "${node_stages[@]}" console io-searches mutants dist-test)
 readonly long_trait=Stage=long
 readonly cores_are_taken=$results/cores-are-taken
 readonly progress_pattern=' \[(STARTING|FINISHED)\]( Time: .*)?$'
@@ -34,8 +38,7 @@ close() {
   local status=$?
   trap - EXIT
   local lane
-  # Its shell first, or that would begin with the next program.
-  for lane in ${lanes[@]+"${lanes[@]}"}; do kill "$lane" $(pgrep -P "$lane" 2>/dev/null) 2>/dev/null || true; done
+  for lane in ${lanes[@]+"${lanes[@]}"}; do end_tree "$lane"; done
   if [ "$finished" = false ]; then
     echo "stopped before the end (exit code $status)"
     failed=$((failed + 1))
@@ -50,6 +53,14 @@ close() {
   echo "$passed passed, $failed failed"
   [ "$failed" -eq 0 ] || exit 1
   exit 0
+}
+
+# end_tree PID: ends a shell before its children, or it would begin with the next program.
+end_tree() {
+  local children child
+  children=$(pgrep -P "$1" 2>/dev/null) || true
+  kill "$1" 2>/dev/null || true
+  for child in $children; do end_tree "$child"; done
 }
 
 # report NAME PASSED FAILED NOT_RUN SECONDS PROCESSOR_SECONDS
@@ -303,46 +314,109 @@ run_computing() {
   record console nice -n 19 "${with_tool[@]}" npm node/console/check.sh
 }
 
+# is_among WORD WORD...
+is_among() { [[ " ${*:2} " == *" $1 "* ]]; }
+
+# Names what a stage's result depends on: the commit, uncommitted changes, and the variables that choose what runs. Without git no two are equal.
+fingerprint() {
+  {
+    git rev-parse HEAD && git diff --no-ext-diff --binary HEAD && git ls-files -z --others --exclude-standard | xargs -0r sha256sum -- || date +%s%N
+    env | grep -E '^(CI|LONG_SIM_SEEDS|SHARDS|STORE|TEST_EFFORT|MUTATIONS|RAFT_SEEDS|EXTRA_DRAWS|CATCHES)=' | sort || true
+  } 2>/dev/null | sha256sum | cut -d ' ' -f 1
+}
+
+is_fresh() { [ "${FRESH:-0}" != 0 ]; }
+
 run_long() {
-  local stage
+  local stage sources due=() needs_node=false
   [ $# -gt 0 ] || set -- "${long_stages[@]}"
   for stage in "$@"; do
-    [[ " ${long_stages[*]} " != *" $stage "* ]] || continue
+    if is_among "$stage" "${long_stages[@]}"; then continue; fi
     echo "there is no stage '$stage'; the stages are: ${long_stages[*]}"
     failed=$((failed + 1))
   done
   [ "$failed" -eq 0 ] || return 0
-  stall_seconds=${STALL_SECONDS:-1800} # A test of the upgrade builds the last release.
-  check dependencies tests/deps.sh run || return 0
-  install_tools long
-  for stage in "$@"; do "long_${stage//-/_}"; done
+
+  sources=$(fingerprint)
+  for stage in "$@"; do
+    if ! is_fresh && grep -qs "^$sources " "$results/$stage.stage"; then continue; fi
+    rm -f "$results/$stage.stage"
+    due+=("$stage")
+    if is_among "$stage" "${node_stages[@]}"; then needs_node=true; fi
+  done
+
+  if [ "${#due[@]}" -gt 0 ]; then
+    echo "stages to run: ${due[*]}"
+    stall_seconds=${STALL_SECONDS:-1800} # A test of the upgrade builds an earlier release.
+    check dependencies tests/deps.sh run || return 0
+    install_tools long
+    check build build RaftKv.sln || return 0
+    touch "$cores_are_taken"
+    for stage in "${due[@]}"; do if is_among "$stage" "${idle_stages[@]}"; then lane run_stage "$stage" "$sources"; fi; done
+    [ "$needs_node" = false ] || check compile-node compile_node || return 0
+    for stage in "${due[@]}"; do if ! is_among "$stage" "${idle_stages[@]}"; then run_stage "$stage" "$sources"; fi; done
+    rm "$cores_are_taken"
+    wait
+    lanes=()
+  fi
+
+  echo
+  for stage in "$@"; do
+    if is_among "$stage" ${due[@]+"${due[@]}"}; then add_stage "$stage"; else add_stage "$stage" ", in an earlier run"; fi
+  done
+  echo "this run took $((SECONDS / 60)) min $((SECONDS % 60)) s"
 }
 
-# explicit_tests NAME SUITE FILTER...
-explicit_tests() {
-  local name=$1 suite=$2
-  shift 2
-  check "build-$suite" build "tests/$suite" || return 0
-  (run_tests "$name" "$(program_of "$suite")" -explicit only -showLiveOutput "$@")
-  add_suite "$name"
+# run_stage STAGE FINGERPRINT: writes STAGE.stage, with "FINGERPRINT PASSED FAILED SECONDS" and then the stage's closing lines. The
+# fingerprint is "-" if the stage must run again: it has failed, or the sources have changed meanwhile.
+run_stage() (
+  local start=$SECONDS sources=$2
+  "long_${1//-/_}"
+  if [ "$failed" -gt 0 ] || [ "$sources" != "$(fingerprint)" ]; then sources=-; fi
+  if [ "${CI:-}" = true ] && [ "${#not_run[@]}" -gt 0 ]; then sources=-; fi
+  printf '%s\n' "$sources $passed $failed $((SECONDS - start))" ${failures[@]+"${failures[@]}"} ${not_run[@]+"${not_run[@]}"} >"$results/$1.stage"
+)
+
+# add_stage STAGE [REMARK]: adds what run_stage has written to the totals.
+add_stage() {
+  local here_passed here_failed seconds line here_not_run=0
+  {
+    read -r _ here_passed here_failed seconds
+    while IFS= read -r line; do
+      if [[ $line == 'not run: '* ]]; then not_run+=("$line") && here_not_run=$((here_not_run + 1)); else failures+=("$line"); fi
+    done
+  } <"$results/$1.stage"
+  passed=$((passed + here_passed))
+  failed=$((failed + here_failed))
+  printf 'stage %-26s %6d passed %4d failed %4d not run %6d s%s\n' "$1" "$here_passed" "$here_failed" "$here_not_run" "$seconds" "${2:-}"
 }
+
+has_long_tests() { grep -rqF "Trait(\"${long_trait%=*}\", \"${long_trait#*=}\")" --include '*.cs' "tests/$1"; }
+
+has_searches() { grep -rqF -e 'Effort.Of(' -e 'Mutations.ForAll' --include '*.cs' "tests/$1"; }
+
+# node_tests NAME SUITE FILTER...
+node_tests() {
+  use_compiled_node
+  run_tests "$1" "${with_processes[@]}" "$(program_of "$2")" "${@:3}"
+  add_suite "$1"
+}
+
+explicit_tests() { node_tests "$@" -explicit only -showLiveOutput; }
 
 # The tests that make test leaves out by their trait, run as it runs the others.
 long_clusters() {
   local name
-  check build build RaftKv.sln || return 0
   check build-DotNextKv build shardctl/Bench/DotNextKv || true
-  check compile-node compile_node || return 0
+  check build-release-1.1 build/released-node.sh d19a109 || true # A test of TLS would build it beside tests that measure time.
   for name in $(all_suites); do
-    grep -rqF "Trait(\"${long_trait%=*}\", \"${long_trait#*=}\")" --include '*.cs' "tests/$name" || continue
-    (use_compiled_node && run_tests "clusters-$name" "${with_processes[@]}" "$(program_of "$name")" -trait "$long_trait")
-    add_suite "clusters-$name"
+    if has_long_tests "$name" && ! only_computes "$name"; then node_tests "clusters-$name" "$name" -trait "$long_trait"; fi
   done
 }
 
 long_console() {
   check build-programs build/build.sh programs || return 0
-  (record console-in-chromium node/console/test.sh)
+  record console-in-chromium "${with_processes[@]}" node/console/test.sh
   add_computed console-in-chromium
 }
 
@@ -351,27 +425,42 @@ long_faults() {
   explicit_tests faults-of-stores RaftKv.Storage.Tests
 }
 
-# The suites whose searches make test cuts to a quarter.
+# The suites that only compute, with their long tests, and with all of the searches that make test cuts to a quarter.
 long_searches() {
   local name
   for name in $(all_suites); do
-    if grep -rqF -e 'Effort.Of(' -e 'Mutations.ForAll' --include '*.cs' "tests/$name"; then run_some "$name"; fi
+    only_computes "$name" && { has_searches "$name" || has_long_tests "$name"; } || continue
+    run_tests "searches-$name" nice -n 19 env DOTNET_gcConcurrent=0 "$(program_of "$name")"
+    add_suite "searches-$name"
   done
 }
 
+# The searches of the other suites, which look at a clock. make test cuts nothing in a suite that starts processes, so its nodes are spared.
+long_io_searches() {
+  local name filter
+  for name in $(all_suites); do
+    has_searches "$name" && ! only_computes "$name" || continue
+    if has_processes "$name"; then filter=(-class '*.Mutated*'); else filter=(-trait- "$long_trait"); fi
+    run_tests "searches-$name" "$(program_of "$name")" "${filter[@]}"
+    add_suite "searches-$name"
+  done
+}
+
+# This is no idle stage, because a mutant's test has a time limit.
 long_mutants() {
   check build-mutants tests/mutants/run.sh --build || return 0
-  (record mutants tests/mutants/run.sh --no-build)
+  record mutants tests/mutants/run.sh --no-build
   add_computed mutants
 }
 
+# The simulator itself remembers the seeds that this build has run, so a stage that was stopped resumes at the next seed.
 long_simulator() {
-  check build-simulator build tests/RaftKv.Simulator || return 0
-  local seeds=${LONG_SIM_SEEDS:-1000} theme
-  (SIM_SEEDS=$seeds run_simulator)
+  local seeds=${LONG_SIM_SEEDS:-1000} theme simulate=(nice -n 19 "$(program_of RaftKv.Simulator)" run)
+  if is_fresh; then simulate+=(--fresh); fi
+  record simulator "${simulate[@]}" --seeds "$seeds"
   add_computed simulator
   for theme in Backups PlantedDifferences OldDisks Disasters; do # No seed draws these by itself.
-    (record "simulator-$theme" "$(program_of RaftKv.Simulator)" run --fresh --seeds $(((seeds + 19) / 20)) --theme "$theme")
+    record "simulator-$theme" "${simulate[@]}" --seeds $(((seeds + 19) / 20)) --theme "$theme"
     add_computed "simulator-$theme"
   done
 }
@@ -381,8 +470,8 @@ long_upgrade_test() { explicit_tests upgrade-test RaftKv.Node.Tests -class '*.Up
 long_real_programs() { explicit_tests real-programs RaftKv.Node.Tests -class '*.RealPrograms.*' -failSkips; }
 
 long_dist_test() {
-  check dist build/dist.sh || return 0
-  (record dist-test build/dist-test.sh)
+  check dist env DOTNET_TieredPGO=0 build/dist.sh || return 0
+  record dist-test env DOTNET_TieredPGO=0 build/dist-test.sh
   add_computed dist-test
 }
 

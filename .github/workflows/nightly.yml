@@ -1,0 +1,40 @@
+name: Nightly
+
+on:
+  schedule:
+    - cron: '17 2 * * *'
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  test-long:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 150
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          persist-credentials: false
+          fetch-depth: 0 # The tests build earlier releases from their commits.
+      - uses: actions/setup-dotnet@a98b56852c35b8e3190ac28c8c2271da59106c68 # v6.0.0
+        env:
+          DOTNET_CLI_TELEMETRY_OPTOUT: 1
+        with:
+          global-json-file: global.json
+      - name: Install the programs that were written for etcd
+        run: |
+          sudo apt-get update
+          sudo apt-get install --yes --no-install-recommends patroni python3-etcd postgresql
+          "$CONDA/bin/conda" create --yes --quiet --prefix "$RUNNER_TEMP/programs" --override-channels --channel conda-forge \
+            kubernetes-server=1.34.3 vault=2.0.1 coredns=1.8.4 traefik=3.7.1
+          echo "$RUNNER_TEMP/programs/bin" >>"$GITHUB_PATH"
+      # The runner's Docker drops forwarded packets, which can include those between the harness's network namespaces.
+      - run: sudo iptables --policy FORWARD ACCEPT
+      # Root installs the tools of the tests, mounts disks and makes namespaces. With CI=true a test that cannot run fails.
+      - run: sudo env CI=true PATH="$PATH" DOTNET_ROOT="$DOTNET_ROOT" .ci/run test-long
+      - if: failure()
+        uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
+        with:
+          name: test-results
+          path: artifacts/test-results
