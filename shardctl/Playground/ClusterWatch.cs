@@ -13,7 +13,7 @@ internal enum NodeState
     Down,
 }
 
-/// <summary>What one node looked like at one moment. <c>Status</c> is its answer if it is up.</summary>
+/// <summary>What one node looked like at one moment. <c>Status</c> is its answer if it is up and lets the playground ask.</summary>
 internal readonly record struct NodeSight(string Name, NodeState State, NodeStatus? Status);
 
 /// <summary>A change that is worth a line on the screen.</summary>
@@ -30,6 +30,9 @@ internal sealed record LeadersMissing(IReadOnlyList<ulong> Shards) : WatchEvent;
 /// <summary>After <see cref="LeadersMissing"/>: every shard has a leader again.</summary>
 internal sealed record LeadersComplete : WatchEvent;
 
+/// <summary>The nodes have begun to refuse the playground's requests, so it cannot see who leads.</summary>
+internal sealed record StatusDenied : WatchEvent;
+
 /// <summary>Compares one look at the cluster with the one before and says what has changed. Pure: time is an argument.</summary>
 /// <remarks>Owned by the loop that looks; not thread-safe.</remarks>
 internal sealed class ClusterWatch
@@ -42,6 +45,7 @@ internal sealed class ClusterWatch
     private readonly HashSet<ulong> _missing = [];
     private TimeSpan? _missingSince;
     private bool _missingWasSaid;
+    private bool _isDenied;
 
     /// <summary>Whether a shard has no leader among the nodes that answer.</summary>
     public bool HasMissingLeaders => _missing.Count > 0;
@@ -57,6 +61,16 @@ internal sealed class ClusterWatch
             if (isKnown && before != sight.State) events.Add(new NodeChanged(sight.Name, sight.State));
             // The first answer of a node that has just started may be slow. Nobody was told of that, so the node does not come "back".
             _states[sight.Name] = !isKnown && sight.State == NodeState.Silent ? NodeState.Up : sight.State;
+        }
+
+        bool wasDenied = _isDenied;
+        _isDenied = sights.Any(sight => sight is { State: NodeState.Up, Status: null });
+        if (_isDenied)
+        {
+            if (!wasDenied) events.Add(new StatusDenied());
+            _leaders.Clear();
+            _missing.Clear();
+            return events;
         }
 
         ObserveLeaders(LeadersIn(sights), events);

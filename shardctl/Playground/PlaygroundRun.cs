@@ -160,6 +160,10 @@ internal sealed class PlaygroundRun(
         {
             return new NodeSight(name, NodeState.Up, await _looker.StatusAsync(client, stop));
         }
+        catch (NodeUnreachableException exception) when (exception.IsDenied)
+        {
+            return new NodeSight(name, NodeState.Up, null);
+        }
         catch (NodeUnreachableException exception)
         {
             return new NodeSight(name, exception.IsListening ? NodeState.Silent : NodeState.Down, null);
@@ -178,6 +182,9 @@ internal sealed class PlaygroundRun(
                 break;
             case LeadersMissing missing:
                 text.LeadersMissing(missing);
+                break;
+            case StatusDenied:
+                text.StatusDenied();
                 break;
             case LeadersComplete:
                 text.LeadersComplete();

@@ -74,6 +74,8 @@ internal sealed class PlaygroundText(Screen screen, PlaygroundSettings settings,
 
     public void LeadersComplete() => Event("every shard has a leader again", "green");
 
+    public void StatusDenied() => Event("authentication is on: commands need a user, and changes of leaders are not shown here", "yellow");
+
     public void Stopping(IEnumerable<PlaygroundNode> nodes) => Event($"stopping {Names(nodes)}", null);
 
     public void Stopped(bool areAll) =>

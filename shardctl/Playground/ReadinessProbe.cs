@@ -60,6 +60,9 @@ internal static class ReadinessProbe
             WriteResult result;
             while ((result = await client.DeleteAsync(key, cancellation: deadline.Token)).Outcome == RequestOutcome.Unknown)
                 await Task.Delay(PauseAfterUnknown, deadline.Token); // It may have been applied. To delete nothing once more does no harm.
+
+            // A plain playground has no credential. Once somebody has turned authentication on, it relies on /readyz alone.
+            if (result.Error?.Code == ErrorCode.Unauthenticated.Code) return null;
             return result.Outcome == RequestOutcome.Rejected ? $"{result.Error}" : null;
         }
         catch (OperationCanceledException) when (!cancellation.IsCancellationRequested)

@@ -20,6 +20,17 @@ public sealed class ClusterWatchTests
     }
 
     [Fact]
+    public void A_node_that_denies_its_status_is_told_once_and_its_shards_do_not_count_as_leaderless()
+    {
+        Look(Up("n1", 1));
+        NodeSight denying = new("n1", NodeState.Up, null);
+        Assert.Equal([new StatusDenied()], Look(denying));
+        Assert.Empty(Look(denying));
+        Assert.False(_watch.HasMissingLeaders);
+        Assert.Equal([new NodeChanged("n1", NodeState.Down)], Look(Down("n1")));
+    }
+
+    [Fact]
     public void What_stays_is_no_news()
     {
         Look(Up("n1", 1, 2), Up("n2"));

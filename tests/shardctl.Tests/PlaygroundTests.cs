@@ -60,6 +60,38 @@ public sealed class PlaygroundTests : IDisposable
     }
 
     [Fact, Trait("Stage", "long")]
+    public async Task A_plain_playground_resumes_after_authentication_was_turned_on()
+    {
+        int port = Shardctl.PlaygroundPort();
+        string[] options = ["--client-port", $"{port}", "--nodes", "1", "--shards", "1"];
+        using Job first = Playground(options);
+        await first.LineAsync("ready after");
+        using HttpClient http = new(new SocketsHttpHandler { UseProxy = false });
+        await PostAsync("user/add", """{"name":"root","password":"secret"}""");
+        await PostAsync("user/grant", """{"user":"root","role":"root"}""");
+        await PostAsync("enable", "{}");
+        await NoticesAndStopsAsync(first);
+
+        using Job second = Playground(options);
+        await second.LineAsync("ready after");
+        await NoticesAndStopsAsync(second);
+
+        async Task PostAsync(string path, string json)
+        {
+            using StringContent body = new(json);
+            using HttpResponseMessage answer = await http.PostAsync(new Uri($"http://127.0.0.1:{port}/v3/auth/{path}"), body);
+            answer.EnsureSuccessStatusCode();
+        }
+
+        static async Task NoticesAndStopsAsync(Job playground)
+        {
+            await playground.LineAsync("authentication is on: commands need a user");
+            using Job terminate = Shell($"kill -TERM {playground.Id}");
+            Assert.Equal(0, await playground.EndAsync());
+        }
+    }
+
+    [Fact, Trait("Stage", "long")]
     public async Task The_client_and_shardctl_do_everything_they_know_on_a_real_cluster()
     {
         int port = Shardctl.PlaygroundPort();
