@@ -116,6 +116,16 @@ public sealed class HealingTests
         Assert.Equal((5UL, wasApplied ? 0 : 1), ((await waiting.WaitAsync(ManualTime.Limit)).Token, second.Requests.Length));
     }
 
+    [Fact]
+    public async Task A_contender_does_not_wait_out_a_rate_limit_that_outlasts_its_deadline()
+    {
+        FakeReply throttled = FakeReply.Problem(429, "rate-limited", "not-applied", headers: ("Retry-After", "3600"));
+        await using FakeNode node = new(request => request.Target.StartsWith("/v1/locks", StringComparison.Ordinal) ? throttled : s_lease);
+        using RaftKvClient client = ClientOf(node);
+        Task trying = client.TryAcquireLockAsync("jobs").WaitAsync(ManualTime.Limit);
+        Assert.Equal("rate-limited", (await Assert.ThrowsAsync<RaftKvException>(() => trying)).Error.Code);
+    }
+
     private static FakeReply Refusal(int status, string code) => FakeReply.Problem(status, code, "not-applied");
 
     private static string Canceled(string code, string retryable) =>

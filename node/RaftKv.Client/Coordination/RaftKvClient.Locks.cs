@@ -122,7 +122,7 @@ public sealed partial class RaftKvClient
             }
 
             telling = answer.OrMoreTelling(telling, mayBeApplied: false);
-            if (!mayPass || NowMicros - deadline >= _plan.TimeoutMicros)
+            if (!mayPass || NowMicros + answer.RetryAfterMicros - deadline >= _plan.TimeoutMicros)
             {
                 call?.OnEnd(RequestOutcome.Rejected, telling);
                 throw new RaftKvException(RequestOutcome.Rejected, telling.Error!);
