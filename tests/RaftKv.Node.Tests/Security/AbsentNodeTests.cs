@@ -87,7 +87,9 @@ public sealed class AbsentNodeTests(GuardedTrio trio) : IAsyncLifetime
         user.Do($"GET {Stale}");
         foreach (NodeUnderTest node in trio.Nodes[1..]) await node.KillAsync();
         await Wait.UntilAsync("the rights are too old", () => Task.FromResult(user.Ask($"GET {Stale}").Text.Contains("their greatest age", StringComparison.Ordinal)));
-        Assert.Equal(503, trio.Root.Ask($"GET {Stale}").Status);
+        trio.Root.Do($"GET {Stale}");
+        trio.Root.Do("GET /v1/kv?consistency=stale");
+        Assert.Contains("their greatest age", trio.Root.Ask("PUT /v1/kv/too-old", "v").Text, StringComparison.Ordinal);
         trio.Root.Do("GET /v1/status");
         RawResponse ready = user.Ask("GET /readyz");
         Assert.Equal((503, "not ready\nthe controller has not confirmed this node's rights for 3000 ms, their greatest age\n"), (ready.Status, ready.Text));

@@ -41,16 +41,69 @@ public sealed class AuditTests(GuardedNode node) : IClassFixture<GuardedNode>
             "audited|certificate|POST /etcdserverpb.KV/Range|[\"read the keys that begin with 'au/'\"]|allowed|",
             "root|certificate|POST /v1/admin/roles/audited/grant||done|let the role 'audited' read the keys that begin with 'more/'",
             "root|certificate|DELETE /v1/admin/users/missing||no-such-user|delete the user 'missing'",
-            "root|certificate|PATCH /v1/admin/config||allowed|",
+            "root|certificate|PATCH /v1/admin/config||done|set balance=off",
         ];
         Assert.Equal(string.Join('\n', wanted), string.Join('\n', lines.Select(Shown)));
         Assert.All(lines, line => Assert.Equal("127.0.0.1", line.GetProperty("address").GetString()));
         Assert.All(lines, line => Assert.InRange(line.GetProperty("time").GetDateTime(), DateTime.UtcNow.AddMinutes(-5), DateTime.UtcNow));
         Assert.DoesNotMatch("a-value|typed-a-password", await File.ReadAllTextAsync(AuditPathOf(Node)));
         if (!OperatingSystem.IsWindows()) Assert.Equal(UnixFileMode.UserRead | UnixFileMode.UserWrite, File.GetUnixFileMode(AuditPathOf(Node)));
+    }
 
-        static string Shown(JsonElement line) => string.Join(
-            '|', ((string[])["user", "credential", "call", "keys", "result", "detail"]).Select(name => line.TryGetProperty(name, out JsonElement member) ? $"{member}" : ""));
+    [Fact]
+    public async Task A_change_of_the_cluster_is_described_with_its_outcome()
+    {
+        (string Line, string Body, string Wanted)[] changes =
+        [
+            ("PATCH /v1/admin/config", "{'splitLoad':5000,'dryRun':true}", "done|dry run: set split-load=5000 requests/s"),
+            ("PATCH /v1/admin/config", "{'splitLoad':5000}", "done|set split-load=5000 requests/s"),
+            ("POST /v1/admin/shards/99/split", "{'byLoad':true}", "no-such-shard|split shard 99 by load"),
+            ("POST /v1/admin/nodes/n1/remove", "{}", "change-refused|remove node n1"),
+            ("POST /v1/admin/shards/1/transfer-leader", "{'to':'n9'}", "no-such-node|transfer the leadership of shard 1 to n9"),
+            ("POST /v3/maintenance/transfer-leadership", "{'targetID':9}",
+                "no-such-node|transfer the leadership of all shards to member 9"),
+            ("POST /v3/maintenance/alarm", "{'action':1,'alarm':1,'memberID':10}", "done|raise the alarm NOSPACE of member a"),
+            ("POST /v3/maintenance/alarm", "{'action':2,'alarm':1,'memberID':10}", "done|disarm the alarm NOSPACE of member a"),
+            ("POST /v3/maintenance/defragment", "{}", "done|defragment node n1"),
+            ("POST /v3/kv/compaction", "{'revision':999999}", "bad-revision|compact to revision 999999"),
+            ("PUT /debug/log-level", "{'level':'warning'}", "done|set the log level to warning"),
+        ];
+        string[] lines = await LinesOfAsync(() => Array.ForEach(changes, change => node.Root.Ask(change.Line, change.Body)));
+        Assert.Equal(changes.Select(change => $"root|certificate|{change.Line}||{change.Wanted}"), lines);
+    }
+
+    [Fact]
+    public async Task Every_page_of_a_backup_gets_a_line_only_if_its_user_is_marked()
+    {
+        Session user = node.AddUser("saver", "raftkv:backup");
+        const string Start = "saver|certificate|POST /etcdserverpb.Maintenance/Snapshot||allowed|backup: ";
+        Assert.Equal([Start + "access"], (await LinesOfAsync(Save)).Distinct());
+        node.Root.Do("PATCH /v1/admin/users/saver", "{'audit':true}");
+        Assert.Contains(Start + "keys", await LinesOfAsync(Save));
+
+        void Save() => Assert.Equal("0", user.StatusOf(user.Call("/etcdserverpb.Maintenance/Snapshot", new SnapshotRequest())));
+    }
+
+    [Fact]
+    public async Task Refusals_for_a_foreign_origin_and_for_a_limit_get_a_line()
+    {
+        Session user = node.AddUser("slow", Prefix("readwrite", "s/"));
+        node.Root.Do("PATCH /v1/admin/users/slow", "{'limits':{'bytes':100,'watchers':1}}");
+        user.Hears(user.Open("GET /v1/watch?key=s/k"), "created");
+        string[] lines = await LinesOfAsync(() =>
+        {
+            user.IsDenied("PUT /v1/kv/s/k", "v", ("origin", "https://other.example"));
+            user.Ask("HEAD /v1/watch?key=s/k");
+            user.Do("PUT /v1/kv/s/k", new string('v', 12_000));
+            RangeRequest range = new() { Key = Bytes("s/"), RangeEnd = Bytes("s0") };
+            for (int i = 0; i < 100; i++) user.Await(user.Call("/etcdserverpb.KV/Range", range));
+        });
+        Assert.Collection(
+            lines.Distinct(),
+            line => Assert.Matches("^slow.*PUT /v1/kv/s/k.*foreign-origin.*other.example", line),
+            line => Assert.Matches("^slow.*/v1/watch.*rate-limited.*1 watchers", line),
+            line => Assert.Matches("^slow.*KV/Range.*rate-limited.*100 bytes a second", line));
+        Assert.InRange(lines.Length, 3, 50);
     }
 
     [Fact]
@@ -85,6 +138,18 @@ public sealed class AuditTests(GuardedNode node) : IClassFixture<GuardedNode>
         await Wait.UntilAsync("the right password is tried", () => Task.FromResult(guesser.Ask("GET /v1/whoami", null, Session.Basic("guessed", "right")).Status == 200));
 
         RawHttp2.Exchange Guess(int i) => guesser.Open("GET /v1/whoami", null, Session.Basic("guessed", $"wrong-{i}"));
+    }
+
+    private static string Shown(JsonElement line) => string.Join('|',
+        from name in (string[])["user", "credential", "call", "keys", "result", "detail"]
+        select line.TryGetProperty(name, out JsonElement member) ? $"{member}" : "");
+
+    private async Task<string[]> LinesOfAsync(Action calls)
+    {
+        int first = await MarkAsync();
+        calls();
+        int end = await MarkAsync() - 1;
+        return [.. AuditOf(Node)[first..end].Select(Shown)];
     }
 
     /// <summary>Makes a line and waits for it, so all earlier ones are written too. Returns how many there are.</summary>

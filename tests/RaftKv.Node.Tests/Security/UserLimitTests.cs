@@ -1,4 +1,5 @@
 using System.Diagnostics;
+using System.Globalization;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Tests.Support;
 using static RaftKv.Node.Tests.Etcd.EtcdClient;
@@ -63,6 +64,8 @@ public sealed class UserLimitTests(GuardedNode node)
             ("POST /v3/kv/range", "{'key':<lists/>,'range_end':<lists0>,'count_only':true}"),
             ("POST /v3/kv/txn", "{'success':[{'request_range':{'key':<lists/>,'range_end':<lists0>}}]}"),
             ("POST /v3/kv/txn", "{'success':[{'request_txn':{'success':[{'request_range':{'key':<lists/>,'range_end':<lists0>,'count_only':true}}]}}]}"),
+            ("POST /v3/kv/txn", "{'compare':[{'key':<lists/>,'range_end':<lists0>,'version':1}]}"),
+            ("POST /v3/kv/txn", "{'success':[{'request_txn':{'compare':[{'key':<lists/>,'range_end':<lists0>,'version':1}]}}]}"),
         ];
         Assert.All(calls, call =>
         {
@@ -94,7 +97,7 @@ public sealed class UserLimitTests(GuardedNode node)
         {
             Limit("bytes", $"'bytes':{200 + call.Index}");
             user.Do(call.Item.Line, call.Item.Body);
-            Assert.Contains(" bytes a second", user.Ask("DELETE /v1/kv/bytes/none").Text, StringComparison.Ordinal);
+            Assert.Contains(" bytes a second", user.Ask("GET /v1/kv/bytes/none").Text, StringComparison.Ordinal);
         });
     }
 
@@ -113,6 +116,84 @@ public sealed class UserLimitTests(GuardedNode node)
         await Wait.UntilAsync("a watcher is given back", () => Task.FromResult(first.Ask($"HEAD /v1/watch?key={key}").Status == 200));
 
         WatchRequest Create() => new() { CreateRequest = new WatchCreateRequest { Key = Bytes(key) } };
+    }
+
+    [Fact]
+    public void Elections_pay_for_the_values_that_they_write_and_read()
+    {
+        Session user = Limited("values", "", out string key);
+        (TestLease lease, string value) = (user.Grant(), new string('v', 12_000));
+        string token = user.Do($"POST /v1/elections/values/e?lease={lease}", "v").Member("token");
+        Action[] calls =
+        [
+            () => user.Do($"POST /v1/elections/values/other?lease={lease}", value),
+            () => user.Do($"PUT /v1/elections/values/e?lease={lease}&token={token}", value),
+            () => user.Do("GET /v1/elections/values/e"),
+            () => user.Hears(user.Open("GET /v1/elections/values/e?observe"), "held"),
+        ];
+        Assert.All(calls, (call, index) =>
+        {
+            Limit("values", $"'bytes':{200 + index}");
+            call();
+            Assert.Equal(429, user.Ask($"GET /v1/kv/{key}").Status);
+        });
+    }
+
+    [Fact]
+    public async Task Observers_and_waiting_contenders_count_as_watchers()
+    {
+        const string Path = "/v1/locks/queue/l";
+        Session user = Limited("queue", "'watchers':1", out string key);
+        (TestLease first, TestLease second) = (user.Grant(), user.Grant());
+        Exchange observer = user.Open($"GET {Path}?observe");
+        user.Hears(observer, "vacant");
+        Assert.Equal(429, WatchStatus());
+        Assert.Equal("8", user.StatusOf(user.Call("/v3electionpb.Election/Observe", new LeaderRequest { Name = Bytes("queue/l") })));
+
+        // Only a contender that waits needs a watcher. If it gets none, it gives up its place.
+        user.Do($"POST {Path}?lease={first}");
+        Assert.Equal("lock-held", user.Ask($"POST {Path}?lease={second}&wait=0").Code);
+        Assert.Equal("rate-limited", user.Ask($"POST {Path}?lease={second}").Code);
+        Assert.Equal("0", user.Do($"GET {Path}").Member("waiting"));
+
+        // Of two contenders, one gets the last watcher and later the lock.
+        Limit("queue", "'watchers':2");
+        Exchange[] waiters = [.. ((TestLease[])[second, user.Grant()]).Select(lease => user.Open($"POST {Path}?lease={lease}"))];
+        await Wait.UntilAsync("one contender is refused", () =>
+        {
+            user.Flush();
+            return Task.FromResult(waiters.Any(waiter => waiter.HasEnded));
+        });
+        user.Do($"DELETE {Path}?lease={first}");
+        Assert.Equal([200, 429], waiters.Select(waiter => user.Await(waiter).Status).Order());
+        user.Close(observer);
+        Limit("queue", "'watchers':1");
+        await Wait.UntilAsync("all watchers are given back", () => Task.FromResult(WatchStatus() == 200));
+
+        int WatchStatus() => user.Ask($"HEAD /v1/watch?key={key}").Status;
+    }
+
+    [Fact]
+    public void A_user_in_debt_is_told_how_long_to_wait_and_can_still_release()
+    {
+        Session user = Limited("debtor", "", out string key);
+        TestLease lease = user.Grant();
+        RawResponse[] held = [.. Enumerable.Range(0, 5).Select(i => user.Do($"POST /v1/locks/debtor/lock{i}?lease={lease}"))];
+        Limit("debtor", "'writes':5,'bytes':1");
+        user.Do("POST /v1/batch", Batch("debtor", 5 * Many));
+
+        // The debt for writes is a minute, and the one for bytes is at least an hour.
+        RawResponse refused = user.Ask($"PUT /v1/kv/{key}", "v");
+        Assert.InRange(int.Parse(refused.Headers["retry-after"], CultureInfo.InvariantCulture), 3_000, 30_000);
+
+        user.Do($"DELETE /v1/locks/debtor/lock0?lease={lease}");
+        user.Do("POST /v3/lock/unlock", $"{{'key':<{held[1].Member("key")}>}}");
+        user.Do("POST /v3/election/resign", $"{{'leader':{{'key':<{held[2].Member("key")}>,'rev':{held[2].Member("token")}}}}}");
+        DeleteRangeRequest unlock = new() { Key = Bytes(held[3].Member("key")) };
+        Assert.Equal("0", user.StatusOf(user.Call("/etcdserverpb.KV/DeleteRange", unlock)));
+        Assert.Equal("1", node.Root.Do("GET /v1/kv?prefix=debtor/lock&countOnly").Member("count"));
+        Assert.Equal(429, user.Ask("POST /v3/kv/deleterange", $"{{'key':<{key}>,'prev_kv':true}}").Status);
+        user.Do($"DELETE /v1/leases/{lease}");
     }
 
     private static string Batch(string folder, int keys) =>

@@ -45,6 +45,27 @@ public sealed class RefusedStartTests
         Assert.False(Directory.Exists(node.Directory));
     }
 
+    [Fact, Trait("Stage", "long")]
+    public async Task A_node_neither_bootstraps_nor_joins_in_the_directory_of_etcd()
+    {
+        await using TestCluster cluster = TestCluster.Make(1);
+        NodeUnderTest node = cluster.Nodes[0];
+        Directory.CreateDirectory(Path.Combine(node.Directory, "member", "snap"));
+        await AssertRefusedAsync(node, Usage, "docs/operating/from-etcd.md");
+        await AssertRefusedAsync(node, Usage, "docs/operating/from-etcd.md", node.Joining(node.ClientPort));
+        Assert.Equal("member", Path.GetFileName(Assert.Single(Directory.GetFileSystemEntries(node.Directory))));
+    }
+
+    [Fact, Trait("Stage", "long")]
+    public async Task A_node_that_already_lives_beside_the_data_of_etcd_still_starts()
+    {
+        await using TestCluster cluster = await StoppedAfterWritesAsync();
+        NodeUnderTest node = cluster.Nodes[0];
+        Directory.CreateDirectory(Path.Combine(node.Directory, "member", "snap"));
+        node.Start();
+        await Wait.UntilAsync("it serves", async () => await Client.PutAsync(node.Url, "k", "1") == Outcome.Applied, () => node.Output);
+    }
+
     [Fact]
     public async Task A_port_in_use_is_named_and_nothing_is_created()
     {
