@@ -120,6 +120,9 @@ internal sealed class RestorePlanner(Screen screen, OpenedSource source, DateTim
         else if (Access.Users.Count > 0) yield return "old passwords and rights return: repeat the changes and revocations that came after this source was saved";
         if (Access.Settings.IsEnabled && Access.Users[UserRecord.Root].PasswordHash.Length == 0)
             yield return "root has no password: start the nodes with TLS and come with root's certificate, or use 'shardctl auth recover'";
+        foreach (string warning in EmptyPasswords.WarningsOf(Access)) yield return warning;
+        if (Access.Settings.IsEnabled && Access.Users.Values.Any(static user => user.PasswordHash.Length > 0))
+            yield return "a password alone admits a client: if the old cluster required a certificate too, start the nodes with --client-cert-auth";
         if (Access.Settings.IsEnabled && plan.Nodes.Any(static node => !node.Peer.StartsWith("127.", StringComparison.Ordinal)))
             yield return "whoever reaches a peer port without TLS bypasses every right: start the nodes with --tls-dir";
     }

@@ -44,7 +44,8 @@ internal static class AccessSession
         }
 
         session.Show(changed!, SecurityJson.Readable.AccessChanged, (screen, _) => screen.Line(done));
-        if (changed!.Unconfirmed.Count == 0) return;
+        foreach (string warning in changed!.Warnings ?? []) session.Screen.Error.WriteLine($"Warning: {TerminalText.Escape(warning)}.");
+        if (changed.Unconfirmed.Count == 0) return;
         string nodes = TerminalText.Escape(string.Join(", ", changed.Unconfirmed));
         session.Screen.Error.WriteLine($"Warning: not confirmed by {nodes}. A node goes by the old rights until it hears of the change.");
     }

@@ -34,7 +34,12 @@ public sealed record OidcIssuer(string Issuer, string Audience, string Claim = "
 
 /// <summary>The answer to every change of users, roles and authentication.</summary>
 /// <param name="Unconfirmed">Nodes that were not heard to have the change in time. They may still go by the old rights.</param>
-public sealed record AccessChanged(ulong Revision, IReadOnlyList<string> Unconfirmed);
+public sealed record AccessChanged(ulong Revision, IReadOnlyList<string> Unconfirmed)
+{
+    /// <summary>What needs attention although the change was made, such as an OIDC issuer that cannot be read. Null if nothing does.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingNull)]
+    public IReadOnlyList<string>? Warnings { get; init; }
+}
 
 /// <summary>What one user may do at one node. Reads, writes and bytes are per second. 0: no limit.</summary>
 public sealed record UserLimits(long Reads = 0, long Writes = 0, long Bytes = 0, long Watchers = 0);

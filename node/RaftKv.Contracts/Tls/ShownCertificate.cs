@@ -47,8 +47,23 @@ public sealed record ShownCertificate(string CommonName, IReadOnlyList<string> N
         now > NotAfter ? $"{Title} has expired on {TextOf(NotAfter)}" : now < NotBefore ? $"{Title} is not valid before {TextOf(NotBefore)}" : null;
 
     /// <summary>The last one, as in etcd. The framework's simple name would fall back to other attributes.</summary>
-    private static string CommonNameIn(X500DistinguishedName subject) => subject.EnumerateRelativeDistinguishedNames()
-        .FirstOrDefault(static part => !part.HasMultipleElements && part.GetSingleElementType().Value == "2.5.4.3")?.GetSingleElementValue() ?? "";
+    private static string CommonNameIn(X500DistinguishedName subject) => Flatten(subject).EnumerateRelativeDistinguishedNames()
+        .FirstOrDefault(static part => part.GetSingleElementType().Value == "2.5.4.3")?.GetSingleElementValue() ?? "";
+
+    /// <summary>Gives each attribute a part of its own, because the framework cannot read a multi-valued part such as CN=a+UID=7.</summary>
+    private static X500DistinguishedName Flatten(X500DistinguishedName name)
+    {
+        AsnWriter flat = new(AsnEncodingRules.DER);
+        flat.PushSequence();
+        for (AsnReader parts = new AsnReader(name.RawData, AsnEncodingRules.DER).ReadSequence(); parts.HasData;)
+        {
+            for (AsnReader attributes = parts.ReadSetOf(skipSortOrderValidation: true); attributes.HasData;)
+                using (flat.PushSetOf()) flat.WriteEncodedValue(attributes.ReadEncodedValue().Span);
+        }
+
+        flat.PopSequence();
+        return new X500DistinguishedName(flat.Encode());
+    }
 
     /// <summary>The framework reads only the host names and addresses of this extension (RFC 5280 §4.2.1.6).</summary>
     private static List<string> NodesIn(X509Certificate2 certificate)

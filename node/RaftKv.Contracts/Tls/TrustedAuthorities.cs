@@ -41,7 +41,7 @@ public sealed class TrustedAuthorities(X509Certificate2Collection authorities, s
     {
         try
         {
-            return Judge([.. chain.ChainElements], checksUsage ? 0 : X509ChainStatusFlags.NotValidForUsage);
+            return Judge([.. chain.ChainElements], checksUsage && !IsUsageAllowed(chain) ? 0 : X509ChainStatusFlags.NotValidForUsage);
         }
         catch (Exception malformed) when (malformed is CryptographicException or AsnContentException or IndexOutOfRangeException)
         {
@@ -73,6 +73,21 @@ public sealed class TrustedAuthorities(X509Certificate2Collection authorities, s
         }
 
         return shown with { AuthorityKeyId = ShownCertificate.KeyIdOf(chain[anchor].Certificate) };
+    }
+
+    /// <summary>
+    /// The framework does not honor anyExtendedKeyUsage (RFC 5280 §4.2.1.12), which etcd accepts. It raises the same flag for an issuer
+    /// that may not sign certificates, so this method checks that too.
+    /// </summary>
+    private static bool IsUsageAllowed(X509Chain chain)
+    {
+        const string AnyUsage = "2.5.29.37.0";
+        X509ExtensionCollection[] links = [.. chain.ChainElements.Select(static link => link.Certificate.Extensions)];
+        bool issuersMaySign = links.Skip(1).SelectMany(static link => link.OfType<X509KeyUsageExtension>())
+            .All(static usage => usage.KeyUsages.HasFlag(X509KeyUsageFlags.KeyCertSign));
+        return issuersMaySign && links.SelectMany(static link => link.OfType<X509EnhancedKeyUsageExtension>())
+            .Select(static extension => extension.EnhancedKeyUsages)
+            .All(listed => listed[AnyUsage] is not null || chain.ChainPolicy.ApplicationPolicy.Cast<Oid>().All(use => listed[use.Value!] is not null));
     }
 
     private static string Explain(ShownCertificate certificate, X509ChainStatusFlags faults) => faults switch

@@ -79,6 +79,15 @@ public sealed class AccessRules(AccessState state)
         CheckText("issuer", oidc.Issuer, MaxUrlBytes);
         CheckText("audience", oidc.Audience, MaxUrlBytes);
         CheckText("claim", oidc.Claim, MaxNameBytes);
+
+        // A binding does not record its claim, so it would admit whoever has the same value in the new one.
+        if (Settings.Oidc is { } old && old.Claim != oidc.Claim && state.Users.Values.FirstOrDefault(user => user.Binding.Length > 0) is { } bound)
+        {
+            throw Refused(
+                AccessRefusal.Other,
+                $"claim {Shown(oidc.Claim)}: the user {Shown(bound.Name)} is bound to a value of {Shown(old.Claim)}; remove all bindings first");
+        }
+
         bool isSafe = Uri.TryCreate(oidc.Issuer, UriKind.Absolute, out Uri? url) && url is { Query: "", Fragment: "", UserInfo: "" }
             && (url.Scheme == Uri.UriSchemeHttps || (url.Scheme == Uri.UriSchemeHttp && url.IsLoopback));
         return isSafe ? Set(Settings with { Oidc = oidc }) : throw Bad($"issuer {Shown(oidc.Issuer)} is not a URL of https:// without a query");

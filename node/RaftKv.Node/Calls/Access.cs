@@ -228,7 +228,7 @@ internal sealed class Access(AccessCopy copy, bool allowsAnonymous, Audit audit)
     private Grants? GrantsOf(Identity identity)
     {
         AccessState state = copy.State;
-        if (identity.Credential is { EndsCalls: true } token && token.Expires <= DateTime.UtcNow) throw Unknown(AccessRefusal.BadToken, "the token has expired");
+        if (identity.Credential?.WhyEnded is { } ended) throw Unknown(AccessRefusal.BadToken, ended);
         if (identity.Standing is { } known && ReferenceEquals(known.State, state)) return known.Grants;
         Grants? grants = Authenticate(identity, state);
         identity.Standing = new Standing(state, grants, grants is null ? null : UsageOf(grants.User));
@@ -244,11 +244,12 @@ internal sealed class Access(AccessCopy copy, bool allowsAnonymous, Audit audit)
         if (origin is { IsRefusedAsPlain: true }) throw new ApiException(ErrorCode.BadArgument, Origin.PlainClientRefusal);
         if (certificate?.Refusal is { } refusal) throw Unknown(AccessRefusal.Other, refusal);
         if (certificate is not null && state.Settings.RevokedKeys.Contains(certificate.KeyId)) throw Unknown(AccessRefusal.Other, certificate.Revocation);
+        if (origin is { LacksRequiredCertificate: true }) throw Unknown(AccessRefusal.Other, origin.NoCertificateRefusal);
         if (state.Settings.IsEnabled && identity.Credential is { } credential)
-            return credential.GrantsIn(state) ?? throw Unknown(AccessRefusal.BadToken, "the credential stands for no user: user, password, binding or key have changed");
+            return credential.GrantsIn(state) ?? throw Unknown(AccessRefusal.BadToken, credential.WhyNoUserIn(state));
         if (!state.Settings.IsEnabled && (origin is null || allowsAnonymous)) return null;
         if (certificate is null && state.Settings.IsEnabled) throw Unknown(AccessRefusal.NoCredential, "authentication is on: send a password, a token or a client certificate");
-        if (certificate is null) throw Unknown(AccessRefusal.Other, "this node needs a client certificate");
+        if (certificate is null) throw Unknown(AccessRefusal.Other, origin!.NoCertificateRefusal);
         if (certificate.Nodes.Count > 0) throw Unknown(AccessRefusal.Other, $"{certificate.Title} is a node's, not a user's");
         if (!state.Settings.IsEnabled) return null;
         return state.Users.TryGetValue(certificate.CommonName, out UserRecord? user)

@@ -20,10 +20,12 @@ internal sealed class Authentication(Access access, Logins logins)
         Identity identity = UnverifiedOf(http, connection, path);
         try
         {
-            if (!IsOpen(path, call))
+            // Without a required certificate no credential is verified, so such a client cannot even find out whether a password is right.
+            bool isShutOut = connection.Origin is { LacksRequiredCertificate: true };
+            if (!IsOpen(path, call) && (isShutOut || !PrecedesLogin(path, call)))
             {
                 if (!access.IsCurrent && !IsReadByRoot(http, connection)) await access.AwaitCurrentAsync(http.RequestAborted);
-                if (HeaderOf(http.Request.Headers) is { } header)
+                if (!isShutOut && HeaderOf(http.Request.Headers) is { } header)
                 {
                     bool isEtcd = call is Call.Grpc or Call.EtcdKv or Call.EtcdJson;
                     Credential credential = await logins.VerifyAsync(identity, header, connection.Credential, isEtcd, http.RequestAborted);
@@ -61,8 +63,15 @@ internal sealed class Authentication(Access access, Logins logins)
     /// <summary>These need nothing, not even a certificate.</summary>
     private static bool IsOpen(string path, Call call) => call switch
     {
-        Call.None or Call.Live or Call.Ready or Call.Health or Call.Version or Call.Login or Call.Console => true,
-        Call.Grpc => path is "/etcdserverpb.Auth/Authenticate" or "/etcdserverpb.Auth/AuthStatus" || path.StartsWith("/grpc.health.", StringComparison.Ordinal),
+        Call.None or Call.Live or Call.Ready or Call.Health or Call.Version or Call.Console => true,
+        _ => call == Call.Grpc && path.StartsWith("/grpc.health.", StringComparison.Ordinal),
+    };
+
+    /// <summary>These need no user, but --client-cert-auth applies to them.</summary>
+    private static bool PrecedesLogin(string path, Call call) => call switch
+    {
+        Call.Login => true,
+        Call.Grpc => path is "/etcdserverpb.Auth/Authenticate" or "/etcdserverpb.Auth/AuthStatus",
         Call.EtcdJson => path is "/v3/auth/authenticate" or "/v3/auth/status" or "/v3beta/auth/authenticate" or "/v3beta/auth/status",
         _ => false,
     };

@@ -14,7 +14,7 @@ internal sealed class NodeSecurity : IAsyncDisposable
 {
     private const int IssuerPauseMillis = 5_000;
 
-    private readonly Passwords _passwords = new();
+    private readonly Passwords _passwords;
     private readonly CopyKeeper<AccessState> _keeper;
 
     public NodeSecurity(
@@ -22,13 +22,17 @@ internal sealed class NodeSecurity : IAsyncDisposable
         ControllerClient controller, PeerPorts peerPorts, GroupWorker worker, ILogger logger)
     {
         (AccessClient cluster, Audit audit) = (new(agent, worker), new(auditLog));
-        IssuerKeys issuerKeys = new(TimeSpan.FromMicroseconds(options.ScaledMicros(IssuerPauseMillis)));
+        _passwords = new Passwords(options.Allowed.HasFlag(Insecure.EmptyPasswords));
         Access = new Access(agent.Copy, options.Allowed.HasFlag(Insecure.Anonymous), audit);
+        IssuerClient issuer = new(options.OidcAuthorityFile, options.OidcTokenFile);
+        IssuerKeys issuerKeys = new(issuer, TimeSpan.FromMicroseconds(options.ScaledMicros(IssuerPauseMillis)), Access.Changes.Tell);
         Logins = new Logins(Access, _passwords, new Tokens(TimeSpan.FromSeconds(options.TokenSeconds), issuerKeys), audit);
-        Users = new Users(cluster, controller, peerPorts, Access, _passwords, tls, audit);
+        Users = new Users(cluster, controller, peerPorts, Access, _passwords, issuerKeys, tls, audit);
         _keeper = new CopyKeeper<AccessState>("The copy of users and roles", Install, Save, logger);
         Install(cluster.State);
-        alarms.Add(() => [.. Users.Look(), .. _passwords.Look(cluster.State), .. issuerKeys.Look(cluster.State.Settings.Oidc?.Issuer), .. auditLog?.Look() ?? []]);
+        alarms.Add(() => [.. Users.Look(), .. _passwords.Look(cluster.State), .. issuerKeys.Look(cluster.State.Settings), .. auditLog?.Look() ?? []]);
+        EmptyPasswordScan emptyPasswords = new();
+        alarms.Add(() => emptyPasswords.Look(cluster.State));
 
         void Install(AccessState state)
         {

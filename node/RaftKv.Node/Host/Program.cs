@@ -89,6 +89,7 @@ internal static class Program
         DescriptorPlan files = DescriptorPlan.Make(options);
         LogSwitch levels = new(options.LogLevel);
         using ILoggerFactory loggers = ConsoleLog.Create(levels, options.LogFormat);
+        IgnoredVariables.Log(loggers.CreateLogger<NodeOptions>());
         using NodeTls tls = new(options, loggers.CreateLogger<TlsPort>());
         await using SecurityAlarms alarms = new(TimeSpan.FromMicroseconds(options.ScaledMicros(LookMillis)), loggers.CreateLogger<SecurityAlarms>());
         alarms.Add(tls.Look);

@@ -41,6 +41,14 @@ internal sealed record NodeOptions
     /// <summary>Null: the peer port speaks no TLS.</summary>
     public TlsFiles? PeerTls { get; init; }
 
+    /// <summary>Whether a client needs a certificate even if it sends a password or a token.</summary>
+    public bool RequiresClientCertificate { get; init; }
+
+    /// <summary>Null: the OIDC issuer is checked against this machine's CAs.</summary>
+    public string? OidcAuthorityFile { get; init; }
+
+    public string? OidcTokenFile { get; init; }
+
     public Insecure Allowed { get; init; }
 
     public string? AuditLog { get; init; }

@@ -62,6 +62,9 @@ internal static class OptionParser
                 read, read.Path(OptionTable.TlsDirectory) is { } certificates ? TlsFiles.In(certificates) : null,
                 OptionTable.ListenPeer, OptionTable.AdvertisePeer, OptionTable.InitialCluster, OptionTable.Join),
             Allowed = CheckInsecure(read),
+            RequiresClientCertificate = read.IsTrue(OptionTable.ClientCertAuth),
+            OidcAuthorityFile = read.Path(OptionTable.OidcAuthorityFile),
+            OidcTokenFile = read.Path(OptionTable.OidcTokenFile),
             AllowedOrigins = CheckOrigins(read),
             AuditLog = read.Path(OptionTable.AuditLog),
             TokenSeconds = (int)(read.Number(OptionTable.TokenLife) ?? defaults.TokenSeconds),
@@ -97,6 +100,7 @@ internal static class OptionParser
         };
         options = options with { AdvertiseClient = CheckUrl(read, options.ClientScheme) };
         CheckTimes(options);
+        CheckSecurity(read, options);
         bool isFounding = options.Join is null && !new NodeLayout(options.DataDirectory).IsInhabited;
         IReadOnlyList<ClusterMember>? founders = isFounding ? options.InitialCluster : null;
         if (founders?.All(member => member.Name != name) == true)
@@ -125,6 +129,17 @@ internal static class OptionParser
             throw new OptionException($"--tick-ms {options.TickMillis} must not be above --heartbeat-ms {options.HeartbeatMillis}");
         if (options.HeartbeatMillis * 2 > options.ElectionTimeoutMillis)
             throw new OptionException($"--election-timeout-ms {options.ElectionTimeoutMillis} must be at least twice --heartbeat-ms {options.HeartbeatMillis}");
+    }
+
+    private static void CheckSecurity(Reader read, NodeOptions options)
+    {
+        if (options is { OidcTokenFile: not null, OidcAuthorityFile: null })
+            throw read.Wrong(OptionTable.OidcTokenFile, $"it needs {OptionTable.OidcAuthorityFile.Flag} too");
+        if (!options.RequiresClientCertificate) return;
+        if (options.ClientTls?.Authorities is null)
+            throw read.Wrong(OptionTable.ClientCertAuth, $"it needs {OptionTable.TlsDirectory.Flag} or {OptionTable.AuthorityFile.Flag}");
+        if ((options.Allowed & (Insecure.PlainClients | Insecure.Anonymous)) != 0)
+            throw read.Wrong(OptionTable.ClientCertAuth, $"it contradicts {OptionTable.AllowInsecure.Flag} plain-clients and anonymous");
     }
 
     private static string? CheckUrl(Reader read, string scheme)
@@ -159,6 +174,8 @@ internal static class OptionParser
             "plain-clients" => Insecure.PlainClients,
             "plain-peers" => Insecure.PlainPeers,
             "anonymous" => Insecure.Anonymous,
+            "empty-passwords" => Insecure.EmptyPasswords,
+            "weak-signatures" => Insecure.WeakSignatures,
             _ => throw read.Wrong(OptionTable.AllowInsecure, $"'{name}' is none of {OptionTable.AllowInsecure.Range}"),
         });
 

@@ -30,6 +30,7 @@ internal static class OptionSources
         foreach (OptionName name in OptionTable.All.Append(OptionTable.ConfigFile))
         {
             Option<string> flag = new(name.Flag) { Description = $"{name.Description} [{name.Variable}]", HelpName = name.ValueName };
+            if (name == OptionTable.ClientCertAuth) flag.Arity = ArgumentArity.ZeroOrOne; // As in etcd, the flag alone means true.
             flags.Add(name, flag);
             root.Options.Add(flag);
         }
@@ -45,6 +46,7 @@ internal static class OptionSources
         foreach (var (name, flag) in flags)
         {
             if (result.GetValue(flag) is { } text) given[name.Name] = new GivenOption(text, name.Flag);
+            else if (result.GetResult(flag) is not null) given[name.Name] = new GivenOption("true", name.Flag);
             // A script that passes on an unset variable makes an empty one.
             else if (variable(name.Variable) is { Length: > 0 } value) given[name.Name] = new GivenOption(value, name.Variable);
         }

@@ -56,11 +56,20 @@ internal static class OptionTable
     public static readonly OptionName CertificateFile = new("cert-file", "FILE", "tls.crt of that folder", null, "The certificate of the client port, followed by its intermediates.");
     public static readonly OptionName KeyFile = new("key-file", "FILE", "tls.key of that folder", null, "The key of that certificate.");
     public static readonly OptionName AuthorityFile = new("trusted-ca-file", "FILE", "ca.crt of that folder", null, "The CAs of the clients' certificates.");
+    public static readonly OptionName ClientCertAuth = new(
+        "client-cert-auth", "true|false", "false", null,
+        "Whether a client needs a certificate even if it sends a password or a token. Probes need none. The flag alone means true.");
+    public static readonly OptionName OidcAuthorityFile = new(
+        "oidc-ca-file", "FILE", "the CAs of this machine", null, "The CAs that the OIDC issuer's certificate is checked against.");
+    public static readonly OptionName OidcTokenFile = new(
+        "oidc-token-file", "FILE", "none", null,
+        "A bearer token for reading the OIDC issuer's keys. The node sends it only to servers with a certificate from --oidc-ca-file.");
     public static readonly OptionName AuditLog = new("audit-log", "FILE", "none", null, "Gets a JSON line for each login, refusal and change of rights or of the cluster.");
     public static readonly OptionName TokenLife = OptionName.Number("token-ttl", "SECONDS", 3_600, 1, 30 * 86_400, "How long the tokens last that this node makes.");
     public static readonly OptionName AllowInsecure = new(
-        "allow-insecure", "NAME,…", "none", "plain-clients, plain-peers and anonymous",
-        "Exceptions for the time in which a cluster moves to TLS: a port also takes plain text, or clients need no certificate.");
+        "allow-insecure", "NAME,…", "none", "plain-clients, plain-peers, anonymous, empty-passwords and weak-signatures",
+        "Exceptions for a migration: a port also takes plain text, clients need no certificate, a password may be empty, "
+        + "or certificates may be signed with MD5 or SHA-1.");
     public static readonly OptionName AllowOrigin = new(
         "allow-origin", "ORIGIN,…", "none", "origins such as https://app.example.com:8443, without wildcards",
         "Other sites whose pages may use the API from a browser. The node refuses a change whose Origin is neither listed nor its own.");
@@ -134,7 +143,8 @@ internal static class OptionTable
     public static readonly IReadOnlyList<OptionName> All =
     [
         Name, DataDirectory, ListenClient, ListenPeer, AdvertiseClient, AdvertisePeer, InitialCluster, WaitForFounders, Join, MayFound, Rejoin, StopDelay, Zone,
-        TlsDirectory, ClientTlsDirectory, CertificateFile, KeyFile, AuthorityFile, AllowInsecure, AllowOrigin, AuditLog, TokenLife,
+        TlsDirectory, ClientTlsDirectory, CertificateFile, KeyFile, AuthorityFile, ClientCertAuth, AllowInsecure, AllowOrigin,
+        OidcAuthorityFile, OidcTokenFile, AuditLog, TokenLife,
         InitialShards, Replicas, Revisions, LeaseReads, ClusterToken,
         TickMillis, HeartbeatMillis, ElectionTimeoutMillis, ElectionPriority, DiskStallTimeoutMillis, TimeScalePercent, MaxInflightBytes, SegmentBytes, SnapshotEntries, SnapshotBytes, CatchUpEntries,
         MaxValueBytes, MaxRequestBytes, MaxConnections, MemoryBytes, DirectPath,

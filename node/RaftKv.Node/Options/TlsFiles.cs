@@ -6,6 +6,9 @@ namespace RaftKv.Node.Options;
 /// <param name="Authorities">Null: no certificate of the other side is believed.</param>
 internal sealed record TlsFiles(string? Authorities, string Certificate, string Key)
 {
+    /// <summary>Whether the other side's certificate may be signed with MD5 or SHA-1.</summary>
+    public bool AllowsWeakSignatures { get; init; }
+
     public static TlsFiles In(string directory) =>
         new(Path.Combine(directory, PemFile.AuthorityName), Path.Combine(directory, PemFile.CertificateName), Path.Combine(directory, PemFile.KeyName));
 }
@@ -18,4 +21,6 @@ internal enum Insecure
     PlainClients = 1,
     PlainPeers = 2,
     Anonymous = 4,
+    EmptyPasswords = 8,
+    WeakSignatures = 16,
 }

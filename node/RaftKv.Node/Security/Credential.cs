@@ -34,16 +34,29 @@ internal sealed class Credential(CredentialKind kind)
 
     public (OidcIssuer Issuer, string Claim)? Foreign { get; init; }
 
+    /// <summary>The key that has signed an OIDC token.</summary>
+    public IssuerKey? Signer { get; init; }
+
     /// <summary>UTC.</summary>
     public DateTime Expires { get; init; } = DateTime.MaxValue;
 
     /// <summary>Whether its expiry also ends calls that have begun.</summary>
     public bool EndsCalls => kind is CredentialKind.Oidc or CredentialKind.Recovery;
 
+    /// <summary>Why even the calls that have begun must end, or null. Hot path.</summary>
+    public string? WhyEnded => Signer is { IsWithdrawn: true } ? "the token's issuer has withdrawn its key"
+        : EndsCalls && Expires <= DateTime.UtcNow ? "the token has expired" : null;
+
     /// <summary>Whether a further request of its connection may rely on it. Hot path.</summary>
     /// <param name="isEtcd">Over gRPC and the JSON gateway the cluster's own token stays good, because some of etcd's clients log in only once.</param>
     public bool Serves(ReadOnlySpan<byte> text, bool isEtcd) =>
-        CryptographicOperations.FixedTimeEquals(text, Text) && ((isEtcd && !EndsCalls) || DateTime.UtcNow < Expires);
+        CryptographicOperations.FixedTimeEquals(text, Text) && Signer is not { IsWithdrawn: true }
+        && ((isEtcd && !EndsCalls) || DateTime.UtcNow < Expires);
+
+    /// <summary>Explains why <see cref="GrantsIn"/> has returned null.</summary>
+    public string WhyNoUserIn(AccessState state) => Foreign is var (issuer, claim) && issuer == state.Settings.Oidc
+        ? $"the token stands for no user: none is bound to its {issuer.Claim} {AccessRules.Shown(claim)}; see 'shardctl user bind'"
+        : "the credential stands for no user: user, password, binding or key have changed";
 
     /// <summary>Null if it counts no longer.</summary>
     public Grants? GrantsIn(AccessState state)

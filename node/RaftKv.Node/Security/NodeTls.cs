@@ -16,14 +16,20 @@ internal sealed class NodeTls : IPeerTls, IDisposable
         _options = options;
         try
         {
-            if (options.PeerTls is { } peer) Peer = new TlsPort(peer, options.Name, options.Allowed.HasFlag(Insecure.PlainPeers), 1, logger);
-            if (options.ClientTls is { } client)
-                Client = new TlsPort(client, node: null, options.Allowed.HasFlag(Insecure.PlainClients), options.Resources.HandshakeThreads, logger);
+            Peer = Open(options.PeerTls, options.Name, Insecure.PlainPeers, handshakeThreads: 1);
+            Client = Open(options.ClientTls, node: null, Insecure.PlainClients, options.Resources.HandshakeThreads);
         }
         catch (CertificateException wrong)
         {
             Dispose();
             throw new OptionException(wrong.Message);
+        }
+
+        TlsPort? Open(TlsFiles? files, string? node, Insecure plain, int handshakeThreads)
+        {
+            if (files is null) return null;
+            files = files with { AllowsWeakSignatures = options.Allowed.HasFlag(Insecure.WeakSignatures) };
+            return new(files, node, options.Allowed.HasFlag(plain), handshakeThreads, logger) { RequiresCertificate = options.RequiresClientCertificate };
         }
     }
 

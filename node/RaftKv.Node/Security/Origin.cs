@@ -13,6 +13,14 @@ internal sealed record Origin(TlsPort Port, bool IsTls, ShownCertificate? Certif
 
     public bool IsRefusedAsPlain => !IsTls && !Port.AllowsPlain;
 
+    /// <summary>Whether --client-cert-auth shuts this client out, whatever credential it sends.</summary>
+    public bool LacksRequiredCertificate => Port.RequiresCertificate && Certificate is not { Refusal: null };
+
+    /// <summary>What a client is told if it needs a certificate and has shown none.</summary>
+    public string NoCertificateRefusal => Port.HasAuthorities
+        ? "this node needs a client certificate"
+        : "this node needs a client certificate, but trusts no CA; start it with --trusted-ca-file, or with --allow-insecure anonymous";
+
     /// <inheritdoc/>
     public string? Refusal => (IsTls, Certificate) switch
     {

@@ -11,11 +11,12 @@ namespace RaftKv.Node.Security;
 /// Hashes and checks passwords with bcrypt, as etcd does. That takes a tenth of a second, so one thread does it, behind a short queue. Any
 /// thread. The methods throw <see cref="AccessRefusedException"/>.
 /// </summary>
-internal sealed class Passwords : IDisposable
+internal sealed class Passwords(bool allowsEmpty = false) : IDisposable
 {
     /// <summary>bcrypt would ignore the rest.</summary>
     public const int MaxBytes = 72;
 
+    private const string EmptyRefusal = "the password is empty, which only --allow-insecure empty-passwords permits";
     private const int Cost = 10;
     private const int MaxWaiting = 32;
     private const int MaxRemembered = 100_000;
@@ -36,6 +37,11 @@ internal sealed class Passwords : IDisposable
     private readonly Dictionary<string, Task<bool>> _checking = [];
     private Thread? _thread;
 
+    /// <summary>Returns the password if a user may be given it. Null stands for no password.</summary>
+    public string? CheckNew(string? password) => password is not null && IsRefusedAsEmpty(password)
+        ? throw new AccessRefusedException(ErrorCode.BadArgument, AccessRefusal.Other, $"{EmptyRefusal}; a user without one needs --no-password")
+        : password;
+
     public Task<string> HashAsync(string password, string address)
     {
         if (Encoding.UTF8.GetByteCount(password) is var bytes and > MaxBytes)
@@ -46,6 +52,12 @@ internal sealed class Passwords : IDisposable
     /// <param name="user">Null if none has the name.</param>
     public Task<bool> IsRightAsync(string name, UserRecord? user, string password, string address)
     {
+        if (IsRefusedAsEmpty(password))
+        {
+            AccessRefusal refusal = user is { PasswordHash: "" } ? AccessRefusal.NoPassword : AccessRefusal.WrongPassword;
+            throw new AccessRefusedException(ErrorCode.Unauthenticated, refusal, EmptyRefusal);
+        }
+
         bool mayBeRight = user is { PasswordHash.Length: > 0 } && Encoding.UTF8.GetByteCount(password) <= MaxBytes;
         (string hash, string tried) = mayBeRight ? (user!.PasswordHash, password) : (s_noHash, "");
         name = name[..Math.Min(name.Length, AccessRules.MaxNameBytes)];
@@ -97,6 +109,9 @@ internal sealed class Passwords : IDisposable
     }
 
     public void Dispose() => _queue.CompleteAdding();
+
+    /// <summary>bcrypt repeats a password with its closing zero byte, so any run of zero bytes has the hash of the empty password.</summary>
+    private bool IsRefusedAsEmpty(string password) => !allowsEmpty && !password.AsSpan().ContainsAnyExcept('\0');
 
     /// <summary>Under the lock. An address gets a place only while it has fewer than are free, so a few addresses cannot take them all.</summary>
     private bool HasRoom(string address) => _waitingAddresses.Count(one => one == address) < MaxWaiting - _waitingAddresses.Count;

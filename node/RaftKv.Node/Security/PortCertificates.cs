@@ -1,7 +1,10 @@
 using System.Formats.Asn1;
 using System.Net.Security;
+using System.Security.Authentication;
 using System.Security.Cryptography;
+using System.Security.Cryptography.X509Certificates;
 using RaftKv.Contracts.Tls;
+using RaftKv.Net;
 using RaftKv.Node.Options;
 
 namespace RaftKv.Node.Security;
@@ -9,16 +12,32 @@ namespace RaftKv.Node.Security;
 /// <summary>The three files of a port as they were read together, and what they hold. Immutable.</summary>
 internal sealed class PortCertificates
 {
-    private readonly (PemFile? Authorities, PemFile Certificate, PemFile Key) _files;
+    /// <summary>A bundle of public CAs may hold many old ones, so only this many are named.</summary>
+    private const int MaxExpiringAuthorities = 5;
 
-    private PortCertificates((PemFile? Authorities, PemFile Certificate, PemFile Key) files, string? node)
+    /// <summary>A tenth of a CA's life is usually a year, and nobody would heed an alarm for that long.</summary>
+    private static readonly TimeSpan s_authorityNotice = TimeSpan.FromDays(90);
+
+    private readonly (PemFile? Authorities, PemFile Certificate, PemFile Key) _files;
+    private readonly bool _allowsWeakSignatures;
+
+    /// <summary>The port's certificate with its own dates. In <see cref="Own"/> a CA may bring the expiry forward.</summary>
+    private readonly ShownCertificate _leaf;
+
+    /// <summary>The trusted CAs and the port's intermediates. The one that expires last comes first.</summary>
+    private readonly (string Path, ShownCertificate Certificate)[] _issuers;
+
+    private PortCertificates((PemFile? Authorities, PemFile Certificate, PemFile Key) files, string? node, bool allowsWeakSignatures)
     {
-        _files = files;
+        (_files, _allowsWeakSignatures) = (files, allowsWeakSignatures);
         Authorities = new TrustedAuthorities(files.Authorities?.Certificates() ?? [], "the node's trusted CAs");
         Context = files.Certificate.WithKey(files.Key);
-        Own = node is null ? ShownCertificate.Of(Context.TargetCertificate) : Authorities.Judge(Context);
+        _leaf = ShownCertificate.Of(Context.TargetCertificate);
+        _issuers = [.. IssuersIn(files.Authorities).Concat(IssuersIn(files.Certificate)).OrderByDescending(static one => one.Certificate.NotAfter)];
+        Own = node is null ? _leaf : RefuseIfWeak(Authorities.Judge(Context), [Context.TargetCertificate, .. Context.IntermediateCertificates]);
         string? fault = Own.Refusal ?? Own.RefusalAt(DateTimeOffset.UtcNow)
-            ?? (node is null || Own.Nodes.Contains(node) ? null : $"{Own.Title} lacks the URI {ShownCertificate.NodeUri}{node} among its alternative names");
+            ?? (node is null || Own.Nodes.Contains(node) ? null : $"{Own.Title} lacks the URI {ShownCertificate.NodeUri}{node} among its alternative names")
+            ?? HandshakeFailure();
         if (fault is not null) throw new CertificateException($"{files.Certificate.Path}: {fault}");
     }
 
@@ -35,11 +54,71 @@ internal sealed class PortCertificates
         var files = (paths.Authorities is null ? null : PemFile.Read(paths.Authorities), PemFile.Read(paths.Certificate), PemFile.Read(paths.Key));
         try
         {
-            return known is not null && known._files == files ? known : new PortCertificates(files, node);
+            return known is not null && known._files == files ? known : new PortCertificates(files, node, paths.AllowsWeakSignatures);
         }
         catch (Exception malformed) when (malformed is CryptographicException or AsnContentException)
         {
             throw new CertificateException($"{paths.Certificate}, or a CA of it, is malformed: {malformed.Message.TrimEnd('.')}");
+        }
+    }
+
+    /// <summary>Judges the certificate that the other side has shown.</summary>
+    public ShownCertificate Judge(X509Chain chain, bool checksUsage) =>
+        RefuseIfWeak(Authorities.Judge(chain, checksUsage), chain.ChainElements.Select(static link => link.Certificate));
+
+    /// <summary>Names the port's certificate and each CA if it is about to expire, or has expired.</summary>
+    public IEnumerable<string> ExpiryWarnings(DateTimeOffset now)
+    {
+        if (IsInLastTenth(_leaf)) yield return $"{_files.Certificate.Path} {ExpiryOf(_leaf)}; renew it";
+        var expiring = _issuers.Where(one => IsInLastTenth(one.Certificate) && one.Certificate.NotAfter - now < s_authorityNotice);
+        foreach (var (path, issuer) in expiring.Take(MaxExpiringAuthorities))
+            yield return $"{issuer.Title}, a CA in {path}, {ExpiryOf(issuer)}; replace it, because all that it has signed expires with it";
+
+        bool IsInLastTenth(ShownCertificate one) => one.NotAfter - now < (one.NotAfter - one.NotBefore) / 10;
+        string ExpiryOf(ShownCertificate one) => $"{(now > one.NotAfter ? "has expired" : "expires")} on {ShownCertificate.TextOf(one.NotAfter)}";
+    }
+
+    /// <summary>If a file holds a CA and its renewal, only the renewal counts.</summary>
+    private IEnumerable<(string Path, ShownCertificate Certificate)> IssuersIn(PemFile? file) =>
+        from certificate in (file?.Certificates() ?? []).Select(ShownCertificate.Of)
+        where certificate.KeyId != _leaf.KeyId
+        group certificate by (certificate.KeyId, certificate.CommonName) into versions
+        select (file!.Path, versions.MaxBy(static version => version.NotAfter)!);
+
+    /// <summary>The signature on a trusted CA does not matter, because its place in the file is what makes it trusted.</summary>
+    private ShownCertificate RefuseIfWeak(ShownCertificate judged, IEnumerable<X509Certificate2> chain)
+    {
+        if (judged.Refusal is not null || _allowsWeakSignatures) return judged;
+        foreach (X509Certificate2 link in chain.TakeWhile(link => ShownCertificate.KeyIdOf(link) != judged.AuthorityKeyId))
+        {
+            if (WeakSignatures.HashOf(link) is not { } hash) continue;
+            const string Advice = "reissue it with SHA-256, or start the node with --allow-insecure weak-signatures";
+            return judged with { Refusal = $"{ShownCertificate.Of(link).Title} is signed with {hash}; {Advice}" };
+        }
+
+        return judged;
+    }
+
+    /// <summary>
+    /// Begins a handshake in memory, and returns why it fails, or null. Which keys and signatures OpenSSL will serve depends on the
+    /// machine's configuration, so only a trial can tell.
+    /// </summary>
+    private string? HandshakeFailure()
+    {
+        ByteQueue hello = new();
+        using TlsLayer client = new(hello, static stream => stream.AuthenticateAsClientAsync(targetHost: ""));
+        using TlsLayer server = new(
+            new ByteQueue(), stream => stream.AuthenticateAsServerAsync(new() { ServerCertificateContext = Context, AllowTlsResume = false }, default));
+        try
+        {
+            client.Shake();
+            server.Feed(hello.Waiting);
+            server.Shake();
+            return null;
+        }
+        catch (Exception failure) when (failure is AuthenticationException or IOException or CryptographicException)
+        {
+            return $"OpenSSL cannot serve {Own.Title}; is its key or signature too weak? ({failure.GetBaseException().Message.TrimEnd('.')})";
         }
     }
 }

@@ -12,9 +12,10 @@ internal sealed record SecurityAlarm(string Kind, string Text)
     public const string ExposedKey = "key-exposed";
     public const string IssuerAway = "issuer-away";
     public const string AuditLost = "audit-lost";
+    public const string EmptyPassword = "empty-password";
 
     public static IReadOnlyList<string> Kinds { get; } =
-        [Unprotected, BrokenCertificate, ExpiringCertificate, FailedLogins, UnconfirmedRights, ExposedKey, IssuerAway, AuditLost];
+        [Unprotected, BrokenCertificate, ExpiringCertificate, FailedLogins, UnconfirmedRights, ExposedKey, IssuerAway, AuditLost, EmptyPassword];
 }
 
 /// <summary>Asks its sources for alarms every five seconds, and logs each one when it appears. Any thread.</summary>

@@ -40,6 +40,11 @@ internal sealed partial class TlsPort : IDisposable
 
     public bool AllowsPlain { get; }
 
+    /// <summary>Whether a client needs a certificate even if it sends a password or a token.</summary>
+    public bool RequiresCertificate { get; init; }
+
+    public bool HasAuthorities => _files.Authorities is not null;
+
     public HandshakeThreads Handshakes { get; }
 
     public ShownCertificate Own => _current.Own;
@@ -66,7 +71,7 @@ internal sealed partial class TlsPort : IDisposable
             ApplicationProtocols = _node is null && offersHttp2 ? [SslApplicationProtocol.Http2, SslApplicationProtocol.Http11] : null,
             AllowRenegotiation = false,
             AllowTlsResume = false, // A resumed session shows no intermediates.
-            ClientCertificateRequired = _files.Authorities is not null,
+            ClientCertificateRequired = HasAuthorities,
             CertificateChainPolicy = own.Authorities.NewPolicy(),
             RemoteCertificateValidationCallback = JudgeBy(own, onShown),
         };
@@ -145,13 +150,8 @@ internal sealed partial class TlsPort : IDisposable
             alarms.Add(new SecurityAlarm(SecurityAlarm.BrokenCertificate, $"{broken.Message}; the certificates that were read before stay in use"));
         }
 
-        (DateTimeOffset now, ShownCertificate own) = (DateTimeOffset.UtcNow, Own);
-        if (own.NotAfter - now < (own.NotAfter - own.NotBefore) / 10)
-        {
-            string text = $"{_files.Certificate} {(now > own.NotAfter ? "has expired" : "expires")} on {ShownCertificate.TextOf(own.NotAfter)}; renew it";
-            alarms.Add(new SecurityAlarm(SecurityAlarm.ExpiringCertificate, text));
-        }
-
+        DateTimeOffset now = DateTimeOffset.UtcNow;
+        alarms.AddRange(_current.ExpiryWarnings(now).Select(static text => new SecurityAlarm(SecurityAlarm.ExpiringCertificate, text)));
         foreach (Reliance reliance in _relying.Keys) reliance.Look(now);
         return alarms;
     }
@@ -178,7 +178,7 @@ internal sealed partial class TlsPort : IDisposable
     private RemoteCertificateValidationCallback JudgeBy(PortCertificates own, Action<ShownCertificate> onShown) => (_, certificate, chain, _) =>
     {
         if (certificate is null) return true;
-        ShownCertificate shown = own.Authorities.Judge(chain!, checksUsage: _node is null);
+        ShownCertificate shown = own.Judge(chain!, checksUsage: _node is null);
         onShown(_revoked.Contains(shown.KeyId) ? shown with { Refusal = shown.Revocation } : shown);
         return true;
     };

@@ -47,14 +47,16 @@ internal sealed class Tokens(TimeSpan life, IssuerKeys issuerKeys)
 
         if (settings.Oidc is not { } oidc || jwt.Issuer != oidc.Issuer) throw Bad("the token is from an issuer that the cluster does not know");
         if (jwt.Alg is not (SecurityAlgorithms.RsaSha256 or SecurityAlgorithms.EcdsaSha256)) throw Bad("the token is signed by neither RS256 nor ES256");
-        await ValidateAsync(jwt, await issuerKeys.GetAsync(oidc.Issuer, jwt.Kid).WaitAsync(gone), "a key of its issuer");
+        IssuerKey[] keys = await issuerKeys.GetAsync(oidc.Issuer, jwt.Kid).WaitAsync(gone);
+        await ValidateAsync(jwt, keys.SelectMany(static key => key.Forms), "a key of its issuer");
         if (!jwt.Audiences.Contains(oidc.Audience)) throw Bad($"the token is not for the audience '{oidc.Audience}'");
         if (!jwt.TryGetPayloadValue(oidc.Claim, out object? claim) || claim is not string value) throw Bad($"the token has no text in the claim '{oidc.Claim}'");
 
         // Many issuers let a user type in any address.
         if (oidc.Claim == "email" && jwt.TryGetPayloadValue("email_verified", out object? isVerified) && isVerified is not (true or "true"))
             throw Bad("the token's email is not verified");
-        return new Credential(CredentialKind.Oidc) { Text = text, Foreign = (oidc, value), Expires = jwt.ValidTo };
+        IssuerKey signer = keys.First(key => key.Forms.Any(form => ReferenceEquals(form, jwt.SigningKey)));
+        return new Credential(CredentialKind.Oidc) { Text = text, Foreign = (oidc, value), Signer = signer, Expires = jwt.ValidTo };
     }
 
     private static AccessRefusedException Bad(string why) => new(Contracts.ErrorCode.Unauthenticated, AccessRefusal.BadToken, why);

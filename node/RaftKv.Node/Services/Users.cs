@@ -11,7 +11,8 @@ namespace RaftKv.Node.Services;
 /// <summary>Shows and changes users, roles and authentication, for both APIs. Every method throws <see cref="ApiException"/>.</summary>
 /// <remarks>Reads come from this node's copy: a change is answered when all nodes have it.</remarks>
 internal sealed class Users(
-    AccessClient cluster, ControllerClient controller, PeerPorts peerPorts, Access access, Passwords passwords, NodeTls tls, Audit audit) : IDisposable
+    AccessClient cluster, ControllerClient controller, PeerPorts peerPorts, Access access, Passwords passwords, IssuerKeys issuerKeys,
+    NodeTls tls, Audit audit) : IDisposable
 {
     /// <summary>Of a call's time, for its answer.</summary>
     private const long MarginMicros = 100_000;
@@ -54,13 +55,19 @@ internal sealed class Users(
     public async Task<AccessChanged> AddUserAsync(Caller caller, string name, string? password)
     {
         string hash = await HashAsync(caller, password);
-        return await ChangeAsync(caller, $"add the user {Shown(name)}", rules => rules.AddUser(name, hash));
+        return await ChangeAsync(caller, $"add the user {Shown(name)}", rules =>
+        {
+            AccessChange change = rules.AddUser(name, hash); // The refusals that etcd has too come first.
+            passwords.CheckNew(password);
+            return change;
+        });
     }
 
     /// <param name="keepsNoPassword">As in etcd, a user without a password gets none.</param>
     public async Task<AccessChanged> ChangeUserAsync(Caller caller, string name, UserRequest change, bool keepsNoPassword = false)
     {
         string? hash = change.Password is { Length: > 0 } password ? await HashAsync(caller, password) : change.Password;
+        if (hash is { Length: > 0 }) Decide(access.State, _ => passwords.CheckNew(change.Password));
         string?[] members = [hash is null ? null : "password", change.Audit is null ? null : "audit", change.Binding is null ? null : "binding", change.Limits is null ? null : "limits"];
         return await ChangeAsync(
             caller, $"change {string.Join(", ", members.OfType<string>())} of the user {Shown(name)}",
@@ -127,8 +134,29 @@ internal sealed class Users(
     public Task<AccessChanged> SetMaxAgeAsync(Caller caller, long millis) =>
         ChangeAsync(caller, $"set the greatest age of rights to {millis} ms", rules => rules.SetMaxAge(millis));
 
-    public Task<AccessChanged> SetOidcAsync(Caller caller, OidcIssuer? oidc) =>
-        ChangeAsync(caller, oidc is null ? "take no OIDC tokens" : $"take the OIDC tokens of {Shown(oidc.Issuer)}", rules => rules.SetOidc(oidc));
+    /// <summary>An issuer that cannot be read only causes a warning, because it may be set up after the cluster.</summary>
+    public async Task<AccessChanged> SetOidcAsync(Caller caller, OidcIssuer? oidc)
+    {
+        (AccessState before, long deadline) = (access.State, caller.Deadline - MarginMicros);
+        AccessChanged changed = await ChangeAsync(
+            caller, oidc is null ? "take no OIDC tokens" : $"take the OIDC tokens of {Shown(oidc.Issuer)}", rules => rules.SetOidc(oidc));
+        if (oidc is null) return changed;
+
+        List<string> warnings = [];
+        try
+        {
+            TimeSpan wait = TimeSpan.FromMicroseconds(Math.Max(0, deadline - BootClock.NowMicros) / 2);
+            if (await issuerKeys.RefreshAsync(oidc.Issuer).WaitAsync(wait) is { } failure) warnings.Add(failure);
+        }
+        catch (TimeoutException)
+        {
+            warnings.Add($"the OIDC issuer {oidc.Issuer} has not answered yet; see 'shardctl status'");
+        }
+
+        if (before.Settings.Oidc?.Issuer != oidc.Issuer && before.Users.Values.Any(static user => user.Binding.Length > 0))
+            warnings.Add($"existing bindings now match the claim {Shown(oidc.Claim)} of this issuer; check them with 'shardctl user list'");
+        return warnings.Count == 0 ? changed : changed with { Warnings = warnings };
+    }
 
     public Task<AccessChanged> SetRevokedAsync(Caller caller, string keyId, bool isRevoked) =>
         ChangeAsync(caller, $"{(isRevoked ? "revoke" : "restore")} the certificates of the key {Shown(keyId)}", rules =>

@@ -44,7 +44,7 @@ public sealed class EtcdDiffTests
         using EtcdClient theirs = new(etcd.Url);
         string version = (await theirs.CallAsync<StatusRequest, StatusResponse>("Maintenance", "Status", new())).Version;
         Assert.SkipUnless(version == AuthDifferences.EtcdVersion, $"users are compared with etcd {AuthDifferences.EtcdVersion}, and the etcd on PATH is {version}");
-        await using TestCluster cluster = await TestCluster.StartAsync(1, shards);
+        await using TestCluster cluster = await TestCluster.StartAsync(1, shards, "--allow-insecure", "empty-passwords");
         using EtcdClient ours = new(cluster.Nodes[0].Url);
         ComparedUsers servers = new(theirs, ours, shards == 1 ? null : new());
         for (int seed = first; seed < first + count; seed++)

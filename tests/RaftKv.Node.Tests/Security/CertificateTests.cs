@@ -112,6 +112,8 @@ public sealed class CertificateTests : IDisposable
     [Theory]
     [InlineData("/O=root/OU=root/emailAddress=root", "")]
     [InlineData("/CN=first/O=x/CN=last", "last")]
+    [InlineData("/CN=Users/CN=a+UID=7", "a")]
+    [InlineData("/CN=a/O=x+UID=7", "a")]
     public void Only_the_last_common_name_names_a_user(string subject, string user)
     {
         _ssl.Make("leaf", "root", subject);
@@ -129,13 +131,76 @@ public sealed class CertificateTests : IDisposable
         Assert.False(bait.Pending());
     }
 
+    [Theory]
+    [InlineData("", "anyExtendedKeyUsage", true)]
+    [InlineData("extendedKeyUsage=anyExtendedKeyUsage", "clientAuth", true)]
+    [InlineData("extendedKeyUsage=anyExtendedKeyUsage", "serverAuth", false)]
+    [InlineData("extendedKeyUsage=serverAuth", "anyExtendedKeyUsage", false)]
+    [InlineData("keyUsage=digitalSignature", "anyExtendedKeyUsage", false)]
+    public void Any_usage_includes_clients_but_lifts_no_restriction_of_another_certificate(string ofIssuer, string usage, bool isAccepted)
+    {
+        _ssl.Make("middle", "root", "/CN=Middle", OpenSsl.Authority, ofIssuer);
+        _ssl.Make("leaf", "middle", "/CN=alice", $"extendedKeyUsage={usage}");
+        Assert.Equal(isAccepted, Judge("root.crt", "leaf.crt", "middle.crt").Refusal is null);
+    }
+
+    [Theory]
+    [InlineData(false, "-sha1", "SHA-1")]
+    [InlineData(true, "-sha1", "SHA-1")]
+    [InlineData(true, "-md5", "MD5")]
+    [InlineData(true, "-sha1 -sigopt rsa_padding_mode:pss", "SHA-1")]
+    [InlineData(true, "-sha256 -sigopt rsa_padding_mode:pss", null)]
+    public void A_weak_signature_is_refused_anywhere_below_the_trusted_CA(bool isRsa, string signing, string? hash)
+    {
+        if (isRsa) _ssl.Run("genrsa", "-out", "old.key", "2048");
+        _ssl.Make("leaf", "middle", "/CN=alice");
+        _ssl.Signing = signing;
+        _ssl.Make("old", null, "/CN=Old", OpenSsl.Authority);
+        _ssl.Make("middle", "old", "/CN=Middle", OpenSsl.Authority);
+        string? refusal = hash is null ? null : $"the certificate 'Middle' is signed with {hash}";
+        Assert.Equal(refusal, Judge("old.crt", "middle.crt").Refusal?.Split(';')[0]);
+        Assert.Equal(refusal, Judge("old.crt", "leaf.crt", "middle.crt").Refusal?.Split(';')[0]);
+        Assert.Null(Judge("middle.crt", "leaf.crt").Refusal);
+    }
+
+    /// <summary>Whether OpenSSL serves 1024 bits depends on the machine, but its default level never serves 512.</summary>
+    [Fact]
+    public void A_certificate_that_OpenSSL_will_not_serve_is_unusable()
+    {
+        _ssl.Run("genrsa", "-out", "leaf.key", "512");
+        _ssl.Make("leaf", "root", "/CN=kv");
+        var refusal = Assert.Throws<CertificateException>(() => PortCertificates.Read(new(null, _ssl["leaf.crt"], _ssl["leaf.key"]), null));
+        Assert.Contains("leaf.crt: OpenSSL cannot serve the certificate 'kv'", refusal.Message, StringComparison.Ordinal);
+    }
+
+    [Theory]
+    [InlineData(null)]
+    [InlineData("n1")]
+    public void A_CA_that_is_about_to_expire_is_named_unless_its_renewal_is_trusted_too(string? node)
+    {
+        _ssl.Signing = "-days 3650";
+        _ssl.Make("leaf", "middle", "/CN=kv", OfNode);
+        File.Copy(_ssl["root.key"], _ssl["renewed.key"]);
+        _ssl.Make("renewed", null, "/CN=Root", OpenSsl.Authority);
+        string chain = _ssl.Join("leaf.crt", "middle.crt"), middle = $"the certificate 'Middle', a CA in {chain},";
+        Assert.Empty(WarningsAfter(hours: 40, _ssl["root.crt"]));
+        Assert.Equal([middle, $"the certificate 'Root', a CA in {_ssl["root.crt"]},"], WarningsAfter(hours: 46, _ssl["root.crt"]));
+        Assert.Equal([middle], WarningsAfter(hours: 46, _ssl.Join("root.crt", "renewed.crt")));
+
+        IEnumerable<string> WarningsAfter(int hours, string trusted) => PortCertificates.Read(new(trusted, chain, _ssl["leaf.key"]), node)
+            .ExpiryWarnings(DateTimeOffset.UtcNow.AddHours(hours)).Select(text => text.Split(" expires on ")[0]).Order(StringComparer.Ordinal);
+    }
+
+    /// <summary>Judges a chain as the client port does.</summary>
     private ShownCertificate Judge(string trusted, params string[] shown)
     {
-        TrustedAuthorities authorities = new(PemFile.Read(_ssl[trusted]).Certificates(), trusted);
+        const string ClientAuthentication = "1.3.6.1.5.5.7.3.2";
+        PortCertificates port = PortCertificates.Read(new(_ssl[trusted], _ssl["root.crt"], _ssl["root.key"]), node: null);
         X509Certificate2Collection all = PemFile.Read(_ssl.Join(shown)).Certificates();
-        using X509Chain chain = new() { ChainPolicy = authorities.NewPolicy() };
+        using X509Chain chain = new() { ChainPolicy = port.Authorities.NewPolicy() };
+        chain.ChainPolicy.ApplicationPolicy.Add(new(ClientAuthentication));
         chain.ChainPolicy.ExtraStore.AddRange(all);
         chain.Build(all[0]);
-        return authorities.Judge(chain, checksUsage: true);
+        return port.Judge(chain, checksUsage: true);
     }
 }

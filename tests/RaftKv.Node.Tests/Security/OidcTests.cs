@@ -23,8 +23,8 @@ public sealed class OidcTests : IDisposable
         (_node, _caller) = (node, node.As(null));
         _issuer.Documents["/.well-known/openid-configuration"] = Session.Json($"{{'issuer':'{_issuer.Url}','jwks_uri':'{_issuer.Url}/keys'}}");
         Publish(Signer);
-        Trust("sub");
-        node.Root.Do("PATCH /v1/admin/users/pat", "{'binding':'p-1'}");
+        Assert.False(Trust("sub").Json.TryGetProperty("warnings", out _));
+        Bind("p-1");
     }
 
     private TestSigner Signer => Of("first", _key);
@@ -34,6 +34,7 @@ public sealed class OidcTests : IDisposable
     public void Dispose()
     {
         _node.Root.Do("DELETE /v1/admin/auth/oidc");
+        Bind("");
         _issuer.Dispose();
         _key.Dispose();
         _nextKey.Dispose();
@@ -62,7 +63,7 @@ public sealed class OidcTests : IDisposable
             (Signer.Token(Claims(seconds: -1)), "has expired"),
             (Signer.Token($"'iss':'{_issuer.Url}','aud':'kv','sub':'p-1'"), "names no end"),
             (Signer.Token(Claims() + $",'nbf':{In(300)}"), "not valid yet"),
-            (Signer.Token(Claims(subject: "'root'")), "stands for no user"),
+            (Signer.Token(Claims(subject: "'root'")), "none is bound to its sub 'root'"),
             (Signer.Token(Claims(subject: "''")), "stands for no user"),
             ((NextSigner with { KeyId = "first" }).Token(Claims()), "not signed by a key of its issuer"),
             ((Signer with { Sign = _ => [] }).Token(Claims()), "not signed by a key of its issuer"),
@@ -79,7 +80,9 @@ public sealed class OidcTests : IDisposable
     [Fact, Trait("Stage", "long")]
     public void Another_claim_can_name_the_user_and_a_remembered_token_ends_with_its_binding_or_issuer()
     {
+        Bind("");
         Trust("email");
+        Bind("p-1");
         Refuses(Signer.Token(Claims()), "no text in the claim 'email'");
         Refuses(Signer.Token(Claims() + ",'email':'p-1','email_verified':false"), "not verified");
         (string, string) token = Session.Bearer(Signer.Token(Claims(subject: "'other'") + ",'email':'p-1','email_verified':true"));
@@ -100,7 +103,9 @@ public sealed class OidcTests : IDisposable
         Stopwatch watch = Stopwatch.StartNew();
         Assert.Equal(200, Ask(Signer.Token(Claims())).Status);
         for (int i = 0; i < 20; i++) Refuses((NextSigner with { KeyId = $"unknown-{i}" }).Token(Claims()), "not signed");
-        Assert.InRange(_issuer.Received.Count(call => call.Path == "/keys"), 1, 1 + (2 * watch.Elapsed.TotalSeconds));
+
+        // Setting the issuer has caused up to two downloads: one for the answer, and one in the background.
+        Assert.InRange(_issuer.Received.Count(call => call.Path == "/keys"), 1, 3 + (2 * watch.Elapsed.TotalSeconds));
         Publish(NextSigner);
         await Wait.UntilAsync("the new key counts", () => Task.FromResult(Ask(NextSigner.Token(Claims())).Status == 200));
         Refuses(Signer.Token(Claims()), "not signed");
@@ -109,7 +114,10 @@ public sealed class OidcTests : IDisposable
     [Fact, Trait("Stage", "long")]
     public async Task An_issuer_that_is_away_raises_an_alarm_and_its_known_keys_stay()
     {
+        Publish();
+        Assert.Contains("cannot be read: it has none", Trust("sub").Text, StringComparison.Ordinal);
         _issuer.IsAway = true;
+        Publish(Signer);
         Refuses(Signer.Token(Claims()), "no keys of the token's issuer");
         await _node.AlarmsAsync("issuer-away", "it answers with status 503");
         _issuer.IsAway = false;
@@ -136,12 +144,45 @@ public sealed class OidcTests : IDisposable
         Assert.Equal("16", _caller.StatusOf(_caller.Call("/etcdserverpb.KV/Range", new RangeRequest { Key = Bytes("pat/k") })));
     }
 
+    [Fact]
+    public void A_withdrawn_key_ends_its_streams_and_kept_connections_and_other_keys_stay()
+    {
+        Publish(Signer, NextSigner);
+        Session leaked = _node.With(Session.Bearer(Signer.Token(Claims()))), sound = _node.With(Session.Bearer(NextSigner.Token(Claims())));
+        Exchange ending = leaked.Open("GET /v1/watch?prefix=pat/"), staying = sound.Open("GET /v1/watch?prefix=pat/");
+        leaked.Hears(ending);
+        sound.Hears(staying);
+        leaked.Do("PUT /v1/kv/pat/oidc", "v");
+
+        // The issuer reuses the id, so no token names an unknown key.
+        using ECDsa replacement = ECDsa.Create(ECCurve.NamedCurves.nistP256);
+        Publish(Of("first", replacement), NextSigner);
+        _node.Root.Do("POST /v1/admin/auth/rotate-key");
+        leaked.Hears(ending, "has withdrawn its key");
+        Assert.Equal(401, leaked.Ask("PUT /v1/kv/pat/oidc", "v").Status);
+        Assert.Equal("16", leaked.StatusOf(leaked.Call("/etcdserverpb.KV/Range", new RangeRequest { Key = Bytes("pat/k") })));
+        sound.Do("PUT /v1/kv/pat/oidc", "afterwards");
+        sound.Hears(staying, "afterwards");
+    }
+
+    [Fact]
+    public void Bindings_never_pass_to_another_claim_silently()
+    {
+        RawResponse refusal = _node.Root.Ask("PUT /v1/admin/auth/oidc", $"{{'issuer':'{_issuer.Url}','audience':'kv','claim':'email'}}");
+        Assert.Equal(409, refusal.Status);
+        Assert.Contains("'pat' is bound to a value of 'sub'", refusal.Member("detail"), StringComparison.Ordinal);
+        _node.Root.Do("DELETE /v1/admin/auth/oidc");
+        Assert.Contains("existing bindings now match", Trust("email").Text, StringComparison.Ordinal);
+    }
+
     private string Claims(string? issuer = null, string audience = "'kv'", string subject = "'p-1'", int seconds = 600) =>
         $"'iss':'{issuer ?? _issuer.Url}','aud':{audience},'sub':{subject},'exp':{In(seconds)}";
 
     private void Publish(params TestSigner[] signers) => _issuer.Documents["/keys"] = Session.Json($"{{'keys':[{string.Join(',', signers.Select(one => one.Jwk))}]}}");
 
-    private void Trust(string claim) => _node.Root.Do("PUT /v1/admin/auth/oidc", $"{{'issuer':'{_issuer.Url}','audience':'kv','claim':'{claim}'}}");
+    private void Bind(string value) => _node.Root.Do("PATCH /v1/admin/users/pat", $"{{'binding':'{value}'}}");
+
+    private RawResponse Trust(string claim) => _node.Root.Do("PUT /v1/admin/auth/oidc", $"{{'issuer':'{_issuer.Url}','audience':'kv','claim':'{claim}'}}");
 
     private RawResponse Ask(string token) => _caller.Ask("GET /v1/whoami", null, Session.Bearer(token));
 

@@ -12,6 +12,9 @@ internal sealed class OpenSsl : IDisposable
 
     public string this[string file] => Path.Combine(_directory.FullName, file);
 
+    /// <summary>The options with which further certificates are signed.</summary>
+    public string Signing { get; set; } = "-days 2";
+
     /// <param name="issuer">Null: it signs itself.</param>
     public void Make(string name, string? issuer, string subject, params string[] extensions)
     {
@@ -19,7 +22,7 @@ internal sealed class OpenSsl : IDisposable
         File.WriteAllLines(this[$"{name}.ext"], extensions);
         Run("req", "-new", "-key", $"{name}.key", "-subj", subject, "-out", $"{name}.csr");
         string[] signer = issuer is null ? ["-key", $"{name}.key"] : ["-CA", $"{issuer}.crt", "-CAkey", $"{issuer}.key"];
-        Run(["x509", "-req", "-in", $"{name}.csr", "-days", "2", "-extfile", $"{name}.ext", "-out", $"{name}.crt", .. signer]);
+        Run(["x509", "-req", "-in", $"{name}.csr", .. Signing.Split(' '), "-extfile", $"{name}.ext", "-out", $"{name}.crt", .. signer]);
     }
 
     /// <summary>Returns the path of a file with all of these.</summary>

@@ -1,5 +1,6 @@
 using RaftKv.Controller;
 using RaftKv.Node.Security;
+using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Security;
 
@@ -10,6 +11,31 @@ public sealed class PasswordTests
     private const long Second = 1_000_000;
 
     private static readonly string s_hash = BCrypt.Net.BCrypt.HashPassword("right", 4);
+
+    [Theory]
+    [InlineData(0)]
+    [InlineData(3)]
+    public async Task An_empty_password_and_one_of_zero_bytes_pass_only_as_an_exception(int length)
+    {
+        using Passwords strict = new(), lenient = new(allowsEmpty: true);
+        UserRecord root = new(1, "root") { PasswordHash = BCrypt.Net.BCrypt.HashPassword("", 4) };
+        string password = new('\0', length);
+        Assert.True(await lenient.IsRightAsync(root.Name, root, lenient.CheckNew(password)!, Address));
+        await Assert.ThrowsAsync<AccessRefusedException>(() => strict.IsRightAsync(root.Name, root, password, Address));
+        Assert.Throws<AccessRefusedException>(() => strict.CheckNew(password));
+    }
+
+    [Fact]
+    public async Task A_user_is_named_for_as_long_as_its_password_is_empty()
+    {
+        UserRecord open = new(4, "open") { PasswordHash = BCrypt.Net.BCrypt.HashPassword("", 4) };
+        UserRecord[] others = [new(1, "alice") { PasswordHash = s_hash }, new(2, "bob"), new(3, "broken") { PasswordHash = "x" }];
+        AccessState state = AccessState.Empty.With(new AccessChange(0, new()) { Users = [.. others, open] });
+        EmptyPasswordScan scan = new();
+        await Wait.UntilAsync("the alarm", () => Task.FromResult(scan.Look(state).Any()));
+        Assert.StartsWith("users with an empty password: 'open';", Assert.Single(scan.Look(state)).Text, StringComparison.Ordinal);
+        Assert.Empty(scan.Look(state.With(new AccessChange(1, new()) { Users = [open with { PasswordHash = s_hash }] })));
+    }
 
     [Fact]
     public async Task A_login_that_finds_the_queue_full_has_not_failed_and_other_addresses_find_a_place()

@@ -198,7 +198,11 @@ internal static class RightsTable
         new(Need.Root, "PATCH /v1/admin/auth", "{'enabled':true}"),
         new(Need.Root, "PATCH /v1/admin/auth", "{'maxAgeMillis':1000}") { Harmless = "{'maxAgeMillis':0}" },
         new(Need.Root, "POST /v1/admin/auth/rotate-key"),
-        new(Need.Root, "PUT /v1/admin/auth/oidc", "{'issuer':'http://127.0.0.1/never-asked','audience':'a'}"),
+        new(Need.Root, "PUT /v1/admin/auth/oidc", "{'issuer':'http://127.0.0.1/never-asked','audience':'a'}")
+        {
+            Harmless = "{'issuer':'no URL','audience':'a'}", // A node reads the keys of an issuer that it accepts.
+            Status = 400,
+        },
         new(Need.Root, "DELETE /v1/admin/auth/oidc"),
         new(Need.Root, $"PUT /v1/admin/auth/revoked/{KeyId}"),
         new(Need.Root, $"DELETE /v1/admin/auth/revoked/{KeyId}"),

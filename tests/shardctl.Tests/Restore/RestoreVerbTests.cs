@@ -59,6 +59,21 @@ public sealed class RestoreVerbTests : IAsyncDisposable
     }
 
     [Fact]
+    public async Task The_plan_names_users_with_empty_passwords_and_bounds_its_search()
+    {
+        UserRecord[] users =
+        [
+            new(1, "root") { PasswordHash = BCrypt.Net.BCrypt.HashPassword("", 4), Roles = ["root"] },
+            new(2, "app") { PasswordHash = BCrypt.Net.BCrypt.HashPassword("secret", 4) },
+            new(3, "costly") { PasswordHash = "$2a$16$" + new string('.', 53) },
+        ];
+        Save(new ListedSource { Access = AccessState.Empty.With(new AccessChange(0, new() { IsEnabled = true }) { Users = users }) });
+        string warnings = (await PlanAsync()).Error;
+        Assert.Matches("(?s)'root' has an empty password.*skipped 1 of the users.*--client-cert-auth", warnings);
+        Assert.DoesNotContain("'app'", warnings, StringComparison.Ordinal);
+    }
+
+    [Fact]
     public async Task All_keys_beyond_the_limits_are_listed()
     {
         Save(new ListedSource(Put(new string('k', 4097), 2), Put("one\e", 3, Limits.Mebi + 1), Put("two", 4, Limits.Mebi + 2)));

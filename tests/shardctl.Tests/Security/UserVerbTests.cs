@@ -95,7 +95,9 @@ public sealed partial class UserVerbTests(GuardedNode node) : IClassFixture<Guar
     public async Task Settings_are_set_shown_and_taken_back()
     {
         string issuer = $"https://127.0.0.1:{FreePorts.Block(1)}";
-        await node.RootAsync($"auth oidc --issuer {issuer} --audience kv --claim email");
+        Shardctl.Ended set = await node.RunAsAsync("root", $"auth oidc --issuer {issuer} --audience kv --claim email");
+        Assert.Equal(0, set.ExitCode);
+        Assert.StartsWith($"Warning: the keys of the OIDC issuer {issuer} cannot be read", set.Error, StringComparison.Ordinal);
         await node.RootAsync("auth max-age 1h");
         Assert.Contains($"max-age 1h\noidc {issuer}, audience kv, claim email\n", Squeezed(await node.RootAsync("auth status")), StringComparison.Ordinal);
         await node.RootAsync("auth oidc --off");

@@ -1,0 +1,71 @@
+using System.Net;
+using System.Net.Security;
+using System.Security.Authentication;
+using Microsoft.IdentityModel.Protocols;
+using Microsoft.IdentityModel.Protocols.OpenIdConnect;
+using Microsoft.IdentityModel.Tokens;
+using RaftKv.Contracts;
+using RaftKv.Contracts.Tls;
+
+namespace RaftKv.Node.Security;
+
+/// <summary>Downloads an OIDC issuer's keys by its discovery document. It reads its files each time, because they rotate. Any thread.</summary>
+/// <param name="authorityFile">Null: the CAs of this machine count.</param>
+/// <param name="tokenFile">
+/// The token goes only to servers that those CAs vouch for. Otherwise an admin could obtain it by naming a server of its own as the issuer.
+/// </param>
+internal sealed class IssuerClient(string? authorityFile, string? tokenFile)
+{
+    private const int MaxDocumentBytes = Limits.Mebi;
+    private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(4);
+
+    /// <summary>Throws <see cref="IOException"/>, whose message is fit for an alarm.</summary>
+    public async Task<IssuerKey[]> DownloadAsync(string issuer)
+    {
+        try
+        {
+            bool isHttps = issuer.StartsWith(Uri.UriSchemeHttps, StringComparison.OrdinalIgnoreCase);
+            using CancellationTokenSource late = new(s_timeout);
+            using HttpClient client = new(new SocketsHttpHandler { AllowAutoRedirect = false, SslOptions = ReadTls() });
+            client.MaxResponseContentBufferSize = MaxDocumentBytes;
+            if (isHttps && tokenFile is not null)
+                client.DefaultRequestHeaders.Authorization = new("Bearer", (await File.ReadAllTextAsync(tokenFile, late.Token)).Trim());
+            HttpDocumentRetriever documents = new(client) { RequireHttps = isHttps };
+            OpenIdConnectConfiguration found =
+                await OpenIdConnectConfigurationRetriever.GetAsync($"{issuer.TrimEnd('/')}/.well-known/openid-configuration", documents, late.Token);
+            if (found.Issuer != issuer) throw new IOException($"its discovery document names another issuer, {found.Issuer}");
+            return [.. (found.JsonWebKeySet?.Keys ?? []).Select(KeyOf).Where(static key => key.Forms.Count > 0)];
+        }
+        catch (Exception failure) when (failure is not OutOfMemoryException)
+        {
+            Exception cause = failure.GetBaseException();
+            throw new IOException(cause switch
+            {
+                CertificateException or AuthenticationException => cause.Message,
+                _ when cause.Data[HttpDocumentRetriever.StatusCode] is HttpStatusCode status => $"it answers with status {(int)status}",
+                _ when cause.Message.StartsWith("IDX", StringComparison.Ordinal) => "its documents are malformed, or name a URL without https://",
+                _ => ShownCertificate.Printable(cause.Message),
+            });
+        }
+    }
+
+    private static IssuerKey KeyOf(JsonWebKey key) =>
+        new(key.Kid, $"{key.N} {key.E} {key.Crv} {key.X} {key.Y} {key.X5c.FirstOrDefault()}", new JsonWebKeySet { Keys = { key } }.GetSigningKeys());
+
+    private SslClientAuthenticationOptions ReadTls()
+    {
+        if (authorityFile is null) return new();
+        TrustedAuthorities authorities = new(PemFile.Read(authorityFile).Certificates(), authorityFile);
+        return new()
+        {
+            CertificateChainPolicy = authorities.NewPolicy(),
+            RemoteCertificateValidationCallback = (_, _, chain, errors) =>
+            {
+                string? refusal = (errors & ~SslPolicyErrors.RemoteCertificateChainErrors) != 0
+                    ? "its certificate is not for its host"
+                    : authorities.Judge(chain!, checksUsage: true).Refusal;
+                return refusal is null ? true : throw new AuthenticationException(refusal);
+            },
+        };
+    }
+}
