@@ -68,10 +68,31 @@ public sealed class AssessmentTests
         Assert.Equal(reopened, order.State.Reopening!.Revision);
     }
 
+    [Fact]
+    public void New_shard_ids_and_the_index_of_shard_0_are_far_beyond_what_the_lost_nodes_may_have_reached()
+    {
+        RecoveryOrder order = Assess(Replica(1, revision: 7, (6, 20)))
+            .ToOrder(1, Enumerable.Range(2, 4).Select(IdOf).ToHashSet(), 1_000, Filling.Empty, 0);
+        Assert.InRange(order.Births.Single().Group.Value, 1_000UL, ulong.MaxValue);
+        Assert.InRange(order.State.Number, 1_000_000_000UL, ulong.MaxValue);
+    }
+
+    [Fact]
+    public async Task A_plan_is_refused_when_the_replica_that_it_relied_on_is_gone()
+    {
+        ReplicaStanding longer = Replica(1, revision: 7, (6, 20)), shorter = Replica(2, revision: 5, (6, 18));
+        RecoveryPlan plan = RecoveryPlan.Of(1, 1, s_names[2..], Assess(longer, shorter));
+        RecoveryRun run = new(new UntouchedSurvivors([ReportOf(longer) with { Replicas = [] }, ReportOf(shorter)]));
+        var refusal = await Assert.ThrowsAsync<RecoveryRefusedException>(() => run.ApplyAsync(plan, Filling.Empty, 0));
+        Assert.Contains("would be lost than it says", refusal.Message, StringComparison.Ordinal);
+    }
+
     private static NodeId IdOf(int node) => new NodeFacts($"n{node}").Id;
 
-    private static Assessment Assess(params ReplicaStanding[] replicas) => new(
-        [.. replicas.Select(replica => new SurvivorReport(new NodeFacts($"n{replica.Replica.Value}"), 1, s_state, AccessState.Empty) { Replicas = [replica] })]);
+    private static Assessment Assess(params ReplicaStanding[] replicas) => new([.. replicas.Select(ReportOf)]);
+
+    private static SurvivorReport ReportOf(ReplicaStanding replica) =>
+        new(new NodeFacts($"n{replica.Replica.Value}"), 1, s_state, AccessState.Empty) { Replicas = [replica] };
 
     private static ReplicaStanding Replica(ulong id, ulong revision, params (ulong Term, ulong Index)[] places) => new(
         s_shard.Id, new ReplicaId(id), new Term(places[^1].Term), s_shard.Range, s_shard.Epoch, s_shard.Members,
@@ -80,4 +101,18 @@ public sealed class AssessmentTests
         Revision = revision,
         IsNumbered = true,
     };
+
+    /// <summary>These nodes give their reports, and fail the test if they are asked to change anything.</summary>
+    private sealed class UntouchedSurvivors(IReadOnlyList<SurvivorReport> reports) : ISurvivors
+    {
+        public Task<IReadOnlyList<SurvivorReport>> LookAsync() => Task.FromResult(reports);
+
+        public Task<SurvivorReport?> AskAsync(string node, RecoveryStep step) => throw new InvalidOperationException($"{step.Kind} at {node}");
+
+        public Task PauseAsync() => Task.CompletedTask;
+
+        public void Say(string step)
+        {
+        }
+    }
 }

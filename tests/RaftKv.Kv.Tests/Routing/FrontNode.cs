@@ -16,7 +16,7 @@ internal sealed class FrontNode
 {
     public const ulong BootId = 0xB001;
     public const long TickMicros = 50_000;
-    private const long NeverMicros = 3_600_000_000;
+    public const long NeverMicros = 3_600_000_000;
     private static readonly GroupId S1 = new(1);
 
     public FrontNode(ShardMap map, Func<FrontOptions, FrontOptions>? front = null, Func<HostOptions, HostOptions>? host = null, Limits? limits = null)
@@ -67,14 +67,21 @@ internal sealed class FrontNode
         return node;
     }
 
-    /// <summary>Replica 1 of three; leads shard 1 in term 6. Replica 2 has acknowledged the no-op at 11.</summary>
-    public static FrontNode LeaderOfThree()
+    /// <summary>Replica 1 of three has just won term 6 of shard 1. Its no-op at 11 is not committed yet.</summary>
+    public static FrontNode NewLeaderOfThree()
     {
         FrontNode node = new(ShardMap.Initial(["n1", "n2", "n3"], 1, 3));
         node.Knows(N2, N3);
         node.After(2 * NeverMicros);
         node.Receive(node.From(2, MessageKind.PreVoteResponse, 6));
         node.Receive(node.From(2, MessageKind.VoteResponse, 6));
+        return node;
+    }
+
+    /// <summary>Replica 1 of three; leads shard 1 in term 6. Replica 2 has acknowledged the no-op at 11.</summary>
+    public static FrontNode LeaderOfThree()
+    {
+        FrontNode node = NewLeaderOfThree();
         node.Receive(node.From(2, MessageKind.AppendResponse, 6) with { Index = new LogIndex(11) });
         Assert.Equal((Role.Leader, 11UL), (node.Group.Role, node.Group.Applied.Value));
         node.Links.Take();

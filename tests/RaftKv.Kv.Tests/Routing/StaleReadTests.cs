@@ -263,6 +263,17 @@ public sealed class StaleReadTests
         Assert.Equal((ErrorCode.BadRevision, 2UL, "revision 3 is above 2, the newest one at index 13"), (refused.Error, refused.Revision, refused.Detail));
     }
 
+    [Fact]
+    public void A_new_leader_brings_back_no_mark_until_an_entry_of_its_term_is_committed()
+    {
+        FrontNode node = FrontNode.NewLeaderOfThree();
+        for (int round = 0; round < 3; round++)
+            node.Receive(node.From(3, MessageKind.HeartbeatResponse, 6) with { ReadRound = HeartbeatSent(node).ReadRound, Mark = 77 });
+        Assert.Equal(0UL, HeartbeatSent(node).Mark);
+        node.Receive(node.From(2, MessageKind.AppendResponse, 6) with { Index = new LogIndex(11) });
+        Assert.Equal(77UL, HeartbeatSent(node).Mark);
+    }
+
     /// <summary>Ticks until this leader sends its next heartbeats; the one to a replica.</summary>
     private static Message HeartbeatSent(FrontNode node, ulong to = 3)
     {

@@ -149,16 +149,124 @@ public sealed class NumberedShardTests : IDisposable
         Assert.Equal((20UL, 30UL), (chunk.Oldest, Assert.Single(chunk.Events).Revision));
     }
 
+    [Fact]
+    public void A_commit_makes_smaller_numbers_late()
+    {
+        Prepare(EtcdTxn.Of(Etcd.Put(s_own[0])), number: 10);
+        Settle(SettlementKind.Commit, new TxnDecision(20, [true]));
+        Assert.Equal(ConflictKind.Late, KindOf(Put(s_own[0], 15)));
+    }
+
+    [Fact]
+    public void The_home_applies_a_retried_transaction_once()
+    {
+        KvTxn txn = new([], [new KvRequest(KvOperation.Put, Entries.Bytes(s_own[0]))], []);
+        foreach (ulong number in (ulong[])[10, 20])
+        {
+            TxnPart part = new(s_id with { Counter = number }, Version, new KvRequest(KvOperation.Txn, default, txn.Encode()).Encode());
+            _shard.Apply((part.As(KvOperation.Finish) with { IdempotencyKey = Entries.Bytes("once") }).Encode(), number);
+        }
+
+        Assert.Equal(1UL, _shard.Machine.Get(Entries.Bytes(s_own[0])).Version);
+    }
+
+    [Fact]
+    public void A_part_does_not_see_the_keys_that_a_split_has_left_behind()
+    {
+        for (int i = 0; i < s_own.Length; i++) Put(s_own[i], 10 + (ulong)i);
+        _shard.Apply(new ShardSplit(_shard.Machine.Meta.Epoch, Cut / 2, new GroupId(3)).ToCommand());
+        string gone = s_own.First(key => KeyHash.Of(Entries.Bytes(key)) >= Cut / 2);
+        Compare empty = new() { Key = Etcd.Text(gone), RangeEnd = Etcd.Text(gone + "!"), Target = Compare.Types.CompareTarget.Version };
+        string kept = s_own.First(key => KeyHash.Of(Entries.Bytes(key)) < Cut / 2);
+        _shard.Apply(PartOf(new TxnRequest { Compare = { empty }, Success = { Etcd.Put(kept) } }).As(KvOperation.Finish).Encode(), 50);
+        Assert.Equal(50UL, _shard.Machine.Get(Entries.Bytes(kept)).Revision);
+    }
+
+    [Fact]
+    public void A_ticket_admits_only_keys_of_its_own_hashes() =>
+        Assert.Equal(ConflictKind.NoTicket, KindOf(Attach(s_own[0], ticket: 5, number: 10, spread: LeaseSpread.BitOf(Cut))));
+
+    [Fact]
+    public void The_prepared_end_of_a_lease_locks_its_keys()
+    {
+        Attach(s_own[0], ticket: 5, number: 10);
+        _shard.Apply(new TxnPart(s_id, Version, new LeaseRequest([s_guest]).As(KvOperation.Revoke).Encode()).As(KvOperation.Prepare).Encode(), 11);
+        Assert.Equal(ConflictKind.Locked, KindOf(Put(s_own[0], 12)));
+    }
+
+    [Fact]
+    public void A_lease_does_not_end_without_the_shard_that_a_split_has_given_its_key()
+    {
+        LeaseName lease = LeaseName.Make(0, 1);
+        byte[] key = s_own.Select(Entries.Bytes).First(one => KeyHash.Of(one) >= Cut / 2);
+        _shard.Apply(new LeaseRequest([lease], 60_000).As(KvOperation.Grant).Encode());
+        _shard.Apply(new KvRequest(KvOperation.Put, key) { Lease = lease.Id }.Encode(), 10);
+        _shard.Apply(new ShardSplit(_shard.Machine.Meta.Epoch, Cut / 2, new GroupId(3)).ToCommand());
+        TxnPart revoke = new(s_id, Version, new LeaseRequest([lease]).As(KvOperation.Revoke).Encode())
+        {
+            IsWhole = true,
+            Votes = [new Vote(new HashRange(Cut, 0)).Encode()],
+        };
+        Assert.Equal(ConflictKind.Spread, KindOf(_shard.Apply(revoke.As(KvOperation.Finish).Encode(), 11)));
+    }
+
+    [Fact]
+    public void A_key_outlasts_the_old_deadline_of_a_lease_whose_home_a_split_has_taken_away()
+    {
+        LeaseName lease = LeaseName.Make(Cut / 2, 1);
+        string key = s_own.First(one => KeyHash.Of(Entries.Bytes(one)) < Cut / 2);
+        _shard.Apply(new LeaseRequest([lease], 60_000).As(KvOperation.Grant).Encode());
+        _shard.Apply(new KvRequest(KvOperation.Put, Entries.Bytes(key)) { Lease = lease.Id }.Encode(), 10);
+        _shard.Apply(new ShardSplit(_shard.Machine.Meta.Epoch, Cut / 2, new GroupId(3)).ToCommand());
+        ExpireForFiveMinutes();
+        Assert.True(_shard.Has(key));
+    }
+
+    [Fact]
+    public void After_a_recovery_the_keys_of_a_guest_expire_because_its_home_may_be_lost()
+    {
+        Attach(s_own[0], ticket: 5, number: 10);
+        _shard.Apply(new Reopen(1, 1_000, _shard.Now) { LongestTtlMillis = 1_000 }.ToCommand());
+        Assert.True(_shard.Has(s_own[0]));
+        ExpireForFiveMinutes();
+        Assert.False(_shard.Has(s_own[0]));
+    }
+
+    [Fact]
+    public void A_read_waits_until_the_shard_has_reached_its_mark()
+    {
+        Put(s_own[0], 10);
+        Assert.False(TryBeginRead());
+        Put(s_own[0], 20);
+        Assert.True(TryBeginRead());
+
+        bool TryBeginRead()
+        {
+            ReadPoint point = default;
+            KvRequest get = new(KvOperation.Get, Entries.Bytes(s_own[0]));
+            return _shard.Machine.TryBeginRead(ref point, get, new ReadMark(20, 25, IsExact: false), Version, out _);
+        }
+    }
+
     private static ConflictKind KindOf(object? result) => Assert.IsType<Conflicted>(result).Conflict.Kind;
+
+    private void ExpireForFiveMinutes()
+    {
+        for (ulong minute = 1; minute <= 5; minute++)
+        {
+            _shard.Now += 60_000;
+            _shard.Apply(KvRequest.ExpireCommand, minute * 1_000_000);
+        }
+    }
 
     private object? Put(string key, ulong number) => _shard.Apply(new KvRequest(KvOperation.Put, Entries.Bytes(key)).Encode(), number);
 
-    private object? Attach(string key, ulong ticket, ulong number)
+    private object? Attach(string key, ulong ticket, ulong number, ulong spread = ulong.MaxValue)
     {
         TxnPart put = new(s_id with { Counter = number }, Version, new KvRequest(KvOperation.Put, Entries.Bytes(key)) { Lease = s_guest.Id }.Encode())
         {
             IsWhole = true,
-            Tickets = [new LeaseTicket(s_guest, ticket, ulong.MaxValue)],
+            Tickets = [new LeaseTicket(s_guest, ticket, spread)],
         };
         return _shard.Apply(put.As(KvOperation.Finish).Encode(), number);
     }

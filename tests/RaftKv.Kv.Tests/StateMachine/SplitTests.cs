@@ -107,6 +107,24 @@ public sealed class SplitTests : IDisposable
         Assert.Equal(0UL, Count(machine).Middle());
     }
 
+    [Fact]
+    public void A_child_that_is_made_from_a_checkpoint_has_the_idempotency_records_and_deadlines_of_its_keys()
+    {
+        SimShardStores stores = new();
+        KvStateMachines machines = new(stores, Limits.Default, Limits.Mebi, heldBytes: 0);
+        KvStateMachine.InitialiseStore(stores.Create(Shard.Id, 1), Shard.BirthMeta(HashRange.Full), Configuration.Empty);
+        var parent = (KvStateMachine)machines.Open(Shard.Id, 1);
+        byte[] key = Keys.First(one => ShardOf(one) == 2);
+        ulong revision = Write(parent, Put(key)).Revision;
+
+        Entry split = new(new LogIndex(++_last), new Term(6), EntryKind.Command, 1, _now, 0, Split.ToCommand());
+        var child = (KvStateMachine)machines.MakeChild(parent, split, 1);
+        Assert.Equal(revision, Write(child, Put(key)).Revision);
+        _now += 5_000;
+        Expire(child);
+        Assert.Null(child.Get(key).Value);
+    }
+
     private static ulong ShardOf(byte[] key) => KeyHash.Of(key) < Cut ? 1UL : 2UL;
 
     private static KvRequest Put(byte[] key) => new(KvOperation.Put, key, key, TtlMillis: 1_000, IdempotencyKey: key);

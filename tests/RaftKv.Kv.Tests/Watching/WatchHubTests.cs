@@ -258,6 +258,15 @@ public sealed class WatchHubTests : IDisposable
         static EtcdRange Range(string start, string end) => new(Entries.Bytes(start), Entries.Bytes(end));
     }
 
+    [Fact]
+    public void A_watcher_of_a_new_key_gets_the_past_events_that_were_not_read_for_others()
+    {
+        WatchStream first = Watch(One("a"));
+        foreach (string key in (string[])["a", "z", "a"]) _shard.Put(key);
+        Drain(first);
+        Assert.Equal([2UL], Drain(Watch(One("z"))).SelectMany(note => note.Events).Select(change => change.Revision));
+    }
+
     private static WatchQuery One(string key) => new(new EtcdRange(Entries.Bytes(key), null));
 
     private static string KeyOf(WatchEvent change) => Encoding.ASCII.GetString(change.Key.Span);

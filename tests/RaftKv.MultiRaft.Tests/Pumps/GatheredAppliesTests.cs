@@ -42,6 +42,16 @@ public sealed class GatheredAppliesTests
         Assert.Equal(14UL, AppendUpTo(host, 15));
     }
 
+    [Fact]
+    public void A_follower_that_a_recovery_has_frozen_still_applies_what_has_gathered()
+    {
+        HostFixture host = Following(manyFollowers: 1);
+        Assert.Equal(10UL, AppendUpTo(host, 13));
+        host.Worker.IsFrozen = true;
+        host.Pass(HostFixture.Options.TickMicros);
+        Assert.Equal((12UL, true), (host.Group.Applied.Value, host.Worker.IsAtRest));
+    }
+
     private static HostFixture Following(int manyFollowers)
     {
         HostFixture host = new(HostFixture.Options with { ManyFollowers = manyFollowers }, Some.Recovered(1, 3));

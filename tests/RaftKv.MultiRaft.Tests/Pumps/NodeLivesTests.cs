@@ -74,6 +74,14 @@ public sealed class NodeLivesTests
         Assert.Equal([false, false, true], ((long[])[5, 1_000_004, 1_000_005]).Select(now => lives.MayVote(now, [s_peer, new NodeId(3)])));
     }
 
+    [Fact]
+    public void The_positions_of_peers_survive_a_restart()
+    {
+        DiskPosition seen = new(0xD2, 7, 5);
+        NodeLives lives = new(Disk, 2, new LivesRecord(1, [], 0, [(s_peer, seen)]), lastBatch: 10);
+        Assert.Equal((s_peer, seen), Assert.Single(lives.TakeRecord(0, hasOthers: true)!.Peers));
+    }
+
     /// <summary>Goes through the codec, as a real one does.</summary>
     private static Hello Telling(DiskPosition seen)
     {

@@ -1,0 +1,25 @@
+using RaftKv.Contracts;
+
+namespace RaftKv.Kv.Tests.Routing;
+
+/// <summary>Stands in for shard 0. It answers the node's open request only when the test says so.</summary>
+internal sealed class ScriptedSequencer(FrontNode node) : ISequencerLink
+{
+    private NumberQuestion? _open;
+
+    public void Ask(NumberQuestion question, bool isRepeated) => _open = question;
+
+    public void AwaitFrame(FramePosition known, bool isRepeated)
+    {
+    }
+
+    /// <summary>Tells the reads that wait that every shard has writes up to this revision.</summary>
+    public void Answer(ulong newest)
+    {
+        Assert.NotNull(_open);
+        NumberAnswer answer = new(_open.Id, [], new SequenceFrame(new(1, newest), Since: 0, [new Mark(HashRange.Full, newest)], 0));
+        _open = null;
+        node.Host.Worker.PostCompletion((Action<long>)(now => node.Front.Sequence.OnAnswer(now, answer)));
+        node.Settle();
+    }
+}
