@@ -59,8 +59,8 @@ etcd-diff: ## Send SEEDS=2000 random sequences of 200 calls to a real etcd and t
 golden: ## Rewrite the expected text of the scenario files; read the diff before you commit it
 	@GOLDEN_REWRITE=1 tests/run.sh $(GOLDEN_SUITES)
 
-mutants: ## Search SEEDS=1000 seeds for each deliberate fault of tests/mutants, and note which catch it
-	@SEEDS=$(SEEDS) tests/mutants/run.sh --search
+mutants: ## Each deliberate fault of tests/mutants must be caught by its test or oracle: MUTANT="AckBeforeSync" for one, EXTRA_DRAWS=1 for other runs
+	@tests/mutants/run.sh $(MUTANT)
 
 bench: ## Measure RaftKv beside PEER=etcd (dotnext, dotnext-durable, none): BENCH="puts gets grpc-puts grpc-gets prefix memory shards sequence grpc-shards kubernetes pages sequencer-kills idle kills allocations watchers idle-watchers leases queue ranges catch-up mixed values loaded h2load dotnext", and only if named scale-out (as root), large, secure, backup and backup-ordered (with ETCD=etcd 3.5), backup-keys, backup-gib, backup-growth, backup-load, recovery and checks; ROUNDS=5, DURATION=10 (s), CLIENTS=64,256, SCALE=10, ETCD=program, more in OPTIONS; charts go to out/bench
 	@tests/deps.sh run

@@ -7,18 +7,18 @@ public sealed class DeterminismTests
 {
     private const int Seconds = 20;
 
-    [Fact]
+    [Theory]
     [Trait("Stage", "long")]
-    public void Same_seed_gives_a_byte_identical_trace_in_one_process()
+    [InlineData(nameof(SimTheme.Plain), "leads")]
+    [InlineData(nameof(SimTheme.Members), "leads")]
+    [InlineData(nameof(SimTheme.Snapshots), "leads")]
+    [InlineData(nameof(SimTheme.Etcd), "answer to EtcdTxn")]
+    [InlineData(nameof(SimTheme.Coordinators), " plans: ")]
+    public void Same_seed_gives_a_byte_identical_trace_in_one_process(string theme, string expected)
     {
-        foreach (ulong seed in new ulong[] { 8, 15, 162, 330, 1952 })
-        {
-            string first = TraceOf(seed);
-            Assert.Contains("leads", first, StringComparison.Ordinal);
-            if (seed == 15) Assert.Contains("answer to EtcdTxn", first, StringComparison.Ordinal);
-            if (seed == 1952) Assert.Contains(" plans: ", first, StringComparison.Ordinal);
-            Assert.Equal(first, TraceOf(seed));
-        }
+        string first = TraceOf(1952, Enum.Parse<SimTheme>(theme));
+        Assert.Contains(expected, first, StringComparison.Ordinal);
+        Assert.Equal(first, TraceOf(1952, Enum.Parse<SimTheme>(theme)));
     }
 
     [Fact]
@@ -51,10 +51,10 @@ public sealed class DeterminismTests
         Assert.Equal(traced, Runs.TryRun(11, Seconds, null).Result!.Fingerprint);
     }
 
-    private static string TraceOf(ulong seed)
+    private static string TraceOf(ulong seed, SimTheme? theme = null)
     {
         using StringWriter trace = new();
-        (_, Exception? failure) = Runs.TryRun(seed, Seconds, trace);
+        (_, Exception? failure) = Runs.TryRun(seed, Seconds, trace, theme);
         Assert.Null(failure);
         return trace.ToString();
     }

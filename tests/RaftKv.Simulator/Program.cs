@@ -11,13 +11,13 @@ Option<int> jobs = new("--jobs") { Description = "Worlds run side by side", Defa
 Option<string?> mutant = new("--mutant") { Description = "The deliberate fault to switch on (mutants build only)" };
 Option<bool> untilFailure = new("--until-failure") { Description = "Stop at the first failing seed and exit 0 if there was one: for mutants" };
 Option<SimTheme?> theme = new("--theme") { Description = "All worlds are about this, instead of what their seeds draw" };
+Option<int> extraDraws = new("--extra-draws") { Description = "Random numbers that the network discards first: same world, another run" };
 Option<bool> fresh = new("--fresh") { Description = "Begin anew where an earlier run of this build was stopped" };
 
 Command run = new("run", "Run many seeds, from where an earlier run of this build was stopped; last line: N passed, N failed, of all of them") { seeds, start, seconds, jobs, mutant, untilFailure, theme, fresh };
 run.SetAction(result => Runs.RunMany(result.GetValue(start), result.GetValue(seeds), result.GetValue(seconds), result.GetValue(jobs), result.GetValue(mutant), result.GetValue(untilFailure), result.GetValue(theme), result.GetValue(fresh)));
-Command replay = new("replay", "Replay one seed exactly, with its trace") { seed, seconds, noTrace, mutant, theme };
-replay.SetAction(result => Runs.Replay(result.GetValue(seed), result.GetValue(seconds), !result.GetValue(noTrace), result.GetValue(mutant), result.GetValue(theme)));
-Argument<FileInfo> noted = new Argument<FileInfo>("file") { Description = "Lines of: mutant, theme or -, seed" }.AcceptExistingOnly();
-Command mutants = new("mutants", "Run each mutant of a file under its seed, and say whether it is caught (mutants build only)") { noted, seconds };
-mutants.SetAction(result => MutantSeeds.Run(File.ReadLines(result.GetRequiredValue(noted).FullName), result.GetValue(seconds)));
-return new RootCommand("RaftKv's deterministic simulator: whole nodes under faults, one seed one run") { run, replay, mutants, SchedulerTrial.Subcommand() }.Parse(args).Invoke();
+Command replay = new("replay", "Replay one seed exactly, with its trace") { seed, seconds, noTrace, mutant, theme, extraDraws };
+replay.SetAction(result => Runs.Replay(
+    result.GetValue(seed), result.GetValue(seconds), !result.GetValue(noTrace), result.GetValue(mutant), result.GetValue(theme),
+    result.GetValue(extraDraws)));
+return new RootCommand("RaftKv's deterministic simulator: whole nodes under faults, one seed one run") { run, replay, MutantTrial.Subcommand(extraDraws), SchedulerTrial.Subcommand() }.Parse(args).Invoke();

@@ -72,12 +72,12 @@ internal static class Runs
         return failed.Count > 0 ? 1 : 0;
     }
 
-    public static int Replay(ulong seed, int seconds, bool trace, string? mutant, SimTheme? theme)
+    public static int Replay(ulong seed, int seconds, bool trace, string? mutant, SimTheme? theme, int extraDraws)
     {
         SelectMutant(mutant);
         Stopwatch watch = Stopwatch.StartNew();
         using StreamWriter? output = trace ? new StreamWriter(Console.OpenStandardOutput(), bufferSize: 1 << 16) : null;
-        (SimResult? result, Exception? failure) = TryRun(seed, seconds, output, theme);
+        (SimResult? result, Exception? failure) = TryRun(seed, seconds, output, theme, extraDraws);
         output?.Flush();
         Console.WriteLine(failure is null ? $"seed {seed}: {result}" : $"seed {seed} FAILED: {failure}");
         Console.Error.WriteLine($"{watch.Elapsed.TotalSeconds:F2} s");
@@ -85,11 +85,12 @@ internal static class Runs
     }
 
     /// <summary>Every exception counts as a finding: a clean run throws nothing.</summary>
-    internal static (SimResult? Result, Exception? Failure) TryRun(ulong seed, int seconds, TextWriter? trace, SimTheme? theme = null)
+    internal static (SimResult? Result, Exception? Failure) TryRun(
+        ulong seed, int seconds, TextWriter? trace, SimTheme? theme = null, int extraDraws = 0)
     {
         try
         {
-            return (new World(SimOptions.Draw(seed % SimOptions.Worlds, seconds * 1_000_000L, theme).RunWith(seed), trace).Run(), null);
+            return (new World(SimOptions.Draw(seed, seconds * 1_000_000L, theme) with { ExtraDraws = extraDraws }, trace).Run(), null);
         }
         catch (Exception failure)
         {
@@ -105,7 +106,7 @@ internal static class Runs
         Raft.Mutants.Active = Enum.Parse<Raft.Mutant>(name);
         Client.ClientMutants.Active = name;
 #else
-        throw new ArgumentException($"mutant {name}: this build has none; see make mutants");
+        throw new ArgumentException($"mutant {name}: this build has none; see tests/mutants/README.md");
 #endif
     }
 

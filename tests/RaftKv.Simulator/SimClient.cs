@@ -18,7 +18,6 @@ internal sealed class SimClient(World world, SplitMix random, PlannedRequests? p
     private readonly Dictionary<int, ulong> _lastSeen = [];
     private int _process = world.TakeProcessId();
 
-    /// <summary>Apart from all else, so that seeds which are noted for something keep it.</summary>
     private readonly SplitMix _naming = random.Fork(21);
 
     /// <summary>How far its wall clock is ahead. Its idempotency keys carry that time.</summary>
@@ -35,7 +34,9 @@ internal sealed class SimClient(World world, SplitMix random, PlannedRequests? p
     /// <summary>Calls until it gets a definite answer or <paramref name="until"/> has passed.</summary>
     public void Insist(SimNode node, int key, RegisterRequest request, long until, Action onDone)
     {
-        if (world.Now > until) throw new InvariantViolatedException($"no progress: {request} of {World.KeyName(key)} had no definite answer from {node.Name} in the quiet phase: {world.DescribeGroups()}");
+        Invariant.Holds(
+            world.Now <= until,
+            $"no progress: {request} of {World.KeyName(key)} had no definite answer from {node.Name} in the quiet phase: {world.DescribeGroups()}");
         Call(key, request, node, outcome =>
         {
             if (outcome.Kind == OutcomeKind.Ok) onDone();

@@ -25,6 +25,12 @@ internal sealed class SimNetwork(World world, SplitMix random)
     /// <summary>Frames the codec refused.</summary>
     public long Refused { get; set; }
 
+    /// <summary>Discards random numbers, which changes every later loss and delay, as one more message would.</summary>
+    public void Skip(int draws)
+    {
+        for (int i = 0; i < draws; i++) random.Next();
+    }
+
     public void Heal() => _cut = new bool[world.Nodes.Count, world.Nodes.Count];
 
     /// <summary>The node has another disk. A connection is made between two disks, so nothing from or for the old one arrives.</summary>

@@ -22,7 +22,12 @@ internal sealed partial record SimOptions
             SimTheme.FullDisks => drawn.WithFullDisks(random),
             SimTheme.RottenLogs => drawn.WithRottenLogs(random),
             SimTheme.SmallLogs => drawn.WithSmallLogs(random),
-            SimTheme.PacedLearners => drawn.WithSmallLogs(random) with { PacedLag = 20, MemberChangeMicros = 4_000_000 },
+            SimTheme.PacedLearners => drawn.WithSmallLogs(random) with
+            {
+                PacedLag = 20,
+                MemberChangeMicros = 4_000_000,
+                FaultWeights = Only(),
+            },
             SimTheme.HastyChanges => drawn.WithHastyChanges(random),
             SimTheme.Leases => drawn.WithReadsOfOldLeaders(random),
             SimTheme.HandOvers => drawn.WithHandOvers(random),

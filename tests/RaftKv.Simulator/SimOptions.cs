@@ -73,7 +73,7 @@ internal sealed partial record SimOptions
     /// <summary>See <see cref="KvStateMachines.ShortcutKeys"/>.</summary>
     public int ShortcutKeys { get; private init; }
 
-    /// <summary>One drawn world in three. None whose theme is asked for: the seeds that are noted for those are rare.</summary>
+    /// <summary>One world in three has <see cref="PatientCalls"/>, if its theme is drawn or <see cref="SimTheme.Plain"/>.</summary>
     public bool HasPatientCalls { get; private init; }
 
     public bool HasBulkClient { get; private init; }
@@ -163,10 +163,8 @@ internal sealed partial record SimOptions
     /// <summary>How soon a group without requests goes to sleep.</summary>
     public long HibernateAfterMicros { get; private init; }
 
-    /// <summary>Seeds that differ by a multiple of this are different runs of one world. Some faults show only in few worlds, but often there.</summary>
-    public const ulong Worlds = 1_000_000;
-
-    public SimOptions RunWith(ulong seed) => this with { Seed = seed };
+    /// <summary>Each value gives another run of the same world: see <see cref="SimNetwork.Skip"/>.</summary>
+    public int ExtraDraws { get; init; }
 
     /// <param name="theme">The theme instead of a drawn one: to look for something rare where it is less so.</param>
     public static SimOptions Draw(ulong seed, long durationMicros, SimTheme? theme = null)
@@ -177,7 +175,7 @@ internal sealed partial record SimOptions
         SplitMix planning = new SplitMix(seed).Fork(11);
         int nodes = Pick(random, 2, 4, 4, 4, 4, 5, 5, 5, 6, 6);
         int[] weights = new int[Enum.GetValues<Fault>().Length];
-        // The full disks have a theme of their own: drawn here, they would shift what older seeds do.
+        // The faults from FillDisk on have themes of their own.
         for (int i = 0; i < (int)Fault.FillDisk; i++) weights[i] = random.Chance(600_000) ? 1 + (int)random.Below(4) : 0;
         weights[(int)Fault.RotLog] = Pick(new SplitMix(seed).Fork(12), 0, 0, 1, 4);
         SimOptions drawn = new()
@@ -224,30 +222,28 @@ internal sealed partial record SimOptions
             VersionCacheBytes = Pick(new SplitMix(seed).Fork(3), 0, 400, 2_000, 1_000_000),
             HeldRowBytes = Pick(new SplitMix(seed).Fork(4), 0, 300, 2_000, 64 * 1024),
             Placement = new SplitMix(seed).Fork(41).Below(4) switch { 0 => new(0, 0), 1 => new(1_000, 0), _ => ValuePlacement.Default },
-            HasPatientCalls = theme is null && new SplitMix(seed).Fork(8).Below(3) == 0,
+            HasPatientCalls = theme is null or SimTheme.Plain && new SplitMix(seed).Fork(8).Below(3) == 0,
             ShortcutKeys = Pick(new SplitMix(seed).Fork(42), 1, 2, KvStateMachine.ShortcutKeys),
             ManyKeysClients = Pick(new SplitMix(seed).Fork(2), 0, 1, 3),
-            ManyFollowers = Pick(new SplitMix(seed).Fork(33_230), 0, 8, 8, 8), // This fork spares the seeds noted for other behaviour.
+            ManyFollowers = Pick(random, 0, 8, 8, 8),
         };
         if (drawn.MaxPaddingBytes > 10_000) drawn = drawn with { SnapshotChunkBytes = 500_000 };
-        int die = (int)random.Below(12);
-        SimTheme chosen = (theme >= SimTheme.Controller ? null : theme) ?? (new SplitMix(seed).Fork(16).Below(12) == 0 ? SimTheme.HandOvers : (SimTheme)die);
+        var anyTheme = (SimTheme)random.Below((int)SimTheme.HandOvers + 1);
+        SimTheme chosen = (theme >= SimTheme.Controller ? null : theme) ?? anyTheme;
         SimOptions world = drawn.Within(chosen, random);
         // A replica without others would not know that it is old.
         world = world with { IsUpgraded = world.Replicas > 1 && new SplitMix(seed).Fork(17).Below(4) == 0 };
-        // One world in four. This fork picks none of the seeds that are noted for other mutants and for bugs.
-        if (chosen == SimTheme.Etcd || new SplitMix(seed).Fork(175_628).Below(4) == 0) world = world with { EtcdClients = 3 };
+        if (chosen == SimTheme.Etcd || random.Below(4) == 0) world = world with { EtcdClients = 3 };
         SplitMix leases = new SplitMix(seed).Fork(5);
         bool hasLeases = chosen == SimTheme.Leases || (chosen != SimTheme.StaleLeaders && leases.Chance(250_000));
         if (hasLeases) world = world.WithLeases(leases);
 
-        // These forks, too, pick none of the noted seeds.
         if (theme == SimTheme.Coordination) world = world with { Shards = 1, EtcdClients = 3 };
-        if (theme is null ? new SplitMix(seed).Fork(1285).Below(5) == 0 : theme == SimTheme.Coordination)
+        if (theme is null ? random.Below(5) == 0 : theme == SimTheme.Coordination)
             world = world with { Watches = DrawWatches(new SplitMix(seed).Fork(19)) };
         if (theme == SimTheme.Bulk || (theme is null && world.MaxPaddingBytes <= 2_000 && new SplitMix(seed).Fork(43).Below(8) == 0))
             world = world with { HasBulkClient = true, MaxPaddingBytes = Math.Min(world.MaxPaddingBytes, 2_000), SnapshotChunkBytes = 500_000 };
-        bool hasController = theme is null ? new SplitMix(seed).Fork(16655).Below(3) == 0 : theme >= SimTheme.Controller;
+        bool hasController = theme is null ? random.Below(3) == 0 : theme >= SimTheme.Controller;
         if (!hasController) return world;
         SplitMix sequence = new SplitMix(seed).Fork(45);
         SplitMix kinds = new SplitMix(seed).Fork(49);

@@ -1,8 +1,10 @@
 namespace RaftKv.Simulator;
 
-/// <summary>What a world is about; numbers above are worlds about nothing in particular.</summary>
+/// <summary>What a world is about. The order matters: <see cref="SimOptions.Draw"/> chooses among ranges of themes.</summary>
 internal enum SimTheme
 {
+    /// <summary>A world without a controller that keeps the parameters and faults which its seed has drawn.</summary>
+    Plain,
     Figure8,
     StaleLeaders,
     SlowDisks,
@@ -11,77 +13,73 @@ internal enum SimTheme
     Snapshots,
     Members,
     HastyChanges,
+    FullDisks,
+    RottenLogs,
+    SmallLogs,
+    HandOvers,
 
-    /// <summary>Behind a gap: seeds that are noted for something draw what lies there.</summary>
-    FullDisks = 9,
-    RottenLogs = 10,
-    SmallLogs = 11,
+    /// <summary>The themes from this one to <see cref="LateSnapshots"/> are never drawn, only asked for.</summary>
+    ForgottenSleepers,
 
-    /// <summary>Never drawn, only asked for; so are those behind it.</summary>
-    ForgottenSleepers = 12,
-
-    /// <summary>As <see cref="SmallLogs"/>, with many learners that count as far behind.</summary>
-    PacedLearners = 13,
-    Leases = 14,
-
-    /// <summary>Drawn for one seed in twelve, whatever else it would have been about.</summary>
-    HandOvers = 15,
+    /// <summary>As <see cref="SmallLogs"/>, with many learners that count as far behind. No fault excuses a slow one.</summary>
+    PacedLearners,
+    Leases,
 
     /// <summary>Only asked for: a world about nothing in particular that is sure to have clients of etcd's API.</summary>
-    Etcd = 16,
+    Etcd,
 
     /// <summary>As <see cref="Figure8"/>, with short logs: a snapshot may find its entries already there.</summary>
-    LateSnapshots = 17,
+    LateSnapshots,
 
     /// <summary>A world about anything, with a controller. One seed in three has one, of this theme or of one behind it.</summary>
-    Controller = 18,
-    PlannedChanges = 19,
-    NewDisks = 20,
+    Controller,
+    PlannedChanges,
+    NewDisks,
 
     /// <summary>Only asked for: nothing happens but that nodes are upgraded, not all of which share a group.</summary>
-    Upgrades = 21,
+    Upgrades,
 
     /// <summary>Only asked for: followers need snapshots all the time, and leases keep a split's child from electing for a second.</summary>
-    SlowBirths = 22,
+    SlowBirths,
 
     /// <summary>Only asked for: one shard at first, a controller, and watches, leases and locks. One drawn world in five has those too.</summary>
-    Coordination = 23,
+    Coordination,
 
     /// <summary>Only asked for: a controller, and a <see cref="BulkClient"/>. One drawn world in ten has that client too.</summary>
-    Bulk = 24,
+    Bulk,
 
     /// <summary>Only asked for: as <see cref="Upgrades"/>, from release 1.1.</summary>
-    UpgradesFrom11 = 25,
+    UpgradesFrom11,
 
     /// <summary>
     /// Several shards share one sequence from the start, and all kinds of clients span them. Every other drawn world with a controller is of
     /// this theme or of one behind it.
     /// </summary>
-    Spanning = 26,
+    Spanning,
 
     /// <summary>The same clients on one shard, which adopts the sequence when it splits.</summary>
-    FirstSplit = 27,
+    FirstSplit,
 
     /// <summary>Several shards count by themselves until the administrator lets them adopt the sequence.</summary>
-    Adoption = 28,
+    Adoption,
 
     /// <summary>As <see cref="Spanning"/>, on a swift network whose nodes and leaders are killed and cut off all the time.</summary>
-    Coordinators = 29,
+    Coordinators,
 
     /// <summary>As <see cref="Spanning"/>, while a right comes and goes, and nodes are cut off, killed and replaced.</summary>
-    Rights = 30,
+    Rights,
 
     /// <summary>Backups are taken in a world of <see cref="Controller"/>, or of <see cref="Spanning"/> to <see cref="Coordinators"/>.</summary>
-    Backups = 31,
+    Backups,
 
     /// <summary>Only asked for: as <see cref="Spanning"/>, while <see cref="DifferenceOracle"/> makes replicas differ.</summary>
-    PlantedDifferences = 32,
+    PlantedDifferences,
 
     /// <summary>Only asked for: as <see cref="Spanning"/>, while nodes restart, and come back on older copies of their disks.</summary>
-    OldDisks = 33,
+    OldDisks,
 
     /// <summary>Only asked for: a short world with a controller, which then loses nodes for good. See <see cref="Disaster"/>.</summary>
-    Disasters = 34,
+    Disasters,
 }
 
 /// <summary>What the nemesis does to the world.</summary>

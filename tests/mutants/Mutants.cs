@@ -590,6 +590,12 @@ public enum Mutant
     /// <summary>A shard with a majority goes on although a split or move of it is cancelled.</summary>
     ChangingShardGoesOn,
 
+    /// <summary>A recovery continues a replica that has missed a split, although another has applied it.</summary>
+    RecoveryPicksReplicaBeforeSplit,
+
+    /// <summary>A recovery leaves no tombstones for the replicas of the shards that it replaces.</summary>
+    RecoveryLeavesOldReplicas,
+
     /// <summary>A new shard gets an id that the lost nodes may have used.</summary>
     RecoveryReusesShardIds,
 

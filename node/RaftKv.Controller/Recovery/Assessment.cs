@@ -217,6 +217,9 @@ public sealed class Assessment
     {
         if (holders.Length == 0) return new RangeChoice(range, Host, null, Survives: 0);
         ulong version = holders.Max(static one => one.Replica.Epoch.Version);
+#if MUTANTS
+        if (Mutants.On(Mutant.RecoveryPicksReplicaBeforeSplit)) version = holders.Min(static one => one.Replica.Epoch.Version);
+#endif
         holders = Array.FindAll(holders, one => one.Replica.Epoch.Version == version);
         var (node, best) = BestOf(holders);
         ReplicaStanding furthest = holders.MaxBy(static one => one.Replica.Applied.Index).Replica;
