@@ -14,6 +14,7 @@ internal sealed class LeaderlessShards(GroupWorker worker, long graceMicros)
     private Dictionary<GroupId, long> _before = [];
     private volatile bool _areAll;
     private bool _hasKnownLeader;
+    private long? _allSince;
 
     /// <summary>The node has replicas, and none has known a leader for the time of grace, which a hand-over needs. From any thread.</summary>
     /// <remarks>After a start the grace is longer, because clients reconnect as soon as the port is open.</remarks>
@@ -24,23 +25,35 @@ internal sealed class LeaderlessShards(GroupWorker worker, long graceMicros)
 
     public void OnLeaderKnown(GroupId group)
     {
-        if (_since.Remove(group)) _areAll = false;
+        if (_since.Remove(group)) (_areAll, _allSince) = (false, null);
     }
 
     public void OnTick(long now)
     {
         (_before, _since) = (_since, _before);
         _since.Clear();
-        bool areAll = true;
+        (bool hasReplicas, bool hasLeader) = (false, false);
         foreach (RaftGroup replica in worker.Groups)
         {
             if (!CanTell(replica)) continue;
             if (replica.Leader.IsNone) _since[replica.Group] = _before.GetValueOrDefault(replica.Group, now);
             else _hasKnownLeader = true;
-            areAll &= replica.Leader.IsNone && now - _since[replica.Group] >= graceMicros * (_hasKnownLeader ? 1 : GracesOfStart);
+            hasReplicas = true;
+            hasLeader = hasLeader || (!replica.Leader.IsNone && !SleepsWithoutMajority(now, replica));
         }
 
-        _areAll = areAll && _since.Count > 0;
+        _allSince = hasReplicas && !hasLeader ? _allSince ?? now : null;
+        _areAll = now - _allSince >= graceMicros * (_hasKnownLeader ? 1 : GracesOfStart);
+    }
+
+    /// <summary>A hibernating leader sends no heartbeats, so it does not step down when its followers are gone.</summary>
+    private bool SleepsWithoutMajority(long now, RaftGroup replica)
+    {
+        if (!replica.IsAsleep) return false;
+        int alive = 0;
+        foreach (Member voter in replica.Configuration.Incoming.Voters)
+            if (worker.IsAlive(now, voter.Node)) alive++;
+        return alive < replica.Configuration.Incoming.Majority;
     }
 
     private static bool CanTell(RaftGroup? replica) => replica is { IsLeaving: false, Group.IsController: false } && RequestRunner.HasState(replica);

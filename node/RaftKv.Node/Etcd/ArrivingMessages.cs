@@ -53,10 +53,9 @@ internal sealed class ArrivingMessages(long maxBytes)
             {
                 throw new RpcException(EtcdError.Stopped);
             }
-            catch (Exception broken) when (broken is IOException or ConnectionAbortedException)
+            catch (Exception broken) when (ErrorOf(broken) is { } error)
             {
-                // The read fails before RequestAborted fires, so gRPC would log a cancelled call as a fault of this node.
-                throw new RpcException(broken is BadHttpRequestException ? EtcdError.TimedOut : Status.DefaultCancelled);
+                throw error;
             }
         }
 
@@ -74,7 +73,14 @@ internal sealed class ArrivingMessages(long maxBytes)
             // A stream has no end that would give the room back. Its messages count until they are parsed.
             long parsed = _counted > 0 && stopping.CanBeCanceled ? Math.Min(_counted, _read.Slice(0, consumed).Length) : 0;
             if (parsed > 0) Count(-parsed);
-            body.AdvanceTo(consumed, examined);
+            try
+            {
+                body.AdvanceTo(consumed, examined);
+            }
+            catch (Exception broken) when (ErrorOf(broken) is { } error)
+            {
+                throw error;
+            }
         }
 
         public override void CancelPendingRead() => body.CancelPendingRead();
@@ -85,6 +91,15 @@ internal sealed class ArrivingMessages(long maxBytes)
         {
             if (_counted > 0) Count(-_counted);
         }
+
+        /// <summary>The body fails before RequestAborted fires, so gRPC would log a cancelled call as a fault of this node.</summary>
+        private static RpcException? ErrorOf(Exception exception) => exception switch
+        {
+            BadHttpRequestException => new RpcException(EtcdError.TimedOut),
+            IOException or ConnectionAbortedException or TaskCanceledException { CancellationToken.CanBeCanceled: false } =>
+                new RpcException(Status.DefaultCancelled),
+            _ => null,
+        };
 
         /// <summary>Returns whether all requests together are within the limit.</summary>
         private bool Count(long bytes)

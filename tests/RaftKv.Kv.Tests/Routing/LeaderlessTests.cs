@@ -49,7 +49,19 @@ public sealed class LeaderlessTests
         Assert.False(node.Front.HasNoLeader);
     }
 
-    /// <summary>Otherwise a restart would end every watch of a client that demands a leader, as etcdctl does.</summary>
+    [Fact]
+    public void A_hibernating_leader_counts_only_while_its_node_hears_a_majority()
+    {
+        FrontNode node = FrontNode.LeaderOfThree();
+        node.Receive(node.From(3, MessageKind.AppendResponse, 6) with { Index = new LogIndex(11) });
+        node.Group.TryHibernate(node.Now);
+        node.Receive(node.From(2, MessageKind.HibernateResponse, 6), node.From(3, MessageKind.HibernateResponse, 6));
+        Assert.InRange(MillisUntilLeaderless(node), 200, 500);
+        node.HearFromN2();
+        node.After(200_000);
+        Assert.Equal((true, false), (node.Group.IsAsleep, node.Front.HasNoLeader));
+    }
+
     [Fact]
     public void A_node_that_has_just_started_has_five_seconds_to_learn_of_a_leader() =>
         Assert.InRange(MillisUntilLeaderless(new FrontNode(ShardMap.Initial(["n1", "n2", "n3"], 1, 3))), 5_000, 5_050);
