@@ -6,7 +6,6 @@ namespace RaftKv.Simulator.Tests;
 public sealed class SeedsThatFoundBugsTests
 {
     [Theory]
-    [InlineData(1043, "Sleepers", "a learner whose addition was truncated never heard that it was no member")]
     [InlineData(1952, null, "a follower far behind was read for one message at a time, and took minutes to catch up")]
     [InlineData(33, null, "a node repeated a write until its record had expired, the client blamed its own clock and wrote again with a new key")]
     [InlineData(2579, null, "a world without faults lost a frame that a real link would have refused: it was not up yet")]

@@ -68,6 +68,8 @@ internal sealed class Operator(World world, SplitMix random)
         if (members.Learners.Length > 0)
         {
             Member learner = members.Learners[(int)random.Below(members.Learners.Length)];
+            LogIndex applied = world.NodeOf(learner.Node).Group(group.Group)?.Applied ?? LogIndex.Zero;
+            if (world.Options.AwaitsLearners && applied + world.Options.PacedLag < group.Commit) return [];
             Member voter = members.Voters[(int)random.Below(members.Voters.Length)];
             return random.Below(10) switch
             {

@@ -22,12 +22,8 @@ internal sealed partial record SimOptions
             SimTheme.FullDisks => drawn.WithFullDisks(random),
             SimTheme.RottenLogs => drawn.WithRottenLogs(random),
             SimTheme.SmallLogs => drawn.WithSmallLogs(random),
-            SimTheme.PacedLearners => drawn.WithSmallLogs(random) with
-            {
-                PacedLag = 20,
-                MemberChangeMicros = 4_000_000,
-                FaultWeights = Only(),
-            },
+            SimTheme.PacedLearners => drawn.WithPacedLearners(random),
+            SimTheme.FullLeaders => drawn.WithFullLeaders(random),
             SimTheme.HastyChanges => drawn.WithHastyChanges(random),
             SimTheme.Leases => drawn.WithReadsOfOldLeaders(random),
             SimTheme.HandOvers => drawn.WithHandOvers(random),
@@ -242,6 +238,28 @@ internal sealed partial record SimOptions
         HibernateAfterMicros = 100_000_000,
         FaultIntervalMicros = 10_000_000,
         FaultWeights = Only((Fault.IsolateNode, 3), (Fault.KillNode, 2), (Fault.CutPower, 1), (Fault.PartitionHalves, 1), (Fault.KillLeader, 1)),
+    };
+
+    /// <summary>Learners are added under steady writes, and count as far behind. Snapshots are small, and no fault excuses a slow learner.</summary>
+    private SimOptions WithPacedLearners(SplitMix random) => WithSmallLogs(random) with
+    {
+        Shards = 1,
+        ThinkMicros = 20_000,
+        MaxPaddingBytes = 200,
+        MaxCachedBytes = 0,
+        PacedLag = 20,
+        AwaitsLearners = true,
+        MemberChangeMicros = 1_000_000,
+        FaultWeights = Only(),
+    };
+
+    /// <summary>The disks of leaders fill up, and nothing else goes wrong that would replace such a leader or excuse it.</summary>
+    private SimOptions WithFullLeaders(SplitMix random) => WithFullDisks(random).Swift() with
+    {
+        Shards = 1,
+        MemberChangeMicros = 15_000_000,
+        FaultIntervalMicros = 3_000_000,
+        FaultWeights = Only((Fault.FillDiskOfLeader, 1)),
     };
 
     /// <summary>Whoever begins to lead changes members at once, and dies: adds of several terms, each in another log, and all of replicas on one node.</summary>

@@ -138,6 +138,9 @@ internal sealed partial record SimOptions
 
     public ulong PacedLag { get; private init; } = 10_000;
 
+    /// <summary>The operator leaves a learner alone while it lags by more than <see cref="PacedLag"/>.</summary>
+    public bool AwaitsLearners { get; private init; }
+
     /// <summary>With 0, followers that nobody reads from let their entries gather, as on a node with many shards.</summary>
     public int ManyFollowers { get; private init; }
 

@@ -23,6 +23,7 @@ internal enum SimTheme
 
     /// <summary>As <see cref="SmallLogs"/>, with many learners that count as far behind. No fault excuses a slow one.</summary>
     PacedLearners,
+    FullLeaders,
     Leases,
 
     /// <summary>Only asked for: a world about nothing in particular that is sure to have clients of etcd's API.</summary>

@@ -80,6 +80,9 @@ public enum Mutant
     /// <summary>Recovery takes what reads back for durable: a kill, or a failed sync before it, left pages that are not.</summary>
     RecoveryTrustsUnsyncedPages,
 
+    /// <summary>The raft log stores a vote, but recovers only its term.</summary>
+    RecoveryForgetsVote,
+
     /// <summary>A confirmed read is served before its index is applied.</summary>
     ReadDoesNotWaitForItsIndex,
 

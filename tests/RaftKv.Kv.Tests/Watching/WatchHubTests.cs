@@ -267,6 +267,15 @@ public sealed class WatchHubTests : IDisposable
         Assert.Equal([2UL], Drain(Watch(One("z"))).SelectMany(note => note.Events).Select(change => change.Revision));
     }
 
+    [Fact]
+    public void A_revision_that_is_larger_than_a_chunk_comes_in_one_note()
+    {
+        WatchStream stream = Watch(s_all);
+        Assert.Empty(Drain(stream));
+        _shard.Run([.. Enumerable.Range(0, 6).Select(key => Etcd.Put($"k{key}", new string('v', 150)))]);
+        Assert.Equal(6, Assert.Single(Drain(stream)).Events.Count);
+    }
+
     private static WatchQuery One(string key) => new(new EtcdRange(Entries.Bytes(key), null));
 
     private static string KeyOf(WatchEvent change) => Encoding.ASCII.GetString(change.Key.Span);
