@@ -23,6 +23,7 @@ namespace RaftKv.Client;
 [JsonSerializable(typeof(LoginRequest))]
 [JsonSerializable(typeof(LoginAnswer))]
 [JsonSerializable(typeof(CallerInfo))]
+[JsonSerializable(typeof(LeasesRevoked))]
 [JsonSerializable(typeof(AuthInfo))]
 [JsonSerializable(typeof(AuthRequest))]
 [JsonSerializable(typeof(AccessChanged))]

@@ -105,6 +105,18 @@ public sealed class UserAdmin
     public Task<AdminResult<AccessChanged>> RevokeKeysAsync(string role, KeyAccess keys, CancellationToken cancellation = default) =>
         ChangeAsync(HttpMethod.Post, $"{PathOf(Roles, role)}/revoke", keys, AdminJson.Default.KeyAccess, cancellation);
 
+    /// <summary>Ends a user's leases, and deletes their keys. Repeat the call while <see cref="LeasesRevoked.More"/> is true.</summary>
+    public Task<AdminResult<LeasesRevoked>> RevokeLeasesAsync(string owner, CancellationToken cancellation = default) =>
+        DeleteLeasesAsync($"owner={Uri.EscapeDataString(owner)}", cancellation);
+
+    /// <summary>Does what <see cref="RevokeLeasesAsync"/> does, for a <see cref="LeaseInfo.OwnerId"/>. The user may have been deleted.</summary>
+    public Task<AdminResult<LeasesRevoked>> RevokeLeasesByOwnerIdAsync(ulong ownerId, CancellationToken cancellation = default) =>
+        DeleteLeasesAsync($"ownerId={ownerId}", cancellation);
+
+    private Task<AdminResult<LeasesRevoked>> DeleteLeasesAsync(string query, CancellationToken cancellation) => _client.AskAsync(
+        RequestKind.Write, () => RaftKvClient.JsonRequest(HttpMethod.Delete, $"v1/leases?{query}", default), AdminJson.Default.LeasesRevoked,
+        cancellation);
+
     /// <summary>These three names would make it the path of another call.</summary>
     private static string PathOf(string folder, string name) => name is "" or "." or ".."
         ? throw new ArgumentException($"the name '{name}' must not be empty, '.' or '..'")

@@ -105,7 +105,7 @@ public sealed class ErrorCode
     public static readonly ErrorCode Overloaded = NotApplied("overloaded", 429, GrpcStatus.ResourceExhausted, "A bounded queue is full.", retryable: true);
     public static readonly ErrorCode RateLimited = NotApplied("rate-limited", 429, GrpcStatus.ResourceExhausted, "The client is over its rate.", retryable: true);
     public static readonly ErrorCode IdempotencyRecordsFull = NotApplied("idempotency-records-full", 429, GrpcStatus.ResourceExhausted, "The shard holds as many idempotency records as it may.", retryable: true);
-    public static readonly ErrorCode TooManyLeases = NotApplied("too-many-leases", 429, GrpcStatus.ResourceExhausted, "The shard has maxLeasesPerShard leases.", retryable: true);
+    public static readonly ErrorCode TooManyLeases = NotApplied("too-many-leases", 429, GrpcStatus.ResourceExhausted, "A shard, a node or the user has too many leases.", retryable: true);
 
     // 503: refused before anything was appended, or proved not applied; another moment may do.
     public static readonly ErrorCode NoLeader = NotApplied("no-leader", 503, GrpcStatus.Unavailable, "No leader is known, or the leader has lost its quorum; nothing was appended.", retryable: true);

@@ -102,6 +102,12 @@ public sealed record Limits
     /// <summary>Leases of one shard. Each of its replicas keeps them in memory.</summary>
     public int MaxLeasesPerShard { get; init; } = 1_000_000;
 
+    /// <summary>
+    /// Leases that all replicas of one node keep in memory. A lease counts once for each shard that has it or one of its keys. A node
+    /// lowers this limit to fit its memory.
+    /// </summary>
+    public int MaxLeasesPerNode { get; init; } = 16 * Mebi;
+
     /// <summary>A lease with so many keys takes no more: one entry deletes them all.</summary>
     public int MaxKeysPerLease { get; init; } = 100_000;
 

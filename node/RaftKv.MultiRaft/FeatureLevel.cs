@@ -13,13 +13,15 @@ namespace RaftKv.MultiRaft;
 /// key means the same with and without quotes; transactions and compactions of etcd's API; leases and fences</description></item>
 /// <item><term>2</term><description>protocol 4: an entry has a budget of bytes, and deleted keys count against no limit; the sweep waits
 /// for watches; the length of the history is a setting; a shard may take its revisions from the sequencer</description></item>
+/// <item><term>3</term><description>protocol 5: with one sequence, a lease id is unique in the cluster; a guest row names the user who
+/// caused it; a split drops the copies of leases that a half does not need</description></item>
 /// </list>
 /// <list type="bullet">
 /// <item>An entry names the level that its leader wrote it at. A replica that applies it raises its shard's level to that, and applies
 /// everything from then on by the shard's level. The shard's level is part of its replicated state and of its snapshots, and never
 /// falls.</item>
 /// <item>A leader writes at the level that its shard has reached, or at the newest that every member's node has said to know in its
-/// <see cref="Hello"/>. Level 2 also waits until the controller has seen all nodes upgraded. So nothing changes while a node runs an
+/// <see cref="Hello"/>. Levels from 2 on also wait until the controller has seen all nodes upgraded. So nothing changes while a node runs an
 /// older build, and the first entry after the last upgrade raises the level.</item>
 /// <item>A leader may write at an older level although the shard has reached a newer one: it has not applied that entry yet, or a node of
 /// an older build has forwarded the request. Such entries are legal, and applied by the shard's level.</item>
@@ -31,8 +33,15 @@ public static class FeatureLevel
     public const byte First = 0;
     public const byte WithEtcd = 1;
     public const byte WithBudget = 2;
-    public const byte Newest = WithBudget;
+    public const byte WithUniqueLeases = 3;
+    public const byte Newest = WithUniqueLeases;
 
     /// <summary>The newest level that a node of this protocol knows.</summary>
-    public static byte Of(ushort protocol) => protocol >= Hello.BudgetProtocol ? WithBudget : protocol >= Hello.EtcdProtocol ? WithEtcd : First;
+    public static byte Of(ushort protocol) => protocol switch
+    {
+        >= Hello.UniqueLeasesProtocol => WithUniqueLeases,
+        Hello.BudgetProtocol => WithBudget,
+        >= Hello.EtcdProtocol => WithEtcd,
+        _ => First,
+    };
 }

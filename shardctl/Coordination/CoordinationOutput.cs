@@ -9,7 +9,8 @@ internal sealed record EventOutput(
     string? Lease, EventOutput? Prev);
 
 /// <summary>lease grant, renew and show. <c>ttl</c> is in seconds. Only show has <c>keys</c>.</summary>
-internal sealed record LeaseOutput(string Id, long Ttl, long RemainingMillis, IReadOnlyList<LeaseKeyOutput>? Keys = null);
+internal sealed record LeaseOutput(
+    string Id, long Ttl, long RemainingMillis, string? Owner, ulong? OwnerId, IReadOnlyList<LeaseKeyOutput>? Keys = null);
 
 internal sealed record LeaseKeyOutput(string? Key, string? KeyBase64);
 

@@ -1,7 +1,9 @@
 using System.CommandLine;
 using RaftKv.Client;
 using RaftKv.Contracts;
+using RaftKv.Contracts.Admin;
 using RaftKv.Shardctl.Cluster;
+using RaftKv.Shardctl.Security;
 
 namespace RaftKv.Shardctl.Coordination;
 
@@ -20,11 +22,45 @@ internal static class LeaseVerb
             OnLease("show", "Show the time that a lease has left, and its keys.", ShowAsync),
             Session.Verb(new Command("list", "Show the leases of all shards."), ListAsync),
             OnLease("renew", "Give a lease its whole ttl again.", RenewAsync),
-            OnLease("revoke", "End a lease, and delete its keys.", RevokeAsync),
+            Revoke(),
         };
 
         Command OnLease(string name, string description, Func<Session, LeaseId, Task> work) =>
             Session.Verb(new Command(name, description) { id }, session => work(session, session.Line.GetValue(id)));
+    }
+
+    private static Command Revoke()
+    {
+        Argument<LeaseId?> id = new("id")
+        {
+            Description = "As 'lease grant' prints it.",
+            Arity = ArgumentArity.ZeroOrOne,
+            CustomParser = given => CoordinationOptions.LeaseOf(given),
+        };
+        Option<string?> owner = new("--owner") { Description = "End all leases of this user. Needs the role root.", HelpName = "USER" };
+        Option<ulong?> ownerId = new("--owner-id") { Description = "The same for a deleted user; 'lease list' shows the id.", HelpName = "N" };
+        Command revoke = new("revoke", "End a lease, or all leases of a user, and delete their keys.") { id, owner, ownerId };
+        return Session.Verb(revoke, session => (session.Line.GetValue(id), session.Line.GetValue(owner), session.Line.GetValue(ownerId)) switch
+        {
+            ({ } lease, null, null) => RevokeAsync(session, lease),
+            (null, { } name, null) => RevokeAllAsync(session, users => users.RevokeLeasesAsync(name)),
+            (null, null, { } user) => RevokeAllAsync(session, users => users.RevokeLeasesByOwnerIdAsync(user)),
+            _ => throw new CommandException(ExitCode.Usage, "lease revoke needs exactly one of a lease's id, --owner and --owner-id"),
+        });
+    }
+
+    private static async Task RevokeAllAsync(Session session, Func<UserAdmin, Task<AdminResult<LeasesRevoked>>> revokeSome)
+    {
+        LeasesRevoked all = new(0, More: true);
+        while (all.More)
+        {
+            LeasesRevoked some = session.ValueOf(await revokeSome(session.Client.Users), look: "lease list", feature: "revoking by owner");
+            all = some with { Revoked = all.Revoked + some.Revoked };
+            if (all.More) await session.Screen.Error.WriteLineAsync($"{all.Revoked} leases revoked so far");
+        }
+
+        session.Show(all, SecurityJson.Readable.LeasesRevoked, (screen, done) =>
+            screen.Line($"revoked {done.Revoked} {(done.Revoked == 1 ? "lease" : "leases")}"));
     }
 
     private static async Task GrantAsync(Session session, long seconds, string? tag)
@@ -57,8 +93,11 @@ internal static class LeaseVerb
         session.Show(new LeaseListOutput(leases), OutputJson.OfKey.LeaseListOutput, (screen, _) =>
         {
             if (leases.Length == 0) screen.Line("There is no lease.");
-            else screen.Table(["lease", "ttl", "left"], [.. leases.Select(Row)]);
+            else if (leases.All(static lease => lease.OwnerId is null)) screen.Table(["lease", "ttl", "left"], [.. leases.Select(Row)]);
+            else screen.Table(["lease", "ttl", "left", "owner"], [.. leases.Select(Cell[] (lease) => [.. Row(lease), OwnerOf(lease)])]);
         });
+
+        static string OwnerOf(LeaseOutput lease) => lease.Owner ?? (lease.OwnerId is { } id ? $"deleted user {id}" : "-");
 
         static Cell[] Row(LeaseOutput lease) => [new(lease.Id, "bold"), $"{lease.Ttl}s", $"{lease.RemainingMillis / 1000}s"];
     }
@@ -78,5 +117,5 @@ internal static class LeaseVerb
     private static CommandException NotFound(LeaseId id) => new(ExitCode.NotFound, $"{id}: no such lease");
 
     private static LeaseOutput Describe(LeaseInfo lease) =>
-        new($"{lease.Id}", (long)lease.Ttl.TotalSeconds, (long)lease.Remaining.TotalMilliseconds);
+        new($"{lease.Id}", (long)lease.Ttl.TotalSeconds, (long)lease.Remaining.TotalMilliseconds, lease.Owner, lease.OwnerId);
 }

@@ -8,6 +8,7 @@ namespace RaftKv.Shardctl.Security;
 [JsonSerializable(typeof(AccessChanged))]
 [JsonSerializable(typeof(AuthInfo))]
 [JsonSerializable(typeof(CallerInfo))]
+[JsonSerializable(typeof(LeasesRevoked))]
 [JsonSerializable(typeof(LoginAnswer))]
 [JsonSerializable(typeof(RoleInfos))]
 [JsonSerializable(typeof(UserInfos))]

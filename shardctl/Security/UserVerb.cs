@@ -15,6 +15,7 @@ internal static class UserVerb
     private static readonly Option<bool> s_off = new("--off") { Description = "End it." };
     private static readonly Option<long?> s_reads = Limit("--reads", "Keys read in a second."), s_writes = Limit("--writes", "Keys written in a second.");
     private static readonly Option<long?> s_bytes = Limit("--bytes", "Bytes in a second, such as 10M.", isSize: true), s_watchers = Limit("--watchers", "Open watches.");
+    private static readonly Option<long?> s_leases = Limit("--leases", "Leases that the user owns.");
 
     public static Command Create() => new("user", "Add and change users, and give them roles.")
     {
@@ -34,7 +35,7 @@ internal static class UserVerb
         Verb(new("revoke", "Take a role from a user.") { s_user, s_role }, (session, user) =>
             session.ChangeAsync($"the user {user} has lost the role {RoleOf(session)}", users => users.RevokeRoleAsync(user, RoleOf(session)))),
         Verb(new("bind", "Let OIDC tokens whose claim has this value stand for a user.") { s_user, s_value, s_off }, BindAsync),
-        Verb(new("limit", "Limit what a user may do at each node. 0 ends a limit.") { s_user, s_reads, s_writes, s_bytes, s_watchers }, LimitAsync),
+        Verb(new("limit", "Limit what a user may do at each node. 0 ends a limit.") { s_user, s_reads, s_writes, s_bytes, s_watchers, s_leases }, LimitAsync),
         Verb(new("audit", "Write all calls of a user to the nodes' audit logs.") { s_user, s_off }, (session, user) => session.Line.GetValue(s_off)
             ? SetAsync(session, user, new(Audit: false), "is not audited")
             : SetAsync(session, user, new(Audit: true), "is audited on the nodes that have --audit-log")),
@@ -69,10 +70,14 @@ internal static class UserVerb
     {
         ParseResult line = session.Line;
         var (reads, writes, bytes, watchers) = (line.GetValue(s_reads), line.GetValue(s_writes), line.GetValue(s_bytes), line.GetValue(s_watchers));
-        if ((reads ?? writes ?? bytes ?? watchers) is null)
-            throw new CommandException(ExitCode.Usage, "user limit needs one of --reads, --writes, --bytes and --watchers");
+        long? leases = line.GetValue(s_leases);
+        if ((reads ?? writes ?? bytes ?? watchers ?? leases) is null)
+            throw new CommandException(ExitCode.Usage, "user limit needs one of --reads, --writes, --bytes, --watchers and --leases");
         UserLimits old = (await session.AskAsync(users => users.GetUserAsync(user))).Limits;
-        UserLimits limits = new(reads ?? old.Reads, writes ?? old.Writes, bytes ?? old.Bytes, watchers ?? old.Watchers);
+        UserLimits limits = new(reads ?? old.Reads, writes ?? old.Writes, bytes ?? old.Bytes, watchers ?? old.Watchers)
+        {
+            Leases = leases ?? old.Leases,
+        };
         await SetAsync(session, user, new(Limits: limits), TextOf(limits) is { } text ? $"has these limits at each node: {text}" : "has no limits");
     }
 
@@ -96,6 +101,7 @@ internal static class UserVerb
         [
             limits.Reads > 0 ? $"reads={limits.Reads}/s" : null, limits.Writes > 0 ? $"writes={limits.Writes}/s" : null,
             limits.Bytes > 0 ? $"bytes={Quantity.Bytes.Format(limits.Bytes)}/s" : null, limits.Watchers > 0 ? $"watchers={limits.Watchers}" : null,
+            limits.Leases > 0 ? $"leases={limits.Leases}" : null,
         ];
         return limits == new UserLimits() ? null : string.Join(',', parts.OfType<string>());
     }

@@ -34,14 +34,18 @@ internal sealed class Lifetime(World world, string name, ulong hash, long ttlMil
             $"{name} is still there {late} µs after its ttl of {TtlMicros} µs, and its shard may have lost {lost} µs");
     }
 
-    public void ExpectNotEarly()
+    /// <summary>Whether the ttl may have passed by the clock of some node.</summary>
+    public bool MayHaveEnded
     {
-        long counted = (world.Now - SentAt) * world.FastestClockPerMille / 1000;
-        long least = TtlMicros - 1000;
-        if (counted >= least) return;
-        counted += world.ClocksApart(SentAt - LongestSilenceMicros, SentAt);
-        Invariant.Holds(counted >= least, $"{name} lived {world.Now - SentAt} µs, its ttl is {TtlMicros} µs");
+        get
+        {
+            long counted = (world.Now - SentAt) * world.FastestClockPerMille / 1000;
+            long least = TtlMicros - 1000;
+            return counted >= least || counted + world.ClocksApart(SentAt - LongestSilenceMicros, SentAt) >= least;
+        }
     }
+
+    public void ExpectNotEarly() => Invariant.Holds(MayHaveEnded, $"{name} lived {world.Now - SentAt} µs, its ttl is {TtlMicros} µs");
 
     public override string ToString() => name;
 

@@ -29,6 +29,7 @@ internal sealed class SimCall : KvCall
     private readonly Action<CallEnd, KvResponse> _onDone;
     private readonly long _begunAt;
     private readonly ulong _bootId;
+    private readonly ulong _shownBefore;
     private readonly ImmutableDictionary<GroupId, LogIndex> _acknowledgedBefore;
     private GroupId _group;
     private LogIndex _floor;
@@ -43,6 +44,7 @@ internal sealed class SimCall : KvCall
         _floor = world.FloorOf(_group);
         _begunAt = world.Now;
         _bootId = node.BootId;
+        _shownBefore = node.Known is { Since: not null, HasOneShard: false } ? world.Cluster!.Headers.ShownBy(_bootId) : 0;
         _acknowledgedBefore = Acknowledged;
     }
 
@@ -199,6 +201,8 @@ internal sealed class SimCall : KvCall
         if (response.Error is null && !IsSpanning && Operation is not (KvOperation.Batch or KvOperation.GetMany or KvOperation.List))
             cluster.Splits.OnServed(response.Group, response.Index, Hash);
         if (response.Error is null && Operation == KvOperation.Put && _world.Options.HasSequence) cluster.Marks.OnPut(Hash, response.Revision);
+        bool isHealthy = _world.Options.IsCalm && _begunAt >= FirstElectionsMicros;
+        if (response.Error is null) cluster.Headers.OnAnswered(_bootId, _shownBefore, this, response, isHealthy);
 
         bool needsTag = response.Error == ErrorCode.SpansShards || response.Error == ErrorCode.LeaseElsewhere;
         Invariant.Holds(!needsTag || !_world.Options.IsUntagged, $"a {Operation} is refused for its tags: {response.Detail}");
@@ -208,7 +212,7 @@ internal sealed class SimCall : KvCall
 
         // A transaction over shards reads its answer afterwards, and another client's compaction may come first.
         isFailure &= !(IsSpanning && response.Error == ErrorCode.OutcomeUnknown && response.Detail.Contains(ErrorCode.RevisionCompacted.Code, StringComparison.Ordinal));
-        Invariant.Holds(!isFailure || !_world.Options.IsCalm || _begunAt < FirstElectionsMicros, $"a {Operation} without faults ends in {response}");
+        Invariant.Holds(!isFailure || !isHealthy, $"a {Operation} without faults ends in {response}");
     }
 
     private void Answer(CallEnd end, KvResponse response)

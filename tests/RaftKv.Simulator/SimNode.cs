@@ -56,6 +56,7 @@ internal sealed partial class SimNode : IPeerLinks
         (IsOutside, _saved) = (!_isFounder, world.Cluster?.Initial);
         if (_isFounder && world.Options.IsUpgraded) Protocol = Hello.OldestProtocol;
         if (_isFounder && world.Options.HasRelease11) Protocol = Hello.ControllerProtocol;
+        if (_isFounder && world.Options.HasRelease12) Protocol = Hello.BudgetProtocol;
         if (Protocol < Hello.NewestProtocol) world.After(1 + random.Fork(9).Below(world.Options.DurationMicros / 2), Upgrade);
     }
 
@@ -138,7 +139,7 @@ internal sealed partial class SimNode : IPeerLinks
             if (recovered.Identity is null) recovered = BeBorn(observed);
             if (_rot is not null) Settle(isRefused: false);
             _peerDisks = PeerDisks.Open(_metaDisk);
-            _lives = Protocol < Hello.NewestProtocol ? null : LivesOf(log);
+            _lives = Protocol < Hello.BudgetProtocol ? null : LivesOf(log);
             StartHost(observed, recovered);
         }
         catch (LogCorruptException corrupt) when (_rot is { } rot)
@@ -448,7 +449,13 @@ internal sealed partial class SimNode : IPeerLinks
         };
         NodeMachines machines = new(_stores, shards);
         Host = MultiRaftHost.Start(options, recovered, log, machines, this, Now);
-        Connect(new Front(new FrontOptions(Name, BootId) { WallClock = new WallClock(_world), MaxKeyAheadMillis = World.Limits.MaxIdempotencyKeyAheadMillis }, _world.Map, Host.Worker, this), machines);
+        FrontOptions front = new(Name, BootId)
+        {
+            WallClock = new WallClock(_world),
+            MaxKeyAheadMillis = World.Limits.MaxIdempotencyKeyAheadMillis,
+            MaxLeases = _world.Options.HasSmallNode && Index == 0 ? 12 : World.Limits.MaxLeasesPerNode,
+        };
+        Connect(new Front(front, _world.Map, Host.Worker, this), machines);
         StartSurvivor(log);
         Host.Worker.OnWork = () => Schedule(Pump.Step);
         Host.LogWriter.OnWork = () => Schedule(Pump.Persist);

@@ -252,7 +252,8 @@ internal sealed partial record SimOptions
         SplitMix kinds = new SplitMix(seed).Fork(49);
         SimTheme? spanning = theme >= SimTheme.Spanning ? theme : theme is null && kinds.Below(2) == 0 ? SimTheme.Spanning + (int)kinds.Below(4) : null;
         if (theme is null && spanning == SimTheme.Spanning && kinds.Below(3) == 0) spanning = SimTheme.Rights;
-        world = world.WithController(spanning is null ? theme : null, new SplitMix(seed).Fork(18));
+        SimTheme? changes = spanning switch { null => theme, SimTheme.CalmSequence => SimTheme.PlannedChanges, _ => null };
+        world = world.WithController(changes, new SplitMix(seed).Fork(18));
         return spanning is { } kind ? world.WithSequence(kind, sequence) : world;
     }
 
@@ -262,6 +263,8 @@ internal sealed partial record SimOptions
         $"sync {SyncMicros} µs, slow {SlowDiskChance} ppm, apply {ApplyMicros} µs; append {MaxAppendBytes} B, cache {MaxCachedBytes} B, uncommitted {MaxUncommittedBytes} B, segment {SegmentBytes} B × {LogBudgetSegments}, log {SnapshotEntries} entries and {CatchUpEntries}, chunk {SnapshotChunkBytes} B; " +
         (Watches is null ? "" : $"watches, leases and locks with {Watches}; ") +
         (HasUsers ? "users; " : "") +
+        (HasRelease12 ? "upgraded from 1.2; " : "") +
+        (HasSmallNode ? "one small node; " : "") +
         (HasBackups ? "backups; " : "") +
         (HasSequence ? $"one sequence{(FirstScope is null ? " later" : "")}{(IsUntagged ? ", no tags" : "")}; " : "") +
         (Settings is null ? "" : $"a controller with {Settings}, {Spares} spares, {Zones} zones, rounds of {RoundMillis} ms; ") +

@@ -81,6 +81,9 @@ internal enum SimTheme
 
     /// <summary>Only asked for: a short world with a controller, which then loses nodes for good. See <see cref="Disaster"/>.</summary>
     Disasters,
+
+    /// <summary>This is <see cref="Spanning"/> without faults, which one in eight of its worlds is by chance.</summary>
+    CalmSequence,
 }
 
 /// <summary>What the nemesis does to the world.</summary>

@@ -530,6 +530,24 @@ public enum Mutant
     /// <summary>A user can attach a key in another shard to another's lease.</summary>
     TicketOwnerIgnored,
 
+    /// <summary>A lease whose id was chosen with a tag does not reserve that id.</summary>
+    LeaseIdNotReserved,
+
+    /// <summary>The reservation of a lease id is dropped like any other guest row without keys.</summary>
+    ReservationDropped,
+
+    /// <summary>A chosen lease id is granted without a search for leases that have no reservation.</summary>
+    UnreservedLeaseMissed,
+
+    /// <summary>A put attaches its key to any lease of that id in its shard.</summary>
+    StoredTwinTakesAnyKey,
+
+    /// <summary>A leader admits leases whatever memory the nodes have.</summary>
+    LeasesOutgrowMemory,
+
+    /// <summary>A serializable read names the revision of its own shard.</summary>
+    SerializableReadNamesShardRevision,
+
     /// <summary>A node that has joined serves before it has asked for the rights.</summary>
     NodeWithoutCopyServes,
 

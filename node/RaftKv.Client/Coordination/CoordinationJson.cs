@@ -20,11 +20,16 @@ internal sealed record EventDocument(
 
 internal sealed record GrantRequest(long Ttl, string? Tag);
 
-internal sealed record LeaseDocument([property: JsonRequired] LeaseId Id, long Ttl, long? RemainingMillis, ItemDocument[]? Keys)
+internal sealed record LeaseDocument(
+    [property: JsonRequired] LeaseId Id, long Ttl, long? RemainingMillis, ItemDocument[]? Keys, string? Owner, ulong? OwnerId)
 {
     public LeaseInfo ToInfo() => new(
         Id, TimeSpan.FromSeconds(Ttl), TimeSpan.FromMilliseconds(RemainingMillis ?? Ttl * 1000),
-        [.. (Keys ?? []).Select(key => key.KeyBytes)]);
+        [.. (Keys ?? []).Select(key => key.KeyBytes)])
+    {
+        Owner = Owner,
+        OwnerId = OwnerId,
+    };
 }
 
 internal sealed record LeasesDocument([property: JsonRequired] LeaseDocument[] Leases);

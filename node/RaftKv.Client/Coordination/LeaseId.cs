@@ -17,4 +17,11 @@ public readonly record struct LeaseId(long Value)
 }
 
 /// <summary>A lease as its shard saw it. <c>Keys</c> is empty unless they were asked for.</summary>
-public sealed record LeaseInfo(LeaseId Id, TimeSpan Ttl, TimeSpan Remaining, ImmutableArray<byte[]> Keys);
+public sealed record LeaseInfo(LeaseId Id, TimeSpan Ttl, TimeSpan Remaining, ImmutableArray<byte[]> Keys)
+{
+    /// <summary>The name of the user who granted the lease. It is null if <see cref="OwnerId"/> is, or if the user was deleted.</summary>
+    public string? Owner { get; init; }
+
+    /// <summary>The id of the user who granted the lease. Lists and reads have it, if the lease has an owner that the caller may see.</summary>
+    public ulong? OwnerId { get; init; }
+}

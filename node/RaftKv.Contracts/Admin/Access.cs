@@ -42,7 +42,16 @@ public sealed record AccessChanged(ulong Revision, IReadOnlyList<string> Unconfi
 }
 
 /// <summary>What one user may do at one node. Reads, writes and bytes are per second. 0: no limit.</summary>
-public sealed record UserLimits(long Reads = 0, long Writes = 0, long Bytes = 0, long Watchers = 0);
+public sealed record UserLimits(long Reads = 0, long Writes = 0, long Bytes = 0, long Watchers = 0)
+{
+    /// <summary>How many leases the user may own in the shards of one node.</summary>
+    [JsonIgnore(Condition = JsonIgnoreCondition.WhenWritingDefault)]
+    public long Leases { get; init; }
+}
+
+/// <summary>The answer to a call that revokes the leases of one owner.</summary>
+/// <param name="More">The call ran out of time. Repeat it to revoke the remaining leases.</param>
+public sealed record LeasesRevoked(long Revoked, bool More);
 
 /// <param name="Audit">All calls of the user are in the audit log.</param>
 /// <param name="Binding">The value of the OIDC claim that stands for this user.</param>

@@ -12,7 +12,8 @@ namespace RaftKv.Controller;
 /// change:   129 u8 | basis u64 | id u64 | settings | users (list) | roles (list) | deleted users, deleted roles (lists of text)
 /// settings: enabled u8 | revision u64 | last user u64 | token key (block) | exposed u8 | max age ms i64
 ///           | issuer, audience, claim (texts; optional) | revoked keys (list of text)
-/// user:     id u64 | name, password hash (texts) | generation u64 | roles (list of text) | audited u8 | binding (text) | limits 4 × i64
+/// user:     id u64 | name, password hash (texts) | generation u64 | roles (list of text) | flags u8 (1 audited, 2 lease limit)
+///           | binding (text) | limits 4 × i64 | with flag 2, from cluster version 4 on: lease limit i64
 /// role:     name (text) | list of: rights u8 | key (block) | end (block)
 /// </code>
 /// </remarks>
@@ -22,6 +23,7 @@ public static class AccessCodec
     internal const byte ChangeEntry = 129;
 
     private const byte Format = 1;
+    private const int IsAudited = 1, HasLeaseLimit = 2;
 
     public static byte[] ToFile(AccessState state)
     {
@@ -121,20 +123,29 @@ public static class AccessCodec
         writer.Text(user.PasswordHash);
         writer.U64(user.Generation);
         writer.List(user.Roles, WriteText);
-        writer.Flag(user.IsAudited);
+        writer.U8((byte)((user.IsAudited ? IsAudited : 0) | (user.Limits.Leases != 0 ? HasLeaseLimit : 0)));
         writer.Text(user.Binding);
         foreach (long limit in (ReadOnlySpan<long>)[user.Limits.Reads, user.Limits.Writes, user.Limits.Bytes, user.Limits.Watchers]) writer.I64(limit);
+        if (user.Limits.Leases != 0) writer.I64(user.Limits.Leases);
     }
 
-    private static UserRecord ReadUser(ref ByteReader reader) => new(reader.U64(), reader.Text())
+    private static UserRecord ReadUser(ref ByteReader reader)
     {
-        PasswordHash = reader.Text(),
-        Generation = reader.U64(),
-        Roles = ReadNames(ref reader),
-        IsAudited = reader.Flag(),
-        Binding = reader.Text(),
-        Limits = new UserLimits(reader.I64(), reader.I64(), reader.I64(), reader.I64()),
-    };
+        UserRecord user = new(reader.U64(), reader.Text())
+        {
+            PasswordHash = reader.Text(),
+            Generation = reader.U64(),
+            Roles = ReadNames(ref reader),
+        };
+        byte flags = reader.U8();
+        if (flags > (IsAudited | HasLeaseLimit)) throw new MalformedException($"a user with the flags {flags}");
+        return user with
+        {
+            IsAudited = (flags & IsAudited) != 0,
+            Binding = reader.Text(),
+            Limits = new(reader.I64(), reader.I64(), reader.I64(), reader.I64()) { Leases = (flags & HasLeaseLimit) != 0 ? reader.I64() : 0 },
+        };
+    }
 
     private static void Write(ByteWriter writer, RoleRecord role)
     {

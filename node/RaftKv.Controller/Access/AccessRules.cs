@@ -192,7 +192,11 @@ public sealed class AccessRules(AccessState state)
 
     private static void CheckLimits(UserLimits limits)
     {
-        foreach (var (name, value) in ((string, long)[])[("reads", limits.Reads), ("writes", limits.Writes), ("bytes", limits.Bytes), ("watchers", limits.Watchers)])
+        (string, long)[] named =
+        [
+            ("reads", limits.Reads), ("writes", limits.Writes), ("bytes", limits.Bytes), ("watchers", limits.Watchers), ("leases", limits.Leases),
+        ];
+        foreach (var (name, value) in named)
             if (value is < 0 or > MaxLimit) throw Bad($"{name} {value} is not from 0 to {MaxLimit}");
     }
 

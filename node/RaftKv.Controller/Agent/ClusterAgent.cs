@@ -52,6 +52,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         _reporter = new Reporter(options, worker, front, _spanning, _driver, _checks, _peers, _links);
         _commands = new CommandClient(options, _links);
         Access = new AccessAgent(options, worker, _links, front, () => _state);
+        front.Tables.LeaseLimitOf = user => Access.Copy.State.UserOf(user)?.Limits.Leases ?? 0;
         _vitals = Vitals.AtStart(state);
         Follow(state);
     }
@@ -73,7 +74,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
     public ulong MapNumber => _state.Number;
 
     /// <inheritdoc/>
-    public byte MaxFeatureLevel => _state.Version >= ClusterState.BudgetVersion ? FeatureLevel.WithBudget : FeatureLevel.WithEtcd;
+    public byte MaxFeatureLevel => Math.Max(FeatureLevel.WithEtcd, FeatureLevel.Of(Admission.ProtocolOf(_state.Version)));
 
     public bool HasCalls => _front.HasCalls || _commands.HasCalls || _spanning.HasCalls || Access.HasCalls;
 
@@ -150,6 +151,8 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         if (now < _vitalsAt) return;
         _vitalsAt = now + (_options.RoundMicros / 2);
         _vitals = Vitals.Of(now, _options.Own.Id, _state, _worker, _peers);
+        if (_front.Tables.Measure(now) is { } full)
+            _links.Send(_state.Members.Select(static node => node.Id).Except([_options.Own.Id]), ControlKind.FullTables, full.Write);
     }
 
     public void OnHeartbeat(long now, NodeId from, ulong mapNumber)
@@ -194,6 +197,9 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
                 break;
             case ControlKind.Reopened:
                 _leader?.OnReopened(reader.Group());
+                break;
+            case ControlKind.FullTables:
+                _front.Tables.OnPeerFull(from, FullTables.Read(ref reader), untilMicros: now + (2 * _options.RoundMicros));
                 break;
             case >= ControlKind.HasAccess and <= ControlKind.NewestAccess and var kind:
                 Access.OnControl(now, from, kind, ref reader);
@@ -271,8 +277,12 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
             if (!_links.Understands(node.Id) && _worker.IsConnected(node.Id)) _peers.OnHeard(now, node.Id);
     }
 
-    private byte CommonVersion(long now) => AllKnow(now, ClusterState.BudgetVersion) ? ClusterState.BudgetVersion
-        : AllKnow(now, ClusterState.ControlledVersion) ? ClusterState.ControlledVersion : _state.Version;
+    private byte CommonVersion(long now)
+    {
+        byte version = ClusterState.NewestVersion;
+        while (version > _state.Version && !AllKnow(now, version)) version--;
+        return version;
+    }
 
     private bool AllKnow(long now, byte version) => _state.Members.All(node =>
         _links.Speaks(node.Id, Admission.ProtocolOf(version)) || _peers.MillisOf(now, node.Id) >= _state.Settings.DownAfterMillis);

@@ -61,6 +61,9 @@ internal enum ControlKind : byte
 
     /// <summary>shard u64: it has applied the cluster's <see cref="Reopening"/>.</summary>
     Reopened = 18,
+
+    /// <summary>The body is a <see cref="Kv.FullTables"/>. This kind goes only to nodes of protocol 5.</summary>
+    FullTables = 19,
 }
 
 /// <summary>Sends control frames, also to this node itself. On the STEP thread.</summary>
@@ -100,7 +103,14 @@ internal sealed class ControlLinks(NodeId own, GroupWorker worker, IPeerLinks li
         foreach (NodeId node in nodes)
         {
             if (node == own) worker.OnFrame(own, FrameKind.Control, frame.Written[PeerFrame.HeaderBytes..].ToArray());
-            else if (kind < ControlKind.Question ? Understands(node) : Speaks(node, Hello.BudgetProtocol)) links.Send(node, frame.Written);
+            else if (Speaks(node, ProtocolOf(kind))) links.Send(node, frame.Written);
         }
     }
+
+    private static ushort ProtocolOf(ControlKind kind) => kind switch
+    {
+        < ControlKind.Question => Hello.ControllerProtocol,
+        < ControlKind.FullTables => Hello.BudgetProtocol,
+        _ => Hello.UniqueLeasesProtocol,
+    };
 }

@@ -101,7 +101,7 @@ internal sealed class ControllerLeader(
     private HashSet<NodeId> WaitingDisks(long now) =>
         [.. _diskWaitedAt.Where(pair => now - pair.Value < options.Pace.SuspectMillis * 1000 && !_book.Hears(now, pair.Key)).Select(pair => pair.Key)];
 
-    private bool IsUpgraded(long now, ClusterState state) => state.Version < ClusterState.BudgetVersion && versionAt(now) > state.Version;
+    private bool IsUpgraded(long now, ClusterState state) => state.Version < ClusterState.NewestVersion && versionAt(now) > state.Version;
 
     /// <summary>A leader that sleeps does not notice otherwise that it is cut off.</summary>
     private bool HearsMajority(long now) =>

@@ -121,7 +121,7 @@ public sealed class Assessment
             .Append(filling.Revision).Max();
         ClusterState emptied = State with
         {
-            Version = ClusterState.BudgetVersion,
+            Version = Math.Max(State.Version, ClusterState.BudgetVersion),
             Settings = State.Settings with { Revisions = IsNumbered ? RevisionScope.Cluster : shards.Length > 2 ? RevisionScope.Shard : State.Settings.Revisions },
             Since = IsNumbered ? State.Since ?? 0 : null,
             Shards = State.Shards.Clear(),

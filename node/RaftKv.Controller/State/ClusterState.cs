@@ -13,6 +13,11 @@ public sealed record ClusterState(ClusterSettings Settings)
     /// <summary>From this cluster version on, every node speaks protocol 4: what release 1.2 has brought may be used.</summary>
     public const byte BudgetVersion = 3;
 
+    /// <summary>From this cluster version on, every node speaks protocol 5, so the entries and formats of release 1.3 may be used.</summary>
+    public const byte UniqueLeasesVersion = 4;
+
+    public const byte NewestVersion = UniqueLeasesVersion;
+
     /// <summary>Operations that have ended are forgotten when so many have ended after them.</summary>
     public const int MaxEndedOperations = 200;
 

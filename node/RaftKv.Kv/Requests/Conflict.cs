@@ -21,7 +21,7 @@ public enum ConflictKind : byte
     /// <summary>It attaches a key to a lease of another shard, and has no valid ticket.</summary>
     NoTicket,
 
-    /// <summary>It ends a lease that may have keys in other shards than those that have voted.</summary>
+    /// <summary>The request ends or grants a lease, and needs more shards for that than have voted.</summary>
     Spread,
 
     /// <summary>The home has told a part that transactions up to this id are aborted.</summary>
@@ -45,7 +45,7 @@ public sealed record Conflict(ConflictKind Kind, TxnId Holder = default, ulong S
         ConflictKind.NoNumbers => (ErrorCode.NoLeader, "the controller's leader, which gives out revisions, does not answer; nothing was appended"),
         ConflictKind.Spans => (ErrorCode.SpansShards, "its keys, or the lock of its fence, are in several shards: give them the same {tag}"),
         ConflictKind.NoTicket => (ErrorCode.LeaseElsewhere, "no lease of this id has the key's tag: grant it with the {tag} that its keys have"),
-        ConflictKind.Spread => (ErrorCode.Deadline, "the lease has got keys in further shards while it was being ended"),
+        ConflictKind.Spread => (ErrorCode.Deadline, "the lease needs further shards, and no time was left to ask them"),
         ConflictKind.Compacted => (ErrorCode.Deadline, "a compaction has overtaken the read"),
         _ => (ErrorCode.Deadline, "the transaction took so long between its shards that it was aborted"),
     };

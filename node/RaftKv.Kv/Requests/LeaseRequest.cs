@@ -8,6 +8,12 @@ public readonly record struct LeaseName(long Id, ulong Home)
 {
     private const int RandomBits = 23;
 
+    /// <summary>The home that the bits of the id name. Its shard decides whether the id is taken.</summary>
+    public ulong IdHome => Of(Id).Home;
+
+    /// <summary>Whether a client has chosen the id together with a tag, so that the id alone does not lead to the lease.</summary>
+    public bool IsDisplaced => Home != IdHome;
+
     public static ulong HomeOf(ulong hash) => hash >> (RandomBits + 1) << (RandomBits + 1);
 
     /// <summary>The lease lives where its tag says, and without one where the bits of its id say.</summary>
@@ -21,7 +27,13 @@ public readonly record struct LeaseName(long Id, ulong Home)
 /// <param name="Leases">One; a renewal may have many. A list goes on behind this id, in the shard of this home.</param>
 /// <param name="TtlMillis">Of a grant.</param>
 /// <param name="WantsKeys">Of a read.</param>
-/// <remarks><code>ttl ms u64 | flags u8 (1 wants keys, 2 wants homes) | count u32 | count × (id i64 | home u64) | unless all are 0: count × user u64</code></remarks>
+/// <remarks>
+/// <code>
+/// ttl ms u64 | flags u8 (1 wants keys, 2 wants homes, 4 checks all homes) | count u32 | count × (id i64 | home u64)
+/// | unless all are 0: count × user u64
+/// </code>
+/// Every release ignores the flags that it does not know.
+/// </remarks>
 public sealed record LeaseRequest(IReadOnlyList<LeaseName> Leases, ulong TtlMillis = 0, bool WantsKeys = false)
 {
     /// <summary>As in etcd.</summary>
@@ -36,11 +48,17 @@ public sealed record LeaseRequest(IReadOnlyList<LeaseName> Leases, ulong TtlMill
     /// <summary>Of a list: the answer has <see cref="LeaseAnswer.Homes"/>. Only from cluster version 3 on.</summary>
     public bool WantsHomes { get; init; }
 
+    /// <summary>
+    /// A grant with this flag has an id that a client chose, so <see cref="GrantPlan"/> first looks for the id in all shards. A read with
+    /// this flag is one step of that search.
+    /// </summary>
+    public bool ChecksAllHomes { get; init; }
+
     public KvRequest As(KvOperation operation)
     {
         ByteWriter writer = new(13 + (16 * Leases.Count));
         writer.U64(TtlMillis);
-        writer.U8((byte)((WantsKeys ? 1 : 0) | (WantsHomes ? 2 : 0)));
+        writer.U8((byte)((WantsKeys ? 1 : 0) | (WantsHomes ? 2 : 0) | (ChecksAllHomes ? 4 : 0)));
         writer.U32((uint)Leases.Count);
         foreach (LeaseName lease in Leases)
         {
@@ -66,7 +84,12 @@ public sealed record LeaseRequest(IReadOnlyList<LeaseName> Leases, ulong TtlMill
             throw new MalformedException($"a {request.Operation} of {leases.Length} leases");
         if (request.Operation == KvOperation.Grant && (leases[0].Id == 0 || ttl is 0 or > MaxTtlSeconds * 1000))
             throw new MalformedException($"a grant of lease {leases[0].Id} for {ttl} ms");
-        return new LeaseRequest(leases, ttl, (flags & 1) != 0) { Users = users, WantsHomes = (flags & 2) != 0 };
+        return new LeaseRequest(leases, ttl, (flags & 1) != 0)
+        {
+            Users = users,
+            WantsHomes = (flags & 2) != 0,
+            ChecksAllHomes = (flags & 4) != 0,
+        };
     }
 }
 

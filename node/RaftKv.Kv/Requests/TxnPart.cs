@@ -19,7 +19,7 @@ public sealed record TxnPart(TxnId Id, ulong Version, ReadOnlyMemory<byte> Reque
     /// <summary>A hash of the shard that decides.</summary>
     public ulong Home { get; init; }
 
-    /// <summary>The home runs the request as if it had come alone. Other shards only keep its fence, or end its lease.</summary>
+    /// <summary>The home runs the request as if it had come alone. Other shards keep its fence, end its lease or reserve its id.</summary>
     public bool IsWhole { get; init; }
 
     /// <summary>The lease ends only if it is due.</summary>
@@ -80,7 +80,7 @@ public sealed record TxnPart(TxnId Id, ulong Version, ReadOnlyMemory<byte> Reque
     {
         TxnPart part = Decode(bytes);
         KvRequest inner = KvRequest.Decode(part.Request);
-        bool isKnown = inner.Operation is KvOperation.Txn or KvOperation.EtcdTxn or KvOperation.Revoke
+        bool isKnown = inner.Operation is KvOperation.Txn or KvOperation.EtcdTxn or KvOperation.Revoke or KvOperation.Grant
             || (part.IsWhole && inner.Operation is KvOperation.Put or KvOperation.Delete or KvOperation.Batch or KvOperation.Compact);
         if (!isKnown) throw new MalformedException($"a {inner.Operation} as a part of a transaction");
         if (inner.Operation == KvOperation.EtcdTxn && !part.IsWhole) EtcdTxn.Decode(inner.Value);

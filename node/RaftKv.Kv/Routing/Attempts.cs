@@ -37,19 +37,27 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
     /// <summary>Set when a write is appended.</summary>
     public Proposal Proposal { get; set; }
 
+    /// <summary>The rows of leases that <see cref="TableBudget"/> has admitted for this write. Disposing releases them.</summary>
+    public IDisposable? PendingLeases { get; set; }
+
     /// <summary>The node whose client asks; default for this one.</summary>
     public virtual NodeId Origin => default;
 
     protected int RequestBytes => request.Length;
 
     /// <summary>The request was not begun here, and will not be: nothing was appended.</summary>
-    public abstract void Refuse(KvResponse refusal);
+    public void Refuse(KvResponse refusal)
+    {
+        PendingLeases?.Dispose();
+        OnRefused(refusal);
+    }
 
     /// <summary>The write has waited for its numbers, and is appended now.</summary>
     public virtual void OnNumbered(Proposal proposal) => Proposal = proposal;
 
     public void OnApplied(GroupId group, LogIndex index, Term term, object? result)
     {
+        PendingLeases?.Dispose();
         LockSet? wanted = (result as Conflicted)?.Wanted;
         if (wanted is not null || (MayHaveClaim && result is not Conflicted)) Front.PostClaim(group, LockClaims.ClaimantOf(request), wanted);
         Complete(AnswersOf(group, term).Describe(index, result));
@@ -65,13 +73,15 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
         if (response is not null) Complete(isByLease ? response with { IsByLease = true } : response);
     }
 
-    public abstract void OnSuperseded();
+    public virtual void OnSuperseded() => PendingLeases?.Dispose();
 
     public abstract void OnDropped();
 
     public abstract bool IsWanted { get; }
 
     protected abstract void Complete(KvResponse response);
+
+    protected abstract void OnRefused(KvResponse refusal);
 
     private ShardAnswers AnswersOf(GroupId group, Term term) => new(Front, request, group, term);
 
@@ -129,7 +139,7 @@ internal sealed class LocalAttempt(Front front, KvCall call, AcknowledgedWrite? 
 
     public override bool IsCurrent => !call.IsCompleted && call.Attempts == _number;
 
-    public override void Refuse(KvResponse refusal)
+    protected override void OnRefused(KvResponse refusal)
     {
         if (refusal.Conflict is null) call.TryComplete(refusal);
         else Front.PostCompletion(call, refusal, _number);
@@ -139,7 +149,11 @@ internal sealed class LocalAttempt(Front front, KvCall call, AcknowledgedWrite? 
 
     protected override void OnWaiting() => call.HasWaitedHere = true;
 
-    public override void OnSuperseded() => Front.PostRetry(call);
+    public override void OnSuperseded()
+    {
+        base.OnSuperseded();
+        Front.PostRetry(call);
+    }
 
     public override void OnDropped() => Front.Park(call);
 
@@ -179,9 +193,13 @@ internal sealed class ForwardedAttempt(Front front, NodeId origin, ulong originB
     /// <summary>The memory that an answer holds which could not be sent; else 0.</summary>
     public long UnsentBytes => _isAnswered && _unsent is { } unsent ? OwnBytes + RequestBytes + unsent.ValueBytes : 0;
 
-    public override void Refuse(KvResponse refusal) => Complete(refusal);
+    protected override void OnRefused(KvResponse refusal) => Complete(refusal);
 
-    public override void OnSuperseded() => RefuseAsNoLeader("another leader's entry took its place in the log", leader: default);
+    public override void OnSuperseded()
+    {
+        base.OnSuperseded();
+        RefuseAsNoLeader("another leader's entry took its place in the log", leader: default);
+    }
 
     public override void OnDropped() => RefuseAsNoLeader("leadership was lost before the read was confirmed", leader: default);
 

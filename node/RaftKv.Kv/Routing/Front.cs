@@ -18,6 +18,9 @@ public sealed record FrontOptions(string NodeName, ulong BootId)
     /// </summary>
     public long MaxCallBytes { get; init; } = 256 * Limits.Mebi;
 
+    /// <inheritdoc cref="Limits.MaxLeasesPerNode"/>
+    public long MaxLeases { get; init; } = Limits.Default.MaxLeasesPerNode;
+
     /// <summary>
     /// After so long without an answer, in µs, a read or a write with an idempotency key is tried again. A silent node may only be slow,
     /// and each attempt adds to its load: when the same node is asked once more, it is given twice as long, and so on. Any other forwarded
@@ -98,11 +101,14 @@ public sealed class Front : IFront
         _links = links;
         KeyClock = new KeyClock(options.NodeName, options.WallClock, options.MaxKeyAheadMillis);
         Sequence = new SequenceRouting(options, worker, _map, Route);
-        _runner = new RequestRunner(options.NodeName, worker, KeyClock, Sequence.Gate, Sequence.Claims, new MarkSeeker(worker, options.RetryMicros));
+        Tables = new TableBudget(options, worker);
+        MarkSeeker marks = new(worker, options.RetryMicros);
+        _runner = new RequestRunner(options.NodeName, worker, KeyClock, Sequence.Gate, Sequence.Claims, marks, Tables);
         _forwardedHere = new ForwardedRequests(this, options.BootId, worker, links, _runner);
         _leaders = new LeaderSearch(worker, links, _map);
         _ownWrites = new OwnWrites(worker, _leaders);
         _leaderless = new LeaderlessShards(worker, graceMicros: options.LeaderlessMicros / 5);
+        Serializable = new SerializableReads(options, worker, _map, Sequence, _leaderless);
     }
 
     public string NodeName => _options.NodeName;
@@ -111,6 +117,8 @@ public sealed class Front : IFront
     public LiveMap Map => _map;
 
     public SequenceRouting Sequence { get; }
+
+    public TableBudget Tables { get; }
 
     /// <summary>Counts the requests that replicas of this node serve.</summary>
     public LoadMeter Load { get; }
@@ -132,6 +140,8 @@ public sealed class Front : IFront
 
     /// <inheritdoc cref="LeaderlessShards.AreAll"/>
     public bool HasNoLeader => _leaderless.AreAll;
+
+    internal SerializableReads Serializable { get; }
 
     internal KeyClock KeyClock { get; }
 
@@ -220,7 +230,7 @@ public sealed class Front : IFront
             call.Redirects = 0;
             if (call.Misrouted is { } refusal) Complete(now, call, refusal);
             else if (now >= call.DeadlineMicros || HasWaitedForLeader(now, call)) Expire(call);
-            else if (call.IsParked) Route(now, call);
+            else if (Serializable.TryGiveUp(now, call) || call.IsParked) Route(now, call);
             else if (now - call.AttemptedAt >= call.RetryAfterMicros && !call.AwaitsChange && !call.AwaitsFrame) OnSilence(now, call);
         }
 
@@ -244,6 +254,7 @@ public sealed class Front : IFront
     {
         Sequence.Gate.OnTurn(now);
         Sequence.Frame.OnTurn(now);
+        Serializable.OnTurn();
     }
 
     /// <inheritdoc/>
@@ -395,7 +406,7 @@ public sealed class Front : IFront
     private bool PassesSequence(long now, KvCall call)
     {
         if (call is not OwnCall && Sequence.Spanning!.TryTake(now, call)) return false;
-        if (Sequence.TryAwaitFrame(call)) return false;
+        if (Sequence.TryAwaitFrame(call) || Serializable.TryAwaitFrame(now, call)) return false;
         if (call.Operation == KvOperation.Frame) call.TryComplete(new KvResponse { Node = NodeName, Revision = call.Frame });
         else if (call.PlannedVersion != 0 && call.PlannedVersion != call.RoutedVersion) call.TryComplete(Fail(ErrorCode.WrongShard, "the shard has split", call.Group));
         return !call.IsCompleted;
@@ -550,6 +561,7 @@ public sealed class Front : IFront
         if (answer.OriginBoot != _options.BootId || !_forwarded.Remove(answer.Number, out KvCall? call)) return;
         KvResponse response = answer.Response;
         call.ForwardNumber = 0;
+        Serializable.OnAnswer(response);
         if (response.Error == ErrorCode.NoLeader && response.Conflict is null)
         {
             // Definitely not appended there. Another node is asked at the next tick: without a pause, two nodes that name each other
@@ -611,6 +623,8 @@ public sealed class Front : IFront
             return;
         }
 
+        // The frame of a serializable read may be old, so it does not prove that a revision lies in the future.
+        if (call.PrefersFrame && response.IsAhead) call.DropFrame();
         if (!call.IsAtMark && NeedsFrameAfter(call, response))
         {
             (call.IsAhead, call.WasReadHere) = (true, false);

@@ -74,6 +74,12 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
         && (Operation is KvOperation.ReadTxn or KvOperation.EtcdRead or KvOperation.EtcdList or KvOperation.Changes
             || (Operation == KvOperation.Get && NeedsClusterRevision)));
 
+    /// <summary>This is a serializable read of etcd's API that still hopes for a frame: see <see cref="SerializableReads"/>.</summary>
+    internal bool PrefersFrame => NeedsClusterRevision && Consistency == KvConsistency.Stale && !HasDroppedFrame && !IsAhead
+        && Operation is KvOperation.Get or KvOperation.EtcdRead or KvOperation.EtcdList;
+
+    internal bool HasDroppedFrame { get; set; }
+
     internal bool AwaitsFrame { get; set; }
 
     /// <summary>It has waited in the state machine here, which may forget it. Set on the APPLY thread.</summary>
@@ -181,6 +187,14 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// made to pay for it.
     /// </summary>
     internal void OnSilence(NodeId node, long retryMicros) => _slow = (node, Math.Min(2 * PatienceWith(node, retryMicros), 8 * retryMicros));
+
+    /// <summary>Turns a read that <see cref="PrefersFrame"/> into a plain stale read.</summary>
+    internal void DropFrame()
+    {
+        HasDroppedFrame = true;
+        Frame = 0;
+        AwaitsFrame = WasReadHere = HasWaitedHere = HasAskedSequencer = false;
+    }
 
     internal void ForgetSilence(long retryMicros) => (_slow, RetryAfterMicros) = (default, retryMicros);
 

@@ -30,6 +30,9 @@ public sealed class SequenceRouting
 
     internal LockClaims Claims { get; }
 
+    /// <summary>When the sequencer last answered this node.</summary>
+    internal long AnsweredAt { get; private set; }
+
     internal ISpanningCalls? Spanning { get; set; }
 
     /// <summary>Some call has needed the sequencer since it was last asked.</summary>
@@ -46,6 +49,7 @@ public sealed class SequenceRouting
 
     public void OnAnswer(long now, NumberAnswer answer)
     {
+        AnsweredAt = now;
         OnFrame(now, answer.Frame);
         Gate.OnAnswer(now, answer);
     }
@@ -84,6 +88,7 @@ public sealed class SequenceRouting
     /// <summary>A sequencer that has not seen the adoption end gives no frame. The call then asks again.</summary>
     private void OnFrame(long now, KvCall call)
     {
+        if (call is { HasDroppedFrame: true, AwaitsFrame: false }) return;
         (call.Frame, call.AwaitsFrame, call.HasAskedSequencer) = (call.Frame != 0 ? call.Frame : Frame.Newest, false, true);
         _resume(now, call);
     }

@@ -222,6 +222,8 @@ internal readonly struct ShardAnswers(Front front, ReadOnlyMemory<byte> request,
         if (refusal == ErrorCode.IdempotencyWindowPassed) return front.KeyClock.PassedDetail(request);
         if (refusal == ErrorCode.LeaseNotFound) return "the lease has expired, was revoked, or was never granted";
         if (refusal == ErrorCode.PermissionDenied) return LeaseState.OfAnotherUser;
+        if (refusal == ErrorCode.LeaseElsewhere && front.Map.IsAdopted)
+            return "the key's shard has a lease of this id that was granted with a tag, and may not be the one meant: use a new lease";
         if (refusal == ErrorCode.LeaseElsewhere) return new Conflict(ConflictKind.NoTicket).Refusal.Detail;
         if (refusal == ErrorCode.Fenced) return $"the lock is not held with token {KvRequest.Decode(request).Fence?.Token} any more";
         if (refusal == ErrorCode.SpansShards) return new Conflict(ConflictKind.Spans).Refusal.Detail;

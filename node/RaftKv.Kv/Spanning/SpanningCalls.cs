@@ -63,6 +63,7 @@ public sealed class SpanningCalls : ISpanningCalls
             case KvOperation.EtcdList: return KvListRequest.Decode(request.Value).Range.IsFull;
             case KvOperation.Changes: return ChangesRequest.Decode(request.Value).Hashes.IsFull;
             case KvOperation.ReadLease: return LeaseRequest.Decode(request).WantsKeys;
+            case KvOperation.Grant: return LeaseRequest.Decode(request).ChecksAllHomes;
             case KvOperation.Put or KvOperation.Delete or KvOperation.Batch or KvOperation.Txn or KvOperation.EtcdTxn: break;
             case KvOperation.ReadTxn or KvOperation.EtcdRead: break;
             default: return false;
@@ -85,7 +86,7 @@ public sealed class SpanningCalls : ISpanningCalls
     {
         using PlanCalls calls = new(_host, call.DeadlineMicros, call);
         KvRequest request = KvRequest.Decode(call.Request);
-        TxnPlan? write = !call.IsWrite || call.Operation == KvOperation.Compact ? null
+        TxnPlan? write = !call.IsWrite || call.Operation is KvOperation.Compact or KvOperation.Grant ? null
             : new(calls, _shared, call.Request, call.Hash) { Spread = conflict?.Spread ?? 0, NeedsTickets = conflict?.Kind == ConflictKind.NoTicket };
         KvResponse answer;
         _plannedBytes += BytesOf(call);
@@ -96,6 +97,7 @@ public sealed class SpanningCalls : ISpanningCalls
                 KvOperation.EtcdList => new RangePlan(calls, KvListRequest.Decode(request.Value)).RunAsync(request.Consistency == KvConsistency.Stale),
                 KvOperation.Changes => new ChangesPlan(calls, ChangesRequest.Decode(request.Value), _quiet).RunAsync(),
                 KvOperation.ReadLease => ReadLeaseAsync(calls, request, call.Hash),
+                KvOperation.Grant => new GrantPlan(calls, _shared, request).RunAsync(),
                 KvOperation.Compact => CompactAsync(calls, call.Request),
                 _ => ReadTxnAsync(calls, call.Request),
             });

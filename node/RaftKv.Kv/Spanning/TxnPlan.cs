@@ -28,7 +28,7 @@ internal sealed class TxnPlan(PlanCalls calls, Coordination shared, byte[] encod
     /// <summary>The end of the last attempt in the other shards.</summary>
     private Pending<bool>? _settling;
 
-    /// <summary>Of the lease that it ends.</summary>
+    /// <summary>The spread of the lease that the plan ends or grants.</summary>
     public ulong Spread { get; set; }
 
     /// <inheritdoc cref="TxnPart.IsExpiry"/>
@@ -184,7 +184,7 @@ internal sealed class TxnPlan(PlanCalls calls, Coordination shared, byte[] encod
     private TxnPart PartOf(Division division, ShardDescription shard)
     {
         bool isWhole = division.IsWhole && shard.Id == division.Home.Id;
-        KvRequest inner = division.IsWhole ? _request.Operation == KvOperation.Revoke ? _request : s_nothing
+        KvRequest inner = division.IsWhole ? _request.Operation is KvOperation.Revoke or KvOperation.Grant ? _request : s_nothing
             : new KvRequest(_request.Operation, default, _etcd is not null ? EtcdParts.PartOf(_etcd, shard.Range) : TxnReader.PartOf(_txn!, shard.Range));
         return new TxnPart(_id, shard.Epoch.Version, isWhole ? encoded : (inner with { Fence = _request.Fence, User = _request.User }).Encode())
         {
@@ -249,6 +249,9 @@ internal sealed class Coordination(PlanHost host)
     private ulong _newest = 1;
 
     public TicketCache Tickets { get; } = new();
+
+    /// <summary>The shards that <see cref="GrantPlan"/> need not search, because all their leases can be found through their ids.</summary>
+    public HashSet<ulong> ShardsWithoutTwins { get; } = [];
 
     public KeyQueues Queues { get; } = new(host);
 

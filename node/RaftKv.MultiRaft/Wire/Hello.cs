@@ -35,7 +35,10 @@ public sealed record Hello(ushort ProtocolMin, ushort ProtocolMax, ulong Cluster
     /// <summary>Brought <see cref="FeatureLevel.WithBudget"/>. The newest of release 1.2.</summary>
     public const ushort BudgetProtocol = 4;
 
-    public const ushort NewestProtocol = BudgetProtocol;
+    /// <summary>Release 1.3 speaks this protocol, which has <see cref="FeatureLevel.WithUniqueLeases"/>.</summary>
+    public const ushort UniqueLeasesProtocol = 5;
+
+    public const ushort NewestProtocol = UniqueLeasesProtocol;
     private const uint Magic = 0x50564B52; // "RKVP"
 
     /// <summary>The number of the newest state of the cluster that the node has.</summary>

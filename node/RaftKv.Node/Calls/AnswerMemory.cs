@@ -1,3 +1,4 @@
+using RaftKv.Contracts;
 using RaftKv.Node.Sockets;
 
 namespace RaftKv.Node.Calls;
@@ -11,6 +12,19 @@ internal sealed class AnswerMemory(BudgetShare share) : IDisposable
 
     /// <param name="bytes">A call has taken them from the share already.</param>
     public void Keep(long bytes) => _bytes += bytes;
+
+    /// <summary>Counts memory that a request fills by itself. Throws <see cref="ApiException"/> if too little is free.</summary>
+    public void Take(long bytes)
+    {
+        if (!share.TryTake(bytes))
+        {
+            ClientBudget all = share.Budget;
+            string detail = $"{all.Used} bytes of answers wait for clients, and maxUntakenAnswerBytes is {all.Limit}";
+            throw new ApiException(ErrorCode.Overloaded, detail, all.Limit, all.Used);
+        }
+
+        Keep(bytes);
+    }
 
     public void Dispose()
     {

@@ -7,9 +7,18 @@ namespace RaftKv.Node.Etcd;
 /// <summary>Makes the headers of the answers of etcd's API.</summary>
 internal sealed class EtcdHeaders(DiskIdentity identity, LiveMap map)
 {
+    private ulong _highestSent;
+
+    /// <summary>With one sequence, an answer that shows no keys names this revision or a later one, so that headers never go backwards.</summary>
+    private ulong Newest => map.IsAdopted ? Math.Max(map.NewestRevision, Volatile.Read(ref _highestSent)) : 0;
+
     /// <summary>Calls that do not touch keys have no revision, and often no term.</summary>
-    public ResponseHeader Of(ulong term = 0, ulong revision = 0) =>
-        new() { ClusterId = identity.ClusterId, MemberId = identity.Node.Value, Revision = (long)revision, RaftTerm = term };
+    public ResponseHeader Of(ulong term = 0, ulong revision = 0)
+    {
+        for (ulong highest = Volatile.Read(ref _highestSent); highest < revision; highest = Volatile.Read(ref _highestSent))
+            Interlocked.CompareExchange(ref _highestSent, revision, highest);
+        return new() { ClusterId = identity.ClusterId, MemberId = identity.Node.Value, Revision = (long)revision, RaftTerm = term };
+    }
 
     public ResponseHeader Of(KvResponse answer) => Of(answer.Term.Value, answer.Revision);
 
@@ -17,9 +26,9 @@ internal sealed class EtcdHeaders(DiskIdentity identity, LiveMap map)
     public ResponseHeader Of(ResponseHeader position) => Of(position.RaftTerm, (ulong)position.Revision);
 
     /// <summary>For an answer about a lease. Its shard may not have been written to for long.</summary>
-    public ResponseHeader OfLease(KvResponse answer) => Of(answer.Term.Value, Math.Max(answer.Revision, map.NewestRevision));
+    public ResponseHeader OfLease(KvResponse answer) => Of(answer.Term.Value, Math.Max(answer.Revision, Newest));
 
     /// <summary>For an answer about all shards. It has no revision while several count by themselves.</summary>
     public ResponseHeader OfCluster(ulong term, ulong revision) =>
-        Of(term, map.Current.Shards.Length == 1 || map.IsAdopted ? Math.Max(revision, map.NewestRevision) : 0);
+        Of(term, map.Current.Shards.Length == 1 || map.IsAdopted ? Math.Max(revision, Newest) : 0);
 }

@@ -11,6 +11,9 @@ namespace RaftKv.Node.Etcd;
 /// <summary>etcd's Lease service.</summary>
 internal sealed class LeaseCalls(EtcdHeaders headers, Leases leases, Renewals renewals)
 {
+    /// <summary>etcd lists all leases in one message. Each takes this much memory until the message is sent.</summary>
+    private const int ListedLeaseBytes = 48;
+
     public async Task<LeaseGrantResponse> GrantAsync(LeaseGrantRequest request, EtcdCall call)
     {
         if (request.TTL > LeaseRequest.MaxTtlSeconds) throw new RpcException(EtcdError.TtlTooLarge);
@@ -41,6 +44,7 @@ internal sealed class LeaseCalls(EtcdHeaders headers, Leases leases, Renewals re
         await foreach (var (some, answer) in leases.ListAsync(call.Short))
         {
             call.Gone.ThrowIfCancellationRequested();
+            if (some.Count > 0) call.Caller.Memory!.Take(some.Count * ListedLeaseBytes);
             response.Header ??= headers.OfCluster(answer.Term.Value, answer.Revision);
             response.Leases.AddRange(some.Select(lease => new LeaseStatus { ID = lease.Id }));
         }

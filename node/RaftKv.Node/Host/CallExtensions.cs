@@ -21,6 +21,6 @@ internal static class CallExtensions
     /// <summary>Whether the call's endpoint reads the query itself. All other calls have no query parameters.</summary>
     public static bool HasParameters(this Call call) =>
         call is Call.Put or Call.Get or Call.Delete or Call.List or Call.Shards or Call.TopKeys or Call.Operations
-            or Call.Watch or Call.Lease or Call.Acquire or Call.Holder or Call.Proclaim or Call.Release
+            or Call.Watch or Call.Lease or Call.RevokeByOwner or Call.Acquire or Call.Holder or Call.Proclaim or Call.Release
             or Call.Live or Call.Ready or Call.Health or Call.Version or Call.Console;
 }

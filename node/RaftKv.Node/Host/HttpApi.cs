@@ -143,6 +143,7 @@ internal sealed partial class HttpApi(
             Call.Leases => new(leases.ListAsync(http)),
             Call.Lease => new(leases.ReadAsync(http, target, route!.ParameterOf(target.Path))),
             Call.Renew => new(leases.RenewAsync(http, route!.ParameterOf(target.Path))),
+            Call.RevokeByOwner => new(leases.RevokeByOwnerAsync(http, target)),
             Call.Revoke => new(leases.RevokeAsync(http, route!.ParameterOf(target.Path))),
             Call.Acquire => new(locks.AcquireAsync(http, target, route!.ParameterOf(target.Path))),
             Call.Holder => new(locks.ReadAsync(http, target, route!.ParameterOf(target.Path))),

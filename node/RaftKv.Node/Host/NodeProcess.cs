@@ -162,6 +162,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _metrics.Watch(controller, () => view.PeersOfOtherRelease);
         _metrics.Watch(() => watches.Count, () => watches.HistoryReads);
         _metrics.Watch(clients);
+        _metrics.WatchLeases(() => front.Tables.LeaseRows, limits.MaxLeasesPerNode);
         _metrics.WatchBackups(() => _monitoring.Backup.AgeMillis / 1000);
         _metrics.Watch(ports.Tls, alarms);
         _metrics.Watch(front.Sequence.Counts);
@@ -346,6 +347,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         MaxKeyAheadMillis = options.Limits.MaxIdempotencyKeyAheadMillis,
         MaxCalls = options.Limits.MaxCallsAtOnce,
         MaxCallBytes = options.Limits.MaxCallBytes,
+        MaxLeases = options.Limits.MaxLeasesPerNode,
         RetryMicros = options.ScaledMicros(RetryMillis),
         LeaderlessMicros = options.ScaledMicros(LeaderlessMillis),
     };

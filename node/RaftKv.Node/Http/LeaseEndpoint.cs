@@ -1,6 +1,8 @@
+using System.Globalization;
 using System.Text;
 using Microsoft.AspNetCore.Http;
 using RaftKv.Contracts;
+using RaftKv.Contracts.Admin;
 using RaftKv.Kv;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Services;
@@ -46,13 +48,25 @@ internal sealed class LeaseEndpoint(Leases leases, Renewals renewals, BodyReader
         await ApiResponse.WriteJsonAsync(http, new DeleteJson(true, answer.Revision), ApiJson.Readable.DeleteJson);
     }
 
+    public async Task RevokeByOwnerAsync(HttpContext http, RequestTarget target)
+    {
+        IReadOnlyDictionary<string, string> query = target.Parameters(["owner", "ownerId"]);
+        if (query.Count != 1) throw new ApiException(ErrorCode.BadArgument, "name the user by exactly one of the parameters owner and ownerId");
+        ulong id = 0;
+        if (query.TryGetValue("ownerId", out string? text) && !(ulong.TryParse(text, CultureInfo.InvariantCulture, out id) && id > 0))
+            throw new ApiException(ErrorCode.BadArgument, $"ownerId '{text}' is not a positive number; GET /v1/leases shows the ids");
+        LeasesRevoked revoked = await leases.RevokeByOwnerAsync(http.Caller(limits), query.GetValueOrDefault("owner"), id);
+        await ApiResponse.WriteJsonAsync(http, revoked, AdminJson.Readable.LeasesRevoked);
+    }
+
     public async Task ReadAsync(HttpContext http, RequestTarget target, string id)
     {
         bool wantsKeys = ListParameters.ReadFlag(target.EncodedParameters(["keys"]), "keys");
         LeaseName lease = NameOf(http, id);
-        LeaseAnswer found = LeaseAnswer.Decode(ApiException.ThrowIfFailed(await leases.ReadAsync(http.Caller(limits), lease, wantsKeys)).Value);
+        Caller caller = http.Caller(limits);
+        LeaseAnswer found = LeaseAnswer.Decode(ApiException.ThrowIfFailed(await leases.ReadAsync(caller, lease, wantsKeys)).Value);
         using JsonBody body = new(http, "application/json");
-        Begin(body, found.Leases[0]);
+        Begin(body, caller, found.Leases[0]);
         if (wantsKeys) body.Json.WriteStartArray("keys");
         foreach (ReadOnlyMemory<byte> key in found.Keys)
         {
@@ -70,7 +84,8 @@ internal sealed class LeaseEndpoint(Leases leases, Renewals renewals, BodyReader
     /// <summary>It is sent while it is read. An error after the first leases breaks the connection.</summary>
     public async Task ListAsync(HttpContext http)
     {
-        await using var pages = leases.ListAsync(http.Caller(limits).WithoutExpiry).GetAsyncEnumerator();
+        Caller caller = http.Caller(limits).WithoutExpiry;
+        await using var pages = leases.ListAsync(caller).GetAsyncEnumerator();
         bool hasMore = await pages.MoveNextAsync();
         using JsonBody body = new(http, "application/json");
         body.Json.WriteStartObject();
@@ -79,8 +94,9 @@ internal sealed class LeaseEndpoint(Leases leases, Renewals renewals, BodyReader
         {
             foreach (LeaseState lease in pages.Current.Leases)
             {
-                Begin(body, lease);
+                Begin(body, caller, lease);
                 body.Json.WriteEndObject();
+                await body.YieldAsync();
             }
 
             await body.FlushAsync();
@@ -93,11 +109,14 @@ internal sealed class LeaseEndpoint(Leases leases, Renewals renewals, BodyReader
 
     private static LeaseName NameOf(HttpContext http, string id) => LeaseName.Of(LeaseText.ReadId(id), LeaseText.ReadTag(http.Request.Headers));
 
-    private static void Begin(JsonBody body, LeaseState lease)
+    private void Begin(JsonBody body, in Caller caller, LeaseState lease)
     {
         body.Json.WriteStartObject();
         body.Json.WriteString("id", LeaseText.Of(lease.Id));
         body.Json.WriteNumber("ttl", lease.TtlMillis / 1000);
         body.Json.WriteNumber("remainingMillis", lease.RemainingMillis);
+        if (leases.OwnerOf(caller, lease) is not var (id, name)) return;
+        if (name is not null) body.Json.WriteString("owner", name);
+        body.Json.WriteNumber("ownerId", id);
     }
 }

@@ -25,7 +25,7 @@ internal sealed class Route
         new("/v1/batch", ("POST", Call.Batch)),
         new("/v1/txn", ("POST", Call.Txn)),
         new("/v1/watch", ("GET", Call.Watch)),
-        new("/v1/leases", ("GET", Call.Leases), ("POST", Call.Grant)),
+        new("/v1/leases", ("GET", Call.Leases), ("POST", Call.Grant), ("DELETE", Call.RevokeByOwner)),
         new("/v1/leases/{id}", ("GET", Call.Lease), ("DELETE", Call.Revoke)) { HasOneSegment = true },
         new("/v1/leases/{id}/renew", ("POST", Call.Renew)),
         new("/v1/locks/{name}", ("GET", Call.Holder), ("POST", Call.Acquire), ("DELETE", Call.Release)) { HasKey = true },

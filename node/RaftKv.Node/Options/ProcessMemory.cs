@@ -12,7 +12,10 @@ internal static partial class ProcessMemory
     /// <summary>Returns the options with their plan. Throws <see cref="OptionException"/> if the container is too small.</summary>
     public static NodeOptions Fit(NodeOptions options)
     {
-        ResourcePlan plan = new(options.MemoryBytes ?? ContainerBytes(), Environment.ProcessorCount);
+        ResourcePlan plan = new(options.MemoryBytes ?? ContainerBytes(), Environment.ProcessorCount)
+        {
+            MachineBytes = GC.GetGCMemoryInfo().TotalAvailableMemoryBytes,
+        };
         if (plan.MemoryBytes is { } bytes and < ResourcePlan.StartBytes)
             throw new OptionException(
                 $"this process may use {Mebibytes(bytes)} MiB of memory and needs {Mebibytes(ResourcePlan.StartBytes)} to start: "

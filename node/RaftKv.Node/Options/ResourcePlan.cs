@@ -27,7 +27,13 @@ internal sealed record ResourcePlan(long? MemoryBytes, int Processors)
 
     private const long Mebi = Limits.Mebi;
 
+    /// <summary>A lease takes up to 256 bytes of the heap, so all leases together get a sixteenth of the node's memory.</summary>
+    private const long MemoryBytesPerLease = 16 * 256;
+
     public static ResourcePlan Unlimited { get; } = new(null, Environment.ProcessorCount);
+
+    /// <summary>The memory of the machine. It bounds the leases of a process that has no limit of its own.</summary>
+    public long MachineBytes { get; init; } = long.MaxValue;
 
     public bool IsScarce => MemoryBytes < PlentyBytes;
 
@@ -74,6 +80,7 @@ internal sealed record ResourcePlan(long? MemoryBytes, int Processors)
             // A read needs twice its size free, and slow clients may keep half of the budget.
             MaxUntakenAnswerBytes = Scaled(full.MaxUntakenAnswerBytes, floor: 4 * request),
             MaxListsAtOnce = (int)Scaled(full.MaxListsAtOnce, floor: 4),
+            MaxLeasesPerNode = (int)Math.Min(full.MaxLeasesPerNode, (MemoryBytes ?? MachineBytes) / MemoryBytesPerLease),
             MaxWatchers = (int)Scaled(full.MaxWatchers, floor: 4_096),
             MaxConnections = (int)Scaled(full.MaxConnections, floor: 512),
         };

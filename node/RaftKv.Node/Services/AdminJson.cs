@@ -14,6 +14,7 @@ namespace RaftKv.Node.Services;
 [JsonSerializable(typeof(OperationInfos))]
 [JsonSerializable(typeof(LoginAnswer))]
 [JsonSerializable(typeof(CallerInfo))]
+[JsonSerializable(typeof(LeasesRevoked))]
 [JsonSerializable(typeof(AuthInfo))]
 [JsonSerializable(typeof(AccessChanged))]
 [JsonSerializable(typeof(UserInfos))]

@@ -1,8 +1,10 @@
 using RaftKv.Contracts;
+using RaftKv.Contracts.Admin;
 using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.Node.Calls;
 using RaftKv.Node.Cluster;
+using RaftKv.Node.Native;
 
 namespace RaftKv.Node.Services;
 
@@ -11,6 +13,8 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
 {
     /// <summary>As in etcd. A shorter lease could not outlive an election.</summary>
     public const long MinTtlSeconds = 2;
+
+    private const int RevokesAtOnce = 64;
 
     /// <param name="id">0: the node makes one.</param>
     /// <param name="tagHash">Of the tag that the lease's keys will have.</param>
@@ -26,7 +30,8 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
         while (true)
         {
             LeaseName name = id == 0 ? LeaseName.Make(tagHash ?? NodeBoot.RandomId(), (ulong)Random.Shared.Next()) : LeaseName.Of(id, tagHash);
-            KvRequest grant = new LeaseRequest([name], (ulong)ttlSeconds * 1000).As(KvOperation.Grant) with { User = owner };
+            LeaseRequest asked = new([name], (ulong)ttlSeconds * 1000) { ChecksAllHomes = id != 0 };
+            KvRequest grant = asked.As(KvOperation.Grant) with { User = owner };
             KvResponse answer = await dispatcher.CallAsync(grant.Encode(), grant.Operation, name.Home, deadline);
             if (id != 0 || answer.Error != ErrorCode.LeaseExists) return (name.Id, ttlSeconds, ApiException.ThrowIfFailed(answer));
         }
@@ -50,15 +55,90 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
         return answer;
     }
 
-    /// <summary>The caller's leases of all shards, some thousands at a time. It is no snapshot.</summary>
+    /// <summary>Lists the caller's leases of all shards, some thousands at a time. The list is no snapshot.</summary>
     public async IAsyncEnumerable<(IReadOnlyList<LeaseState> Leases, KvResponse Answer)> ListAsync(Caller caller)
     {
         access.Check(caller, AccessAction.ReadLease);
         ulong? own = SeesAll(caller) ? null : caller.Identity.Grants!.User.Id;
+        await foreach (var (page, answer) in PagesAsync(caller, wantsHomes: false))
+        {
+            IReadOnlyList<LeaseState> leases = own is null ? page.Leases : [.. page.Leases.Where(lease => lease.Owner == own)];
+            caller.Identity.Usage?.OnServed(bytes: 0, leases.Count);
+            yield return (leases, answer);
+        }
+    }
+
+    /// <summary>Returns null if the lease has no owner, or if the caller may not know it. A deleted user has an id, but no name.</summary>
+    public (ulong Id, string? Name)? OwnerOf(in Caller caller, in LeaseState lease) =>
+        lease.Owner != 0 && (SeesAll(caller) || caller.Identity.Grants!.User.Id == lease.Owner)
+            ? (lease.Owner, access.State.UserOf(lease.Owner)?.Name)
+            : null;
+
+    /// <summary>Revokes the leases of the user with this name, or else with this id, for about half of the caller's time.</summary>
+    public Task<LeasesRevoked> RevokeByOwnerAsync(Caller caller, string? name, ulong id)
+    {
+        string user = name is null ? $"with the id {id}" : AccessRules.Shown(name);
+        return access.ChangeAsync(caller, AccessAction.Administer, $"revoke the leases of the user {user}", () =>
+            RevokeAllAsync(caller, name is null ? id : IdOf(name)));
+    }
+
+    private ulong IdOf(string user)
+    {
+        try
+        {
+            return new AccessRules(access.State).User(user).Id;
+        }
+        catch (AccessRefusedException unknown)
+        {
+            throw ApiException.Of(unknown);
+        }
+    }
+
+    private async Task<LeasesRevoked> RevokeAllAsync(Caller caller, ulong owner)
+    {
+        long stopAt = BootClock.DeadlineIn(caller.RemainingMillis / 2);
+        long revoked = 0;
+        try
+        {
+            await foreach (var (page, _) in PagesAsync(caller.WithoutExpiry, wantsHomes: true))
+            {
+                var owned = page.Leases.Zip(page.Homes).Where(lease => lease.First.Owner == owner);
+                foreach (LeaseName[] some in owned.Select(static lease => new LeaseName(lease.First.Id, lease.Second)).Chunk(RevokesAtOnce))
+                {
+                    if (revoked > 0 && BootClock.NowMicros >= stopAt) return new LeasesRevoked(revoked, More: true);
+                    KvResponse[] answers = await Task.WhenAll(some.Select(RevokeOneAsync));
+                    revoked += answers.Count(static answer => answer.Error is null);
+
+                    // A lease may have ended since it was listed, and another user may have taken its id.
+                    foreach (KvResponse answer in answers.OrderBy(static answer => answer.Error != ErrorCode.OutcomeUnknown))
+                        if (answer.Error != ErrorCode.LeaseNotFound && answer.Error != ErrorCode.PermissionDenied) ApiException.ThrowIfFailed(answer);
+                }
+            }
+
+            return new LeasesRevoked(revoked, More: false);
+        }
+        catch (ApiException) when (revoked > 0)
+        {
+            // An error would say that nothing was applied. If it persists, the next call reports it.
+            return new LeasesRevoked(revoked, More: true);
+        }
+
+        Task<KvResponse> RevokeOneAsync(LeaseName lease)
+        {
+            KvRequest revoke = new LeaseRequest([lease]).As(KvOperation.Revoke) with { User = owner };
+            return dispatcher.CallAsync(revoke.Encode(), revoke.Operation, lease.Home, caller.WithoutExpiry.Deadline).AsTask();
+        }
+    }
+
+    /// <summary>Each page counts against the caller's share of the node's memory until the next one is read.</summary>
+    private async IAsyncEnumerable<(LeaseAnswer Page, KvResponse Answer)> PagesAsync(Caller caller, bool wantsHomes)
+    {
         for (Stack<(HashRange Hashes, long After)> left = new([(HashRange.Full, 0)]); left.TryPop(out var next);)
         {
-            KvRequest list = new LeaseRequest([new LeaseName(next.After, next.Hashes.Start)]).As(KvOperation.ListLeases);
-            KvResponse answer = await dispatcher.AskAsync(Caller.OfNode(caller.Deadline), list, next.Hashes.Start);
+            using AnswerMemory memory = new(caller.Memory!.Share);
+            LeaseRequest list = new([new LeaseName(next.After, next.Hashes.Start)]) { WantsHomes = wantsHomes };
+            Caller reader = Caller.OfNode(caller.Deadline) with { Memory = memory };
+            KvResponse answer = await dispatcher.AskAsync(reader, list.As(KvOperation.ListLeases), next.Hashes.Start);
 
             // Only the map says for which hashes the shard has answered. What a split has taken from it is listed from the same id on.
             ShardDescription shard = shards.Map.ByHash(next.Hashes.Start);
@@ -69,12 +149,10 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
                 continue;
             }
 
-            IReadOnlyList<LeaseState> leases = LeaseAnswer.Decode(answer.Value).Leases;
+            LeaseAnswer page = LeaseAnswer.Decode(answer.Value);
             if (shard.Range.Last < next.Hashes.Last) left.Push((new HashRange(shard.Range.End, next.Hashes.End), next.After));
-            if (leases.Count == LeaseRequest.MaxLeases) left.Push((shard.Range, leases[^1].Id));
-            if (own is not null) leases = [.. leases.Where(lease => lease.Owner == own)];
-            caller.Identity.Usage?.OnServed(bytes: 0, leases.Count);
-            yield return (leases, answer);
+            if (page.Leases.Count == LeaseRequest.MaxLeases) left.Push((shard.Range, page.Leases[^1].Id));
+            yield return (page, answer);
         }
     }
 

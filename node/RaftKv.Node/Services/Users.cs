@@ -68,6 +68,7 @@ internal sealed class Users(
     {
         string? hash = change.Password is { Length: > 0 } password ? await HashAsync(caller, password) : change.Password;
         if (hash is { Length: > 0 }) Decide(access.State, _ => passwords.CheckNew(change.Password));
+        if (change.Limits is { Leases: > 0 }) await ExpectVersionAsync(caller, ClusterState.UniqueLeasesVersion, "limits of leases");
         string?[] members = [hash is null ? null : "password", change.Audit is null ? null : "audit", change.Binding is null ? null : "binding", change.Limits is null ? null : "limits"];
         return await ChangeAsync(
             caller, $"change {string.Join(", ", members.OfType<string>())} of the user {Shown(name)}",
@@ -222,16 +223,20 @@ internal sealed class Users(
         }
     }
 
+    private async Task ExpectVersionAsync(Caller caller, byte version, string feature)
+    {
+        if (controller.State.Version >= version) return;
+        access.Demand(caller, AccessAction.Administer);
+        await controller.AskAsync(new Command(CommandKind.Look), caller.RemainingMillis / 2); // It may only be about to raise the version.
+        if (controller.State.Version < version)
+            throw new ApiException(ErrorCode.UpgradeUnfinished, $"not every node is known to run a release with {feature}");
+    }
+
     /// <summary>Returns the first state that is as wanted. The caller's right is checked against the state that the change is decided on.</summary>
     private async Task<AccessState> CommitAsync(Caller caller, Func<AccessRules, AccessChange?> decide, long deadline)
     {
-        if (controller.State.Version < ClusterState.BudgetVersion)
-        {
-            if (Decide(access.State, decide) is null) return access.State;
-            await controller.AskAsync(new Command(CommandKind.Look), caller.RemainingMillis / 2); // It may only be about to raise the version.
-            if (controller.State.Version < ClusterState.BudgetVersion)
-                throw new ApiException(ErrorCode.UpgradeUnfinished, "not every node is known to run a release with users");
-        }
+        if (controller.State.Version < ClusterState.BudgetVersion && Decide(access.State, decide) is null) return access.State;
+        await ExpectVersionAsync(caller, ClusterState.BudgetVersion, "users");
 
         if (!await _turn.WaitAsync(TimeSpan.FromMicroseconds(Math.Max(0, deadline - BootClock.NowMicros)), caller.Gone))
             throw new ApiException(ErrorCode.Deadline, "earlier changes of rights have taken all the time");

@@ -17,6 +17,7 @@ internal enum Call
     Grant,
     Renew,
     Revoke,
+    RevokeByOwner,
     Lease,
     Leases,
     Acquire,

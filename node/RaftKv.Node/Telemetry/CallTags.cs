@@ -20,7 +20,7 @@ internal static class CallTags
         Call.Batch => "batch",
         Call.Txn => "txn",
         Call.Watch => "watch",
-        Call.Grant or Call.Renew or Call.Revoke or Call.Lease or Call.Leases => "lease",
+        Call.Grant or Call.Renew or Call.Revoke or Call.RevokeByOwner or Call.Lease or Call.Leases => "lease",
         Call.Acquire or Call.Holder or Call.Proclaim or Call.Release => "lock",
         Call.EtcdKv => "etcd-kv",
         Call.Grpc => "grpc",

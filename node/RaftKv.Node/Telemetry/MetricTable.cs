@@ -37,6 +37,14 @@ internal static class MetricTable
     public static readonly MetricName Watchers = Gauge("raftkv.watchers", "{watcher}", "Open watches; a contender that waits for a lock has two", "Steady growth: a client does not cancel its watches.");
     public static readonly MetricName WatchHistoryReads = Counter("raftkv.watch.history.reads", "{read}", "Reads of the store for watchers whose events were not in memory", "Steady growth: clients read more slowly than keys change, or reconnect all the time.");
 
+    public static readonly MetricName Leases = Gauge(
+        "raftkv.leases", "{lease}", "Leases in this node's memory; each counts once for every shard that has it or one of its keys",
+        "Steady growth: a client leaks leases. `shardctl lease list` names their owners.");
+
+    public static readonly MetricName LeaseLimit = Gauge(
+        "raftkv.leases.limit", "{lease}", "This node's `maxLeasesPerNode`",
+        "Less than twice the leases: the user who has most of them may be refused.");
+
     public static readonly MetricName SecurityAlarms = Gauge(
         "raftkv.security.alarms", "{alarm}", "Alarms of this kind that are raised", "Above 0: `shardctl status` and the log say what to do.", "raftkv.kind");
     public static readonly MetricName CertificateExpiry = Gauge(
@@ -208,6 +216,7 @@ internal static class MetricTable
     public static IReadOnlyList<MetricSection> Sections { get; } =
     [
         new("Requests", [Requests, DirectRequests, Connections, ConnectionsRefused, OpenStreams, UntakenBytes, SlowClients, Watchers, WatchHistoryReads]),
+        new("Leases", [Leases, LeaseLimit]),
         new("Security", [SecurityAlarms, CertificateExpiry, FailedHandshakes, PlainConnections, PlainAllowed]),
         new("Writes, stage by stage", [Write, Persist, Commit, Apply, Reply]),
         new("The raft log", [SyncTime, Syncs, LogWritten, LogSize, LogBudget]),

@@ -157,6 +157,12 @@ internal sealed class NodeMetrics : IDisposable
             tls.Ports.Select(port => new Measurement<long>(value(port), Tag("raftkv.port", port.Name)));
     }
 
+    public void WatchLeases(Func<long> leases, long limit)
+    {
+        Gauge(MetricTable.Leases, leases);
+        Gauge(MetricTable.LeaseLimit, () => limit);
+    }
+
     public void Watch(Func<long> watchers, Func<long> historyReads)
     {
         Gauge(MetricTable.Watchers, watchers);

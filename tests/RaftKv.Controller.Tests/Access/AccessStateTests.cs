@@ -15,6 +15,16 @@ public sealed class AccessStateTests
         rules => rules.Enable(ByteString.CopyFromUtf8("key"), isExposed: true));
 
     [Fact]
+    public void A_limit_of_leases_is_stored_and_only_a_user_who_has_one_gets_the_new_field()
+    {
+        AccessState plain = AccessState.Empty.With(new AccessRules(AccessState.Empty).AddUser("ann", ""));
+        AccessState limited = plain.With(new AccessRules(plain).ChangeUser("ann", isAudited: true, limits: new() { Leases = 5 })!);
+        AccessState audited = plain.With(new AccessRules(plain).ChangeUser("ann", isAudited: true)!);
+        UserRecord read = AccessCodec.FromFile(AccessCodec.ToFile(limited)).Users["ann"];
+        Assert.Equal((5, true, audited.Encoded.Length + sizeof(long)), (read.Limits.Leases, read.IsAudited, limited.Encoded.Length));
+    }
+
+    [Fact]
     public void The_file_keeps_every_member_and_shows_a_changed_byte()
     {
         byte[] file = AccessCodec.ToFile(s_full);

@@ -116,6 +116,26 @@ public sealed class CrossShardTests
         Assert.Equal((false, isCommitted), (shard.Unfinished.HasTransactions, shard.Get(node.KeyIn(1)).Value is not null));
     }
 
+    [Fact]
+    public void An_id_is_taken_if_a_lease_of_release_1_2_has_it_in_any_shard()
+    {
+        KvRequest grant = new LeaseRequest([LeaseName.Of(7)], 60_000) { ChecksAllHomes = true }.As(KvOperation.Grant);
+        TestCall first = _node.Call(grant);
+        foreach (SentForward sent in _node.TakeForwards())
+        {
+            LeaseAnswer found = new(sent.Group == 2 ? [new LeaseState(7, 1, 1)] : [], []);
+            _node.Answered(sent.To, sent.Number, new KvResponse { Group = new(sent.Group), Value = found.Encode() });
+        }
+
+        Assert.Equal(ErrorCode.LeaseExists, first.Ended.Error);
+
+        // Shard 1 has said that it will never have such a lease, so only shard 2 is asked again.
+        TestCall second = _node.Call(grant);
+        Answer(KvOperation.ReadLease, KvResponse.Fail(ErrorCode.LeaseNotFound, ""));
+        Answer(KvOperation.Grant, new KvResponse());
+        Assert.Null(second.Ended.Error);
+    }
+
     private static ReadMark MarkOf(SentForward sent) => ReadMark.Unwrap(KvRequest.Decode(sent.Request).Value).Mark;
 
     private TestCall Range(ulong revision) => _node.Call(new KvRequest(

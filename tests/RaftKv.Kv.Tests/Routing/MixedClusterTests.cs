@@ -35,7 +35,7 @@ public sealed class MixedClusterTests
         node.Links.OlderProtocols.Clear();
         node.Post(put);
         node.Step();
-        Assert.Equal(2, Appended(node).FeatureLevel);
+        Assert.Equal(3, Appended(node).FeatureLevel);
     }
 
     /// <summary>A node that this one has not met yet may be of any release.</summary>
@@ -54,7 +54,7 @@ public sealed class MixedClusterTests
     {
         FrontNode node = FrontNode.Alone();
         node.Put();
-        Assert.Equal(2, node.Host.Worker.FeatureLevelOf(new GroupId(1)));
+        Assert.Equal(3, node.Host.Worker.FeatureLevelOf(new GroupId(1)));
         Assert.All(node.Host.Worker.Machines, machine => Assert.Equal(2, machine.FeatureLevel));
     }
 

@@ -54,7 +54,11 @@ public sealed partial class HttpApiDocumentTests(HttpApiDocumentTests.Fixture fi
     {
         string document = DocumentExamples.Read(ErrorsAndLimits);
         foreach (JsonProperty limit in (await RawHttp.OnceAsync(fixture.Cluster.Nodes[0].ClientPort, "GET", "/v1/limits")).Json.EnumerateObject())
-            Assert.Contains($"| `{limit.Name}` | {limit.Value.GetInt64()} |", document, StringComparison.Ordinal);
+        {
+            // This limit follows the memory of the machine, and the page names its ceiling.
+            long value = limit.Name == "maxLeasesPerNode" ? Limits.Default.MaxLeasesPerNode : limit.Value.GetInt64();
+            Assert.Contains($"| `{limit.Name}` | {value} |", document, StringComparison.Ordinal);
+        }
     }
 
     /// <summary>

@@ -19,12 +19,20 @@ public sealed class ResourcePlanTests
     public void Without_a_limit_or_with_plenty_everything_has_its_full_size(long? bytes)
     {
         ResourcePlan plan = new(bytes, 2);
-        Assert.Equal(Limits.Default, plan.Fit(Limits.Default));
+        Assert.Equal(Limits.Default, plan.Fit(Limits.Default) with { MaxLeasesPerNode = Limits.Default.MaxLeasesPerNode });
         Assert.Equal((64 * Mebi, 64 * Mebi, 64 * Mebi, null), (plan.BlockCacheBytes, plan.MemtableBytes, plan.VersionCacheBytes, plan.HeapBytes));
         Assert.Equal(ClientBudgets.MaxStreams, new ClientBudgets(Limits.Default, plan).Streams.Limit);
         HostOptions host = HostOf(plan);
         Assert.Equal(new HostOptions { Node = host.Node, BootId = host.BootId, Seed = host.Seed, Clock = host.Clock }, host);
     }
+
+    [Theory]
+    [InlineData(ResourcePlan.StartBytes, long.MaxValue, 65_536)]
+    [InlineData(Limits.Gibi, long.MaxValue, 262_144)]
+    [InlineData(null, 8 * Limits.Gibi, 2_097_152)]
+    [InlineData(null, long.MaxValue, 16_777_216)]
+    public void The_budget_of_leases_follows_the_limit_or_else_the_machine(long? limit, long machine, int leases) =>
+        Assert.Equal(leases, new ResourcePlan(limit, 2) { MachineBytes = machine }.Fit(Limits.Default).MaxLeasesPerNode);
 
     [Fact]
     public void More_memory_never_makes_anything_smaller()
@@ -49,7 +57,10 @@ public sealed class ResourcePlanTests
     {
         Limits small = new ResourcePlan(ResourcePlan.StartBytes, 1).Fit(Limits.Default);
         Assert.Equal(
-            ["MaxArrivingBodyBytes", "MaxCallBytes", "MaxCallsAtOnce", "MaxConnections", "MaxListsAtOnce", "MaxUntakenAnswerBytes", "MaxWatchers"],
+            [
+                "MaxArrivingBodyBytes", "MaxCallBytes", "MaxCallsAtOnce", "MaxConnections", "MaxLeasesPerNode", "MaxListsAtOnce",
+                "MaxUntakenAnswerBytes", "MaxWatchers",
+            ],
             typeof(Limits).GetProperties().Where(limit => !Equals(limit.GetValue(small), limit.GetValue(Limits.Default)))
                 .Select(limit => limit.Name).Order(StringComparer.Ordinal));
     }

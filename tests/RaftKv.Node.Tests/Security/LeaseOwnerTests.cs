@@ -24,6 +24,31 @@ public sealed class LeaseOwnerTests(GuardedNode node)
         ("POST /v3/election/campaign", "{'name':<$key-2>,'lease':$id}"),
     ];
 
+    [Fact]
+    public void Root_limits_lists_and_revokes_the_leases_of_a_user_even_after_deleting_it()
+    {
+        Session hoarder = node.AddUser("hoarder", Prefix("readwrite", "hoard/")), other = node.AddUser("not-hoarder", "hoarder");
+        node.Root.Do("PATCH /v1/admin/users/hoarder", "{'limits':{'leases':3}}");
+        TestLease first = hoarder.Grant(), spared = other.Grant();
+        hoarder.Grant();
+        hoarder.Do("POST /v3/lease/grant", "{'ID':4711,'TTL':3600}", ("raftkv-tag", Tags.Upper));
+        foreach (string tag in (string[])[Tags.Lower, Tags.Upper]) hoarder.Do($"PUT /v1/kv/hoard/{Uri.EscapeDataString(tag)}?lease={first}", "v");
+        Assert.Equal("too-many-leases", hoarder.Ask("POST /v1/leases", "{'ttl':60}").Member("code"));
+        Assert.Contains("\"owner\":\"hoarder\"", node.Root.Do("GET /v1/leases").Text, StringComparison.Ordinal);
+        Assert.DoesNotContain("owner", other.Do($"GET /v1/leases/{first}").Text, StringComparison.Ordinal);
+
+        Assert.Equal("3", node.Root.Do("DELETE /v1/leases?owner=hoarder").Member("revoked"));
+        Assert.Equal("", node.KeysBelow("hoard/"));
+
+        TestLease orphan = hoarder.Grant();
+        node.Root.Do("DELETE /v1/admin/users/hoarder");
+        Assert.Equal(404, node.Root.Ask("DELETE /v1/leases?owner=hoarder").Status);
+        Assert.All((string[])["", "?ownerId=0", "?owner=a&ownerId=1"], query => Assert.Equal(400, node.Root.Ask($"DELETE /v1/leases{query}").Status));
+        string id = node.Root.Do($"GET /v1/leases/{orphan}").Member("ownerId");
+        Assert.Equal("1", node.Root.Do($"DELETE /v1/leases?ownerId={id}").Member("revoked"));
+        other.Do($"POST /v1/leases/{spared}/renew");
+    }
+
     /// <summary>A key in another shard than its lease goes by a ticket. That shard keeps the ticket once the owner has used it.</summary>
     [Fact, Trait("Stage", "long")]
     public void Only_the_owner_and_root_attach_keys_in_any_shard()

@@ -192,6 +192,7 @@ internal static class RightsTable
         new(Need.Backup, "POST /v1/admin/backup", "no question") { Status = 400 },
         new(Need.Root, "GET /v1/admin/top/keys"),
         new(Need.Root, "Compact", "{'revision':2}") { Harmless = "{'revision':999999}", Status = 400 },
+        new(Need.Root, "DELETE /v1/leases?ownerId=999999"),
         new(Need.Root, "GET /v1/admin/auth"),
         new(Need.Root, "POST /v1/admin/recovery", "{}") { Status = 400 },
         new(Need.Root, "PATCH /v1/admin/auth", "{'enabled':false}"),

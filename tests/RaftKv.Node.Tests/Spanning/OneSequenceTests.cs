@@ -32,6 +32,47 @@ public sealed class OneSequenceTests(EightShards shards) : IClassFixture<EightSh
     }
 
     [Fact]
+    public async Task Serializable_reads_of_all_shards_name_no_older_revision_than_the_last_write()
+    {
+        using EtcdClient etcd = new(Node.Url);
+        string[] keys = [.. Enumerable.Range(0, 20).Select(i => $"{{ordered{i}}}")];
+        long newest = 0;
+        foreach (string key in keys) newest = await etcd.PutAsync(key);
+        foreach (var (key, end) in keys.SelectMany(key => new[] { (key, ""), (key, key + "z") }))
+        {
+            RangeRequest range = new() { Key = EtcdClient.Bytes(key), RangeEnd = EtcdClient.Bytes(end), Serializable = true };
+            RangeResponse found = await etcd.CallAsync<RangeRequest, RangeResponse>("KV", "Range", range);
+            Assert.InRange(found.Header.Revision, newest, long.MaxValue);
+            newest = found.Header.Revision;
+        }
+    }
+
+    [Fact]
+    public async Task A_lease_id_is_taken_under_every_tag_until_its_lease_ends()
+    {
+        using EtcdClient plain = new(Node.Url);
+        long id = await plain.GrantAsync();
+        Func<Task<string>> revoke = () => plain.CallAsync(new LeaseRevokeRequest { ID = id });
+        foreach (string tag in Enumerable.Range(0, 12).Select(i => $"twin{i}"))
+        {
+            Assert.Contains("lease already exists", await CallAsync(tag, new LeaseGrantRequest { ID = id, TTL = 60 }), StringComparison.Ordinal);
+            Assert.Contains("lease already exists", await plain.CallAsync(new LeaseGrantRequest { ID = id, TTL = 60 }), StringComparison.Ordinal);
+            await revoke();
+            Assert.Matches("\"TTL\": \"60\"", await CallAsync(tag, new LeaseGrantRequest { ID = id, TTL = 60 }));
+            await plain.PutAsync($"{{{tag}}}", lease: id);
+            revoke = () => CallAsync(tag, new LeaseRevokeRequest { ID = id });
+        }
+
+        await revoke();
+
+        async Task<string> CallAsync(string tag, IMessage request)
+        {
+            using EtcdClient tagged = new(Node.Url, ("raftkv-tag", tag));
+            return await tagged.CallAsync(request);
+        }
+    }
+
+    [Fact]
     public async Task Clients_that_fight_over_a_few_keys_all_get_on_and_every_list_finds_the_sum()
     {
         Bank bank = new("few", accounts: 5);

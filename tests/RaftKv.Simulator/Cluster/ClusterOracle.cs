@@ -66,11 +66,15 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
         _disks[replica] = disk;
     }
 
+    public HeaderOracle Headers { get; } = new();
+
     public void AfterApply(SimNode node)
     {
         // Until the controller has seen all nodes upgraded, each may go back. That holds for the members of a shard of new nodes too.
         if (Newest.Version < ClusterState.BudgetVersion)
             Invariant.Holds(!node.Host!.Machines.OfType<KvStateMachine>().Any(shard => shard.Meta.HasBudget), $"{node.Name} cannot go back to 1.1");
+        if (Newest.Version < ClusterState.UniqueLeasesVersion)
+            Invariant.Holds(!node.Host!.Machines.OfType<KvStateMachine>().Any(shard => shard.Meta.HasUniqueLeases), $"{node.Name} cannot go back to 1.2");
         if (node.Host!.Worker.MachineOf(GroupId.Controller) is ControllerMachine controller)
         {
             if (!ReferenceEquals(_checked.GetValueOrDefault(node.Index), controller.State)) Check(_checked[node.Index] = controller.State);
@@ -93,7 +97,7 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
     /// <summary>What keeps the cluster from being at rest, with every shard placed as well as its nodes allow; null if nothing does.</summary>
     public string? Unsettled()
     {
-        if (Newest.Version < ClusterState.BudgetVersion) return "the cluster's version is not raised";
+        if (Newest.Version < ClusterState.NewestVersion) return "the cluster's version is not raised";
         if (Newest.IsAdopting || (world.Options.HasSequence && Newest.Revisions == RevisionScope.Shard)) return "the shards have not all adopted the sequence";
         if (Newest.Open is [var open, ..]) return $"{open} is open";
         foreach (SimNode node in world.Nodes.Where(node => node != world.Dead || node.IsOutside))

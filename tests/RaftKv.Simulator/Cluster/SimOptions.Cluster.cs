@@ -34,6 +34,12 @@ internal sealed partial record SimOptions
     /// <summary>Clients of transactions, watches, leases and locks use no tags, and so wait until calls may span shards.</summary>
     public bool IsUntagged { get; private init; }
 
+    /// <summary>The initial members speak the protocol of release 1.2 until they are upgraded, one by one.</summary>
+    public bool HasRelease12 { get; private init; }
+
+    /// <summary>The first node has memory for only a few leases.</summary>
+    public bool HasSmallNode { get; private init; }
+
     /// <summary>See <see cref="RightsOracle"/>.</summary>
     public bool HasUsers { get; private init; }
 
@@ -73,6 +79,7 @@ internal sealed partial record SimOptions
             IsCalm = false,
             IsUpgraded = false,
             HasRelease11 = false,
+            HasRelease12 = false,
             LeavesOneDead = false,
         };
     }
@@ -131,7 +138,8 @@ internal sealed partial record SimOptions
             };
         }
 
-        return theme == SimTheme.Spanning ? world : world.Swift() with
+        if (!world.IsCalm) world = world with { HasRelease12 = random.Chance(250_000), HasSmallNode = random.Chance(150_000) };
+        return theme is SimTheme.Spanning or SimTheme.CalmSequence ? world : world.Swift() with
         {
             IsCalm = false,
             HasLeases = false, // They rely on clocks, which crawl here.

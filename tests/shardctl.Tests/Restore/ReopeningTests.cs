@@ -66,16 +66,20 @@ public sealed class ReopeningTests : IAsyncDisposable
     [Fact]
     public async Task Leases_with_one_id_and_different_tags_stay_apart_and_never_go_on_as_one()
     {
-        NodeUnderTest old = (await _shop.RestoreAsync("etcd.db", [FreePorts.Next()], "--shards", "2"))[0];
+        // Only shards that count by themselves still grant one id twice.
+        await using TestCluster cluster = await TestCluster.StartAsync(1, shards: 2, TestCluster.OwnRevisions);
+        NodeUnderTest old = cluster.Nodes[0];
         ShardMap map = ShardMap.Initial(["n1"], 2, 1);
         string[] tags = [.. Enumerable.Range(0, 20).Select(i => $"t{i}").DistinctBy(tag => map.ByKey(Encoding.UTF8.GetBytes($"{{{tag}}}")).Id)];
-        await Wait.UntilAsync("the short lease ends", async () => await _shop.EtcdctlAsync(old.Url.Authority, "get", "--prefix", "short/") == "");
         foreach (var (tag, ttl) in tags.Zip([600, 900]))
         {
             await CallAsync(old, "lease/grant", tag, new() { ["ID"] = 77, ["TTL"] = ttl });
             await CallAsync(old, "kv/put", tag, new() { ["key"] = KeyOf(tag), ["lease"] = 77 });
         }
 
+        Assert.Equal(0, (await Shardctl.RunAsync("config", "set", "revisions=cluster", "--confirm", "--endpoints", old.Url.Authority)).ExitCode);
+        await Wait.UntilAsync(
+            "one sequence", async () => (await Node.Tests.Support.Client.GetJsonAsync(old.Url, "/v1/status")).TryGetProperty("sequence", out _));
         string revision = $"{await PutAsync(old.Url.Authority)}", file = _shop.PathOf("twins.rkb");
         Assert.Equal(0, (await Shardctl.RunAsync("backup", "save", file, "--endpoints", old.Url.Authority)).ExitCode);
         Shardctl.Complained(

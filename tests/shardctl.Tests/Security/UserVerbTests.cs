@@ -15,6 +15,20 @@ public sealed partial class UserVerbTests(GuardedNode node) : IClassFixture<Guar
     private const string Password = GuardedNode.Password;
 
     [Fact]
+    public async Task Leases_are_limited_listed_and_revoked_by_their_owner()
+    {
+        await node.RootAsync("lease revoke --owner alice");
+        Assert.Contains("leases=1", await node.RootAsync("user limit alice --leases 1"), StringComparison.Ordinal);
+        string id = (await AliceAsync("lease grant 600")).Out.Trim();
+        Assert.Contains("its limit is 1", (await AliceAsync("lease grant 600 --timeout 1s")).Error, StringComparison.Ordinal);
+        Assert.Matches($"{id} 600s [0-9]+s alice\n", Squeezed(await node.RootAsync("lease list")));
+        Shardctl.Complained(await AliceAsync("lease revoke --owner alice"), ExitCode.Denied, "lacks the role root");
+        Shardctl.Complained(await node.RunAsAsync("root", $"lease revoke {id} --owner alice"), ExitCode.Usage, "exactly one of");
+        Assert.Equal("revoked 1 lease\n", await node.RootAsync("lease revoke --owner alice"));
+        await node.RootAsync("user limit alice --leases 0");
+    }
+
+    [Fact]
     public async Task A_password_comes_from_a_prompt_or_a_file_as_people_save_it_and_gives_only_the_rights_of_its_user()
     {
         Assert.Equal(0, (await AliceAsync("put app/a 1")).ExitCode);

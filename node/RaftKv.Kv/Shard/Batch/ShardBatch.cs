@@ -98,8 +98,8 @@ internal sealed class ShardBatch
             $"{Group}: {entry.Index} is of feature level {entry.FeatureLevel}, this build knows {FeatureLevel.Newest} and older ones");
         if (Meta.IsFirstLevel)
             (Meta.OldRecords, Meta.ShortWindows) = (Meta.DedupRecords, new IdempotencyTally(Meta.DedupFloorMillis, 0, 0));
+        if (!Meta.HasBudget && entry.FeatureLevel >= FeatureLevel.WithBudget) Meta.Sweep = new SweepState(Meta.CompactRevision, 0, 0, 0);
         Meta.FeatureLevel = entry.FeatureLevel;
-        if (entry.FeatureLevel == FeatureLevel.WithBudget) Meta.Sweep = new SweepState(Meta.CompactRevision, 0, 0, 0);
     }
 
     /// <summary>Chains the hash over what the entry wrote and over the meta row, which holds the hash before the entry.</summary>

@@ -10,7 +10,7 @@ namespace RaftKv.Kv;
 /// read. Owned by APPLY.
 /// </summary>
 /// <remarks><code>pause row: no lease ends before ms u64 | is grace u8 | term u64</code></remarks>
-internal sealed class LeaseTable
+internal sealed class LeaseTable : ILeaseCounts
 {
     public const int PauseRowBytes = 17;
 
@@ -25,7 +25,13 @@ internal sealed class LeaseTable
     private const int MaxEndedKeys = 2_500;
     private const ulong PauseMillis = 100;
 
+    /// <summary>A table of this many rows or more grows by a quarter instead of doubling, and gives back the space that it does not use.</summary>
+    private const int LargeCapacity = 256;
+
+    /// <summary>APPLY holds this lock to change the two dictionaries, and other threads hold it to read them.</summary>
+    private readonly Lock _lock = new();
     private readonly Dictionary<long, LeaseRow> _leases = [];
+    private readonly Dictionary<ulong, LeaseUsage> _byOwner = [];
     private readonly SortedSet<(ulong DeadlineMillis, long Id)> _byDeadline = [];
     private readonly ShardBatch _shard;
     private readonly ByteWriter _key = new();
@@ -42,12 +48,19 @@ internal sealed class LeaseTable
             _pause = (reader.U64(), reader.U8() != 0, new Term(reader.U64()));
         }
 
+        // Counting first lets a store open that has more leases than this node would admit: a growing table needs twice its memory.
         using IOrderedCursor cursor = shard.OpenCursor(RowLayout.LeaseTag);
+        int stored = 0;
+        for (cursor.Seek([RowLayout.LeaseTag]); cursor.IsValid; cursor.Next()) stored++;
+        _leases.EnsureCapacity(stored);
         for (cursor.Seek([RowLayout.LeaseTag]); cursor.IsValid; cursor.Next())
             Keep(RowLayout.LeaseOf(LeaseRow.Whole(cursor.Key, RowLayout.LeaseKeyBytes)), LeaseRow.Read(cursor.Value.ToArray()));
     }
 
-    public int Count => _leases.Count;
+    public int Count { get; private set; }
+
+    /// <summary>The number of rows for which <see cref="LeaseRow.MayHaveTwin"/> holds.</summary>
+    public int PossibleTwins { get; private set; }
 
     /// <summary>Ascending.</summary>
     public long[] Ids => [.. _leases.Keys.Order()];
@@ -67,6 +80,21 @@ internal sealed class LeaseTable
     private ulong DueMillis => Math.Max(_byDeadline.Min.DeadlineMillis, _pause.UntilMillis);
 
     public LeaseRow? Find(long id) => _leases.TryGetValue(id, out LeaseRow lease) ? lease : null;
+
+    public bool Contains(long id)
+    {
+        lock (_lock) return _leases.ContainsKey(id);
+    }
+
+    public LeaseUsage UsageOf(ulong owner)
+    {
+        lock (_lock) return _byOwner.GetValueOrDefault(owner);
+    }
+
+    public KeyValuePair<ulong, LeaseUsage>[] UsageByOwner()
+    {
+        lock (_lock) return [.. _byOwner];
+    }
 
     public void Add(long id, in LeaseRow lease)
     {
@@ -90,7 +118,13 @@ internal sealed class LeaseTable
 
     public void Remove(long id)
     {
-        _leases.Remove(id, out LeaseRow lease);
+        LeaseRow lease;
+        lock (_lock)
+        {
+            if (_leases.Remove(id, out lease)) Account(id, lease, sign: -1);
+            if (_leases.Capacity >= Math.Max(LargeCapacity, 2 * Count)) _leases.TrimExcess(Count + (Count / 4));
+        }
+
         _byDeadline.Remove((lease.DeadlineMillis, id));
         if (lease.IsDue) Due = Due.Remove(TicketOf(id, lease));
         _shard.Rows.Delete(RowLayout.LeaseKey(_key, id));
@@ -127,12 +161,27 @@ internal sealed class LeaseTable
 
     private void Keep(long id, in LeaseRow lease)
     {
-        if (_leases.TryGetValue(id, out LeaseRow old)) _byDeadline.Remove((old.DeadlineMillis, id));
-        _leases[id] = lease;
+        bool isKnown = _leases.TryGetValue(id, out LeaseRow old);
+        if (isKnown) _byDeadline.Remove((old.DeadlineMillis, id));
+        lock (_lock)
+        {
+            if (!isKnown && Count >= Math.Max(LargeCapacity, _leases.Capacity)) _leases.EnsureCapacity(Count + (Count / 4));
+            _leases[id] = lease;
+            Account(id, lease, sign: 1);
+            if (isKnown) Account(id, old, sign: -1);
+        }
+
         LongestTtlMillis = Math.Max(LongestTtlMillis, lease.TtlMillis);
         if (lease.IsDue) Due = Due.Add(TicketOf(id, lease));
         else if (old.IsDue) Due = Due.Remove(TicketOf(id, old));
         _byDeadline.Add((lease.DeadlineMillis, id));
+    }
+
+    private void Account(long id, in LeaseRow row, int sign)
+    {
+        Count = _leases.Count;
+        if (row.MayHaveTwin(id)) PossibleTwins += sign;
+        if (row.Owner != 0) new LeaseUsage(row.IsGuest ? 0 : sign, sign).AddTo(_byOwner, row.Owner);
     }
 
     private void Pause(ulong untilMillis, bool isGrace)

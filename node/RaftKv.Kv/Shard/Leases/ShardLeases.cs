@@ -12,6 +12,7 @@ namespace RaftKv.Kv;
 /// keys there. So a lease that may have keys in both halves is not renewed any more.</para>
 /// <para>In a shard that takes numbers, that copy is a guest row and never runs out. So is the row that a key with a ticket brings. The
 /// home knows the lease's spread, and ends it by a transaction if that reaches into other shards.</para>
+/// <para>A displaced lease has a guest row in the shard that its id names, even without keys there. That row reserves the id.</para>
 /// </remarks>
 internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
 {
@@ -28,6 +29,8 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
 
     public ulong? NextMillis => _table.NextMillis;
 
+    public ILeaseCounts Counts => _table;
+
     /// <summary>Of the entry that is being applied. <see cref="LacksTicket"/> has accepted them.</summary>
     public List<LeaseTicket> Tickets { get; set; } = [];
 
@@ -36,6 +39,8 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
 
     /// <summary>The leases that wait for the transaction that ends them. A split may have given the homes of some to another shard.</summary>
     public IReadOnlyList<LeaseTicket> Due => _table.Due;
+
+    private bool ReservesIds => shard.Meta is { IsNumbered: true, HasUniqueLeases: true };
 
     /// <summary>Null unless this shard is the lease's home.</summary>
     public LeaseRow? Find(long id) => _table.Find(id) is { } lease && shard.Meta.Range.Contains(lease.Home) ? lease : null;
@@ -54,6 +59,7 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
         var (id, home) = asked.Leases[0];
         bool isOfGuest = request.Operation == KvOperation.ListAttached;
         if (!isOfGuest && !shard.Meta.Range.Contains(home)) return shard.Answer(new(ErrorCode.WrongShard));
+        if (asked.ChecksAllHomes) return Search(id, nowMillis);
         shard.WriteHeld();
         if (request.Operation == KvOperation.ListLeases) return shard.Answer(null, leases: ListAfter(id, nowMillis, asked.WantsHomes));
         if ((isOfGuest ? RowOf(asked.Leases[0]) : Find(asked.Leases[0])) is not { } lease) return shard.Answer(new(ErrorCode.LeaseNotFound));
@@ -72,8 +78,51 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     {
         if (_table.Find(name.Id) is not null) return new(ErrorCode.LeaseExists);
         if (RefusalOfAnother() is { } full) return full;
-        _table.Add(name.Id, new LeaseRow(name.Home, ttlMillis, shard.Meta.ShardTimeMillis + ttlMillis, 0, false) { Owner = User });
+        ulong spread = SpreadOfGrant(name);
+        LeaseRow lease = new(name.Home, ttlMillis, shard.Meta.ShardTimeMillis + ttlMillis, 0, false);
+        _table.Add(name.Id, lease with { Owner = User, Spread = spread, IsReserved = spread != 0 });
         return null;
+    }
+
+    /// <summary>The spread that a new lease begins with. It covers the reservation, so the end of the lease frees the id.</summary>
+    public ulong SpreadOfGrant(LeaseName name) =>
+#if MUTANTS
+        Mutants.On(Mutant.LeaseIdNotReserved) ? 0 :
+#endif
+        ReservesIds && name.IsDisplaced ? LeaseSpread.BitOf(name.IdHome) : 0;
+
+    /// <summary>Why this shard votes against a grant in another shard; null if it does not.</summary>
+    public ShardRefusal? RefusalOfReservation(LeaseName name)
+    {
+        if (!shard.Meta.Range.Contains(name.IdHome)) return null;
+        if (_table.Find(name.Id) is not { } row) return RefusalOfAnother();
+
+        // A split may have left a row of an earlier lease with the same home. That home knows whether the lease still exists.
+        return row.Home == name.Home && IsGuest(row) && !row.IsFinal ? null : new(ErrorCode.LeaseExists);
+    }
+
+    /// <summary>Commits this shard's part of a grant in another shard.</summary>
+    public void Reserve(LeaseName name)
+    {
+        if (!shard.Meta.Range.Contains(name.IdHome)) return;
+        LeaseRow row = _table.Find(name.Id) ?? AddGuest(name);
+        _table.Set(name.Id, row with { IsGuest = true, IsReserved = true, Owner = User });
+    }
+
+    /// <summary>
+    /// Drops the copies of the other half's leases that have no use here, and schedules a look at the remaining ones. A copy would otherwise
+    /// take memory for its whole ttl, even after its lease was revoked.
+    /// </summary>
+    public void OnSplit()
+    {
+        foreach (long id in shard.Meta.HasUniqueLeases ? _table.Ids : [])
+        {
+            LeaseRow row = _table.Find(id)!.Value;
+            if (shard.Meta.Range.Contains(row.Home)) continue;
+            ulong recheck = Math.Min(row.DeadlineMillis, shard.Meta.ShardTimeMillis + RecheckMillis);
+            if (row.Keys == 0 && !OwnsId(id)) _table.Remove(id);
+            else if (!row.IsGuest && !row.IsFinal && IsGuest(row)) _table.Set(id, row with { DeadlineMillis = recheck, IsGuest = true });
+        }
     }
 
     /// <summary>Null unless this shard is the lease's home, and it is another user's. For other shards the plan compares the ticket's owner.</summary>
@@ -138,7 +187,7 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     /// <summary>Whether a put needs a ticket, or a newer one. A ticket that says that the lease is gone will do.</summary>
     public bool LacksTicket(ReadOnlySpan<byte> key, long id, List<LeaseTicket> tickets)
     {
-        if (id == 0 || Find(id) is not null || shard.Meta.Range.Contains(LeaseName.Of(id).Home)) return false;
+        if (id == 0 || OwnsId(id) || (Find(id) is { } local && !IsAmbiguous(id, local))) return false;
         if (TicketFor(id, tickets) is not { } ticket) return true;
         bool isFresh = ticket.Number > _ended.RevisionOf(id), isForKey = (ticket.Spread & LeaseSpread.BitOf(KeyHash.Of(key))) != 0;
 #if MUTANTS
@@ -165,7 +214,7 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
             if (!shard.Owns(key)) Reattach(key, id, 0);
         }
 
-        if (_table.Find(id) is { Keys: 0 }) _table.Remove(id);
+        if (_table.Find(id) is { Keys: 0 } && !IsReservation(id, row)) _table.Remove(id);
         return true;
     }
 
@@ -193,7 +242,7 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
         if (_table.Find(id) is { IsFinal: true } && versions.Find(key).Lease != id) return new(ErrorCode.LeaseNotFound);
         bool isAtHome = shard.Meta.IsNumbered || shard.Meta.Range.IsFull
             || (Find(id)?.Home ?? LeaseName.Of(id).Home) == LeaseName.HomeOf(KeyHash.Of(key));
-        if (!isAtHome) return new(ErrorCode.LeaseElsewhere);
+        if (!isAtHome || MayMeanTwin(key, id)) return new(ErrorCode.LeaseElsewhere);
         if (Find(id) is null)
         {
             if (TicketFor(id, Tickets) is not { Number: > 0 } ticket || shard.Meta.Range.Contains(ticket.Lease.Home)) return new(ErrorCode.LeaseNotFound);
@@ -224,12 +273,13 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
         if (before != 0) shard.Rows.Delete(RowLayout.AttachmentKey(_key, before, key));
         if (_table.Find(before) is { } left)
         {
-            if (left is { IsGuest: true, Keys: 1 }) _table.Remove(before);
+            if (left is { IsGuest: true, Keys: 1 } && !IsReservation(before, left)) _table.Remove(before);
             else _table.Set(before, left with { Keys = left.Keys - 1, EndBytes = Math.Max(0, left.EndBytes - bytes) });
         }
 
         if (after == 0) return;
-        LeaseRow lease = _table.Find(after) ?? AddGuest(after);
+        LeaseRow lease = _table.Find(after) ?? AddGuest(
+            TicketFor(after, Tickets)?.Lease ?? throw new InvariantViolatedException($"{shard.Group}: a put with lease {after:x}, which is gone"));
         shard.Rows.Put(RowLayout.AttachmentKey(_key, after, key), default);
         _table.Set(after, Noting(lease, KeyHash.Of(key)) with { Keys = lease.Keys + 1, EndBytes = lease.EndBytes + bytes });
     }
@@ -241,12 +291,49 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
         ? new(ErrorCode.TooManyLeases, new(LimitKind.Leases, _limits.MaxLeasesPerShard, _table.Count))
         : null;
 
-    private LeaseRow AddGuest(long id)
+    private LeaseRow AddGuest(LeaseName name)
     {
-        LeaseTicket ticket = TicketFor(id, Tickets) ?? throw new InvariantViolatedException($"{shard.Group}: a put with lease {id:x}, which is gone");
-        LeaseRow guest = new(ticket.Lease.Home, 0, shard.Meta.ShardTimeMillis + RecheckMillis, 0, false) { IsGuest = true };
-        _table.Add(id, guest);
+        LeaseRow guest = new(name.Home, 0, shard.Meta.ShardTimeMillis + RecheckMillis, 0, false)
+        {
+            IsGuest = true,
+            Owner = shard.Meta.HasUniqueLeases ? User : 0,
+        };
+        _table.Add(name.Id, guest);
         return guest;
+    }
+
+    private bool OwnsId(long id) => shard.Meta.Range.Contains(LeaseName.Of(id).Home);
+
+    private bool IsReservation(long id, in LeaseRow guest) =>
+#if MUTANTS
+        !Mutants.On(Mutant.ReservationDropped) &&
+#endif
+        guest.IsReserved && OwnsId(id);
+
+    /// <summary>Whether a caller who does not own this lease needs a ticket, which shows if another lease has the same id.</summary>
+    private bool IsAmbiguous(long id, in LeaseRow local) => ReservesIds && local.MayHaveTwin(id) && local.Owner != User;
+
+    /// <summary>
+    /// Whether a put may mean another lease than the one of this id in this shard. A put names no tag, so a lease that may have a twin takes
+    /// only keys of its own tag. If a ticket proves that there is a twin, the lease takes them only from its owner.
+    /// </summary>
+    private bool MayMeanTwin(ReadOnlySpan<byte> key, long id)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.StoredTwinTakesAnyKey)) return false;
+#endif
+        if (!ReservesIds || shard.Meta.Range.IsFull || Find(id) is not { } local || !local.MayHaveTwin(id)) return false;
+        return local.Home != LeaseName.HomeOf(KeyHash.Of(key)) || (IsAmbiguous(id, local) && TicketFor(id, Tickets) is { Number: > 0 });
+    }
+
+    /// <summary>
+    /// Looks for a lease of this id with any home. An answer without a lease or an error says that this shard need never be asked again: all
+    /// its displaced leases have reserved their ids, and all later ones will.
+    /// </summary>
+    private EtcdApplied Search(long id, ulong nowMillis)
+    {
+        if (Find(id) is { } lease) return shard.Answer(null, leases: new([StateOf(id, lease, nowMillis)], []));
+        return ReservesIds && _table.PossibleTwins == 0 ? shard.Answer(null, leases: new([], [])) : shard.Answer(new(ErrorCode.LeaseNotFound));
     }
 
     /// <summary>The row with what it must remember of a key of this hash.</summary>

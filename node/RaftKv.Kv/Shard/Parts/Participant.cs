@@ -31,6 +31,8 @@ internal sealed class Participant(
         if (parts.Find(part.Id) is not { } prepared)
         {
             if (parts.IsFull) return guard.Refuse(ConflictKind.Locked);
+            if (inner.Request.Operation == KvOperation.Grant && leases.RefusalOfReservation(inner.Footprint.Leases[0]) is { } taken)
+                return shard.Answer(taken);
             parts.Add(prepared = new PreparedPart(shard.Revisions.Last, part, parts.LocksOf(inner)), encoded);
         }
 
@@ -139,7 +141,7 @@ internal sealed class Participant(
         return (PlannerOf(inner, isDecided: false)?.MakeVote(withOperations) ?? new Vote(shard.Meta.Range)) with { IsFenced = isFenced };
     }
 
-    /// <summary>Null for the end of a lease.</summary>
+    /// <summary>Returns null for the grant or the end of a lease.</summary>
     private TxnPlanner? PlannerOf(ParsedWrite inner, bool isDecided) => inner switch
     {
         { Txn: { } txn } => new KvTxnPlanner(shard, versions, leases, txn) { IsDecided = isDecided },
@@ -154,8 +156,10 @@ internal sealed class Participant(
 
         // A part that is younger than the decision comes from a repeated Prepare. The first one has been committed.
         if (decision is null || decision.Revision < prepared.Number) return;
+        ParsedWrite inner = ParsedWrite.Of(prepared.Part);
         leases.Tickets = prepared.Part.Tickets;
-        Write(ParsedWrite.Of(prepared.Part), decision.Path, decision.Revision);
+        leases.User = inner.Request.User;
+        Write(inner, decision.Path, decision.Revision);
 #if MUTANTS
         if (Mutants.On(Mutant.CommitKeepsRevision)) return;
 #endif
@@ -173,7 +177,8 @@ internal sealed class Participant(
         }
 
         LeaseName lease = inner.Footprint.Leases[0];
-        if (leases.RowOf(lease) is not null) writer.EndLease(lease.Id, revision);
+        if (inner.Request.Operation == KvOperation.Grant) leases.Reserve(lease);
+        else if (leases.RowOf(lease) is not null) writer.EndLease(lease.Id, revision);
         else leases.OnEnded(lease.Id, revision);
     }
 }

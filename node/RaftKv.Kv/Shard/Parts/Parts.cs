@@ -42,6 +42,9 @@ internal sealed class Parts
     /// <summary>Counts the changes since the store was opened.</summary>
     public long Changes { get; private set; }
 
+    /// <summary>The size of all requests that are held. Any thread may read it.</summary>
+    public long Bytes => Volatile.Read(ref _bytes);
+
     public bool IsFull => _all.Count >= MaxParts || _bytes >= MaxBytes;
 
     public PreparedPart? Find(TxnId id) => _all.Find(prepared => prepared.Part.Id == id);

@@ -28,7 +28,7 @@ internal sealed class WriteGuard(ShardBatch shard, ShardLeases leases, Parts par
     }
 
     /// <summary>For a write whose other shards have been asked, or will be.</summary>
-    /// <param name="covered">The hashes of all shards that take part in the end of a lease. Null: this shard is not the one to check that.</param>
+    /// <param name="covered">The hashes of all shards that take part in the grant or end of a lease. Null: another shard checks that.</param>
     public Conflicted? ConflictOf(ParsedWrite write, TxnId id, List<LeaseTicket> tickets, IEnumerable<HashRange>? covered)
     {
         ref readonly KvRequest request = ref write.Request;
@@ -45,6 +45,12 @@ internal sealed class WriteGuard(ShardBatch shard, ShardLeases leases, Parts par
             isCovered |= Mutants.On(Mutant.GrownSpreadIgnored) && id != default;
 #endif
             if (!isCovered) return Refuse(ConflictKind.Spread, spread: leases.SpreadOf(lease));
+        }
+
+        if (request.Operation == KvOperation.Grant && covered is not null)
+        {
+            ulong spread = leases.SpreadOfGrant(write.Footprint.Leases[0]);
+            if (spread != 0 && !LeaseSpread.IsWithin(spread, covered)) return Refuse(ConflictKind.Spread, spread: spread);
         }
 
         if (parts.IsEmpty) return null;

@@ -10,7 +10,8 @@ namespace RaftKv.Kv;
 /// feature level 2 are not in it.</param>
 /// <remarks>
 /// <code>
-/// home u64 | ttl ms u64 | deadline ms u64 | keys u32 | flags u8 (1 loose, 2 guest, 4 due, 8 final) | end bytes u64 | spread u64 | owner u64
+/// home u64 | ttl ms u64 | deadline ms u64 | keys u32 | flags u8 (1 loose, 2 guest, 4 due, 8 final, 16 reserved)
+/// | end bytes u64 | spread u64 | owner u64
 /// </code>
 /// Of the last three, those at the end that are 0 are left out.
 /// </remarks>
@@ -23,6 +24,7 @@ internal readonly record struct LeaseRow(ulong Home, ulong TtlMillis, ulong Dead
     public ulong Spread { get; init; }
 
     /// <summary>The id of the only user who may use it besides root. 0: anybody may.</summary>
+    /// <remarks>In a guest row the owner only says whose share of the node's memory the row takes.</remarks>
     public ulong Owner { get; init; }
 
     /// <summary>It counts this shard's keys of a lease that lives in another one, and never runs out.</summary>
@@ -33,6 +35,15 @@ internal readonly record struct LeaseRow(ulong Home, ulong TtlMillis, ulong Dead
 
     /// <summary>It is from before the cluster reopened. It takes no renewal and no further key, and runs out also as a guest.</summary>
     public bool IsFinal { get; init; }
+
+    /// <summary>
+    /// The lease is displaced, and the shard of its <see cref="LeaseName.IdHome"/> keeps a row with this flag until the lease ends. That row
+    /// makes every other grant of the id fail.
+    /// </summary>
+    public bool IsReserved { get; init; }
+
+    /// <summary>Whether nothing keeps another shard from having a lease with the same id. A recovery may have lost a reservation.</summary>
+    public bool MayHaveTwin(long id) => new LeaseName(id, Home).IsDisplaced && (!IsReserved || IsFinal);
 
     public static bool Parses(ReadOnlySpan<byte> row) => row.Length is Bytes or Bytes - sizeof(long) or Bytes + sizeof(ulong) or Bytes + (2 * sizeof(ulong));
 
@@ -47,6 +58,7 @@ internal readonly record struct LeaseRow(ulong Home, ulong TtlMillis, ulong Dead
             IsGuest = (flags & 2) != 0,
             IsDue = (flags & 4) != 0,
             IsFinal = (flags & 8) != 0,
+            IsReserved = (flags & 16) != 0,
         };
     }
 
@@ -59,7 +71,7 @@ internal readonly record struct LeaseRow(ulong Home, ulong TtlMillis, ulong Dead
         writer.U64(TtlMillis);
         writer.U64(DeadlineMillis);
         writer.U32(Keys);
-        writer.U8((byte)((IsLoose ? 1 : 0) | (IsGuest ? 2 : 0) | (IsDue ? 4 : 0) | (IsFinal ? 8 : 0)));
+        writer.U8((byte)((IsLoose ? 1 : 0) | (IsGuest ? 2 : 0) | (IsDue ? 4 : 0) | (IsFinal ? 8 : 0) | (IsReserved ? 16 : 0)));
         if (EndBytes != 0 || Spread != 0 || Owner != 0) writer.I64(EndBytes);
         if (Spread != 0 || Owner != 0) writer.U64(Spread);
         if (Owner != 0) writer.U64(Owner);

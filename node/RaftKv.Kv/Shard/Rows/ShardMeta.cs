@@ -32,14 +32,16 @@ public readonly record struct SweepState(ulong Limit, ulong NextLimit, ulong Nex
 /// <param name="WrittenBytes">Keys and values of all versions ever written.</param>
 /// <remarks>
 /// <code>
-/// format u8 (5, 6) | applied u64 | applied term u64 | revision u64 | shard time u64 | chain hash u64 | range start u64 | range end u64
+/// format u8 (5 to 7) | applied u64 | applied term u64 | revision u64 | shard time u64 | chain hash u64 | range start u64 | range end u64
 /// | epoch version u64 | epoch conf version u64 | dedup floor ms u64 | dedup records u64 | dedup bytes u64
 /// | compact revision u64 | swept revision u64 | written bytes u64        (not in format 1: all 0)
 /// | feature level u8 | old records u64 | short floor ms u64 | short records u64 | short bytes u64        (from format 4 on)
 /// | sweep limit u64 | next limit u64 | next ms u64 | item u32        (from format 5 on)
-/// | writes u64 | adopted start u64 | adopted end u64        (only in format 6, of a shard that takes numbers)
+/// | takes numbers u8        (from format 7 on)
+/// | writes u64 | adopted start u64 | adopted end u64        (from format 6 on, in a shard that takes numbers)
 ///
-/// Feature levels 0, 1 and 2 write formats 3, 4 and 5. Formats 1 and 2 are still read; of 2 only rows of the change index differ.
+/// Feature levels 0 and 1 write formats 3 and 4, level 2 writes format 5 or 6, and level 3 writes format 7.
+/// Formats 1 and 2 are still read; of 2 only rows of the change index differ.
 /// </code>
 /// </remarks>
 public record struct ShardMeta(
@@ -57,8 +59,9 @@ public record struct ShardMeta(
     ulong SweptRevision = 0,
     ulong WrittenBytes = 0)
 {
-    private const byte FormatVersion = 6;
+    private const byte FormatVersion = 7;
     private const byte WithoutNumbers = 5;
+    private const byte WithNumbers = 6;
     private const byte WithoutSweepState = 4;
     private const byte WithoutFeatureLevel = 3;
     private const byte WithoutHistory = 1;
@@ -92,6 +95,9 @@ public record struct ShardMeta(
 
     /// <summary>Whether the rules of <see cref="MultiRaft.FeatureLevel.WithBudget"/> hold.</summary>
     public readonly bool HasBudget => FeatureLevel >= MultiRaft.FeatureLevel.WithBudget;
+
+    /// <summary>Whether the rules of <see cref="MultiRaft.FeatureLevel.WithUniqueLeases"/> hold.</summary>
+    public readonly bool HasUniqueLeases => FeatureLevel >= MultiRaft.FeatureLevel.WithUniqueLeases;
 
     /// <summary>The revision up to which rows may be swept now.</summary>
     public readonly ulong SweepLimit => HasBudget ? Sweep.Limit : CompactRevision;
@@ -142,7 +148,10 @@ public record struct ShardMeta(
             (meta.FeatureLevel, meta.OldRecords, meta.ShortWindows) =
                 (reader.U8(), reader.U64(), new(reader.U64(), reader.U64(), reader.U64()));
         if (format >= WithoutNumbers) meta.Sweep = new SweepState(reader.U64(), reader.U64(), reader.U64(), reader.U32());
-        if (format == FormatVersion) (meta.NumberedWrites, meta.Adopted) = (reader.U64(), ReadRange(ref reader));
+        if (meta.FeatureLevel > MultiRaft.FeatureLevel.Newest)
+            throw new MalformedException($"feature level {meta.FeatureLevel}, this build knows 0 to {MultiRaft.FeatureLevel.Newest}");
+        bool isNumbered = format == FormatVersion ? reader.Flag() : format == WithNumbers;
+        if (isNumbered) (meta.NumberedWrites, meta.Adopted) = (reader.U64(), ReadRange(ref reader));
         reader.ExpectEnd();
         return meta;
     });
@@ -184,7 +193,14 @@ public record struct ShardMeta(
     internal readonly ReadOnlySpan<byte> Encode(ByteWriter writer)
     {
         writer.Clear();
-        writer.U8(IsNumbered ? FormatVersion : HasBudget ? WithoutNumbers : IsFirstLevel ? WithoutFeatureLevel : WithoutSweepState);
+        writer.U8(this switch
+        {
+            { HasUniqueLeases: true } => FormatVersion,
+            { IsNumbered: true } => WithNumbers,
+            { HasBudget: true } => WithoutNumbers,
+            { IsFirstLevel: true } => WithoutFeatureLevel,
+            _ => WithoutSweepState,
+        });
         writer.U64(Applied.Value);
         writer.U64(AppliedTerm.Value);
         writer.U64(Revision);
@@ -211,6 +227,7 @@ public record struct ShardMeta(
         writer.U64(Sweep.NextLimit);
         writer.U64(Sweep.NextMillis);
         writer.U32(Sweep.Item);
+        if (HasUniqueLeases) writer.Flag(IsNumbered);
         if (Adopted is not { } adopted) return writer.Written;
         writer.U64(NumberedWrites);
         writer.U64(adopted.Start);

@@ -39,7 +39,7 @@ internal sealed record CanceledEvent(ProblemJson Error, ulong? ResumeAt);
 
 internal sealed record LeaseList(LeaseInfo[] Leases);
 
-internal sealed record LeaseInfo(string Id, long Ttl, long RemainingMillis, LeasedKey[]? Keys);
+internal sealed record LeaseInfo(string Id, long Ttl, long RemainingMillis, string? Owner, long? OwnerId, LeasedKey[]? Keys);
 
 internal sealed record LeasedKey(string? Key, string? KeyBase64);
 

@@ -68,6 +68,9 @@ internal static class ApiOperations
             Request = Json<GrantJson>(), Parameters = [Tag],
         },
         Of<LeaseList>("GET /v1/leases", "listLeases", "List the leases of all shards"),
+        Of<LeasesRevoked>(
+            "DELETE /v1/leases", "revokeLeasesByOwner", "End the leases of one user; repeat it while more is true",
+            Query("owner", Text, "The user's name."), Query("ownerId", Text, "The id of a user, who may have been deleted.")),
         Of<LeaseInfo>("GET /v1/leases/{id}", "getLease", "Read the time that is left", LeaseId, Tag, Query("keys", Flag, "Add its keys.")),
         Of<LeaseJson>("POST /v1/leases/{id}/renew", "renewLease", "Begin the lease's ttl anew", LeaseId, Tag),
         Of<DeleteJson>("DELETE /v1/leases/{id}", "revokeLease", "End a lease, and delete its keys", LeaseId, Tag, Fence),

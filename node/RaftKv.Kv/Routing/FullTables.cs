@@ -1,0 +1,31 @@
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>Tells the leaders on other nodes what a node has no memory for. The node repeats this for as long as it holds.</summary>
+/// <param name="LeaseRows">The rows of leases that the node has.</param>
+/// <param name="Owners">The users who have used up their share of <paramref name="MaxLeaseRows"/>.</param>
+/// <param name="PreparedBytes">The size of the undecided parts of transactions on the node.</param>
+/// <remarks>
+/// <code>node (text) | lease rows i64 | max lease rows i64 | list of owner u64 | prepared bytes i64 | max prepared bytes i64</code>
+/// </remarks>
+public sealed record FullTables(
+    string Node, long LeaseRows, long MaxLeaseRows, IReadOnlyList<ulong> Owners, long PreparedBytes, long MaxPreparedBytes)
+{
+    public bool RefusesParts => PreparedBytes >= MaxPreparedBytes;
+
+    public bool RefusesLeasesOf(ulong owner) => LeaseRows >= MaxLeaseRows || Owners.Contains(owner);
+
+    public void Write(ByteWriter writer)
+    {
+        writer.Text(Node);
+        writer.I64(LeaseRows);
+        writer.I64(MaxLeaseRows);
+        writer.List(Owners, static (to, owner) => to.U64(owner));
+        writer.I64(PreparedBytes);
+        writer.I64(MaxPreparedBytes);
+    }
+
+    public static FullTables Read(ref ByteReader reader) =>
+        new(reader.Text(), reader.I64(), reader.I64(), reader.List(static (ref from) => from.U64()), reader.I64(), reader.I64());
+}

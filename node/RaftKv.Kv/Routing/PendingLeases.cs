@@ -1,0 +1,59 @@
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Counts the rows of leases that leaders on this node have admitted and not yet applied, so that a burst cannot pass a limit. STEP adds
+/// rows, and APPLY releases them. Thread-safe.
+/// </summary>
+internal sealed class PendingLeases
+{
+    private readonly Lock _lock = new();
+    private readonly HashSet<Admitted> _all = [];
+    private readonly Dictionary<ulong, LeaseUsage> _byOwner = [];
+    private long _rows;
+
+    public (long AllRows, LeaseUsage Own) Of(ulong owner)
+    {
+        lock (_lock) return (_rows, _byOwner.GetValueOrDefault(owner));
+    }
+
+    /// <summary>The rows count until the result is disposed of, or until the given time: a leader may lose track of a proposal.</summary>
+    public IDisposable Add(ulong owner, LeaseUsage usage, long untilMicros)
+    {
+        Admitted admitted = new(this, owner, usage, untilMicros);
+        lock (_lock)
+        {
+            _all.Add(admitted);
+            Count(owner, usage);
+        }
+
+        return admitted;
+    }
+
+    public void Expire(long now)
+    {
+        lock (_lock)
+        {
+            foreach (Admitted admitted in _all)
+                if (now >= admitted.UntilMicros) admitted.Dispose();
+        }
+    }
+
+    private void Count(ulong owner, LeaseUsage usage)
+    {
+        _rows += usage.Rows;
+        usage.AddTo(_byOwner, owner);
+    }
+
+    private sealed class Admitted(PendingLeases pending, ulong owner, LeaseUsage usage, long untilMicros) : IDisposable
+    {
+        public long UntilMicros => untilMicros;
+
+        public void Dispose()
+        {
+            lock (pending._lock)
+            {
+                if (pending._all.Remove(this)) pending.Count(owner, -usage);
+            }
+        }
+    }
+}

@@ -1,0 +1,117 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Bounds the tables that replicas keep wholly in memory: leases, and the undecided parts of transactions. A leader refuses a write that
+/// would add to a table which is full on its own node, or on the node of a follower.
+/// </summary>
+/// <remarks>
+/// Nodes differ in memory, so this is decided before a proposal and never when an entry is applied. A user gets no further row of a lease
+/// once it has as many as remain free. So the first user can take half of the budget, and the next one half of the rest. Owned by STEP.
+/// </remarks>
+public sealed class TableBudget(FrontOptions options, GroupWorker worker)
+{
+    /// <summary>The parts that end a lease or delete a range are smaller than this, and always pass.</summary>
+    private const int SmallPartBytes = Limits.Kibi;
+
+    private readonly Dictionary<NodeId, (FullTables Tables, long UntilMicros)> _fullPeers = [];
+    private readonly PendingLeases _pending = new();
+    private FullTables? _full;
+
+    /// <summary>Returns the limit that an admin has set for the leases of a user; 0 if there is none.</summary>
+    public Func<ulong, long> LeaseLimitOf { get; set; } = static _ => 0;
+
+    /// <summary>The rows of leases on this node at the last <see cref="Measure"/>. Any thread may read it.</summary>
+    public long LeaseRows { get; private set; }
+
+    private IEnumerable<KvStateMachine> Shards => worker.Machines.OfType<KvStateMachine>();
+
+    /// <summary>Call this periodically. It returns what the peers must be told, or null if this node has free space for everybody.</summary>
+    public FullTables? Measure(long now)
+    {
+        _pending.Expire(now);
+        foreach (var (node, peer) in _fullPeers)
+            if (now >= peer.UntilMicros) _fullPeers.Remove(node);
+
+        LeaseRows = Shards.Sum(static shard => (long)shard.Leases.Count);
+        long prepared = Shards.Sum(static shard => shard.PreparedBytes);
+        long free = options.MaxLeases - LeaseRows;
+        ulong[] owners = free <= 0 || free > LeaseRows ? [] : OwnersOfAtLeast(free);
+        bool isFull = free <= 0 || owners.Length > 0 || prepared >= options.MaxCallBytes;
+        return _full = isFull ? new(options.NodeName, LeaseRows, options.MaxLeases, owners, prepared, options.MaxCallBytes) : null;
+    }
+
+    public void OnPeerFull(NodeId node, FullTables tables, long untilMicros) => _fullPeers[node] = (tables, untilMicros);
+
+    /// <summary>Returns why a leader must not propose this write. If it returns null, the write's rows count until its attempt ends.</summary>
+    internal KvResponse? Admit(long now, GroupId group, KvOperation operation, ReadOnlyMemory<byte> request, Attempt attempt)
+    {
+        if (operation is not (KvOperation.Grant or KvOperation.Prepare or KvOperation.Finish)) return null;
+        if (operation == KvOperation.Prepare && request.Length > SmallPartBytes && RefusalOfPart(group) is { } overloaded) return overloaded;
+        var (owner, wanted) = NeedsOf(KvRequest.Decode(request), ((KvStateMachine)worker.MachineOf(group)!).Leases);
+        if (wanted.Rows == 0) return null;
+        if (RefusalOfRows(group, owner, wanted) is { } refusal) return refusal;
+        attempt.PendingLeases = _pending.Add(owner, wanted, untilMicros: now + (5 * options.LeaderlessMicros));
+        return null;
+    }
+
+    /// <summary>A put adds a guest row only with a ticket, and tickets travel only in the steps of transactions.</summary>
+    private static (ulong Owner, LeaseUsage Wanted) NeedsOf(in KvRequest request, ILeaseCounts shard)
+    {
+        if (request.Operation == KvOperation.Grant) return (request.User, new(Leases: 1, Rows: 1));
+        TxnPart part = TxnPart.Decode(request.Value);
+        KvRequest inner = KvRequest.Decode(part.Request);
+        return inner.Operation == KvOperation.Grant
+            ? (inner.User, new(Leases: part.IsWhole ? 1 : 0, Rows: 1))
+            : (inner.User, new(Leases: 0, Rows: part.Tickets.Count(ticket => ticket.Number != 0 && !shard.Contains(ticket.Lease.Id))));
+    }
+
+    private ulong[] OwnersOfAtLeast(long rows) =>
+    [
+        .. Shards.SelectMany(static shard => shard.Leases.UsageByOwner())
+            .AggregateBy(static owned => owned.Key, 0L, static (sum, owned) => sum + owned.Value.Rows)
+            .Where(owned => owned.Value >= rows).Select(static owned => owned.Key),
+    ];
+
+    private KvResponse? RefusalOfRows(GroupId group, ulong owner, LeaseUsage wanted)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.LeasesOutgrowMemory)) return null;
+#endif
+        // The pending rows are read first. A row that APPLY adds meanwhile is then counted twice, rather than not at all.
+        (long rows, LeaseUsage own) = _pending.Of(owner);
+        foreach (KvStateMachine shard in Shards)
+        {
+            rows += shard.Leases.Count;
+            if (owner != 0) own += shard.Leases.UsageOf(owner);
+        }
+
+        long limit = owner != 0 && wanted.Leases > 0 ? LeaseLimitOf(owner) : 0;
+        if (limit > 0 && own.Leases >= limit)
+            return TooMany(group, $"the user has {own.Leases} leases on node {options.NodeName}, and its limit is {limit}").Over(limit, own.Leases);
+        if (rows + (owner == 0 ? 0 : own.Rows) >= options.MaxLeases) return NodeIsFull(group, options.NodeName, rows, options.MaxLeases);
+        FullTables? peer = FullFollowersOf(group).FirstOrDefault(tables => tables.RefusesLeasesOf(owner));
+        return peer is null ? null : NodeIsFull(group, peer.Node, peer.LeaseRows, peer.MaxLeaseRows);
+    }
+
+    private KvResponse? RefusalOfPart(GroupId group)
+    {
+        if (FullFollowersOf(group).Prepend(_full).FirstOrDefault(static tables => tables is { RefusesParts: true }) is not { } full) return null;
+        string detail = $"node {full.Node} holds {full.PreparedBytes} bytes of undecided transactions, and maxCallBytes is {full.MaxPreparedBytes}";
+        return KvResponse.Fail(ErrorCode.Overloaded, detail, options.NodeName, group).Over(full.MaxPreparedBytes, full.PreparedBytes);
+    }
+
+    private IEnumerable<FullTables> FullFollowersOf(GroupId group) => _fullPeers.Count == 0 ? []
+        : worker.Find(group)!.Configuration.Members.Select(member => _fullPeers.GetValueOrDefault(member.Node).Tables).OfType<FullTables>();
+
+    private KvResponse NodeIsFull(GroupId group, string node, long rows, long limit)
+    {
+        string share = rows < limit ? "; this user already has at least as many as remain free" : "";
+        return TooMany(group, $"node {node} holds {rows} leases, and its maxLeasesPerNode is {limit}{share}").Over(limit, rows);
+    }
+
+    private KvResponse TooMany(GroupId group, string detail) => KvResponse.Fail(ErrorCode.TooManyLeases, detail, options.NodeName, group);
+}

@@ -1,0 +1,103 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv.Tests.Routing;
+
+/// <summary>One node leads two shards with one sequence. Shard 1 was last written at revision 11, and shard 2 at revision 12.</summary>
+public sealed class SerializableReadTests : ISequencerLink
+{
+    private readonly FrontNode _node = FrontNode.Alone(shards: 2);
+    private readonly List<Mark> _marks = [];
+    private ulong _newest = 10;
+    private int _questions;
+    private bool _isSilent;
+
+    public SerializableReadTests()
+    {
+        foreach (ShardDescription shard in _node.Map.Shards)
+            _node.Host.Worker.Propose(_node.Now, new GroupId(shard.Id), FeatureLevel.Newest, KvRequest.AdoptCommand, null);
+        _node.Tick();
+        _node.Front.Map.Since = 0;
+        _node.Front.Sequence.Link = this;
+        _ = new SpanningCalls(_node.Front, _node.Host.Worker, Limits.Default);
+        Assert.Equal((11UL, 12UL), (_node.Put(shard: 1).Ended.Revision, _node.Put(shard: 2).Ended.Revision));
+        _questions = 0;
+    }
+
+    private SequenceFrame Frame => new(new FramePosition(0, _newest), Since: 0, [.. _marks]);
+
+    [Fact]
+    public void A_read_of_an_idle_shard_names_the_newest_revision_and_asks_nobody() =>
+        Assert.Equal((12UL, 0), (Read().Answer?.ShardRevision, _questions));
+
+    [Fact]
+    public void A_node_that_has_seen_a_revision_beyond_its_frame_asks_the_sequencer_once()
+    {
+        _node.Front.Serializable.OnAnswer(new KvResponse { Revision = _newest = 20 });
+        Assert.Equal((20UL, 20UL, 1), (Read().Answer?.ShardRevision, Read().Answer?.ShardRevision, _questions));
+    }
+
+    [Fact]
+    public void A_revision_beyond_the_known_frame_is_not_taken_for_a_future_one()
+    {
+        _newest = 20;
+        Assert.True(Read(revision: 20).Answer!.Existed);
+        Assert.Equal(ErrorCode.BadRevision, Read(revision: 21).Answer!.Error);
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void Without_the_sequencer_a_read_names_only_what_its_replica_has_and_the_next_one_does_not_wait(bool lacksMark)
+    {
+        _isSilent = true;
+        _marks.Add(new Mark(_node.Map.Shards[0].Range, _newest = 20));
+        if (lacksMark) _node.Front.Sequence.OnFrame(_node.Now, Frame);
+        else _node.Front.Serializable.OnAnswer(new KvResponse { Revision = _newest });
+
+        SerializableGet first = Read();
+        Assert.Null(first.Answer);
+        _node.After(_node.Front.Options.RetryMicros);
+        Assert.Equal((11UL, 11UL), (first.Answer?.ShardRevision, Read().Answer?.ShardRevision));
+
+        _isSilent = false;
+        _node.After(2 * _node.Front.Options.LeaderlessMicros);
+        SerializableGet healed = Read();
+        _node.Tick();
+        Assert.InRange(healed.Answer?.ShardRevision ?? 0, 20UL, _newest);
+    }
+
+    void ISequencerLink.Ask(NumberQuestion question, bool isRepeated)
+    {
+        _questions++;
+        if (_isSilent) return;
+        List<ulong> firsts = [];
+        foreach (NumberWish wish in question.Wishes)
+        {
+            firsts.Add(_newest + 1);
+            _marks.Add(new Mark(wish.Hashes, _newest += wish.Count));
+        }
+
+        NumberAnswer answer = new(question.Id, firsts, Frame);
+        _node.Host.Worker.PostCompletion((Action<long>)(now => _node.Front.Sequence.OnAnswer(now, answer)));
+    }
+
+    void ISequencerLink.AwaitFrame(FramePosition known, bool isRepeated) => Assert.Fail("Only watches wait for a frame.");
+
+    private SerializableGet Read(ulong revision = 0)
+    {
+        KvRequest get = new(KvOperation.Get, _node.KeyIn(1), Revision: revision, Consistency: KvConsistency.Stale);
+        SerializableGet call = new(get, _node.Now + 5_000_000) { NeedsClusterRevision = true };
+        Assert.True(_node.Host.Worker.TryPost(call, call.Request.Length));
+        _node.Settle();
+        return call;
+    }
+
+    private sealed class SerializableGet(KvRequest get, long deadline) : KvCall(get.Encode(), get.Operation, KeyHash.Of(get.Key.Span), deadline)
+    {
+        public KvResponse? Answer { get; private set; }
+
+        protected override void OnCompleted(KvResponse response) => Answer = response;
+    }
+}
