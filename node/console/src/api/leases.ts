@@ -6,10 +6,11 @@ import type { Holder, Lease } from "./types";
 
 const maxLeases = 500;
 
-/** The node would send millions of leases in one answer, so the console reads only its beginning. A lease takes under 100 characters. */
+/** The node would send millions of leases in one answer, so the console reads only its beginning. */
 export async function listLeases(signal: AbortSignal) {
-    const leases = flatObjects<Lease>(await textOf(await send("leases", { signal }), 100 * maxLeases));
-    return { leases: leases.slice(0, maxLeases), hasMore: leases.length > maxLeases };
+    const text = await textOf(await send("leases", { signal }), 200 * maxLeases);
+    const leases = flatObjects<Lease>(text);
+    return { leases: leases.slice(0, maxLeases), hasMore: leases.length > maxLeases || !text.trimEnd().endsWith("]}") };
 }
 
 /** Null if it has ended. */

@@ -161,6 +161,8 @@ export interface Lease {
     id: string;
     ttl: number;
     remainingMillis: number;
+    owner?: string;
+    ownerId?: number;
     keys?: KeyMembers[];
 }
 

@@ -11,5 +11,7 @@ export const before = (revision: Revision): Revision => String(BigInt(revision) 
 
 export const compareRevisions = (a: Revision, b: Revision) => Number(BigInt(a) - BigInt(b));
 
-/** The complete objects in the beginning of a JSON text that was cut off. They must have no nested objects and no braces in strings. */
-export const flatObjects = <T>(text: string): T[] => (text.match(/\{[^{}[\]]*\}/g) ?? []).map((object) => parseJson<T>(object));
+const flatObject = /(?<=[[,]\s*)\{(?=\s*")(?:"(?:[^"\\]|\\.)*"|[^{}[\]"])*\}/g;
+
+/** The complete objects in the beginning of a JSON text that was cut off. They must have no nested objects. */
+export const flatObjects = <T>(text: string): T[] => (text.match(flatObject) ?? []).map((object) => parseJson<T>(object));

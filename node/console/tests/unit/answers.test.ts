@@ -21,6 +21,7 @@ test("a value that looks like an answer is left alone", () => {
 test("a list that was cut off gives its whole items", () => {
     assert.deepEqual(flatObjects('{"leases":[{"id":"a"},{"id":"b"},{"id'), [{ id: "a" }, { id: "b" }]);
     assert.deepEqual(flatObjects('{"leases":[]}'), []);
+    assert.deepEqual(flatObjects('{"leases":[{"owner":"{a}\\"["},{"owner":",{b}'), [{ owner: '{a}"[' }]);
 });
 
 test("events are the same wherever the stream is cut", () => {

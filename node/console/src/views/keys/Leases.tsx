@@ -18,6 +18,8 @@ const TimeLeft = ({ lease }: { lease: Lease }) => (
     </span>
 );
 
+const ownerOf = (lease: Lease) => lease.owner ?? (lease.ownerId ? `deleted user ${lease.ownerId}` : "");
+
 export function Leases() {
     const load = useLoad("leases", listLeases, 5000);
     return (
@@ -38,6 +40,7 @@ export function Leases() {
                                         { name: "Lease", cell: (lease) => <LeaseLink id={lease.id} /> },
                                         { name: "Time left", cell: (lease) => <TimeLeft lease={lease} /> },
                                         { name: "Granted for", class: "number extra", cell: (lease) => duration(1000 * lease.ttl) },
+                                        ...(leases.some(ownerOf) ? [{ name: "Owner", cell: ownerOf }] : []),
                                     ]}
                                 />
                                 {hasMore && (
@@ -71,6 +74,7 @@ export function LeasePage({ id }: { id: string }) {
                                         <TimeLeft lease={lease} />
                                     </Fact>
                                     <Fact name="Granted for">{duration(1000 * lease.ttl)}</Fact>
+                                    {lease.ownerId && <Fact name="Owner">{ownerOf(lease)}</Fact>}
                                     <Fact name="Keys">{count(lease.keys?.length)}</Fact>
                                 </Facts>
                                 {lease.keys && lease.keys.length > 0 && (
