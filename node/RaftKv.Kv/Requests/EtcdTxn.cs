@@ -43,6 +43,12 @@ public static class EtcdTxn
     /// <summary>Transactions within one another. Protobuf parses 100 levels: each takes two, and the innermost answer one more.</summary>
     public const int MaxDepth = 49;
 
+    /// <summary>
+    /// The most keys that a transaction's ranges look at. They are all in memory until it ends, and everything else in the shard waits.
+    /// Before feature level 2 deleted keys count too.
+    /// </summary>
+    public const int MaxKeysOfRanges = 250_000;
+
     private static readonly MessageParser<TxnRequest> s_parser = TxnRequest.Parser.WithDiscardUnknownFields(true);
 
     /// <summary>A transaction that does one thing, whatever the state.</summary>
@@ -136,7 +142,7 @@ public static class EtcdTxn
     });
 
     /// <summary>All comparisons. A <see cref="Vote"/> names them by their positions here.</summary>
-    internal static List<Compare> Compares(TxnRequest txn) => Gather(txn, new List<Compare>(txn.Compare.Count), static (one, all) =>
+    public static List<Compare> Compares(TxnRequest txn) => Gather(txn, new List<Compare>(txn.Compare.Count), static (one, all) =>
     {
         for (int i = 0; i < one.Compare.Count; i++) all.Add(one.Compare[i]);
     });

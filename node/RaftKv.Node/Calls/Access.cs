@@ -182,8 +182,8 @@ internal sealed class Access(AccessCopy copy, bool allowsAnonymous, Audit audit)
     {
         // A lock is also released by revoking its lease, or by deleting its key, as etcd's Unlock does.
         bool isRevocation = action == AccessAction.WriteLease && keys.Leases.Count > 0;
-        if (action == AccessAction.Release || isRevocation || keys.Uses is [{ Use: KeyUse.Delete, Keys.IsOneKey: true }])
-            return usage.ChargeRelease();
+        bool isUnlock = keys.Uses is [{ Use: KeyUse.Delete, Keys: { IsOneKey: true } one }] && one.Start.Length <= Limits.Default.MaxKeyBytes;
+        if (action == AccessAction.Release || isRevocation || isUnlock) return usage.ChargeRelease();
         (int reads, int writes) = (action == AccessAction.ReadLease ? 1 : 0, action == AccessAction.WriteLease ? 1 : 0);
         foreach (UsedRange used in keys.Uses)
         {

@@ -20,6 +20,9 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, Caller
     /// <summary>A stream that was opened at a starting node waits until this time of <see cref="BootClock"/> for the first leader.</summary>
     public long? StartupDeadline { get; init; }
 
+    /// <summary>For a stream that began at a starting node, tells whether the node has become ready since.</summary>
+    public Func<bool>? HasBeenReady { get; init; }
+
     /// <summary>For the small requests of leases and locks. They get 7 s at most, as in etcd, so that the client can try another node.</summary>
     public Caller Short =>
         Caller with { TimeoutMillis = Math.Min(Caller.TimeoutMillis, Limits.DefaultDeadlineMillis + 2_000), EndsWithoutLeader = false };
@@ -84,7 +87,8 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, Caller
         ApiException problem => EtcdError.FromAdmitted(problem),
         OperationCanceledException when Stopping.IsCancellationRequested => new RpcException(EtcdError.Stopped),
         OperationCanceledException or IOException when Gone.IsCancellationRequested => new RpcException(Status.DefaultCancelled),
-        OperationCanceledException when LeaderLost.IsCancellationRequested => EtcdError.From(ErrorCode.NoLeader, ""),
+        OperationCanceledException when LeaderLost.IsCancellationRequested =>
+            HasBeenReady?.Invoke() == false ? new RpcException(EtcdError.Starting) : EtcdError.From(ErrorCode.NoLeader, ""),
 
         // At the deadline gRPC completes the response before it cancels the call, so a write in between fails.
         InvalidOperationException when Gone.IsCancellationRequested || GrpcApi.CodeOf(Http) == StatusCode.DeadlineExceeded =>

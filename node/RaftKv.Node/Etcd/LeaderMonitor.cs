@@ -30,16 +30,26 @@ internal sealed class LeaderMonitor(Func<bool> hasNoLeader, Func<bool> hasBeenRe
     {
         if (!call.NeedsLeader) return call;
         call = call with { LeaderLost = _streams.End.Token };
-        if (staysOpen && !hasBeenReady()) return call with { StartupDeadline = BootClock.DeadlineIn(StartupWaitMillis) };
+        if (staysOpen && !hasBeenReady())
+            return call with { StartupDeadline = BootClock.DeadlineIn(StartupWaitMillis), HasBeenReady = hasBeenReady };
         return hasNoLeader() ? throw EtcdError.From(ErrorCode.NoLeader, "") : call;
     }
 
     /// <param name="probe">Checks whether the node is ready. Without it, only a client's probe would end the startup.</param>
     public async Task RunAsync(Func<Task> probe, TimeSpan interval, CancellationToken stopping)
     {
+        long startupMicros = (long)interval.TotalMicroseconds * StartupWaitMillis / CheckMillis;
+        long waitingSince = BootClock.NowMicros;
         while (!stopping.IsCancellationRequested)
         {
             await (hasBeenReady() ? CheckAsync() : probe());
+            if (!hasBeenReady() && hasNoLeader() && BootClock.NowMicros - waitingSince >= startupMicros)
+            {
+                // An idle stream makes no request that could fail, so it would otherwise stay at a node that never becomes ready.
+                waitingSince = BootClock.NowMicros;
+                await EndStreamsAsync();
+            }
+
             await Task.Delay(hasBeenReady() ? interval : interval / 10, stopping).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
         }
     }
@@ -48,7 +58,11 @@ internal sealed class LeaderMonitor(Func<bool> hasNoLeader, Func<bool> hasBeenRe
     internal Task CheckAsync()
     {
         _leaderlessChecks = hasNoLeader() ? _leaderlessChecks + 1 : 0;
-        if (_leaderlessChecks < MaxLeaderlessChecks) return Task.CompletedTask;
+        return _leaderlessChecks < MaxLeaderlessChecks ? Task.CompletedTask : EndStreamsAsync();
+    }
+
+    private Task EndStreamsAsync()
+    {
         Generation ended = _streams;
         _streams = new Generation(new CancellationTokenSource());
         return ended.End.CancelAsync();

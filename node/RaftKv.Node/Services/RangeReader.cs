@@ -116,11 +116,17 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
         }
 
         await CountAsync(_range.End!.Value);
-        if (asked.CountOnly) _caller.Identity.Usage?.OnServed(bytes: 0, _count);
         bool hasMore = !asked.CountOnly && _wanted > 0 && _count > _wanted;
         if (hasMore && _lastKey is null) Counts?.Keep(_range, _at, _count);
         else if (hasMore) Counts?.Keep(_range with { Start = _lastKey }, _at, _count - _wanted + 1, isKey: true);
         return new RangeResponse { Header = Header, Count = _count, More = hasMore };
+    }
+
+    /// <summary>Counts the keys of the range, but reads no further piece once it has found this many.</summary>
+    public async ValueTask<long> CountUpToAsync(long enough)
+    {
+        await CountAsync(_range.End!.Value, enough);
+        return _count;
     }
 
     /// <summary>Gives back the memory of the pieces so far. They must not be read afterwards.</summary>
@@ -137,9 +143,15 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
 
     public static KvConsistency ConsistencyOf(bool isSerializable) => isSerializable ? KvConsistency.Stale : KvConsistency.Linearizable;
 
-    private async ValueTask CountAsync(ReadOnlyMemory<byte> end)
+    private async ValueTask CountAsync(ReadOnlyMemory<byte> end, long enough = long.MaxValue)
     {
-        while (_next is not null) await AskAsync(NextList() with { End = end, MaxRows = uint.MaxValue, CountOnly = true, CountsRest = false });
+        while (_next is not null && _count < enough)
+        {
+            EtcdPiece piece = await AskAsync(NextList() with { End = end, MaxRows = uint.MaxValue, CountOnly = true, CountsRest = false });
+
+            // The user pays for each piece, or a count that is cancelled before its end would be free.
+            if (asked.CountOnly) _caller.Identity.Usage?.OnServed(bytes: 0, (long)piece.Chunk.Count);
+        }
     }
 
     /// <summary>A shard answers for those of the hashes that it owns. Asked for one hash, it refuses after a split, and the call follows.</summary>
@@ -173,5 +185,10 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
         return ApiException.ThrowIfFailed(isBehind ? await CallAsync(list) : answer);
     }
 
-    private ValueTask<KvResponse> CallAsync(KvRequest list) => dispatcher.Begin(_caller, list.Encode(), list.Operation, _hash, _isAdmitted).Completion;
+    private ValueTask<KvResponse> CallAsync(KvRequest list)
+    {
+        // The client sees only the header of the first piece.
+        Caller asking = Header is null ? _caller : _caller with { NeedsClusterRevision = false };
+        return dispatcher.Begin(asking, list.Encode(), list.Operation, _hash, _isAdmitted).Completion;
+    }
 }

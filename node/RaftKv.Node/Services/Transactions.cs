@@ -60,29 +60,27 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
         return response;
     }
 
-    /// <summary>Whether the transaction has the shape of <see cref="LockQueue.Leave"/>.</summary>
+    /// <summary>Whether the transaction has the shape and the size of <see cref="LockQueue.Leave"/>.</summary>
     private static bool IsResignation(TxnRequest txn) => txn is
     {
         Compare: [{ Target: Compare.Types.CompareTarget.Create, CreateRevision: > 0, RangeEnd.IsEmpty: true }],
         Success: [{ RequestDeleteRange: { PrevKv: false, RangeEnd.IsEmpty: true } }],
         Failure: [],
-    };
+    } && txn.CalculateSize() <= 3 * Limits.Default.MaxKeyBytes;
 
     /// <summary>
     /// A shard does not report how many keys it has compared, so the user pays for a count of each compared range. The count comes first,
-    /// because the transaction may delete the keys.
+    /// because the transaction may delete the keys. Counting stops at the most keys that a shard would compare.
     /// </summary>
     private async Task ChargeComparedKeysAsync(Caller caller, TxnRequest txn)
     {
-        foreach (Compare compare in txn.Compare.Where(static compare => !compare.RangeEnd.IsEmpty))
+        long left = EtcdTxn.MaxKeysOfRanges;
+        foreach (Compare compare in EtcdTxn.Compares(txn).Where(static compare => !compare.RangeEnd.IsEmpty))
         {
             RangeRequest count = new() { Key = compare.Key, RangeEnd = compare.RangeEnd, CountOnly = true, Serializable = true };
             using RangeReader reader = new(dispatcher, shards, count, caller);
-            await reader.FinishAsync();
+            left -= await reader.CountUpToAsync(left);
         }
-
-        foreach (RequestOp operation in txn.Success.Concat(txn.Failure))
-            if (operation.RequestTxn is { } nested) await ChargeComparedKeysAsync(caller, nested);
     }
 
     /// <summary>The keys that its ranges have listed or counted, but for the first of each: that was paid for beforehand.</summary>

@@ -74,7 +74,7 @@ public sealed class CostTests : IDisposable
         _shard.Put("jobs/last");
         RequestOp[] looks = [.. Enumerable.Repeat(s_queue.Holder().Success[0], 127)];
         Assert.Null(_shard.Machine.ReadEtcd(new TxnRequest { Success = { looks } }).Error);
-        Assert.Equal(EtcdPlanner.MaxKeysOfRanges, _shard.Run([.. looks, Etcd.Delete("jobs/", "jobs0")]).Exceeded?.Limit);
+        Assert.Equal(EtcdTxn.MaxKeysOfRanges, _shard.Run([.. looks, Etcd.Delete("jobs/", "jobs0")]).Exceeded?.Limit);
         _shard.Level = FeatureLevel.WithBudget;
         Assert.Equal(1, _shard.Run([.. looks, Etcd.Delete("jobs/", "jobs0")]).Response!.Responses[^1].ResponseDeleteRange.Deleted);
     }
@@ -86,7 +86,7 @@ public sealed class CostTests : IDisposable
         foreach (int[] some in Enumerable.Range(0, 2_000).Chunk(1_000)) _shard.Run([.. some.Select(i => Etcd.Put($"jobs/{i:d6}"))]);
         RequestOp before = new() { RequestRange = new RangeRequest { Key = Etcd.Text("jobs/"), RangeEnd = Etcd.Text("jobs0"), Revision = 1 } };
         LimitExceeded exceeded = _shard.Run([.. Enumerable.Repeat(before, 128)]).Exceeded!;
-        Assert.Equal((LimitKind.RangeKeys, EtcdPlanner.MaxKeysOfRanges), (exceeded.Kind, exceeded.Limit));
+        Assert.Equal((LimitKind.RangeKeys, EtcdTxn.MaxKeysOfRanges), (exceeded.Kind, exceeded.Limit));
     }
 
     /// <summary>The scan evicts known ranges while it runs, among them the one that it jumps next.</summary>

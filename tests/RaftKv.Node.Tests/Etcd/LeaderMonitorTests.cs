@@ -13,6 +13,15 @@ public sealed class LeaderMonitorTests
     private static readonly Status s_noLeader = new(StatusCode.Unavailable, "etcdserver: no leader");
 
     [Fact]
+    public async Task An_idle_stream_is_sent_away_from_a_node_that_never_becomes_ready()
+    {
+        LeaderMonitor monitor = new(hasNoLeader: () => true, hasBeenReady: () => false);
+        EtcdCall call = monitor.Admit(Call("true"), staysOpen: true);
+        await monitor.RunAsync(() => Task.CompletedTask, TimeSpan.FromMilliseconds(10), stopping: call.LeaderLost).WaitAsync(Wait.Limit);
+        Assert.Equal(EtcdError.Starting, call.NoLeaderError().Status);
+    }
+
+    [Fact]
     public async Task A_stream_that_demands_a_leader_ends_after_three_checks_in_a_row_without_one()
     {
         bool hasNoLeader = false;

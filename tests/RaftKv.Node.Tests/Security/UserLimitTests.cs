@@ -193,6 +193,11 @@ public sealed class UserLimitTests(GuardedNode node)
         Assert.Equal("0", user.StatusOf(user.Call("/etcdserverpb.KV/DeleteRange", unlock)));
         Assert.Equal("1", node.Root.Do("GET /v1/kv?prefix=debtor/lock&countOnly").Member("count"));
         Assert.Equal(429, user.Ask("POST /v3/kv/deleterange", $"{{'key':<{key}>,'prev_kv':true}}").Status);
+
+        // No lock has a key this long, and its bytes would pass the limit.
+        string huge = key + new string('k', 8_000);
+        Assert.Equal(429, user.Ask("POST /v3/kv/deleterange", $"{{'key':<{huge}>}}").Status);
+        Assert.Equal(429, user.Ask("POST /v3/election/resign", $"{{'leader':{{'key':<{huge}>,'rev':2}}}}").Status);
         user.Do($"DELETE /v1/leases/{lease}");
     }
 

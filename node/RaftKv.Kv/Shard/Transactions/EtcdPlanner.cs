@@ -11,12 +11,6 @@ namespace RaftKv.Kv;
 internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, ShardLeases leases, TxnRequest request, bool wantsResult)
     : TxnPlanner(shard, versions, leases)
 {
-    /// <summary>
-    /// The most keys that a transaction's ranges look at. They are all in memory until it ends, and everything else in the shard waits.
-    /// Before feature level 2 deleted keys count too.
-    /// </summary>
-    public const int MaxKeysOfRanges = 250_000;
-
     /// <summary>A transaction that has more writes does not ask an <see cref="AgeIndex"/>.</summary>
     private const int MaxWritesByAge = 100;
 
@@ -267,7 +261,7 @@ internal sealed class EtcdPlanner(ShardBatch shard, VersionStore versions, Shard
     private void Count(int keys, long bytes)
     {
         Shard.Work.OnRead(bytes);
-        if ((_keys += keys) > MaxKeysOfRanges) Refuse(new(LimitKind.RangeKeys, MaxKeysOfRanges, _keys));
+        if ((_keys += keys) > EtcdTxn.MaxKeysOfRanges) Refuse(new(LimitKind.RangeKeys, EtcdTxn.MaxKeysOfRanges, _keys));
         Refuse(ExceededBudget);
     }
 
