@@ -664,7 +664,8 @@ public sealed class Front : IFront
             case var _ when call is OwnCall:
                 call.TryComplete(response);
                 break;
-            case var _ when !_map.TryReach(response.Group, response.Epoch.Version) || (conflict.Kind == ConflictKind.Spread && !_map.HasOneSequence):
+            case var _ when !_map.TryReach(response.Group, response.Epoch.Version):
+            case ConflictKind.Spread or ConflictKind.NoTicket when !_map.HasOneSequence:
                 call.Misrouted = response;
                 break;
             default:

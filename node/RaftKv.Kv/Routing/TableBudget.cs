@@ -14,8 +14,10 @@ namespace RaftKv.Kv;
 /// </remarks>
 public sealed class TableBudget(FrontOptions options, GroupWorker worker)
 {
-    /// <summary>The parts that end a lease or delete a range are smaller than this, and always pass.</summary>
+    /// <summary>Parts up to this size always pass. That is enough to end a lease, or to delete a prefix of ordinary length.</summary>
     private const int SmallPartBytes = Limits.Kibi;
+
+    private const string ShareIsUsed = "; this user already has at least as many as remain free";
 
     private readonly Dictionary<NodeId, (FullTables Tables, long UntilMicros)> _fullPeers = [];
     private readonly PendingLeases _pending = new();
@@ -51,9 +53,10 @@ public sealed class TableBudget(FrontOptions options, GroupWorker worker)
     {
         if (operation is not (KvOperation.Grant or KvOperation.Prepare or KvOperation.Finish)) return null;
         if (operation == KvOperation.Prepare && request.Length > SmallPartBytes && RefusalOfPart(group) is { } overloaded) return overloaded;
-        var (owner, wanted) = NeedsOf(KvRequest.Decode(request), ((KvStateMachine)worker.MachineOf(group)!).Leases);
+        ILeaseCounts shard = ((KvStateMachine)worker.MachineOf(group)!).Leases;
+        var (owner, wanted) = NeedsOf(KvRequest.Decode(request), shard);
         if (wanted.Rows == 0) return null;
-        if (RefusalOfRows(group, owner, wanted) is { } refusal) return refusal;
+        if ((RefusalOfRows(group, owner, wanted) ?? RefusalOfShard(group, shard, owner)) is { } refusal) return refusal;
         attempt.PendingLeases = _pending.Add(owner, wanted, untilMicros: now + (5 * options.LeaderlessMicros));
         return null;
     }
@@ -97,6 +100,14 @@ public sealed class TableBudget(FrontOptions options, GroupWorker worker)
         return peer is null ? null : NodeIsFull(group, peer.Node, peer.LeaseRows, peer.MaxLeaseRows);
     }
 
+    /// <summary>On a large node, the limit of a single shard comes first. Users share it by the same rule.</summary>
+    private KvResponse? RefusalOfShard(GroupId group, ILeaseCounts shard, ulong owner)
+    {
+        if (owner == 0 || shard.Count + shard.UsageOf(owner).Rows < shard.Limit) return null;
+        string detail = $"the shard holds {shard.Count} leases, and maxLeasesPerShard is {shard.Limit}{ShareIsUsed}";
+        return TooMany(group, detail).Over(shard.Limit, shard.Count);
+    }
+
     private KvResponse? RefusalOfPart(GroupId group)
     {
         if (FullFollowersOf(group).Prepend(_full).FirstOrDefault(static tables => tables is { RefusesParts: true }) is not { } full) return null;
@@ -109,7 +120,7 @@ public sealed class TableBudget(FrontOptions options, GroupWorker worker)
 
     private KvResponse NodeIsFull(GroupId group, string node, long rows, long limit)
     {
-        string share = rows < limit ? "; this user already has at least as many as remain free" : "";
+        string share = rows < limit ? ShareIsUsed : "";
         return TooMany(group, $"node {node} holds {rows} leases, and its maxLeasesPerNode is {limit}{share}").Over(limit, rows);
     }
 

@@ -13,22 +13,26 @@ internal sealed class EtcdHeaders(DiskIdentity identity, LiveMap map)
     private ulong Newest => map.IsAdopted ? Math.Max(map.NewestRevision, Volatile.Read(ref _highestSent)) : 0;
 
     /// <summary>Calls that do not touch keys have no revision, and often no term.</summary>
-    public ResponseHeader Of(ulong term = 0, ulong revision = 0)
-    {
-        for (ulong highest = Volatile.Read(ref _highestSent); highest < revision; highest = Volatile.Read(ref _highestSent))
-            Interlocked.CompareExchange(ref _highestSent, revision, highest);
-        return new() { ClusterId = identity.ClusterId, MemberId = identity.Node.Value, Revision = (long)revision, RaftTerm = term };
-    }
+    public ResponseHeader Of(ulong term = 0, ulong revision = 0) =>
+        new() { ClusterId = identity.ClusterId, MemberId = identity.Node.Value, Revision = (long)revision, RaftTerm = term };
 
-    public ResponseHeader Of(KvResponse answer) => Of(answer.Term.Value, answer.Revision);
+    public ResponseHeader Of(KvResponse answer) => Of(answer.Term.Value, Remember(answer.ShardRevision ?? answer.Revision));
 
     /// <param name="position">A service's header, which has only term and revision.</param>
-    public ResponseHeader Of(ResponseHeader position) => Of(position.RaftTerm, (ulong)position.Revision);
+    public ResponseHeader Of(ResponseHeader position) => Of(position.RaftTerm, Remember((ulong)position.Revision));
 
     /// <summary>For an answer about a lease. Its shard may not have been written to for long.</summary>
-    public ResponseHeader OfLease(KvResponse answer) => Of(answer.Term.Value, Math.Max(answer.Revision, Newest));
+    public ResponseHeader OfLease(KvResponse answer) => Of(answer.Term.Value, Remember(Math.Max(answer.Revision, Newest)));
 
     /// <summary>For an answer about all shards. It has no revision while several count by themselves.</summary>
     public ResponseHeader OfCluster(ulong term, ulong revision) =>
-        Of(term, map.Current.Shards.Length == 1 || map.IsAdopted ? Math.Max(revision, Newest) : 0);
+        Of(term, map.Current.Shards.Length == 1 || map.IsAdopted ? Remember(Math.Max(revision, Newest)) : 0);
+
+    /// <summary>Pass only revisions that a shard has named. The position of a watcher may be any number that its client has sent.</summary>
+    private ulong Remember(ulong revision)
+    {
+        for (ulong highest = Volatile.Read(ref _highestSent); highest < revision; highest = Volatile.Read(ref _highestSent))
+            Interlocked.CompareExchange(ref _highestSent, revision, highest);
+        return revision;
+    }
 }

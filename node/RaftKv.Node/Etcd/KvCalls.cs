@@ -165,13 +165,13 @@ internal sealed class KvCalls(Keys keys, Transactions transactions, Lists lists,
 
     public RangeResponse AnswerOfGet(RangeRequest request, KvResponse found)
     {
-        if (found.ShardRevision is not { } revision) throw new RpcException(EtcdError.OldLeader);
+        if (found.ShardRevision is null) throw new RpcException(EtcdError.OldLeader);
         List<KeyValue> rows = [];
         if (found.Existed && !request.CountOnly && EtcdRows.Passes(request, found.Created, found.Revision))
             rows.Add(EtcdRows.Row(request.Key, UnsafeByteOperations.UnsafeWrap(found.Value), found.Created, found.Revision, found.Version, found.Lease));
 
         RangeResponse answer = EtcdRows.Answer(request, rows, found.Existed ? 1 : 0);
-        answer.Header = headers.Of(found.Term.Value, revision);
+        answer.Header = headers.Of(found);
         return answer;
     }
 }

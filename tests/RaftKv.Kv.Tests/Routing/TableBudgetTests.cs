@@ -31,6 +31,14 @@ public sealed class TableBudgetTests
         Assert.Equal([8, 4, 2, 0], new ulong[] { Ann, Bob, 3, Ann }.Select(user => GrantAtOnce(user, 40)).ToArray());
 
     [Fact]
+    public void One_user_cannot_fill_a_shard_of_a_large_node()
+    {
+        FrontNode large = FrontNode.Alone(limits: Limits.Default with { MaxLeasesPerShard = 8 });
+        Assert.Equal(4, Enumerable.Range(0, 10).Count(_ => large.Call(NextGrant(Ann)).Ended.Error is null));
+        Assert.Null(large.Call(NextGrant(Bob)).Ended.Error);
+    }
+
+    [Fact]
     public void The_limit_of_one_user_leaves_the_others_alone()
     {
         _node.Front.Tables.LeaseLimitOf = user => user == Ann ? 2 : 0;

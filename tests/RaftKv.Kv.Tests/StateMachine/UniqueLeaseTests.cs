@@ -106,6 +106,11 @@ public sealed class UniqueLeaseTests : IDisposable
         SplitAt(Half / 2);
         _shard.Restart();
         Assert.Equal((rows, level), (_shard.Machine.Leases.Count, _shard.Machine.FeatureLevel));
+
+        // The upgrade drops the copies of earlier splits.
+        _shard.Level = FeatureLevel.WithUniqueLeases;
+        ExpireAfter(1);
+        Assert.Equal(1, _shard.Machine.Leases.Count);
     }
 
     [Fact]

@@ -6,6 +6,9 @@ internal interface ILeaseCounts
     /// <summary>The number of rows in memory, guest rows included.</summary>
     int Count { get; }
 
+    /// <summary>The most rows that the shard takes.</summary>
+    int Limit { get; }
+
     bool Contains(long id);
 
     LeaseUsage UsageOf(ulong owner);

@@ -59,6 +59,8 @@ internal sealed class LeaseTable : ILeaseCounts
 
     public int Count { get; private set; }
 
+    public int Limit => _shard.Limits.MaxLeasesPerShard;
+
     /// <summary>The number of rows for which <see cref="LeaseRow.MayHaveTwin"/> holds.</summary>
     public int PossibleTwins { get; private set; }
 

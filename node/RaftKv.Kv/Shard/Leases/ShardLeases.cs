@@ -110,18 +110,21 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     }
 
     /// <summary>
-    /// Drops the copies of the other half's leases that have no use here, and schedules a look at the remaining ones. A copy would otherwise
-    /// take memory for its whole ttl, even after its lease was revoked.
+    /// Drops the copies of other shards' leases that splits have left here without keys, and schedules a look at the others. A copy would
+    /// otherwise take memory for its whole ttl, even after its lease was revoked.
     /// </summary>
-    public void OnSplit()
+    public void DropCopies()
     {
-        foreach (long id in shard.Meta.HasUniqueLeases ? _table.Ids : [])
+        foreach (long id in _table.Ids)
         {
             LeaseRow row = _table.Find(id)!.Value;
             if (shard.Meta.Range.Contains(row.Home)) continue;
+
+            // A lease that a split has parted from its keys must keep the deadline that was promised for them.
+            bool keepsDeadline = row.IsFinal || (row.IsLoose && !IsGuest(row));
             ulong recheck = Math.Min(row.DeadlineMillis, shard.Meta.ShardTimeMillis + RecheckMillis);
             if (row.Keys == 0 && !OwnsId(id)) _table.Remove(id);
-            else if (!row.IsGuest && !row.IsFinal && IsGuest(row)) _table.Set(id, row with { DeadlineMillis = recheck, IsGuest = true });
+            else if (!row.IsGuest && !keepsDeadline) _table.Set(id, row with { DeadlineMillis = recheck, IsGuest = IsGuest(row) });
         }
     }
 
