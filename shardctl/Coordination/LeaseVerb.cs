@@ -1,4 +1,5 @@
 using System.CommandLine;
+using System.Globalization;
 using RaftKv.Client;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Admin;
@@ -38,7 +39,17 @@ internal static class LeaseVerb
             CustomParser = given => CoordinationOptions.LeaseOf(given),
         };
         Option<string?> owner = new("--owner") { Description = "End all leases of this user. Needs the role root.", HelpName = "USER" };
-        Option<ulong?> ownerId = new("--owner-id") { Description = "The same for a deleted user; 'lease list' shows the id.", HelpName = "N" };
+        Option<ulong?> ownerId = new("--owner-id")
+        {
+            Description = "End all leases of a deleted user; 'lease list' shows the id.",
+            HelpName = "N",
+            CustomParser = given =>
+            {
+                if (ulong.TryParse(given.Tokens[0].Value, CultureInfo.InvariantCulture, out ulong user) && user > 0) return user;
+                given.AddError($"--owner-id {given.Tokens[0].Value}: must be the number of a user, as 'lease list' shows it.");
+                return null;
+            },
+        };
         Command revoke = new("revoke", "End a lease, or all leases of a user, and delete their keys.") { id, owner, ownerId };
         return Session.Verb(revoke, session => (session.Line.GetValue(id), session.Line.GetValue(owner), session.Line.GetValue(ownerId)) switch
         {

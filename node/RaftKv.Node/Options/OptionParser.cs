@@ -308,7 +308,7 @@ internal static class OptionParser
             var (digits, factor) = name.IsSize ? SplitUnit(text.Trim()) : (text.Trim(), 1);
             bool isNumber = long.TryParse(digits, NumberStyles.None, CultureInfo.InvariantCulture, out long number);
             if (isNumber && number <= max / factor && number * factor >= min) return number * factor;
-            throw Wrong(name, $"'{text}' is not a number from {min} to {max}{(name.IsSize ? " bytes; it may have the unit KiB, MiB or GiB" : "")}");
+            throw Wrong(name, $"'{text}' is not a number from {min} to {max}{(name.IsSize ? " bytes; it may have the unit KiB, MiB or GiB, but no fraction" : "")}");
         }
 
         public IPEndPoint? EndPoint(OptionName name)

@@ -90,7 +90,7 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
         }
         catch (AccessRefusedException unknown)
         {
-            throw ApiException.Of(unknown);
+            throw new ApiException(ApiException.Of(unknown).Error, $"{unknown.Message}; name a deleted user by the id in the list of leases");
         }
     }
 

@@ -135,7 +135,11 @@ public sealed class ClientPortTests(TlsNode node)
         http2.ReadUntil(() => http2.GoAway is not null);
         http2.AddData(underWay, [2], Http2Frame.EndStream);
         Assert.Equal((200, 0), (http2.Await(underWay).Status, http2.GoAway!.Value.Error));
-        RawResponse last = await http1.SendAsync("PUT", "/v1/kv/drained", [3]);
+
+        // The node tells its connections one after the other, so the GOAWAY on one says nothing about the next.
+        RawResponse last;
+        do last = await http1.SendAsync("PUT", "/v1/kv/drained", [3]);
+        while (last.Status == 200 && !last.Headers.ContainsKey("Connection"));
         Assert.Equal((200, "close"), (last.Status, last.Headers["Connection"]));
     }
 

@@ -16,6 +16,7 @@ public sealed class AccessLineTests
     [InlineData("user delete ..", "", "user: must not be empty, '.' or '..'")]
     [InlineData("user limit bob", "", "needs one of --reads")]
     [InlineData("user limit bob --bytes much", "", "--bytes much: must be a size such as 10M")]
+    [InlineData("lease revoke --owner-id x", "", "--owner-id x: must be the number of a user")]
     [InlineData("user bind bob", "", "either a value or --off")]
     [InlineData("role add r --read  --write a", "", "the empty prefix is all keys; confirm it with --all")]
     [InlineData("role grant r --read b --end a", "", "--end a: must be above the first key, b")]
