@@ -248,6 +248,18 @@ public sealed class NumberedShardTests : IDisposable
         }
     }
 
+    [Fact]
+    public void A_shard_does_not_reopen_while_a_part_may_still_write_below_the_new_revision()
+    {
+        byte[] reopen = new Reopen(1, 1_000, _shard.Now).ToCommand();
+        Prepare(EtcdTxn.Of(Etcd.Put(s_own[0])), number: 10);
+        _shard.Apply(reopen);
+        Assert.Equal(10UL, _shard.Machine.Meta.Revision);
+        Settle(SettlementKind.Abort);
+        _shard.Apply(reopen);
+        Assert.Equal(1_000UL, _shard.Machine.Meta.Revision);
+    }
+
     private static ConflictKind KindOf(object? result) => Assert.IsType<Conflicted>(result).Conflict.Kind;
 
     private void ExpireForFiveMinutes()
