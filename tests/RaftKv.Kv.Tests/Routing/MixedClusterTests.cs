@@ -55,7 +55,7 @@ public sealed class MixedClusterTests
         FrontNode node = FrontNode.Alone();
         node.Put();
         Assert.Equal(3, node.Host.Worker.FeatureLevelOf(new GroupId(1)));
-        Assert.All(node.Host.Worker.Machines, machine => Assert.Equal(2, machine.FeatureLevel));
+        Assert.All(node.Host.Worker.Machines, machine => Assert.Equal(3, machine.FeatureLevel));
     }
 
     /// <summary>The first release's state machine believes any time in a key, so this leader must not let a wrong one in.</summary>
