@@ -12,6 +12,9 @@ namespace RaftKv.Node.Etcd;
 /// </remarks>
 internal sealed class RangeStreamCall(EtcdAnswers answers, EtcdCall call) : IRangeAnswer
 {
+    /// <summary>As in etcd, the first message is small, so that the client can begin while the rest is on the wire.</summary>
+    private const int FirstMessageKeys = 10;
+
     public bool HasStarted => answers.HasStarted;
 
     /// <summary>Sends keys in their stored order while it reads them. It disposes of the reader.</summary>
@@ -26,7 +29,8 @@ internal sealed class RangeStreamCall(EtcdAnswers answers, EtcdCall call) : IRan
             {
                 call.ThrowIfStopping();
                 if ((await reader.ReadAsync()).Rows is not { IsEmpty: false } rows) continue;
-                if (!held.IsEmpty) await SendAsync(held);
+                if (held.IsEmpty) rows = await SendFirstKeysAsync(rows);
+                else await SendAsync(held);
                 holder?.Dispose();
                 (held, holder, reader) = (rows, reader, reader.Fork(isAdmitted: false));
             }
@@ -58,6 +62,16 @@ internal sealed class RangeStreamCall(EtcdAnswers answers, EtcdCall call) : IRan
             rowBytes -= piece.Length;
             if (!piece.IsEmpty) await WriteWholeAsync(rowBytes == 0 ? rest : new RangeResponse(), [piece], gone);
         }
+    }
+
+    /// <summary>Returns the rows that are left. It sends nothing unless some are left.</summary>
+    private async Task<ReadOnlyMemory<byte>> SendFirstKeysAsync(ReadOnlyMemory<byte> rows)
+    {
+        int bytes = 0;
+        for (int keys = 0; keys < FirstMessageKeys && bytes < rows.Length; keys++) bytes += EtcdWire.FirstRowOf(rows[bytes..]).Bytes;
+        if (bytes == rows.Length) return rows;
+        await SendAsync(rows[..bytes]);
+        return rows[bytes..];
     }
 
     private async Task SendAsync(ReadOnlyMemory<byte> rows)

@@ -104,7 +104,8 @@ public sealed class EtcdApiTests
         Assert.Equal(whole.Kvs.Select(row => row.Key.ToStringUtf8()).Order(StringComparer.Ordinal), whole.Kvs.Select(row => row.Key.ToStringUtf8()));
 
         List<RangeStreamResponse> pieces = await client.StreamAsync<RangeRequest, RangeStreamResponse>("KV", "RangeStream", all);
-        Assert.True(pieces.Count > 2);
+        Assert.True(pieces.Count > 3);
+        Assert.Equal(10, pieces[0].RangeResponse.Kvs.Count);
         Assert.Equal(whole.Kvs, pieces.SelectMany(piece => piece.RangeResponse.Kvs));
         Assert.Equal((5_001L, 52L), (pieces[^1].RangeResponse.Count, pieces[^1].RangeResponse.Header.Revision));
         RangeResponse limited = await client.CallAsync<RangeRequest, RangeResponse>("KV", "Range", new RangeRequest(all) { Limit = 3_000, KeysOnly = true });

@@ -50,7 +50,7 @@ public static class EtcdWire
     }
 
     /// <summary>The key of the first of the rows that <see cref="WriteRow"/> has written, and how many bytes that row has.</summary>
-    internal static (ReadOnlyMemory<byte> Key, int Bytes) FirstRowOf(ReadOnlyMemory<byte> rows)
+    public static (ReadOnlyMemory<byte> Key, int Bytes) FirstRowOf(ReadOnlyMemory<byte> rows)
     {
         ByteReader reader = new(rows[1..]);
         int length = (int)VarInt.Read(ref reader), bytes = 1 + reader.Position + length;
