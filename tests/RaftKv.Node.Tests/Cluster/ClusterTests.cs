@@ -70,7 +70,7 @@ public sealed class ClusterTests
         NodeUnderTest leader = await cluster.LeaderAsync();
         WriteLoad load = new(cluster.Others(leader));
         await load.MoreAppliedAsync(50);
-        leader.Signal(Posix.Stop);
+        await leader.PauseAsync();
         await load.MoreAppliedAsync(100);
         await load.StopAsync();
         leader.Signal(Posix.Continue);
@@ -181,7 +181,7 @@ public sealed class ClusterTests
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3);
         NodeUnderTest leader = await cluster.LeaderAsync();
-        foreach (NodeUnderTest other in cluster.Others(leader)) other.Signal(Posix.Stop);
+        foreach (NodeUnderTest other in cluster.Others(leader)) await other.PauseAsync();
         RawResponse answer = await RawHttp.OnceAsync(leader.ClientPort, "PUT", "/v1/kv/a", [1], ("RaftKv-Timeout", "200"));
         Assert.Equal((504, "outcome-unknown", "unknown"), (answer.Status, answer.Code, answer.Json.GetProperty("outcome").GetString()));
         foreach (NodeUnderTest other in cluster.Others(leader)) other.Signal(Posix.Continue);
@@ -194,7 +194,7 @@ public sealed class ClusterTests
     {
         await using TestCluster cluster = await TestCluster.StartAsync(3);
         NodeUnderTest leader = await cluster.LeaderAsync();
-        leader.Signal(Posix.Stop);
+        await leader.PauseAsync();
         // Its own deadline is beyond what the test waits for.
         RawResponse answer = await RawHttp.OnceAsync(cluster.Others(leader).First().ClientPort, "PUT", "/v1/kv/a", [1], ("RaftKv-Timeout", "60000"));
         Assert.Equal((504, "outcome-unknown"), (answer.Status, answer.Code));

@@ -55,7 +55,7 @@ public sealed class JoinTests
         await joined.WaitReadyAsync();
 
         // Only the node that it has never heard of can tell it.
-        founder.Signal(Posix.Stop);
+        await founder.PauseAsync();
         away.Start();
         await away.SaysAsync($"Link to n3 at 127.0.0.1:{joined.PeerPort} is up");
         founder.Signal(Posix.Continue);

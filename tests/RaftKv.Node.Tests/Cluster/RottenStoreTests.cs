@@ -62,7 +62,7 @@ public sealed class RottenStoreTests
             broken.Signal(Posix.Continue);
             foreach (string key in keys) Assert.Equal(Outcome.Applied, await Client.PutAsync(broken.Url, $"{key}-{rounds}", value));
             rounds++;
-            broken.Signal(Posix.Stop);
+            await broken.PauseAsync();
             tables = [.. Directory.GetFiles(store, "*.sst").Order(StringComparer.Ordinal)];
         }
 

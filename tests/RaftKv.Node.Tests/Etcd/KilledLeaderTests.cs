@@ -40,16 +40,26 @@ public sealed class KilledLeaderTests
         using dotnet_etcd.EtcdClient dotnet = new(url, configureChannelOptions: channel => channel.Credentials = ChannelCredentials.Insecure);
         string[] arguments = [$"--endpoints={url}", "--dial-timeout=30s", "--command-timeout=50s", "put", prefix + "go"];
         using Process go = Process.Start(new ProcessStartInfo(etcdctl, arguments) { RedirectStandardInput = true, RedirectStandardError = true })!;
-        await dotnet.PutAsync("connected", "");
+
+        // A leader sends several appends in a row only to a follower that has acknowledged one. Two entries in turn prove that.
+        foreach (string round in (string[])[prefix + 1, prefix + 2])
+        {
+            await dotnet.PutAsync("connected", round);
+            foreach (NodeUnderTest follower in followers)
+            {
+                await Wait.UntilAsync(
+                    $"{follower.Name} has the put", async () => await Client.GetAsync(follower.Url, "connected?consistency=stale") == round);
+            }
+        }
 
         // The writes come as far as the leader's sockets, and then their entries as far as those of the followers.
-        leader.Signal(Posix.Stop);
+        await leader.PauseAsync();
         await go.StandardInput.WriteAsync(value);
         go.StandardInput.Close();
         Task direct = dotnet.PutAsync(prefix + "direct", value);
         Task txn = dotnet.PutAsync(new Etcdserverpb.PutRequest { Key = EtcdClient.Bytes(prefix + "txn"), Value = EtcdClient.Bytes(value), PrevKv = true });
         await WaitUnreadAsync(leader);
-        foreach (NodeUnderTest follower in followers) follower.Signal(Posix.Stop);
+        foreach (NodeUnderTest follower in followers) await follower.PauseAsync();
         leader.Signal(Posix.Continue);
         foreach (NodeUnderTest follower in followers) await WaitUnreadAsync(follower);
         await leader.KillAsync();

@@ -61,6 +61,26 @@ internal sealed class NodeUnderTest(string name, string directory, string initia
 
     public void Signal(int signal) => Posix.Signal(ProcessId, signal);
 
+    /// <summary>Sends SIGSTOP, and waits until it has taken effect. On a busy machine, threads keep running for a while after the signal.</summary>
+    public Task PauseAsync()
+    {
+        Signal(Posix.Stop);
+        string threads = $"/proc/{ProcessId}/task";
+        return Wait.UntilAsync($"{Name} is paused", () => Task.FromResult(System.IO.Directory.GetDirectories(threads).All(IsStopped)));
+
+        static bool IsStopped(string thread)
+        {
+            try
+            {
+                return File.ReadAllText($"{thread}/stat").Contains(") T ", StringComparison.OrdinalIgnoreCase);
+            }
+            catch (IOException)
+            {
+                return true; // The thread has ended.
+            }
+        }
+    }
+
     /// <summary>kill -9, and the process is gone on return.</summary>
     public async Task KillAsync()
     {

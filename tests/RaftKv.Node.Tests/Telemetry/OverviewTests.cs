@@ -28,7 +28,7 @@ public sealed class OverviewTests
         foreach (NodeUnderTest node in cluster.Nodes)
             await SeesAsync(node, "all requests", overview => Kinds(overview) == "" && HasAllRequests(overview) && Points(overview, "bytes").Any(bytes => bytes > 0));
 
-        n3.Signal(Posix.Stop);
+        await n3.PauseAsync();
         await SeesAsync(n1, "the paused node", overview => Kinds(overview) == "node-silent" && Answering(overview) == "n1 n2");
         n3.Signal(Posix.Continue);
         await SeesAsync(n1, "health", overview => Kinds(overview) == "");

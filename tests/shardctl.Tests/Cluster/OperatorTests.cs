@@ -109,7 +109,7 @@ public sealed partial class OperatorTests(FourNodes cluster) : IClassFixture<Fou
     /// <summary>The move cannot end while its target stands still.</summary>
     private async Task CancelMoveToPausedNodeAsync()
     {
-        cluster.N4.Signal(Posix.Stop);
+        await cluster.N4.PauseAsync();
         AdminResult<OperationInfo> move = await cluster.Client.MoveShardAsync(1, new("n3", "n4"));
         Assert.Null(move.Error);
         ulong id = move.Value!.Id;
