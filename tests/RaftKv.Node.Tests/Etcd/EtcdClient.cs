@@ -29,6 +29,9 @@ internal sealed class EtcdClient(Uri url, SslClientAuthenticationOptions tls, pa
     /// <summary>Goes with the calls that begin from now on.</summary>
     public string? Token { get; set; }
 
+    /// <summary>The deadline of calls that are no streams, if it is to be shorter than usual.</summary>
+    public TimeSpan? Timeout { get; init; }
+
     /// <summary>Of the last answer that was made a text.</summary>
     public long Revision { get; private set; } = 1;
 
@@ -78,7 +81,7 @@ internal sealed class EtcdClient(Uri url, SslClientAuthenticationOptions tls, pa
     {
         Method<TRequest, TResponse> called =
             new(MethodType.Unary, NameOf(service), method, MarshallerOf<TRequest>(), MarshallerOf<TResponse>());
-        using AsyncUnaryCall<TResponse> call = _channel.CreateCallInvoker().AsyncUnaryCall(called, null, OptionsOf(null), request);
+        using AsyncUnaryCall<TResponse> call = _channel.CreateCallInvoker().AsyncUnaryCall(called, null, OptionsOf(Timeout), request);
         return await call;
     }
 

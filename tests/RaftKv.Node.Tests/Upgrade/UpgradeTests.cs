@@ -42,7 +42,7 @@ public sealed class UpgradeTests
         using NodeClients alice = new(cluster.Nodes, login: hasUsers ? "alice:secret" : null);
         string? token = hasUsers ? await EnableAuthenticationAsync(stranger, n1) : null;
         GrantedLeases leases = new(alice);
-        await using EtcdTraffic traffic = await EtcdTraffic.StartAsync(cluster.Nodes, token: token);
+        await using EtcdTraffic traffic = await EtcdTraffic.StartAsync(cluster.Nodes, hasRelease11: release == Release11, token: token);
         List<WriteLoad> loads = [];
         await traffic.MoreAsync(50);
         await ActAsUsersAsync();
@@ -124,7 +124,7 @@ public sealed class UpgradeTests
         await cluster.WaitReadyAsync();
         await n1.ControlledAsync();
         OldData data = await OldData.WriteAsync(n1, tag: shards == 1 ? "" : "{old}");
-        await using EtcdTraffic traffic = await EtcdTraffic.StartAsync(cluster.Nodes, compacts: false);
+        await using EtcdTraffic traffic = await EtcdTraffic.StartAsync(cluster.Nodes, hasRelease11: true, compacts: false);
         WriteLoad load = new(cluster.Nodes, clients: 2);
         foreach (NodeUnderTest node in cluster.Nodes)
         {
@@ -173,7 +173,7 @@ public sealed class UpgradeTests
         using NodeClients root = new(nodes, RawSocket.Tls(certs.AuthorityPath, certs.PathOf("root")));
         using NodeClients alice = new(nodes, RawSocket.Tls(certs.AuthorityPath), "alice:secret");
         await using SteadyClients load = new(nodes, plain.At);
-        await using (EtcdTraffic traffic = await EtcdTraffic.StartAsync(nodes, compacts: false))
+        await using (EtcdTraffic traffic = await EtcdTraffic.StartAsync(nodes, hasRelease11: true, compacts: false))
         {
             await load.MoreAsync();
             await RestartAllAsync("--allow-insecure", "plain-clients,plain-peers,anonymous");
