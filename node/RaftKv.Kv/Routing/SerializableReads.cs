@@ -30,6 +30,9 @@ internal sealed class SerializableReads(
         }
     }
 
+    /// <summary>A read must get one retry before it gives up: even on a healthy cluster it may reach a replica that is being removed.</summary>
+    private long TimeoutMicros => 2 * options.RetryMicros;
+
     public void OnTurn() => _hasLookedThisTurn = false;
 
     public void OnAnswer(KvResponse forwarded)
@@ -47,11 +50,11 @@ internal sealed class SerializableReads(
         if (!read.PrefersFrame) return false;
         if (read.AwaitsFrame) return true;
         bool mayWait = now >= _unavailableUntil.GetValueOrDefault(read.Group)
-            && (leaderless.MicrosOf(now, read.Group) ?? 0) < options.RetryMicros;
+            && (leaderless.MicrosOf(now, read.Group) ?? 0) < TimeoutMicros;
         if (read.Frame == 0 && !IsFrameCurrent(now))
         {
             // The sequencer is asked even if this read does not wait. Otherwise the node would not notice when it answers again.
-            read.AwaitsFrame = mayWait && sequence.WaitedMicros(now) < options.RetryMicros;
+            read.AwaitsFrame = mayWait && sequence.WaitedMicros(now) < TimeoutMicros;
             read.HasDroppedFrame = !read.AwaitsFrame;
             sequence.Gate.AwaitFrame(read);
             return read.AwaitsFrame;
@@ -67,10 +70,10 @@ internal sealed class SerializableReads(
     {
         if (!read.PrefersFrame || !(read.AwaitsFrame || read.IsAtMark)) return false;
         long waited = now - read.PostedAt;
-        if (waited < Math.Min(options.RetryMicros, (read.DeadlineMicros - read.PostedAt) / 2)) return false;
+        if (waited < Math.Min(TimeoutMicros, (read.DeadlineMicros - read.PostedAt) / 2)) return false;
 
         // One client's short deadline says nothing about the shard.
-        if (waited >= options.RetryMicros) _unavailableUntil[read.Group] = now + (2 * options.LeaderlessMicros);
+        if (waited >= TimeoutMicros) _unavailableUntil[read.Group] = now + (2 * TimeoutMicros);
         read.DropFrame();
         return true;
     }

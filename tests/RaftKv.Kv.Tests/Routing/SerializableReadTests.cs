@@ -57,15 +57,16 @@ public sealed class SerializableReadTests : ISequencerLink
         else _node.Front.Serializable.OnAnswer(new KvResponse { Revision = _newest });
 
         SerializableGet first = Read();
+        _node.After(_node.Front.Options.RetryMicros);
         Assert.Null(first.Answer);
         _node.After(_node.Front.Options.RetryMicros);
         Assert.Equal((11UL, 11UL), (first.Answer?.ShardRevision, Read().Answer?.ShardRevision));
 
         _isSilent = false;
-        _node.After(2 * _node.Front.Options.LeaderlessMicros);
-        SerializableGet healed = Read();
+        _node.After(4 * _node.Front.Options.RetryMicros);
+        Read();
         _node.Tick();
-        Assert.InRange(healed.Answer?.ShardRevision ?? 0, 20UL, _newest);
+        Assert.InRange(Read().Answer?.ShardRevision ?? 0, 20UL, _newest);
     }
 
     void ISequencerLink.Ask(NumberQuestion question, bool isRepeated)
