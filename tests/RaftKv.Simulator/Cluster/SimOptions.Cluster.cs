@@ -138,7 +138,9 @@ internal sealed partial record SimOptions
             };
         }
 
-        if (!world.IsCalm) world = world with { HasRelease12 = random.Chance(250_000), HasSmallNode = random.Chance(150_000) };
+        // An old node is simulated by the protocol of its links, so a replica without peers would not know that it is old.
+        if (!world.IsCalm)
+            world = world with { HasRelease12 = random.Chance(250_000) && Replicas > 1, HasSmallNode = random.Chance(150_000) };
         return theme is SimTheme.Spanning or SimTheme.CalmSequence ? world : world.Swift() with
         {
             IsCalm = false,
