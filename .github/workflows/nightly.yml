@@ -22,12 +22,12 @@ jobs:
           DOTNET_CLI_TELEMETRY_OPTOUT: 1
         with:
           global-json-file: global.json
-      - name: Install the programs that were written for etcd
+      - name: Install the programs that were written for etcd, and a server for S3
         run: |
           sudo apt-get update
           sudo apt-get install --yes --no-install-recommends patroni python3-etcd postgresql
           "$CONDA/bin/conda" create --yes --quiet --prefix "$RUNNER_TEMP/programs" --override-channels --channel conda-forge \
-            kubernetes-server=1.34.3 vault=2.0.1 coredns=1.8.4 traefik=3.7.1
+            kubernetes-server=1.34.3 vault=2.0.1 coredns=1.8.4 traefik=3.7.1 seaweedfs=4.18
           echo "$RUNNER_TEMP/programs/bin" >>"$GITHUB_PATH"
       # The runner's Docker drops forwarded packets, which can include those between the harness's network namespaces.
       - run: sudo iptables --policy FORWARD ACCEPT
