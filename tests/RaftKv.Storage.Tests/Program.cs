@@ -1,5 +1,6 @@
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Storage.Native;
+using Xunit.MicrosoftTestingPlatform;
 using Xunit.Runner.InProc.SystemConsole;
 
 namespace RaftKv.Storage.Tests;
@@ -16,6 +17,10 @@ internal static class Program
             [ChildProcess.OpenStore, string directory] => OpenStore(directory, RocksStoreOptions.Default),
             [ChildProcess.CreateStore, string directory] => OpenStore(directory, new RocksStoreOptions { CreateIfMissing = true }),
             [ChildProcess.FlushRows, string directory, string revisions] => FlushRows(directory, int.Parse(revisions)),
+
+            // dotnet test starts each test program as a server.
+            _ when args.Contains("--server") =>
+                await TestPlatformTestFramework.RunAsync(args, SelfRegisteredExtensions.AddSelfRegisteredExtensions),
             _ => await ConsoleRunner.Run(args),
         };
     }
