@@ -2,10 +2,12 @@ using System.Text.RegularExpressions;
 
 namespace RaftKv.Repository.Tests;
 
-/// <summary>The manual holds together: links lead somewhere, the README's table names every page, and examples that look run are run.</summary>
+/// <summary>Checks that the manual's links resolve, that its index lists every page, and that tests run its console examples.</summary>
 public sealed partial class DocumentTests
 {
     private const string Readme = "README.md";
+
+    private const string ManualIndex = "docs/README.md";
 
     private static readonly string[] Documents = [.. Repository.TextFiles.Where(path => path.EndsWith(".md", StringComparison.Ordinal))];
 
@@ -19,10 +21,10 @@ public sealed partial class DocumentTests
             select $"{document}:{link.Line}: {link.Target}: {problem}");
 
     [Fact]
-    public void The_table_of_the_readme_names_every_page_under_docs()
+    public void The_index_of_the_manual_names_every_page_under_docs()
     {
-        string[] rows = [.. Repository.ReadLines(Readme).Where(line => line.StartsWith('|'))];
-        HashSet<string> named = [.. Links(rows).Select(link => link.Target)];
+        string[] rows = [.. Repository.ReadLines(ManualIndex).Where(line => line.StartsWith('|'))];
+        HashSet<string> named = [ManualIndex, .. Links(rows).Select(link => "docs/" + link.Target)];
         ExpectNone(Documents.Where(document => document.StartsWith("docs/", StringComparison.Ordinal)).Except(named));
     }
 
