@@ -59,7 +59,7 @@ packages() {
   local library
   for library in RaftKv.{Client,Extensions,Caching,DistributedLock}; do
     echo "making $library.$version.nupkg"
-    dotnet pack "node/$library" --configuration Release --verbosity quiet --property:ClientPackage=true --output dist
+    dotnet pack "node/Clients/$library" --configuration Release --verbosity quiet --property:ClientPackage=true --output dist
   done
   echo "making shardctl.$version.nupkg"
   dotnet pack shardctl --configuration Release --verbosity quiet --property:ReleaseFor=tool --output dist

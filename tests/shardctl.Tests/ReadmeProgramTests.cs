@@ -14,7 +14,7 @@ public sealed partial class ReadmeProgramTests
 
     [Theory]
     [InlineData("README.md")]
-    [InlineData("node/RaftKv.Client/README.md")] // It is in the NuGet package.
+    [InlineData("node/Clients/RaftKv.Client/README.md")] // It is in the NuGet package.
     [Trait("Stage", "long")]
     public async Task The_program_of_a_readme_prints_what_its_comments_say(string document)
     {

@@ -3,7 +3,7 @@ using RaftKv.Client;
 using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Tests.Coordination;
 
-namespace RaftKv.Shardctl.Tests.Programs;
+namespace RaftKv.Shardctl.Tests.Clients;
 
 [Collection(nameof(SequencedNode))]
 public sealed class EasyCallTests(SequencedNode node)

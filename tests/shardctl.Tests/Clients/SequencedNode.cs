@@ -2,7 +2,7 @@ using RaftKv.Client;
 using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Tests.Coordination;
 
-namespace RaftKv.Shardctl.Tests.Programs;
+namespace RaftKv.Shardctl.Tests.Clients;
 
 /// <summary>One real node with four shards that share their revisions. The tests that use it run in turn, and have keys of their own.</summary>
 public sealed class SequencedNode : IAsyncLifetime

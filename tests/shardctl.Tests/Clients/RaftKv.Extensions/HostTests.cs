@@ -13,7 +13,7 @@ using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Tests.Coordination;
 using RaftKv.Tests.Fakes;
 
-namespace RaftKv.Shardctl.Tests.Programs;
+namespace RaftKv.Shardctl.Tests.Clients;
 
 /// <summary>RaftKv.Extensions in a real host, on a real node.</summary>
 [Collection(nameof(SequencedNode))]

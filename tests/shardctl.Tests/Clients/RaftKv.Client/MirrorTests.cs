@@ -3,9 +3,9 @@ using RaftKv.Client;
 using RaftKv.Extensions;
 using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Tests.Coordination;
-using static RaftKv.Shardctl.Tests.Programs.SequencedNode;
+using static RaftKv.Shardctl.Tests.Clients.SequencedNode;
 
-namespace RaftKv.Shardctl.Tests.Programs;
+namespace RaftKv.Shardctl.Tests.Clients;
 
 [Collection(nameof(SequencedNode))]
 public sealed class MirrorTests(SequencedNode node)

@@ -6,7 +6,7 @@ using RaftKv.Client;
 using RaftKv.Node.Tests.Support;
 using RaftKv.Tests.Fakes;
 
-namespace RaftKv.Shardctl.Tests.Programs;
+namespace RaftKv.Shardctl.Tests.Samples;
 
 /// <summary>Each sample keeps its promise on three nodes with four shards, while the node that it speaks to is killed.</summary>
 public sealed class SampleTests : IAsyncLifetime

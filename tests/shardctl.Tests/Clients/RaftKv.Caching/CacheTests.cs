@@ -1,7 +1,8 @@
 using Microsoft.Extensions.Caching.Distributed;
 using RaftKv.Caching;
+using RaftKv.Shardctl.Tests.Coordination;
 
-namespace RaftKv.Shardctl.Tests.Coordination;
+namespace RaftKv.Shardctl.Tests.Clients;
 
 [Collection(nameof(ShardedNode))]
 public sealed class CacheTests

@@ -2,7 +2,7 @@ using System.Collections.Concurrent;
 using System.Diagnostics;
 using RaftKv.Node.Tests.Support;
 
-namespace RaftKv.Shardctl.Tests.Programs;
+namespace RaftKv.Shardctl.Tests.Samples;
 
 /// <summary>A program of samples/ as a process. Disposing of it kills it.</summary>
 internal sealed class RunningSample : IDisposable

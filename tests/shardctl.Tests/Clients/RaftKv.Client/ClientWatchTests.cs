@@ -1,7 +1,8 @@
 using RaftKv.Client;
 using RaftKv.Node.Tests.Support;
+using RaftKv.Shardctl.Tests.Coordination;
 
-namespace RaftKv.Shardctl.Tests.Coordination;
+namespace RaftKv.Shardctl.Tests.Clients;
 
 public sealed class ClientWatchTests
 {
