@@ -2,7 +2,7 @@ using System.Diagnostics;
 
 namespace RaftKv.Simulator;
 
-/// <summary>The simulator's commands run and replay.</summary>
+/// <summary>Implements the simulator's commands run, replay and fingerprints.</summary>
 internal static class Runs
 {
     /// <summary>artifacts/simulations of the repository that this build lies in.</summary>
@@ -70,6 +70,20 @@ internal static class Runs
         Console.WriteLine($"{count} seeds from {start} on{(theme is null ? "" : $", all about {theme}")}, {seconds} simulated seconds each, with the build of commit {BuildIdentity.Commit}{(first > start ? $"; {first - start} of them in earlier runs" : "")}");
         Console.WriteLine($"{count - failed.Count} passed, {failed.Count} failed");
         return failed.Count > 0 ? 1 : 0;
+    }
+
+    /// <summary>Prints the fingerprint of each seed. Two builds that print the same lines behaved the same in these runs.</summary>
+    public static int PrintFingerprints(ulong start, int count, int seconds)
+    {
+        bool hasFailed = false;
+        for (ulong seed = start; seed < start + (ulong)count; seed++)
+        {
+            (SimResult? result, Exception? failure) = TryRun(seed, seconds, null);
+            Console.WriteLine(failure is null ? $"{seed} {result!.Fingerprint:x16}" : $"{seed} FAILED: {Shorten(failure.Message)}");
+            hasFailed |= failure is not null;
+        }
+
+        return hasFailed ? 1 : 0;
     }
 
     public static int Replay(ulong seed, int seconds, bool trace, string? mutant, SimTheme? theme, int extraDraws)
