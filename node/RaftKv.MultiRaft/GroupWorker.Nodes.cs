@@ -152,7 +152,7 @@ public sealed partial class GroupWorker
     {
         if (replica.Group.Role != Role.Leader || now - replica.UsedAtMicros < _options.HibernateAfterMicros) return;
         if (now - replica.HibernateAskedAtMicros < 10 * _options.HeartbeatIntervalMicros || replica.Clock.WakeAtMicros(now, replica.Group) - now < _options.HibernateAfterMicros) return;
-        if (!_front!.MaySleep(now, replica.Id)) return;
+        if (!_router!.MaySleep(now, replica.Id)) return;
 
         replica.HibernateAskedAtMicros = now;
         replica.Group.TryHibernate(now);

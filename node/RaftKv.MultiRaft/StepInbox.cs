@@ -27,11 +27,11 @@ internal sealed class StepInbox(HostOptions options)
     public bool TryPostFrame(NodeId from, FrameKind kind, byte[] body) =>
         _queue.TryAdd(new StepEvent(StepEventKind.PeerFrame, null, (ulong)kind, body, from), body.Length);
 
-    /// <summary>New work for the front.</summary>
-    public bool TryPost(object work, int bytes) => _queue.TryAdd(new StepEvent(StepEventKind.Front, null, 0, work), bytes);
+    /// <summary>New work for the router.</summary>
+    public bool TryPost(object work, int bytes) => _queue.TryAdd(new StepEvent(StepEventKind.Router, null, 0, work), bytes);
 
     /// <summary>The same for what comes of work that was taken before.</summary>
-    public void PostCompletion(object work) => _queue.AddAlways(new StepEvent(StepEventKind.Front, null, 0, work));
+    public void PostCompletion(object work) => _queue.AddAlways(new StepEvent(StepEventKind.Router, null, 0, work));
 
     public void PostConnection(NodeId peer, ulong bootId) => _queue.AddAlways(new StepEvent(StepEventKind.Connection, null, bootId, null, peer));
 
@@ -71,7 +71,7 @@ internal sealed class StepInbox(HostOptions options)
 
 internal enum StepEventKind : byte
 {
-    Front,
+    Router,
     PeerFrame,
     Connection,
     Damaged,

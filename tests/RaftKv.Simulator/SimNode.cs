@@ -10,7 +10,7 @@ using RaftKv.RaftLog;
 namespace RaftKv.Simulator;
 
 /// <summary>
-/// One node: the production pumps, log, row layout and front, on a simulated disk, clock and network. Pumps run when the
+/// One node: the production pumps, log, row layout and router, on a simulated disk, clock and network. Pumps run when the
 /// scheduler says so; what a thread would do in between, other events do.
 /// </summary>
 internal sealed partial class SimNode : IPeerLinks
@@ -449,13 +449,13 @@ internal sealed partial class SimNode : IPeerLinks
         };
         NodeMachines machines = new(_stores, shards);
         Host = MultiRaftHost.Start(options, recovered, log, machines, this, Now);
-        FrontOptions front = new(Name, BootId)
+        RouterOptions router = new(Name, BootId)
         {
             WallClock = new WallClock(_world),
             MaxKeyAheadMillis = World.Limits.MaxIdempotencyKeyAheadMillis,
             MaxLeases = _world.Options.HasSmallNode && Index == 0 ? 12 : World.Limits.MaxLeasesPerNode,
         };
-        Connect(new Front(front, _world.Map, Host.Worker, this), machines);
+        Connect(new Router(router, _world.Map, Host.Worker, this), machines);
         StartSurvivor(log);
         Host.Worker.OnWork = () => Schedule(Pump.Step);
         Host.LogWriter.OnWork = () => Schedule(Pump.Persist);

@@ -7,13 +7,13 @@ namespace RaftKv.Controller;
 
 /// <summary>
 /// The controller's part of every node. It keeps the newest state of the cluster, reports, carries out the operations of the shards that
-/// are led here, and decides while this node leads shard 0. It stands before <see cref="Front"/>, and passes on what is not its own.
+/// are led here, and decides while this node leads shard 0. It stands before <see cref="Router"/>, and passes on what is not its own.
 /// </summary>
 /// <remarks>Runs on the STEP thread. No clock, I/O or randomness of its own.</remarks>
-public sealed partial class ClusterAgent : IFront, IClusterKnowledge
+public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
 {
     private readonly AgentOptions _options;
-    private readonly Front _front;
+    private readonly Router _router;
     private readonly GroupWorker _worker;
     private readonly NodeMachines _machines;
     private readonly ControlLinks _links;
@@ -38,21 +38,21 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
     private bool _hasFounded;
 
     /// <param name="state">The newest that this node has saved, or the initial one.</param>
-    public ClusterAgent(AgentOptions options, ClusterState state, Front front, GroupWorker worker, NodeMachines machines, IPeerLinks links)
+    public ClusterAgent(AgentOptions options, ClusterState state, Router router, GroupWorker worker, NodeMachines machines, IPeerLinks links)
     {
-        (_options, _state, _front, _worker, _machines) = (options, state, front, worker, machines);
+        (_options, _state, _router, _worker, _machines) = (options, state, router, worker, machines);
         _links = new ControlLinks(options.Own.Id, worker, links);
         _peers = new Silences(options.Pace);
-        _driver = new OperationDriver(options, worker, _links, front.Sequence);
-        front.Sequence.Link = _sequence = new SequenceAgent(options, worker, front.Sequence, _links, () => _state);
-        _spanning = new SpanningCalls(front, worker, options.Limits);
+        _driver = new OperationDriver(options, worker, _links, router.Sequence);
+        router.Sequence.Link = _sequence = new SequenceAgent(options, worker, router.Sequence, _links, () => _state);
+        _spanning = new SpanningCalls(router, worker, options.Limits);
         _history = new HistoryDriver(options, worker);
         _reopening = new ReopeningDriver(options, worker, _links);
         _checks = new CheckAgent(options, worker);
-        _reporter = new Reporter(options, worker, front, _spanning, _driver, _checks, _peers, _links);
+        _reporter = new Reporter(options, worker, router, _spanning, _driver, _checks, _peers, _links);
         _commands = new CommandClient(options, _links);
-        Access = new AccessAgent(options, worker, _links, front, () => _state);
-        front.Tables.LeaseLimitOf = user => Access.Copy.State.UserOf(user)?.Limits.Leases ?? 0;
+        Access = new AccessAgent(options, worker, _links, router, () => _state);
+        router.Tables.LeaseLimitOf = user => Access.Copy.State.UserOf(user)?.Limits.Leases ?? 0;
         _vitals = Vitals.AtStart(state);
         Follow(state);
     }
@@ -76,7 +76,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
     /// <inheritdoc/>
     public byte MaxFeatureLevel => Math.Max(FeatureLevel.WithEtcd, FeatureLevel.Of(Admission.ProtocolOf(_state.Version)));
 
-    public bool HasCalls => _front.HasCalls || _commands.HasCalls || _spanning.HasCalls || Access.HasCalls;
+    public bool HasCalls => _router.HasCalls || _commands.HasCalls || _spanning.HasCalls || Access.HasCalls;
 
     /// <summary>
     /// Brings a command to the controller's leader. On the STEP thread, where <paramref name="onDone"/> is called too: once, by the
@@ -99,33 +99,33 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         }
 
         if (work is ClusterState state) Adopt(state);
-        else _front.OnPosted(now, work);
+        else _router.OnPosted(now, work);
     }
 
     public void OnPeerFrame(long now, NodeId from, FrameKind kind, ReadOnlyMemory<byte> body)
     {
         Access.Settle(now);
         if (kind == FrameKind.Control) OnControl(now, from, new ByteReader(body));
-        else _front.OnPeerFrame(now, from, kind, body);
+        else _router.OnPeerFrame(now, from, kind, body);
     }
 
-    public byte[]? RefusalOf(FrameKind kind, ReadOnlyMemory<byte> body) => _front.RefusalOf(kind, body);
+    public byte[]? RefusalOf(FrameKind kind, ReadOnlyMemory<byte> body) => _router.RefusalOf(kind, body);
 
-    public void OnLeaderKnown(long now, GroupId group) => _front.OnLeaderKnown(now, group);
+    public void OnLeaderKnown(long now, GroupId group) => _router.OnLeaderKnown(now, group);
 
     public void OnWoken(long now)
     {
-        _front.OnWoken(now);
+        _router.OnWoken(now);
         _spanning.OnWoken(now);
     }
 
     public void OnTurn(long now)
     {
-        _front.OnTurn(now);
+        _router.OnTurn(now);
         _sequence.OnTurn(now);
     }
 
-    public bool TakesDeadlineCommand(GroupId group, ulong timeMillis) => _front.TakesDeadlineCommand(group, timeMillis);
+    public bool TakesDeadlineCommand(GroupId group, ulong timeMillis) => _router.TakesDeadlineCommand(group, timeMillis);
 
     public bool MaySleep(long now, GroupId group) => _checks.MaySleep(now, group);
 
@@ -136,7 +136,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         Lead(now);
         if (!_hasFounded) TryFound(now);
         foreach (ClusterOperation open in _state.Open)
-            if (open.Kind == OperationKind.Split && _worker.MembersOf(open.Shard) is { } parent) _front.Map.TryReach(open.Shard, parent.Epoch.Version);
+            if (open.Kind == OperationKind.Split && _worker.MembersOf(open.Shard) is { } parent) _router.Map.TryReach(open.Shard, parent.Epoch.Version);
 
         _driver.OnTick(now, _state);
         _history.OnTick(now, _state);
@@ -147,11 +147,11 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         Access.OnTick(now);
         _sequence.OnTick(now);
         _spanning.OnTick(now);
-        _front.OnTick(now);
+        _router.OnTick(now);
         if (now < _vitalsAt) return;
         _vitalsAt = now + (_options.RoundMicros / 2);
         _vitals = Vitals.Of(now, _options.Own.Id, _state, _worker, _peers);
-        if (_front.Tables.Measure(now) is { } full)
+        if (_router.Tables.Measure(now) is { } full)
             _links.Send(_state.Members.Select(static node => node.Id).Except([_options.Own.Id]), ControlKind.FullTables, full.Write);
     }
 
@@ -199,7 +199,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
                 _leader?.OnReopened(reader.Group());
                 break;
             case ControlKind.FullTables:
-                _front.Tables.OnPeerFull(from, FullTables.Read(ref reader), untilMicros: now + (2 * _options.RoundMicros));
+                _router.Tables.OnPeerFull(from, FullTables.Read(ref reader), untilMicros: now + (2 * _options.RoundMicros));
                 break;
             case >= ControlKind.HasAccess and <= ControlKind.NewestAccess and var kind:
                 Access.OnControl(now, from, kind, ref reader);
@@ -238,17 +238,17 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
         _checks.OnState(state);
         foreach (NodeRecord node in state.Members.Where(node => node.Id != _options.Own.Id)) _worker.Watch(node.Id);
         bool isLeaving = state.Nodes.GetValueOrDefault(_options.Own.Id) is { State: NodeState.Removing or NodeState.Removed };
-        _front.IsClosed = isLeaving && !state.Shards.Values.Any(shard => shard.IsOn(_options.Own.Id));
-        _front.Alarms = new RaisedAlarms(
+        _router.IsClosed = isLeaving && !state.Shards.Values.Any(shard => shard.IsOn(_options.Own.Id));
+        _router.Alarms = new RaisedAlarms(
             state.Alarms.Any(alarm => alarm.Kind == AlarmKind.NoSpace), state.Alarms.Any(alarm => alarm.Kind == AlarmKind.Corrupt));
-        _front.IsReopening = state.IsReopening;
+        _router.IsReopening = state.IsReopening;
 #if MUTANTS
-        _front.IsReopening &= !Mutants.On(Mutant.ServedBeforeReopening);
+        _router.IsReopening &= !Mutants.On(Mutant.ServedBeforeReopening);
 #endif
-        _front.Map.Since = state.Since;
+        _router.Map.Since = state.Since;
 
         // A node that saw the first split before the end of the adoption would take the two shards to count by themselves.
-        _front.UpdateMap(
+        _router.UpdateMap(
             state.Descriptions(),
             state.Open.Where(open => open.Kind == OperationKind.Split && !state.IsAdopting).ToDictionary(split => split.Shard, OperationDriver.EntryOf));
     }
@@ -259,7 +259,7 @@ public sealed partial class ClusterAgent : IFront, IClusterKnowledge
     /// </summary>
     private void TryFound(long now)
     {
-        if (_front.Map.Current.FirstRevision == 0 && _state.Number == 0 && !AllKnow(now, ClusterState.ControlledVersion)) return;
+        if (_router.Map.Current.FirstRevision == 0 && _state.Number == 0 && !AllKnow(now, ClusterState.ControlledVersion)) return;
         _hasFounded = true;
         if (_options.Initial is not { } initial) return;
         ReplicaId own = initial.Shards[GroupId.Controller].Members.ReplicaOn(_options.Own.Id);

@@ -5,7 +5,7 @@ namespace RaftKv.Controller;
 
 /// <summary>Sends this node's report once a round, and sooner when a leadership or an epoch here has changed. On the STEP thread.</summary>
 internal sealed class Reporter(
-    AgentOptions options, GroupWorker worker, Front front, SpanningCalls spanning, OperationDriver driver, CheckAgent checks,
+    AgentOptions options, GroupWorker worker, Router router, SpanningCalls spanning, OperationDriver driver, CheckAgent checks,
     Silences peers, ControlLinks links)
 {
     private readonly ShardSizes _sizes = new(worker);
@@ -24,7 +24,7 @@ internal sealed class Reporter(
         _sizes.OnTick(now);
         if (now - _roundAt >= options.RoundMicros)
         {
-            _loads = front.Load.Take(now - _roundAt);
+            _loads = router.Load.Take(now - _roundAt);
             _roundAt = now;
         }
         else if (!HasNews(now, state))
@@ -59,7 +59,7 @@ internal sealed class Reporter(
     {
         Sequence = ++_sequence,
         BootId = options.BootId,
-        HasClosed = front.IsClosed && !front.HasCalls,
+        HasClosed = router.IsClosed && !router.HasCalls,
         Led = [.. worker.Groups.Where(group => group.IsSettledLeader).Select(group => Describe(group, state))],
         Loads = _loads,
         Checks = checks.Checks,

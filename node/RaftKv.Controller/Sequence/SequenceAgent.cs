@@ -8,7 +8,7 @@ namespace RaftKv.Controller;
 /// The sequence's part of every node. It links the front to the sequencer, is the sequencer while this node leads shard 0, and lets the
 /// shards that are led here adopt the sequence. On the STEP thread.
 /// </summary>
-internal sealed class SequenceAgent(AgentOptions options, GroupWorker worker, SequenceRouting front, ControlLinks links, Func<ClusterState> state)
+internal sealed class SequenceAgent(AgentOptions options, GroupWorker worker, SequenceRouting routing, ControlLinks links, Func<ClusterState> state)
     : ISequencerLink
 {
     private SequencerLeader? _leader;
@@ -38,10 +38,10 @@ internal sealed class SequenceAgent(AgentOptions options, GroupWorker worker, Se
                 break;
             case ControlKind.Answer:
                 _answerer = from;
-                front.OnAnswer(now, NumberAnswer.Read(ref reader));
+                routing.OnAnswer(now, NumberAnswer.Read(ref reader));
                 break;
             case ControlKind.Frame:
-                front.OnFrame(now, SequenceFrame.Read(ref reader));
+                routing.OnFrame(now, SequenceFrame.Read(ref reader));
                 break;
         }
     }
@@ -54,7 +54,7 @@ internal sealed class SequenceAgent(AgentOptions options, GroupWorker worker, Se
     public void OnTick(long now)
     {
         if (state().IsAdopting && now >= _adoptAt) Adopt(now);
-        if (now >= _handOverAt && front.WaitedMicros(now) >= 4 * options.RoundMicros) HandOverIfAlone(now);
+        if (now >= _handOverAt && routing.WaitedMicros(now) >= 4 * options.RoundMicros) HandOverIfAlone(now);
     }
 
     private IEnumerable<NodeId> Addressees(bool isRepeated)
@@ -90,7 +90,7 @@ internal sealed class SequenceAgent(AgentOptions options, GroupWorker worker, Se
     {
         _handOverAt = now + (4 * options.RoundMicros);
         ShardRecord controller = state().Shards[GroupId.Controller];
-        if (!front.IsNeeded || controller.Voters.Count(voter => worker.IsAlive(now, voter.Node)) < controller.Members.Incoming.Majority) return;
+        if (!routing.IsNeeded || controller.Voters.Count(voter => worker.IsAlive(now, voter.Node)) < controller.Members.Incoming.Majority) return;
         foreach (RaftGroup group in worker.Groups.Where(static group => group is { Role: Role.Leader, IsAsleep: false, Group.IsController: false }).ToArray())
             worker.TryTransfer(now, group.Group, default, Nobody.Instance);
     }

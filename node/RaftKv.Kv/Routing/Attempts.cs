@@ -5,11 +5,11 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>One try of a request at a replica of this node. It learns how the proposal, read or transfer ends, and passes that on.</summary>
-internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IProposalOwner, IReadOwner, ITransferOwner
+internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : IProposalOwner, IReadOwner, ITransferOwner
 {
     private ReadPoint _point;
 
-    protected Front Front { get; } = front;
+    protected Router Router { get; } = router;
 
     /// <summary>Of the shard's epoch, as the asking node knows it.</summary>
     public required ulong KnownVersion { get; init; }
@@ -59,7 +59,7 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
     {
         PendingLeases?.Dispose();
         LockSet? wanted = (result as Conflicted)?.Wanted;
-        if (wanted is not null || (MayHaveClaim && result is not Conflicted)) Front.PostClaim(group, LockClaims.ClaimantOf(request), wanted);
+        if (wanted is not null || (MayHaveClaim && result is not Conflicted)) Router.PostClaim(group, LockClaims.ClaimantOf(request), wanted);
         Complete(AnswersOf(group, term).Describe(index, result));
     }
 
@@ -83,7 +83,7 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
 
     protected abstract void OnRefused(KvResponse refusal);
 
-    private ShardAnswers AnswersOf(GroupId group, Term term) => new(Front, request, group, term);
+    private ShardAnswers AnswersOf(GroupId group, Term term) => new(Router, request, group, term);
 
     /// <summary>It waits in the state machine.</summary>
     protected virtual void OnWaiting()
@@ -133,7 +133,7 @@ internal abstract class Attempt(Front front, ReadOnlyMemory<byte> request) : IPr
 
 /// <summary>A try for a client of this node.</summary>
 /// <param name="acknowledged">Where a write is noted; null for any other request.</param>
-internal sealed class LocalAttempt(Front front, KvCall call, AcknowledgedWrite? acknowledged) : Attempt(front, call.Request)
+internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite? acknowledged) : Attempt(router, call.Request)
 {
     private readonly int _number = call.Attempts;
 
@@ -142,7 +142,7 @@ internal sealed class LocalAttempt(Front front, KvCall call, AcknowledgedWrite? 
     protected override void OnRefused(KvResponse refusal)
     {
         if (refusal.Conflict is null) call.TryComplete(refusal);
-        else Front.PostCompletion(call, refusal, _number);
+        else Router.PostCompletion(call, refusal, _number);
     }
 
     public override void OnNumbered(Proposal proposal) => (Proposal, call.Proposal, call.MayBeAppended) = (proposal, proposal, true);
@@ -152,10 +152,10 @@ internal sealed class LocalAttempt(Front front, KvCall call, AcknowledgedWrite? 
     public override void OnSuperseded()
     {
         base.OnSuperseded();
-        Front.PostRetry(call);
+        Router.PostRetry(call);
     }
 
-    public override void OnDropped() => Front.Park(call);
+    public override void OnDropped() => Router.Park(call);
 
     public override bool IsWanted => !call.IsCompleted;
 
@@ -164,14 +164,14 @@ internal sealed class LocalAttempt(Front front, KvCall call, AcknowledgedWrite? 
         acknowledged?.OnAppliedHere(response.Index);
         // A refusal may speak of this attempt only, and STEP may just be beginning another one.
         bool mayBeOfOneAttempt = call.IsWrite && call.IsRepeatable && (response.Error is not null || !response.Items.IsEmpty);
-        bool mayGoOn = response.Conflict is not null || Front.NeedsFrameAfter(call, response);
-        if (mayBeOfOneAttempt || mayGoOn || response.IsMisrouted) Front.PostCompletion(call, response, _number);
+        bool mayGoOn = response.Conflict is not null || Router.NeedsFrameAfter(call, response);
+        if (mayBeOfOneAttempt || mayGoOn || response.IsMisrouted) Router.PostCompletion(call, response, _number);
         else call.TryComplete(response);
     }
 }
 
 /// <summary>A try for a client of another node: the answer goes back over the link.</summary>
-internal sealed class ForwardedAttempt(Front front, NodeId origin, ulong originBoot, ulong number, ReadOnlyMemory<byte> request) : Attempt(front, request)
+internal sealed class ForwardedAttempt(Router router, NodeId origin, ulong originBoot, ulong number, ReadOnlyMemory<byte> request) : Attempt(router, request)
 {
     /// <summary>What the attempt and its answer take in memory, besides request and values.</summary>
     private const int OwnBytes = 512;
@@ -208,7 +208,7 @@ internal sealed class ForwardedAttempt(Front front, NodeId origin, ulong originB
     public override NodeId Origin => origin;
 
     /// <summary>Answers that nothing was appended here, definitely; the origin asks elsewhere.</summary>
-    public void RefuseAsNoLeader(string why, NodeId leader) => Complete(KvResponse.Fail(ErrorCode.NoLeader, why, Front.NodeName) with { LeaderHint = leader });
+    public void RefuseAsNoLeader(string why, NodeId leader) => Complete(KvResponse.Fail(ErrorCode.NoLeader, why, Router.NodeName) with { LeaderHint = leader });
 
     /// <summary>For an answer that could not be sent. On the STEP thread.</summary>
     public bool TrySendAgain()
@@ -219,7 +219,7 @@ internal sealed class ForwardedAttempt(Front front, NodeId origin, ulong originB
 
     protected override void Complete(KvResponse response)
     {
-        _unsent = Front.TryAnswer(origin, new AnswerFrame(originBoot, number, response)) || !KeepsUnsent ? null : response;
+        _unsent = Router.TryAnswer(origin, new AnswerFrame(originBoot, number, response)) || !KeepsUnsent ? null : response;
         _isAnswered = true;
     }
 }

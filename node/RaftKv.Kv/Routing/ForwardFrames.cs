@@ -3,7 +3,7 @@ using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
-/// <summary>A request that one node's front sends to the node that leads the shard.</summary>
+/// <summary>A request that one node's router sends to the node that leads the shard.</summary>
 /// <param name="OriginBoot">Boot id of the process that asks, and <paramref name="AddresseeBoot"/> of the one it means.</param>
 /// <param name="Number">Counts what the origin forwards, from 1. The addressee takes each number once: see
 /// <see cref="NumberWindow"/>.</param>

@@ -10,8 +10,8 @@ namespace RaftKv.Kv;
 /// Takes the requests that other nodes forward to this one, runs each at most once, and answers over the link. Only a replica here may run
 /// them: nothing is forwarded a second time. The origin is told who leads instead.
 /// </summary>
-/// <remarks>Owned by <see cref="Front"/>; on the STEP thread.</remarks>
-internal sealed class ForwardedRequests(Front front, ulong bootId, GroupWorker worker, IPeerLinks links, RequestRunner runner)
+/// <remarks>Owned by <see cref="Router"/>; on the STEP thread.</remarks>
+internal sealed class ForwardedRequests(Router router, ulong bootId, GroupWorker worker, IPeerLinks links, RequestRunner runner)
 {
     /// <summary>No answer is kept for longer, whatever deadline its request names.</summary>
     private const long LongestWaitMicros = 600_000_000;
@@ -27,7 +27,7 @@ internal sealed class ForwardedRequests(Front front, ulong bootId, GroupWorker w
 
     public void OnTick(long now) => _open.Sweep(now);
 
-    /// <summary>Throws <see cref="MalformedException"/> for what no front of this protocol sends.</summary>
+    /// <summary>Throws <see cref="MalformedException"/> for what no router of this protocol sends.</summary>
     public void OnForward(long now, NodeId from, in ForwardFrame frame)
     {
         KvRequest request = KvRequest.DecodeWhole(frame.Request);
@@ -52,20 +52,20 @@ internal sealed class ForwardedRequests(Front front, ulong bootId, GroupWorker w
 #if MUTANTS
         isKept &= !Mutants.On(Mutant.LostAnswerAwaited);
 #endif
-        ForwardedAttempt attempt = new(front, from, frame.OriginBoot, frame.Number, encoded)
+        ForwardedAttempt attempt = new(router, from, frame.OriginBoot, frame.Number, encoded)
         {
             KnownVersion = frame.EpochVersion,
             Mark = mark,
             KeepsUnsent = isKept,
         };
         if (isKept) _open.Add(now, attempt, now + (long)Math.Min(frame.RemainingMicros, LongestWaitMicros));
-        bool hasOldRights = frame.AccessNumber < front.LeastAccessNumber;
+        bool hasOldRights = frame.AccessNumber < router.LeastAccessNumber;
 #if MUTANTS
         hasOldRights &= !Mutants.On(Mutant.ForwardOfOldRightsTaken);
 #endif
         if (hasOldRights)
         {
-            attempt.Refuse(KvResponse.Fail(ErrorCode.RightsChanged, $"node {front.NodeName} has newer rights than the request was checked against", front.NodeName));
+            attempt.Refuse(KvResponse.Fail(ErrorCode.RightsChanged, $"node {router.NodeName} has newer rights than the request was checked against", router.NodeName));
             return;
         }
 
@@ -73,16 +73,16 @@ internal sealed class ForwardedRequests(Front front, ulong bootId, GroupWorker w
         switch (runner.TryRun(now, group, request.Operation, request.Consistency, encoded, attempt, knownLevel))
         {
             case RunStatus.Begun or RunStatus.Waiting:
-                front.Load.Count(group, request.Operation, encoded);
+                router.Load.Count(group, request.Operation, encoded);
                 break;
             case RunStatus.Refused:
                 break;
             case RunStatus.NotHere:
                 // Only what a replica here knows is passed on. Hints of other nodes would travel in circles.
-                attempt.RefuseAsNoLeader($"node {front.NodeName} does not lead shard {group.Value}", worker.LeaderNodeOf(group) ?? default);
+                attempt.RefuseAsNoLeader($"node {router.NodeName} does not lead shard {group.Value}", worker.LeaderNodeOf(group) ?? default);
                 break;
             case RunStatus.HandingOver:
-                attempt.RefuseAsNoLeader($"node {front.NodeName} is handing over shard {group.Value}", worker.TransferTargetOf(group) ?? default);
+                attempt.RefuseAsNoLeader($"node {router.NodeName} is handing over shard {group.Value}", worker.TransferTargetOf(group) ?? default);
                 break;
             case var status:
                 throw new InvariantViolatedException($"{group}: a forwarded request ended with {status}");
@@ -97,20 +97,20 @@ internal sealed class ForwardedRequests(Front front, ulong bootId, GroupWorker w
     {
         if (!IsCurrent(from, inquiry.OriginBoot, inquiry.AddresseeBoot)) return;
         if (_open.Find(inquiry.OriginBoot, inquiry.Number) is { } open && WillAnswer(now, open)) return;
-        ForwardedAttempt reply = new(front, from, inquiry.OriginBoot, inquiry.Number, request: default) { KnownVersion = 0, KeepsUnsent = true };
+        ForwardedAttempt reply = new(router, from, inquiry.OriginBoot, inquiry.Number, request: default) { KnownVersion = 0, KeepsUnsent = true };
         _open.Add(now, reply, now + ReplyWaitMicros);
         bool hasArrived = !WindowOf(from, inquiry.OriginBoot).TryTake(inquiry.Number);
 #if MUTANTS
         hasArrived &= !Mutants.On(Mutant.LostAnswerTakenForLostRequest);
 #endif
-        string lost = $"node {front.NodeName} has taken the request, and its answer is lost; it may have taken effect";
-        if (hasArrived) reply.Refuse(KvResponse.Fail(ErrorCode.OutcomeUnknown, lost, front.NodeName));
-        else reply.RefuseAsNoLeader($"the request has not reached node {front.NodeName}", leader: default);
+        string lost = $"node {router.NodeName} has taken the request, and its answer is lost; it may have taken effect";
+        if (hasArrived) reply.Refuse(KvResponse.Fail(ErrorCode.OutcomeUnknown, lost, router.NodeName));
+        else reply.RefuseAsNoLeader($"the request has not reached node {router.NodeName}", leader: default);
     }
 
     /// <summary>The answer to a forwarded request for which the inbox had no room; null if nobody waits for one. From any thread.</summary>
     public byte[]? RefusalOf(ReadOnlyMemory<byte> body) => ForwardFrame.TryReadSender(body) is { } sender
-        ? new AnswerFrame(sender.OriginBoot, sender.Number, KvResponse.Fail(ErrorCode.Overloaded, "too much waits for the shard's leader", front.NodeName)).ToFrame().ToArray()
+        ? new AnswerFrame(sender.OriginBoot, sender.Number, KvResponse.Fail(ErrorCode.Overloaded, "too much waits for the shard's leader", router.NodeName)).ToFrame().ToArray()
         : null;
 
     /// <summary>False for an earlier life of this process, or from an earlier life of that one: whoever asked has long given up.</summary>
@@ -119,7 +119,7 @@ internal sealed class ForwardedRequests(Front front, ulong bootId, GroupWorker w
     /// <summary>A former leader that hears no new one may be cut off from its shard for long.</summary>
     private bool WillAnswer(long now, ForwardedAttempt open) =>
         open.IsAnswered ? open.UnsentBytes > 0 :
-            open.Proposal == default || (!open.Proposal.IsLost(worker) && !front.IsLongLeaderless(now, open.Proposal.Group));
+            open.Proposal == default || (!open.Proposal.IsLost(worker) && !router.IsLongLeaderless(now, open.Proposal.Group));
 
     private NumberWindow WindowOf(NodeId origin, ulong originBoot)
     {

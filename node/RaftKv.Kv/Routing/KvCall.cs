@@ -60,7 +60,7 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>It shows the state at <see cref="Frame"/>, and no later one.</summary>
     internal bool IsExact { get; init; }
 
-    /// <summary>An answer has shown that it needs a frame: see <see cref="Front.NeedsFrameAfter"/>.</summary>
+    /// <summary>An answer has shown that it needs a frame: see <see cref="Router.NeedsFrameAfter"/>.</summary>
     internal bool IsAhead { get; set; }
 
     /// <summary>The sequencer has answered it. If it still has no frame, the shards had not all adopted the sequence when it began.</summary>

@@ -9,7 +9,7 @@ namespace RaftKv.Kv;
 /// Decides which node to ask for a group that this node does not lead: the leader that the replica here knows; else the one that answers
 /// have named; else any node that was ever reached, each in its turn.
 /// </summary>
-/// <remarks>Owned by <see cref="Front"/>; on the STEP thread.</remarks>
+/// <remarks>Owned by <see cref="Router"/>; on the STEP thread.</remarks>
 internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap map)
 {
     private readonly Dictionary<GroupId, NodeId> _hints = [];

@@ -4,7 +4,7 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>Since when the replicas of this node have known no leader, to within a tick.</summary>
-/// <remarks>Owned by <see cref="Front"/>; on the STEP thread.</remarks>
+/// <remarks>Owned by <see cref="Router"/>; on the STEP thread.</remarks>
 internal sealed class LeaderlessShards(GroupWorker worker, long graceMicros)
 {
     /// <summary>A node that has just started may take so many times of grace to learn of its first leader.</summary>

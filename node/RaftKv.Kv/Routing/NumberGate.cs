@@ -11,9 +11,9 @@ namespace RaftKv.Kv;
 /// </summary>
 /// <remarks>
 /// An answer serves only those that waited when its question first left. So whatever begins after something else has ended gets a later
-/// revision. A write that waits here is not appended. Owned by <see cref="Front"/>; on the STEP thread. Hot path.
+/// revision. A write that waits here is not appended. Owned by <see cref="Router"/>; on the STEP thread. Hot path.
 /// </remarks>
-internal sealed class NumberGate(FrontOptions options, GroupWorker worker, KnownFrame frame, Action<long, KvCall> onFrame)
+internal sealed class NumberGate(RouterOptions options, GroupWorker worker, KnownFrame frame, Action<long, KvCall> onFrame)
 {
     private static readonly byte[] s_fill = new KvRequest(KvOperation.Fill, default).Encode();
 

@@ -6,7 +6,7 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>Makes the stale reads at this node see the writes that this node has acknowledged.</summary>
-/// <remarks>Owned by <see cref="Front"/>, on the STEP thread. Hot path.</remarks>
+/// <remarks>Owned by <see cref="Router"/>, on the STEP thread. Hot path.</remarks>
 internal sealed class OwnWrites(GroupWorker worker, LeaderSearch leaders)
 {
     private readonly Dictionary<GroupId, AcknowledgedWrite> _newest = [];

@@ -4,14 +4,14 @@ using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
-/// <summary>What the node's part of the controller tells its front of the sequence, and asks it. On the STEP thread.</summary>
+/// <summary>What the node's part of the controller tells its router of the sequence, and asks it. On the STEP thread.</summary>
 public sealed class SequenceRouting
 {
     private readonly LiveMap _map;
     private readonly Action<long, KvCall> _resume;
 
     /// <param name="resume">Routes a call again that has waited for a frame.</param>
-    internal SequenceRouting(FrontOptions options, GroupWorker worker, LiveMap map, Action<long, KvCall> resume)
+    internal SequenceRouting(RouterOptions options, GroupWorker worker, LiveMap map, Action<long, KvCall> resume)
     {
         (_map, _resume) = (map, resume);
         Frame = new KnownFrame(map, repeatMicros: options.RetryMicros / 2);

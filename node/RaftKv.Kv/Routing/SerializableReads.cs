@@ -9,10 +9,10 @@ namespace RaftKv.Kv;
 /// </summary>
 /// <remarks>
 /// A serializable read must answer without a quorum, so the frame is optional. If the sequencer or the shard's leader does not answer, the
-/// read is served from the replica as it is, and names the replica's own revision. Owned by <see cref="Front"/>; on the STEP thread.
+/// read is served from the replica as it is, and names the replica's own revision. Owned by <see cref="Router"/>; on the STEP thread.
 /// </remarks>
 internal sealed class SerializableReads(
-    FrontOptions options, GroupWorker worker, LiveMap map, SequenceRouting sequence, LeaderlessShards leaderless)
+    RouterOptions options, GroupWorker worker, LiveMap map, SequenceRouting sequence, LeaderlessShards leaderless)
 {
     /// <summary>After a read of a shard has waited in vain, later ones do not wait until this time.</summary>
     private readonly Dictionary<GroupId, long> _unavailableUntil = [];

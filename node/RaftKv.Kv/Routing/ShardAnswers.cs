@@ -8,7 +8,7 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>Makes a shard's response to one encoded request: it serves a read, or describes how a write or transfer has ended.</summary>
-internal readonly struct ShardAnswers(Front front, ReadOnlyMemory<byte> request, GroupId group, Term term)
+internal readonly struct ShardAnswers(Router router, ReadOnlyMemory<byte> request, GroupId group, Term term)
 {
     public static string Compacted(ulong revision, ulong oldest) =>
         $"revision {revision} is older than the history kept, which begins at {oldest}";
@@ -31,7 +31,7 @@ internal readonly struct ShardAnswers(Front front, ReadOnlyMemory<byte> request,
         KvOperation.ReadTxn => Describe(state.Applied, state.ReadTxn(KvTxn.Decode(asked.Value))),
         KvOperation.EtcdRead => Describe(state.Applied, state.ReadEtcd(EtcdTxn.Decode(asked.Value))),
         KvOperation.List => ServeList(state, KvListRequest.Decode(asked.Value), etcdRows: null),
-        KvOperation.EtcdList => ServeList(state, KvListRequest.Decode(asked.Value), front.EtcdRows),
+        KvOperation.EtcdList => ServeList(state, KvListRequest.Decode(asked.Value), router.EtcdRows),
         KvOperation.ReadLease or KvOperation.ListLeases or KvOperation.ListAttached =>
             Describe(state.Applied, state.ReadLeases(asked, timeMillis)),
         KvOperation.Recall => state.RecallTxn(asked) is { } first ? Describe(state.Applied, first) : At(state.Applied, state.Meta.Epoch),
@@ -51,7 +51,7 @@ internal readonly struct ShardAnswers(Front front, ReadOnlyMemory<byte> request,
         KvApplied[] items => Describe(index, items),
         KvTxnApplied txn => Describe(index, txn),
         EtcdApplied txn => Describe(index, txn),
-        Conflicted refused => refused.Conflict.ToResponse(front.NodeName, group) with { Epoch = refused.Epoch, Term = term },
+        Conflicted refused => refused.Conflict.ToResponse(router.NodeName, group) with { Epoch = refused.Epoch, Term = term },
         StepApplied step when Describe(index, step.Result) is var done =>
             done with { Decision = step.Decision, Value = step.Value.IsEmpty ? done.Value : step.Value },
         _ => throw new InvariantViolatedException($"{group}: the entry at {index} has the result {result}"),
@@ -59,7 +59,7 @@ internal readonly struct ShardAnswers(Front front, ReadOnlyMemory<byte> request,
 
     public KvResponse Describe(TransferResult result)
     {
-        (string node, string shard) = (front.NodeName, $"shard {group.Value}");
+        (string node, string shard) = (router.NodeName, $"shard {group.Value}");
         string stayed = $"stayed with {node}";
         (ErrorCode? error, string detail) = result.Outcome switch
         {
@@ -87,7 +87,7 @@ internal readonly struct ShardAnswers(Front front, ReadOnlyMemory<byte> request,
         {
             Error = read.IsInRange ? error : ErrorCode.WrongShard,
             Detail = detail,
-            Node = front.NodeName,
+            Node = router.NodeName,
             Group = group,
             Epoch = read.Epoch,
             Term = term,
@@ -145,7 +145,7 @@ internal readonly struct ShardAnswers(Front front, ReadOnlyMemory<byte> request,
     private KvResponse At(KvStateMachine state) => At(state.Applied, state.Meta.Epoch, state.Now);
 
     private KvResponse At(LogIndex index, ShardEpoch epoch, ulong revision = 0) =>
-        new() { Node = front.NodeName, Group = group, Epoch = epoch, Term = term, Index = index, Revision = revision };
+        new() { Node = router.NodeName, Group = group, Epoch = epoch, Term = term, Index = index, Revision = revision };
 
     private KvResponse Describe(LogIndex index, KvTxnApplied txn)
     {
@@ -194,7 +194,7 @@ internal readonly struct ShardAnswers(Front front, ReadOnlyMemory<byte> request,
     {
         KvResponse response = new()
         {
-            Node = front.NodeName,
+            Node = router.NodeName,
             Group = group,
             Epoch = applied.Epoch,
             Term = applied.IsReplay ? applied.FirstTerm : term,
@@ -219,10 +219,10 @@ internal readonly struct ShardAnswers(Front front, ReadOnlyMemory<byte> request,
         if (refusal == ErrorCode.PreconditionFailed) return $"the key's revision is {revision}";
         if (refusal == ErrorCode.IdempotencyKeyReused)
             return "the idempotency key names another request on this key, or another value, condition or ttl";
-        if (refusal == ErrorCode.IdempotencyWindowPassed) return front.KeyClock.PassedDetail(request);
+        if (refusal == ErrorCode.IdempotencyWindowPassed) return router.KeyClock.PassedDetail(request);
         if (refusal == ErrorCode.LeaseNotFound) return "the lease has expired, was revoked, or was never granted";
         if (refusal == ErrorCode.PermissionDenied) return LeaseState.OfAnotherUser;
-        if (refusal == ErrorCode.LeaseElsewhere && front.Map.IsAdopted)
+        if (refusal == ErrorCode.LeaseElsewhere && router.Map.IsAdopted)
             return "the key's shard has a lease of this id that was granted with a tag, and may not be the one meant: use a new lease";
         if (refusal == ErrorCode.LeaseElsewhere) return new Conflict(ConflictKind.NoTicket).Refusal.Detail;
         if (refusal == ErrorCode.Fenced) return $"the lock is not held with token {KvRequest.Decode(request).Fence?.Token} any more";
@@ -243,7 +243,7 @@ internal readonly struct ShardAnswers(Front front, ReadOnlyMemory<byte> request,
             LimitKind.LeaseEndBytes => $"the end of the lease would read and write {actual} bytes for its keys, the limit is {limit}",
             LimitKind.IdempotencyRecords => $"the shard's idempotency records have come to {actual}, the limit is {limit}; they expire",
             LimitKind.IdempotencyBytes => $"the shard's idempotency records take {actual} bytes, the limit is {limit}; they expire",
-            LimitKind.KeyAheadMillis => front.KeyClock.AheadDetail(request),
+            LimitKind.KeyAheadMillis => router.KeyClock.AheadDetail(request),
             _ => throw new InvariantViolatedException($"a request was refused by the limit {kind}"),
         };
     }

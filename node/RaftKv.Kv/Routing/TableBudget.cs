@@ -12,7 +12,7 @@ namespace RaftKv.Kv;
 /// Nodes differ in memory, so this is decided before a proposal and never when an entry is applied. A user gets no further row of a lease
 /// once it has as many as remain free. So the first user can take half of the budget, and the next one half of the rest. Owned by STEP.
 /// </remarks>
-public sealed class TableBudget(FrontOptions options, GroupWorker worker)
+public sealed class TableBudget(RouterOptions options, GroupWorker worker)
 {
     /// <summary>Parts up to this size always pass. That is enough to end a lease, or to delete a prefix of ordinary length.</summary>
     private const int SmallPartBytes = Limits.Kibi;

@@ -26,7 +26,7 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest asked, Diction
             for (int i = 0; i < reads.Length; i++) chunks[i] = await reads[i];
         }
 
-        KvResponse answer = new() { Node = calls.Host.Front.NodeName, Term = _term, Revision = at };
+        KvResponse answer = new() { Node = calls.Host.Router.NodeName, Term = _term, Revision = at };
         return answer with { Merge = () => answer with { Changes = Merge(all, chunks!) } };
     }
 

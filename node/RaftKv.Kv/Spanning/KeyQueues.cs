@@ -20,7 +20,7 @@ internal sealed class KeyQueues(PlanHost host)
         ILookup<ulong, KeyUse> keys = uses.Where(static used => used.Keys.IsOneKey).ToLookup(static used => XxHash64.Hash(used.Keys.Start.Span), static used => used.Use);
         Pending<bool>[] earlier = [.. keys.Select(key => _last.GetValueOrDefault(key.Key)).OfType<Pending<bool>>().Distinct()];
         ulong[] written = [.. keys.Where(static key => key.Any(static use => (use & KeyUse.Write) != 0)).Select(static key => key.Key)];
-        Pending<bool> turn = earlier.Length == 0 ? new() : host.Until(deadlineMicros - Math.Min((deadlineMicros - host.Now) / 4, host.Front.Options.RetryMicros));
+        Pending<bool> turn = earlier.Length == 0 ? new() : host.Until(deadlineMicros - Math.Min((deadlineMicros - host.Now) / 4, host.Router.Options.RetryMicros));
         _ = PassOnAsync(earlier, turn, end, written);
         return turn;
     }

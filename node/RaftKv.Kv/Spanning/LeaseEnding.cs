@@ -16,7 +16,7 @@ internal sealed class LeaseEnding(PlanHost host, Coordination shared, GroupId gr
 
     public void EndSome()
     {
-        if (!host.Front.Map.HasOneSequence || host.Worker.Find(group) is not { IsSettledLeader: true }) return;
+        if (!host.Router.Map.HasOneSequence || host.Worker.Find(group) is not { IsSettledLeader: true }) return;
         if (host.Worker.MachineOf(group) is not KvStateMachine { Unfinished.DueLeases: var all, Members.Range: var own }) return;
         HashRange[] avoided = [.. _avoidedUntil.Where(shard => shard.Value > host.Now).Select(static shard => shard.Key)];
         for (int left = Math.Min(all.Count, MaxLookedAt); left > 0 && _ending.Count < MaxEnding; left--)
@@ -35,7 +35,7 @@ internal sealed class LeaseEnding(PlanHost host, Coordination shared, GroupId gr
         KvResponse answer = await new TxnPlan(calls, shared, revoke, due.Lease.Home) { Spread = due.Spread, IsExpiry = true }.RunAsync();
         _ending.Remove(due.Lease.Id);
         if (answer is { Error: not null, Conflict: null } && calls.IsOver && answer.Group != group && calls.Map.ById(answer.Group.Value) is { } silent)
-            _avoidedUntil[silent.Range] = host.Now + host.Front.Options.LeaderlessMicros;
+            _avoidedUntil[silent.Range] = host.Now + host.Router.Options.LeaderlessMicros;
         if (answer.Error is null || calls.IsOver) EndSome();
         return answer.Error is null;
     }

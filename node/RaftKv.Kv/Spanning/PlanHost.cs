@@ -5,12 +5,12 @@ using RaftKv.MultiRaft.Wire;
 namespace RaftKv.Kv;
 
 /// <summary>What all plans of a node share: the time, pauses, and the memory of the answers that they hold. Owned by STEP.</summary>
-internal sealed class PlanHost(Front front, GroupWorker worker, Limits limits)
+internal sealed class PlanHost(Router router, GroupWorker worker, Limits limits)
 {
     private readonly PriorityQueue<Action, (long At, long Order)> _timers = new();
     private long _order;
 
-    public Front Front => front;
+    public Router Router => router;
 
     public GroupWorker Worker => worker;
 
@@ -31,7 +31,7 @@ internal sealed class PlanHost(Front front, GroupWorker worker, Limits limits)
     public ByteWriter MergedRows { get; } = new();
 
     /// <summary>For a plan that no client waits for, and for what goes on when the client has its answer.</summary>
-    public PlanCalls OwnCalls() => new(this, Now + (2 * front.Options.LeaderlessMicros));
+    public PlanCalls OwnCalls() => new(this, Now + (2 * router.Options.LeaderlessMicros));
 
     /// <summary>False at that time, unless it is completed before. The timer keeps nothing of the plan in memory.</summary>
     public Pending<bool> Until(long micros)
@@ -55,7 +55,7 @@ internal sealed class PlanHost(Front front, GroupWorker worker, Limits limits)
     }
 }
 
-/// <summary>The calls that one plan makes through the front. All end by its deadline.</summary>
+/// <summary>The calls that one plan makes through the router. All end by its deadline.</summary>
 /// <param name="client">Null for a plan that nobody waits for.</param>
 internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? client = null) : IDisposable
 {
@@ -68,9 +68,9 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
 
     public PlanHost Host => host;
 
-    public ShardMap Map => host.Front.Map.Current;
+    public ShardMap Map => host.Router.Map.Current;
 
-    public KnownFrame Frame => host.Front.Sequence.Frame;
+    public KnownFrame Frame => host.Router.Sequence.Frame;
 
     public long DeadlineMicros => deadlineMicros;
 
@@ -119,7 +119,7 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
     }
 
     public PlanFailedException Failure(ErrorCode error, string detail, ulong revision = 0) =>
-        new(KvResponse.Fail(error, detail, host.Front.NodeName) with { Revision = revision });
+        new(KvResponse.Fail(error, detail, host.Router.NodeName) with { Revision = revision });
 
     /// <summary>Throws unless all shards can be read together at this revision.</summary>
     public void ExpectShared(ulong revision, ulong newest)

@@ -4,8 +4,8 @@ using RaftKv.MultiRaft;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// In a cluster with one sequence, takes the calls from the front that need several shards, and answers them as a single shard with all
-/// keys would. Its plans make ordinary calls through the front.
+/// In a cluster with one sequence, takes the calls from the router that need several shards, and answers them as a single shard with all
+/// keys would. Its plans make ordinary calls through the router.
 /// </summary>
 /// <remarks>Runs on the STEP thread. No clock, I/O or randomness of its own.</remarks>
 public sealed class SpanningCalls : ISpanningCalls
@@ -15,15 +15,15 @@ public sealed class SpanningCalls : ISpanningCalls
     private readonly Tidying _tidying;
     private readonly Dictionary<ulong, ShardStanding> _quiet = [];
 
-    /// <summary>The front stops counting a call whose client has gone, while its plan may wait on.</summary>
+    /// <summary>The router stops counting a call whose client has gone, while its plan may wait on.</summary>
     private long _plannedBytes;
 
-    public SpanningCalls(Front front, GroupWorker worker, Limits limits)
+    public SpanningCalls(Router router, GroupWorker worker, Limits limits)
     {
-        _host = new PlanHost(front, worker, limits);
+        _host = new PlanHost(router, worker, limits);
         _shared = new Coordination(_host);
         _tidying = new Tidying(_host, _shared);
-        front.Sequence.Spanning = this;
+        router.Sequence.Spanning = this;
     }
 
     /// <inheritdoc cref="Tidying.Stuck"/>
@@ -37,17 +37,17 @@ public sealed class SpanningCalls : ISpanningCalls
     public void OnTick(long now)
     {
         _host.Now = now;
-        if (_host.Front.Map.IsAdopted) _tidying.OnTick(now);
+        if (_host.Router.Map.IsAdopted) _tidying.OnTick(now);
     }
 
     bool ISpanningCalls.TryTake(long now, KvCall call, Conflict? conflict)
     {
         bool isPlain = call.Operation is KvOperation.Put or KvOperation.Delete or KvOperation.Get && !KvRequest.HasLeaseOrFence(call.Request);
-        if (isPlain || (conflict is null && !Spans(KvRequest.Decode(call.Request), _host.Front.Map.Current))) return false;
+        if (isPlain || (conflict is null && !Spans(KvRequest.Decode(call.Request), _host.Router.Map.Current))) return false;
         (_host.Now, call.IsSpanning) = (now, true);
-        (long limit, long wanted) = (_host.Front.Options.MaxCallBytes, _plannedBytes + BytesOf(call));
+        (long limit, long wanted) = (_host.Router.Options.MaxCallBytes, _plannedBytes + BytesOf(call));
         if (wanted <= limit) _ = RunAsync(call, conflict);
-        else call.TryComplete(KvResponse.Fail(ErrorCode.Overloaded, $"calls over shards of {_plannedBytes} bytes are under way, the limit is {limit}", _host.Front.NodeName).Over(limit, wanted));
+        else call.TryComplete(KvResponse.Fail(ErrorCode.Overloaded, $"calls over shards of {_plannedBytes} bytes are under way, the limit is {limit}", _host.Router.NodeName).Over(limit, wanted));
         return true;
     }
 
@@ -119,7 +119,7 @@ public sealed class SpanningCalls : ISpanningCalls
         Items =
         [
             .. answer.Items.Zip(answer.Succeeded ? txn.Then : txn.Else, (item, operation) =>
-                _host.Front.Map.Current.ByKey(operation.Key.Span) is var shard && shard.Id == answer.Group.Value
+                _host.Router.Map.Current.ByKey(operation.Key.Span) is var shard && shard.Id == answer.Group.Value
                     ? item
                     : item with { Group = new Raft.GroupId(shard.Id), Epoch = shard.Epoch, Term = default, Index = default }),
         ],

@@ -32,7 +32,7 @@ internal sealed class Tidying(PlanHost host, Coordination shared)
     public void OnTick(long now)
     {
         _ticks++;
-        long patience = host.Front.Options.LeaderlessMicros;
+        long patience = host.Router.Options.LeaderlessMicros;
         foreach (RaftGroup group in host.Worker.Groups)
         {
             if (!group.IsSettledLeader || host.Worker.MachineOf(group.Group) is not KvStateMachine { IsNumbered: true } shard) continue;
@@ -51,7 +51,7 @@ internal sealed class Tidying(PlanHost host, Coordination shared)
         if (_jobs.Count > 0 || _stuck.Length > 0) _stuck = [.. _jobs.Where(one => now - one.Value.Since >= 2 * patience).OrderBy(static one => one.Value.Since).Select(Describe)];
 
         StuckTxn Describe(KeyValuePair<(GroupId Shard, TxnId Id, bool IsDecision), Job> one) => new(
-            one.Key.Shard, one.Key.Id, (now - one.Value.Since) / 1000, one.Value.Home is { } home ? new GroupId(host.Front.Map.Current.ByHash(home).Id) : default);
+            one.Key.Shard, one.Key.Id, (now - one.Value.Since) / 1000, one.Value.Home is { } home ? new GroupId(host.Router.Map.Current.ByHash(home).Id) : default);
     }
 
     private static void Run(Job job, Pending<bool> step)

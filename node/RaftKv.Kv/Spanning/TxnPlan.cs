@@ -66,7 +66,7 @@ internal sealed class TxnPlan(PlanCalls calls, Coordination shared, byte[] encod
         {
             bool hasParts = Divide(calls.Map).Others.Length > 0;
             if (hasParts && (!await shared.Queues.AwaitTurnAsync(_uses, calls.DeadlineMicros, end) || calls.IsOver))
-                return new Conflict(ConflictKind.Locked).ToResponse(calls.Host.Front.NodeName, default);
+                return new Conflict(ConflictKind.Locked).ToResponse(calls.Host.Router.NodeName, default);
             return await AttemptAllAsync();
         }
         finally
@@ -258,5 +258,5 @@ internal sealed class Coordination(PlanHost host)
     /// <summary>A node that leads no shard asks the sequencer for nothing, and would always make the oldest ids.</summary>
     public void OnSeen(ulong revision) => _newest = Math.Max(_newest, revision);
 
-    public TxnId NewId(ulong newest) => new(Math.Max(_newest, newest), host.Front.Options.BootId, ++_counter, 0);
+    public TxnId NewId(ulong newest) => new(Math.Max(_newest, newest), host.Router.Options.BootId, ++_counter, 0);
 }

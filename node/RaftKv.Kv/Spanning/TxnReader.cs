@@ -10,7 +10,7 @@ namespace RaftKv.Kv;
 internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
 {
     /// <summary>Some shard's answer, for its term.</summary>
-    private KvResponse _place = new() { Node = calls.Host.Front.NodeName };
+    private KvResponse _place = new() { Node = calls.Host.Router.NodeName };
 
     /// <summary>The transaction with the values of other shards left out.</summary>
     public static byte[] PartOf(KvTxn txn, HashRange owned)
@@ -109,5 +109,5 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
 
     private KvResponse Refused(ShardRefusal refusal, ulong revision) => Describe(new EtcdApplied(refusal.Error, revision, _place.Epoch, null, refusal.Exceeded));
 
-    private KvResponse Describe(object result) => new ShardAnswers(calls.Host.Front, request, _place.Group, _place.Term).Describe(default, result);
+    private KvResponse Describe(object result) => new ShardAnswers(calls.Host.Router, request, _place.Group, _place.Term).Describe(default, result);
 }

@@ -2,7 +2,7 @@ using RaftKv.Contracts;
 
 namespace RaftKv.Kv;
 
-/// <summary>Makes a call through this node's <see cref="Front"/>. The answer comes once, and never before this has returned.</summary>
+/// <summary>Makes a call through this node's <see cref="Router"/>. The answer comes once, and never before this has returned.</summary>
 public delegate void ShardRead(KvRequest request, ulong hash, long timeoutMicros, Action<KvResponse> onAnswer);
 
 /// <summary>The bounds of a <see cref="WatchHub"/>. Sizes are sums of <see cref="WatchEvent.Bytes"/>.</summary>
@@ -31,7 +31,7 @@ public sealed record WatchOptions
 
 /// <summary>
 /// All watches of a node. It follows each watched shard once, by a <see cref="ShardFeed"/>, and knows nothing of leaders or replicas: it
-/// reads changes by revision through the front, like any client. So whatever happens to the shard, it goes on at the next revision.
+/// reads changes by revision through the router, like any client. So whatever happens to the shard, it goes on at the next revision.
 /// </summary>
 /// <remarks>Pure, and not thread-safe: one lock guards the hub, its streams, and the answers of <see cref="ShardRead"/>.</remarks>
 /// <param name="later">Calls back once, after a pause, and under that lock.</param>

@@ -111,7 +111,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _shardMachines = new KvStateMachines(stores, Limits.Default, cacheBytes, HeldRowBytes);
         NodeMachines machines = new(stores, _shardMachines);
         _host = MultiRaftHost.Start(hostOptions, node.Recovered, node.Log, machines, _links, BootClock.NowMicros);
-        Front front = new(FrontOptionsOf(options, identity, bootId), node.Map, _host.Worker, _links);
+        Router router = new(RouterOptionsOf(options, identity, bootId), node.Map, _host.Worker, _links);
         bool isBeforeUsers = !directory.HasAccess && node.State.Version < ClusterState.BudgetVersion;
         AgentOptions agentOptions = new(node.Own, bootId)
         {
@@ -123,7 +123,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
             Access = isBeforeUsers ? AccessState.Empty : directory.ReadAccess(),
             OnAccess = state => _security!.OnState(state),
         };
-        ClusterAgent agent = new(agentOptions, node.State, front, _host.Worker, machines, _links);
+        ClusterAgent agent = new(agentOptions, node.State, router, _host.Worker, machines, _links);
         ControllerClient controller = new(agent, _host.Worker);
         rights = agent.Access;
         PeerPorts peerPorts = new(identity.Name, ports.Tls, controller, addresses);
@@ -143,18 +143,18 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         // The services.
         (Limits limits, string name, CancellationToken stopping) = (options.Limits with { MaxConnections = files.Connections }, identity.Name, _stopping.Token);
         RequestDispatcher dispatcher = new(name, limits, _host.Worker, _metrics);
-        ShardResolver shards = new(front.Map);
+        ShardResolver shards = new(router.Map);
         NodeView view = new(
-            identity, bootId, controller, addresses, clientUrl, node.Own.PeerAddress, _host, front, _links, node.LogDisk, node.Log, _space, access, limits,
+            identity, bootId, controller, addresses, clientUrl, node.Own.PeerAddress, _host, router, _links, node.LogDisk, node.Log, _space, access, limits,
             new SecurityView(ports.Tls, alarms));
-        (Keys keys, Transactions transactions, Lists lists) = (new(dispatcher, access, front.Map), new(dispatcher, access, shards), new(dispatcher, access, shards));
-        (Leases leases, Renewals renewals) = (new(dispatcher, access, shards), new(dispatcher, access, front.Map));
-        Watches watches = new(dispatcher, access, shards, front.Map, WatchOptionsOf(options));
+        (Keys keys, Transactions transactions, Lists lists) = (new(dispatcher, access, router.Map), new(dispatcher, access, shards), new(dispatcher, access, shards));
+        (Leases leases, Renewals renewals) = (new(dispatcher, access, shards), new(dispatcher, access, router.Map));
+        Watches watches = new(dispatcher, access, shards, router.Map, WatchOptionsOf(options));
         _locks = new Locks(transactions, watches, leases, access, shards, limits, name, stopping);
         _monitoring = new NodeMonitoring(view, controller, _links, _metrics.Traffic, directory, access, _logger);
         receiver.Monitoring = _monitoring.Links;
-        Backups backups = new(identity.ClusterId, dispatcher, access, controller, front.Map, _monitoring.Backup);
-        Administration administration = new(controller, dispatcher, access, front.Map);
+        Backups backups = new(identity.ClusterId, dispatcher, access, controller, router.Map, _monitoring.Backup);
+        Administration administration = new(controller, dispatcher, access, router.Map);
         Maintenance maintenance = new(dispatcher, access, shards, view, rocks, stopping);
         Diagnostics diagnostics = new(view, _host.Worker, access, options, levels, _exporters.Scrape, loggers.CreateLogger<Diagnostics>());
         _recoveries = new Recoveries(survivor, view, access, loggers.CreateLogger<Recoveries>());
@@ -162,15 +162,15 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _metrics.Watch(controller, () => view.PeersOfOtherRelease);
         _metrics.Watch(() => watches.Count, () => watches.HistoryReads);
         _metrics.Watch(clients);
-        _metrics.WatchLeases(() => front.Tables.LeaseRows, limits.MaxLeasesPerNode);
+        _metrics.WatchLeases(() => router.Tables.LeaseRows, limits.MaxLeasesPerNode);
         _metrics.WatchBackups(() => _monitoring.Backup.AgeMillis / 1000);
         _metrics.Watch(ports.Tls, alarms);
-        _metrics.Watch(front.Sequence.Counts);
+        _metrics.Watch(router.Sequence.Counts);
 
         // The ways in.
-        (BodyReader bodies, KvAnswers answers, EtcdHeaders headers) = (new(limits), new(name, front.Map), new(identity, front.Map));
+        (BodyReader bodies, KvAnswers answers, EtcdHeaders headers) = (new(limits), new(name, router.Map), new(identity, router.Map));
         KvCalls etcdKv = new(keys, transactions, lists, leases, headers, limits);
-        LeaderMonitor leader = new(() => front.HasNoLeader, () => view.HasBeenReady);
+        LeaderMonitor leader = new(() => router.HasNoLeader, () => view.HasBeenReady);
         TimeSpan leaderInterval = TimeSpan.FromMicroseconds(options.ScaledMicros(LeaderMonitor.CheckMillis));
         _ = leader.RunAsync(() => view.WhyNotReadyAsync(limits.DefaultDeadlineMillis), leaderInterval, stopping);
         EtcdMethods methods = new(
@@ -186,7 +186,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
             admin: new(administration, bodies, limits), users: new(_security.Users, _security.Logins, bodies, limits),
             node: new(view, _monitoring.Overviews, diagnostics, access, bodies, limits), probes: new(view, limits), grpc, new JsonGateway(methods, bodies),
             new CrossOrigin(options.AllowedOrigins), new Authentication(access, _security.Logins), new(_metrics, loggers.CreateLogger<RequestTelemetry>()), name, loggers.CreateLogger<HttpApi>());
-        DirectApi? direct = options.DirectPath ? new(keys, access, answers, etcdKv, _metrics, limits, name, () => !_api.WantsAll && !front.HasNoLeader) : null;
+        DirectApi? direct = options.DirectPath ? new(keys, access, answers, etcdKv, _metrics, limits, name, () => !_api.WantsAll && !router.HasNoLeader) : null;
         _web = WebHost.Build(ports, limits, _resources, clients, _api, grpc, direct, new PeerConnectionHandler(_links), gate, loggers);
         if (files.Connections < options.Limits.MaxConnections) FewConnections(files.Connections, options.Limits.MaxConnections, files.Limit);
         Starts(identity.Name, NodeIdentity.FormatId(identity.ClusterId), Release.Own, _host.Machines.OfType<KvStateMachine>().Count(), ports.Client.ToString(), ports.Peer.ToString());
@@ -341,7 +341,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         RecentBytes = options.Resources.Scaled(new WatchOptions().RecentBytes, floor: 4 * Limits.Mebi),
     };
 
-    internal static FrontOptions FrontOptionsOf(NodeOptions options, DiskIdentity identity, ulong bootId) => new(identity.Name, bootId)
+    internal static RouterOptions RouterOptionsOf(NodeOptions options, DiskIdentity identity, ulong bootId) => new(identity.Name, bootId)
     {
         WallClock = TimeProvider.System,
         MaxKeyAheadMillis = options.Limits.MaxIdempotencyKeyAheadMillis,

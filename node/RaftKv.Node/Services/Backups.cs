@@ -43,7 +43,7 @@ internal sealed class Backups(ulong clusterId, RequestDispatcher dispatcher, Acc
 
         // The answer would have a position from after the reopening, and settings that do not tell of it.
         ClusterState state = controller.State;
-        if (state.IsReopening) throw new ApiException(ErrorCode.NoLeader, Front.NotReopened);
+        if (state.IsReopening) throw new ApiException(ErrorCode.NoLeader, Router.NotReopened);
         using AnswerMemory? memory = caller.Memory is { } shared ? new AnswerMemory(shared.Share) : null;
         Caller reader = caller with { Memory = memory };
         BackupAnswers answers = new(clusterId, map, state, access.State, (request, hash) =>

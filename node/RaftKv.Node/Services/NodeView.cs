@@ -20,7 +20,7 @@ namespace RaftKv.Node.Services;
 /// <remarks>The state of consensus belongs to the STEP thread, so questions about it are asked there, as a part of its next turn.</remarks>
 internal sealed class NodeView(
     DiskIdentity identity, ulong bootId, ControllerClient controller, AddressBook addresses, string clientUrl, string peerAddress,
-    MultiRaftHost host, Front front, TcpPeerLinks links, DiskCounters logDisk, IRaftLog log, DiskSpaceWatch space, Access access,
+    MultiRaftHost host, Router router, TcpPeerLinks links, DiskCounters logDisk, IRaftLog log, DiskSpaceWatch space, Access access,
     Limits limits, SecurityView security)
 {
     private const int MaxStuckShown = 10;
@@ -54,7 +54,7 @@ internal sealed class NodeView(
         return AskStepAsync(caller.TimeoutMillis, _ =>
         {
             Dictionary<ulong, AppliedMembers> here = host.Machines.OfType<KvStateMachine>().ToDictionary(one => one.Group.Value, one => one.Members);
-            return new ShardsJson([.. front.Map.Current.Shards.Select(shard => ShardOf(shard, here.GetValueOrDefault(shard.Id)))]);
+            return new ShardsJson([.. router.Map.Current.Shards.Select(shard => ShardOf(shard, here.GetValueOrDefault(shard.Id)))]);
         });
     }
 
@@ -74,10 +74,10 @@ internal sealed class NodeView(
             string[] reasons = await AskStepAsync(timeoutMillis, now => host.Worker.Groups.Select(WhyNotReady)
                 .Prepend(host.Worker.IsDiskStalled ? "the raft log's disk stands still" : null)
                 .Prepend(StallAt(now) is { } stall ? $"shard {stall.Shard}: APPLY has stood still at index {stall.Index} for {stall.Millis / 1000} s" : null)
-                .Prepend(front.IsReopening || access.State.Settings.LacksKey ? Front.NotReopened : null)
+                .Prepend(router.IsReopening || access.State.Settings.LacksKey ? Router.NotReopened : null)
                 .Prepend(host.Worker.IsFrozen ? "a recovery has frozen this node: repeat shardctl recover apply, or end it with recover abort" : null)
                 .Append(IsCutOff(now) ? "this node has no voter of a shard, and hears no other member" : null)
-                .Append(front.Map.IsAdopted && !controller.Vitals.HearsControllerMajority ? "writes need the sequencer, and this node hears no majority of shard 0" : null)
+                .Append(router.Map.IsAdopted && !controller.Vitals.HearsControllerMajority ? "writes need the sequencer, and this node hears no majority of shard 0" : null)
                 .OfType<string>().ToArray());
             if (reasons.Length == 0) HasBeenReady = true;
             return reasons;
@@ -144,9 +144,9 @@ internal sealed class NodeView(
     private ApplyStallJson? StallAt(long now) =>
         host.Worker.ApplyStall is { } stall ? new(stall.Group.Value, stall.Index.Value, (now - stall.SinceMicros) / 1000) : null;
 
-    private SequenceJson? SequenceAt(long now) => front.Map.Since is not { } since ? null : new(
-        host.Worker.LeaderNodeOf(GroupId.Controller) is { } leader ? NameOf(leader) : null, since, front.Map.NewestRevision,
-        front.Sequence.IsNeeded ? front.Sequence.WaitedMicros(now) / 1000 : 0,
+    private SequenceJson? SequenceAt(long now) => router.Map.Since is not { } since ? null : new(
+        host.Worker.LeaderNodeOf(GroupId.Controller) is { } leader ? NameOf(leader) : null, since, router.Map.NewestRevision,
+        router.Sequence.IsNeeded ? router.Sequence.WaitedMicros(now) / 1000 : 0,
         [.. controller.Stuck.Take(MaxStuckShown).Select(stuck => new StuckTxnJson(stuck.Shard.Value, $"{stuck.Id}", stuck.Millis, stuck.Awaited))]);
 
     private ClusterJson Cluster()
@@ -183,7 +183,7 @@ internal sealed class NodeView(
         GroupId group = new(shard.Id);
         if (here?.Epoch.Version != shard.Epoch.Version || here.Epoch.ConfVersion < shard.Epoch.ConfVersion) here = null;
         ShardEpoch epoch = here?.Epoch ?? shard.Epoch;
-        NodeId? leader = host.Worker.Find(group) is null ? HintWithin(shard, front.LeaderHintOf(group)) : host.Worker.LeaderNodeOf(group);
+        NodeId? leader = host.Worker.Find(group) is null ? HintWithin(shard, router.LeaderHintOf(group)) : host.Worker.LeaderNodeOf(group);
         return new ShardJson(
             shard.Id, HashRange.FormatBound(shard.Range.Start), HashRange.FormatBound(shard.Range.End), epoch.Version, epoch.ConfVersion, leader is { } node ? NameOf(node) : null,
             here is null ? [.. shard.Replicas.Select(replica => new ReplicaJson(replica.Node, $"{replica.ReplicaId}", RoleText(replica.Role == ReplicaRole.Voter)))] : ReplicasOf(here.Configuration, NameOf),

@@ -29,9 +29,9 @@ internal sealed class AgentNode
         Born = NodeBirth.Run(new DiskIdentity(0xC1, own.Id, 0xD1, own.Name, map.ToFile()), map, Log, Stores);
         NodeMachines machines = new(Stores, new KvStateMachines(Stores, Limits.Default, Limits.Mebi, heldBytes: 0));
         Host = MultiRaftHost.Start(new HostOptions { Node = own.Id, BootId = 1, Seed = 1 }, Born, Log, machines, Links, Now);
-        Front front = new(new FrontOptions(own.Name, 1) { WallClock = TimeProvider.System }, map, Host.Worker, Links);
+        Router router = new(new RouterOptions(own.Name, 1) { WallClock = TimeProvider.System }, map, Host.Worker, Links);
         AgentOptions options = new(own, 1) { WallClock = TimeProvider.System, Initial = hasJoined ? null : initial, OnState = _ => { } };
-        Agent = new ClusterAgent(options, saved?.Invoke(initial) ?? initial, front, Host.Worker, machines, Links);
+        Agent = new ClusterAgent(options, saved?.Invoke(initial) ?? initial, router, Host.Worker, machines, Links);
         Host.Connect(Agent, Agent);
     }
 

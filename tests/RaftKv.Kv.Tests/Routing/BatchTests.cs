@@ -11,7 +11,7 @@ public sealed class BatchTests
     [Fact]
     public void The_writes_are_one_entry_and_each_takes_a_revision_of_its_own()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         KvResponse answer = node.Call(Batch(default, Put("a", "1"), Put("b", "2") with { Condition = KvCondition.RevisionIs, Revision = 9 }, Put("a", "3"), Delete("b"))).Ended;
         Assert.Equal((null, "n1", 12UL, 6UL), (answer.Error, answer.Node, answer.Index.Value, answer.Term.Value));
         Assert.Equal(12UL, node.Group.LastIndex.Value);
@@ -24,7 +24,7 @@ public sealed class BatchTests
     [Fact]
     public void Gets_are_served_from_one_state_as_far_as_their_values_fit()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         node.Call(Batch(default, Put("a", "one"), Put("b", "two"), Put("c", "")));
         KvResponse answer = node.Call(Gets(6, Get("a"), Get("nothing"), Get("a") with { Revision = 9 }, Get("b"), Get("c"), Get("b"))).Ended;
         Assert.Equal(
@@ -36,7 +36,7 @@ public sealed class BatchTests
     [Fact]
     public void Both_can_be_forwarded()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         node.Forwarded(1, Batch(default, Put("a", "1"), Delete("b")));
         node.Forwarded(2, Gets(100, Get("a"), Get("b")));
         SentAnswer[] answers = node.TakeAnswers();
@@ -47,7 +47,7 @@ public sealed class BatchTests
     [Fact]
     public void A_key_of_another_shard_is_refused_for_itself()
     {
-        FrontNode node = FrontNode.Alone(shards: 2);
+        RouterNode node = RouterNode.Alone(shards: 2);
         KvRequest mine = new(KvOperation.Put, node.KeyIn(2), Entries("1"));
         KvRequest others = new(KvOperation.Put, node.KeyIn(1), Entries("1"));
         node.Forwarded(1, Batch(default, mine, others), group: 2);
@@ -60,7 +60,7 @@ public sealed class BatchTests
     [Fact]
     public void A_repetition_replays_each_item_by_its_position()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         KvRequest batch = Batch("id-1", Put("a", "1"), Put("a", "2"), Delete("b"));
         KvResponse first = node.Call(batch).Ended;
         node.Call(Batch(default, Put("a", "between")));
@@ -73,7 +73,7 @@ public sealed class BatchTests
     [Fact]
     public void Another_batch_under_the_same_key_is_refused_item_by_item_where_it_meets_the_first()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         node.Call(Batch("id-1", Put("a", "1"), Put("b", "2")));
         KvResponse other = node.Call(Batch("id-1", Put("a", "1"), Put("b", "3"), Put("c", "4"))).Ended;
         Assert.Equal([ErrorCode.IdempotencyKeyReused, ErrorCode.IdempotencyKeyReused, null], other.Items.Select(item => item.Error));
@@ -83,11 +83,11 @@ public sealed class BatchTests
     [Fact]
     public void After_an_unknown_attempt_each_item_is_what_is_known_of_all_attempts()
     {
-        FrontNode node = FrontNode.FollowerOfN2();
+        RouterNode node = RouterNode.FollowerOfN2();
         TestCall call = node.Call(Batch("id-1", Put("a", "1"), Put("b", "2"), Put("c", "3"), Put("d", "4"), Put("e", "5")));
         node.After(500_000);
         Assert.Equal(2, node.TakeForwards().Length);
-        node.Answered(FrontNode.N2, 2, Applied with
+        node.Answered(RouterNode.N2, 2, Applied with
         {
             Items = [Applied, Applied with { IsReplay = true }, KvResponse.Fail(ErrorCode.IdempotencyRecordsFull, "full"), KvResponse.Fail(ErrorCode.PreconditionFailed, ""), KvResponse.Fail(ErrorCode.IdempotencyWindowPassed, "")],
         });
@@ -97,7 +97,7 @@ public sealed class BatchTests
     [Fact]
     public void Without_a_key_a_forwarded_batch_is_unknown_at_its_deadline()
     {
-        FrontNode node = FrontNode.FollowerOfN2();
+        RouterNode node = RouterNode.FollowerOfN2();
         TestCall call = node.Call(Batch(default, Put("a", "1")), deadlineMicros: 100_000);
         node.After(100_000);
         Assert.Same(ErrorCode.OutcomeUnknown, call.Ended.Error);

@@ -9,15 +9,15 @@ namespace RaftKv.Kv.Tests.Routing;
 /// <summary>The node routes to two shards on other nodes, which share one sequence. The test plays both shards and the sequencer.</summary>
 public sealed class CrossShardTests
 {
-    private readonly FrontNode _node = new(ShardMap.Initial(["n2", "n3"], 2, 1));
+    private readonly RouterNode _node = new(ShardMap.Initial(["n2", "n3"], 2, 1));
     private readonly ScriptedSequencer _sequencer;
 
     public CrossShardTests()
     {
-        _node.Knows(FrontNode.N2, FrontNode.N3);
-        _node.Front.Sequence.Link = _sequencer = new ScriptedSequencer(_node);
-        _node.Front.Sequence.Spanning = new SpanningCalls(_node.Front, _node.Host.Worker, Limits.Default);
-        _node.Front.Map.Since = 0;
+        _node.Knows(RouterNode.N2, RouterNode.N3);
+        _node.Router.Sequence.Link = _sequencer = new ScriptedSequencer(_node);
+        _node.Router.Sequence.Spanning = new SpanningCalls(_node.Router, _node.Host.Worker, Limits.Default);
+        _node.Router.Map.Since = 0;
     }
 
     [Fact]
@@ -42,7 +42,7 @@ public sealed class CrossShardTests
     [Fact]
     public void A_node_that_has_missed_the_adoption_repeats_a_read_at_the_revision_of_the_cluster()
     {
-        _node.Front.Map.Since = null;
+        _node.Router.Map.Since = null;
         TestCall read = Read();
         Answer(KvOperation.ReadTxn, new KvResponse { Revision = 20, IsFrameless = true });
         Assert.Null(read.Response);
@@ -94,11 +94,11 @@ public sealed class CrossShardTests
     [InlineData(true)]
     public void A_part_whose_coordinator_has_gone_ends_as_its_home_says(bool isCommitted)
     {
-        FrontNode node = new(ShardMap.Initial(["n1", "n2"], 2, 1));
-        SpanningCalls spanning = new(node.Front, node.Host.Worker, Limits.Default);
-        node.Knows(FrontNode.N2);
-        node.After(2 * FrontNode.NeverMicros);
-        node.Front.Map.Since = 0;
+        RouterNode node = new(ShardMap.Initial(["n1", "n2"], 2, 1));
+        SpanningCalls spanning = new(node.Router, node.Host.Worker, Limits.Default);
+        node.Knows(RouterNode.N2);
+        node.After(2 * RouterNode.NeverMicros);
+        node.Router.Map.Since = 0;
         KvRequest txn = new(KvOperation.Txn, default, new KvTxn([], [new KvRequest(KvOperation.Put, node.KeyIn(1))], []).Encode());
         TxnPart part = new(new TxnId(5, 1, 1, 0), 1, txn.Encode()) { Home = ulong.MaxValue };
         node.Host.Worker.Propose(node.Now, node.Group.Group, FeatureLevel.WithBudget, KvRequest.AdoptCommand, null);

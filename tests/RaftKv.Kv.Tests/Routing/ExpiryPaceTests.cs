@@ -16,7 +16,7 @@ public sealed class ExpiryPaceTests
     [Fact]
     public void Fifty_thousand_records_a_second_expire_when_a_commit_takes_a_tenth_of_a_second()
     {
-        FrontNode node = FrontNode.LeaderOfThree();
+        RouterNode node = RouterNode.LeaderOfThree();
         for (int i = 0; i < Records; i++)
         {
             node.Post(new KvRequest(KvOperation.Put, node.KeyIn(1), new byte[1], IdempotencyKey: Entries.Uuid7(node.WallMillis, i)) { IdempotencyWindowMillis = 65_000 });
@@ -39,13 +39,13 @@ public sealed class ExpiryPaceTests
         Assert.InRange(steps * Step, 0, 500_000 + (Records * 1_000_000L / 50_000));
     }
 
-    private static ulong Settled(FrontNode node)
+    private static ulong Settled(RouterNode node)
     {
         node.Settle();
         return node.Group.LastIndex.Value;
     }
 
-    private static void Acknowledge(FrontNode node, ulong index) => node.Receive(node.From(2, MessageKind.AppendResponse, 6) with { Index = new LogIndex(index) });
+    private static void Acknowledge(RouterNode node, ulong index) => node.Receive(node.From(2, MessageKind.AppendResponse, 6) with { Index = new LogIndex(index) });
 
-    private static ulong RecordsOf(FrontNode node) => ((KvStateMachine)node.Host.Worker.Machines.Single()).Meta.ShortWindows.Records;
+    private static ulong RecordsOf(RouterNode node) => ((KvStateMachine)node.Host.Worker.Machines.Single()).Meta.ShortWindows.Records;
 }

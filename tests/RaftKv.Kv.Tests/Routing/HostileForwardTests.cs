@@ -7,7 +7,7 @@ public sealed class HostileForwardTests
     [Fact]
     public void An_expire_is_not_taken_from_another_node()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         node.Forwarded(1, new KvRequest(KvOperation.Expire, default));
         Assert.Equal((11UL, 1L), (node.Group.LastIndex.Value, node.Host.Worker.DroppedFrames));
     }
@@ -16,7 +16,7 @@ public sealed class HostileForwardTests
     [Fact]
     public void Batches_and_reads_that_do_not_hold_are_not_taken_from_another_node()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         byte[] key = node.KeyIn(1);
         KvRequest put = new(KvOperation.Put, key);
         KvRequest get = new(KvOperation.Get, key);
@@ -49,7 +49,7 @@ public sealed class HostileForwardTests
     [Fact]
     public void Transactions_that_do_not_hold_are_not_taken_from_another_node()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         byte[] key = node.KeyIn(1);
         KvRequest put = new(KvOperation.Put, key);
         KvRequest get = new(KvOperation.Get, key);
@@ -85,7 +85,7 @@ public sealed class HostileForwardTests
     [InlineData(5_000)]
     public void An_idempotency_key_that_no_record_can_hold_is_not_taken_from_another_node(int length)
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         KvRequest put = new(KvOperation.Put, node.KeyIn(1), default, IdempotencyKey: new byte[length]);
         node.Forwarded(1, put);
         Assert.Equal((11UL, 1L), (node.Group.LastIndex.Value, node.Host.Worker.DroppedFrames));

@@ -9,7 +9,7 @@ public sealed class KeyClockTests
     [Fact]
     public void A_key_far_ahead_is_refused_with_the_clients_time_and_the_nodes()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         KvResponse refused = node.Call(Put(node, Entries.Uuid7(node.WallMillis + 61_000))).Ended;
         Assert.Equal((ErrorCode.IdempotencyKeyAhead, (60_000L, 61_000L)), (refused.Error, refused.Exceeded!.Value));
         Assert.Equal($"the client's clock is ahead: it made the idempotency key at {Text(node.WallMillis + 61_000)}, and on node n1 it is {Text(node.WallMillis)}; a key may be 60000 ms ahead", refused.Detail);
@@ -21,14 +21,14 @@ public sealed class KeyClockTests
     [Fact]
     public void A_quoted_key_has_a_time_too()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         Assert.Same(ErrorCode.IdempotencyKeyAhead, node.Call(Put(node, IdempotencyKey.Quoted(Entries.Uuid7(node.WallMillis + 61_000)))).Ended.Error);
     }
 
     [Fact]
     public void A_key_whose_window_has_passed_names_the_clients_clock_if_it_may_be_that()
     {
-        FrontNode node = FrontNode.Alone(limits: Limits.Default with { IdempotencyWindowMillis = 1_000 });
+        RouterNode node = RouterNode.Alone(limits: Limits.Default with { IdempotencyWindowMillis = 1_000 });
         ulong made = node.WallMillis;
         Assert.Null(node.Call(Put(node, Entries.Uuid7(made))).Ended.Error);
         for (int i = 0; i < 25; i++) node.Tick();
@@ -37,7 +37,7 @@ public sealed class KeyClockTests
         Assert.EndsWith($": it was made at {Text(made - 300_000)}, and on node n1 it is {Text(node.WallMillis)}. If this is the request's first attempt, the client's clock is behind", late.Detail, StringComparison.Ordinal);
     }
 
-    private static KvRequest Put(FrontNode node, byte[] key) => new(KvOperation.Put, node.KeyIn(1), "v"u8.ToArray(), IdempotencyKey: key);
+    private static KvRequest Put(RouterNode node, byte[] key) => new(KvOperation.Put, node.KeyIn(1), "v"u8.ToArray(), IdempotencyKey: key);
 
     private static string Text(ulong millis) => DateTimeOffset.FromUnixTimeMilliseconds((long)millis).ToString("yyyy-MM-ddTHH:mm:ss.fff", System.Globalization.CultureInfo.InvariantCulture) + "Z";
 }

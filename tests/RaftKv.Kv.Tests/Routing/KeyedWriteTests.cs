@@ -16,7 +16,7 @@ public sealed class KeyedWriteTests
     [Fact]
     public void It_is_repeated_on_silence_under_a_new_number_with_the_same_bytes()
     {
-        FrontNode node = FrontNode.FollowerOfN2();
+        RouterNode node = RouterNode.FollowerOfN2();
         TestCall put = node.Call(Keyed(node));
         node.After(Retry - 1);
         SentForward first = Assert.Single(node.TakeForwards());
@@ -24,16 +24,16 @@ public sealed class KeyedWriteTests
         SentForward second = Assert.Single(node.TakeForwards());
         Assert.Equal((1UL, 2UL), (first.Number, second.Number));
         Assert.Equal(first.Request, second.Request);
-        node.Answered(FrontNode.N2, 1, Done with { Revision = 1 }); // The first number means nothing any more.
+        node.Answered(RouterNode.N2, 1, Done with { Revision = 1 }); // The first number means nothing any more.
         Assert.Null(put.Response);
-        node.Answered(FrontNode.N2, 2, Done with { IsReplay = true });
+        node.Answered(RouterNode.N2, 2, Done with { IsReplay = true });
         Assert.Equal((null, true, 5UL), (put.Ended.Error, put.Ended.IsReplay, put.Ended.Revision));
     }
 
     [Fact]
     public void The_time_between_repetitions_begins_with_the_option_and_doubles()
     {
-        FrontNode node = FrontNode.FollowerOfN2(options => options with { RetryMicros = 100_000 });
+        RouterNode node = RouterNode.FollowerOfN2(options => options with { RetryMicros = 100_000 });
         node.Call(Keyed(node));
         for (int i = 0; i < 6; i++) node.Tick();
         Assert.Equal([1UL, 2UL, 3UL], node.TakeForwards().Select(forward => forward.Number));
@@ -42,7 +42,7 @@ public sealed class KeyedWriteTests
     [Fact]
     public void Without_a_key_it_is_never_repeated()
     {
-        FrontNode node = FrontNode.FollowerOfN2();
+        RouterNode node = RouterNode.FollowerOfN2();
         TestCall put = node.Put(deadlineMicros: 10_000_000);
         for (int i = 0; i < 100; i++) node.Tick();
         Assert.Single(node.TakeForwards());
@@ -56,12 +56,12 @@ public sealed class KeyedWriteTests
     [Fact]
     public void It_is_repeated_at_the_new_leader()
     {
-        FrontNode node = FrontNode.FollowerOfN2();
+        RouterNode node = RouterNode.FollowerOfN2();
         node.Call(Keyed(node));
         node.TakeForwards();
         node.Receive(node.From(3, MessageKind.Heartbeat, 7));
         node.After(Retry);
-        Assert.Equal(FrontNode.N3, Assert.Single(node.TakeForwards()).To);
+        Assert.Equal(RouterNode.N3, Assert.Single(node.TakeForwards()).To);
     }
 
     /// <summary>That the last attempt was not applied says nothing of the first.</summary>
@@ -74,10 +74,10 @@ public sealed class KeyedWriteTests
     [InlineData("idempotency-key-reused", false)]
     public void After_an_unknown_attempt_only_an_answer_for_all_attempts_is_definite(string code, bool becomesUnknown)
     {
-        FrontNode node = FrontNode.FollowerOfN2();
+        RouterNode node = RouterNode.FollowerOfN2();
         TestCall put = node.Call(Keyed(node));
         node.After(Retry);
-        node.Answered(FrontNode.N2, 2, KvResponse.Fail(ErrorCode.Find(code)!, "why", "n2", new(1)));
+        node.Answered(RouterNode.N2, 2, KvResponse.Fail(ErrorCode.Find(code)!, "why", "n2", new(1)));
         Assert.Same(becomesUnknown ? ErrorCode.OutcomeUnknown : ErrorCode.Find(code), put.Ended.Error);
         if (becomesUnknown) Assert.Contains(code, put.Ended.Detail, StringComparison.Ordinal);
     }
@@ -85,12 +85,12 @@ public sealed class KeyedWriteTests
     [Fact]
     public void An_unknown_attempt_stays_unknown_at_the_deadline_though_every_later_one_was_refused()
     {
-        FrontNode node = FrontNode.FollowerOfN2();
+        RouterNode node = RouterNode.FollowerOfN2();
         TestCall put = node.Call(Keyed(node), 1_000_000);
         node.After(Retry);
-        node.Answered(FrontNode.N2, 2, NotLeader);
+        node.Answered(RouterNode.N2, 2, NotLeader);
         node.Tick();
-        node.Answered(FrontNode.N2, 3, NotLeader);
+        node.Answered(RouterNode.N2, 3, NotLeader);
         node.After(Retry);
         Assert.Same(ErrorCode.OutcomeUnknown, put.Ended.Error);
     }
@@ -98,9 +98,9 @@ public sealed class KeyedWriteTests
     [Fact]
     public void One_whose_every_attempt_was_refused_is_definite_at_its_deadline()
     {
-        FrontNode node = FrontNode.FollowerOfN2();
+        RouterNode node = RouterNode.FollowerOfN2();
         TestCall put = node.Call(Keyed(node), 100_000);
-        node.Answered(FrontNode.N2, 1, NotLeader);
+        node.Answered(RouterNode.N2, 1, NotLeader);
         node.After(100_000);
         Assert.Same(ErrorCode.NoLeader, put.Ended.Error);
     }
@@ -108,7 +108,7 @@ public sealed class KeyedWriteTests
     [Fact]
     public void What_this_leader_has_in_its_log_is_not_appended_again_while_it_leads()
     {
-        FrontNode node = FrontNode.LeaderOfThree();
+        RouterNode node = RouterNode.LeaderOfThree();
         TestCall put = node.Call(Keyed(node));
         node.After(Retry);
         node.After(Retry);
@@ -120,22 +120,22 @@ public sealed class KeyedWriteTests
     [Fact]
     public void A_deposed_leader_repeats_it_at_the_new_one_and_the_entry_may_be_applied_first()
     {
-        FrontNode node = FrontNode.LeaderOfThree();
+        RouterNode node = RouterNode.LeaderOfThree();
         TestCall put = node.Call(Keyed(node));
         node.Receive(node.From(2, MessageKind.Heartbeat, 7));
         node.After(Retry);
         SentForward again = Assert.Single(node.TakeForwards());
-        Assert.Equal((FrontNode.N2, false), (again.To, put.IsCompleted));
+        Assert.Equal((RouterNode.N2, false), (again.To, put.IsCompleted));
         // The new leader had the entry: it is applied here too, and that is the answer.
         node.Receive(node.From(2, MessageKind.Append, 7) with { Index = new LogIndex(12), LogTerm = new Term(6), Commit = new LogIndex(12) });
         Assert.Equal((null, 12UL, false), (put.Ended.Error, put.Ended.Index.Value, put.Ended.IsReplay));
-        node.Answered(FrontNode.N2, again.Number, Done with { IsReplay = true });
+        node.Answered(RouterNode.N2, again.Number, Done with { IsReplay = true });
     }
 
     [Fact]
     public void Served_twice_here_the_second_says_where_the_first_stands()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         KvRequest request = Keyed(node);
         KvResponse first = node.Call(request).Ended;
         node.Put("other");
@@ -149,7 +149,7 @@ public sealed class KeyedWriteTests
     [Fact]
     public void A_forwarded_one_under_two_numbers_is_applied_once_and_answered_twice()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         node.Forwarded(7, Keyed(node));
         node.Forwarded(8, Keyed(node));
         SentAnswer[] answers = node.TakeAnswers();
@@ -159,7 +159,7 @@ public sealed class KeyedWriteTests
     [Fact]
     public void One_for_which_there_is_no_record_left_is_refused_with_both_numbers_here_and_over_the_link()
     {
-        FrontNode node = FrontNode.Alone(limits: Limits.Default with { MaxIdempotencyRecordsPerShard = 1 });
+        RouterNode node = RouterNode.Alone(limits: Limits.Default with { MaxIdempotencyRecordsPerShard = 1 });
         node.Call(Keyed(node));
         KvResponse refused = node.Call(Keyed(node) with { IdempotencyKey = "id-2"u8.ToArray() }).Ended;
         Assert.Equal((ErrorCode.IdempotencyRecordsFull, (1L, 1L)), (refused.Error, refused.Exceeded!.Value));
@@ -172,7 +172,7 @@ public sealed class KeyedWriteTests
     [Fact]
     public void A_ttl_passes_by_the_leaders_own_command()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         node.Call(new KvRequest(KvOperation.Put, node.KeyIn(1), "v"u8.ToArray(), TtlMillis: 2_000));
         KvResponse read = node.Get().Ended;
         Assert.Equal((true, 2_000UL), (read.Existed, read.TtlMillis));
@@ -183,5 +183,5 @@ public sealed class KeyedWriteTests
         Assert.False(node.Get().Ended.Existed);
     }
 
-    private static KvRequest Keyed(FrontNode node) => new(KvOperation.Put, node.KeyIn(1), "value"u8.ToArray(), IdempotencyKey: "id-1"u8.ToArray());
+    private static KvRequest Keyed(RouterNode node) => new(KvOperation.Put, node.KeyIn(1), "value"u8.ToArray(), IdempotencyKey: "id-1"u8.ToArray());
 }

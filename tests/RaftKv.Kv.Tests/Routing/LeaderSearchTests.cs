@@ -7,7 +7,7 @@ namespace RaftKv.Kv.Tests.Routing;
 public sealed class LeaderSearchTests
 {
     private static readonly KvResponse NotLeader = KvResponse.Fail(ErrorCode.NoLeader, "not here", "n2");
-    private readonly FrontNode _node = FrontNode.WithoutShard2(FrontNode.N2, FrontNode.N3);
+    private readonly RouterNode _node = RouterNode.WithoutShard2(RouterNode.N2, RouterNode.N3);
 
     [Fact]
     public void A_young_call_asks_three_nodes_every_10_ms_and_an_older_one_at_each_tick()
@@ -41,12 +41,12 @@ public sealed class LeaderSearchTests
     {
         MoveShard2To("n2");
         _node.Put(shard: 2);
-        _node.Answered(FrontNode.N2, Assert.Single(_node.TakeForwards()).Number, new KvResponse { Node = "n2" });
+        _node.Answered(RouterNode.N2, Assert.Single(_node.TakeForwards()).Number, new KvResponse { Node = "n2" });
         MoveShard2To("n2", "n3");
-        Assert.Equal(FrontNode.N2, _node.Front.LeaderHintOf(new GroupId(2)));
+        Assert.Equal(RouterNode.N2, _node.Router.LeaderHintOf(new GroupId(2)));
         MoveShard2To("n3");
         _node.Put(shard: 2);
-        Assert.Equal(FrontNode.N3, Assert.Single(_node.TakeForwards()).To);
+        Assert.Equal(RouterNode.N3, Assert.Single(_node.TakeForwards()).To);
     }
 
     [Fact]
@@ -61,6 +61,6 @@ public sealed class LeaderSearchTests
     {
         ShardDescription old = _node.Map.ById(2)!;
         ShardDescription moved = new(2, old.Range, old.Epoch, ShardMap.Initial(names, 1, names.Length).Shards[0].Replicas);
-        _node.Front.UpdateMap(_node.Map.Shards.Select(shard => shard.Id == 2 ? moved : shard), new Dictionary<GroupId, ShardSplit>());
+        _node.Router.UpdateMap(_node.Map.Shards.Select(shard => shard.Id == 2 ? moved : shard), new Dictionary<GroupId, ShardSplit>());
     }
 }

@@ -15,7 +15,7 @@ public sealed class LimitDetailTests
     [InlineData(1_000_000, 200_000, "it would read and write [0-9]+ bytes in the store or more; the limit is 200000$")]
     public void Of_a_transaction(int maxBatchBytes, long maxEntryBytes, string detail)
     {
-        FrontNode node = FrontNode.Alone(limits: new Limits { MaxBatchBytes = maxBatchBytes, MaxEntryBytes = maxEntryBytes });
+        RouterNode node = RouterNode.Alone(limits: new Limits { MaxBatchBytes = maxBatchBytes, MaxEntryBytes = maxEntryBytes });
         Assert.Null(Run(node, Etcd.Put("a", new string('v', 45_000))).Error);
         RequestOp get = new() { RequestRange = new RangeRequest { Key = Etcd.Text("a") } };
         Assert.Matches(detail, Run(node, [.. Enumerable.Repeat(get, 10)]).Detail);
@@ -26,12 +26,12 @@ public sealed class LimitDetailTests
     [InlineData(1_000, "the end of the lease would read and write [0-9]+ bytes for its keys, the limit is 200000$")]
     public void Of_a_lease(int maxKeys, string detail)
     {
-        FrontNode node = FrontNode.Alone(limits: new Limits { MaxKeysPerLease = maxKeys, MaxEntryBytes = 200_000 });
+        RouterNode node = RouterNode.Alone(limits: new Limits { MaxKeysPerLease = maxKeys, MaxEntryBytes = 200_000 });
         Assert.Null(node.Call(new LeaseRequest([LeaseName.Of(7)], 5_000).As(KvOperation.Grant)).Ended.Error);
         IEnumerable<KvResponse> puts = Enumerable.Range(0, 100).Select(i => Run(node, Etcd.Put($"{LongKey}{i}", lease: 7)));
         Assert.Matches(detail, puts.First(put => put.Error is not null).Detail);
     }
 
-    private static KvResponse Run(FrontNode node, params RequestOp[] operations) =>
+    private static KvResponse Run(RouterNode node, params RequestOp[] operations) =>
         node.Call(new KvRequest(KvOperation.EtcdTxn, default, new TxnRequest { Success = { operations } }.ToByteArray())).Ended;
 }

@@ -11,7 +11,7 @@ public sealed class ListCallTests
     [Fact]
     public void A_chunk_is_read_at_an_index_that_it_names()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         node.Put("value");
         KvResponse answer = node.Call(List(All)).Ended;
         Assert.Equal((null, "n1", new GroupId(1), 12UL, 6UL), (answer.Error, answer.Node, answer.Group, answer.Index.Value, answer.Term.Value));
@@ -23,7 +23,7 @@ public sealed class ListCallTests
     [Fact]
     public void It_can_be_forwarded_and_covers_what_the_shard_owns()
     {
-        FrontNode node = FrontNode.Alone(shards: 2);
+        RouterNode node = RouterNode.Alone(shards: 2);
         node.Put("value", shard: 2);
         node.Forwarded(1, List(All), group: 2);
         node.Forwarded(2, List(All with { Range = new HashRange(0, 5) }), group: 2);
@@ -37,7 +37,7 @@ public sealed class ListCallTests
     [Fact]
     public void A_list_that_does_not_hold_is_not_taken_from_another_node()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         node.Forwarded(1, List(All with { MaxRows = 0 }));
         node.Forwarded(2, List(All) with { Value = new byte[] { 1 } });
         node.Forwarded(3, List(All) with { Key = new byte[] { 1 } });

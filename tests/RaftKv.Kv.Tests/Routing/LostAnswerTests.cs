@@ -15,8 +15,8 @@ public sealed class LostAnswerTests
     [InlineData(SendStatus.Full)]
     public void An_answer_waits_until_there_is_a_way_back(SendStatus why)
     {
-        FrontNode leader = FrontNode.Alone();
-        leader.Links.Down[FrontNode.N2] = why;
+        RouterNode leader = RouterNode.Alone();
+        leader.Links.Down[RouterNode.N2] = why;
         leader.Forwarded(1, Put(leader));
         leader.Tick();
         Inquire(leader, 1);
@@ -24,14 +24,14 @@ public sealed class LostAnswerTests
         leader.Tick();
         leader.Tick();
         Assert.Null(Assert.Single(leader.TakeAnswers()).Response.Error);
-        Assert.False(leader.Front.HasCalls);
+        Assert.False(leader.Router.HasCalls);
     }
 
     [Fact]
     public void Answers_that_wait_are_bounded_in_bytes_and_in_time()
     {
-        FrontNode leader = FrontNode.Alone();
-        leader.Links.Down[FrontNode.N2] = SendStatus.Unreachable;
+        RouterNode leader = RouterNode.Alone();
+        leader.Links.Down[RouterNode.N2] = SendStatus.Unreachable;
         KvRequest refused = Put(leader) with { Value = new byte[Limits.Mebi - 1_000], Condition = KvCondition.RevisionIs, Revision = 99 };
         for (ulong number = 1; number <= 70; number++) leader.Forwarded(number, refused);
         leader.Tick();
@@ -39,16 +39,16 @@ public sealed class LostAnswerTests
         leader.Tick();
         Assert.Equal(64, leader.TakeAnswers().Length);
 
-        leader.Links.Down[FrontNode.N2] = SendStatus.Unreachable;
+        leader.Links.Down[RouterNode.N2] = SendStatus.Unreachable;
         leader.Forwarded(71, Put(leader));
         leader.After(1_000_000);
-        Assert.False(leader.Front.HasCalls);
+        Assert.False(leader.Router.HasCalls);
     }
 
     [Fact]
     public void A_request_that_is_asked_about_before_it_arrives_never_runs()
     {
-        FrontNode leader = FrontNode.Alone();
+        RouterNode leader = RouterNode.Alone();
         Inquire(leader, 1);
         Assert.Same(ErrorCode.NoLeader, Assert.Single(leader.TakeAnswers()).Response.Error);
         leader.Forwarded(1, Put(leader));
@@ -58,7 +58,7 @@ public sealed class LostAnswerTests
     [Fact]
     public void An_inquiry_gets_no_reply_while_the_write_is_under_way_and_unknown_when_the_answer_has_left()
     {
-        FrontNode leader = FrontNode.LeaderOfThree();
+        RouterNode leader = RouterNode.LeaderOfThree();
         leader.Forwarded(1, Put(leader));
         Inquire(leader, 1);
         Assert.Empty(leader.TakeAnswers());
@@ -73,17 +73,17 @@ public sealed class LostAnswerTests
     [InlineData(Hello.ControllerProtocol, 0)]
     public void The_origin_inquires_twice_a_second_if_the_leader_knows_the_frame(ushort protocol, int inquiries)
     {
-        FrontNode node = FrontNode.FollowerOfN2();
-        node.Links.OlderProtocols[FrontNode.N2] = protocol;
+        RouterNode node = RouterNode.FollowerOfN2();
+        node.Links.OlderProtocols[RouterNode.N2] = protocol;
         node.Put(deadlineMicros: Minute);
         for (int i = 0; i < 30; i++) node.Tick();
-        Assert.Equal(Enumerable.Repeat(Body(FrontNode.BootId, FrontNode.BootOf(FrontNode.N2), 1), inquiries), Inquiries(node));
+        Assert.Equal(Enumerable.Repeat(Body(RouterNode.BootId, RouterNode.BootOf(RouterNode.N2), 1), inquiries), Inquiries(node));
     }
 
     [Fact]
     public void A_slow_leader_gets_only_so_many_inquiries_at_once()
     {
-        FrontNode node = FrontNode.FollowerOfN2();
+        RouterNode node = RouterNode.FollowerOfN2();
         for (int i = 0; i < 300; i++) node.Put(deadlineMicros: Minute);
         node.After(500_000);
         Assert.Equal(256, Inquiries(node).Length);
@@ -94,9 +94,9 @@ public sealed class LostAnswerTests
     [Fact]
     public void A_write_is_unknown_when_its_leader_has_restarted_although_that_node_leads_again()
     {
-        FrontNode node = FrontNode.FollowerOfN2();
+        RouterNode node = RouterNode.FollowerOfN2();
         TestCall put = node.Put(deadlineMicros: Minute);
-        node.Links.BootIds[FrontNode.N2]++;
+        node.Links.BootIds[RouterNode.N2]++;
         node.After(500_000);
         Assert.Same(ErrorCode.OutcomeUnknown, put.Ended.Error);
     }
@@ -104,12 +104,12 @@ public sealed class LostAnswerTests
     [Fact]
     public void A_node_without_a_replica_waits_only_while_the_leaders_node_is_alive()
     {
-        FrontNode node = FrontNode.WithoutShard2(FrontNode.N2);
+        RouterNode node = RouterNode.WithoutShard2(RouterNode.N2);
         TestCall put = node.Put(shard: 2, deadlineMicros: Minute);
         node.HearFromN2();
         node.After(10_000_000);
         Assert.Null(put.Response);
-        FrontNode unheard = FrontNode.WithoutShard2(FrontNode.N2);
+        RouterNode unheard = RouterNode.WithoutShard2(RouterNode.N2);
         put = unheard.Put(shard: 2, deadlineMicros: Minute);
         unheard.After(2_000_000);
         Assert.Same(ErrorCode.OutcomeUnknown, put.Ended.Error);
@@ -118,20 +118,20 @@ public sealed class LostAnswerTests
     [Fact]
     public void Writes_beyond_the_end_of_the_new_leaders_log_go_to_that_leader()
     {
-        FrontNode node = FrontNode.LeaderOfThree();
+        RouterNode node = RouterNode.LeaderOfThree();
         for (int i = 0; i < 3; i++) node.Put(deadlineMicros: Minute);
         node.IsReplacedByN2(term: 7, index: 12, previousTerm: 6);
         Assert.Equal(3, node.TakeForwards().Length);
     }
 
-    private static KvRequest Put(FrontNode node) => new(KvOperation.Put, node.KeyIn(1), "v"u8.ToArray());
+    private static KvRequest Put(RouterNode node) => new(KvOperation.Put, node.KeyIn(1), "v"u8.ToArray());
 
-    private static byte[][] Inquiries(FrontNode node) =>
+    private static byte[][] Inquiries(RouterNode node) =>
         [.. node.Links.Take().Where(frame => frame.Kind == FrameKind.Inquiry).Select(frame => frame.Body)];
 
     private static byte[] Body(ulong originBoot, ulong addresseeBoot, ulong number) =>
         [1, .. BitConverter.GetBytes(originBoot), .. BitConverter.GetBytes(addresseeBoot), .. BitConverter.GetBytes(number)];
 
-    private static void Inquire(FrontNode leader, ulong number) =>
-        leader.Deliver(FrontNode.N2, FrameKind.Inquiry, Body(FrontNode.BootOf(FrontNode.N2), FrontNode.BootId, number));
+    private static void Inquire(RouterNode leader, ulong number) =>
+        leader.Deliver(RouterNode.N2, FrameKind.Inquiry, Body(RouterNode.BootOf(RouterNode.N2), RouterNode.BootId, number));
 }

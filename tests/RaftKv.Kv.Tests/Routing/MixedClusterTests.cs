@@ -16,8 +16,8 @@ public sealed class MixedClusterTests
     [Fact]
     public void A_leader_writes_as_the_first_release_did_until_every_member_is_upgraded()
     {
-        FrontNode node = FrontNode.LeaderOfThree();
-        node.Links.OlderProtocols[FrontNode.N3] = 1;
+        RouterNode node = RouterNode.LeaderOfThree();
+        node.Links.OlderProtocols[RouterNode.N3] = 1;
         KvRequest put = KeyedPut(node, Entries.Uuid7(node.WallMillis));
         node.Post(put);
         node.Step();
@@ -25,7 +25,7 @@ public sealed class MixedClusterTests
         Assert.Equal(0, old.FeatureLevel);
         Assert.Equal((put with { IdempotencyWindowMillis = 0 }).Encode(), old.Payload.ToArray());
 
-        node.Links.OlderProtocols[FrontNode.N3] = 3;
+        node.Links.OlderProtocols[RouterNode.N3] = 3;
         node.Post(put);
         node.Step();
         Entry current = Appended(node);
@@ -42,8 +42,8 @@ public sealed class MixedClusterTests
     [Fact]
     public void A_member_that_has_not_shaken_hands_counts_as_old()
     {
-        FrontNode node = FrontNode.LeaderOfThree();
-        node.Links.BootIds.Remove(FrontNode.N3);
+        RouterNode node = RouterNode.LeaderOfThree();
+        node.Links.BootIds.Remove(RouterNode.N3);
         node.Post(KeyedPut(node, Entries.Uuid7(node.WallMillis)));
         node.Step();
         Assert.Equal(0, Appended(node).FeatureLevel);
@@ -52,7 +52,7 @@ public sealed class MixedClusterTests
     [Fact]
     public void A_shard_that_has_reached_a_level_stays_there_whoever_is_heard()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         node.Put();
         Assert.Equal(3, node.Host.Worker.FeatureLevelOf(new GroupId(1)));
         Assert.All(node.Host.Worker.Machines, machine => Assert.Equal(3, machine.FeatureLevel));
@@ -62,8 +62,8 @@ public sealed class MixedClusterTests
     [Fact]
     public void A_leader_at_level_0_refuses_a_key_that_is_far_ahead_before_it_appends_it()
     {
-        FrontNode node = FrontNode.LeaderOfThree();
-        node.Links.OlderProtocols[FrontNode.N3] = 1;
+        RouterNode node = RouterNode.LeaderOfThree();
+        node.Links.OlderProtocols[RouterNode.N3] = 1;
         KvResponse refused = node.Call(KeyedPut(node, Entries.Uuid7(node.WallMillis + Hours))).Ended;
         Assert.Equal((ErrorCode.IdempotencyKeyAhead, (60_000L, (long)Hours)), (refused.Error, refused.Exceeded!.Value));
         Assert.Equal(11UL, node.Group.LastIndex.Value);
@@ -72,12 +72,12 @@ public sealed class MixedClusterTests
     [Fact]
     public void What_is_forwarded_to_a_node_of_the_first_release_is_what_it_knows()
     {
-        FrontNode node = FrontNode.FollowerOfN2();
+        RouterNode node = RouterNode.FollowerOfN2();
         KvRequest put = KeyedPut(node, Entries.Uuid7(node.WallMillis));
         node.Call(put);
         Assert.Equal(put.Encode(), Assert.Single(node.TakeForwards()).Request);
 
-        node.Links.OlderProtocols[FrontNode.N2] = 1;
+        node.Links.OlderProtocols[RouterNode.N2] = 1;
         node.Call(put);
         Assert.Equal((put with { IdempotencyWindowMillis = 0 }).Encode(), Assert.Single(node.TakeForwards()).Request);
         KvResponse refused = node.Call(KeyedPut(node, Entries.Uuid7(node.WallMillis + Hours))).Ended;
@@ -90,11 +90,11 @@ public sealed class MixedClusterTests
     [InlineData(4)]
     public void A_node_before_protocol_4_is_asked_for_the_changes_of_one_range(ushort protocol)
     {
-        FrontNode node = FrontNode.FollowerOfN2();
+        RouterNode node = RouterNode.FollowerOfN2();
         KeyRanges keys = KeyRanges.Covering([new(Entries.Bytes("a"), null), new(Entries.Bytes("z"), null)], maxBytes: 100);
         ChangesRequest plain = new(HashRange.Full, keys.Hull, Revision: 1, MaxBytes: 100);
         KvRequest shared = (plain with { Only = keys }).ToRequest();
-        node.Links.OlderProtocols[FrontNode.N2] = protocol;
+        node.Links.OlderProtocols[RouterNode.N2] = protocol;
         node.Call(shared);
         for (int tick = 0; tick < 40; tick++) node.Tick(); // The leader tells no read index, so the read is forwarded.
         Assert.Equal((protocol < 4 ? plain.ToRequest() : shared).Encode(), node.TakeForwards()[0].Request);
@@ -105,10 +105,10 @@ public sealed class MixedClusterTests
     [InlineData(4)]
     public void A_node_before_protocol_4_is_not_asked_to_measure_or_to_count_the_rest(ushort protocol)
     {
-        FrontNode node = FrontNode.FollowerOfN2();
+        RouterNode node = RouterNode.FollowerOfN2();
         KvListRequest plain = new(HashRange.Full, Entries.Bytes("a"), default, 0, MaxRows: 5, MaxBytes: 100, KeysOnly: true);
         KvRequest newer = new(KvOperation.EtcdList, default, (plain with { CountsRest = true, MeasureOnly = true }).Encode());
-        node.Links.OlderProtocols[FrontNode.N2] = protocol;
+        node.Links.OlderProtocols[RouterNode.N2] = protocol;
         node.Call(newer);
         for (int tick = 0; tick < 40; tick++) node.Tick();
         Assert.Equal((protocol < 4 ? newer with { Value = plain.Encode() } : newer).Encode(), node.TakeForwards()[0].Request);
@@ -117,10 +117,10 @@ public sealed class MixedClusterTests
     [Fact]
     public void A_node_of_the_first_release_is_answered_with_errors_that_it_knows()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         KvRequest put = KeyedPut(node, Entries.Uuid7(node.WallMillis + Hours));
         node.Forwarded(1, put);
-        node.Links.OlderProtocols[FrontNode.N2] = 1;
+        node.Links.OlderProtocols[RouterNode.N2] = 1;
         node.Forwarded(2, put);
         Assert.Equal([ErrorCode.IdempotencyKeyAhead, ErrorCode.BadIdempotencyKey], node.TakeAnswers().Select(answer => answer.Response.Error!));
     }
@@ -132,11 +132,11 @@ public sealed class MixedClusterTests
     [Fact]
     public void A_repetition_through_a_node_of_the_first_release_is_not_applied_after_its_short_window()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         KvRequest put = KeyedPut(node, Entries.Uuid7(node.WallMillis));
         Assert.Null(node.Call(put).Ended.Error);
         node.After(2 * Window * 1_000L);
-        node.Links.OlderProtocols[FrontNode.N2] = 1;
+        node.Links.OlderProtocols[RouterNode.N2] = 1;
         node.Forwarded(1, put with { IdempotencyWindowMillis = 0 });
         Assert.Same(ErrorCode.IdempotencyWindowPassed, Assert.Single(node.TakeAnswers()).Response.Error);
     }
@@ -155,12 +155,12 @@ public sealed class MixedClusterTests
     [Fact]
     public void Another_node_may_not_say_how_far_a_key_is_ahead()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         node.Forwarded(1, KeyedPut(node, Entries.Uuid7(node.WallMillis)) with { KeyAheadMillis = 1 });
         Assert.Equal((11UL, 1L), (node.Group.LastIndex.Value, node.Host.Worker.DroppedFrames));
     }
 
-    private static KvRequest KeyedPut(FrontNode node, byte[] key) => new(KvOperation.Put, node.KeyIn(1), "v"u8.ToArray(), IdempotencyKey: key) { IdempotencyWindowMillis = Window };
+    private static KvRequest KeyedPut(RouterNode node, byte[] key) => new(KvOperation.Put, node.KeyIn(1), "v"u8.ToArray(), IdempotencyKey: key) { IdempotencyWindowMillis = Window };
 
-    private static Entry Appended(FrontNode node) => node.TakeRaftMessages().Last(message => message.Kind == MessageKind.Append && message.Entries.Length > 0).Entries.Span[^1];
+    private static Entry Appended(RouterNode node) => node.TakeRaftMessages().Last(message => message.Kind == MessageKind.Append && message.Entries.Length > 0).Entries.Span[^1];
 }

@@ -19,7 +19,7 @@ public sealed class OtherClientsTests
         for (int seed = 1; seed <= 8; seed++)
         {
             Random random = new(seed);
-            FrontNode node = FrontNode.Alone();
+            RouterNode node = RouterNode.Alone();
             long clockError = 0;
             int taken = 0;
             for (int second = 0; second < 60 * Minutes; second += 5)
@@ -43,7 +43,7 @@ public sealed class OtherClientsTests
     }
 
     /// <summary>A put with a long key, a large value, or a transaction that reads such values; its idempotency key is from a strange clock.</summary>
-    private static KvRequest Strange(Random random, FrontNode node, ulong millis, int second)
+    private static KvRequest Strange(Random random, RouterNode node, ulong millis, int second)
     {
         byte[] id = Entries.Uuid7(millis, second);
         byte[] key = [.. "{"u8, .. node.KeyIn(1), .. "}"u8, .. new byte[random.Next(4_000)]];

@@ -15,7 +15,7 @@ public sealed class OutOfSpaceTests
     [Fact]
     public void A_put_is_refused_before_it_is_appended_and_names_limit_and_actual()
     {
-        FrontNode node = Alone(Full);
+        RouterNode node = Alone(Full);
         KvResponse refused = node.Call(Put).Ended;
         Assert.Same(ErrorCode.OutOfSpace, refused.Error);
         Assert.Equal(("n1", new GroupId(1), (100L, 99L)), (refused.Node, refused.Group, refused.Exceeded!.Value));
@@ -26,7 +26,7 @@ public sealed class OutOfSpaceTests
     [Fact]
     public void A_forwarded_put_is_refused_by_the_leader_and_the_numbers_travel()
     {
-        FrontNode node = Alone(Full);
+        RouterNode node = Alone(Full);
         node.Forwarded(1, Put);
         node.Forwarded(2, Delete);
         SentAnswer[] answers = node.TakeAnswers();
@@ -38,18 +38,18 @@ public sealed class OutOfSpaceTests
     [Fact]
     public void What_a_node_forwards_is_refused_by_the_leaders_disk_and_not_by_its_own()
     {
-        FrontNode node = FrontNode.FollowerOfN2();
+        RouterNode node = RouterNode.FollowerOfN2();
         See(node, Full);
         TestCall put = node.Put();
         SentForward forward = Assert.Single(node.TakeForwards());
-        node.Answered(FrontNode.N2, forward.Number, new DiskSpace(7, 9).Refusal("n2", new GroupId(1)));
+        node.Answered(RouterNode.N2, forward.Number, new DiskSpace(7, 9).Refusal("n2", new GroupId(1)));
         Assert.Equal((ErrorCode.OutOfSpace, "n2", (9L, 7L)), (put.Ended.Error, put.Ended.Node, put.Ended.Exceeded!.Value));
     }
 
     [Fact]
     public void Deletes_and_reads_go_on()
     {
-        FrontNode node = Alone(JustEnough);
+        RouterNode node = Alone(JustEnough);
         Assert.Null(node.Call(Put).Ended.Error);
         See(node, Full);
         Assert.Equal("value"u8, node.Call(Get).Ended.Value.Span);
@@ -62,7 +62,7 @@ public sealed class OutOfSpaceTests
     [Fact]
     public void A_put_in_a_batch_or_in_either_branch_of_a_transaction_is_one_too()
     {
-        FrontNode node = Alone(Full);
+        RouterNode node = Alone(Full);
         foreach (KvRequest request in (KvRequest[])[Batch(Delete, Put with { Key = "other"u8.ToArray() }), Txn([Put], [Delete]), Txn([Delete], [Put])])
             Assert.Equal((ErrorCode.OutOfSpace, (100L, 99L)), node.Call(request).Ended is var refused ? (refused.Error, refused.Exceeded!.Value) : default);
         Assert.Equal(11UL, node.Group.LastIndex.Value);
@@ -71,7 +71,7 @@ public sealed class OutOfSpaceTests
     [Fact]
     public void Keys_expire_all_the_same()
     {
-        FrontNode node = Alone(JustEnough);
+        RouterNode node = Alone(JustEnough);
         Assert.Null(node.Call(Put with { TtlMillis = 1_000 }).Ended.Error);
         See(node, Full);
         for (int i = 0; i < 40; i++) node.Tick();
@@ -81,7 +81,7 @@ public sealed class OutOfSpaceTests
     [Fact]
     public void It_clears_itself()
     {
-        FrontNode node = Alone(Full);
+        RouterNode node = Alone(Full);
         Assert.Same(ErrorCode.OutOfSpace, node.Call(Put).Ended.Error);
         See(node, JustEnough);
         Assert.Null(node.Call(Put).Ended.Error);
@@ -91,27 +91,27 @@ public sealed class OutOfSpaceTests
     [Fact]
     public void After_an_unknown_attempt_it_is_no_proof()
     {
-        FrontNode node = FrontNode.FollowerOfN2(options => options with { RetryMicros = FrontNode.TickMicros });
+        RouterNode node = RouterNode.FollowerOfN2(options => options with { RetryMicros = RouterNode.TickMicros });
         TestCall put = node.Call(Put with { IdempotencyKey = "once"u8.ToArray() });
         SentForward first = Assert.Single(node.TakeForwards());
         node.Tick();
         SentForward second = Assert.Single(node.TakeForwards());
         Assert.NotEqual(first.Number, second.Number);
-        node.Answered(FrontNode.N2, second.Number, Full.Refusal("n2", new GroupId(1)));
+        node.Answered(RouterNode.N2, second.Number, Full.Refusal("n2", new GroupId(1)));
         Assert.Same(ErrorCode.OutcomeUnknown, put.Ended.Error);
         Assert.Null(put.Ended.Exceeded);
         Assert.Contains("the last one ended with out-of-space", put.Ended.Detail, StringComparison.Ordinal);
     }
 
-    private static FrontNode Alone(DiskSpace space)
+    private static RouterNode Alone(DiskSpace space)
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         See(node, space);
         return node;
     }
 
     /// <summary>The shell has looked at the disk.</summary>
-    private static void See(FrontNode node, DiskSpace space)
+    private static void See(RouterNode node, DiskSpace space)
     {
         node.Host.Worker.PostCompletion(space);
         node.Settle();

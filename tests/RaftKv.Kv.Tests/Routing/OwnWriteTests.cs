@@ -11,7 +11,7 @@ public sealed class OwnWriteTests
     [Fact]
     public void A_follower_that_holds_the_entry_needs_nobody_to_serve_it()
     {
-        FrontNode node = FollowerAfterWrite(heldTerm: 6);
+        RouterNode node = FollowerAfterWrite(heldTerm: 6);
         Assert.Equal(10UL, node.Group.Applied.Value); // The write has not waited for this replica.
         KvResponse read = Stale(node).Ended;
         Assert.Equal(("n1", 11UL, true), (read.Node, read.Index.Value, read.Existed));
@@ -21,7 +21,7 @@ public sealed class OwnWriteTests
     [Fact]
     public void Another_entry_at_the_index_is_not_taken_for_the_write()
     {
-        FrontNode node = FollowerAfterWrite(heldTerm: 5);
+        RouterNode node = FollowerAfterWrite(heldTerm: 5);
         Assert.Null(Stale(node).Response);
         Assert.Single(node.TakeForwards());
         Assert.Equal(10UL, node.Group.Commit.Value);
@@ -30,13 +30,13 @@ public sealed class OwnWriteTests
     [Fact]
     public void After_an_answer_from_before_the_write_the_node_that_answered_the_write_is_asked()
     {
-        FrontNode node = FollowerAfterWrite(heldTerm: null);
+        RouterNode node = FollowerAfterWrite(heldTerm: null);
         TestCall read = Stale(node);
         SentForward first = Assert.Single(node.TakeForwards());
         node.Answered(first.To, first.Number, Written with { Index = new LogIndex(10) });
         SentForward second = Assert.Single(node.TakeForwards());
         node.Answered(second.To, second.Number, Written);
-        Assert.Equal((FrontNode.N2, 11UL), (second.To, read.Ended.Index.Value));
+        Assert.Equal((RouterNode.N2, 11UL), (second.To, read.Ended.Index.Value));
     }
 
     [Theory]
@@ -44,18 +44,18 @@ public sealed class OwnWriteTests
     [InlineData(2UL, 0UL)]
     public void A_write_is_remembered_as_long_as_its_shard_is_in_the_map(ulong shardOfNextMap, ulong leastIndex)
     {
-        FrontNode node = FollowerAfterWrite(heldTerm: null);
+        RouterNode node = FollowerAfterWrite(heldTerm: null);
         ShardDescription only = Assert.Single(node.Map.Shards);
-        node.Front.UpdateMap([new(shardOfNextMap, only.Range, only.Epoch, only.Replicas)], new Dictionary<GroupId, ShardSplit>());
-        node.Front.UpdateMap([only], new Dictionary<GroupId, ShardSplit>());
+        node.Router.UpdateMap([new(shardOfNextMap, only.Range, only.Epoch, only.Replicas)], new Dictionary<GroupId, ShardSplit>());
+        node.Router.UpdateMap([only], new Dictionary<GroupId, ShardSplit>());
         Assert.Equal(leastIndex, Stale(node).LeastIndex.Value);
     }
 
-    private static TestCall Stale(FrontNode node) => node.Call(new KvRequest(KvOperation.Get, node.KeyIn(1), Consistency: KvConsistency.Stale));
+    private static TestCall Stale(RouterNode node) => node.Call(new KvRequest(KvOperation.Get, node.KeyIn(1), Consistency: KvConsistency.Stale));
 
-    private static FrontNode FollowerAfterWrite(ulong? heldTerm)
+    private static RouterNode FollowerAfterWrite(ulong? heldTerm)
     {
-        FrontNode node = FrontNode.FollowerOfN2();
+        RouterNode node = RouterNode.FollowerOfN2();
         TestCall put = node.Put();
         if (heldTerm is { } term)
         {
@@ -63,7 +63,7 @@ public sealed class OwnWriteTests
             node.Receive(node.From(2, MessageKind.Append, 6) with { Index = new LogIndex(10), LogTerm = new Term(5), Entries = entries });
         }
 
-        node.Answered(FrontNode.N2, Assert.Single(node.TakeForwards()).Number, Written);
+        node.Answered(RouterNode.N2, Assert.Single(node.TakeForwards()).Number, Written);
         Assert.Null(put.Ended.Error);
         return node;
     }

@@ -3,7 +3,7 @@ using RaftKv.Contracts;
 namespace RaftKv.Kv.Tests.Routing;
 
 /// <summary>Stands in for shard 0. It answers the node's open request only when the test says so.</summary>
-internal sealed class ScriptedSequencer(FrontNode node) : ISequencerLink
+internal sealed class ScriptedSequencer(RouterNode node) : ISequencerLink
 {
     private NumberQuestion? _open;
 
@@ -19,7 +19,7 @@ internal sealed class ScriptedSequencer(FrontNode node) : ISequencerLink
         Assert.NotNull(_open);
         NumberAnswer answer = new(_open.Id, [], new SequenceFrame(new(1, newest), Since: 0, [new Mark(HashRange.Full, newest)], 0));
         _open = null;
-        node.Host.Worker.PostCompletion((Action<long>)(now => node.Front.Sequence.OnAnswer(now, answer)));
+        node.Host.Worker.PostCompletion((Action<long>)(now => node.Router.Sequence.OnAnswer(now, answer)));
         node.Settle();
     }
 }

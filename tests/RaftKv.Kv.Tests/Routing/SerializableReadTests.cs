@@ -7,7 +7,7 @@ namespace RaftKv.Kv.Tests.Routing;
 /// <summary>One node leads two shards with one sequence. Shard 1 was last written at revision 11, and shard 2 at revision 12.</summary>
 public sealed class SerializableReadTests : ISequencerLink
 {
-    private readonly FrontNode _node = FrontNode.Alone(shards: 2);
+    private readonly RouterNode _node = RouterNode.Alone(shards: 2);
     private readonly List<Mark> _marks = [];
     private ulong _newest = 10;
     private int _questions;
@@ -18,9 +18,9 @@ public sealed class SerializableReadTests : ISequencerLink
         foreach (ShardDescription shard in _node.Map.Shards)
             _node.Host.Worker.Propose(_node.Now, new GroupId(shard.Id), FeatureLevel.Newest, KvRequest.AdoptCommand, null);
         _node.Tick();
-        _node.Front.Map.Since = 0;
-        _node.Front.Sequence.Link = this;
-        _ = new SpanningCalls(_node.Front, _node.Host.Worker, Limits.Default);
+        _node.Router.Map.Since = 0;
+        _node.Router.Sequence.Link = this;
+        _ = new SpanningCalls(_node.Router, _node.Host.Worker, Limits.Default);
         Assert.Equal((11UL, 12UL), (_node.Put(shard: 1).Ended.Revision, _node.Put(shard: 2).Ended.Revision));
         _questions = 0;
     }
@@ -34,7 +34,7 @@ public sealed class SerializableReadTests : ISequencerLink
     [Fact]
     public void A_node_that_has_seen_a_revision_beyond_its_frame_asks_the_sequencer_once()
     {
-        _node.Front.Serializable.OnAnswer(new KvResponse { Revision = _newest = 20 });
+        _node.Router.Serializable.OnAnswer(new KvResponse { Revision = _newest = 20 });
         Assert.Equal((20UL, 20UL, 1), (Read().Answer?.ShardRevision, Read().Answer?.ShardRevision, _questions));
     }
 
@@ -53,17 +53,17 @@ public sealed class SerializableReadTests : ISequencerLink
     {
         _isSilent = true;
         _marks.Add(new Mark(_node.Map.Shards[0].Range, _newest = 20));
-        if (lacksMark) _node.Front.Sequence.OnFrame(_node.Now, Frame);
-        else _node.Front.Serializable.OnAnswer(new KvResponse { Revision = _newest });
+        if (lacksMark) _node.Router.Sequence.OnFrame(_node.Now, Frame);
+        else _node.Router.Serializable.OnAnswer(new KvResponse { Revision = _newest });
 
         SerializableGet first = Read();
-        _node.After(_node.Front.Options.RetryMicros);
+        _node.After(_node.Router.Options.RetryMicros);
         Assert.Null(first.Answer);
-        _node.After(_node.Front.Options.RetryMicros);
+        _node.After(_node.Router.Options.RetryMicros);
         Assert.Equal((11UL, 11UL), (first.Answer?.ShardRevision, Read().Answer?.ShardRevision));
 
         _isSilent = false;
-        _node.After(4 * _node.Front.Options.RetryMicros);
+        _node.After(4 * _node.Router.Options.RetryMicros);
         Read();
         _node.Tick();
         Assert.InRange(Read().Answer?.ShardRevision ?? 0, 20UL, _newest);
@@ -81,7 +81,7 @@ public sealed class SerializableReadTests : ISequencerLink
         }
 
         NumberAnswer answer = new(question.Id, firsts, Frame);
-        _node.Host.Worker.PostCompletion((Action<long>)(now => _node.Front.Sequence.OnAnswer(now, answer)));
+        _node.Host.Worker.PostCompletion((Action<long>)(now => _node.Router.Sequence.OnAnswer(now, answer)));
     }
 
     void ISequencerLink.AwaitFrame(FramePosition known, bool isRepeated) => Assert.Fail("Only watches wait for a frame.");

@@ -11,7 +11,7 @@ public sealed class StaleReadTests
     [Fact]
     public void A_follower_serves_it_at_once_and_asks_nobody()
     {
-        FrontNode node = FrontNode.FollowerOfN2();
+        RouterNode node = RouterNode.FollowerOfN2();
         node.After(30_000);
         KvResponse read = Stale(node).Ended;
         Assert.Equal((null, "n1", 10UL, 30_000L), (read.Error, read.Node, read.Index.Value, read.AgeMicros));
@@ -21,7 +21,7 @@ public sealed class StaleReadTests
     [Fact]
     public void It_is_served_without_a_leader_and_without_a_majority()
     {
-        FrontNode node = FrontNode.LeaderOfThree();
+        RouterNode node = RouterNode.LeaderOfThree();
         node.After(7_200_000_000);
         Assert.NotEqual(Role.Leader, node.Group.Role);
         Assert.Null(Stale(node).Ended.Error);
@@ -30,7 +30,7 @@ public sealed class StaleReadTests
     [Fact]
     public void Who_never_heard_a_leader_does_not_know_the_age()
     {
-        FrontNode node = new(ShardMap.Initial(["n1", "n2", "n3"], 1, 3));
+        RouterNode node = new(ShardMap.Initial(["n1", "n2", "n3"], 1, 3));
         Assert.Equal((null, null), (Stale(node).Ended.Error, Stale(node).Ended.AgeMicros));
     }
 
@@ -38,7 +38,7 @@ public sealed class StaleReadTests
     [Fact]
     public void It_is_as_old_as_the_mark_that_its_leader_brings_back()
     {
-        FrontNode node = FrontNode.FollowerOfN2();
+        RouterNode node = RouterNode.FollowerOfN2();
         node.After(30_000);
         node.Receive(node.From(2, MessageKind.Heartbeat, 6));
         Assert.Equal(30_000, Stale(node).Ended.AgeMicros); // It brings back none.
@@ -55,7 +55,7 @@ public sealed class StaleReadTests
     [InlineData(0x8000_0000_0000_0000)]
     public void A_mark_of_another_life_says_nothing(ulong mark)
     {
-        FrontNode node = FrontNode.FollowerOfN2();
+        RouterNode node = RouterNode.FollowerOfN2();
         node.After(30_000);
         node.Receive(node.From(2, MessageKind.Heartbeat, 6) with { Mark = mark });
         Assert.Equal(30_000, Stale(node).Ended.AgeMicros);
@@ -67,7 +67,7 @@ public sealed class StaleReadTests
     [Fact]
     public void A_heartbeat_that_tells_of_entries_not_here_yet_makes_nothing_younger()
     {
-        FrontNode node = FrontNode.FollowerOfN2();
+        RouterNode node = RouterNode.FollowerOfN2();
         node.After(30_000);
         node.Receive(node.From(2, MessageKind.Heartbeat, 6));
         node.Receive(node.ProvedHeartbeat(commit: 11));
@@ -83,7 +83,7 @@ public sealed class StaleReadTests
     [Fact]
     public void A_mark_stays_until_it_is_reached_though_the_leader_goes_on()
     {
-        FrontNode node = FrontNode.FollowerOfN2();
+        RouterNode node = RouterNode.FollowerOfN2();
         node.After(100_000);
         node.Receive(NoOp(node, 11) with { Commit = new LogIndex(10) }, NoOp(node, 12) with { Commit = new LogIndex(10) }, NoOp(node, 13) with { Commit = new LogIndex(10) });
         node.After(100_000);
@@ -105,7 +105,7 @@ public sealed class StaleReadTests
     [Fact]
     public void A_message_of_another_term_or_of_nobodys_leader_says_nothing()
     {
-        FrontNode node = FrontNode.FollowerOfN2();
+        RouterNode node = RouterNode.FollowerOfN2();
         node.After(30_000);
         node.Receive(node.From(2, MessageKind.Heartbeat, 6));
         ulong mark = node.SentMark();
@@ -117,22 +117,22 @@ public sealed class StaleReadTests
     [Fact]
     public void A_leaders_age_counts_from_what_its_majority_has_answered()
     {
-        FrontNode node = FrontNode.LeaderOfThree();
+        RouterNode node = RouterNode.LeaderOfThree();
         Message sent = HeartbeatSent(node); // Its second; the first was of the election.
         node.Tick();
         node.Receive(node.From(2, MessageKind.HeartbeatResponse, 6) with { ReadRound = sent.ReadRound });
         node.Tick();
-        Assert.Equal(2 * FrontNode.TickMicros, Stale(node).Ended.AgeMicros);
+        Assert.Equal(2 * RouterNode.TickMicros, Stale(node).Ended.AgeMicros);
         node.Receive(node.From(3, MessageKind.HeartbeatResponse, 6) with { ReadRound = sent.ReadRound });
         node.Tick();
-        Assert.Equal(3 * FrontNode.TickMicros, Stale(node).Ended.AgeMicros);
+        Assert.Equal(3 * RouterNode.TickMicros, Stale(node).Ended.AgeMicros);
     }
 
     /// <summary>Whom it no longer leads, perhaps, for that its word does not count: a mark waits until the leader is proved to have led after it came in.</summary>
     [Fact]
     public void A_leader_brings_back_a_mark_only_once_a_majority_has_answered_what_it_sent_later()
     {
-        FrontNode node = FrontNode.LeaderOfThree();
+        RouterNode node = RouterNode.LeaderOfThree();
         Message first = HeartbeatSent(node);
         Assert.Equal(0UL, first.Mark);
         node.Receive(node.From(3, MessageKind.HeartbeatResponse, 6) with { ReadRound = first.ReadRound, Mark = 77 });
@@ -148,7 +148,7 @@ public sealed class StaleReadTests
     [Fact]
     public void A_follower_asleep_is_as_old_as_what_it_heard_last_and_wakes_its_leader()
     {
-        FrontNode node = FrontNode.FollowerOfN2();
+        RouterNode node = RouterNode.FollowerOfN2();
         node.HearFromN2();
         node.Receive(node.From(2, MessageKind.Heartbeat, 6) with { Commit = new LogIndex(10), Hint = new LogIndex(10) });
         node.Receive(node.ProvedHeartbeat(commit: 10));
@@ -161,7 +161,7 @@ public sealed class StaleReadTests
         }
 
         node.Links.Take();
-        Assert.Equal(40 * FrontNode.TickMicros, Stale(node).Ended.AgeMicros);
+        Assert.Equal(40 * RouterNode.TickMicros, Stale(node).Ended.AgeMicros);
         Assert.False(node.Group.IsAsleep);
         Message woken = Assert.Single(node.TakeRaftMessages(), sent => sent.Kind == MessageKind.HeartbeatResponse && sent.To == node.Group.Leader);
         node.Receive(node.From(2, MessageKind.Heartbeat, 6) with { Hint = new LogIndex(10), Mark = woken.Mark });
@@ -172,7 +172,7 @@ public sealed class StaleReadTests
     [Fact]
     public void A_leader_asleep_is_woken_and_younger_only_when_a_majority_has_answered()
     {
-        FrontNode node = FrontNode.LeaderOfThree();
+        RouterNode node = RouterNode.LeaderOfThree();
         node.Receive(node.From(2, MessageKind.HeartbeatResponse, 6) with { ReadRound = HeartbeatSent(node).ReadRound });
         node.Tick();
         node.Receive(node.From(2, MessageKind.AppendResponse, 6) with { Index = new LogIndex(11) }, node.From(3, MessageKind.AppendResponse, 6) with { Index = new LogIndex(11) });
@@ -185,20 +185,20 @@ public sealed class StaleReadTests
         Assert.True(node.Group.IsAsleep);
         for (int i = 0; i < 100; i++) node.Tick();
         long? asleep = Stale(node).Ended.AgeMicros;
-        Assert.InRange(asleep!.Value, 100 * FrontNode.TickMicros, 150 * FrontNode.TickMicros);
+        Assert.InRange(asleep!.Value, 100 * RouterNode.TickMicros, 150 * RouterNode.TickMicros);
         Assert.False(node.Group.IsAsleep);
         node.Tick();
-        Assert.Equal(asleep + FrontNode.TickMicros, Stale(node).Ended.AgeMicros);
+        Assert.Equal(asleep + RouterNode.TickMicros, Stale(node).Ended.AgeMicros);
         Message sent = HeartbeatSent(node);
         node.Receive(node.From(2, MessageKind.HeartbeatResponse, 6) with { ReadRound = sent.ReadRound });
         node.Tick();
-        Assert.Equal(FrontNode.TickMicros, Stale(node).Ended.AgeMicros);
+        Assert.Equal(RouterNode.TickMicros, Stale(node).Ended.AgeMicros);
     }
 
     [Fact]
     public void Alone_a_leader_is_up_to_date_as_of_its_last_heartbeat()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         node.Put();
         node.Tick();
         for (int i = 0; i < 10 && Stale(node).Ended.AgeMicros > 0; i++) node.Tick();
@@ -209,7 +209,7 @@ public sealed class StaleReadTests
     [Fact]
     public void Served_for_another_node_the_age_goes_with_the_answer()
     {
-        FrontNode node = FrontNode.FollowerOfN2();
+        RouterNode node = RouterNode.FollowerOfN2();
         node.After(30_000);
         node.Forwarded(7, Request(node, 1));
         SentAnswer answer = Assert.Single(node.TakeAnswers());
@@ -221,7 +221,7 @@ public sealed class StaleReadTests
     [Fact]
     public void A_node_without_a_replica_asks_the_replicas_in_turn_and_learns_nothing_of_leaders()
     {
-        FrontNode node = FrontNode.WithoutShard2(FrontNode.N2, FrontNode.N3);
+        RouterNode node = RouterNode.WithoutShard2(RouterNode.N2, RouterNode.N3);
         TestCall read = Stale(node, 2);
         SentForward first = Assert.Single(node.TakeForwards());
         Assert.Equal(KvConsistency.Stale, KvRequest.Decode(first.Request).Consistency);
@@ -244,7 +244,7 @@ public sealed class StaleReadTests
     [Fact]
     public void Where_no_replica_can_be_reached_the_deadline_says_so()
     {
-        FrontNode node = FrontNode.WithoutShard2();
+        RouterNode node = RouterNode.WithoutShard2();
         TestCall read = Stale(node, 2, 100_000);
         node.After(100_000);
         Assert.Equal((ErrorCode.Deadline, "no replica could be reached before the deadline"), (read.Ended.Error, read.Ended.Detail));
@@ -253,7 +253,7 @@ public sealed class StaleReadTests
     [Fact]
     public void A_revision_above_the_shards_is_refused_naming_both()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         node.Put("one");
         node.Put("two");
         KvRequest at = new(KvOperation.Get, node.KeyIn(1));
@@ -266,7 +266,7 @@ public sealed class StaleReadTests
     [Fact]
     public void A_new_leader_brings_back_no_mark_until_an_entry_of_its_term_is_committed()
     {
-        FrontNode node = FrontNode.NewLeaderOfThree();
+        RouterNode node = RouterNode.NewLeaderOfThree();
         for (int round = 0; round < 3; round++)
             node.Receive(node.From(3, MessageKind.HeartbeatResponse, 6) with { ReadRound = HeartbeatSent(node).ReadRound, Mark = 77 });
         Assert.Equal(0UL, HeartbeatSent(node).Mark);
@@ -275,7 +275,7 @@ public sealed class StaleReadTests
     }
 
     /// <summary>Ticks until this leader sends its next heartbeats; the one to a replica.</summary>
-    private static Message HeartbeatSent(FrontNode node, ulong to = 3)
+    private static Message HeartbeatSent(RouterNode node, ulong to = 3)
     {
         node.Links.Take();
         for (int i = 0; i < 10; i++)
@@ -287,7 +287,7 @@ public sealed class StaleReadTests
         throw new InvalidOperationException("no heartbeat");
     }
 
-    private static Message NoOp(FrontNode node, ulong index) => node.From(2, MessageKind.Append, 6) with
+    private static Message NoOp(RouterNode node, ulong index) => node.From(2, MessageKind.Append, 6) with
     {
         Index = new LogIndex(index - 1),
         LogTerm = new Term(index == 11 ? 5UL : 6UL),
@@ -295,7 +295,7 @@ public sealed class StaleReadTests
         Entries = new Entry[] { new(new LogIndex(index), new Term(6), EntryKind.NoOp, 0, 0, 0, default) },
     };
 
-    private static KvRequest Request(FrontNode node, ulong shard) => new(KvOperation.Get, node.KeyIn(shard), Consistency: KvConsistency.Stale);
+    private static KvRequest Request(RouterNode node, ulong shard) => new(KvOperation.Get, node.KeyIn(shard), Consistency: KvConsistency.Stale);
 
-    private static TestCall Stale(FrontNode node, ulong shard = 1, long deadlineMicros = 5_000_000) => node.Call(Request(node, shard), deadlineMicros);
+    private static TestCall Stale(RouterNode node, ulong shard = 1, long deadlineMicros = 5_000_000) => node.Call(Request(node, shard), deadlineMicros);
 }

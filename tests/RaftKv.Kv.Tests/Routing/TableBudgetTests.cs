@@ -9,7 +9,7 @@ public sealed class TableBudgetTests
 {
     private const ulong Nobody = 0, Ann = 1, Bob = 2;
 
-    private readonly FrontNode _node = FrontNode.Alone(front: options => options with { MaxLeases = 16 });
+    private readonly RouterNode _node = RouterNode.Alone(router: options => options with { MaxLeases = 16 });
     private long _lastId;
 
     [Fact]
@@ -33,7 +33,7 @@ public sealed class TableBudgetTests
     [Fact]
     public void One_user_cannot_fill_a_shard_of_a_large_node()
     {
-        FrontNode large = FrontNode.Alone(limits: Limits.Default with { MaxLeasesPerShard = 8 });
+        RouterNode large = RouterNode.Alone(limits: Limits.Default with { MaxLeasesPerShard = 8 });
         Assert.Equal(4, Enumerable.Range(0, 10).Count(_ => large.Call(NextGrant(Ann)).Ended.Error is null));
         Assert.Null(large.Call(NextGrant(Bob)).Ended.Error);
     }
@@ -41,7 +41,7 @@ public sealed class TableBudgetTests
     [Fact]
     public void The_limit_of_one_user_leaves_the_others_alone()
     {
-        _node.Front.Tables.LeaseLimitOf = user => user == Ann ? 2 : 0;
+        _node.Router.Tables.LeaseLimitOf = user => user == Ann ? 2 : 0;
         Assert.Equal((2, 7), (GrantAtOnce(Ann, 40), GrantAtOnce(Bob, 40)));
         Assert.Equal("the user has 2 leases on node n1, and its limit is 2", _node.Call(NextGrant(Ann)).Ended.Detail);
     }
@@ -59,18 +59,18 @@ public sealed class TableBudgetTests
     [Fact]
     public void A_leader_refuses_what_a_follower_has_no_memory_for_until_the_follower_stops_saying_so()
     {
-        Assert.Null(_node.Front.Tables.Measure(_node.Now));
+        Assert.Null(_node.Router.Tables.Measure(_node.Now));
         GrantAtOnce(Ann, 8);
         ByteWriter frame = new();
-        (_node.Front.Tables.Measure(_node.Now)! with { Node = "n2" }).Write(frame);
+        (_node.Router.Tables.Measure(_node.Now)! with { Node = "n2" }).Write(frame);
         ByteReader reader = new(frame.WrittenMemory);
 
-        FrontNode leader = FrontNode.LeaderOfThree();
-        leader.Front.Tables.OnPeerFull(FrontNode.N2, FullTables.Read(ref reader), leader.Now + 1);
+        RouterNode leader = RouterNode.LeaderOfThree();
+        leader.Router.Tables.OnPeerFull(RouterNode.N2, FullTables.Read(ref reader), leader.Now + 1);
         Assert.StartsWith("node n2 holds 8 leases", leader.Call(NextGrant(Ann)).Ended.Detail, StringComparison.Ordinal);
         leader.Call(NextGrant(Bob));
         Assert.Equal(12UL, leader.Group.LastIndex.Value);
-        leader.Front.Tables.Measure(leader.Now + 1);
+        leader.Router.Tables.Measure(leader.Now + 1);
         leader.Call(NextGrant(Ann));
         Assert.Equal(13UL, leader.Group.LastIndex.Value);
     }
@@ -78,8 +78,8 @@ public sealed class TableBudgetTests
     [Fact]
     public void A_node_that_is_full_of_undecided_parts_gets_only_small_ones()
     {
-        FrontNode leader = FrontNode.LeaderOfThree();
-        leader.Front.Tables.OnPeerFull(FrontNode.N2, new FullTables("n2", 0, 16, [], PreparedBytes: 100, MaxPreparedBytes: 100), long.MaxValue);
+        RouterNode leader = RouterNode.LeaderOfThree();
+        leader.Router.Tables.OnPeerFull(RouterNode.N2, new FullTables("n2", 0, 16, [], PreparedBytes: 100, MaxPreparedBytes: 100), long.MaxValue);
         Assert.Equal(ErrorCode.Overloaded, Prepare(new KvRequest(KvOperation.Put, leader.KeyIn(1), new byte[2_000])).Ended.Error);
         Prepare(new LeaseRequest([LeaseName.Of(1)]).As(KvOperation.Revoke));
         Assert.Equal(12UL, leader.Group.LastIndex.Value);
@@ -90,7 +90,7 @@ public sealed class TableBudgetTests
     [Fact]
     public void A_follower_applies_grants_beyond_its_own_budget()
     {
-        FrontNode follower = FrontNode.FollowerOfN2(options => options with { MaxLeases = 1 });
+        RouterNode follower = RouterNode.FollowerOfN2(options => options with { MaxLeases = 1 });
         follower.Receive(follower.From(2, MessageKind.Append, 6) with
         {
             Index = new LogIndex(10),
@@ -98,7 +98,7 @@ public sealed class TableBudgetTests
             Commit = new LogIndex(13),
             Entries = new[] { GrantAt(11), GrantAt(12), GrantAt(13) },
         });
-        Assert.Equal(3, follower.Front.Tables.Measure(follower.Now)?.LeaseRows);
+        Assert.Equal(3, follower.Router.Tables.Measure(follower.Now)?.LeaseRows);
 
         Entry GrantAt(ulong index) => new(new(index), new Term(6), EntryKind.Command, FeatureLevel.Newest, 0, 0, NextGrant(Ann).Encode());
     }

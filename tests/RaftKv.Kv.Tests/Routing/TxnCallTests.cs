@@ -11,7 +11,7 @@ public sealed class TxnCallTests
     [Fact]
     public void A_transaction_is_one_entry_and_its_answer_says_where_it_stands()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         KvResponse answer = node.Call(Txn(Put("1"), new KvRequest(KvOperation.Get, Key))).Ended;
         Assert.Equal((null, "n1", 12UL, 6UL, 1UL, true, false), (answer.Error, answer.Node, answer.Index.Value, answer.Term.Value, answer.Revision, answer.Succeeded, answer.IsReplay));
         Assert.Equal([(1UL, false, ""), (1UL, true, "1")], answer.Items.Select(item => (item.Revision, item.Existed, System.Text.Encoding.UTF8.GetString(item.Value.Span))));
@@ -21,7 +21,7 @@ public sealed class TxnCallTests
     [Fact]
     public void A_forwarded_one_is_answered_whole_and_its_repetition_where_the_first_stands()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         KvRequest keyed = Txn(new KvRequest(KvOperation.Get, Key), Put("1")) with { IdempotencyKey = "id"u8.ToArray() };
         node.Forwarded(1, keyed);
         node.Forwarded(2, keyed);
@@ -33,7 +33,7 @@ public sealed class TxnCallTests
     [Fact]
     public void One_that_only_reads_needs_no_entry()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         node.Call(Txn(Put("1")));
         KvTxn read = new([new KvCompare(Key, KvTarget.Exists, KvRelation.Equal, 1)], [new KvRequest(KvOperation.Get, Key)], []);
         KvResponse answer = node.Call(new KvRequest(KvOperation.ReadTxn, default, read.Encode())).Ended;
@@ -44,7 +44,7 @@ public sealed class TxnCallTests
     [Fact]
     public void Gets_that_would_return_too_much_refuse_it_with_both_numbers()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         node.Call(new KvRequest(KvOperation.Put, Key, new byte[Limits.Mebi]));
         KvTxn read = new([], [.. Enumerable.Repeat(new KvRequest(KvOperation.Get, Key), 10)], []);
         KvResponse answer = node.Call(new KvRequest(KvOperation.ReadTxn, default, read.Encode())).Ended;
@@ -54,7 +54,7 @@ public sealed class TxnCallTests
     [Fact]
     public void What_was_applied_is_recalled_and_what_was_not_is_not()
     {
-        FrontNode node = FrontNode.Alone();
+        RouterNode node = RouterNode.Alone();
         KvRequest keyed = Txn(Put("1")) with { IdempotencyKey = "id"u8.ToArray() };
         KvRequest recall = KvRequest.RecallOf(keyed.Encode(), Key);
         KvResponse nothing = node.Call(recall).Ended;

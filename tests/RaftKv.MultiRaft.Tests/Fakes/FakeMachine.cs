@@ -285,8 +285,8 @@ internal sealed class FakeReader(string name, Trace trace) : IReadOwner
     public void OnDropped() => trace.Add($"{name} dropped");
 }
 
-/// <summary>A front that runs what is posted to it as <c>Action&lt;long&gt;</c> on the STEP pump.</summary>
-internal sealed class FakeFront(Trace trace) : IFront
+/// <summary>A router that runs what is posted to it as <c>Action&lt;long&gt;</c> on the STEP pump.</summary>
+internal sealed class FakeRouter(Trace trace) : IRouter
 {
     public void OnPosted(long now, object work)
     {

@@ -19,7 +19,7 @@ internal sealed class HostFixture
         foreach (RecoveredGroup group in recovered.Groups)
             for (LogIndex index = Some.Birth.Next; index <= group.LastIndex; index = index.Next) Log.Write(group.Group, Some.Entry(index.Value));
         Host = MultiRaftHost.Start(options, recovered, Log, Machines, Links, Now);
-        Host.Connect(new FakeFront(Trace));
+        Host.Connect(new FakeRouter(Trace));
         Settle();
     }
 

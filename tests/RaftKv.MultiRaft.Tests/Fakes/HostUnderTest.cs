@@ -95,7 +95,7 @@ internal sealed class HostUnderTest : IPeerLinks
     private MultiRaftHost Start()
     {
         MultiRaftHost host = MultiRaftHost.Start(_options, new RecoveredLog(null, [.. _born.Select(Log.Recover)]), Log, Machines, this, _network.Now);
-        host.Connect(new FakeFront(Trace));
+        host.Connect(new FakeRouter(Trace));
         IsRunning = true;
         return host;
     }

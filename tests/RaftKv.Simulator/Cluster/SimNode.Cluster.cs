@@ -64,13 +64,13 @@ internal sealed partial class SimNode
         return new RecoveredLog(identity, []);
     }
 
-    private void Connect(Front front, NodeMachines machines)
+    private void Connect(Router router, NodeMachines machines)
     {
-        StartHub(front);
-        Sequence = front.Sequence;
+        StartHub(router);
+        Sequence = router.Sequence;
         if (_saved is null || IsOfFirstRelease)
         {
-            Host!.Connect(front);
+            Host!.Connect(router);
             return;
         }
 
@@ -90,7 +90,7 @@ internal sealed partial class SimNode
             Access = _savedAccess,
             OnAccess = OnAccess,
         };
-        _agent = new ClusterAgent(options, _saved, front, Host!.Worker, machines, this);
+        _agent = new ClusterAgent(options, _saved, router, Host!.Worker, machines, this);
         Host.Connect(_agent, _agent);
     }
 

@@ -19,11 +19,11 @@ internal sealed partial class SimNode
         _world.Disaster?.Oracle.OnWritten(batch, isOfOldCluster: true);
     }
 
-    private void StartHub(Front front)
+    private void StartHub(Router router)
     {
-        Map = front.Map;
+        Map = router.Map;
         if (_world.Options.Watches is { } options && !_world.IsRecovered)
-            Hub = new WatchHub(options, front.Map, ReadForHub, then => InLifeOf(Hub!, 100_000, then));
+            Hub = new WatchHub(options, router.Map, ReadForHub, then => InLifeOf(Hub!, 100_000, then));
     }
 
     private void ReadForHub(KvRequest request, ulong hash, long timeoutMicros, Action<KvResponse> onAnswer)

@@ -8,7 +8,7 @@ namespace RaftKv.Kv;
 
 /// <summary>Who this node is to its clients and peers.</summary>
 /// <param name="BootId">Random, made at each start of the process.</param>
-public sealed record FrontOptions(string NodeName, ulong BootId)
+public sealed record RouterOptions(string NodeName, ulong BootId)
 {
     /// <summary>Calls under way at once; more are refused (backpressure).</summary>
     public int MaxCalls { get; init; } = 65_536;
@@ -49,7 +49,7 @@ public sealed record FrontOptions(string NodeName, ulong BootId)
 /// deadline, or as soon as it is clear that no answer will come. No call waits for its deadline while its shard serves this node.
 /// <para>Runs on the STEP thread, except that attempts complete on the APPLY thread.</para>
 /// </remarks>
-public sealed class Front : IFront
+public sealed class Router : IRouter
 {
     public const string NotReopened = "the cluster has not reopened yet after a restore or a recovery";
 
@@ -70,10 +70,10 @@ public sealed class Front : IFront
     /// <summary>A slow leader must not be buried in questions about the calls that wait for it.</summary>
     private const int MaxInquiriesPerTick = 256;
 
-    /// <summary>In units of <see cref="FrontOptions.LeaderlessMicros"/>: longer than two elections, of which the first has failed.</summary>
+    /// <summary>In units of <see cref="RouterOptions.LeaderlessMicros"/>: longer than two elections, of which the first has failed.</summary>
     private const int LongLeaderless = 5;
 
-    private readonly FrontOptions _options;
+    private readonly RouterOptions _options;
     private readonly LiveMap _map;
     private readonly GroupWorker _worker;
     private readonly IPeerLinks _links;
@@ -92,7 +92,7 @@ public sealed class Front : IFront
     private ulong _nextNumber;
     private int _inquiries;
 
-    public Front(FrontOptions options, ShardMap map, GroupWorker worker, IPeerLinks links)
+    public Router(RouterOptions options, ShardMap map, GroupWorker worker, IPeerLinks links)
     {
         Load = new LoadMeter(options.BootId);
         _options = options;
@@ -145,7 +145,7 @@ public sealed class Front : IFront
 
     internal KeyClock KeyClock { get; }
 
-    internal FrontOptions Options => _options;
+    internal RouterOptions Options => _options;
 
     /// <summary>APPLY's: where the rows of an <see cref="EtcdPiece"/> gather, of whichever shard.</summary>
     internal ByteWriter EtcdRows { get; } = new();

@@ -4,7 +4,7 @@ using RaftKv.Raft;
 namespace RaftKv.MultiRaft.Ports;
 
 /// <summary>What routes requests to groups. Runs on the STEP thread, as part of its turn.</summary>
-public interface IFront
+public interface IRouter
 {
     /// <summary>Work that came through the inbox.</summary>
     void OnPosted(long now, object work);
@@ -34,11 +34,11 @@ public interface IFront
     void OnTurn(long now) { }
 
     /// <summary>
-    /// A group's deadline command is due at this time of the group. True: it needs numbers, and the front calls
+    /// A group's deadline command is due at this time of the group. True: it needs numbers, and the router calls
     /// <see cref="GroupWorker.ProposeDeadlines(long, GroupId, ulong)"/> when it has them.
     /// </summary>
     bool TakesDeadlineCommand(GroupId group, ulong timeMillis) => false;
 
-    /// <summary>A group that is led here is about to sleep. False: the front has a last entry for it, and is asked again.</summary>
+    /// <summary>A group that is led here is about to sleep. False: the router has a last entry for it, and is asked again.</summary>
     bool MaySleep(long now, GroupId group) => true;
 }

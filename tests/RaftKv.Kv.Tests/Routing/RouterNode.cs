@@ -9,17 +9,17 @@ using RaftKv.Simulator;
 namespace RaftKv.Kv.Tests.Routing;
 
 /// <summary>
-/// Node n1 with the production host, state machines and front over a log, stores and links in memory. A test runs the pumps
+/// Node n1 with the production host, state machines and router over a log, stores and links in memory. A test runs the pumps
 /// and plays clients and the other nodes. Elections only happen when a test says so.
 /// </summary>
-internal sealed class FrontNode
+internal sealed class RouterNode
 {
     public const ulong BootId = 0xB001;
     public const long TickMicros = 50_000;
     public const long NeverMicros = 3_600_000_000;
     private static readonly GroupId S1 = new(1);
 
-    public FrontNode(ShardMap map, Func<FrontOptions, FrontOptions>? front = null, Func<HostOptions, HostOptions>? host = null, Limits? limits = null)
+    public RouterNode(ShardMap map, Func<RouterOptions, RouterOptions>? router = null, Func<HostOptions, HostOptions>? host = null, Limits? limits = null)
     {
         Map = map;
         Trace trace = new();
@@ -29,9 +29,9 @@ internal sealed class FrontNode
         RecoveredLog born = NodeBirth.Run(new DiskIdentity(0xC1, N1, 0xD1, "n1", map.ToFile()), map, log, stores);
         HostOptions options = new() { Node = N1, BootId = 1, Seed = 1, ElectionTimeoutMicros = NeverMicros };
         Host = MultiRaftHost.Start(host?.Invoke(options) ?? options, born, log, new KvStateMachines(stores, limits ?? Limits.Default, Limits.Mebi, heldBytes: 64 * 1024), Links, Now);
-        FrontOptions frontOptions = new("n1", BootId) { WallClock = new NodeClock(this) };
-        Front = new Kv.Front(front?.Invoke(frontOptions) ?? frontOptions, map, Host.Worker, Links);
-        Host.Connect(Front);
+        RouterOptions routerOptions = new("n1", BootId) { WallClock = new NodeClock(this) };
+        Router = new Kv.Router(router?.Invoke(routerOptions) ?? routerOptions, map, Host.Worker, Links);
+        Host.Connect(Router);
         Settle();
     }
 
@@ -53,14 +53,14 @@ internal sealed class FrontNode
 
     public MultiRaftHost Host { get; }
 
-    public Kv.Front Front { get; }
+    public Kv.Router Router { get; }
 
     public long Now { get; private set; } = 1_000_000;
 
     /// <summary>The only node and replica of its shards; leads them in term 6, and the no-ops at 11 are applied.</summary>
-    public static FrontNode Alone(int shards = 1, Func<FrontOptions, FrontOptions>? front = null, Func<HostOptions, HostOptions>? host = null, Limits? limits = null)
+    public static RouterNode Alone(int shards = 1, Func<RouterOptions, RouterOptions>? router = null, Func<HostOptions, HostOptions>? host = null, Limits? limits = null)
     {
-        FrontNode node = new(ShardMap.Initial(["n1"], shards, 1), front, host, limits);
+        RouterNode node = new(ShardMap.Initial(["n1"], shards, 1), router, host, limits);
         node.Knows(N2);
         node.After(2 * NeverMicros);
         Assert.Equal(Role.Leader, node.Group.Role);
@@ -68,9 +68,9 @@ internal sealed class FrontNode
     }
 
     /// <summary>Replica 1 of three has just won term 6 of shard 1. Its no-op at 11 is not committed yet.</summary>
-    public static FrontNode NewLeaderOfThree()
+    public static RouterNode NewLeaderOfThree()
     {
-        FrontNode node = new(ShardMap.Initial(["n1", "n2", "n3"], 1, 3));
+        RouterNode node = new(ShardMap.Initial(["n1", "n2", "n3"], 1, 3));
         node.Knows(N2, N3);
         node.After(2 * NeverMicros);
         node.Receive(node.From(2, MessageKind.PreVoteResponse, 6));
@@ -79,9 +79,9 @@ internal sealed class FrontNode
     }
 
     /// <summary>Replica 1 of three; leads shard 1 in term 6. Replica 2 has acknowledged the no-op at 11.</summary>
-    public static FrontNode LeaderOfThree()
+    public static RouterNode LeaderOfThree()
     {
-        FrontNode node = NewLeaderOfThree();
+        RouterNode node = NewLeaderOfThree();
         node.Receive(node.From(2, MessageKind.AppendResponse, 6) with { Index = new LogIndex(11) });
         Assert.Equal((Role.Leader, 11UL), (node.Group.Role, node.Group.Applied.Value));
         node.Links.Take();
@@ -89,9 +89,9 @@ internal sealed class FrontNode
     }
 
     /// <summary>Replica 1 of three, which follows replica 2 on n2 in term 6.</summary>
-    public static FrontNode FollowerOfN2(Func<FrontOptions, FrontOptions>? front = null)
+    public static RouterNode FollowerOfN2(Func<RouterOptions, RouterOptions>? router = null)
     {
-        FrontNode node = new(ShardMap.Initial(["n1", "n2", "n3"], 1, 3), front);
+        RouterNode node = new(ShardMap.Initial(["n1", "n2", "n3"], 1, 3), router);
         node.Knows(N2, N3);
         node.Receive(node.From(2, MessageKind.Heartbeat, 6));
         node.Receive(node.ProvedHeartbeat(commit: 0));
@@ -100,9 +100,9 @@ internal sealed class FrontNode
     }
 
     /// <summary>Holds no replica of shard 2, which is on n2 and n3.</summary>
-    public static FrontNode WithoutShard2(params ReadOnlySpan<NodeId> known)
+    public static RouterNode WithoutShard2(params ReadOnlySpan<NodeId> known)
     {
-        FrontNode node = new(ShardMap.Initial(["n1", "n2", "n3"], 3, 2));
+        RouterNode node = new(ShardMap.Initial(["n1", "n2", "n3"], 3, 2));
         node.Knows(known);
         return node;
     }
@@ -259,7 +259,7 @@ internal sealed class FrontNode
         return messages;
     }
 
-    private sealed class NodeClock(FrontNode node) : TimeProvider
+    private sealed class NodeClock(RouterNode node) : TimeProvider
     {
         public override DateTimeOffset GetUtcNow() => DateTimeOffset.FromUnixTimeMilliseconds((long)node.WallMillis);
     }
