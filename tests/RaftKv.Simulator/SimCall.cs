@@ -127,9 +127,9 @@ internal sealed class SimCall : KvCall
         response = response.Merged();
         _world.Trace(() => $"answer to {Operation} of {response.Group}: {response.Error?.Code ?? "ok"}{(response.IsReplay ? " replayed" : "")}{(response.IsByLease ? " by lease" : "")} revision {response.Revision} at {response.Index}/{response.Term} by {response.Node} {response.Detail}");
         if (_world.Cluster is { } cluster) CheckAcrossChanges(cluster, response);
-        if (IsAtMark || IsSpanning) response = response with { Index = default };
+        if (IsAtMark || IsCrossShard) response = response with { Index = default };
         if (response.IsReplay || response.Items.Any(item => item.IsReplay)) _world.CountReplay();
-        else if (IsStaleRead && !IsSpanning) CheckAge(response);
+        else if (IsStaleRead && !IsCrossShard) CheckAge(response);
         else if (response.Index != LogIndex.Zero) CheckFloor(response);
         CheckOwnWrites(response);
         CheckRoom(response);
@@ -173,7 +173,7 @@ internal sealed class SimCall : KvCall
     /// <summary>A leader whose disk was below the floor all the time cannot have taken a put.</summary>
     private void CheckRoom(KvResponse response)
     {
-        if (response.Error is not null || IsSpanning || response.IsReplay || response.Items.Any(item => item.IsReplay) || !KvRequest.HasPut(Request)) return;
+        if (response.Error is not null || IsCrossShard || response.IsReplay || response.Items.Any(item => item.IsReplay) || !KvRequest.HasPut(Request)) return;
         SimNode leader = _world.Nodes.First(node => node.Name == response.Node);
         Invariant.Holds(leader.FullSince is not { } since || since > _begunAt, $"{_group}: {leader.Name} took a put although its disk was full");
     }
@@ -198,7 +198,7 @@ internal sealed class SimCall : KvCall
     private void CheckAcrossChanges(ClusterOracle cluster, KvResponse response)
     {
         if (response.Group != _group) (_group, _floor) = (response.Group, _world.FloorOf(response.Group, _begunAt));
-        if (response.Error is null && !IsSpanning && Operation is not (KvOperation.Batch or KvOperation.GetMany or KvOperation.List))
+        if (response.Error is null && !IsCrossShard && Operation is not (KvOperation.Batch or KvOperation.GetMany or KvOperation.List))
             cluster.Splits.OnServed(response.Group, response.Index, Hash);
         if (response.Error is null && Operation == KvOperation.Put && _world.Options.HasSequence) cluster.Marks.OnPut(Hash, response.Revision);
         bool isHealthy = _world.Options.IsCalm && _begunAt >= FirstElectionsMicros;
@@ -211,7 +211,7 @@ internal sealed class SimCall : KvCall
         bool isFailure = response.Error is { HttpStatus: >= 429 } && response.Error != ErrorCode.ShuttingDown;
 
         // A transaction over shards reads its answer afterwards, and another client's compaction may come first.
-        isFailure &= !(IsSpanning && response.Error == ErrorCode.OutcomeUnknown && response.Detail.Contains(ErrorCode.RevisionCompacted.Code, StringComparison.Ordinal));
+        isFailure &= !(IsCrossShard && response.Error == ErrorCode.OutcomeUnknown && response.Detail.Contains(ErrorCode.RevisionCompacted.Code, StringComparison.Ordinal));
         Invariant.Holds(!isFailure || !isHealthy, $"a {Operation} without faults ends in {response}");
     }
 

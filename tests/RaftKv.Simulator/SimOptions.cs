@@ -250,11 +250,11 @@ internal sealed partial record SimOptions
         if (!hasController) return world;
         SplitMix sequence = new SplitMix(seed).Fork(45);
         SplitMix kinds = new SplitMix(seed).Fork(49);
-        SimTheme? spanning = theme >= SimTheme.Spanning ? theme : theme is null && kinds.Below(2) == 0 ? SimTheme.Spanning + (int)kinds.Below(4) : null;
-        if (theme is null && spanning == SimTheme.Spanning && kinds.Below(3) == 0) spanning = SimTheme.Rights;
-        SimTheme? changes = spanning switch { null => theme, SimTheme.CalmSequence => SimTheme.PlannedChanges, _ => null };
+        SimTheme? crossShard = theme >= SimTheme.CrossShard ? theme : theme is null && kinds.Below(2) == 0 ? SimTheme.CrossShard + (int)kinds.Below(4) : null;
+        if (theme is null && crossShard == SimTheme.CrossShard && kinds.Below(3) == 0) crossShard = SimTheme.Rights;
+        SimTheme? changes = crossShard switch { null => theme, SimTheme.CalmSequence => SimTheme.PlannedChanges, _ => null };
         world = world.WithController(changes, new SplitMix(seed).Fork(18));
-        return spanning is { } kind ? world.WithSequence(kind, sequence) : world;
+        return crossShard is { } kind ? world.WithSequence(kind, sequence) : world;
     }
 
     public string Describe() =>

@@ -56,7 +56,7 @@ internal enum SimTheme
     /// Several shards share one sequence from the start, and all kinds of clients span them. Every other drawn world with a controller is of
     /// this theme or of one behind it.
     /// </summary>
-    Spanning,
+    CrossShard,
 
     /// <summary>The same clients on one shard, which adopts the sequence when it splits.</summary>
     FirstSplit,
@@ -64,25 +64,25 @@ internal enum SimTheme
     /// <summary>Several shards count by themselves until the administrator lets them adopt the sequence.</summary>
     Adoption,
 
-    /// <summary>As <see cref="Spanning"/>, on a swift network whose nodes and leaders are killed and cut off all the time.</summary>
+    /// <summary>As <see cref="CrossShard"/>, on a swift network whose nodes and leaders are killed and cut off all the time.</summary>
     Coordinators,
 
-    /// <summary>As <see cref="Spanning"/>, while a right comes and goes, and nodes are cut off, killed and replaced.</summary>
+    /// <summary>As <see cref="CrossShard"/>, while a right comes and goes, and nodes are cut off, killed and replaced.</summary>
     Rights,
 
-    /// <summary>Backups are taken in a world of <see cref="Controller"/>, or of <see cref="Spanning"/> to <see cref="Coordinators"/>.</summary>
+    /// <summary>Backups are taken in a world of <see cref="Controller"/>, or of <see cref="CrossShard"/> to <see cref="Coordinators"/>.</summary>
     Backups,
 
-    /// <summary>Only asked for: as <see cref="Spanning"/>, while <see cref="DifferenceOracle"/> makes replicas differ.</summary>
+    /// <summary>Only asked for: as <see cref="CrossShard"/>, while <see cref="DifferenceOracle"/> makes replicas differ.</summary>
     PlantedDifferences,
 
-    /// <summary>Only asked for: as <see cref="Spanning"/>, while nodes restart, and come back on older copies of their disks.</summary>
+    /// <summary>Only asked for: as <see cref="CrossShard"/>, while nodes restart, and come back on older copies of their disks.</summary>
     OldDisks,
 
     /// <summary>Only asked for: a short world with a controller, which then loses nodes for good. See <see cref="Disaster"/>.</summary>
     Disasters,
 
-    /// <summary>This is <see cref="Spanning"/> without faults, which one in eight of its worlds is by chance.</summary>
+    /// <summary>This is <see cref="CrossShard"/> without faults, which one in eight of its worlds is by chance.</summary>
     CalmSequence,
 }
 

@@ -126,8 +126,8 @@ public sealed class PlaygroundTests : IDisposable
         Assert.Equal((RequestOutcome.Applied, true, false), (moved.Outcome, moved.Succeeded, again.Succeeded));
         Assert.Equal("70"u8.ToArray(), again.Items.Single().Value);
         Assert.Equal("100"u8.ToArray(), (await client.GetAsync(from, new GetOptions(Revision: first.Revision))).Value);
-        TxnResult spanning = await client.TxnAsync(new Txn([], [.. keys.Select(key => Operation.Get(key))], []));
-        Assert.Equal((RequestOutcome.Applied, keys.Length), (spanning.Outcome, spanning.Items.Length));
+        TxnResult crossShard = await client.TxnAsync(new Txn([], [.. keys.Select(key => Operation.Get(key))], []));
+        Assert.Equal((RequestOutcome.Applied, keys.Length), (crossShard.Outcome, crossShard.Items.Length));
         foreach (ClientEndpoint endpoint in endpoints)
         {
             using RaftKvClient one = new(new RaftKvClientOptions { Endpoints = [endpoint] });

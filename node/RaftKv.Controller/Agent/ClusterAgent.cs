@@ -25,7 +25,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     private readonly Reporter _reporter;
     private readonly CommandClient _commands;
     private readonly SequenceAgent _sequence;
-    private readonly SpanningCalls _spanning;
+    private readonly CrossShardCalls _crossShard;
 
     /// <summary>By peer: the number of its newest state, as its last heartbeat said.</summary>
     private readonly Dictionary<NodeId, ulong> _stateNumbers = [];
@@ -45,11 +45,11 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
         _peers = new Silences(options.Pace);
         _driver = new OperationDriver(options, worker, _links, router.Sequence);
         router.Sequence.Link = _sequence = new SequenceAgent(options, worker, router.Sequence, _links, () => _state);
-        _spanning = new SpanningCalls(router, worker, options.Limits);
+        _crossShard = new CrossShardCalls(router, worker, options.Limits);
         _history = new HistoryDriver(options, worker);
         _reopening = new ReopeningDriver(options, worker, _links);
         _checks = new CheckAgent(options, worker);
-        _reporter = new Reporter(options, worker, router, _spanning, _driver, _checks, _peers, _links);
+        _reporter = new Reporter(options, worker, router, _crossShard, _driver, _checks, _peers, _links);
         _commands = new CommandClient(options, _links);
         Access = new AccessAgent(options, worker, _links, router, () => _state);
         router.Tables.LeaseLimitOf = user => Access.Copy.State.UserOf(user)?.Limits.Leases ?? 0;
@@ -69,14 +69,14 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     public Census? Census => _census;
 
     /// <summary>Transactions that shards led here have held for long, the oldest first. From any thread.</summary>
-    public IReadOnlyList<StuckTxn> Stuck => _spanning.Stuck;
+    public IReadOnlyList<StuckTxn> Stuck => _crossShard.Stuck;
 
     public ulong MapNumber => _state.Number;
 
     /// <inheritdoc/>
     public byte MaxFeatureLevel => Math.Max(FeatureLevel.WithEtcd, FeatureLevel.Of(Admission.ProtocolOf(_state.Version)));
 
-    public bool HasCalls => _router.HasCalls || _commands.HasCalls || _spanning.HasCalls || Access.HasCalls;
+    public bool HasCalls => _router.HasCalls || _commands.HasCalls || _crossShard.HasCalls || Access.HasCalls;
 
     /// <summary>
     /// Brings a command to the controller's leader. On the STEP thread, where <paramref name="onDone"/> is called too: once, by the
@@ -116,7 +116,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     public void OnWoken(long now)
     {
         _router.OnWoken(now);
-        _spanning.OnWoken(now);
+        _crossShard.OnWoken(now);
     }
 
     public void OnTurn(long now)
@@ -146,7 +146,7 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
         _commands.OnTick(now, _state);
         Access.OnTick(now);
         _sequence.OnTick(now);
-        _spanning.OnTick(now);
+        _crossShard.OnTick(now);
         _router.OnTick(now);
         if (now < _vitalsAt) return;
         _vitalsAt = now + (_options.RoundMicros / 2);

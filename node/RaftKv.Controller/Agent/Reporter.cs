@@ -5,7 +5,7 @@ namespace RaftKv.Controller;
 
 /// <summary>Sends this node's report once a round, and sooner when a leadership or an epoch here has changed. On the STEP thread.</summary>
 internal sealed class Reporter(
-    AgentOptions options, GroupWorker worker, Router router, SpanningCalls spanning, OperationDriver driver, CheckAgent checks,
+    AgentOptions options, GroupWorker worker, Router router, CrossShardCalls crossShard, OperationDriver driver, CheckAgent checks,
     Silences peers, ControlLinks links)
 {
     private readonly ShardSizes _sizes = new(worker);
@@ -65,7 +65,7 @@ internal sealed class Reporter(
         Checks = checks.Checks,
         Deep = checks.Deep,
         WithoutRoom = worker.WithoutRoom,
-        Stuck = [.. spanning.Stuck.DistinctBy(static stuck => stuck.Shard)],
+        Stuck = [.. crossShard.Stuck.DistinctBy(static stuck => stuck.Shard)],
         Missed = [.. state.Members.Select(node => node.Id).Where(node => IsMissed(now, node, state))],
         Damaged = [.. worker.Stopped.Select(stopped => Describe(now, stopped))],
     };

@@ -43,7 +43,7 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     public bool IsAtMark => Frame != 0;
 
     /// <summary>Whether it was handed to a plan over several shards, which completes it.</summary>
-    public bool IsSpanning { get; internal set; }
+    public bool IsCrossShard { get; internal set; }
 
     /// <summary>Of the rights that it was admitted under. Null: those that the node has when the call reaches STEP.</summary>
     public ulong? AccessNumber { get; set; }

@@ -5,7 +5,7 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>A call that a node makes for itself. Its answer comes on the STEP thread, in a later turn.</summary>
-internal sealed class OwnCall(GroupWorker worker, KvRequest request, ulong hash, long deadlineMicros, Action<long, KvResponse> onAnswer)
+internal sealed class InternalCall(GroupWorker worker, KvRequest request, ulong hash, long deadlineMicros, Action<long, KvResponse> onAnswer)
     : KvCall(request.Encode(), request.Operation, hash, deadlineMicros)
 {
     public void Post() => worker.PostCompletion(this);
@@ -29,7 +29,7 @@ internal sealed class MarkSeeker(GroupWorker worker, long timeoutMicros)
         _wanted[group] = Math.Max(wanted, mark);
         if (isAsking) return;
         HashRange hashes = follower.Members.Range;
-        new OwnCall(worker, KvRequest.OfNumber(KvOperation.Reach, mark), hashes.Start, now + timeoutMicros, OnAnswer).Post();
+        new InternalCall(worker, KvRequest.OfNumber(KvOperation.Reach, mark), hashes.Start, now + timeoutMicros, OnAnswer).Post();
 
         void OnAnswer(long then, KvResponse answer)
         {

@@ -226,7 +226,7 @@ public sealed class Router : IRouter
         _inquiries = 0;
         foreach (KvCall call in _active)
         {
-            if (call.IsCompleted || call.IsSpanning) continue;
+            if (call.IsCompleted || call.IsCrossShard) continue;
             call.Redirects = 0;
             if (call.Misrouted is { } refusal) Complete(now, call, refusal);
             else if (now >= call.DeadlineMicros || HasWaitedForLeader(now, call)) Expire(call);
@@ -319,7 +319,7 @@ public sealed class Router : IRouter
     private void OnCall(long now, KvCall call)
     {
         if (_active.Count >= _forgetAtCount) ForgetCompleted();
-        if (call is not OwnCall && RefusalOf(call) is { } refusal) // The steps of a call that was admitted must go on.
+        if (call is not InternalCall && RefusalOf(call) is { } refusal) // The steps of a call that was admitted must go on.
         {
             call.TryComplete(refusal);
             return;
@@ -360,14 +360,14 @@ public sealed class Router : IRouter
 #if MUTANTS
         if (Mutants.On(Mutant.ReadMissesAdoption)) return false;
 #endif
-        return response.IsFrameless && call is { WantsFrame: true, HasAskedSequencer: false, Operation: not KvOperation.Changes } and not OwnCall
+        return response.IsFrameless && call is { WantsFrame: true, HasAskedSequencer: false, Operation: not KvOperation.Changes } and not InternalCall
             && _map.Current.Shards.Length > 1;
     }
 
     /// <summary>Begins an attempt: at the replica here, or at the node that leads, or later.</summary>
     private void Route(long now, KvCall call)
     {
-        if (call.IsCompleted || call.IsSpanning) return;
+        if (call.IsCompleted || call.IsCrossShard) return;
         ShardDescription shard = _map.Current.ByHash(call.Hash);
         (call.Group, call.RoutedVersion) = (new GroupId(shard.Id), shard.Epoch.Version);
         call.Attempts++;
@@ -378,7 +378,7 @@ public sealed class Router : IRouter
         call.AttemptedAt = now;
         call.RetryAfterMicros = call.PatienceWith(default, _options.RetryMicros);
         ForgetForward(call);
-        if (IsReopening && call is not OwnCall)
+        if (IsReopening && call is not InternalCall)
         {
             Park(call);
             return;
@@ -405,7 +405,7 @@ public sealed class Router : IRouter
     /// <summary>In a cluster with one sequence. False: the call is not for its shard, or not yet.</summary>
     private bool PassesSequence(long now, KvCall call)
     {
-        if (call is not OwnCall && Sequence.Spanning!.TryTake(now, call)) return false;
+        if (call is not InternalCall && Sequence.CrossShard!.TryTake(now, call)) return false;
         if (Sequence.TryAwaitFrame(call) || Serializable.TryAwaitFrame(now, call)) return false;
         if (call.Operation == KvOperation.Frame) call.TryComplete(new KvResponse { Node = NodeName, Revision = call.Frame });
         else if (call.PlannedVersion != 0 && call.PlannedVersion != call.RoutedVersion) call.TryComplete(Fail(ErrorCode.WrongShard, "the shard has split", call.Group));
@@ -616,7 +616,7 @@ public sealed class Router : IRouter
     /// </summary>
     private void Complete(long now, KvCall call, KvResponse response)
     {
-        if (call.IsSpanning && response.Error is not null) return; // It speaks of an attempt before the plan began.
+        if (call.IsCrossShard && response.Error is not null) return; // It speaks of an attempt before the plan began.
         if (response.Conflict is { } conflict && now < call.DeadlineMicros)
         {
             OnConflict(now, call, response, conflict);
@@ -661,7 +661,7 @@ public sealed class Router : IRouter
             case ConflictKind.Locked when call.Operation is not (KvOperation.Prepare or KvOperation.Finish):
                 PauseBriefly(now, call);
                 break;
-            case var _ when call is OwnCall:
+            case var _ when call is InternalCall:
                 call.TryComplete(response);
                 break;
             case var _ when !_map.TryReach(response.Group, response.Epoch.Version):
@@ -669,7 +669,7 @@ public sealed class Router : IRouter
                 call.Misrouted = response;
                 break;
             default:
-                if (!_map.HasOneSequence || !Sequence.Spanning!.TryTake(now, call, conflict)) call.TryComplete(response);
+                if (!_map.HasOneSequence || !Sequence.CrossShard!.TryTake(now, call, conflict)) call.TryComplete(response);
                 break;
         }
     }
@@ -691,7 +691,7 @@ public sealed class Router : IRouter
 
     private void Expire(KvCall call)
     {
-        if (IsReopening && call is not OwnCall && !call.MayBeAppended && !call.WasUnknown)
+        if (IsReopening && call is not InternalCall && !call.MayBeAppended && !call.WasUnknown)
             call.TryComplete(Fail(ErrorCode.NoLeader, NotReopened, call.Group));
 
         bool isLed = _leaders.IsLed(call.Group);

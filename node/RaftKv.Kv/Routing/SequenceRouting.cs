@@ -33,7 +33,7 @@ public sealed class SequenceRouting
     /// <summary>When the sequencer last answered this node.</summary>
     internal long AnsweredAt { get; private set; }
 
-    internal ISpanningCalls? Spanning { get; set; }
+    internal ICrossShardCalls? CrossShard { get; set; }
 
     /// <summary>Some call has needed the sequencer since it was last asked.</summary>
     public bool IsNeeded => Gate.HasCalls;

@@ -20,23 +20,23 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
         KvRequest request = new(txn.HasWrites ? KvOperation.Txn : KvOperation.ReadTxn, default, txn.Encode());
         if (txn.HasWrites) request = request with { IdempotencyKey = idempotencyKey, IdempotencyWindowMillis = windowMillis, Fence = fence, User = user };
         (byte[] encoded, ulong hash, bool wasUnknown) = (request.Encode(), KeyHash.Of(txn.SmallestKey.Span), false);
-        ApiException? spanning = SpanOf(txn);
-        if (spanning is null)
+        ApiException? crossShard = SpanOf(txn);
+        if (crossShard is null)
         {
             PendingCall call = dispatcher.Begin(caller, encoded, request.Operation, hash);
             KvResponse answer = await call.Completion;
             if (call.IsAtMark) answer = answer with { Index = default, Items = [.. answer.Items.Select(static item => item with { Index = default })] };
             wasUnknown = answer.Error == ErrorCode.OutcomeUnknown && call.IsRepeatable;
             // The call follows its smallest key through a split. But the split may have parted the keys.
-            if (answer.Error == ErrorCode.WrongShard || wasUnknown) spanning = SpanOf(txn);
-            if (spanning is null) return answer;
+            if (answer.Error == ErrorCode.WrongShard || wasUnknown) crossShard = SpanOf(txn);
+            if (crossShard is null) return answer;
         }
 
         // It cannot be applied now. But it may have been applied while one shard still held all its keys: its idempotency key tells.
         KvRequest recall = KvRequest.RecallOf(encoded, txn.SmallestKey);
-        if (recall.IdempotencyKey.IsEmpty) throw spanning;
+        if (recall.IdempotencyKey.IsEmpty) throw crossShard;
         KvResponse first = await dispatcher.Begin(caller, recall.Encode(), recall.Operation, hash).Completion;
-        if (first.Error is null && !first.IsReplay) throw spanning;
+        if (first.Error is null && !first.IsReplay) throw crossShard;
         return wasUnknown ? first.AfterUnknown() : first;
     }
 

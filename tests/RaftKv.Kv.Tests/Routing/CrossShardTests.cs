@@ -16,7 +16,7 @@ public sealed class CrossShardTests
     {
         _node.Knows(RouterNode.N2, RouterNode.N3);
         _node.Router.Sequence.Link = _sequencer = new ScriptedSequencer(_node);
-        _node.Router.Sequence.Spanning = new SpanningCalls(_node.Router, _node.Host.Worker, Limits.Default);
+        _node.Router.Sequence.CrossShard = new CrossShardCalls(_node.Router, _node.Host.Worker, Limits.Default);
         _node.Router.Map.Since = 0;
     }
 
@@ -95,7 +95,7 @@ public sealed class CrossShardTests
     public void A_part_whose_coordinator_has_gone_ends_as_its_home_says(bool isCommitted)
     {
         RouterNode node = new(ShardMap.Initial(["n1", "n2"], 2, 1));
-        SpanningCalls spanning = new(node.Router, node.Host.Worker, Limits.Default);
+        CrossShardCalls crossShard = new(node.Router, node.Host.Worker, Limits.Default);
         node.Knows(RouterNode.N2);
         node.After(2 * RouterNode.NeverMicros);
         node.Router.Map.Since = 0;
@@ -106,7 +106,7 @@ public sealed class CrossShardTests
         for (int look = 0; look < 2; look++)
         {
             node.After(1_000_000);
-            spanning.OnTick(node.Now);
+            crossShard.OnTick(node.Now);
         }
 
         node.Settle();

@@ -20,7 +20,7 @@ public sealed class SerializableReadTests : ISequencerLink
         _node.Tick();
         _node.Router.Map.Since = 0;
         _node.Router.Sequence.Link = this;
-        _ = new SpanningCalls(_node.Router, _node.Host.Worker, Limits.Default);
+        _ = new CrossShardCalls(_node.Router, _node.Host.Worker, Limits.Default);
         Assert.Equal((11UL, 12UL), (_node.Put(shard: 1).Ended.Revision, _node.Put(shard: 2).Ended.Revision));
         _questions = 0;
     }

@@ -199,17 +199,17 @@ public sealed class TxnTests : IDisposable
         using KvStateMachine machine = new(Shard.Id, store, Limits.Default);
         byte[] mine = Entries.Keys.First(key => Entries.Half.Contains(KeyHash.Of(key)));
         byte[] others = Entries.Keys.First(key => !Entries.Half.Contains(KeyHash.Of(key)));
-        KvRequest[] spanning =
+        KvRequest[] crossShard =
         [
             Txn([new KvCompare(others, KvTarget.Version, KvRelation.Equal, 0)], [new KvRequest(KvOperation.Put, mine)]),
             Txn([], [new KvRequest(KvOperation.Put, mine), new KvRequest(KvOperation.Get, others)]),
             Txn([], [new KvRequest(KvOperation.Put, mine)], [new KvRequest(KvOperation.Put, others)]),
         ];
         machine.Begin();
-        foreach (KvRequest request in spanning) Assert.Same(ErrorCode.WrongShard, ((KvTxnApplied)machine.Apply(Entries.Command(machine.Applied.Next.Value, request), true)!).Error);
+        foreach (KvRequest request in crossShard) Assert.Same(ErrorCode.WrongShard, ((KvTxnApplied)machine.Apply(Entries.Command(machine.Applied.Next.Value, request), true)!).Error);
         machine.Commit();
         Assert.Equal(0UL, machine.Meta.Revision);
-        Assert.Same(ErrorCode.WrongShard, machine.ReadTxn(KvTxn.Decode(spanning[0].Value)).Error);
+        Assert.Same(ErrorCode.WrongShard, machine.ReadTxn(KvTxn.Decode(crossShard[0].Value)).Error);
     }
 
     [Fact]

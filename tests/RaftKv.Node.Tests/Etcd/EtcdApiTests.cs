@@ -78,8 +78,8 @@ public sealed class EtcdApiTests
 
         string wide = await client.CallAsync(new RangeRequest { Key = s_all, RangeEnd = s_all });
         Assert.StartsWith("FailedPrecondition: spans-shards: all keys from ", wide, StringComparison.Ordinal);
-        string spanning = await client.CallAsync(new TxnRequest { Success = { Delete("a"), Delete("b"), Delete("c"), Delete("d") } });
-        Assert.Contains("'a' in shard ", spanning, StringComparison.Ordinal);
+        string crossShard = await client.CallAsync(new TxnRequest { Success = { Delete("a"), Delete("b"), Delete("c"), Delete("d") } });
+        Assert.Contains("'a' in shard ", crossShard, StringComparison.Ordinal);
         Assert.StartsWith("FailedPrecondition: ", await client.CallAsync(new CompactionRequest { Revision = 2 }), StringComparison.Ordinal);
     }
 

@@ -49,7 +49,7 @@ internal sealed partial record SimOptions
     private static SimOptions WithBackups(ulong seed, long durationMicros)
     {
         SplitMix random = new SplitMix(seed).Fork(860);
-        SimOptions world = Draw(seed, durationMicros, random.Below(5) is var kind and < 4 ? SimTheme.Spanning + (int)kind : SimTheme.Controller);
+        SimOptions world = Draw(seed, durationMicros, random.Below(5) is var kind and < 4 ? SimTheme.CrossShard + (int)kind : SimTheme.Controller);
         return world with { HasBackups = true, EtcdClients = 3, Watches = world.Watches ?? DrawWatches(random), IsUpgraded = false };
     }
 
@@ -63,7 +63,7 @@ internal sealed partial record SimOptions
     private static SimOptions DrawDisaster(ulong seed)
     {
         SplitMix random = new SplitMix(seed).Fork(61);
-        SimTheme[] themes = [SimTheme.Spanning, SimTheme.Coordinators, SimTheme.Coordinators, SimTheme.FirstSplit, SimTheme.Adoption, SimTheme.Coordination];
+        SimTheme[] themes = [SimTheme.CrossShard, SimTheme.Coordinators, SimTheme.Coordinators, SimTheme.FirstSplit, SimTheme.Adoption, SimTheme.Coordination];
         SimOptions world = Draw(seed, 4_000_000 + random.Below(8_000_000), themes[random.Below(themes.Length)]);
         int[] weights = [.. world.FaultWeights];
         foreach (Fault fault in (Fault[])[Fault.WipeDisk, Fault.RotStore, Fault.RotLog, Fault.FillDisk, Fault.FillDiskOfLeader]) weights[(int)fault] = 0;
@@ -141,7 +141,7 @@ internal sealed partial record SimOptions
         // An old node is simulated by the protocol of its links, so a replica without peers would not know that it is old.
         if (!world.IsCalm)
             world = world with { HasRelease12 = random.Chance(250_000) && Replicas > 1, HasSmallNode = random.Chance(150_000) };
-        return theme is SimTheme.Spanning or SimTheme.CalmSequence ? world : world.Swift() with
+        return theme is SimTheme.CrossShard or SimTheme.CalmSequence ? world : world.Swift() with
         {
             IsCalm = false,
             HasLeases = false, // They rely on clocks, which crawl here.

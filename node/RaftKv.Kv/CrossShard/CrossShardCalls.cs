@@ -8,43 +8,43 @@ namespace RaftKv.Kv;
 /// keys would. Its plans make ordinary calls through the router.
 /// </summary>
 /// <remarks>Runs on the STEP thread. No clock, I/O or randomness of its own.</remarks>
-public sealed class SpanningCalls : ISpanningCalls
+public sealed class CrossShardCalls : ICrossShardCalls
 {
     private readonly PlanHost _host;
-    private readonly Coordination _shared;
-    private readonly Tidying _tidying;
+    private readonly CoordinatorState _shared;
+    private readonly TxnResolver _resolver;
     private readonly Dictionary<ulong, ShardStanding> _quiet = [];
 
     /// <summary>The router stops counting a call whose client has gone, while its plan may wait on.</summary>
     private long _plannedBytes;
 
-    public SpanningCalls(Router router, GroupWorker worker, Limits limits)
+    public CrossShardCalls(Router router, GroupWorker worker, Limits limits)
     {
         _host = new PlanHost(router, worker, limits);
-        _shared = new Coordination(_host);
-        _tidying = new Tidying(_host, _shared);
-        router.Sequence.Spanning = this;
+        _shared = new CoordinatorState(_host);
+        _resolver = new TxnResolver(_host, _shared);
+        router.Sequence.CrossShard = this;
     }
 
-    /// <inheritdoc cref="Tidying.Stuck"/>
-    public IReadOnlyList<StuckTxn> Stuck => _tidying.Stuck;
+    /// <inheritdoc cref="TxnResolver.Stuck"/>
+    public IReadOnlyList<StuckTxn> Stuck => _resolver.Stuck;
 
     /// <summary>Ticks must come.</summary>
-    public bool HasCalls => _tidying.HasWork;
+    public bool HasCalls => _resolver.HasWork;
 
     public void OnWoken(long now) => _host.OnWoken(now);
 
     public void OnTick(long now)
     {
         _host.Now = now;
-        if (_host.Router.Map.IsAdopted) _tidying.OnTick(now);
+        if (_host.Router.Map.IsAdopted) _resolver.OnTick(now);
     }
 
-    bool ISpanningCalls.TryTake(long now, KvCall call, Conflict? conflict)
+    bool ICrossShardCalls.TryTake(long now, KvCall call, Conflict? conflict)
     {
         bool isPlain = call.Operation is KvOperation.Put or KvOperation.Delete or KvOperation.Get && !KvRequest.HasLeaseOrFence(call.Request);
         if (isPlain || (conflict is null && !Spans(KvRequest.Decode(call.Request), _host.Router.Map.Current))) return false;
-        (_host.Now, call.IsSpanning) = (now, true);
+        (_host.Now, call.IsCrossShard) = (now, true);
         (long limit, long wanted) = (_host.Router.Options.MaxCallBytes, _plannedBytes + BytesOf(call));
         if (wanted <= limit) _ = RunAsync(call, conflict);
         else call.TryComplete(KvResponse.Fail(ErrorCode.Overloaded, $"calls over shards of {_plannedBytes} bytes are under way, the limit is {limit}", _host.Router.NodeName).Over(limit, wanted));

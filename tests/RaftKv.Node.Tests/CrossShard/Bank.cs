@@ -1,7 +1,7 @@
 using System.Text.Json;
 using RaftKv.Node.Tests.Support;
 
-namespace RaftKv.Node.Tests.Spanning;
+namespace RaftKv.Node.Tests.CrossShard;
 
 /// <summary>Accounts without a tag, whose sum no transfer changes.</summary>
 internal sealed class Bank(string name, int accounts)

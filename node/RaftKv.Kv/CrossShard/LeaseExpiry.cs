@@ -5,7 +5,7 @@ namespace RaftKv.Kv;
 
 /// <summary>Ends the leases of one shard that have run out and have keys in other shards, while it is led here. Owned by STEP.</summary>
 /// <remarks>It goes round them, and passes those by that need a shard which has just failed it. So they keep no other lease alive.</remarks>
-internal sealed class LeaseEnding(PlanHost host, Coordination shared, GroupId group)
+internal sealed class LeaseExpiry(PlanHost host, CoordinatorState shared, GroupId group)
 {
     private const int MaxEnding = 64;
     private const int MaxLookedAt = 1_024;
@@ -31,7 +31,7 @@ internal sealed class LeaseEnding(PlanHost host, Coordination shared, GroupId gr
     private async Pending<bool> EndAsync(LeaseTicket due)
     {
         byte[] revoke = new LeaseRequest([due.Lease]).As(KvOperation.Revoke).Encode();
-        PlanCalls calls = host.OwnCalls();
+        PlanCalls calls = host.BackgroundCalls();
         KvResponse answer = await new TxnPlan(calls, shared, revoke, due.Lease.Home) { Spread = due.Spread, IsExpiry = true }.RunAsync();
         _ending.Remove(due.Lease.Id);
         if (answer is { Error: not null, Conflict: null } && calls.IsOver && answer.Group != group && calls.Map.ById(answer.Group.Value) is { } silent)

@@ -12,7 +12,7 @@ namespace RaftKv.Kv;
 /// locks collide the older transaction waits, and the younger one gives up its locks and tries again.
 /// </remarks>
 /// <param name="hash">That the request was routed by.</param>
-internal sealed class TxnPlan(PlanCalls calls, Coordination shared, byte[] encoded, ulong hash)
+internal sealed class TxnPlan(PlanCalls calls, CoordinatorState shared, byte[] encoded, ulong hash)
 {
     private static readonly KvRequest s_nothing = new(KvOperation.EtcdTxn, default);
 
@@ -164,8 +164,8 @@ internal sealed class TxnPlan(PlanCalls calls, Coordination shared, byte[] encod
 #if MUTANTS
         isInDoubt &= !Mutants.On(Mutant.AbortInDoubt);
 #endif
-        if (answer.Decision is { } decision) _settling = CommitAsync(calls.Host.OwnCalls(), new KeptDecision(_id, decision, parts), division.Home.Range.Start);
-        else if (!isInDoubt) _settling = SettleAsync(calls.Host.OwnCalls(), parts.Select(part => new Settlement(SettlementKind.Abort, _id, part)));
+        if (answer.Decision is { } decision) _settling = CommitAsync(calls.Host.BackgroundCalls(), new KeptDecision(_id, decision, parts), division.Home.Range.Start);
+        else if (!isInDoubt) _settling = SettleAsync(calls.Host.BackgroundCalls(), parts.Select(part => new Settlement(SettlementKind.Abort, _id, part)));
         return answer;
     }
 
@@ -243,7 +243,7 @@ internal sealed class TxnPlan(PlanCalls calls, Coordination shared, byte[] encod
 }
 
 /// <summary>What the writes over shards of one node share. Owned by STEP.</summary>
-internal sealed class Coordination(PlanHost host)
+internal sealed class CoordinatorState(PlanHost host)
 {
     private ulong _counter;
     private ulong _newest = 1;

@@ -8,7 +8,7 @@ namespace RaftKv.Kv;
 /// grant. Leases have no reservation if they were restored, or granted before feature level 3 or before the shards shared a sequence. No
 /// more of those appear, so reads are enough to find them.
 /// </remarks>
-internal sealed class GrantPlan(PlanCalls calls, Coordination shared, KvRequest grant)
+internal sealed class GrantPlan(PlanCalls calls, CoordinatorState shared, KvRequest grant)
 {
     private readonly LeaseName _lease = LeaseRequest.Decode(grant).Leases[0];
 

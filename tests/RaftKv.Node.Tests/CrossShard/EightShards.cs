@@ -1,6 +1,6 @@
 using RaftKv.Node.Tests.Support;
 
-namespace RaftKv.Node.Tests.Spanning;
+namespace RaftKv.Node.Tests.CrossShard;
 
 /// <summary>One node with eight shards and one sequence. Each test uses keys of its own.</summary>
 public sealed class EightShards : IAsyncLifetime

@@ -31,7 +31,7 @@ internal sealed class PlanHost(Router router, GroupWorker worker, Limits limits)
     public ByteWriter MergedRows { get; } = new();
 
     /// <summary>For a plan that no client waits for, and for what goes on when the client has its answer.</summary>
-    public PlanCalls OwnCalls() => new(this, Now + (2 * router.Options.LeaderlessMicros));
+    public PlanCalls BackgroundCalls() => new(this, Now + (2 * router.Options.LeaderlessMicros));
 
     /// <summary>False at that time, unless it is completed before. The timer keeps nothing of the plan in memory.</summary>
     public Pending<bool> Until(long micros)
@@ -137,7 +137,7 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
     private Pending<KvResponse> Send(KvRequest request, ulong hash, ulong version, ulong at)
     {
         Pending<KvResponse> answer = new();
-        new OwnCall(host.Worker, request, hash, deadlineMicros, OnAnswer)
+        new InternalCall(host.Worker, request, hash, deadlineMicros, OnAnswer)
         {
             PlannedVersion = version,
             Frame = at,

@@ -5,7 +5,7 @@ using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Tests.Etcd;
 using RaftKv.Node.Tests.Support;
 
-namespace RaftKv.Node.Tests.Spanning;
+namespace RaftKv.Node.Tests.CrossShard;
 
 /// <summary>Calls without tags on eight shards. <see cref="EtcdDiffTests"/> holds etcd's API against a real etcd.</summary>
 public sealed class OneSequenceTests(EightShards shards) : IClassFixture<EightShards>

@@ -3,7 +3,7 @@ using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Tests.Etcd;
 using RaftKv.Node.Tests.Support;
 
-namespace RaftKv.Node.Tests.Spanning;
+namespace RaftKv.Node.Tests.CrossShard;
 
 /// <summary>Shards adopt the sequence while they serve, and the sequencer dies.</summary>
 public sealed class ChangingSequenceTests

@@ -17,10 +17,10 @@ public readonly record struct StuckTxn(GroupId Shard, TxnId Id, long Millis, Gro
 /// Ends what the shards led here have left unfinished: parts whose node has gone, decisions that not all parts have, and leases that are
 /// due. Every step may be repeated. Owned by STEP.
 /// </summary>
-internal sealed class Tidying(PlanHost host, Coordination shared)
+internal sealed class TxnResolver(PlanHost host, CoordinatorState shared)
 {
     private readonly Dictionary<(GroupId Shard, TxnId Id, bool IsDecision), Job> _jobs = [];
-    private readonly Dictionary<GroupId, LeaseEnding> _due = [];
+    private readonly Dictionary<GroupId, LeaseExpiry> _due = [];
     private long _ticks;
     private volatile StuckTxn[] _stuck = [];
 
@@ -41,9 +41,9 @@ internal sealed class Tidying(PlanHost host, Coordination shared)
                 if (Note(now, (shard.Group, part.Id, false), part.Home) is { IsRunning: false } job && now - job.Since >= patience + (1_000L * part.PatienceMillis))
                     Run(job, ResolveAsync(part, own));
             foreach (KeptDecision kept in shard.Unfinished.Decisions)
-                if (Note(now, (shard.Group, kept.Id, true), null) is { IsRunning: false } job && now - job.Since >= patience) Run(job, TxnPlan.CommitAsync(host.OwnCalls(), kept, own));
+                if (Note(now, (shard.Group, kept.Id, true), null) is { IsRunning: false } job && now - job.Since >= patience) Run(job, TxnPlan.CommitAsync(host.BackgroundCalls(), kept, own));
             if (shard.Unfinished.DueLeases.Count > 0)
-                (CollectionsMarshal.GetValueRefOrAddDefault(_due, shard.Group, out _) ??= new LeaseEnding(host, shared, shard.Group)).EndSome();
+                (CollectionsMarshal.GetValueRefOrAddDefault(_due, shard.Group, out _) ??= new LeaseExpiry(host, shared, shard.Group)).EndSome();
         }
 
         foreach (var (key, job) in _jobs)
@@ -69,14 +69,14 @@ internal sealed class Tidying(PlanHost host, Coordination shared)
 
     private async Pending<bool> ResolveAsync(OpenPart part, ulong own)
     {
-        PlanCalls calls = host.OwnCalls();
+        PlanCalls calls = host.BackgroundCalls();
         KvResponse outcome = await calls.Send(new Settlement(SettlementKind.Outcome, part.Id, part.Home).ToRequest(), part.Home);
 #if MUTANTS
         if (Mutants.On(Mutant.PartAbortsAlone)) outcome = new KvResponse();
 #endif
         if (outcome.Error is not null) return false;
         SettlementKind kind = outcome.Decision is null ? SettlementKind.Abort : SettlementKind.Commit;
-        return (await host.OwnCalls().Send(new Settlement(kind, part.Id, own, outcome.Decision).ToRequest(), own)).Error is null;
+        return (await host.BackgroundCalls().Send(new Settlement(kind, part.Id, own, outcome.Decision).ToRequest(), own)).Error is null;
     }
 
     private sealed class Job(long since, ulong? home)
