@@ -143,7 +143,7 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
             Frame = at,
             Horizon = Horizon,
             IsExact = at != 0,
-            AccessNumber = request.Operation == KvOperation.Settle || HasWritten ? null : client?.AccessNumber,
+            AccessNumber = request.Operation == KvOperation.Resolve || HasWritten ? null : client?.AccessNumber,
             EndsWithoutLeader = client is { EndsWithoutLeader: true },
         }.Post();
         return answer;

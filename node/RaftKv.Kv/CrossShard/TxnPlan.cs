@@ -26,7 +26,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState shared, byte[] e
     private bool _givesWay;
 
     /// <summary>The end of the last attempt in the other shards.</summary>
-    private Pending<bool>? _settling;
+    private Pending<bool>? _resolving;
 
     /// <summary>The spread of the lease that the plan ends or grants.</summary>
     public ulong Spread { get; set; }
@@ -48,11 +48,11 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState shared, byte[] e
     /// <summary>Brings a decision to its parts, and then lets the home forget it. False: somebody must do that again.</summary>
     public static async Pending<bool> CommitAsync(PlanCalls calls, KeptDecision kept, ulong home)
     {
-        bool isDone = await SettleAsync(calls, kept.Parts.Select(part => new Settlement(SettlementKind.Commit, kept.Id, part, kept.Decision)));
+        bool isDone = await ResolveAsync(calls, kept.Parts.Select(part => new Resolution(ResolutionKind.Commit, kept.Id, part, kept.Decision)));
 #if MUTANTS
         isDone |= Mutants.On(Mutant.DecisionForgottenEarly);
 #endif
-        if (isDone) _ = calls.Send(new Settlement(SettlementKind.Forget, kept.Id, home).ToRequest(), home);
+        if (isDone) _ = calls.Send(new Resolution(ResolutionKind.Forget, kept.Id, home).ToRequest(), home);
         return isDone;
     }
 
@@ -71,15 +71,15 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState shared, byte[] e
         }
         finally
         {
-            if (_settling is { IsCompleted: false }) _settling.OnCompleted(() => end.Complete(true));
+            if (_resolving is { IsCompleted: false }) _resolving.OnCompleted(() => end.Complete(true));
             else end.Complete(true);
         }
     }
 
-    private static async Pending<bool> SettleAsync(PlanCalls calls, IEnumerable<Settlement> settlements)
+    private static async Pending<bool> ResolveAsync(PlanCalls calls, IEnumerable<Resolution> resolutions)
     {
         bool isDone = true;
-        foreach (Pending<KvResponse> sent in settlements.Select(one => calls.Send(one.ToRequest(), one.Hash)).ToArray()) isDone &= (await sent).Error is null;
+        foreach (Pending<KvResponse> sent in resolutions.Select(one => calls.Send(one.ToRequest(), one.Hash)).ToArray()) isDone &= (await sent).Error is null;
         return isDone;
     }
 
@@ -98,7 +98,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState shared, byte[] e
             {
                 // A part has voted before a revision that the home has seen come. The next votes are later than both.
                 passed = answer.Revision;
-                if (!await AwaitSettledAsync()) return BeforeAnyEffect(answer with { Error = ErrorCode.OutcomeUnknown });
+                if (!await AwaitResolvedAsync()) return BeforeAnyEffect(answer with { Error = ErrorCode.OutcomeUnknown });
                 continue;
             }
 
@@ -116,16 +116,16 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState shared, byte[] e
                 (_id, _patienceMillis) = (shared.NewId(calls.Frame.Position.Newest), (uint)(patience / 1_000));
             }
 
-            if (!await calls.PauseAsync() || !await AwaitSettledAsync()) return answer.OutOfTime();
+            if (!await calls.PauseAsync() || !await AwaitResolvedAsync()) return answer.OutOfTime();
         }
     }
 
     /// <summary>The next attempt would collide with the parts of the last one.</summary>
-    private async Pending<bool> AwaitSettledAsync()
+    private async Pending<bool> AwaitResolvedAsync()
     {
-        if (_settling is not { IsCompleted: false }) return !calls.IsOver;
+        if (_resolving is not { IsCompleted: false }) return !calls.IsOver;
         Pending<bool> first = calls.Host.Until(calls.DeadlineMicros);
-        _settling.OnCompleted(() => first.Complete(true));
+        _resolving.OnCompleted(() => first.Complete(true));
         return await first && !calls.IsOver;
     }
 
@@ -164,8 +164,8 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState shared, byte[] e
 #if MUTANTS
         isInDoubt &= !Mutants.On(Mutant.AbortInDoubt);
 #endif
-        if (answer.Decision is { } decision) _settling = CommitAsync(calls.Host.BackgroundCalls(), new KeptDecision(_id, decision, parts), division.Home.Range.Start);
-        else if (!isInDoubt) _settling = SettleAsync(calls.Host.BackgroundCalls(), parts.Select(part => new Settlement(SettlementKind.Abort, _id, part)));
+        if (answer.Decision is { } decision) _resolving = CommitAsync(calls.Host.BackgroundCalls(), new KeptDecision(_id, decision, parts), division.Home.Range.Start);
+        else if (!isInDoubt) _resolving = ResolveAsync(calls.Host.BackgroundCalls(), parts.Select(part => new Resolution(ResolutionKind.Abort, _id, part)));
         return answer;
     }
 

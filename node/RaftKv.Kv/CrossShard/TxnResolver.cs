@@ -70,13 +70,13 @@ internal sealed class TxnResolver(PlanHost host, CoordinatorState shared)
     private async Pending<bool> ResolveAsync(OpenPart part, ulong own)
     {
         PlanCalls calls = host.BackgroundCalls();
-        KvResponse outcome = await calls.Send(new Settlement(SettlementKind.Outcome, part.Id, part.Home).ToRequest(), part.Home);
+        KvResponse outcome = await calls.Send(new Resolution(ResolutionKind.Outcome, part.Id, part.Home).ToRequest(), part.Home);
 #if MUTANTS
         if (Mutants.On(Mutant.PartAbortsAlone)) outcome = new KvResponse();
 #endif
         if (outcome.Error is not null) return false;
-        SettlementKind kind = outcome.Decision is null ? SettlementKind.Abort : SettlementKind.Commit;
-        return (await host.BackgroundCalls().Send(new Settlement(kind, part.Id, own, outcome.Decision).ToRequest(), own)).Error is null;
+        ResolutionKind kind = outcome.Decision is null ? ResolutionKind.Abort : ResolutionKind.Commit;
+        return (await host.BackgroundCalls().Send(new Resolution(kind, part.Id, own, outcome.Decision).ToRequest(), own)).Error is null;
     }
 
     private sealed class Job(long since, ulong? home)

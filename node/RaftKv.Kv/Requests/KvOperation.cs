@@ -81,8 +81,8 @@ public enum KvOperation : byte
     /// <summary>Decides a transaction in its home, and writes the home's <see cref="TxnPart"/>.</summary>
     Finish = 29,
 
-    /// <summary>Ends a part or a decision: see <see cref="Settlement"/>.</summary>
-    Settle = 30,
+    /// <summary>Ends a part or a decision: see <see cref="Resolution"/>.</summary>
+    Resolve = 30,
 
     /// <summary>What this shard's <see cref="TxnPart"/> finds at one revision.</summary>
     Evaluate = 31,
@@ -168,7 +168,7 @@ internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRe
         KvOperation.Admit => new(RepeatableWrite, WithBudget, r => LeaseTicket.Decode(r.Value)) { IsNumbered = true },
         KvOperation.Prepare => new(RepeatableWrite, WithBudget, r => TxnPart.DecodeWhole(r.Value)) { IsNumbered = true },
         KvOperation.Finish => new(FinalWrite, WithBudget, r => TxnPart.DecodeWhole(r.Value)) { IsNumbered = true },
-        KvOperation.Settle => new(RepeatableWrite, WithBudget, r => Settlement.Decode(r.Value)),
+        KvOperation.Resolve => new(RepeatableWrite, WithBudget, r => Resolution.Decode(r.Value)),
         KvOperation.Evaluate => new(Read, WithBudget, r => TxnPart.DecodeWhole(r.Value)),
         KvOperation.ListAttached => new(Read, WithBudget, r => LeaseRequest.Decode(r)),
         KvOperation.ReadAt => new(Read, WithBudget, r => ReadMark.Unwrap(r.Value)),

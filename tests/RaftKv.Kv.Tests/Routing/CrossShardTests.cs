@@ -75,7 +75,7 @@ public sealed class CrossShardTests
     {
         WriteToBothShards();
         Answer(KvOperation.Finish, KvResponse.Fail(isUnknown ? ErrorCode.OutcomeUnknown : ErrorCode.Overloaded, "scripted", "n2"));
-        Assert.Equal(isUnknown ? [] : [SettlementKind.Abort], TakeSettlements());
+        Assert.Equal(isUnknown ? [] : [ResolutionKind.Abort], TakeResolutions());
     }
 
     [Theory]
@@ -85,8 +85,8 @@ public sealed class CrossShardTests
     {
         WriteToBothShards();
         Answer(KvOperation.Finish, new KvResponse { Revision = 50, Decision = new TxnDecision(50, [true]) });
-        Answer(KvOperation.Settle, isConfirmed ? new KvResponse() : KvResponse.Fail(ErrorCode.Overloaded, "scripted", "n3"));
-        Assert.Equal(isConfirmed ? [SettlementKind.Forget] : [], TakeSettlements());
+        Answer(KvOperation.Resolve, isConfirmed ? new KvResponse() : KvResponse.Fail(ErrorCode.Overloaded, "scripted", "n3"));
+        Assert.Equal(isConfirmed ? [ResolutionKind.Forget] : [], TakeResolutions());
     }
 
     [Theory]
@@ -160,6 +160,6 @@ public sealed class CrossShardTests
         _node.Answered(sent.To, sent.Number, response);
     }
 
-    private IEnumerable<SettlementKind> TakeSettlements() =>
-        _node.TakeForwards().Select(sent => Settlement.Decode(KvRequest.Decode(sent.Request).Value).Kind);
+    private IEnumerable<ResolutionKind> TakeResolutions() =>
+        _node.TakeForwards().Select(sent => Resolution.Decode(KvRequest.Decode(sent.Request).Value).Kind);
 }

@@ -93,23 +93,23 @@ public sealed class GoldenSequenceTests
             if (Apply(part.As(KvOperation.Prepare)) is not StepApplied) return;
             TxnDecision? decision = random.Next(4) == 0 ? null : new(NextRevision(), [true]);
             for (int i = random.Next(4); i > 0; i--) Apply(SingleEntry());
-            Apply(new Settlement(decision is null ? SettlementKind.Abort : SettlementKind.Commit, part.Id, 0, decision).ToRequest());
+            Apply(new Resolution(decision is null ? ResolutionKind.Abort : ResolutionKind.Commit, part.Id, 0, decision).ToRequest());
         }
 
         /// <summary>This shard decides a transaction, unless the upper half has asked for its outcome first.</summary>
         private void Decide()
         {
             TxnPart part = random.Next(2) == 0 ? PartOf(Revoke(Lease())) with { IsWhole = true } : PartOf(Transaction());
-            if (random.Next(5) == 0) Apply(new Settlement(SettlementKind.Outcome, part.Id, 0).ToRequest());
+            if (random.Next(5) == 0) Apply(new Resolution(ResolutionKind.Outcome, part.Id, 0).ToRequest());
             Apply((part with { Votes = [new Vote(new HashRange(Cut, 0)).Encode()] }).As(KvOperation.Finish));
-            Apply(new Settlement(SettlementKind.Forget, part.Id, 0).ToRequest());
+            Apply(new Resolution(ResolutionKind.Forget, part.Id, 0).ToRequest());
         }
 
         private object? Apply(KvRequest request)
         {
             shard.Now += (ulong)random.Next(200);
             ulong[] before = KeyRevisions();
-            bool takesRevision = request.Operation is not (KvOperation.Grant or KvOperation.Renew or KvOperation.Settle);
+            bool takesRevision = request.Operation is not (KvOperation.Grant or KvOperation.Renew or KvOperation.Resolve);
             object? result = shard.Apply(request.Encode(), takesRevision ? NextRevision() : 0);
             if (!before.SequenceEqual(KeyRevisions())) seen.Add($"{request.Operation} writes");
             if (result is Conflicted conflicted) seen.Add($"{conflicted.Conflict.Kind}");

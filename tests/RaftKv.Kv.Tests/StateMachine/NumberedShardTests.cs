@@ -48,7 +48,7 @@ public sealed class NumberedShardTests : IDisposable
         Assert.IsType<KvApplied>(Put(s_own[2], 30));
         Assert.Empty(_shard.Check());
 
-        Settle(SettlementKind.Commit, new TxnDecision(20, [true]));
+        Settle(ResolutionKind.Commit, new TxnDecision(20, [true]));
         Assert.Equal(20UL, _shard.Machine.Get(Entries.Bytes(s_own[0])).Revision);
         Assert.False(_shard.Machine.Unfinished.HasTransactions);
         Assert.Empty(_shard.Check());
@@ -61,7 +61,7 @@ public sealed class NumberedShardTests : IDisposable
         foreach (ulong number in (ulong[])[10, 30])
         {
             Prepare(txn, number);
-            Settle(SettlementKind.Commit, new TxnDecision(20, [true]));
+            Settle(ResolutionKind.Commit, new TxnDecision(20, [true]));
         }
 
         Assert.Equal(1UL, _shard.Machine.Get(Entries.Bytes(s_own[0])).Version);
@@ -70,7 +70,7 @@ public sealed class NumberedShardTests : IDisposable
     [Fact]
     public void A_home_that_has_said_aborted_never_decides_otherwise()
     {
-        Assert.Null(Assert.IsType<StepApplied>(Settle(SettlementKind.Outcome)).Decision);
+        Assert.Null(Assert.IsType<StepApplied>(Settle(ResolutionKind.Outcome)).Decision);
         _shard.Restart();
         TxnPart finish = PartOf(EtcdTxn.Of(Etcd.Put(s_own[0]))) with { Votes = [new Vote(new HashRange(Cut, 0)).Encode()] };
         Assert.Equal(ConflictKind.Aborted, KindOf(_shard.Apply(finish.As(KvOperation.Finish).Encode(), 10)));
@@ -86,7 +86,7 @@ public sealed class NumberedShardTests : IDisposable
         Prepare(EtcdTxn.Of(Etcd.Put(s_own[0])), number: 10);
         _shard.Apply(split);
         Assert.Equal(2UL, Version);
-        Settle(SettlementKind.Abort);
+        Settle(ResolutionKind.Abort);
         _shard.Apply(split);
         Assert.Equal(3UL, Version);
     }
@@ -97,7 +97,7 @@ public sealed class NumberedShardTests : IDisposable
         TxnPart revoke = new(s_id, Version, new LeaseRequest([s_guest]).As(KvOperation.Revoke).Encode());
         _shard.Apply(revoke.As(KvOperation.Prepare).Encode(), 10);
         Assert.Equal(ConflictKind.Locked, KindOf(Attach(s_own[0], ticket: 5, number: 11)));
-        Settle(SettlementKind.Commit, new TxnDecision(20, [true]));
+        Settle(ResolutionKind.Commit, new TxnDecision(20, [true]));
         _shard.Restart();
         Assert.Equal(ConflictKind.NoTicket, KindOf(Attach(s_own[0], ticket: 5, number: 21)));
         Assert.False(_shard.Has(s_own[0]));
@@ -153,7 +153,7 @@ public sealed class NumberedShardTests : IDisposable
     public void A_commit_makes_smaller_numbers_late()
     {
         Prepare(EtcdTxn.Of(Etcd.Put(s_own[0])), number: 10);
-        Settle(SettlementKind.Commit, new TxnDecision(20, [true]));
+        Settle(ResolutionKind.Commit, new TxnDecision(20, [true]));
         Assert.Equal(ConflictKind.Late, KindOf(Put(s_own[0], 15)));
     }
 
@@ -255,7 +255,7 @@ public sealed class NumberedShardTests : IDisposable
         Prepare(EtcdTxn.Of(Etcd.Put(s_own[0])), number: 10);
         _shard.Apply(reopen);
         Assert.Equal(10UL, _shard.Machine.Meta.Revision);
-        Settle(SettlementKind.Abort);
+        Settle(ResolutionKind.Abort);
         _shard.Apply(reopen);
         Assert.Equal(1_000UL, _shard.Machine.Meta.Revision);
     }
@@ -287,5 +287,5 @@ public sealed class NumberedShardTests : IDisposable
 
     private void Prepare(TxnRequest txn, ulong number) => Assert.IsType<StepApplied>(_shard.Apply(PartOf(txn).As(KvOperation.Prepare).Encode(), number));
 
-    private object? Settle(SettlementKind kind, TxnDecision? decision = null) => _shard.Apply(new Settlement(kind, s_id, 0, decision).ToRequest().Encode());
+    private object? Settle(ResolutionKind kind, TxnDecision? decision = null) => _shard.Apply(new Resolution(kind, s_id, 0, decision).ToRequest().Encode());
 }

@@ -60,7 +60,7 @@ public sealed class UniqueLeaseTests : IDisposable
         TxnPart part = PartOf(GrantOf(s_away));
         Apply(part.As(KvOperation.Prepare));
         Assert.Equal(ConflictKind.Locked, Assert.IsType<Conflicted>(Apply(GrantOf(LeaseName.Of(s_away.Id)))).Conflict.Kind);
-        Apply(new Settlement(SettlementKind.Abort, part.Id, 0).ToRequest());
+        Apply(new Resolution(ResolutionKind.Abort, part.Id, 0).ToRequest());
         Assert.Null(ErrorOf(Apply(GrantOf(LeaseName.Of(s_away.Id)))));
     }
 
@@ -160,7 +160,7 @@ public sealed class UniqueLeaseTests : IDisposable
     {
         TxnPart part = PartOf(request);
         Assert.Null(ErrorOf(Apply(part.As(KvOperation.Prepare))));
-        Apply(new Settlement(SettlementKind.Commit, part.Id, 0, new TxnDecision(++_number, [true])).ToRequest());
+        Apply(new Resolution(ResolutionKind.Commit, part.Id, 0, new TxnDecision(++_number, [true])).ToRequest());
     }
 
     private object? Put(string key, ulong user, params List<LeaseTicket> tickets)

@@ -55,12 +55,12 @@ internal sealed class Participant(
         return new StepApplied(result, decision);
     }
 
-    public object Settle(in KvRequest request)
+    public object Resolve(in KvRequest request)
     {
-        var (kind, id, hash, decision) = Settlement.Decode(request.Value);
+        var (kind, id, hash, decision) = Resolution.Decode(request.Value);
         if (!shard.Meta.Range.Contains(hash)) return shard.Answer(new(ErrorCode.WrongShard));
-        if (kind == SettlementKind.Outcome) return new StepApplied(shard.Answer(null), decisions.OutcomeOf(id));
-        if (kind == SettlementKind.Forget) decisions.Forget(id);
+        if (kind == ResolutionKind.Outcome) return new StepApplied(shard.Answer(null), decisions.OutcomeOf(id));
+        if (kind == ResolutionKind.Forget) decisions.Forget(id);
         else if (parts.Find(id) is { } prepared) End(prepared, decision);
         return shard.Answer(null);
     }

@@ -17,7 +17,7 @@ public sealed record TxnDecision(ulong Revision, List<bool> Path)
 }
 
 /// <summary>The numbers are in log entries.</summary>
-public enum SettlementKind : byte
+public enum ResolutionKind : byte
 {
     /// <summary>To a part: write, and unlock. It cannot be refused.</summary>
     Commit,
@@ -32,10 +32,10 @@ public enum SettlementKind : byte
     Forget,
 }
 
-/// <summary>The value of a <see cref="KvOperation.Settle"/>. Each kind may come twice, or late.</summary>
+/// <summary>The value of a <see cref="KvOperation.Resolve"/>. Each kind may come twice, or late.</summary>
 /// <param name="Hash">The shard must own it.</param>
 /// <remarks><code>kind u8 | id | hash u64 | decision (optional; only a commit has one)</code></remarks>
-public sealed record Settlement(SettlementKind Kind, TxnId Id, ulong Hash, TxnDecision? Decision = null)
+public sealed record Resolution(ResolutionKind Kind, TxnId Id, ulong Hash, TxnDecision? Decision = null)
 {
     public KvRequest ToRequest()
     {
@@ -44,15 +44,15 @@ public sealed record Settlement(SettlementKind Kind, TxnId Id, ulong Hash, TxnDe
         Id.Write(writer);
         writer.U64(Hash);
         writer.Optional(Decision, TxnDecision.Write);
-        return new KvRequest(KvOperation.Settle, default, writer.WrittenMemory);
+        return new KvRequest(KvOperation.Resolve, default, writer.WrittenMemory);
     }
 
     /// <summary>Throws <see cref="MalformedException"/>.</summary>
-    public static Settlement Decode(ReadOnlyMemory<byte> bytes)
+    public static Resolution Decode(ReadOnlyMemory<byte> bytes)
     {
         ByteReader reader = new(bytes);
-        Settlement read = new(reader.OneOf<SettlementKind>(), TxnId.Read(ref reader), reader.U64(), reader.Optional(TxnDecision.Read));
+        Resolution read = new(reader.OneOf<ResolutionKind>(), TxnId.Read(ref reader), reader.U64(), reader.Optional(TxnDecision.Read));
         reader.ExpectEnd();
-        return read.Kind == SettlementKind.Commit == read.Decision is not null ? read : throw new MalformedException($"{read.Kind} and its decision");
+        return read.Kind == ResolutionKind.Commit == read.Decision is not null ? read : throw new MalformedException($"{read.Kind} and its decision");
     }
 }
