@@ -26,11 +26,11 @@ internal enum ControlKind : byte
     /// <summary>shard u64 | term u64 | node u64: the leader of that term should hand over to the node.</summary>
     MoveLeader = 6,
 
-    /// <summary>A <see cref="NumberQuestion"/>. This kind and the following ones go only to nodes of protocol 4.</summary>
-    Question = 7,
+    /// <summary>A <see cref="RevisionRequest"/>. This kind and the following ones go only to nodes of protocol 4.</summary>
+    RevisionRequest = 7,
 
-    /// <summary>A <see cref="NumberAnswer"/>.</summary>
-    Answer = 8,
+    /// <summary>A <see cref="RevisionAnswer"/>.</summary>
+    RevisionAnswer = 8,
 
     /// <summary>A <see cref="FramePosition"/>: send a frame when there is a newer one.</summary>
     AwaitFrame = 9,
@@ -109,7 +109,7 @@ internal sealed class ControlLinks(NodeId own, GroupWorker worker, IPeerLinks li
 
     private static ushort ProtocolOf(ControlKind kind) => kind switch
     {
-        < ControlKind.Question => Hello.ControllerProtocol,
+        < ControlKind.RevisionRequest => Hello.ControllerProtocol,
         < ControlKind.FullTables => Hello.BudgetProtocol,
         _ => Hello.UniqueLeasesProtocol,
     };

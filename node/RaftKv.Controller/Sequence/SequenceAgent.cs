@@ -22,7 +22,7 @@ internal sealed class SequenceAgent(AgentOptions options, GroupWorker worker, Se
     private SequencerLeader? Leader => _leader = worker.Find(GroupId.Controller) is not { Role: Role.Leader } group ? null
         : _leader?.Term == group.Term ? _leader : new SequencerLeader(worker, group, links);
 
-    public void Ask(NumberQuestion question, bool isRepeated) => links.Send(Addressees(isRepeated), ControlKind.Question, question.Write);
+    public void Ask(RevisionRequest request, bool isRepeated) => links.Send(Addressees(isRepeated), ControlKind.RevisionRequest, request.Write);
 
     public void AwaitFrame(FramePosition known, bool isRepeated) => links.Send(Addressees(isRepeated), ControlKind.AwaitFrame, known.Write);
 
@@ -30,15 +30,15 @@ internal sealed class SequenceAgent(AgentOptions options, GroupWorker worker, Se
     {
         switch (kind)
         {
-            case ControlKind.Question:
-                Leader?.OnQuestion(now, from, NumberQuestion.Read(ref reader));
+            case ControlKind.RevisionRequest:
+                Leader?.OnRequest(now, from, RevisionRequest.Read(ref reader));
                 break;
             case ControlKind.AwaitFrame:
                 Leader?.OnAwaitFrame(from, FramePosition.Read(ref reader));
                 break;
-            case ControlKind.Answer:
+            case ControlKind.RevisionAnswer:
                 _answerer = from;
-                routing.OnAnswer(now, NumberAnswer.Read(ref reader));
+                routing.OnAnswer(now, RevisionAnswer.Read(ref reader));
                 break;
             case ControlKind.Frame:
                 routing.OnFrame(now, SequenceFrame.Read(ref reader));

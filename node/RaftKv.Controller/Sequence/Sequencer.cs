@@ -18,28 +18,28 @@ public sealed class Sequencer(ulong bound, ulong? since)
     public ulong? Since => since;
 
     /// <summary>The bound that must be durable before this question is answered.</summary>
-    public ulong BoundFor(NumberQuestion question)
+    public ulong BoundFor(RevisionRequest request)
     {
-        ulong last = question.Wishes.Count == 0 ? 0 : Position.Newest;
-        foreach (NumberWish wish in question.Wishes) last = Math.Max(last, wish.Revision) + wish.Count;
+        ulong last = request.Reservations.Count == 0 ? 0 : Position.Newest;
+        foreach (RevisionReservation reservation in request.Reservations) last = Math.Max(last, reservation.Revision) + reservation.Count;
         return last;
     }
 
-    public NumberAnswer Answer(NumberQuestion question)
+    public RevisionAnswer Answer(RevisionRequest request)
     {
-        ulong[] firsts = new ulong[question.Wishes.Count];
+        ulong[] firsts = new ulong[request.Reservations.Count];
         for (int i = 0; i < firsts.Length; i++)
         {
-            NumberWish wish = question.Wishes[i];
-            firsts[i] = Math.Max(Position.Newest, wish.Revision) + 1;
-            Position = Position with { Newest = firsts[i] + wish.Count - 1 };
-            if (_byHashes.TryGetValue(wish.Hashes, out LinkedListNode<Mark>? mark)) _marks.Remove(mark);
-            else _byHashes[wish.Hashes] = mark = new LinkedListNode<Mark>(default);
-            mark.Value = new Mark(wish.Hashes, Position.Newest);
+            RevisionReservation reservation = request.Reservations[i];
+            firsts[i] = Math.Max(Position.Newest, reservation.Revision) + 1;
+            Position = Position with { Newest = firsts[i] + reservation.Count - 1 };
+            if (_byHashes.TryGetValue(reservation.Hashes, out LinkedListNode<Mark>? mark)) _marks.Remove(mark);
+            else _byHashes[reservation.Hashes] = mark = new LinkedListNode<Mark>(default);
+            mark.Value = new Mark(reservation.Hashes, Position.Newest);
             _marks.AddLast(mark);
         }
 
-        return new NumberAnswer(question.Id, firsts, FrameAfter(question.Known));
+        return new RevisionAnswer(request.Id, firsts, FrameAfter(request.Known));
     }
 
     /// <summary>Whether a node with that frame lacks something.</summary>

@@ -14,24 +14,24 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
     private const ulong LeastReserve = 100_000;
 
     /// <summary>By node: its last question, and the answer once there is one. A repeated question gets the same.</summary>
-    private readonly Dictionary<NodeId, (ulong Id, NumberAnswer? Answer)> _last = [];
+    private readonly Dictionary<NodeId, (ulong Id, RevisionAnswer? Answer)> _last = [];
     private readonly SortedDictionary<NodeId, FramePosition> _awaiting = [];
-    private readonly Queue<(NodeId From, NumberQuestion Question)> _proved = [];
+    private readonly Queue<(NodeId From, RevisionRequest Request)> _proved = [];
     private Sequencer? _sequencer;
     private (ulong Bound, ulong Reserve, ulong Newest, long At) _raised = (0, LeastReserve, 0, 0);
 
     public Term Term { get; } = group.Term;
 
-    public void OnQuestion(long now, NodeId from, NumberQuestion question)
+    public void OnRequest(long now, NodeId from, RevisionRequest request)
     {
-        if (_last.TryGetValue(from, out var last) && last.Id == question.Id)
+        if (_last.TryGetValue(from, out var last) && last.Id == request.Id)
         {
-            if (last.Answer is { } given) links.Send([from], ControlKind.Answer, given.Write);
+            if (last.Answer is { } given) links.Send([from], ControlKind.RevisionAnswer, given.Write);
             return;
         }
 
-        _last[from] = (question.Id, null);
-        Proof proof = new(this, from, question);
+        _last[from] = (request.Id, null);
+        Proof proof = new(this, from, request);
 #if MUTANTS
         if (Mutants.On(Mutant.SequencerWithoutProof)) proof.TryEndAtProof(now, Term);
         else
@@ -52,12 +52,12 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
         if (_sequencer is null || _sequencer.Since != since) _sequencer = new Sequencer(BaseOf(bound), since);
         for (; _proved.TryPeek(out var next); _proved.Dequeue())
         {
-            ulong needed = _sequencer.BoundFor(next.Question);
+            ulong needed = _sequencer.BoundFor(next.Request);
             if (needed != 0) Reserve(now, needed, bound);
             if (needed > bound) break;
-            NumberAnswer answer = _sequencer.Answer(next.Question);
+            RevisionAnswer answer = _sequencer.Answer(next.Request);
             if (_last.GetValueOrDefault(next.From).Id == answer.Id) _last[next.From] = (answer.Id, answer);
-            links.Send([next.From], ControlKind.Answer, answer.Write);
+            links.Send([next.From], ControlKind.RevisionAnswer, answer.Write);
         }
 
         if (_awaiting.Count == 0 || since is null) return;
@@ -84,21 +84,21 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
         if (result.Status == ProposeStatus.Appended) _raised = (needed + reserve, reserve, needed, now);
     }
 
-    private sealed class Proof(SequencerLeader leader, NodeId from, NumberQuestion question) : IReadOwner
+    private sealed class Proof(SequencerLeader leader, NodeId from, RevisionRequest request) : IReadOwner
     {
         public bool IsWanted => true;
 
         public bool TryEndAtProof(long now, Term term)
         {
             if (term != leader.Term) return true;
-            leader._proved.Enqueue((from, question));
+            leader._proved.Enqueue((from, request));
             leader.Advance(now);
             return true;
         }
 
         public void OnDropped()
         {
-            if (leader._last.GetValueOrDefault(from).Id == question.Id) leader._last.Remove(from);
+            if (leader._last.GetValueOrDefault(from).Id == request.Id) leader._last.Remove(from);
         }
 
         public void Serve(IStateMachine machine, GroupId group, Term term, bool isByLease) =>

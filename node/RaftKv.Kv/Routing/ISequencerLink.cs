@@ -4,7 +4,7 @@ namespace RaftKv.Kv;
 public interface ISequencerLink
 {
     /// <param name="isRepeated">There was no answer: every node that may lead shard 0 should get it.</param>
-    void Ask(NumberQuestion question, bool isRepeated);
+    void Ask(RevisionRequest request, bool isRepeated);
 
     /// <summary>Asks for one frame, as soon as there is a newer one. It needs no proof of leadership.</summary>
     void AwaitFrame(FramePosition known, bool isRepeated);

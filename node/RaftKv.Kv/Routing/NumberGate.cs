@@ -22,7 +22,7 @@ internal sealed class NumberGate(RouterOptions options, GroupWorker worker, Know
     private readonly List<ShardQueue> _asked = [];
     private List<KvCall> _reads = [];
     private List<KvCall> _askedReads = [];
-    private NumberQuestion? _open;
+    private RevisionRequest? _open;
     private ulong _lastId = options.BootId;
     private long _openedAt;
     private long _sentAt;
@@ -89,11 +89,11 @@ internal sealed class NumberGate(RouterOptions options, GroupWorker worker, Know
             TryAppend(now, shard, write, spare);
         }
 #endif
-        List<NumberWish> wishes = [];
-        _due.RemoveAll(shard => TryAskFor(shard, wishes));
-        if (wishes.Count == 0 && _reads.Count == 0) return;
+        List<RevisionReservation> reservations = [];
+        _due.RemoveAll(shard => TryAskFor(shard, reservations));
+        if (reservations.Count == 0 && _reads.Count == 0) return;
         (_askedReads, _reads) = (_reads, _askedReads);
-        (_open, _openedAt, _sentAt, _hasDemand) = (new NumberQuestion(++_lastId, frame.Position, wishes), now, now, false);
+        (_open, _openedAt, _sentAt, _hasDemand) = (new RevisionRequest(++_lastId, frame.Position, reservations), now, now, false);
         Counts.OnAsked();
         frame.Link!.Ask(_open, isRepeated: false);
     }
@@ -118,11 +118,11 @@ internal sealed class NumberGate(RouterOptions options, GroupWorker worker, Know
     }
 
     /// <summary>The known frame has taken that of the answer.</summary>
-    public void OnAnswer(long now, NumberAnswer answer)
+    public void OnAnswer(long now, RevisionAnswer answer)
     {
-        if (answer.Id != _open?.Id || answer.Firsts.Count != _asked.Count) return;
+        if (answer.Id != _open?.Id || answer.FirstRevisions.Count != _asked.Count) return;
         (_open, IsStalled) = (null, false);
-        for (int i = 0; i < _asked.Count; i++) Append(now, _asked[i], answer.Firsts[i]);
+        for (int i = 0; i < _asked.Count; i++) Append(now, _asked[i], answer.FirstRevisions[i]);
         _asked.Clear();
         foreach (KvCall read in _askedReads) onFrame(now, read);
         _askedReads.Clear();
@@ -137,7 +137,7 @@ internal sealed class NumberGate(RouterOptions options, GroupWorker worker, Know
     }
 
     /// <summary>False: the leader has not applied an entry of its term, and so knows neither its hashes nor its revision.</summary>
-    private bool TryAskFor(ShardQueue shard, List<NumberWish> wishes)
+    private bool TryAskFor(ShardQueue shard, List<RevisionReservation> reservations)
     {
         RaftGroup? leader = worker.Find(shard.Group) is { Role: Role.Leader } group ? group : null;
         if (leader is { IsSettledLeader: false }) return false;
@@ -161,7 +161,7 @@ internal sealed class NumberGate(RouterOptions options, GroupWorker worker, Know
 #if MUTANTS
         if (Mutants.On(Mutant.LaterWriteTakesNumber)) count++;
 #endif
-        wishes.Add(new NumberWish(machine.Members.Range, machine.CommittedRevision, count));
+        reservations.Add(new RevisionReservation(machine.Members.Range, machine.CommittedRevision, count));
         _asked.Add(shard);
         return true;
     }
@@ -252,7 +252,7 @@ internal sealed class NumberGate(RouterOptions options, GroupWorker worker, Know
 /// <summary>What a node's gate has done since its start. STEP counts, and any thread reads.</summary>
 public sealed class GateCounts
 {
-    public long Questions { get; private set; }
+    public long Requests { get; private set; }
 
     /// <summary>Entries that have got numbers.</summary>
     public long Writes { get; private set; }
@@ -265,7 +265,7 @@ public sealed class GateCounts
     /// <summary>For how long the open question had waited for the sequencer at the last tick.</summary>
     public long WaitedMicros { get; internal set; }
 
-    internal void OnAsked() => Questions++;
+    internal void OnAsked() => Requests++;
 
     internal void OnNumbered(int writes) => Writes += writes;
 

@@ -47,7 +47,7 @@ public sealed class SequenceRouting
     /// <summary>For how long the sequencer has owed this node an answer, in µs.</summary>
     public long WaitedMicros(long now) => Gate.WaitedMicros(now);
 
-    public void OnAnswer(long now, NumberAnswer answer)
+    public void OnAnswer(long now, RevisionAnswer answer)
     {
         AnsweredAt = now;
         OnFrame(now, answer.Frame);

@@ -127,7 +127,7 @@ internal sealed class NodeMetrics : IDisposable
 
     public void Watch(Kv.GateCounts sequence)
     {
-        Counter(MetricTable.SequenceQuestions, () => sequence.Questions);
+        Counter(MetricTable.SequenceQuestions, () => sequence.Requests);
         Counter(MetricTable.SequenceEntries, () => sequence.Writes);
         Counter(MetricTable.SequenceFills, () => sequence.Fills);
         Gauge(MetricTable.SequenceWait, () => sequence.WaitedMicros / 1_000_000);

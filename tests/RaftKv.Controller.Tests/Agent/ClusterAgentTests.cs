@@ -87,13 +87,13 @@ public sealed class ClusterAgentTests
         node.Host.Worker.Propose(node.Now, GroupId.Controller, FeatureLevel.WithEtcd, ControllerMachine.RaiseBound(500_000), null);
         node.Pass(200, node.AcknowledgeAsN2);
 
-        ByteWriter question = ControlLinks.FrameOf(ControlKind.Question, new NumberQuestion(1, default, []).Write);
+        ByteWriter question = ControlLinks.FrameOf(ControlKind.RevisionRequest, new RevisionRequest(1, default, []).Write);
         node.Host.Worker.OnFrame(AgentNode.N3, FrameKind.Control, question.Written[PeerFrame.HeaderBytes..].ToArray());
         node.Settle();
-        Assert.Empty(node.Sent(ControlKind.Answer));
+        Assert.Empty(node.Sent(ControlKind.RevisionAnswer));
         node.AcknowledgeAsN2();
-        ByteReader answer = new(Assert.Single(node.Sent(ControlKind.Answer)));
-        Assert.InRange(NumberAnswer.Read(ref answer).Frame.Position.Base, 500_000UL, ulong.MaxValue);
+        ByteReader answer = new(Assert.Single(node.Sent(ControlKind.RevisionAnswer)));
+        Assert.InRange(RevisionAnswer.Read(ref answer).Frame.Position.Base, 500_000UL, ulong.MaxValue);
     }
 
     [Fact]

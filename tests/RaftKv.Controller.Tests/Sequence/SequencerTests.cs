@@ -13,9 +13,9 @@ public sealed class SequencerTests
     [Fact]
     public void Numbers_begin_above_the_bound_and_above_the_revision_of_their_shard()
     {
-        NumberQuestion question = new(1, default, [new(s_lower, 7, 3), new(s_upper, 500, 2)]);
-        Assert.Equal(502UL, _sequencer.BoundFor(question));
-        Assert.Equal([101, 501], _sequencer.Answer(question).Firsts);
+        RevisionRequest request = new(1, default, [new(s_lower, 7, 3), new(s_upper, 500, 2)]);
+        Assert.Equal(502UL, _sequencer.BoundFor(request));
+        Assert.Equal([101, 501], _sequencer.Answer(request).FirstRevisions);
         Assert.Equal(new FramePosition(100, 502), _sequencer.Position);
     }
 

@@ -34,10 +34,10 @@ public sealed class MutatedControlTests
 
     [Fact]
     public void A_question_for_numbers() => Check(
-        new NumberQuestion(1, s_frame.Position, [new NumberWish(new HashRange(4, 500), 6, 7)]), (writer, one) => one.Write(writer), NumberQuestion.Read);
+        new RevisionRequest(1, s_frame.Position, [new RevisionReservation(new HashRange(4, 500), 6, 7)]), (writer, one) => one.Write(writer), RevisionRequest.Read);
 
     [Fact]
-    public void An_answer_with_its_frame() => Check(new NumberAnswer(1, [2, 3], s_frame), (writer, one) => one.Write(writer), NumberAnswer.Read);
+    public void An_answer_with_its_frame() => Check(new RevisionAnswer(1, [2, 3], s_frame), (writer, one) => one.Write(writer), RevisionAnswer.Read);
 
     [Fact]
     public void A_state_of_rights()

@@ -5,9 +5,9 @@ namespace RaftKv.Kv.Tests.Routing;
 /// <summary>Stands in for shard 0. It answers the node's open request only when the test says so.</summary>
 internal sealed class ScriptedSequencer(RouterNode node) : ISequencerLink
 {
-    private NumberQuestion? _open;
+    private RevisionRequest? _open;
 
-    public void Ask(NumberQuestion question, bool isRepeated) => _open = question;
+    public void Ask(RevisionRequest request, bool isRepeated) => _open = request;
 
     public void AwaitFrame(FramePosition known, bool isRepeated)
     {
@@ -17,7 +17,7 @@ internal sealed class ScriptedSequencer(RouterNode node) : ISequencerLink
     public void Answer(ulong newest)
     {
         Assert.NotNull(_open);
-        NumberAnswer answer = new(_open.Id, [], new SequenceFrame(new(1, newest), Since: 0, [new Mark(HashRange.Full, newest)], 0));
+        RevisionAnswer answer = new(_open.Id, [], new SequenceFrame(new(1, newest), Since: 0, [new Mark(HashRange.Full, newest)], 0));
         _open = null;
         node.Host.Worker.PostCompletion((Action<long>)(now => node.Router.Sequence.OnAnswer(now, answer)));
         node.Settle();

@@ -69,18 +69,18 @@ public sealed class SerializableReadTests : ISequencerLink
         Assert.InRange(Read().Answer?.ShardRevision ?? 0, 20UL, _newest);
     }
 
-    void ISequencerLink.Ask(NumberQuestion question, bool isRepeated)
+    void ISequencerLink.Ask(RevisionRequest request, bool isRepeated)
     {
         _questions++;
         if (_isSilent) return;
         List<ulong> firsts = [];
-        foreach (NumberWish wish in question.Wishes)
+        foreach (RevisionReservation reservation in request.Reservations)
         {
             firsts.Add(_newest + 1);
-            _marks.Add(new Mark(wish.Hashes, _newest += wish.Count));
+            _marks.Add(new Mark(reservation.Hashes, _newest += reservation.Count));
         }
 
-        NumberAnswer answer = new(question.Id, firsts, Frame);
+        RevisionAnswer answer = new(request.Id, firsts, Frame);
         _node.Host.Worker.PostCompletion((Action<long>)(now => _node.Router.Sequence.OnAnswer(now, answer)));
     }
 

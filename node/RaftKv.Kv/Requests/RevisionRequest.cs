@@ -30,7 +30,7 @@ public sealed record SequenceFrame(FramePosition Position, ulong? Since, IReadOn
     {
         Position.Write(writer);
         writer.OptionalU64(Since);
-        writer.List(Marks, static (to, mark) => NumberQuestion.Write(to, mark.Hashes, mark.Number));
+        writer.List(Marks, static (to, mark) => RevisionRequest.Write(to, mark.Hashes, mark.Number));
         writer.U64(After);
     }
 
@@ -40,29 +40,29 @@ public sealed record SequenceFrame(FramePosition Position, ulong? Since, IReadOn
 }
 
 /// <summary>So many numbers, above this revision, for the shard that owns these hashes.</summary>
-public readonly record struct NumberWish(HashRange Hashes, ulong Revision, uint Count);
+public readonly record struct RevisionReservation(HashRange Hashes, ulong Revision, uint Count);
 
 /// <summary>What a node asks the sequencer, for all its waiting writes and reads.</summary>
 /// <param name="Id">The same in each repetition.</param>
 /// <param name="Known">The frame that the node has.</param>
 /// <remarks><code>id u64 | position | list of (hash start u64 | hash end u64 | revision u64 | count u32)</code></remarks>
-public sealed record NumberQuestion(ulong Id, FramePosition Known, IReadOnlyList<NumberWish> Wishes)
+public sealed record RevisionRequest(ulong Id, FramePosition Known, IReadOnlyList<RevisionReservation> Reservations)
 {
     public void Write(ByteWriter writer)
     {
         writer.U64(Id);
         Known.Write(writer);
-        writer.List(Wishes, static (to, wish) =>
+        writer.List(Reservations, static (to, reservation) =>
         {
-            Write(to, wish.Hashes, wish.Revision);
-            to.U32(wish.Count);
+            Write(to, reservation.Hashes, reservation.Revision);
+            to.U32(reservation.Count);
         });
     }
 
-    public static NumberQuestion Read(ref ByteReader reader) => new(
+    public static RevisionRequest Read(ref ByteReader reader) => new(
         reader.U64(),
         FramePosition.Read(ref reader),
-        reader.List(static (ref from) => new NumberWish(KvListRequest.ReadRange(ref from), from.U64(), from.U32())));
+        reader.List(static (ref from) => new RevisionReservation(KvListRequest.ReadRange(ref from), from.U64(), from.U32())));
 
     internal static void Write(ByteWriter writer, HashRange hashes, ulong number)
     {
@@ -72,16 +72,16 @@ public sealed record NumberQuestion(ulong Id, FramePosition Known, IReadOnlyList
     }
 }
 
-/// <param name="Firsts">The first number for each wish.</param>
+/// <param name="FirstRevisions">The first number for each wish.</param>
 /// <remarks><code>id u64 | list of u64 | frame</code></remarks>
-public sealed record NumberAnswer(ulong Id, IReadOnlyList<ulong> Firsts, SequenceFrame Frame)
+public sealed record RevisionAnswer(ulong Id, IReadOnlyList<ulong> FirstRevisions, SequenceFrame Frame)
 {
     public void Write(ByteWriter writer)
     {
         writer.U64(Id);
-        writer.List(Firsts, static (to, first) => to.U64(first));
+        writer.List(FirstRevisions, static (to, first) => to.U64(first));
         Frame.Write(writer);
     }
 
-    public static NumberAnswer Read(ref ByteReader reader) => new(reader.U64(), reader.List(static (ref from) => from.U64()), SequenceFrame.Read(ref reader));
+    public static RevisionAnswer Read(ref ByteReader reader) => new(reader.U64(), reader.List(static (ref from) => from.U64()), SequenceFrame.Read(ref reader));
 }
