@@ -32,11 +32,11 @@ internal enum ControlKind : byte
     /// <summary>A <see cref="RevisionAnswer"/>.</summary>
     RevisionAnswer = 8,
 
-    /// <summary>A <see cref="FramePosition"/>: send a frame when there is a newer one.</summary>
-    AwaitFrame = 9,
+    /// <summary>A <see cref="SequencePosition"/>: send a frame when there is a newer one.</summary>
+    AwaitUpdate = 9,
 
-    /// <summary>A <see cref="SequenceFrame"/>.</summary>
-    Frame = 10,
+    /// <summary>A <see cref="WatermarkUpdate"/>.</summary>
+    WatermarkUpdate = 10,
 
     /// <summary>shard u64 | revision u64: the shard takes numbers, and has counted no further by itself.</summary>
     Adopted = 11,

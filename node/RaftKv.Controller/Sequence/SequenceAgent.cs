@@ -24,7 +24,7 @@ internal sealed class SequenceAgent(AgentOptions options, GroupWorker worker, Se
 
     public void Ask(RevisionRequest request, bool isRepeated) => links.Send(Addressees(isRepeated), ControlKind.RevisionRequest, request.Write);
 
-    public void AwaitFrame(FramePosition known, bool isRepeated) => links.Send(Addressees(isRepeated), ControlKind.AwaitFrame, known.Write);
+    public void AwaitUpdate(SequencePosition known, bool isRepeated) => links.Send(Addressees(isRepeated), ControlKind.AwaitUpdate, known.Write);
 
     public void OnControl(long now, NodeId from, ControlKind kind, ref ByteReader reader)
     {
@@ -33,15 +33,15 @@ internal sealed class SequenceAgent(AgentOptions options, GroupWorker worker, Se
             case ControlKind.RevisionRequest:
                 Leader?.OnRequest(now, from, RevisionRequest.Read(ref reader));
                 break;
-            case ControlKind.AwaitFrame:
-                Leader?.OnAwaitFrame(from, FramePosition.Read(ref reader));
+            case ControlKind.AwaitUpdate:
+                Leader?.OnAwaitUpdate(from, SequencePosition.Read(ref reader));
                 break;
             case ControlKind.RevisionAnswer:
                 _answerer = from;
                 routing.OnAnswer(now, RevisionAnswer.Read(ref reader));
                 break;
-            case ControlKind.Frame:
-                routing.OnFrame(now, SequenceFrame.Read(ref reader));
+            case ControlKind.WatermarkUpdate:
+                routing.OnUpdate(now, WatermarkUpdate.Read(ref reader));
                 break;
         }
     }

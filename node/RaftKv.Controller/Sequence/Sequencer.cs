@@ -13,7 +13,7 @@ public sealed class Sequencer(ulong bound, ulong? since)
     private readonly Dictionary<HashRange, LinkedListNode<Mark>> _byHashes = [];
 
     /// <summary>An empty cluster is at revision 1, as etcd is.</summary>
-    public FramePosition Position { get; private set; } = new(Math.Max(1, bound), Math.Max(1, bound));
+    public SequencePosition Position { get; private set; } = new(Math.Max(1, bound), Math.Max(1, bound));
 
     public ulong? Since => since;
 
@@ -39,17 +39,17 @@ public sealed class Sequencer(ulong bound, ulong? since)
             _marks.AddLast(mark);
         }
 
-        return new RevisionAnswer(request.Id, firsts, FrameAfter(request.Known));
+        return new RevisionAnswer(request.Id, firsts, UpdateAfter(request.Known));
     }
 
     /// <summary>Whether a node with that frame lacks something.</summary>
-    public bool IsAfter(FramePosition known) => (Position.Base, Position.Newest).CompareTo((known.Base, known.Newest)) > 0;
+    public bool IsAfter(SequencePosition known) => (Position.Base, Position.Newest).CompareTo((known.Base, known.Newest)) > 0;
 
-    public SequenceFrame FrameAfter(FramePosition known)
+    public WatermarkUpdate UpdateAfter(SequencePosition known)
     {
         ulong newest = known.Base == Position.Base ? known.Newest : 0;
         List<Mark> changed = [];
         for (LinkedListNode<Mark>? mark = _marks.Last; mark?.Value.Number > newest; mark = mark.Previous) changed.Add(mark.Value);
-        return new SequenceFrame(Position, since, changed, newest);
+        return new WatermarkUpdate(Position, since, changed, newest);
     }
 }

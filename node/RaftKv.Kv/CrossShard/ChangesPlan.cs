@@ -14,7 +14,7 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest asked, Diction
 
     public async Pending<KvResponse> RunAsync()
     {
-        ulong at = await calls.FrameAsync(asked.Waits ? asked.Revision : 0), since = calls.Frame.Since ?? 0;
+        ulong at = await calls.NewestRevisionAsync(asked.Waits ? asked.Revision : 0), since = calls.Watermarks.Since ?? 0;
         ChangesChunk all = new(HashRange.Full, since, at, asked.Revision < Math.Max(1, since) ? 0 : Math.Max(asked.Revision, at + 1), 0, []);
         ChangesChunk?[] chunks = [null];
         while (chunks.Contains(null))
@@ -53,9 +53,9 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest asked, Diction
 
     private bool IsQuiet(ShardDescription shard, ulong at) =>
 #if MUTANTS
-        (Mutants.On(Mutant.WatchSkipsShardByItsMark) && calls.Frame.MarkOf(shard) < asked.Revision) ||
+        (Mutants.On(Mutant.WatchSkipsShardByItsMark) && calls.Watermarks.MarkOf(shard) < asked.Revision) ||
 #endif
-        (quiet.TryGetValue(shard.Id, out var last) && last.Settled >= Math.Min(at, calls.Frame.MarkOf(shard)) && last.LastWritten < asked.Revision);
+        (quiet.TryGetValue(shard.Id, out var last) && last.Settled >= Math.Min(at, calls.Watermarks.MarkOf(shard)) && last.LastWritten < asked.Revision);
 
     /// <summary>Whole revisions of one shard. Null if it has split.</summary>
     private async Pending<ChangesChunk?> ReadAsync(ShardDescription shard, ulong at, ulong first, uint maxBytes)

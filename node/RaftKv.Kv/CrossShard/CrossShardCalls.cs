@@ -174,7 +174,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
     /// <summary>Each shard compacts by an entry of its own. It has taken effect if some shard had not come so far.</summary>
     private async Pending<KvResponse> CompactAsync(PlanCalls calls, byte[] encoded)
     {
-        ulong newest = await calls.FrameAsync();
+        ulong newest = await calls.NewestRevisionAsync();
         calls.ExpectShared(KvRequest.NumberOf(KvRequest.Decode(encoded)), newest);
         List<KvResponse> answers = [];
         for (ShardMap? asked = null; asked?.Shards.Length != calls.Map.Shards.Length;)

@@ -70,7 +70,7 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
 
     public ShardMap Map => host.Router.Map.Current;
 
-    public KnownFrame Frame => host.Router.Sequence.Frame;
+    public KnownWatermarks Watermarks => host.Router.Sequence.Watermarks;
 
     public long DeadlineMicros => deadlineMicros;
 
@@ -102,10 +102,10 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
     }
 
     /// <summary>The newest revision of the cluster, once that has reached <paramref name="least"/>. With 0 it is linearizable.</summary>
-    public async Pending<ulong> FrameAsync(ulong least = 0)
+    public async Pending<ulong> NewestRevisionAsync(ulong least = 0)
     {
-        if (least != 0 && least <= Frame.Newest) return Frame.Newest;
-        KvResponse frame = await Send(KvRequest.OfNumber(KvOperation.Frame, least), hash: 0);
+        if (least != 0 && least <= Watermarks.Newest) return Watermarks.Newest;
+        KvResponse frame = await Send(KvRequest.OfNumber(KvOperation.NewestRevision, least), hash: 0);
         return frame.Error is null ? frame.Revision : throw new PlanFailedException(frame);
     }
 
@@ -125,7 +125,7 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
     public void ExpectShared(ulong revision, ulong newest)
     {
         if (revision > newest) throw Failure(ErrorCode.BadRevision, $"revision {revision} is above {newest}, the newest one", newest);
-        if (Frame.Since is { } since && revision < since) throw Failure(ErrorCode.RevisionCompacted, ShardAnswers.Compacted(revision, since), newest);
+        if (Watermarks.Since is { } since && revision < since) throw Failure(ErrorCode.RevisionCompacted, ShardAnswers.Compacted(revision, since), newest);
     }
 
     public void Dispose()
@@ -140,7 +140,7 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
         new InternalCall(host.Worker, request, hash, deadlineMicros, OnAnswer)
         {
             PlannedVersion = version,
-            Frame = at,
+            ReadRevision = at,
             Horizon = Horizon,
             IsExact = at != 0,
             AccessNumber = request.Operation == KvOperation.Resolve || HasWritten ? null : client?.AccessNumber,

@@ -16,7 +16,7 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest asked)
     /// <param name="isStale">A later piece. Its revision needs no proof if this node knows it.</param>
     public async Pending<KvResponse> RunAsync(bool isStale)
     {
-        ulong newest = isStale && asked.Revision != 0 && asked.Revision <= calls.Frame.Newest ? calls.Frame.Newest : await calls.FrameAsync();
+        ulong newest = isStale && asked.Revision != 0 && asked.Revision <= calls.Watermarks.Newest ? calls.Watermarks.Newest : await calls.NewestRevisionAsync();
         _at = asked.Revision == 0 ? newest : asked.Revision;
         calls.ExpectShared(_at, newest);
         calls.Horizon = isStale ? 0 : newest;

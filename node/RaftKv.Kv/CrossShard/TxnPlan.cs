@@ -60,7 +60,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState shared, byte[] e
     {
         ParsedWrite parsed = new(_request);
         (_etcd, _txn, _uses) = (parsed.Etcd, parsed.Txn, parsed.Footprint.Uses.ToArray());
-        _id = shared.NewId(calls.Frame.Position.Newest);
+        _id = shared.NewId(calls.Watermarks.Position.Newest);
         Pending<bool> end = new();
         try
         {
@@ -113,7 +113,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState shared, byte[] e
                 // If the votes have taken too long, they will take as long again.
                 shared.OnSeen(floor.Number + 1);
                 long patience = Math.Clamp(calls.DeadlineMicros - calls.Host.Now, 0, 2 * (calls.Host.Now - begunAt));
-                (_id, _patienceMillis) = (shared.NewId(calls.Frame.Position.Newest), (uint)(patience / 1_000));
+                (_id, _patienceMillis) = (shared.NewId(calls.Watermarks.Position.Newest), (uint)(patience / 1_000));
             }
 
             if (!await calls.PauseAsync() || !await AwaitResolvedAsync()) return answer.OutOfTime();

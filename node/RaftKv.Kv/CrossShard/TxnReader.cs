@@ -26,12 +26,12 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
     public void ExpectShared(TxnRequest txn)
     {
         foreach (RequestOp operation in EtcdTxn.Operations(txn))
-            if (operation.RequestRange is { Revision: > 0 and var revision } && (ulong)revision < calls.Frame.Since) calls.ExpectShared((ulong)revision, calls.Frame.Newest);
+            if (operation.RequestRange is { Revision: > 0 and var revision } && (ulong)revision < calls.Watermarks.Since) calls.ExpectShared((ulong)revision, calls.Watermarks.Newest);
     }
 
     public async Pending<KvResponse> ReadAsync(TxnRequest txn)
     {
-        ulong at = await calls.FrameAsync();
+        ulong at = await calls.NewestRevisionAsync();
         ExpectShared(txn);
         IEnumerable<EtcdRange> compared = EtcdTxn.Compares(txn).Select(static compare => EtcdRange.Of(compare.Key, compare.RangeEnd));
         KvResponse[] votes = await EvaluateAsync(compared, owned => new(KvOperation.EtcdTxn, default, EtcdParts.PartOf(txn, owned)), path: null, at);
@@ -42,7 +42,7 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
 
     public async Pending<KvResponse> ReadAsync(KvTxn txn)
     {
-        ulong at = await calls.FrameAsync();
+        ulong at = await calls.NewestRevisionAsync();
         KvResponse[] votes = await EvaluateAsync(Footprint.Of(txn).Ranges(), owned => new(KvOperation.Txn, default, PartOf(txn, owned)), path: null, at);
         Tally tally = new(txn, Array.ConvertAll(votes, static vote => Vote.Decode(vote.Value)));
         if (tally.RefusalOf(calls.Host.Limits, long.MaxValue) is { } refusal) return Refused(refusal, at);
@@ -54,7 +54,7 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
     public async Pending<KvResponse> AnswerAsync(TxnRequest txn, List<bool> path, ulong before)
     {
         RequestOp[] operations = [.. EtcdParts.OperationsOn(txn, path).Where(static one => one.RequestPut is not { PrevKv: false })];
-        if (operations.Length > 0) await calls.FrameAsync(before);
+        if (operations.Length > 0) await calls.NewestRevisionAsync(before);
         KvResponse[] parts = await EvaluateAsync(
             operations.Select(EtcdParts.KeysOf), owned => new(KvOperation.EtcdTxn, default, EtcdParts.PartOf(txn, owned)), path, before);
         return _place with { Items = [.. parts], Merge = Merge };
@@ -73,7 +73,7 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
     public async Pending<KvResponse> WithValuesAsync(KvTxn txn, KvResponse answer, ulong before)
     {
         if (answer.Items.All(static item => item.Error is null)) return answer;
-        await calls.FrameAsync(answer.Revision);
+        await calls.NewestRevisionAsync(answer.Revision);
         ImmutableArray<KvRequest> operations = answer.Succeeded ? txn.Then : txn.Else;
         Pending<KvResponse>[] items = [.. answer.Items.Select((item, i) => WithValueAsync(item, operations[i].Key, Math.Max(before, item.Revision)))];
         KvResponse[] filled = new KvResponse[items.Length];

@@ -97,7 +97,7 @@ public enum KvOperation : byte
     /// Within a node: it is answered with the newest revision of the cluster. Its value, u64, is a revision to wait for. With 0 the answer is
     /// linearizable.
     /// </summary>
-    Frame = 34,
+    NewestRevision = 34,
 
     /// <summary>Lets a shard serve again after a restore or a recovery: see <see cref="Kv.Reopen"/>.</summary>
     Reopen = 35,
@@ -173,7 +173,7 @@ internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRe
         KvOperation.ListAttached => new(Read, WithBudget, r => LeaseRequest.Decode(r)),
         KvOperation.ReadAt => new(Read, WithBudget, r => ReadMark.Unwrap(r.Value)),
         KvOperation.Reach => new(LeaderRead, WithBudget, ExpectNumber),
-        KvOperation.Frame => new(Read, WithBudget, ExpectNumber) { LeaderCommand = "a request for a frame" },
+        KvOperation.NewestRevision => new(Read, WithBudget, ExpectNumber) { LeaderCommand = "a request for a frame" },
         KvOperation.Get => new(Read, First) { IsOnOneKey = true },
         KvOperation.GetMany => new(Read, First, r => KvGets.Decode(r.Value)),
         KvOperation.ReadTxn => new(Read, First, r => ExpectNoWrite(KvTxn.Decode(r.Value).HasWrites)),

@@ -29,7 +29,7 @@ public sealed record KvResponse
     private const byte KeyLeaseFlag = 8;
     private const byte ConflictFlag = 16;
     private const byte DecisionFlag = 32;
-    private const byte FramelessFlag = 64;
+    private const byte NoReadRevisionFlag = 64;
 
     /// <summary>Null when the request succeeded.</summary>
     public ErrorCode? Error { get; init; }
@@ -79,7 +79,7 @@ public sealed record KvResponse
     public bool IsByLease { get; init; }
 
     /// <summary>A read that a shard which takes numbers has served without a mark. It is set on the new answer, which spares gets a copy.</summary>
-    internal bool IsFrameless { get; set; }
+    internal bool LacksReadRevision { get; set; }
 
     /// <summary>For a get: how much longer the value lives, at the state it was read from; 0 is for ever.</summary>
     public ulong TtlMillis { get; init; }
@@ -220,7 +220,7 @@ public sealed record KvResponse
         writer.U64(Version);
         writer.U8(Existed ? (byte)1 : (byte)0);
         int optional = (ShardRevision is not null ? ShardRevisionFlag : 0) | (Lease != 0 ? KeyLeaseFlag : 0)
-            | (Conflict is not null ? ConflictFlag : 0) | (Decision is not null ? DecisionFlag : 0) | (IsFrameless ? FramelessFlag : 0);
+            | (Conflict is not null ? ConflictFlag : 0) | (Decision is not null ? DecisionFlag : 0) | (LacksReadRevision ? NoReadRevisionFlag : 0);
         writer.U8((byte)((IsReplay ? ReplayFlag : 0) | (IsByLease ? LeaseFlag : 0) | optional));
         writer.U64(TtlMillis);
         writer.U32((uint)(Changes?.Bytes ?? Value.Length));
@@ -271,7 +271,7 @@ public sealed record KvResponse
             Existed = reader.U8() != 0,
             IsReplay = ((flags = reader.U8()) & ReplayFlag) != 0,
             IsByLease = (flags & LeaseFlag) != 0,
-            IsFrameless = (flags & FramelessFlag) != 0,
+            LacksReadRevision = (flags & NoReadRevisionFlag) != 0,
             TtlMillis = reader.U64(),
             Value = reader.Block(),
             LeaderHint = new NodeId(reader.U64()),

@@ -24,7 +24,7 @@ public readonly record struct ReadMark(ulong Mark, ulong At, bool IsExact)
         ByteReader reader = new(value);
         ReadMark mark = new(reader.U64(), reader.U64(), reader.Flag());
         KvRequest read = KvRequest.Decode(reader.Rest);
-        if (read.Info.Kind != OperationKind.Read || read.Operation is KvOperation.ReadAt or KvOperation.Frame)
+        if (read.Info.Kind != OperationKind.Read || read.Operation is KvOperation.ReadAt or KvOperation.NewestRevision)
             throw new MalformedException($"a {read.Operation} at a mark");
         read.Info.Parse?.Invoke(read);
         return (mark, reader.Rest);

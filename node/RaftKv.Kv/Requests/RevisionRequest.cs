@@ -6,7 +6,7 @@ namespace RaftKv.Kv;
 /// <summary>How far the sequence has come.</summary>
 /// <param name="Base">The number that the sequencer began at. No two sequencers that have given numbers share it.</param>
 /// <remarks><code>base u64 | newest u64</code></remarks>
-public readonly record struct FramePosition(ulong Base, ulong Newest)
+public readonly record struct SequencePosition(ulong Base, ulong Newest)
 {
     public void Write(ByteWriter writer)
     {
@@ -14,7 +14,7 @@ public readonly record struct FramePosition(ulong Base, ulong Newest)
         writer.U64(Newest);
     }
 
-    public static FramePosition Read(ref ByteReader reader) => new(reader.U64(), reader.U64());
+    public static SequencePosition Read(ref ByteReader reader) => new(reader.U64(), reader.U64());
 }
 
 /// <summary>The last number that was given for some hashes.</summary>
@@ -24,7 +24,7 @@ public readonly record struct Mark(HashRange Hashes, ulong Number);
 /// <param name="Since">The first revision that all shards share. Null while some shard still counts by itself: the marks say nothing then.</param>
 /// <remarks><code>position | since (optional u64) | list of (hash start u64 | hash end u64 | number u64) | after u64</code></remarks>
 /// <param name="After">The marks up to this number are left out, because the addressee has said that it has them.</param>
-public sealed record SequenceFrame(FramePosition Position, ulong? Since, IReadOnlyList<Mark> Marks, ulong After = 0)
+public sealed record WatermarkUpdate(SequencePosition Position, ulong? Since, IReadOnlyList<Mark> Marks, ulong After = 0)
 {
     public void Write(ByteWriter writer)
     {
@@ -34,8 +34,8 @@ public sealed record SequenceFrame(FramePosition Position, ulong? Since, IReadOn
         writer.U64(After);
     }
 
-    public static SequenceFrame Read(ref ByteReader reader) => new(
-        FramePosition.Read(ref reader), reader.OptionalU64(), reader.List(static (ref from) => new Mark(KvListRequest.ReadRange(ref from), from.U64())),
+    public static WatermarkUpdate Read(ref ByteReader reader) => new(
+        SequencePosition.Read(ref reader), reader.OptionalU64(), reader.List(static (ref from) => new Mark(KvListRequest.ReadRange(ref from), from.U64())),
         reader.U64());
 }
 
@@ -46,7 +46,7 @@ public readonly record struct RevisionReservation(HashRange Hashes, ulong Revisi
 /// <param name="Id">The same in each repetition.</param>
 /// <param name="Known">The frame that the node has.</param>
 /// <remarks><code>id u64 | position | list of (hash start u64 | hash end u64 | revision u64 | count u32)</code></remarks>
-public sealed record RevisionRequest(ulong Id, FramePosition Known, IReadOnlyList<RevisionReservation> Reservations)
+public sealed record RevisionRequest(ulong Id, SequencePosition Known, IReadOnlyList<RevisionReservation> Reservations)
 {
     public void Write(ByteWriter writer)
     {
@@ -61,7 +61,7 @@ public sealed record RevisionRequest(ulong Id, FramePosition Known, IReadOnlyLis
 
     public static RevisionRequest Read(ref ByteReader reader) => new(
         reader.U64(),
-        FramePosition.Read(ref reader),
+        SequencePosition.Read(ref reader),
         reader.List(static (ref from) => new RevisionReservation(KvListRequest.ReadRange(ref from), from.U64(), from.U32())));
 
     internal static void Write(ByteWriter writer, HashRange hashes, ulong number)
@@ -74,14 +74,14 @@ public sealed record RevisionRequest(ulong Id, FramePosition Known, IReadOnlyLis
 
 /// <param name="FirstRevisions">The first number for each wish.</param>
 /// <remarks><code>id u64 | list of u64 | frame</code></remarks>
-public sealed record RevisionAnswer(ulong Id, IReadOnlyList<ulong> FirstRevisions, SequenceFrame Frame)
+public sealed record RevisionAnswer(ulong Id, IReadOnlyList<ulong> FirstRevisions, WatermarkUpdate Update)
 {
     public void Write(ByteWriter writer)
     {
         writer.U64(Id);
         writer.List(FirstRevisions, static (to, first) => to.U64(first));
-        Frame.Write(writer);
+        Update.Write(writer);
     }
 
-    public static RevisionAnswer Read(ref ByteReader reader) => new(reader.U64(), reader.List(static (ref from) => from.U64()), SequenceFrame.Read(ref reader));
+    public static RevisionAnswer Read(ref ByteReader reader) => new(reader.U64(), reader.List(static (ref from) => from.U64()), WatermarkUpdate.Read(ref reader));
 }

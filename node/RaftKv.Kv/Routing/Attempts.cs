@@ -106,7 +106,7 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
         try
         {
             KvResponse response = AnswersOf(group, term).Serve(state, asked, AgeMicros, TimeMillis, isExact: Mark is { IsExact: true });
-            response.IsFrameless = Mark is null;
+            response.LacksReadRevision = Mark is null;
             return response;
         }
         finally
@@ -164,7 +164,7 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
         acknowledged?.OnAppliedHere(response.Index);
         // A refusal may speak of this attempt only, and STEP may just be beginning another one.
         bool mayBeOfOneAttempt = call.IsWrite && call.IsRepeatable && (response.Error is not null || !response.Items.IsEmpty);
-        bool mayGoOn = response.Conflict is not null || Router.NeedsFrameAfter(call, response);
+        bool mayGoOn = response.Conflict is not null || Router.MustRereadAtRevision(call, response);
         if (mayBeOfOneAttempt || mayGoOn || response.IsMisrouted) Router.PostCompletion(call, response, _number);
         else call.TryComplete(response);
     }

@@ -40,7 +40,7 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     public bool NeedsClusterRevision { get; init; }
 
     /// <summary>Whether any replica may have served it, by a mark. The index in its answer promises nothing then.</summary>
-    public bool IsAtMark => Frame != 0;
+    public bool IsAtMark => ReadRevision != 0;
 
     /// <summary>Whether it was handed to a plan over several shards, which completes it.</summary>
     public bool IsCrossShard { get; internal set; }
@@ -52,15 +52,15 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     internal ulong PlannedVersion { get; init; }
 
     /// <summary>The revision of the cluster that it is read at; 0 until it has one.</summary>
-    internal ulong Frame { get; set; }
+    internal ulong ReadRevision { get; set; }
 
     /// <summary>A later revision that the replica must have reached too. A compaction up to there may forbid the read.</summary>
     internal ulong Horizon { get; init; }
 
-    /// <summary>It shows the state at <see cref="Frame"/>, and no later one.</summary>
+    /// <summary>It shows the state at <see cref="ReadRevision"/>, and no later one.</summary>
     internal bool IsExact { get; init; }
 
-    /// <summary>An answer has shown that it needs a frame: see <see cref="Router.NeedsFrameAfter"/>.</summary>
+    /// <summary>An answer has shown that it needs a frame: see <see cref="Router.MustRereadAtRevision"/>.</summary>
     internal bool IsAhead { get; set; }
 
     /// <summary>The sequencer has answered it. If it still has no frame, the shards had not all adopted the sequence when it began.</summary>
@@ -70,15 +70,15 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// With one sequence, it is read at a frame. A read index would let it miss a write that is numbered and not yet committed, after a
     /// later revision of another shard was acknowledged. Only gets and lists of the HTTP API may: they are ordered within a key.
     /// </summary>
-    internal bool WantsFrame => IsAhead || (Consistency == KvConsistency.Linearizable
+    internal bool NeedsReadRevision => IsAhead || (Consistency == KvConsistency.Linearizable
         && (Operation is KvOperation.ReadTxn or KvOperation.EtcdRead or KvOperation.EtcdList or KvOperation.Changes
             || (Operation == KvOperation.Get && NeedsClusterRevision)));
 
     /// <summary>This is a serializable read of etcd's API that still hopes for a frame: see <see cref="SerializableReads"/>.</summary>
-    internal bool PrefersFrame => NeedsClusterRevision && Consistency == KvConsistency.Stale && !HasDroppedFrame && !IsAhead
+    internal bool PrefersReadRevision => NeedsClusterRevision && Consistency == KvConsistency.Stale && !HasDroppedReadRevision && !IsAhead
         && Operation is KvOperation.Get or KvOperation.EtcdRead or KvOperation.EtcdList;
 
-    internal bool HasDroppedFrame { get; set; }
+    internal bool HasDroppedReadRevision { get; set; }
 
     internal bool AwaitsFrame { get; set; }
 
@@ -99,7 +99,7 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     public KvConsistency Consistency { get; } = KvRequest.ConsistencyOf(request);
 
     /// <summary>Any replica may serve it, as it is.</summary>
-    public bool IsStaleRead => Consistency == KvConsistency.Stale && Frame == 0;
+    public bool IsStaleRead => Consistency == KvConsistency.Stale && ReadRevision == 0;
 
     /// <summary>See <see cref="OwnWrites"/>. Watches go by revisions of their own, and a list must work on a lone survivor.</summary>
     internal bool SeesOwnWrites => IsStaleRead && Operation is not (KvOperation.Changes or KvOperation.List);
@@ -188,11 +188,11 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// </summary>
     internal void OnSilence(NodeId node, long retryMicros) => _slow = (node, Math.Min(2 * PatienceWith(node, retryMicros), 8 * retryMicros));
 
-    /// <summary>Turns a read that <see cref="PrefersFrame"/> into a plain stale read.</summary>
-    internal void DropFrame()
+    /// <summary>Turns a read that <see cref="PrefersReadRevision"/> into a plain stale read.</summary>
+    internal void DropReadRevision()
     {
-        HasDroppedFrame = true;
-        Frame = 0;
+        HasDroppedReadRevision = true;
+        ReadRevision = 0;
         AwaitsFrame = WasReadHere = HasWaitedHere = HasAskedSequencer = false;
     }
 

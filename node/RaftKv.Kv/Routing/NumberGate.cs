@@ -13,7 +13,7 @@ namespace RaftKv.Kv;
 /// An answer serves only those that waited when its question first left. So whatever begins after something else has ended gets a later
 /// revision. A write that waits here is not appended. Owned by <see cref="Router"/>; on the STEP thread. Hot path.
 /// </remarks>
-internal sealed class NumberGate(RouterOptions options, GroupWorker worker, KnownFrame frame, Action<long, KvCall> onFrame)
+internal sealed class NumberGate(RouterOptions options, GroupWorker worker, KnownWatermarks watermarks, Action<long, KvCall> onReadRevision)
 {
     private static readonly byte[] s_fill = new KvRequest(KvOperation.Fill, default).Encode();
 
@@ -68,7 +68,7 @@ internal sealed class NumberGate(RouterOptions options, GroupWorker worker, Know
         (shard.RequiredMark, _hasDemand) = (Math.Max(shard.RequiredMark, mark), true);
     }
 
-    public void AwaitFrame(KvCall read)
+    public void AddRead(KvCall read)
     {
         _hasDemand = true;
 #if MUTANTS
@@ -93,9 +93,9 @@ internal sealed class NumberGate(RouterOptions options, GroupWorker worker, Know
         _due.RemoveAll(shard => TryAskFor(shard, reservations));
         if (reservations.Count == 0 && _reads.Count == 0) return;
         (_askedReads, _reads) = (_reads, _askedReads);
-        (_open, _openedAt, _sentAt, _hasDemand) = (new RevisionRequest(++_lastId, frame.Position, reservations), now, now, false);
+        (_open, _openedAt, _sentAt, _hasDemand) = (new RevisionRequest(++_lastId, watermarks.Position, reservations), now, now, false);
         Counts.OnAsked();
-        frame.Link!.Ask(_open, isRepeated: false);
+        watermarks.Link!.Ask(_open, isRepeated: false);
     }
 
     public void OnTick(long now)
@@ -114,7 +114,7 @@ internal sealed class NumberGate(RouterOptions options, GroupWorker worker, Know
     {
         if (_open is null) return;
         (_sentAt, _hasDemand) = (now, false);
-        frame.Link!.Ask(_open, isRepeated: true);
+        watermarks.Link!.Ask(_open, isRepeated: true);
     }
 
     /// <summary>The known frame has taken that of the answer.</summary>
@@ -124,7 +124,7 @@ internal sealed class NumberGate(RouterOptions options, GroupWorker worker, Know
         (_open, IsStalled) = (null, false);
         for (int i = 0; i < _asked.Count; i++) Append(now, _asked[i], answer.FirstRevisions[i]);
         _asked.Clear();
-        foreach (KvCall read in _askedReads) onFrame(now, read);
+        foreach (KvCall read in _askedReads) onReadRevision(now, read);
         _askedReads.Clear();
     }
 

@@ -221,7 +221,7 @@ public sealed class Router : IRouter
         _leaderless.OnTick(now);
         _forwardedHere.OnTick(now);
         Sequence.Gate.OnTick(now);
-        Sequence.Frame.OnTick(now);
+        Sequence.Watermarks.OnTick(now);
         Sequence.Claims.OnTick(now);
         _inquiries = 0;
         foreach (KvCall call in _active)
@@ -253,7 +253,7 @@ public sealed class Router : IRouter
     public void OnTurn(long now)
     {
         Sequence.Gate.OnTurn(now);
-        Sequence.Frame.OnTurn(now);
+        Sequence.Watermarks.OnTurn(now);
         Serializable.OnTurn();
     }
 
@@ -353,14 +353,14 @@ public sealed class Router : IRouter
     /// Whether a read must be repeated at a frame. From any thread. It has named a revision that the replica lacks, and only a frame tells
     /// whether that has come. Or its shard takes numbers, and this node had not heard that all do: others may show later revisions already.
     /// </summary>
-    internal bool NeedsFrameAfter(KvCall call, KvResponse response)
+    internal bool MustRereadAtRevision(KvCall call, KvResponse response)
     {
         if (call.IsWrite) return false;
         if (_map.HasOneSequence && response.IsAhead) return true;
 #if MUTANTS
         if (Mutants.On(Mutant.ReadMissesAdoption)) return false;
 #endif
-        return response.IsFrameless && call is { WantsFrame: true, HasAskedSequencer: false, Operation: not KvOperation.Changes } and not InternalCall
+        return response.LacksReadRevision && call is { NeedsReadRevision: true, HasAskedSequencer: false, Operation: not KvOperation.Changes } and not InternalCall
             && _map.Current.Shards.Length > 1;
     }
 
@@ -384,7 +384,7 @@ public sealed class Router : IRouter
             return;
         }
 
-        if (_map.HasOneSequence ? !PassesSequence(now, call) : call is { IsAhead: true, HasAskedSequencer: false } && Sequence.TryAwaitFrame(call)) return;
+        if (_map.HasOneSequence ? !PassesSequence(now, call) : call is { IsAhead: true, HasAskedSequencer: false } && Sequence.TryAwaitRevision(call)) return;
 
         LocalAttempt attempt = new(this, call, call.IsWrite ? _ownWrites.Of(call.Group) : null) { KnownVersion = call.RoutedVersion };
         bool mayRunHere = call.IsAtMark ? TryMark(call, shard, attempt) : !call.SeesOwnWrites || _ownWrites.TryCatchUp(call, attempt);
@@ -406,8 +406,8 @@ public sealed class Router : IRouter
     private bool PassesSequence(long now, KvCall call)
     {
         if (call is not InternalCall && Sequence.CrossShard!.TryTake(now, call)) return false;
-        if (Sequence.TryAwaitFrame(call) || Serializable.TryAwaitFrame(now, call)) return false;
-        if (call.Operation == KvOperation.Frame) call.TryComplete(new KvResponse { Node = NodeName, Revision = call.Frame });
+        if (Sequence.TryAwaitRevision(call) || Serializable.TryAwaitRevision(now, call)) return false;
+        if (call.Operation == KvOperation.NewestRevision) call.TryComplete(new KvResponse { Node = NodeName, Revision = call.ReadRevision });
         else if (call.PlannedVersion != 0 && call.PlannedVersion != call.RoutedVersion) call.TryComplete(Fail(ErrorCode.WrongShard, "the shard has split", call.Group));
         return !call.IsCompleted;
     }
@@ -624,8 +624,8 @@ public sealed class Router : IRouter
         }
 
         // The frame of a serializable read may be old, so it does not prove that a revision lies in the future.
-        if (call.PrefersFrame && response.IsAhead) call.DropFrame();
-        if (!call.IsAtMark && NeedsFrameAfter(call, response))
+        if (call.PrefersReadRevision && response.IsAhead) call.DropReadRevision();
+        if (!call.IsAtMark && MustRereadAtRevision(call, response))
         {
             (call.IsAhead, call.WasReadHere) = (true, false);
             Route(now, call);

@@ -14,17 +14,17 @@ public sealed class SequenceRouting
     internal SequenceRouting(RouterOptions options, GroupWorker worker, LiveMap map, Action<long, KvCall> resume)
     {
         (_map, _resume) = (map, resume);
-        Frame = new KnownFrame(map, repeatMicros: options.RetryMicros / 2);
-        Gate = new NumberGate(options, worker, Frame, OnFrame);
+        Watermarks = new KnownWatermarks(map, repeatMicros: options.RetryMicros / 2);
+        Gate = new NumberGate(options, worker, Watermarks, OnUpdate);
         Claims = new LockClaims(lifeMicros: options.RetryMicros / 2);
     }
 
-    public ISequencerLink Link { set => Frame.Link = value; }
+    public ISequencerLink Link { set => Watermarks.Link = value; }
 
     /// <summary>From any thread.</summary>
     public GateCounts Counts => Gate.Counts;
 
-    internal KnownFrame Frame { get; }
+    internal KnownWatermarks Watermarks { get; }
 
     internal NumberGate Gate { get; }
 
@@ -38,11 +38,11 @@ public sealed class SequenceRouting
     /// <summary>Some call has needed the sequencer since it was last asked.</summary>
     public bool IsNeeded => Gate.HasCalls;
 
-    /// <inheritdoc cref="KnownFrame.Newest"/>
-    public ulong Newest => Frame.Newest;
+    /// <inheritdoc cref="KnownWatermarks.Newest"/>
+    public ulong Newest => Watermarks.Newest;
 
     /// <summary>No number up to <see cref="Newest"/> that was given for this hash is higher.</summary>
-    public ulong MarkOf(ulong hash) => Frame.MarkOf(_map.Current.ByHash(hash));
+    public ulong MarkOf(ulong hash) => Watermarks.MarkOf(_map.Current.ByHash(hash));
 
     /// <summary>For how long the sequencer has owed this node an answer, in µs.</summary>
     public long WaitedMicros(long now) => Gate.WaitedMicros(now);
@@ -50,32 +50,32 @@ public sealed class SequenceRouting
     public void OnAnswer(long now, RevisionAnswer answer)
     {
         AnsweredAt = now;
-        OnFrame(now, answer.Frame);
+        OnUpdate(now, answer.Update);
         Gate.OnAnswer(now, answer);
     }
 
-    public void OnFrame(long now, SequenceFrame frame)
+    public void OnUpdate(long now, WatermarkUpdate update)
     {
-        foreach (KvCall call in Frame.Take(frame)) OnFrame(now, call);
+        foreach (KvCall call in Watermarks.Take(update)) OnUpdate(now, call);
     }
 
     /// <summary>The shard's leader here takes no new transactions over shards until then, so that it can split.</summary>
     public void Close(GroupId shard, long untilMicros) => Claims.Close(shard, untilMicros);
 
     /// <summary>True: the call waits for a frame, and is routed again when it has one.</summary>
-    internal bool TryAwaitFrame(KvCall call)
+    internal bool TryAwaitRevision(KvCall call)
     {
-        if (call.Frame != 0 || !(call.WantsFrame || call.Operation == KvOperation.Frame)) return false;
+        if (call.ReadRevision != 0 || !(call.NeedsReadRevision || call.Operation == KvOperation.NewestRevision)) return false;
         if (call.AwaitsFrame) return true;
         call.AwaitsFrame = true;
-        if (call.Operation == KvOperation.Frame && KvRequest.NumberOf(KvRequest.Decode(call.Request)) is > 0 and var revision)
+        if (call.Operation == KvOperation.NewestRevision && KvRequest.NumberOf(KvRequest.Decode(call.Request)) is > 0 and var revision)
         {
-            if (revision > Frame.Newest) Frame.Await(call, revision);
-            else (call.Frame, call.AwaitsFrame) = (Frame.Newest, false);
+            if (revision > Watermarks.Newest) Watermarks.Await(call, revision);
+            else (call.ReadRevision, call.AwaitsFrame) = (Watermarks.Newest, false);
         }
         else
         {
-            Gate.AwaitFrame(call);
+            Gate.AddRead(call);
         }
 
         return call.AwaitsFrame;
@@ -83,13 +83,13 @@ public sealed class SequenceRouting
 
     /// <summary>What a replica must have reached to serve a call that has its frame.</summary>
     internal ReadMark MarkFor(KvCall call, ShardDescription shard) =>
-        new(Math.Min(Math.Max(call.Frame, call.Horizon), Frame.MarkOf(shard)), call.Frame, call.IsExact);
+        new(Math.Min(Math.Max(call.ReadRevision, call.Horizon), Watermarks.MarkOf(shard)), call.ReadRevision, call.IsExact);
 
     /// <summary>A sequencer that has not seen the adoption end gives no frame. The call then asks again.</summary>
-    private void OnFrame(long now, KvCall call)
+    private void OnUpdate(long now, KvCall call)
     {
-        if (call is { HasDroppedFrame: true, AwaitsFrame: false }) return;
-        (call.Frame, call.AwaitsFrame, call.HasAskedSequencer) = (call.Frame != 0 ? call.Frame : Frame.Newest, false, true);
+        if (call is { HasDroppedReadRevision: true, AwaitsFrame: false }) return;
+        (call.ReadRevision, call.AwaitsFrame, call.HasAskedSequencer) = (call.ReadRevision != 0 ? call.ReadRevision : Watermarks.Newest, false, true);
         _resume(now, call);
     }
 }

@@ -42,48 +42,48 @@ internal sealed class SerializableReads(
     }
 
     /// <summary>Gives the read a frame if it can use one. Returns true if the read waits for the sequencer, and is routed again then.</summary>
-    public bool TryAwaitFrame(long now, KvCall read)
+    public bool TryAwaitRevision(long now, KvCall read)
     {
 #if MUTANTS
         if (Mutants.On(Mutant.SerializableReadNamesShardRevision)) return false;
 #endif
-        if (!read.PrefersFrame) return false;
+        if (!read.PrefersReadRevision) return false;
         if (read.AwaitsFrame) return true;
         bool mayWait = now >= _unavailableUntil.GetValueOrDefault(read.Group)
             && (leaderless.MicrosOf(now, read.Group) ?? 0) < TimeoutMicros;
-        if (read.Frame == 0 && !IsFrameCurrent(now))
+        if (read.ReadRevision == 0 && !AreWatermarksCurrent(now))
         {
             // The sequencer is asked even if this read does not wait. Otherwise the node would not notice when it answers again.
             read.AwaitsFrame = mayWait && sequence.WaitedMicros(now) < TimeoutMicros;
-            read.HasDroppedFrame = !read.AwaitsFrame;
-            sequence.Gate.AwaitFrame(read);
+            read.HasDroppedReadRevision = !read.AwaitsFrame;
+            sequence.Gate.AddRead(read);
             return read.AwaitsFrame;
         }
 
-        if (read.Frame == 0) read.Frame = sequence.Newest;
-        if (!mayWait && !HasReachedMark(read)) read.DropFrame();
+        if (read.ReadRevision == 0) read.ReadRevision = sequence.Newest;
+        if (!mayWait && !HasReachedMark(read)) read.DropReadRevision();
         return false;
     }
 
     /// <summary>Returns true if the read has waited too long for its frame or mark, and must be routed again without them.</summary>
     public bool TryGiveUp(long now, KvCall read)
     {
-        if (!read.PrefersFrame || !(read.AwaitsFrame || read.IsAtMark)) return false;
+        if (!read.PrefersReadRevision || !(read.AwaitsFrame || read.IsAtMark)) return false;
         long waited = now - read.PostedAt;
         if (waited < Math.Min(TimeoutMicros, (read.DeadlineMicros - read.PostedAt) / 2)) return false;
 
         // One client's short deadline says nothing about the shard.
         if (waited >= TimeoutMicros) _unavailableUntil[read.Group] = now + (2 * TimeoutMicros);
-        read.DropFrame();
+        read.DropReadRevision();
         return true;
     }
 
     /// <summary>A node that lacks a replica of some shard does not see all writes, so it trusts its frame only briefly.</summary>
-    private bool IsFrameCurrent(long now) =>
+    private bool AreWatermarksCurrent(long now) =>
         sequence.Newest >= Math.Max(1, NewestSeen) && (_hasAllShards || now - sequence.AnsweredAt < options.RetryMicros / 5);
 
     private bool HasReachedMark(KvCall read) =>
-        worker.MachineOf(read.Group) is KvStateMachine shard && shard.CommittedRevision >= Math.Min(read.Frame, sequence.MarkOf(read.Hash));
+        worker.MachineOf(read.Group) is KvStateMachine shard && shard.CommittedRevision >= Math.Min(read.ReadRevision, sequence.MarkOf(read.Hash));
 
     private void LookAtReplicas()
     {

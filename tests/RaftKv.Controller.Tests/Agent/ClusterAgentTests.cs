@@ -93,7 +93,7 @@ public sealed class ClusterAgentTests
         Assert.Empty(node.Sent(ControlKind.RevisionAnswer));
         node.AcknowledgeAsN2();
         ByteReader answer = new(Assert.Single(node.Sent(ControlKind.RevisionAnswer)));
-        Assert.InRange(RevisionAnswer.Read(ref answer).Frame.Position.Base, 500_000UL, ulong.MaxValue);
+        Assert.InRange(RevisionAnswer.Read(ref answer).Update.Position.Base, 500_000UL, ulong.MaxValue);
     }
 
     [Fact]

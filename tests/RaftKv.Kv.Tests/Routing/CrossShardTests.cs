@@ -44,7 +44,7 @@ public sealed class CrossShardTests
     {
         _node.Router.Map.Since = null;
         TestCall read = Read();
-        Answer(KvOperation.ReadTxn, new KvResponse { Revision = 20, IsFrameless = true });
+        Answer(KvOperation.ReadTxn, new KvResponse { Revision = 20, LacksReadRevision = true });
         Assert.Null(read.Response);
         _sequencer.Answer(newest: 50);
         Assert.Equal(50UL, MarkOf(Assert.Single(_node.TakeForwards())).At);

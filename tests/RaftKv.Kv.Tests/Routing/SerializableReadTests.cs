@@ -25,7 +25,7 @@ public sealed class SerializableReadTests : ISequencerLink
         _questions = 0;
     }
 
-    private SequenceFrame Frame => new(new FramePosition(0, _newest), Since: 0, [.. _marks]);
+    private WatermarkUpdate Frame => new(new SequencePosition(0, _newest), Since: 0, [.. _marks]);
 
     [Fact]
     public void A_read_of_an_idle_shard_names_the_newest_revision_and_asks_nobody() =>
@@ -53,7 +53,7 @@ public sealed class SerializableReadTests : ISequencerLink
     {
         _isSilent = true;
         _marks.Add(new Mark(_node.Map.Shards[0].Range, _newest = 20));
-        if (lacksMark) _node.Router.Sequence.OnFrame(_node.Now, Frame);
+        if (lacksMark) _node.Router.Sequence.OnUpdate(_node.Now, Frame);
         else _node.Router.Serializable.OnAnswer(new KvResponse { Revision = _newest });
 
         SerializableGet first = Read();
@@ -84,7 +84,7 @@ public sealed class SerializableReadTests : ISequencerLink
         _node.Host.Worker.PostCompletion((Action<long>)(now => _node.Router.Sequence.OnAnswer(now, answer)));
     }
 
-    void ISequencerLink.AwaitFrame(FramePosition known, bool isRepeated) => Assert.Fail("Only watches wait for a frame.");
+    void ISequencerLink.AwaitUpdate(SequencePosition known, bool isRepeated) => Assert.Fail("Only watches wait for a frame.");
 
     private SerializableGet Read(ulong revision = 0)
     {

@@ -7,19 +7,19 @@ namespace RaftKv.Kv;
 /// Marks belong to hashes, not to shards. A replica that has applied a number has applied every split that was committed before the number
 /// was given. So a replica that has reached the mark of some hashes, and owns them, lacks no write of them.
 /// </remarks>
-internal sealed class KnownFrame(LiveMap map, long repeatMicros)
+internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
 {
     /// <summary>By the shards of <see cref="_marked"/>. Those that are missing have the base.</summary>
     private Dictionary<ulong, ulong> _marks = [];
     private ShardMap _marked = map.Current;
     private List<(KvCall Call, ulong Revision)> _waiting = [];
-    private (FramePosition Known, long At)? _awaited;
+    private (SequencePosition Known, long At)? _awaited;
 
     public ISequencerLink? Link { get; set; }
 
-    public FramePosition Position { get; private set; }
+    public SequencePosition Position { get; private set; }
 
-    /// <inheritdoc cref="SequenceFrame.Since"/>
+    /// <inheritdoc cref="WatermarkUpdate.Since"/>
     public ulong? Since { get; private set; }
 
     /// <summary>The newest revision at which shards can be read together; 0 if there is none.</summary>
@@ -32,20 +32,20 @@ internal sealed class KnownFrame(LiveMap map, long repeatMicros)
     }
 
     /// <summary>Returns the calls that have waited for it.</summary>
-    public IEnumerable<KvCall> Take(SequenceFrame frame)
+    public IEnumerable<KvCall> Take(WatermarkUpdate update)
     {
-        if (frame.Position.Base < Position.Base) return [];
+        if (update.Position.Base < Position.Base) return [];
 
         // It was made for an earlier life of this node, and lacks marks that this one has never had.
-        bool lacksMarks = frame.After > (frame.Position.Base == Position.Base ? Position.Newest : 0);
+        bool lacksMarks = update.After > (update.Position.Base == Position.Base ? Position.Newest : 0);
 #if MUTANTS
         lacksMarks &= !Mutants.On(Mutant.FrameOfEarlierLifeTaken);
 #endif
         if (lacksMarks) return [];
         FollowSplits();
-        if (frame.Position.Base > Position.Base) (_marks, Position, Since) = ([], frame.Position, null);
-        (Position, Since) = (Position with { Newest = Math.Max(Position.Newest, frame.Position.Newest) }, Since ?? frame.Since);
-        foreach (Mark mark in frame.Marks) Note(mark);
+        if (update.Position.Base > Position.Base) (_marks, Position, Since) = ([], update.Position, null);
+        (Position, Since) = (Position with { Newest = Math.Max(Position.Newest, update.Position.Newest) }, Since ?? update.Since);
+        foreach (Mark mark in update.Marks) Note(mark);
         map.NewestRevision = Math.Max(map.NewestRevision, Newest);
         if (_waiting.Count == 0) return [];
         ILookup<bool, (KvCall Call, ulong Revision)> byReached = _waiting.ToLookup(waiting => waiting.Revision <= Newest);
@@ -60,7 +60,7 @@ internal sealed class KnownFrame(LiveMap map, long repeatMicros)
     {
         if (_waiting.Count == 0 || _awaited?.Known == Position) return;
         _awaited = (Position, now);
-        Link!.AwaitFrame(Position, isRepeated: false);
+        Link!.AwaitUpdate(Position, isRepeated: false);
     }
 
     public void OnTick(long now)
@@ -68,7 +68,7 @@ internal sealed class KnownFrame(LiveMap map, long repeatMicros)
         _waiting.RemoveAll(static waiting => waiting.Call.IsCompleted);
         if (_waiting.Count == 0 || !(now - _awaited?.At >= repeatMicros)) return;
         _awaited = (Position, now);
-        Link!.AwaitFrame(Position, isRepeated: true);
+        Link!.AwaitUpdate(Position, isRepeated: true);
     }
 
     private void Note(Mark mark)

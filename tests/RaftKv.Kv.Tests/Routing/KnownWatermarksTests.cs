@@ -3,11 +3,11 @@ using RaftKv.Contracts;
 namespace RaftKv.Kv.Tests.Routing;
 
 /// <summary>A frame has only the marks that its addressee has said to lack. A node must never believe that it has the others.</summary>
-public sealed class KnownFrameTests
+public sealed class KnownWatermarksTests
 {
     private const ulong Base = 100;
     private static readonly ShardMap s_map = ShardMap.Initial(["n1"], 2, 1);
-    private readonly KnownFrame _known = new(new LiveMap(s_map), repeatMicros: 1);
+    private readonly KnownWatermarks _known = new(new LiveMap(s_map), repeatMicros: 1);
 
     private (ulong Newest, ulong First, ulong Second) Known => (_known.Newest, _known.MarkOf(s_map.Shards[0]), _known.MarkOf(s_map.Shards[1]));
 
@@ -43,5 +43,5 @@ public sealed class KnownFrameTests
     }
 
     private void Take(ulong begin, ulong after, params (int Shard, ulong Number)[] marks) => _known.Take(
-        new SequenceFrame(new(begin, marks[^1].Number), Since: 0, [.. marks.Select(mark => new Mark(s_map.Shards[mark.Shard].Range, mark.Number))], after));
+        new WatermarkUpdate(new(begin, marks[^1].Number), Since: 0, [.. marks.Select(mark => new Mark(s_map.Shards[mark.Shard].Range, mark.Number))], after));
 }
