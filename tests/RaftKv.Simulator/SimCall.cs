@@ -127,7 +127,7 @@ internal sealed class SimCall : KvCall
         response = response.Merged();
         _world.Trace(() => $"answer to {Operation} of {response.Group}: {response.Error?.Code ?? "ok"}{(response.IsReplay ? " replayed" : "")}{(response.IsByLease ? " by lease" : "")} revision {response.Revision} at {response.Index}/{response.Term} by {response.Node} {response.Detail}");
         if (_world.Cluster is { } cluster) CheckAcrossChanges(cluster, response);
-        if (IsAtMark || IsCrossShard) response = response with { Index = default };
+        if (HasReadRevision || IsCrossShard) response = response with { Index = default };
         if (response.IsReplay || response.Items.Any(item => item.IsReplay)) _world.CountReplay();
         else if (IsStaleRead && !IsCrossShard) CheckAge(response);
         else if (response.Index != LogIndex.Zero) CheckFloor(response);
@@ -200,7 +200,7 @@ internal sealed class SimCall : KvCall
         if (response.Group != _group) (_group, _floor) = (response.Group, _world.FloorOf(response.Group, _begunAt));
         if (response.Error is null && !IsCrossShard && Operation is not (KvOperation.Batch or KvOperation.GetMany or KvOperation.List))
             cluster.Splits.OnServed(response.Group, response.Index, Hash);
-        if (response.Error is null && Operation == KvOperation.Put && _world.Options.HasSequence) cluster.Marks.OnPut(Hash, response.Revision);
+        if (response.Error is null && Operation == KvOperation.Put && _world.Options.HasSequence) cluster.Watermarks.OnPut(Hash, response.Revision);
         bool isHealthy = _world.Options.IsCalm && _begunAt >= FirstElectionsMicros;
         if (response.Error is null) cluster.Headers.OnAnswered(_bootId, _shownBefore, this, response, isHealthy);
 

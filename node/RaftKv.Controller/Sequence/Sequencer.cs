@@ -9,8 +9,8 @@ namespace RaftKv.Controller;
 public sealed class Sequencer(ulong bound, ulong? since)
 {
     /// <summary>The newest mark is the last, so a frame costs only what has changed.</summary>
-    private readonly LinkedList<Mark> _marks = [];
-    private readonly Dictionary<HashRange, LinkedListNode<Mark>> _byHashes = [];
+    private readonly LinkedList<Watermark> _watermarks = [];
+    private readonly Dictionary<HashRange, LinkedListNode<Watermark>> _byHashes = [];
 
     /// <summary>An empty cluster is at revision 1, as etcd is.</summary>
     public SequencePosition Position { get; private set; } = new(Math.Max(1, bound), Math.Max(1, bound));
@@ -33,10 +33,10 @@ public sealed class Sequencer(ulong bound, ulong? since)
             RevisionReservation reservation = request.Reservations[i];
             firsts[i] = Math.Max(Position.Newest, reservation.Revision) + 1;
             Position = Position with { Newest = firsts[i] + reservation.Count - 1 };
-            if (_byHashes.TryGetValue(reservation.Hashes, out LinkedListNode<Mark>? mark)) _marks.Remove(mark);
-            else _byHashes[reservation.Hashes] = mark = new LinkedListNode<Mark>(default);
-            mark.Value = new Mark(reservation.Hashes, Position.Newest);
-            _marks.AddLast(mark);
+            if (_byHashes.TryGetValue(reservation.Hashes, out LinkedListNode<Watermark>? watermark)) _watermarks.Remove(watermark);
+            else _byHashes[reservation.Hashes] = watermark = new LinkedListNode<Watermark>(default);
+            watermark.Value = new Watermark(reservation.Hashes, Position.Newest);
+            _watermarks.AddLast(watermark);
         }
 
         return new RevisionAnswer(request.Id, firsts, UpdateAfter(request.Known));
@@ -48,8 +48,8 @@ public sealed class Sequencer(ulong bound, ulong? since)
     public WatermarkUpdate UpdateAfter(SequencePosition known)
     {
         ulong newest = known.Base == Position.Base ? known.Newest : 0;
-        List<Mark> changed = [];
-        for (LinkedListNode<Mark>? mark = _marks.Last; mark?.Value.Number > newest; mark = mark.Previous) changed.Add(mark.Value);
+        List<Watermark> changed = [];
+        for (LinkedListNode<Watermark>? watermark = _watermarks.Last; watermark?.Value.Number > newest; watermark = watermark.Previous) changed.Add(watermark.Value);
         return new WatermarkUpdate(Position, since, changed, newest);
     }
 }

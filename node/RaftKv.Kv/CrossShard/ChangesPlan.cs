@@ -53,9 +53,9 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest asked, Diction
 
     private bool IsQuiet(ShardDescription shard, ulong at) =>
 #if MUTANTS
-        (Mutants.On(Mutant.WatchSkipsShardByItsMark) && calls.Watermarks.MarkOf(shard) < asked.Revision) ||
+        (Mutants.On(Mutant.WatchSkipsShardByItsMark) && calls.Watermarks.WatermarkOf(shard) < asked.Revision) ||
 #endif
-        (quiet.TryGetValue(shard.Id, out var last) && last.Settled >= Math.Min(at, calls.Watermarks.MarkOf(shard)) && last.LastWritten < asked.Revision);
+        (quiet.TryGetValue(shard.Id, out var last) && last.Settled >= Math.Min(at, calls.Watermarks.WatermarkOf(shard)) && last.LastWritten < asked.Revision);
 
     /// <summary>Whole revisions of one shard. Null if it has split.</summary>
     private async Pending<ChangesChunk?> ReadAsync(ShardDescription shard, ulong at, ulong first, uint maxBytes)

@@ -101,7 +101,7 @@ public sealed record WatchEvent(ulong Revision, bool IsDelete, ReadOnlyMemory<by
 /// </remarks>
 public sealed record ChangesChunk(HashRange Shard, ulong Oldest, ulong Newest, ulong Next, uint NextItem, List<WatchEvent> Events)
 {
-    /// <summary>Only in the answer to a request at an exact <see cref="ReadMark"/>.</summary>
+    /// <summary>Only in the answer to a request at an exact <see cref="ReadBarrier"/>.</summary>
     internal ShardStanding? Standing { get; init; }
 
     /// <summary>Of its encoding.</summary>

@@ -87,7 +87,7 @@ public enum KvOperation : byte
     /// <summary>What this shard's <see cref="TxnPart"/> finds at one revision.</summary>
     Evaluate = 31,
 
-    /// <summary>Between nodes: another read, with its <see cref="ReadMark"/>.</summary>
+    /// <summary>Between nodes: another read, with its <see cref="ReadBarrier"/>.</summary>
     ReadAt = 32,
 
     /// <summary>The leader answers when it has applied the mark that is the value, u64.</summary>
@@ -171,7 +171,7 @@ internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRe
         KvOperation.Resolve => new(RepeatableWrite, WithBudget, r => Resolution.Decode(r.Value)),
         KvOperation.Evaluate => new(Read, WithBudget, r => TxnPart.DecodeWhole(r.Value)),
         KvOperation.ListAttached => new(Read, WithBudget, r => LeaseRequest.Decode(r)),
-        KvOperation.ReadAt => new(Read, WithBudget, r => ReadMark.Unwrap(r.Value)),
+        KvOperation.ReadAt => new(Read, WithBudget, r => ReadBarrier.Unwrap(r.Value)),
         KvOperation.Reach => new(LeaderRead, WithBudget, ExpectNumber),
         KvOperation.NewestRevision => new(Read, WithBudget, ExpectNumber) { LeaderCommand = "a request for a frame" },
         KvOperation.Get => new(Read, First) { IsOnOneKey = true },

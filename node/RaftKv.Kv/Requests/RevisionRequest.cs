@@ -18,24 +18,24 @@ public readonly record struct SequencePosition(ulong Base, ulong Newest)
 }
 
 /// <summary>The last number that was given for some hashes.</summary>
-public readonly record struct Mark(HashRange Hashes, ulong Number);
+public readonly record struct Watermark(HashRange Hashes, ulong Number);
 
 /// <summary>The newest number, and the marks that the addressee lacks. Hashes without a mark have the base as theirs.</summary>
 /// <param name="Since">The first revision that all shards share. Null while some shard still counts by itself: the marks say nothing then.</param>
 /// <remarks><code>position | since (optional u64) | list of (hash start u64 | hash end u64 | number u64) | after u64</code></remarks>
 /// <param name="After">The marks up to this number are left out, because the addressee has said that it has them.</param>
-public sealed record WatermarkUpdate(SequencePosition Position, ulong? Since, IReadOnlyList<Mark> Marks, ulong After = 0)
+public sealed record WatermarkUpdate(SequencePosition Position, ulong? Since, IReadOnlyList<Watermark> Watermarks, ulong After = 0)
 {
     public void Write(ByteWriter writer)
     {
         Position.Write(writer);
         writer.OptionalU64(Since);
-        writer.List(Marks, static (to, mark) => RevisionRequest.Write(to, mark.Hashes, mark.Number));
+        writer.List(Watermarks, static (to, watermark) => RevisionRequest.Write(to, watermark.Hashes, watermark.Number));
         writer.U64(After);
     }
 
     public static WatermarkUpdate Read(ref ByteReader reader) => new(
-        SequencePosition.Read(ref reader), reader.OptionalU64(), reader.List(static (ref from) => new Mark(KvListRequest.ReadRange(ref from), from.U64())),
+        SequencePosition.Read(ref reader), reader.OptionalU64(), reader.List(static (ref from) => new Watermark(KvListRequest.ReadRange(ref from), from.U64())),
         reader.U64());
 }
 

@@ -15,7 +15,7 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
     public required ulong KnownVersion { get; init; }
 
     /// <summary>Of a read that any replica may serve once it has reached this. Set before the read is begun.</summary>
-    public ReadMark? Mark { get; set; }
+    public ReadBarrier? Barrier { get; set; }
 
     /// <summary>The leader had claims when the write was proposed. One may be its own.</summary>
     public bool MayHaveClaim { get; set; }
@@ -69,7 +69,7 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
     {
         KvStateMachine state = (KvStateMachine)machine;
         KvRequest asked = KvRequest.Decode(request);
-        KvResponse? response = state.Meta.IsNumbered || Mark is not null ? ServeNumbered(state, group, term, asked) : ServeOrAwait(state, group, term, asked);
+        KvResponse? response = state.Meta.IsNumbered || Barrier is not null ? ServeNumbered(state, group, term, asked) : ServeOrAwait(state, group, term, asked);
         if (response is not null) Complete(isByLease ? response with { IsByLease = true } : response);
     }
 
@@ -96,7 +96,7 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
         // The asking node must see the split first. It may have to ask more shards, or for a frame.
         if (state.Meta.Epoch.Version > KnownVersion && asked.Operation != KvOperation.Reach) return AnswersOf(group, term).AfterSplit(state);
         if (asked.Operation == KvOperation.Changes && TryAwaitChange(state, group, term, ChangesRequest.Decode(asked.Value))) return null;
-        if (!state.TryBeginRead(ref _point, asked, Mark, KnownVersion, out ReadWait wait))
+        if (!state.TryBeginRead(ref _point, asked, Barrier, KnownVersion, out ReadWait wait))
         {
             OnWaiting();
             state.AwaitRead(wait, () => IsWanted, () => Serve(state, group, term, isByLease: false));
@@ -105,8 +105,8 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
 
         try
         {
-            KvResponse response = AnswersOf(group, term).Serve(state, asked, AgeMicros, TimeMillis, isExact: Mark is { IsExact: true });
-            response.LacksReadRevision = Mark is null;
+            KvResponse response = AnswersOf(group, term).Serve(state, asked, AgeMicros, TimeMillis, isExact: Barrier is { IsExact: true });
+            response.LacksReadRevision = Barrier is null;
             return response;
         }
         finally

@@ -41,10 +41,10 @@ internal sealed class ForwardedRequests(Router router, ulong bootId, GroupWorker
         if (!isNew) return;
 
         GroupId group = frame.Group;
-        (ReadMark? mark, ReadOnlyMemory<byte> encoded) = (null, frame.Request);
+        (ReadBarrier? barrier, ReadOnlyMemory<byte> encoded) = (null, frame.Request);
         if (request.Operation == KvOperation.ReadAt)
         {
-            (mark, encoded) = ReadMark.Unwrap(request.Value);
+            (barrier, encoded) = ReadBarrier.Unwrap(request.Value);
             request = KvRequest.Decode(encoded);
         }
 
@@ -55,7 +55,7 @@ internal sealed class ForwardedRequests(Router router, ulong bootId, GroupWorker
         ForwardedAttempt attempt = new(router, from, frame.OriginBoot, frame.Number, encoded)
         {
             KnownVersion = frame.EpochVersion,
-            Mark = mark,
+            Barrier = barrier,
             KeepsUnsent = isKept,
         };
         if (isKept) _open.Add(now, attempt, now + (long)Math.Min(frame.RemainingMicros, LongestWaitMicros));

@@ -9,9 +9,9 @@ namespace RaftKv.Kv;
 /// </remarks>
 internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
 {
-    /// <summary>By the shards of <see cref="_marked"/>. Those that are missing have the base.</summary>
-    private Dictionary<ulong, ulong> _marks = [];
-    private ShardMap _marked = map.Current;
+    /// <summary>By the shards of <see cref="_indexedBy"/>. Those that are missing have the base.</summary>
+    private Dictionary<ulong, ulong> _watermarks = [];
+    private ShardMap _indexedBy = map.Current;
     private List<(KvCall Call, ulong Revision)> _waiting = [];
     private (SequencePosition Known, long At)? _awaited;
 
@@ -25,10 +25,10 @@ internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
     /// <summary>The newest revision at which shards can be read together; 0 if there is none.</summary>
     public ulong Newest => Since is null ? 0 : Position.Newest;
 
-    public ulong MarkOf(ShardDescription shard)
+    public ulong WatermarkOf(ShardDescription shard)
     {
         FollowSplits();
-        return _marks.GetValueOrDefault(shard.Id, Position.Base);
+        return _watermarks.GetValueOrDefault(shard.Id, Position.Base);
     }
 
     /// <summary>Returns the calls that have waited for it.</summary>
@@ -37,15 +37,15 @@ internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
         if (update.Position.Base < Position.Base) return [];
 
         // It was made for an earlier life of this node, and lacks marks that this one has never had.
-        bool lacksMarks = update.After > (update.Position.Base == Position.Base ? Position.Newest : 0);
+        bool hasGap = update.After > (update.Position.Base == Position.Base ? Position.Newest : 0);
 #if MUTANTS
-        lacksMarks &= !Mutants.On(Mutant.FrameOfEarlierLifeTaken);
+        hasGap &= !Mutants.On(Mutant.FrameOfEarlierLifeTaken);
 #endif
-        if (lacksMarks) return [];
+        if (hasGap) return [];
         FollowSplits();
-        if (update.Position.Base > Position.Base) (_marks, Position, Since) = ([], update.Position, null);
+        if (update.Position.Base > Position.Base) (_watermarks, Position, Since) = ([], update.Position, null);
         (Position, Since) = (Position with { Newest = Math.Max(Position.Newest, update.Position.Newest) }, Since ?? update.Since);
-        foreach (Mark mark in update.Marks) Note(mark);
+        foreach (Watermark watermark in update.Watermarks) Note(watermark);
         map.NewestRevision = Math.Max(map.NewestRevision, Newest);
         if (_waiting.Count == 0) return [];
         ILookup<bool, (KvCall Call, ulong Revision)> byReached = _waiting.ToLookup(waiting => waiting.Revision <= Newest);
@@ -71,24 +71,24 @@ internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
         Link!.AwaitUpdate(Position, isRepeated: true);
     }
 
-    private void Note(Mark mark)
+    private void Note(Watermark watermark)
     {
-        for (ShardDescription shard = _marked.ByHash(mark.Hashes.Start); ; shard = _marked.ByHash(shard.Range.End))
+        for (ShardDescription shard = _indexedBy.ByHash(watermark.Hashes.Start); ; shard = _indexedBy.ByHash(shard.Range.End))
         {
-            _marks[shard.Id] = Math.Max(_marks.GetValueOrDefault(shard.Id), mark.Number);
-            if (shard.Range.Last >= mark.Hashes.Last) return;
+            _watermarks[shard.Id] = Math.Max(_watermarks.GetValueOrDefault(shard.Id), watermark.Number);
+            if (shard.Range.Last >= watermark.Hashes.Last) return;
         }
     }
 
     /// <summary>A child has the mark of its parent, which has taken those of both halves so far.</summary>
     private void FollowSplits()
     {
-        if (map.Current is var current && ReferenceEquals(current, _marked)) return;
+        if (map.Current is var current && ReferenceEquals(current, _indexedBy)) return;
 #if MUTANTS
-        if (Mutants.On(Mutant.ChildWithoutMark)) _marked = current;
+        if (Mutants.On(Mutant.ChildWithoutMark)) _indexedBy = current;
 #endif
         foreach (ShardDescription shard in current.Shards)
-            if (_marks.TryGetValue(_marked.ByHash(shard.Range.Start).Id, out ulong mark)) _marks[shard.Id] = mark;
-        _marked = current;
+            if (_watermarks.TryGetValue(_indexedBy.ByHash(shard.Range.Start).Id, out ulong watermark)) _watermarks[shard.Id] = watermark;
+        _indexedBy = current;
     }
 }

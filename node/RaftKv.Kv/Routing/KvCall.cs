@@ -40,7 +40,7 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     public bool NeedsClusterRevision { get; init; }
 
     /// <summary>Whether any replica may have served it, by a mark. The index in its answer promises nothing then.</summary>
-    public bool IsAtMark => ReadRevision != 0;
+    public bool HasReadRevision => ReadRevision != 0;
 
     /// <summary>Whether it was handed to a plan over several shards, which completes it.</summary>
     public bool IsCrossShard { get; internal set; }

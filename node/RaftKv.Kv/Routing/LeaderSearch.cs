@@ -36,7 +36,7 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
         bool followsRead = call is { Attempts: 1, Operation: KvOperation.Changes or KvOperation.EtcdList };
         NodeId? last = followsRead || call.WasAnsweredTooOld ? HintOf(call.Group) : null;
         NodeId? node = call.IsStaleRead ? last ?? AnyOtherNode(call.Group, isLong) : LeaderNodeOf(call.Group, isLong);
-        if (node is null && call.IsAtMark) node = AnyOtherNode(call.Group, isLong); // Another follower may have reached the mark.
+        if (node is null && call.HasReadRevision) node = AnyOtherNode(call.Group, isLong); // Another follower may have reached the mark.
         if (node is not { } asked || _unreachable.Contains(asked)) return null;
         ulong boot = links.BootIdOf(asked);
         return boot == 0 ? null : (asked, boot);

@@ -58,14 +58,14 @@ internal sealed class NumberGate(RouterOptions options, GroupWorker worker, Know
     }
 
     /// <summary>A read waits for this mark. If no write is going to reach it, an empty one does.</summary>
-    public void Require(RaftGroup leader, ulong mark)
+    public void Require(RaftGroup leader, ulong watermark)
     {
 #if MUTANTS
         if (Mutants.On(Mutant.NobodyFills)) return;
 #endif
-        if (_shards.GetValueOrDefault(leader.Group)?.HasAppended(leader.Term, mark) == true) return;
+        if (_shards.GetValueOrDefault(leader.Group)?.HasAppended(leader.Term, watermark) == true) return;
         ShardQueue shard = Due(leader.Group);
-        (shard.RequiredMark, _hasDemand) = (Math.Max(shard.RequiredMark, mark), true);
+        (shard.RequiredWatermark, _hasDemand) = (Math.Max(shard.RequiredWatermark, watermark), true);
     }
 
     public void AddRead(KvCall read)
@@ -141,14 +141,14 @@ internal sealed class NumberGate(RouterOptions options, GroupWorker worker, Know
     {
         RaftGroup? leader = worker.Find(shard.Group) is { Role: Role.Leader } group ? group : null;
         if (leader is { IsSettledLeader: false }) return false;
-        (shard.IsDue, ulong mark, shard.RequiredMark) = (false, shard.RequiredMark, 0);
+        (shard.IsDue, ulong watermark, shard.RequiredWatermark) = (false, shard.RequiredWatermark, 0);
         if (leader is null || worker.MachineOf(shard.Group) is not KvStateMachine machine)
         {
             Drop(shard, shard.Waiting, static attempt => attempt.OnSuperseded());
             return true;
         }
 
-        if (shard.Waiting.Count == 0 && machine.CommittedRevision < mark && !shard.HasAppended(leader.Term, mark))
+        if (shard.Waiting.Count == 0 && machine.CommittedRevision < watermark && !shard.HasAppended(leader.Term, watermark))
         {
             shard.Waiting.Add(new WaitingWrite(null, s_fill, FeatureLevel.WithBudget, 1));
             Counts.OnFill();
@@ -236,7 +236,7 @@ internal sealed class NumberGate(RouterOptions options, GroupWorker worker, Know
 
         public bool HasExpiry { get; set; }
 
-        public ulong RequiredMark { get; set; }
+        public ulong RequiredWatermark { get; set; }
 #if MUTANTS
 
         public ulong Spare { get; set; }
@@ -245,7 +245,7 @@ internal sealed class NumberGate(RouterOptions options, GroupWorker worker, Know
         /// <summary>The last number that a leader here has appended.</summary>
         public (Term Term, ulong Number) Appended { get; set; }
 
-        public bool HasAppended(Term term, ulong mark) => Appended.Term == term && Appended.Number >= mark;
+        public bool HasAppended(Term term, ulong watermark) => Appended.Term == term && Appended.Number >= watermark;
     }
 }
 

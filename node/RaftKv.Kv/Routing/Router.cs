@@ -102,7 +102,7 @@ public sealed class Router : IRouter
         KeyClock = new KeyClock(options.NodeName, options.WallClock, options.MaxKeyAheadMillis);
         Sequence = new SequenceRouting(options, worker, _map, Route);
         Tables = new TableBudget(options, worker);
-        MarkSeeker marks = new(worker, options.RetryMicros);
+        WatermarkCatchUp marks = new(worker, options.RetryMicros);
         _runner = new RequestRunner(options.NodeName, worker, KeyClock, Sequence.Gate, Sequence.Claims, marks, Tables);
         _forwardedHere = new ForwardedRequests(this, options.BootId, worker, links, _runner);
         _leaders = new LeaderSearch(worker, links, _map);
@@ -387,7 +387,7 @@ public sealed class Router : IRouter
         if (_map.HasOneSequence ? !PassesSequence(now, call) : call is { IsAhead: true, HasAskedSequencer: false } && Sequence.TryAwaitRevision(call)) return;
 
         LocalAttempt attempt = new(this, call, call.IsWrite ? _ownWrites.Of(call.Group) : null) { KnownVersion = call.RoutedVersion };
-        bool mayRunHere = call.IsAtMark ? TryMark(call, shard, attempt) : !call.SeesOwnWrites || _ownWrites.TryCatchUp(call, attempt);
+        bool mayRunHere = call.HasReadRevision ? TryMark(call, shard, attempt) : !call.SeesOwnWrites || _ownWrites.TryCatchUp(call, attempt);
         switch (mayRunHere ? _runner.TryRun(now, call.Group, call.Operation, call.Consistency, call.Request, attempt) : RunStatus.NotHere)
         {
             case RunStatus.Begun:
@@ -415,7 +415,7 @@ public sealed class Router : IRouter
     /// <summary>Whether the replica here should serve a read at its mark. A follower gets one short try, and goes on waiting after it.</summary>
     private bool TryMark(KvCall call, ShardDescription shard, LocalAttempt attempt)
     {
-        attempt.Mark = Sequence.MarkFor(call, shard);
+        attempt.Barrier = Sequence.BarrierFor(call, shard);
         if (_worker.Find(call.Group) is { Role: Role.Leader }) return true;
         if (call.WasReadHere || !_leaders.HasReplica(call.Group) || _worker.IsDiskStalled) return false;
         call.RetryAfterMicros = _options.RetryMicros / 10;
@@ -445,7 +445,7 @@ public sealed class Router : IRouter
         }
 
         if (_leaders.NodeToAsk(call, isLong: now - call.PostedAt >= _options.LeaderlessMicros) is var (node, boot))
-            Forward(now, call, node, boot, attempt.Mark);
+            Forward(now, call, node, boot, attempt.Barrier);
         else Park(call);
     }
 
@@ -454,7 +454,7 @@ public sealed class Router : IRouter
     /// for long.
     /// </summary>
     private bool MayFollowerRead(long now, KvCall call) =>
-        call is { Info.Kind: OperationKind.Read, Consistency: KvConsistency.Linearizable, WasReadHere: false, IsAtMark: false }
+        call is { Info.Kind: OperationKind.Read, Consistency: KvConsistency.Linearizable, WasReadHere: false, HasReadRevision: false }
         && _leaders.HasReplica(call.Group) && RequestRunner.HasState(_worker.Find(call.Group))
         && _worker.AgeMicros(now, call.Group) < _options.RetryMicros;
 
@@ -514,7 +514,7 @@ public sealed class Router : IRouter
         call.ForwardNumber = 0;
     }
 
-    private void Forward(long now, KvCall call, NodeId node, ulong addresseeBoot, ReadMark? mark)
+    private void Forward(long now, KvCall call, NodeId node, ulong addresseeBoot, ReadBarrier? mark)
     {
         ReadOnlyMemory<byte> request = mark?.Wrap(call.Request) ?? call.Request;
         if (call.Info.ForOlderNode is { } rewrite && _links.ProtocolOf(node) < Hello.BudgetProtocol) request = rewrite(request);
@@ -576,7 +576,7 @@ public sealed class Router : IRouter
             return;
         }
 
-        if (!call.IsAtMark && OwnWrites.IsTooOld(call, response))
+        if (!call.HasReadRevision && OwnWrites.IsTooOld(call, response))
         {
             Park(call);
             if (_ownWrites.TryAskAgain(call, from)) Resume(now, call);
@@ -587,7 +587,7 @@ public sealed class Router : IRouter
         bool hasRun = !isLost && response.Error != ErrorCode.Overloaded && response.Error != ErrorCode.RightsChanged;
         if (call.IsWrite) _ownWrites.Of(call.Group).OnAnswered(response);
         if (call.IsTransfer) _leaders.OnHint(call.Group, default); // Whoever led has just given that up.
-        else if (call is { IsStaleRead: false, IsAtMark: false } && hasRun) _leaders.OnHint(call.Group, from); // It leads, or it would have refused.
+        else if (call is { IsStaleRead: false, HasReadRevision: false } && hasRun) _leaders.OnHint(call.Group, from); // It leads, or it would have refused.
         Complete(now, call, isLost && call.IsTransfer ? response with { Error = ErrorCode.TransferUnknown } : response);
     }
 
@@ -625,7 +625,7 @@ public sealed class Router : IRouter
 
         // The frame of a serializable read may be old, so it does not prove that a revision lies in the future.
         if (call.PrefersReadRevision && response.IsAhead) call.DropReadRevision();
-        if (!call.IsAtMark && MustRereadAtRevision(call, response))
+        if (!call.HasReadRevision && MustRereadAtRevision(call, response))
         {
             (call.IsAhead, call.WasReadHere) = (true, false);
             Route(now, call);

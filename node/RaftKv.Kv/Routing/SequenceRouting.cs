@@ -42,7 +42,7 @@ public sealed class SequenceRouting
     public ulong Newest => Watermarks.Newest;
 
     /// <summary>No number up to <see cref="Newest"/> that was given for this hash is higher.</summary>
-    public ulong MarkOf(ulong hash) => Watermarks.MarkOf(_map.Current.ByHash(hash));
+    public ulong WatermarkOf(ulong hash) => Watermarks.WatermarkOf(_map.Current.ByHash(hash));
 
     /// <summary>For how long the sequencer has owed this node an answer, in µs.</summary>
     public long WaitedMicros(long now) => Gate.WaitedMicros(now);
@@ -82,8 +82,8 @@ public sealed class SequenceRouting
     }
 
     /// <summary>What a replica must have reached to serve a call that has its frame.</summary>
-    internal ReadMark MarkFor(KvCall call, ShardDescription shard) =>
-        new(Math.Min(Math.Max(call.ReadRevision, call.Horizon), Watermarks.MarkOf(shard)), call.ReadRevision, call.IsExact);
+    internal ReadBarrier BarrierFor(KvCall call, ShardDescription shard) =>
+        new(Math.Min(Math.Max(call.ReadRevision, call.Horizon), Watermarks.WatermarkOf(shard)), call.ReadRevision, call.IsExact);
 
     /// <summary>A sequencer that has not seen the adoption end gives no frame. The call then asks again.</summary>
     private void OnUpdate(long now, KvCall call)

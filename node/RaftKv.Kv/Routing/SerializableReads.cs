@@ -61,14 +61,14 @@ internal sealed class SerializableReads(
         }
 
         if (read.ReadRevision == 0) read.ReadRevision = sequence.Newest;
-        if (!mayWait && !HasReachedMark(read)) read.DropReadRevision();
+        if (!mayWait && !HasReachedWatermark(read)) read.DropReadRevision();
         return false;
     }
 
     /// <summary>Returns true if the read has waited too long for its frame or mark, and must be routed again without them.</summary>
     public bool TryGiveUp(long now, KvCall read)
     {
-        if (!read.PrefersReadRevision || !(read.AwaitsFrame || read.IsAtMark)) return false;
+        if (!read.PrefersReadRevision || !(read.AwaitsFrame || read.HasReadRevision)) return false;
         long waited = now - read.PostedAt;
         if (waited < Math.Min(TimeoutMicros, (read.DeadlineMicros - read.PostedAt) / 2)) return false;
 
@@ -82,8 +82,8 @@ internal sealed class SerializableReads(
     private bool AreWatermarksCurrent(long now) =>
         sequence.Newest >= Math.Max(1, NewestSeen) && (_hasAllShards || now - sequence.AnsweredAt < options.RetryMicros / 5);
 
-    private bool HasReachedMark(KvCall read) =>
-        worker.MachineOf(read.Group) is KvStateMachine shard && shard.CommittedRevision >= Math.Min(read.ReadRevision, sequence.MarkOf(read.Hash));
+    private bool HasReachedWatermark(KvCall read) =>
+        worker.MachineOf(read.Group) is KvStateMachine shard && shard.CommittedRevision >= Math.Min(read.ReadRevision, sequence.WatermarkOf(read.Hash));
 
     private void LookAtReplicas()
     {

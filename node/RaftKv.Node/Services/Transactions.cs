@@ -25,7 +25,7 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
         {
             PendingCall call = dispatcher.Begin(caller, encoded, request.Operation, hash);
             KvResponse answer = await call.Completion;
-            if (call.IsAtMark) answer = answer with { Index = default, Items = [.. answer.Items.Select(static item => item with { Index = default })] };
+            if (call.HasReadRevision) answer = answer with { Index = default, Items = [.. answer.Items.Select(static item => item with { Index = default })] };
             wasUnknown = answer.Error == ErrorCode.OutcomeUnknown && call.IsRepeatable;
             // The call follows its smallest key through a split. But the split may have parted the keys.
             if (answer.Error == ErrorCode.WrongShard || wasUnknown) crossShard = SpanOf(txn);

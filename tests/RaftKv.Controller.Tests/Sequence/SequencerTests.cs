@@ -24,10 +24,10 @@ public sealed class SequencerTests
     {
         SequencePosition known = _sequencer.Answer(new(1, default, [new(s_lower, 0, 1), new(s_upper, 0, 1)])).Update.Position;
         _sequencer.Answer(new(2, known, [new(s_lower, 0, 5)]));
-        Assert.Equal([new Mark(s_lower, 107)], _sequencer.UpdateAfter(known).Marks);
-        Assert.Empty(_sequencer.UpdateAfter(_sequencer.Position).Marks);
+        Assert.Equal([new Watermark(s_lower, 107)], _sequencer.UpdateAfter(known).Watermarks);
+        Assert.Empty(_sequencer.UpdateAfter(_sequencer.Position).Watermarks);
 
         // What a node knows of an earlier sequencer counts for nothing.
-        Assert.Equal(2, _sequencer.UpdateAfter(known with { Base = 1 }).Marks.Count);
+        Assert.Equal(2, _sequencer.UpdateAfter(known with { Base = 1 }).Watermarks.Count);
     }
 }

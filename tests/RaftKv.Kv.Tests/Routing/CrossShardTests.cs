@@ -25,7 +25,7 @@ public sealed class CrossShardTests
     {
         Range(revision: 20);
         _sequencer.Answer(newest: 50);
-        Assert.Equal([new ReadMark(50, 20, true), new ReadMark(50, 20, true)], _node.TakeForwards().Select(MarkOf));
+        Assert.Equal([new ReadBarrier(50, 20, true), new ReadBarrier(50, 20, true)], _node.TakeForwards().Select(BarrierOf));
     }
 
     [Fact]
@@ -34,9 +34,9 @@ public sealed class CrossShardTests
         Read();
         Read();
         _sequencer.Answer(newest: 50);
-        Assert.Equal(50UL, MarkOf(Assert.Single(_node.TakeForwards())).At);
+        Assert.Equal(50UL, BarrierOf(Assert.Single(_node.TakeForwards())).At);
         _sequencer.Answer(newest: 60);
-        Assert.Equal(60UL, MarkOf(Assert.Single(_node.TakeForwards())).At);
+        Assert.Equal(60UL, BarrierOf(Assert.Single(_node.TakeForwards())).At);
     }
 
     [Fact]
@@ -47,7 +47,7 @@ public sealed class CrossShardTests
         Answer(KvOperation.ReadTxn, new KvResponse { Revision = 20, LacksReadRevision = true });
         Assert.Null(read.Response);
         _sequencer.Answer(newest: 50);
-        Assert.Equal(50UL, MarkOf(Assert.Single(_node.TakeForwards())).At);
+        Assert.Equal(50UL, BarrierOf(Assert.Single(_node.TakeForwards())).At);
     }
 
     [Fact]
@@ -136,7 +136,7 @@ public sealed class CrossShardTests
         Assert.Null(second.Ended.Error);
     }
 
-    private static ReadMark MarkOf(SentForward sent) => ReadMark.Unwrap(KvRequest.Decode(sent.Request).Value).Mark;
+    private static ReadBarrier BarrierOf(SentForward sent) => ReadBarrier.Unwrap(KvRequest.Decode(sent.Request).Value).Barrier;
 
     private TestCall Range(ulong revision) => _node.Call(new KvRequest(
         KvOperation.EtcdList, default, new KvListRequest(HashRange.Full, Entries.Bytes("a"), Entries.Bytes("z"), revision, 10, 1_000).Encode()));

@@ -9,7 +9,7 @@ public sealed class KnownWatermarksTests
     private static readonly ShardMap s_map = ShardMap.Initial(["n1"], 2, 1);
     private readonly KnownWatermarks _known = new(new LiveMap(s_map), repeatMicros: 1);
 
-    private (ulong Newest, ulong First, ulong Second) Known => (_known.Newest, _known.MarkOf(s_map.Shards[0]), _known.MarkOf(s_map.Shards[1]));
+    private (ulong Newest, ulong First, ulong Second) Known => (_known.Newest, _known.WatermarkOf(s_map.Shards[0]), _known.WatermarkOf(s_map.Shards[1]));
 
     [Fact]
     public void A_frame_for_an_earlier_life_is_not_taken()
@@ -42,6 +42,6 @@ public sealed class KnownWatermarksTests
         Assert.Equal((502UL, 500UL, 502UL), Known);
     }
 
-    private void Take(ulong begin, ulong after, params (int Shard, ulong Number)[] marks) => _known.Take(
-        new WatermarkUpdate(new(begin, marks[^1].Number), Since: 0, [.. marks.Select(mark => new Mark(s_map.Shards[mark.Shard].Range, mark.Number))], after));
+    private void Take(ulong begin, ulong after, params (int Shard, ulong Number)[] watermarks) => _known.Take(
+        new WatermarkUpdate(new(begin, watermarks[^1].Number), Since: 0, [.. watermarks.Select(watermark => new Watermark(s_map.Shards[watermark.Shard].Range, watermark.Number))], after));
 }

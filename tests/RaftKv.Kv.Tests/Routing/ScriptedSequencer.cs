@@ -17,7 +17,7 @@ internal sealed class ScriptedSequencer(RouterNode node) : ISequencerLink
     public void Answer(ulong newest)
     {
         Assert.NotNull(_open);
-        RevisionAnswer answer = new(_open.Id, [], new WatermarkUpdate(new(1, newest), Since: 0, [new Mark(HashRange.Full, newest)], 0));
+        RevisionAnswer answer = new(_open.Id, [], new WatermarkUpdate(new(1, newest), Since: 0, [new Watermark(HashRange.Full, newest)], 0));
         _open = null;
         node.Host.Worker.PostCompletion((Action<long>)(now => node.Router.Sequence.OnAnswer(now, answer)));
         node.Settle();

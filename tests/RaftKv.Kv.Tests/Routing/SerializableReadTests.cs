@@ -8,7 +8,7 @@ namespace RaftKv.Kv.Tests.Routing;
 public sealed class SerializableReadTests : ISequencerLink
 {
     private readonly RouterNode _node = RouterNode.Alone(shards: 2);
-    private readonly List<Mark> _marks = [];
+    private readonly List<Watermark> _marks = [];
     private ulong _newest = 10;
     private int _questions;
     private bool _isSilent;
@@ -52,7 +52,7 @@ public sealed class SerializableReadTests : ISequencerLink
     public void Without_the_sequencer_a_read_names_only_what_its_replica_has_and_the_next_one_does_not_wait(bool lacksMark)
     {
         _isSilent = true;
-        _marks.Add(new Mark(_node.Map.Shards[0].Range, _newest = 20));
+        _marks.Add(new Watermark(_node.Map.Shards[0].Range, _newest = 20));
         if (lacksMark) _node.Router.Sequence.OnUpdate(_node.Now, Frame);
         else _node.Router.Serializable.OnAnswer(new KvResponse { Revision = _newest });
 
@@ -77,7 +77,7 @@ public sealed class SerializableReadTests : ISequencerLink
         foreach (RevisionReservation reservation in request.Reservations)
         {
             firsts.Add(_newest + 1);
-            _marks.Add(new Mark(reservation.Hashes, _newest += reservation.Count));
+            _marks.Add(new Watermark(reservation.Hashes, _newest += reservation.Count));
         }
 
         RevisionAnswer answer = new(request.Id, firsts, Frame);

@@ -244,7 +244,7 @@ public sealed class NumberedShardTests : IDisposable
         {
             ReadPoint point = default;
             KvRequest get = new(KvOperation.Get, Entries.Bytes(s_own[0]));
-            return _shard.Machine.TryBeginRead(ref point, get, new ReadMark(20, 25, IsExact: false), Version, out _);
+            return _shard.Machine.TryBeginRead(ref point, get, new ReadBarrier(20, 25, IsExact: false), Version, out _);
         }
     }
 

@@ -33,7 +33,7 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
 
     public SplitOracle Splits { get; } = new(world);
 
-    public MarkOracle Marks { get; } = new(world);
+    public WatermarkOracle Watermarks { get; } = new(world);
 
     public IEnumerable<ClusterOperation> Operations => _operations.Values;
 

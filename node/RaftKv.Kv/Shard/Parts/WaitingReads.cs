@@ -14,14 +14,14 @@ internal struct ReadPoint
     /// <summary>The revision to show as the newest. Null: the read must wait for <paramref name="wait"/>.</summary>
     /// <param name="version">Of the epoch that the asking node knows.</param>
     /// <param name="held">The number of the first part in its way.</param>
-    public ulong? TryFix(in ShardMeta meta, ReadMark? mark, ulong version, ulong? held, out ReadWait wait)
+    public ulong? TryFix(in ShardMeta meta, ReadBarrier? barrier, ulong version, ulong? held, out ReadWait wait)
     {
-        wait = new ReadWait(mark?.Mark ?? 0, mark is null ? 0 : version, Part: null);
+        wait = new ReadWait(barrier?.Watermark ?? 0, barrier is null ? 0 : version, Part: null);
         if (!wait.IsReached(meta)) return null;
-        ulong newest = mark is { IsExact: true, At: var exact } ? exact : Math.Max(meta.Revision, mark?.At ?? 0);
+        ulong newest = barrier is { IsExact: true, At: var exact } ? exact : Math.Max(meta.Revision, barrier?.At ?? 0);
         if (held is null) return newest;
         wait = wait with { Part = held };
-        if (mark is null && _pinned is null && held <= (_begunAt ??= meta.Revision)) return null;
+        if (barrier is null && _pinned is null && held <= (_begunAt ??= meta.Revision)) return null;
         if (_pinned is null || _pinned < meta.CompactRevision) _pinned = newest;
         return held < _pinned ? null : _pinned;
     }

@@ -6,7 +6,7 @@ namespace RaftKv.Simulator;
 /// A node's marks must cover every put up to its newest revision. One that is too low seldom shows to clients: only while a replica there
 /// lags, and nothing else is written to its shard.
 /// </summary>
-internal sealed class MarkOracle(World world)
+internal sealed class WatermarkOracle(World world)
 {
     /// <summary>The last one that was acknowledged in each sixteenth of the hashes.</summary>
     private readonly (ulong Hash, ulong Revision)[] _puts = new (ulong, ulong)[16];
@@ -19,8 +19,8 @@ internal sealed class MarkOracle(World world)
             foreach (var put in _puts)
             {
                 if (put.Revision == 0 || put.Revision > known.Newest) continue;
-                ulong mark = known.MarkOf(put.Hash);
-                Invariant.Holds(mark >= put.Revision, $"{node.Name} is at {known.Newest}, and its mark of a key that was put at {put.Revision} is {mark}");
+                ulong watermark = known.WatermarkOf(put.Hash);
+                Invariant.Holds(watermark >= put.Revision, $"{node.Name} is at {known.Newest}, and its mark of a key that was put at {put.Revision} is {watermark}");
             }
         }
 
