@@ -43,7 +43,7 @@ public sealed class AccessAgent
     {
         (_options, _worker, _links, _router, _cluster) = (options, worker, links, router, cluster);
         Copy = new AccessCopy(options.Access);
-        router.AccessNumber = router.LeastAccessNumber = Copy.State.Number;
+        router.AuthRevision = router.MinAuthRevision = Copy.State.Number;
         _peers = new AccessPeers(options, worker, links, Copy.State.Number);
         _leader = new AccessLeader(worker, links, Advance);
         _ids = new SplitMix(~options.BootId);
@@ -145,14 +145,14 @@ public sealed class AccessAgent
 
         Advance(now);
         if (now < _judgeAt || Copy.State.Number == 0) return;
-        _unconfirmed = _judgeAt == 0 ? [] : NamesOf(node => _peers.NumberOf(node) < _router.LeastAccessNumber);
+        _unconfirmed = _judgeAt == 0 ? [] : NamesOf(node => _peers.NumberOf(node) < _router.MinAuthRevision);
         _judgeAt = now + (SpreadRounds * RoundMicros);
     }
 
     /// <summary>Call this before the router takes a forwarded request.</summary>
     internal void Settle(long now)
     {
-        while (_settling.TryPeek(out var next) && now - next.At >= RoundMicros) _router.LeastAccessNumber = _settling.Dequeue().Number;
+        while (_settling.TryPeek(out var next) && now - next.At >= RoundMicros) _router.MinAuthRevision = _settling.Dequeue().Number;
     }
 
     internal void OnControl(long now, NodeId from, ControlKind kind, ref ByteReader reader)
@@ -243,7 +243,7 @@ public sealed class AccessAgent
     {
         if (state.Number <= Copy.State.Number) return;
         Copy.Adopt(now, state);
-        _router.AccessNumber = state.Number;
+        _router.AuthRevision = state.Number;
         _settling.Enqueue((state.Number, now));
 
         // A state from a peer may be old. Saved, it would count as a copy at the next start.

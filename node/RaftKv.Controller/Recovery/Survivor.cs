@@ -114,7 +114,7 @@ public sealed class Survivor(
         return machine is not KvStateMachine shard ? standing : standing with
         {
             Revision = shard.CommittedRevision,
-            IsNumbered = shard.IsNumbered,
+            IsNumbered = shard.IsSequenced,
             LongestTtlMillis = shard.LongestTtlMillis,
             Parts = [.. shard.Unfinished.Parts.Select(static part => new UndecidedPart(part.Number, part.Home, [.. KeysOf(part)]))],
             Commits = [.. shard.Unfinished.Decisions.Select(static kept => new UnconfirmedCommit(kept.Decision.Revision, kept.Parts))],

@@ -71,7 +71,7 @@ internal sealed class SequenceAgent(AgentOptions options, GroupWorker worker, Se
         foreach (RaftGroup group in worker.Groups.Where(static group => group.IsSettledLeader).ToArray())
         {
             if (worker.MachineOf(group.Group) is not KvStateMachine shard) continue;
-            if (shard.IsNumbered) links.Send(links.Controllers(state()), ControlKind.Adopted, writer => Write(writer, shard));
+            if (shard.IsSequenced) links.Send(links.Controllers(state()), ControlKind.Adopted, writer => Write(writer, shard));
             else if (worker.FeatureLevelOf(shard.Group) is >= FeatureLevel.WithBudget and var level) worker.Propose(now, shard.Group, level, KvRequest.AdoptCommand, null);
         }
 

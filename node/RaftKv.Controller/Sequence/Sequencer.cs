@@ -49,7 +49,7 @@ public sealed class Sequencer(ulong bound, ulong? since)
     {
         ulong newest = known.Base == Position.Base ? known.Newest : 0;
         List<Watermark> changed = [];
-        for (LinkedListNode<Watermark>? watermark = _watermarks.Last; watermark?.Value.Number > newest; watermark = watermark.Previous) changed.Add(watermark.Value);
+        for (LinkedListNode<Watermark>? watermark = _watermarks.Last; watermark?.Value.Revision > newest; watermark = watermark.Previous) changed.Add(watermark.Value);
         return new WatermarkUpdate(Position, since, changed, newest);
     }
 }

@@ -143,7 +143,7 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
             ReadRevision = at,
             Horizon = Horizon,
             IsExact = at != 0,
-            AccessNumber = request.Operation == KvOperation.Resolve || HasWritten ? null : client?.AccessNumber,
+            AuthRevision = request.Operation == KvOperation.Resolve || HasWritten ? null : client?.AuthRevision,
             EndsWithoutLeader = client is { EndsWithoutLeader: true },
         }.Post();
         return answer;

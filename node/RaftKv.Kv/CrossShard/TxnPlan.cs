@@ -104,7 +104,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState shared, byte[] e
 
             bool isRepeated = answer.Error == ErrorCode.OutcomeUnknown && !_request.IdempotencyKey.IsEmpty;
             WasUnknown |= isRepeated;
-            if ((answer.Conflict is null && !answer.IsMisrouted && !isRepeated) || answer.Conflict?.Kind == ConflictKind.NoNumbers) return answer;
+            if ((answer.Conflict is null && !answer.IsMisrouted && !isRepeated) || answer.Conflict?.Kind == ConflictKind.NoSequencer) return answer;
 
             NeedsTickets = answer.Conflict?.Kind == ConflictKind.NoTicket;
             Spread |= answer.Conflict?.Spread ?? 0;

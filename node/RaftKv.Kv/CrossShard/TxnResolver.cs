@@ -35,7 +35,7 @@ internal sealed class TxnResolver(PlanHost host, CoordinatorState shared)
         long patience = host.Router.Options.LeaderlessMicros;
         foreach (RaftGroup group in host.Worker.Groups)
         {
-            if (!group.IsSettledLeader || host.Worker.MachineOf(group.Group) is not KvStateMachine { IsNumbered: true } shard) continue;
+            if (!group.IsSettledLeader || host.Worker.MachineOf(group.Group) is not KvStateMachine { IsSequenced: true } shard) continue;
             ulong own = shard.Members.Range.Start;
             foreach (OpenPart part in shard.Unfinished.Parts)
                 if (Note(now, (shard.Group, part.Id, false), part.Home) is { IsRunning: false } job && now - job.Since >= patience + (1_000L * part.PatienceMillis))

@@ -13,7 +13,7 @@ public enum ConflictKind : byte
     Locked,
 
     /// <summary>The leader's node gets no answer from the sequencer.</summary>
-    NoNumbers,
+    NoSequencer,
 
     /// <summary>Some of its keys, or the lock of its fence, are in other shards.</summary>
     Spans,
@@ -42,7 +42,7 @@ public sealed record Conflict(ConflictKind Kind, TxnId Holder = default, ulong S
     {
         ConflictKind.Late => (ErrorCode.Deadline, "its revision was overtaken each time that it was tried"),
         ConflictKind.Locked => (ErrorCode.Deadline, "a transaction over several shards holds its keys"),
-        ConflictKind.NoNumbers => (ErrorCode.NoLeader, "the controller's leader, which gives out revisions, does not answer; nothing was appended"),
+        ConflictKind.NoSequencer => (ErrorCode.NoLeader, "the controller's leader, which gives out revisions, does not answer; nothing was appended"),
         ConflictKind.Spans => (ErrorCode.SpansShards, "its keys, or the lock of its fence, are in several shards: give them the same {tag}"),
         ConflictKind.NoTicket => (ErrorCode.LeaseElsewhere, "no lease of this id has the key's tag: grant it with the {tag} that its keys have"),
         ConflictKind.Spread => (ErrorCode.Deadline, "the lease needs further shards, and no time was left to ask them"),

@@ -140,7 +140,7 @@ internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRe
     public string? LeaderCommand { get; private init; }
 
     /// <summary>In a shard that takes numbers, its entry needs some.</summary>
-    public bool IsNumbered { get; private init; }
+    public bool NeedsRevision { get; private init; }
 
     /// <summary>Rewrites an encoded request for a node before <see cref="Hello.BudgetProtocol"/>. Null: it needs no change.</summary>
     public Func<ReadOnlyMemory<byte>, byte[]>? ForOlderNode { get; private init; }
@@ -150,24 +150,24 @@ internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRe
 
     private static OperationInfo? RowOf(KvOperation operation) => operation switch
     {
-        KvOperation.Put or KvOperation.Delete => new(Write, First) { IsOnOneKey = true, IsNumbered = true },
+        KvOperation.Put or KvOperation.Delete => new(Write, First) { IsOnOneKey = true, NeedsRevision = true },
         KvOperation.Expire => new(Write, First) { LeaderCommand = "an expire" },
-        KvOperation.Batch => new(Write, First, r => KvBatch.Decode(r.Value)) { IsNumbered = true },
-        KvOperation.Txn => new(Write, First, r => KvTxn.Decode(r.Value)) { IsNumbered = true },
-        KvOperation.EtcdTxn => new(Write, WithEtcd, r => EtcdTxn.DecodeWhole(r.Value)) { IsNumbered = true },
-        KvOperation.Compact => new(Write, WithEtcd, ExpectNumber) { IsNumbered = true },
+        KvOperation.Batch => new(Write, First, r => KvBatch.Decode(r.Value)) { NeedsRevision = true },
+        KvOperation.Txn => new(Write, First, r => KvTxn.Decode(r.Value)) { NeedsRevision = true },
+        KvOperation.EtcdTxn => new(Write, WithEtcd, r => EtcdTxn.DecodeWhole(r.Value)) { NeedsRevision = true },
+        KvOperation.Compact => new(Write, WithEtcd, ExpectNumber) { NeedsRevision = true },
         KvOperation.Split => new(Write, WithEtcd, r => ShardSplit.Decode(r.Value)) { LeaderCommand = "a split" },
         KvOperation.Grant => new(Write, WithEtcd, r => LeaseRequest.Decode(r)),
-        KvOperation.Revoke => new(Write, WithEtcd, r => LeaseRequest.Decode(r)) { IsNumbered = true },
+        KvOperation.Revoke => new(Write, WithEtcd, r => LeaseRequest.Decode(r)) { NeedsRevision = true },
         KvOperation.Renew => new(RepeatableWrite, WithEtcd, r => LeaseRequest.Decode(r)),
         KvOperation.KeepHistory => new(Write, WithBudget, r => HistoryRule.Decode(r.Value)) { LeaderCommand = "a rule of history" },
         KvOperation.Adopt => new(Write, WithBudget) { LeaderCommand = "an adoption" },
         KvOperation.Reopen => new(Write, WithBudget, r => Reopen.Decode(r.Value)) { LeaderCommand = "a reopening" },
-        KvOperation.Fill => new(Write, WithBudget) { LeaderCommand = "a fill", IsNumbered = true },
+        KvOperation.Fill => new(Write, WithBudget) { LeaderCommand = "a fill", NeedsRevision = true },
         KvOperation.Check => new(Write, WithBudget, ExpectNumber) { LeaderCommand = "a check" },
-        KvOperation.Admit => new(RepeatableWrite, WithBudget, r => LeaseTicket.Decode(r.Value)) { IsNumbered = true },
-        KvOperation.Prepare => new(RepeatableWrite, WithBudget, r => TxnPart.DecodeWhole(r.Value)) { IsNumbered = true },
-        KvOperation.Finish => new(FinalWrite, WithBudget, r => TxnPart.DecodeWhole(r.Value)) { IsNumbered = true },
+        KvOperation.Admit => new(RepeatableWrite, WithBudget, r => LeaseTicket.Decode(r.Value)) { NeedsRevision = true },
+        KvOperation.Prepare => new(RepeatableWrite, WithBudget, r => TxnPart.DecodeWhole(r.Value)) { NeedsRevision = true },
+        KvOperation.Finish => new(FinalWrite, WithBudget, r => TxnPart.DecodeWhole(r.Value)) { NeedsRevision = true },
         KvOperation.Resolve => new(RepeatableWrite, WithBudget, r => Resolution.Decode(r.Value)),
         KvOperation.Evaluate => new(Read, WithBudget, r => TxnPart.DecodeWhole(r.Value)),
         KvOperation.ListAttached => new(Read, WithBudget, r => LeaseRequest.Decode(r)),

@@ -18,7 +18,7 @@ public readonly record struct SequencePosition(ulong Base, ulong Newest)
 }
 
 /// <summary>The last number that was given for some hashes.</summary>
-public readonly record struct Watermark(HashRange Hashes, ulong Number);
+public readonly record struct Watermark(HashRange Hashes, ulong Revision);
 
 /// <summary>The newest number, and the marks that the addressee lacks. Hashes without a mark have the base as theirs.</summary>
 /// <param name="Since">The first revision that all shards share. Null while some shard still counts by itself: the marks say nothing then.</param>
@@ -30,7 +30,7 @@ public sealed record WatermarkUpdate(SequencePosition Position, ulong? Since, IR
     {
         Position.Write(writer);
         writer.OptionalU64(Since);
-        writer.List(Watermarks, static (to, watermark) => RevisionRequest.Write(to, watermark.Hashes, watermark.Number));
+        writer.List(Watermarks, static (to, watermark) => RevisionRequest.Write(to, watermark.Hashes, watermark.Revision));
         writer.U64(After);
     }
 

@@ -53,7 +53,7 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
     }
 
     /// <summary>The write has waited for its numbers, and is appended now.</summary>
-    public virtual void OnNumbered(Proposal proposal) => Proposal = proposal;
+    public virtual void OnAppended(Proposal proposal) => Proposal = proposal;
 
     public void OnApplied(GroupId group, LogIndex index, Term term, object? result)
     {
@@ -69,7 +69,7 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
     {
         KvStateMachine state = (KvStateMachine)machine;
         KvRequest asked = KvRequest.Decode(request);
-        KvResponse? response = state.Meta.IsNumbered || Barrier is not null ? ServeNumbered(state, group, term, asked) : ServeOrAwait(state, group, term, asked);
+        KvResponse? response = state.Meta.IsSequenced || Barrier is not null ? ServeSequenced(state, group, term, asked) : ServeOrAwait(state, group, term, asked);
         if (response is not null) Complete(isByLease ? response with { IsByLease = true } : response);
     }
 
@@ -91,7 +91,7 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
     }
 
     /// <summary>Null: the read waits for its mark or for a transaction, and is served then.</summary>
-    private KvResponse? ServeNumbered(KvStateMachine state, GroupId group, Term term, in KvRequest asked)
+    private KvResponse? ServeSequenced(KvStateMachine state, GroupId group, Term term, in KvRequest asked)
     {
         // The asking node must see the split first. It may have to ask more shards, or for a frame.
         if (state.Meta.Epoch.Version > KnownVersion && asked.Operation != KvOperation.Reach) return AnswersOf(group, term).AfterSplit(state);
@@ -145,7 +145,7 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
         else Router.PostCompletion(call, refusal, _number);
     }
 
-    public override void OnNumbered(Proposal proposal) => (Proposal, call.Proposal, call.MayBeAppended) = (proposal, proposal, true);
+    public override void OnAppended(Proposal proposal) => (Proposal, call.Proposal, call.MayBeAppended) = (proposal, proposal, true);
 
     protected override void OnWaiting() => call.HasWaitedHere = true;
 

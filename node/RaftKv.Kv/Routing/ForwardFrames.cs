@@ -6,7 +6,7 @@ namespace RaftKv.Kv;
 /// <summary>A request that one node's router sends to the node that leads the shard.</summary>
 /// <param name="OriginBoot">Boot id of the process that asks, and <paramref name="AddresseeBoot"/> of the one it means.</param>
 /// <param name="Number">Counts what the origin forwards, from 1. The addressee takes each number once: see
-/// <see cref="NumberWindow"/>.</param>
+/// <see cref="ReplayWindow"/>.</param>
 /// <param name="Hops">How often the request was forwarded, this time included.</param>
 /// <param name="RemainingMicros">What is left until its deadline.</param>
 /// <param name="EpochVersion">Of the shard, as the origin knows it.</param>
@@ -26,8 +26,8 @@ internal readonly record struct ForwardFrame(
     /// <summary>Format, both boot ids and the number.</summary>
     private const int HeadBytes = 25;
 
-    /// <inheritdoc cref="KvCall.AccessNumber"/>
-    public ulong AccessNumber { get; init; }
+    /// <inheritdoc cref="KvCall.AuthRevision"/>
+    public ulong AuthRevision { get; init; }
 
     /// <summary>The whole frame, ready to send.</summary>
     public ByteWriter ToFrame()
@@ -38,7 +38,7 @@ internal readonly record struct ForwardFrame(
         frame.U64(Group.Value);
         frame.U64(EpochVersion);
         frame.Block(Request.Span);
-        if (AccessNumber != 0) frame.U64(AccessNumber);
+        if (AuthRevision != 0) frame.U64(AuthRevision);
         PeerFrame.Finish(frame);
         return frame;
     }
@@ -47,7 +47,7 @@ internal readonly record struct ForwardFrame(
     public static ForwardFrame Read(ref ByteReader reader)
     {
         ForwardFrame frame = new(reader.U64(), reader.U64(), reader.U64(), reader.U8(), reader.U64(), new GroupId(reader.U64()), reader.U64(), reader.Block());
-        if (reader.Remaining > 0) frame = frame with { AccessNumber = reader.U64() };
+        if (reader.Remaining > 0) frame = frame with { AuthRevision = reader.U64() };
         reader.ExpectEnd();
         if (frame.Number == 0 || frame.Hops > MaxHops) throw new MalformedException($"forwarded request {frame.Number} after {frame.Hops} hops");
         return frame;

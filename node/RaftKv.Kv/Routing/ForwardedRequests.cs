@@ -20,7 +20,7 @@ internal sealed class ForwardedRequests(Router router, ulong bootId, GroupWorker
     private const long ReplyWaitMicros = 10_000_000;
 
     private readonly OpenForwards _open = new();
-    private readonly Dictionary<NodeId, (ulong BootId, NumberWindow Window)> _origins = [];
+    private readonly Dictionary<NodeId, (ulong BootId, ReplayWindow Window)> _origins = [];
 
     /// <summary>Ticks must come.</summary>
     public bool HasOpen => !_open.IsEmpty;
@@ -59,7 +59,7 @@ internal sealed class ForwardedRequests(Router router, ulong bootId, GroupWorker
             KeepsUnsent = isKept,
         };
         if (isKept) _open.Add(now, attempt, now + (long)Math.Min(frame.RemainingMicros, LongestWaitMicros));
-        bool hasOldRights = frame.AccessNumber < router.LeastAccessNumber;
+        bool hasOldRights = frame.AuthRevision < router.MinAuthRevision;
 #if MUTANTS
         hasOldRights &= !Mutants.On(Mutant.ForwardOfOldRightsTaken);
 #endif
@@ -121,10 +121,10 @@ internal sealed class ForwardedRequests(Router router, ulong bootId, GroupWorker
         open.IsAnswered ? open.UnsentBytes > 0 :
             open.Proposal == default || (!open.Proposal.IsLost(worker) && !router.IsLongLeaderless(now, open.Proposal.Group));
 
-    private NumberWindow WindowOf(NodeId origin, ulong originBoot)
+    private ReplayWindow WindowOf(NodeId origin, ulong originBoot)
     {
         if (_origins.TryGetValue(origin, out var known) && known.BootId == originBoot) return known.Window;
-        NumberWindow window = new();
+        ReplayWindow window = new();
         _origins[origin] = (originBoot, window);
         return window;
     }

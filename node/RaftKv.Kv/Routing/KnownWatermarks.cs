@@ -75,7 +75,7 @@ internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
     {
         for (ShardDescription shard = _indexedBy.ByHash(watermark.Hashes.Start); ; shard = _indexedBy.ByHash(shard.Range.End))
         {
-            _watermarks[shard.Id] = Math.Max(_watermarks.GetValueOrDefault(shard.Id), watermark.Number);
+            _watermarks[shard.Id] = Math.Max(_watermarks.GetValueOrDefault(shard.Id), watermark.Revision);
             if (shard.Range.Last >= watermark.Hashes.Last) return;
         }
     }

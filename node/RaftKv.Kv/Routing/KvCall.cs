@@ -46,7 +46,7 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     public bool IsCrossShard { get; internal set; }
 
     /// <summary>Of the rights that it was admitted under. Null: those that the node has when the call reaches STEP.</summary>
-    public ulong? AccessNumber { get; set; }
+    public ulong? AuthRevision { get; set; }
 
     /// <summary>Of the epoch of the shard that it is meant for. At another one it is refused. 0: it follows its hash.</summary>
     internal ulong PlannedVersion { get; init; }

@@ -130,10 +130,10 @@ public sealed class Router : IRouter
     public bool IsReopening { get; set; }
 
     /// <summary>Of the rights that this node checks its clients against. On the STEP thread only.</summary>
-    public ulong AccessNumber { get; set; }
+    public ulong AuthRevision { get; set; }
 
     /// <summary>A forwarded request that was admitted under older rights is turned back. On the STEP thread only.</summary>
-    public ulong LeastAccessNumber { get; set; }
+    public ulong MinAuthRevision { get; set; }
 
     /// <summary>On the STEP thread only.</summary>
     public RaisedAlarms Alarms { get; set; }
@@ -159,7 +159,7 @@ public sealed class Router : IRouter
         switch (work)
         {
             case KvCall call:
-                call.AccessNumber ??= AccessNumber;
+                call.AuthRevision ??= AuthRevision;
                 OnCall(now, call);
                 break;
             case Retry retry:
@@ -427,7 +427,7 @@ public sealed class Router : IRouter
     {
         long waited = now - call.PostedAt;
         if (!call.EndsWithoutLeader || waited < _options.LeaderlessMicros || (call.IsStaleRead && call.Attempts == 1)) return false;
-        if (call.AwaitsFrame || call.LastConflict?.Conflict?.Kind == ConflictKind.NoNumbers) return waited >= LongLeaderless * _options.LeaderlessMicros;
+        if (call.AwaitsFrame || call.LastConflict?.Conflict?.Kind == ConflictKind.NoSequencer) return waited >= LongLeaderless * _options.LeaderlessMicros;
         if (_leaderless.MicrosOf(now, call.Group) is not null) return IsLongLeaderless(now, call.Group);
         bool isUnderWay = call.ForwardNumber != 0 && _worker.IsAlive(now, call.ForwardedTo);
         return waited >= LongLeaderless * _options.LeaderlessMicros && !_leaders.IsLed(call.Group) && !isUnderWay;
@@ -535,7 +535,7 @@ public sealed class Router : IRouter
         ulong remaining = (ulong)Math.Max(0, call.DeadlineMicros - now);
         ForwardFrame frame = new(_options.BootId, addresseeBoot, number, Hops: 1, remaining, call.Group, call.RoutedVersion, request)
         {
-            AccessNumber = call.AccessNumber ?? AccessNumber,
+            AuthRevision = call.AuthRevision ?? AuthRevision,
         };
         SendStatus status = _links.Send(node, frame.ToFrame().Written);
         if (status != SendStatus.Queued) OnNotSent(call, node, status);
@@ -655,7 +655,7 @@ public sealed class Router : IRouter
             case ConflictKind.Late when call.Redirects++ < PromptRedirects:
                 Route(now, call);
                 break;
-            case ConflictKind.Late or ConflictKind.NoNumbers:
+            case ConflictKind.Late or ConflictKind.NoSequencer:
                 Park(call);
                 break;
             case ConflictKind.Locked when call.Operation is not (KvOperation.Prepare or KvOperation.Finish):
@@ -700,7 +700,7 @@ public sealed class Router : IRouter
 #if MUTANTS
         if (Mutants.On(Mutant.DefiniteFailureAfterAppend)) mayBeApplied = false;
 #endif
-        KvResponse? hindered = call.AwaitsFrame ? new Conflict(ConflictKind.NoNumbers).ToResponse(NodeName, call.Group) : call.LastConflict;
+        KvResponse? hindered = call.AwaitsFrame ? new Conflict(ConflictKind.NoSequencer).ToResponse(NodeName, call.Group) : call.LastConflict;
         call.TryComplete(hindered is not null && !mayBeApplied
             ? _map.IsAdopted ? hindered.OutOfTime() : hindered
             : call.IsStaleRead

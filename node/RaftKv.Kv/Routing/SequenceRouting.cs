@@ -15,7 +15,7 @@ public sealed class SequenceRouting
     {
         (_map, _resume) = (map, resume);
         Watermarks = new KnownWatermarks(map, repeatMicros: options.RetryMicros / 2);
-        Gate = new NumberGate(options, worker, Watermarks, OnUpdate);
+        Gate = new RevisionGate(options, worker, Watermarks, OnUpdate);
         Claims = new LockClaims(lifeMicros: options.RetryMicros / 2);
     }
 
@@ -26,7 +26,7 @@ public sealed class SequenceRouting
 
     internal KnownWatermarks Watermarks { get; }
 
-    internal NumberGate Gate { get; }
+    internal RevisionGate Gate { get; }
 
     internal LockClaims Claims { get; }
 

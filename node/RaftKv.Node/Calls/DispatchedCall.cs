@@ -18,7 +18,7 @@ internal abstract class DispatchedCall(byte[] request, KvOperation operation, ul
     public bool IsAdmitted { get; init; }
 
     /// <summary>Of the client. A read may be a late step of a long list, which a change of other rights must not end.</summary>
-    public Standing? Standing { get; init => (field, AccessNumber) = (value, IsWrite ? value?.State.Number : null); }
+    public Standing? Standing { get; init => (field, AuthRevision) = (value, IsWrite ? value?.State.Number : null); }
 
     /// <summary>What the answer has taken of the share.</summary>
     public long CountedBytes { get; private set; }

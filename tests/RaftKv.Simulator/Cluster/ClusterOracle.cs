@@ -85,7 +85,7 @@ internal sealed class ClusterOracle(World world, ClusterState initial)
         {
             CheckMembers(machine.Group, machine.Members);
             Splits.AfterApply(node, machine);
-            if (machine.Meta.IsNumbered || machine.Meta.Revision <= _counted.GetValueOrDefault(machine.Group, 1UL)) continue;
+            if (machine.Meta.IsSequenced || machine.Meta.Revision <= _counted.GetValueOrDefault(machine.Group, 1UL)) continue;
             _counted[machine.Group] = machine.Meta.Revision;
             CheckSharedHistory();
         }

@@ -19,7 +19,7 @@ internal sealed class ChosenLeaseClient(World world, CoordinationOracle oracle, 
 
     /// <summary>Until all shards reserve ids, only a grant that begins after another one has ended is certain to find it.</summary>
     private bool AllShardsReserve => world.Nodes.TrueForAll(static node => node.IsOutside || (node.IsRunning
-        && node.Host!.Machines.OfType<KvStateMachine>().All(static shard => shard.Meta is { IsNumbered: true, HasUniqueLeases: true })));
+        && node.Host!.Machines.OfType<KvStateMachine>().All(static shard => shard.Meta is { IsSequenced: true, HasUniqueLeases: true })));
 
     public void Start() => world.After(random.Below(500_000), () =>
     {

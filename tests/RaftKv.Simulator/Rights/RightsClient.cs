@@ -105,7 +105,7 @@ internal sealed class RightsClient(World world, RightsOracle oracle, SplitMix ra
     }
 
     private void Send(SimNode node, KvRequest request, ulong hash, ulong? admittedUnder, Action<KvResponse> onAnswer) => node.Host!.Worker.TryPost(
-        new UserCall(request, hash, node.Now + 3_000_000, answer => world.After(10, () => onAnswer(answer))) { AccessNumber = admittedUnder }, 0);
+        new UserCall(request, hash, node.Now + 3_000_000, answer => world.After(10, () => onAnswer(answer))) { AuthRevision = admittedUnder }, 0);
 
     private sealed class UserCall(KvRequest request, ulong hash, long deadline, Action<KvResponse> onAnswer) : KvCall(request.Encode(), request.Operation, hash, deadline)
     {

@@ -154,7 +154,7 @@ internal sealed class EntryRevisions(ShardBatch shard)
     public ulong Last => _last;
 
     /// <summary>In a shard that counts by itself, no revision is below the entry's floor.</summary>
-    public void Begin(in Entry entry) => _floor = shard.Meta.IsNumbered ? 0 : entry.RevisionFloor;
+    public void Begin(in Entry entry) => _floor = shard.Meta.IsSequenced ? 0 : entry.RevisionFloor;
 
     /// <summary>Puts the shard just before the entry's numbers. False: they are late or missing, and the entry must do nothing.</summary>
     public bool TryBegin(ulong first, uint count)
@@ -169,7 +169,7 @@ internal sealed class EntryRevisions(ShardBatch shard)
 
     public ulong Take()
     {
-        Invariant.Holds(!shard.Meta.IsNumbered || Next <= _last, $"{shard.Group}: the entry at {shard.Meta.Applied} has no number left");
+        Invariant.Holds(!shard.Meta.IsSequenced || Next <= _last, $"{shard.Group}: the entry at {shard.Meta.Applied} has no number left");
         return shard.Meta.Revision = Next;
     }
 

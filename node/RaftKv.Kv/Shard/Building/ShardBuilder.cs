@@ -55,7 +55,7 @@ public sealed class ShardBuilder
         foreach (LeaseRecord lease in own.OrderBy(static lease => lease.TtlMillis))
         {
             // Keys in other shards are not seen here.
-            ulong spread = birth.IsNumbered && !birth.Range.IsFull ? ulong.MaxValue : 0;
+            ulong spread = birth.IsSequenced && !birth.Range.IsFull ? ulong.MaxValue : 0;
             _leases[lease.Id] = new LeaseRow(lease.Home, lease.TtlMillis, lease.TtlMillis, 0, false) { Owner = lease.Owner, Spread = spread };
         }
     }
@@ -167,11 +167,11 @@ public sealed class ShardBuilder
             // Of several leases with this id, only the one that the id leads to can have keys outside its shard.
             ulong home = LeaseName.Of(id).Home;
             lease = _known[id].OrderBy(one => one.Home != home).FirstOrDefault() is { Id: not 0 } known
-                ? new LeaseRow(known.Home, known.TtlMillis, known.TtlMillis, 0, false) { IsGuest = _meta.IsNumbered }
+                ? new LeaseRow(known.Home, known.TtlMillis, known.TtlMillis, 0, false) { IsGuest = _meta.IsSequenced }
                 : new LeaseRow(home, 0, 0, 0, false) { IsFinal = true };
         }
 
-        bool isLoose = lease.IsLoose || (!_meta.IsNumbered && lease.Home != LeaseName.HomeOf(KeyHash.Of(key)));
+        bool isLoose = lease.IsLoose || (!_meta.IsSequenced && lease.Home != LeaseName.HomeOf(KeyHash.Of(key)));
         _leases[id] = lease with { Keys = lease.Keys + 1, EndBytes = lease.EndBytes + EntryWork.OfLeasedKey(key), IsLoose = isLoose };
         RowLayout.AttachmentKey(_rowKey, id, key);
         PutLater(default);

@@ -73,7 +73,7 @@ public static class ShardCheck
 
     private static string? OfNumbered(in ShardMeta meta, byte[] key, byte[] value)
     {
-        if (!meta.IsNumbered) return "a row of calls over shards, in a shard that counts its own revisions";
+        if (!meta.IsSequenced) return "a row of calls over shards, in a shard that counts its own revisions";
         try
         {
             if (key[0] == RowLayout.TxnFloorTag) return value.Length == TxnId.Bytes ? null : "a transaction floor that does not parse";

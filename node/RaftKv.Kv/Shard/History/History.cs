@@ -145,7 +145,7 @@ internal sealed class History(Limits limits)
     private ulong? FarBack(in ShardMeta meta)
     {
         ulong kept = (ulong)_rule.Revisions;
-        return meta is { HasBudget: true, IsNumbered: false } && meta.Revision - meta.CompactRevision > kept + (kept / Steps) ? meta.Revision - kept : null;
+        return meta is { HasBudget: true, IsSequenced: false } && meta.Revision - meta.CompactRevision > kept + (kept / Steps) ? meta.Revision - kept : null;
     }
 
     /// <summary>Every second one of the older half goes; what is between them is kept a little longer.</summary>

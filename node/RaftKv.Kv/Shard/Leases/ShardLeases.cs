@@ -40,7 +40,7 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     /// <summary>The leases that wait for the transaction that ends them. A split may have given the homes of some to another shard.</summary>
     public IReadOnlyList<LeaseTicket> Due => _table.Due;
 
-    private bool ReservesIds => shard.Meta is { IsNumbered: true, HasUniqueLeases: true };
+    private bool ReservesIds => shard.Meta is { IsSequenced: true, HasUniqueLeases: true };
 
     /// <summary>Null unless this shard is the lease's home.</summary>
     public LeaseRow? Find(long id) => _table.Find(id) is { } lease && shard.Meta.Range.Contains(lease.Home) ? lease : null;
@@ -161,7 +161,7 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
 #if MUTANTS
             isFinal &= !Mutants.On(shard.Meta.Range.Contains(row.Home) ? Mutant.LeaseRenewedAfterReopening : Mutant.GuestOutlivesLostLease);
 #endif
-            ulong ttl = row.TtlMillis > 0 && (shard.Meta.Range.Contains(row.Home) || !shard.Meta.IsNumbered)
+            ulong ttl = row.TtlMillis > 0 && (shard.Meta.Range.Contains(row.Home) || !shard.Meta.IsSequenced)
                 ? row.TtlMillis
                 : Math.Max(row.TtlMillis, reopen.LongestTtlMillis) + GuestSlackMillis;
             _table.Set(id, row with { DeadlineMillis = shard.Meta.ShardTimeMillis + ttl, IsFinal = isFinal });
@@ -234,7 +234,7 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     /// <summary>Voids the tickets that were given for the lease before this revision.</summary>
     public void OnEnded(long id, ulong revision)
     {
-        if (shard.Meta.IsNumbered) _ended.Raise(id, revision);
+        if (shard.Meta.IsSequenced) _ended.Raise(id, revision);
     }
 
     /// <summary>Why a key cannot be put with this lease; null if it can, or if the lease is 0.</summary>
@@ -243,7 +243,7 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
         if (id == 0) return null;
         if (RefusalOfUser(id) is { } foreign) return foreign;
         if (_table.Find(id) is { IsFinal: true } && versions.Find(key).Lease != id) return new(ErrorCode.LeaseNotFound);
-        bool isAtHome = shard.Meta.IsNumbered || shard.Meta.Range.IsFull
+        bool isAtHome = shard.Meta.IsSequenced || shard.Meta.Range.IsFull
             || (Find(id)?.Home ?? LeaseName.Of(id).Home) == LeaseName.HomeOf(KeyHash.Of(key));
         if (!isAtHome || MayMeanTwin(key, id)) return new(ErrorCode.LeaseElsewhere);
         if (Find(id) is null)
@@ -342,12 +342,12 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     /// <summary>The row with what it must remember of a key of this hash.</summary>
     private LeaseRow Noting(in LeaseRow lease, ulong hash)
     {
-        if (shard.Meta.IsNumbered && !shard.Meta.Range.Contains(lease.Home)) return lease with { IsGuest = true };
+        if (shard.Meta.IsSequenced && !shard.Meta.Range.Contains(lease.Home)) return lease with { IsGuest = true };
 #if MUTANTS
-        if (Mutants.On(Mutant.KeyAtHomeNotInSpread) && shard.Meta.IsNumbered) return lease;
+        if (Mutants.On(Mutant.KeyAtHomeNotInSpread) && shard.Meta.IsSequenced) return lease;
 #endif
         if (lease.Home == LeaseName.HomeOf(hash)) return lease;
-        return shard.Meta.IsNumbered ? lease with { Spread = lease.Spread | LeaseSpread.BitOf(hash) } : lease with { IsLoose = true };
+        return shard.Meta.IsSequenced ? lease with { Spread = lease.Spread | LeaseSpread.BitOf(hash) } : lease with { IsLoose = true };
     }
 
     /// <summary>For a row whose home is elsewhere. The copies that splits have made before the shard took numbers are no guests.</summary>

@@ -86,10 +86,10 @@ public record struct ShardMeta(
     public ulong NumberedWrites { get; set; }
 
     /// <summary>Whether its revisions come from the sequencer.</summary>
-    public readonly bool IsNumbered => Adopted is not null;
+    public readonly bool IsSequenced => Adopted is not null;
 
     /// <summary>Grows by one with each revision at which the shard writes. Numbers have gaps, so their difference says nothing.</summary>
-    public readonly ulong Writes => IsNumbered ? NumberedWrites : Revision;
+    public readonly ulong Writes => IsSequenced ? NumberedWrites : Revision;
 
     public readonly bool IsFirstLevel => FeatureLevel == MultiRaft.FeatureLevel.First;
 
@@ -196,7 +196,7 @@ public record struct ShardMeta(
         writer.U8(this switch
         {
             { HasUniqueLeases: true } => FormatVersion,
-            { IsNumbered: true } => WithNumbers,
+            { IsSequenced: true } => WithNumbers,
             { HasBudget: true } => WithoutNumbers,
             { IsFirstLevel: true } => WithoutFeatureLevel,
             _ => WithoutSweepState,
@@ -227,7 +227,7 @@ public record struct ShardMeta(
         writer.U64(Sweep.NextLimit);
         writer.U64(Sweep.NextMillis);
         writer.U32(Sweep.Item);
-        if (HasUniqueLeases) writer.Flag(IsNumbered);
+        if (HasUniqueLeases) writer.Flag(IsSequenced);
         if (Adopted is not { } adopted) return writer.Written;
         writer.U64(NumberedWrites);
         writer.U64(adopted.Start);

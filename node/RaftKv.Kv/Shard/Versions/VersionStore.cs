@@ -82,7 +82,7 @@ internal sealed class VersionStore : IDisposable
         _held.Add((keyEnd - key.Length)..keyEnd, version, (valueEnd - value.Length)..valueEnd);
         _shard.Meta.WrittenBytes += (ulong)(key.Length + value.Length);
         _shard.LastWritten = Math.Max(_shard.LastWritten, version.Revision);
-        if (item == 0 && _shard.Meta.IsNumbered) _shard.Meta.NumberedWrites++;
+        if (item == 0 && _shard.Meta.IsSequenced) _shard.Meta.NumberedWrites++;
         if (continuesRun) _runs.Link(version.Revision, replaced.Revision);
         if (!replaced.HasValue) _emptyRanges.OnCreated(key);
         AgeIndexes.OnWritten(key, version, value.Length);

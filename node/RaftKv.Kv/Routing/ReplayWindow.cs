@@ -6,7 +6,7 @@ namespace RaftKv.Kv;
 /// Which of another node's forwarded requests were taken already: each number at most once, and none below a bounded window.
 /// So a frame that is delivered twice, or late, is never appended twice.
 /// </summary>
-internal sealed class NumberWindow
+internal sealed class ReplayWindow
 {
     private const int Width = 65_536;
     private readonly ulong[] _taken = new ulong[Width / 64];

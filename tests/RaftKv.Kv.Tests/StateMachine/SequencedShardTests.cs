@@ -7,7 +7,7 @@ using RaftKv.Raft;
 namespace RaftKv.Kv.Tests.StateMachine;
 
 /// <summary>The lower half of a shard that has adopted the sequence and split. The test is the sequencer, and the node of each transaction.</summary>
-public sealed class NumberedShardTests : IDisposable
+public sealed class SequencedShardTests : IDisposable
 {
     private const ulong Cut = 1UL << 63;
 
@@ -17,7 +17,7 @@ public sealed class NumberedShardTests : IDisposable
 
     private readonly DrivenShard _shard = new(Limits.Default with { HistoryMillis = 1_000, HistoryRevisions = 20 }) { Level = FeatureLevel.WithBudget };
 
-    public NumberedShardTests()
+    public SequencedShardTests()
     {
         _shard.Apply(KvRequest.AdoptCommand);
         _shard.Apply(new ShardSplit(ShardEpoch.Initial, Cut, new GroupId(2)).ToCommand());

@@ -3,7 +3,7 @@ using CsCheck;
 namespace RaftKv.Kv.Tests.Routing;
 
 /// <summary>Compares the window with a plain set: each number is taken at most once, and none below the window.</summary>
-public sealed class NumberWindowTests
+public sealed class ReplayWindowTests
 {
     private const ulong Width = 65_536;
 
@@ -25,7 +25,7 @@ public sealed class NumberWindowTests
     [Fact]
     public void Duplicates_are_refused_and_stragglers_taken()
     {
-        NumberWindow window = new();
+        ReplayWindow window = new();
         Assert.True(window.TryTake(3));
         Assert.True(window.TryTake(1));
         Assert.False(window.TryTake(3));
@@ -36,7 +36,7 @@ public sealed class NumberWindowTests
     [Fact]
     public void A_large_jump_forgets_what_was_below_but_takes_none_of_it_again()
     {
-        NumberWindow window = new();
+        ReplayWindow window = new();
         for (ulong number = 1; number <= 100; number++) Assert.True(window.TryTake(number));
         Assert.True(window.TryTake(100 + Width));
         for (ulong number = 1; number <= 100; number++) Assert.False(window.TryTake(number));
@@ -50,7 +50,7 @@ public sealed class NumberWindowTests
     [Fact]
     public void The_largest_number_is_a_number_like_any_other()
     {
-        NumberWindow window = new();
+        ReplayWindow window = new();
         Assert.True(window.TryTake(70_000));
         Assert.True(window.TryTake(ulong.MaxValue));
         Assert.False(window.TryTake(ulong.MaxValue));
@@ -60,7 +60,7 @@ public sealed class NumberWindowTests
 
     private static bool Agrees(ulong first, long[] steps)
     {
-        NumberWindow window = new();
+        ReplayWindow window = new();
         HashSet<ulong> taken = [];
         ulong highest = 0;
         ulong number = first;

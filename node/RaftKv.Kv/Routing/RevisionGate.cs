@@ -13,7 +13,7 @@ namespace RaftKv.Kv;
 /// An answer serves only those that waited when its question first left. So whatever begins after something else has ended gets a later
 /// revision. A write that waits here is not appended. Owned by <see cref="Router"/>; on the STEP thread. Hot path.
 /// </remarks>
-internal sealed class NumberGate(RouterOptions options, GroupWorker worker, KnownWatermarks watermarks, Action<long, KvCall> onReadRevision)
+internal sealed class RevisionGate(RouterOptions options, GroupWorker worker, KnownWatermarks watermarks, Action<long, KvCall> onReadRevision)
 {
     private static readonly byte[] s_fill = new KvRequest(KvOperation.Fill, default).Encode();
 
@@ -54,7 +54,7 @@ internal sealed class NumberGate(RouterOptions options, GroupWorker worker, Know
         if (_shards.GetValueOrDefault(group) is { HasExpiry: true } || IsStalled) return;
         ShardQueue shard = Due(group);
         shard.HasExpiry = true;
-        shard.Waiting.Add(new WaitingWrite(null, KvRequest.ExpireCommand, 0, KvStateMachine.ExpiryNumbers));
+        shard.Waiting.Add(new WaitingWrite(null, KvRequest.ExpireCommand, 0, KvStateMachine.ExpiryRevisions));
     }
 
     /// <summary>A read waits for this mark. If no write is going to reach it, an empty one does.</summary>
@@ -166,32 +166,32 @@ internal sealed class NumberGate(RouterOptions options, GroupWorker worker, Know
         return true;
     }
 
-    private void Append(long now, ShardQueue shard, ulong number)
+    private void Append(long now, ShardQueue shard, ulong revision)
     {
         foreach (WaitingWrite write in shard.Asked)
         {
-            if (TryAppend(now, shard, write, number)) shard.Appended = (worker.Find(shard.Group)!.Term, number + write.Count - 1);
-            number += write.Count;
+            if (TryAppend(now, shard, write, revision)) shard.Appended = (worker.Find(shard.Group)!.Term, revision + write.Count - 1);
+            revision += write.Count;
         }
 
 #if MUTANTS
-        if (Mutants.On(Mutant.LaterWriteTakesNumber)) shard.Spare = number;
+        if (Mutants.On(Mutant.LaterWriteTakesNumber)) shard.Spare = revision;
 #endif
-        Counts.OnNumbered(shard.Asked.Count);
+        Counts.OnReserved(shard.Asked.Count);
         shard.Asked.Clear();
     }
 
-    private bool TryAppend(long now, ShardQueue shard, in WaitingWrite write, ulong number)
+    private bool TryAppend(long now, ShardQueue shard, in WaitingWrite write, ulong revision)
     {
         if (write.IsExpiry)
         {
             shard.HasExpiry = false;
-            return worker.Find(shard.Group) is { Role: Role.Leader } && worker.ProposeDeadlines(now, shard.Group, number);
+            return worker.Find(shard.Group) is { Role: Role.Leader } && worker.ProposeDeadlines(now, shard.Group, revision);
         }
 
         if (write.Attempt is { IsCurrent: false }) return false;
-        (ProposeStatus status, LogIndex index, _) = worker.Propose(now, shard.Group, write.Level, write.Request, write.Attempt, number);
-        if (status == ProposeStatus.Appended) write.Attempt?.OnNumbered(new Proposal(shard.Group, worker.Find(shard.Group)!.Replica, index));
+        (ProposeStatus status, LogIndex index, _) = worker.Propose(now, shard.Group, write.Level, write.Request, write.Attempt, revision);
+        if (status == ProposeStatus.Appended) write.Attempt?.OnAppended(new Proposal(shard.Group, worker.Find(shard.Group)!.Replica, index));
         else if (status == ProposeStatus.Busy) write.Attempt?.Refuse(KvResponse.Fail(ErrorCode.Overloaded, RequestRunner.Busy, options.NodeName, shard.Group));
         else write.Attempt?.OnSuperseded();
         return status == ProposeStatus.Appended;
@@ -203,7 +203,7 @@ internal sealed class NumberGate(RouterOptions options, GroupWorker worker, Know
         foreach (ShardQueue shard in _asked) Drop(shard, shard.Asked, attempt => Refuse(shard, attempt));
         foreach (ShardQueue shard in _due) Drop(shard, shard.Waiting, attempt => Refuse(shard, attempt));
 
-        void Refuse(ShardQueue shard, Attempt attempt) => attempt.Refuse(new Conflict(ConflictKind.NoNumbers).ToResponse(options.NodeName, shard.Group));
+        void Refuse(ShardQueue shard, Attempt attempt) => attempt.Refuse(new Conflict(ConflictKind.NoSequencer).ToResponse(options.NodeName, shard.Group));
     }
 
     private static void Drop(ShardQueue shard, List<WaitingWrite> writes, Action<Attempt> tell)
@@ -220,7 +220,7 @@ internal sealed class NumberGate(RouterOptions options, GroupWorker worker, Know
     /// <param name="Attempt">Null for an entry of the leader's own.</param>
     private readonly record struct WaitingWrite(Attempt? Attempt, ReadOnlyMemory<byte> Request, byte Level, uint Count)
     {
-        public bool IsExpiry => Attempt is null && Count == KvStateMachine.ExpiryNumbers;
+        public bool IsExpiry => Attempt is null && Count == KvStateMachine.ExpiryRevisions;
     }
 
     private sealed class ShardQueue(GroupId group)
@@ -243,9 +243,9 @@ internal sealed class NumberGate(RouterOptions options, GroupWorker worker, Know
 #endif
 
         /// <summary>The last number that a leader here has appended.</summary>
-        public (Term Term, ulong Number) Appended { get; set; }
+        public (Term Term, ulong Revision) Appended { get; set; }
 
-        public bool HasAppended(Term term, ulong watermark) => Appended.Term == term && Appended.Number >= watermark;
+        public bool HasAppended(Term term, ulong watermark) => Appended.Term == term && Appended.Revision >= watermark;
     }
 }
 
@@ -267,7 +267,7 @@ public sealed class GateCounts
 
     internal void OnAsked() => Requests++;
 
-    internal void OnNumbered(int writes) => Writes += writes;
+    internal void OnReserved(int writes) => Writes += writes;
 
     internal void OnFill() => Fills++;
 }
