@@ -30,8 +30,12 @@ internal static class BundleVerb
     {
         Argument<string> file = new Argument<string>("file") { Description = "The .tar.gz to write." }.AsPath();
         Command command = new(
-            "bundle", "Gather every node's status, groups, metrics, options, file list and last log lines, without keys, values or secrets. "
-            + "Exit code 5 if a node is silent.") { file };
+            "bundle",
+            "Collect every node's status, Raft groups, metrics, options, file list and recent log lines into an archive. "
+            + "It contains no keys, values or secrets. Exits with 5 if a node does not respond.")
+        {
+            file,
+        };
         GlobalOptions.AddTo(command);
         command.SetAction((result, cancellation) => RunAsync(result.Screen, result, result.GetValue(file)!, cancellation));
         return command;

@@ -14,11 +14,17 @@ internal static class DebugVerb
 
     public static Command Create()
     {
-        Argument<ulong> shard = new("id") { Description = "The shard's number.", CustomParser = ShardNumber };
-        Command group = new("group", "Show a shard's group as every node that holds it sees it, and why replicas changed their roles. Exit code 5 if one of these nodes does not answer.") { shard };
+        Argument<ulong> shard = new("id") { Description = "The shard's id.", CustomParser = ShardNumber };
+        Command group = new(
+            "group",
+            "Show the Raft state of each replica of a shard, and the reasons for recent role changes. "
+            + "Exits with 5 if a node that hosts the shard does not respond.")
+        {
+            shard,
+        };
         GlobalOptions.AddTo(group);
         group.SetAction((result, cancellation) => RunAsync(result.Screen, result, result.GetValue(shard), cancellation));
-        return new Command("debug", "Look inside.") { group, BundleVerb.Create() };
+        return new Command("debug", "Inspect Raft state and collect diagnostics.") { group, BundleVerb.Create() };
     }
 
     private static ulong ShardNumber(System.CommandLine.Parsing.ArgumentResult argument)

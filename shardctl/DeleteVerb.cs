@@ -12,14 +12,14 @@ internal static class DeleteVerb
 {
     public static Command Create()
     {
-        Option<ulong> ifRevision = KeyArgument.IfRevision("Delete it");
+        Option<ulong> ifRevision = KeyArgument.IfRevision("Delete");
         Option<string?> prefix = new("--prefix")
         {
-            Description = "In place of the key: all keys that begin with this text. They go in steps, not at one revision.",
+            Description = "Delete all keys with this prefix instead of a single key. Keys are deleted in batches, not atomically.",
             HelpName = "TEXT",
         };
-        Option<bool> dryRun = new("--dry-run") { Description = "With --prefix: count the keys, and delete none." };
-        Command command = new("del", "Delete a key, or all keys of a prefix. Ends with exit code 4 if there is none.")
+        Option<bool> dryRun = new("--dry-run") { Description = "With --prefix, count the keys without deleting them." };
+        Command command = new("del", "Delete a key, or all keys with a prefix. Exits with 4 if no key matches.")
         {
             prefix, dryRun, ifRevision,
         };

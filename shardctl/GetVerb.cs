@@ -11,11 +11,12 @@ internal static class GetVerb
         Option<ulong> revision = KeyArgument.Revision("--revision", "Read the key as it was at this revision.");
         Option<string> consistency = new("--consistency")
         {
-            Description = "linearizable shows every write acknowledged before; lease may be faster where the cluster has leases; stale is what the nearest replica has, at once.",
+            Description = "'linearizable' sees every write acknowledged before the read. "
+                + "'lease' can be faster if the cluster has lease reads enabled. 'stale' immediately returns what the nearest replica has.",
             HelpName = "linearizable|lease|stale",
             DefaultValueFactory = _ => "linearizable",
         };
-        Command command = new("get", "Read a key: its value as it is, or with its revision as JSON.") { revision, consistency };
+        Command command = new("get", "Print a key's value. With -o json, also print its revision.") { revision, consistency };
         KeyInput key = new(command);
         command.SetAction((result, cancellation) => RunAsync(result.Screen, result, key.Read(result).Key, new GetOptions(ConsistencyOf(result.GetValue(consistency)!), result.GetValue(revision)), cancellation));
         return command;

@@ -19,20 +19,22 @@ internal static class GlobalOptions
 
     public static readonly Option<string> Endpoints = new("--endpoints")
     {
-        Description = $"The nodes to ask; when one does not answer, the next one is. [env: {EndpointsVariable}] [default: {DefaultEndpoints}]",
+        Description = "The nodes to connect to. If one does not respond, the next is tried. "
+            + $"[env: {EndpointsVariable}] [default: {DefaultEndpoints}]",
         HelpName = "HOST:PORT,...",
     };
 
     public static readonly Option<string> Output = new("--output", "-o")
     {
-        Description = "How to show the result. The members of the JSON are stable.",
+        Description = "Output format. The JSON fields are stable across releases.",
         HelpName = $"{OutputFormat.Table}|{OutputFormat.Json}",
         DefaultValueFactory = _ => OutputFormat.Table,
     };
 
     public static readonly Option<double> Seconds = new("--timeout")
     {
-        Description = "How long to try each request, in seconds. Export, import, del --prefix and a count try for 30 by default.",
+        Description = "Timeout for each request in seconds, including retries. "
+            + "For export, import, del --prefix and list --count-only, the default is 30.",
         HelpName = "SECONDS",
         CustomParser = argument => Quantity.Millis.TryParse(argument.Tokens[0].Value) / 1000.0 ?? DecimalNumber(argument),
         DefaultValueFactory = _ => 5,

@@ -9,7 +9,8 @@ namespace RaftKv.Shardctl;
 /// <summary>What the verbs on one key have in common.</summary>
 internal static class KeyArgument
 {
-    public static Option<ulong> IfRevision(string what) => Revision("--if-revision", $"{what} only if the key's revision is this one.");
+    public static Option<ulong> IfRevision(string what) =>
+        Revision("--if-revision", $"{what} only if the key currently has this revision.");
 
     public static Option<ulong> Revision(string name, string description) => new(name)
     {

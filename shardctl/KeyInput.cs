@@ -13,11 +13,15 @@ internal sealed class KeyInput
 
     private readonly Argument<string?> _text = new("key")
     {
-        Description = "The key. One that begins with '-' stands after '--'; for one that is no text there is --key64.",
+        Description = "The key. If it starts with '-', put it after '--'. For a binary key, use --key64.",
         Arity = ArgumentArity.ZeroOrOne,
     };
 
-    private readonly Option<string> _base64 = new("--key64") { Description = "In place of the key, its bytes in base64url without padding, or as 'list' shows them.", HelpName = "BASE64URL" };
+    private readonly Option<string> _base64 = new("--key64")
+    {
+        Description = "The key in base64url without padding, or in the base64: form that 'list' prints. Replaces the key argument.",
+        HelpName = "BASE64URL",
+    };
 
     /// <summary>The argument behind the key, if the verb has one. With <c>--key64</c> it is the first argument.</summary>
     private readonly Argument<string?>? _next;

@@ -8,14 +8,18 @@ namespace RaftKv.Shardctl;
 /// <summary>The options that say which keys a verb goes through, in byte order.</summary>
 internal sealed class KeyRange
 {
-    private readonly Option<string> _prefix = Text("--prefix", "Only keys that begin so.");
-    private readonly Option<string> _start = Text("--start", "Only this key and those after it.");
-    private readonly Option<string> _end = Text("--end", "Only keys before this one.");
-    private readonly Option<string?> _cursor = new("--cursor") { Description = "Resume after the key where an earlier answer ended, with its cursor. Give the other options again.", HelpName = "CURSOR" };
+    private readonly Option<string> _prefix = Text("--prefix", "Include only keys with this prefix.");
+    private readonly Option<string> _start = Text("--start", "Start at this key (inclusive).");
+    private readonly Option<string> _end = Text("--end", "Stop before this key (exclusive).");
+    private readonly Option<string?> _cursor = new("--cursor")
+    {
+        Description = "Resume from the cursor that an earlier run printed. Repeat the other options unchanged.",
+        HelpName = "CURSOR",
+    };
 
     private readonly Option<string> _consistency = new("--consistency")
     {
-        Description = "stale shows what the nearest replicas have, also when a majority is lost. It may lack the last writes.",
+        Description = "'stale' reads from the nearest replicas and works without a quorum, but may miss the latest writes.",
         HelpName = "linearizable|stale",
         DefaultValueFactory = _ => "linearizable",
     };

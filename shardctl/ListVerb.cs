@@ -13,9 +13,15 @@ internal static class ListVerb
     public static Command Create()
     {
         KeyRange range = new();
-        Option<int> limit = new("--limit") { Description = "So many keys at most.", HelpName = "KEYS", CustomParser = GlobalOptions.WholeNumber, DefaultValueFactory = _ => DefaultLimit };
-        Option<bool> keysOnly = new("--keys-only") { Description = "Keys without values, one a line." };
-        Option<bool> countOnly = new("--count-only") { Description = "Only how many there are, all of them." };
+        Option<int> limit = new("--limit")
+        {
+            Description = "Maximum number of keys to list.",
+            HelpName = "KEYS",
+            CustomParser = GlobalOptions.WholeNumber,
+            DefaultValueFactory = _ => DefaultLimit,
+        };
+        Option<bool> keysOnly = new("--keys-only") { Description = "Print only the keys, one per line." };
+        Option<bool> countOnly = new("--count-only") { Description = "Print only the total number of matching keys." };
         Command command = new("list", "List keys in byte order, with values and revisions.") { limit, keysOnly, countOnly };
         range.AddTo(command);
         command.SetAction((result, cancellation) =>

@@ -10,16 +10,38 @@ namespace RaftKv.Shardctl;
 /// <summary><c>shardctl playground</c>: runs a cluster of real nodes on this machine, in the foreground.</summary>
 internal static class PlaygroundVerb
 {
-    private static readonly Option<int> s_nodes = new("--nodes") { CustomParser = GlobalOptions.WholeNumber, Description = "How many nodes. [default: 3]", HelpName = "N" };
-    private static readonly Option<int> s_shards = new("--shards") { CustomParser = GlobalOptions.WholeNumber, Description = "Into how many shards the keys are divided. [default: 1]", HelpName = "N" };
-    private static readonly Option<int> s_replicas = new("--replicas") { CustomParser = GlobalOptions.WholeNumber, Description = "How many nodes keep a copy of each shard. [default: 3, or the number of nodes]", HelpName = "N" };
-    private static readonly Option<int> s_clientPort = new("--client-port") { CustomParser = GlobalOptions.WholeNumber, Description = "The first node's port for clients; each further node is 10 above, peers one above clients. [default: 2379]", HelpName = "PORT" };
-    private static readonly Option<bool> s_secure = new("--secure") { Description = "Make certificates and the user root, speak only TLS, and turn authentication on." };
-    private static readonly Option<string> s_dataDirectory = new Option<string>("--data-dir") { Description = "Where the nodes keep their data. What is there already is resumed, with the flags it was made with.", HelpName = "DIR", DefaultValueFactory = _ => ".data" }.AsPath();
+    private static readonly Option<int> s_nodes =
+        new("--nodes") { CustomParser = GlobalOptions.WholeNumber, Description = "Number of nodes. [default: 3]", HelpName = "N" };
+    private static readonly Option<int> s_shards =
+        new("--shards") { CustomParser = GlobalOptions.WholeNumber, Description = "Number of shards. [default: 1]", HelpName = "N" };
+    private static readonly Option<int> s_replicas = new("--replicas")
+    {
+        CustomParser = GlobalOptions.WholeNumber,
+        Description = "Number of replicas per shard. [default: 3, or the number of nodes if lower]",
+        HelpName = "N",
+    };
+    private static readonly Option<int> s_clientPort = new("--client-port")
+    {
+        CustomParser = GlobalOptions.WholeNumber,
+        Description = "The first node's client port. Each additional node adds 10. A node's peer port is its client port plus 1. "
+            + "[default: 2379]",
+        HelpName = "PORT",
+    };
+    private static readonly Option<bool> s_secure =
+        new("--secure") { Description = "Create certificates and the root user, require TLS, and enable authentication." };
+    private static readonly Option<string> s_dataDirectory = new Option<string>("--data-dir")
+    {
+        Description = "Directory for the nodes' data. If it already holds a playground, that cluster resumes with its original options.",
+        HelpName = "DIR",
+        DefaultValueFactory = _ => ".data",
+    }.AsPath();
 
     public static Command Create()
     {
-        Command command = new("playground", "Start a cluster on this machine and show what happens to it, until Ctrl-C.") { s_nodes, s_shards, s_replicas, s_clientPort, s_secure, s_dataDirectory };
+        Command command = new("playground", "Run a local cluster and print its events until you press Ctrl-C.")
+        {
+            s_nodes, s_shards, s_replicas, s_clientPort, s_secure, s_dataDirectory,
+        };
         PlaygroundRestore.AddOptionsTo(command);
         command.SetAction(async (result, _) =>
         {

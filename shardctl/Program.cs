@@ -89,7 +89,7 @@ internal static class Program
 
     private static RootCommand CreateRoot()
     {
-        RootCommand root = new("Reads, writes and looks after a RaftKv cluster.");
+        RootCommand root = new("Reads and writes keys in a RaftKv cluster, and administers the cluster.");
         root.Directives.Clear(); // A key may be in brackets, which would otherwise be a directive.
         GlobalOptions.AddTo(root);
         root.Subcommands.Add(PlaygroundVerb.Create());

@@ -18,11 +18,21 @@ internal static class PutVerb
 
     public static Command Create()
     {
-        Argument<string?> value = new("value") { Description = "The value; '-' reads it from standard input, up to its end.", Arity = ArgumentArity.ZeroOrOne };
-        Option<bool> ifAbsent = new("--if-absent") { Description = "Store it only if the key has no value." };
-        Option<ulong> ifRevision = KeyArgument.IfRevision("Store it");
-        Option<long> ttl = new("--ttl") { Description = "After so long the key goes by itself. Without it the value stays, also if the one before had a ttl.", HelpName = "SECONDS", CustomParser = TtlOf };
-        Option<string?> file = new Option<string?>(File) { Description = "Read the value from this file, in place of the argument; '-' is standard input.", HelpName = "FILE" }.AsPath();
+        Argument<string?> value =
+            new("value") { Description = "The value, or '-' to read it from standard input.", Arity = ArgumentArity.ZeroOrOne };
+        Option<bool> ifAbsent = new("--if-absent") { Description = "Write only if the key does not exist." };
+        Option<ulong> ifRevision = KeyArgument.IfRevision("Write");
+        Option<long> ttl = new("--ttl")
+        {
+            Description = "Delete the key after this many seconds. Without this option, the put clears any TTL that the key had.",
+            HelpName = "SECONDS",
+            CustomParser = TtlOf,
+        };
+        Option<string?> file = new Option<string?>(File)
+        {
+            Description = "Read the value from this file instead of the argument. Use '-' for standard input.",
+            HelpName = "FILE",
+        }.AsPath();
         Command command = new("put", "Store a value.") { file, ifAbsent, ifRevision, ttl };
         command.Options.Add(CoordinationOptions.Lease);
         command.Options.Add(CoordinationOptions.Fence);

@@ -9,11 +9,14 @@ namespace RaftKv.Shardctl;
 /// <summary><c>shardctl status</c>: shows the nodes and the shards. Exit code 5 if something is wrong.</summary>
 internal static class StatusVerb
 {
-    private static readonly Option<bool> Watch = new("--watch") { Description = "Look again every second, until Ctrl-C." };
+    private static readonly Option<bool> Watch = new("--watch") { Description = "Refresh every second until you press Ctrl-C." };
 
     public static Command Create()
     {
-        Command command = new("status", "Show nodes, releases, shards, leaders, terms, sizes, lag and open operations. Asks every endpoint; exit code 5 if something has failed or is missing.");
+        Command command = new(
+            "status",
+            "Query every endpoint, and show nodes, releases, shards, leaders, terms, sizes, lag and operations in progress. "
+            + "Exits with 5 if the cluster is unhealthy.");
         command.Options.Add(Watch);
         command.SetAction((result, cancellation) => RunAsync(result.Screen, result, cancellation));
         return command;

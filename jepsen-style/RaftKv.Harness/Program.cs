@@ -11,7 +11,8 @@ internal static class Program
 
     public static async Task<int> RunAsync(string[] arguments, Screen screen)
     {
-        RootCommand root = new("Breaks real RaftKv nodes on purpose, and checks every answer. Exit codes: 0 valid, 1 invalid, 2 usage, 3 unknown.");
+        RootCommand root = new(
+            "Injects faults into real RaftKv nodes and checks every response. Exit codes: 0 valid, 1 invalid, 2 usage error, 3 unknown.");
         foreach (Command command in (Command[])[RunVerb.Create(screen), SuiteVerb.CreateTour(screen), SuiteVerb.CreateMatrix(screen), SuiteVerb.CreateSoak(screen), FailoverVerb.Create(screen), ChangesVerb.Create(screen), ListVerb.Create(screen), CheckVerb.Create(screen), ReportVerb.Create(screen), CleanVerb.Create(screen)]) root.Subcommands.Add(command);
         root.SetAction(result =>
         {

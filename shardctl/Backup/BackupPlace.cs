@@ -17,13 +17,18 @@ internal sealed record BackupPlace(string Location, IBackupStore Store, string? 
 
     public static readonly Option<string> KeyFile = new Option<string>("--key-file")
     {
-        Description = $"The files are encrypted with the key in this file: {KeyBytes} random bytes, as they are, in hex or in base64.",
+        Description = $"File with the backup's encryption key: {KeyBytes} random bytes, either raw, in hex or in base64.",
         HelpName = "FILE",
     }.AsPath();
 
-    public static readonly Option<string> ClusterId = new("--cluster") { Description = "Which cluster's backup, if there are several.", HelpName = "ID" };
+    public static readonly Option<string> ClusterId = new("--cluster")
+    {
+        Description = "The id of the cluster to select, if the location holds backups of several clusters.",
+        HelpName = "ID",
+    };
 
-    private static readonly Option<string> s_endpoint = new("--s3-endpoint") { Description = "Another service than Amazon's. [env: AWS_ENDPOINT_URL]", HelpName = "URL" };
+    private static readonly Option<string> s_endpoint =
+        new("--s3-endpoint") { Description = "URL of an S3-compatible service other than AWS. [env: AWS_ENDPOINT_URL]", HelpName = "URL" };
     private static readonly Option<string> s_region = new("--s3-region") { Description = "The bucket's region. [env: AWS_REGION] [default: us-east-1]", HelpName = "NAME" };
     private static readonly Option<string> s_credentials = new Option<string>("--s3-credentials-file")
     {

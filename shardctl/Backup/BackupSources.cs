@@ -31,7 +31,7 @@ internal static class BackupSources
 {
     private static readonly Option<ulong?> s_toRevision = new("--to-revision")
     {
-        Description = "Restore the keys as of this revision. [default: the backup's newest]",
+        Description = "Restore the keys as of this revision. [default: the latest in the backup]",
         HelpName = "REVISION",
         CustomParser = argument =>
         {
@@ -43,7 +43,7 @@ internal static class BackupSources
 
     private static readonly Option<string> s_toTime = new("--to-time")
     {
-        Description = "Restore the keys as of this time, like '2026-12-24 18:00Z', or -15m for so long ago.",
+        Description = "Restore the keys as of this point in time, such as '2026-12-24 18:00Z', or -15m for 15 minutes ago.",
         HelpName = "TIME",
     };
 

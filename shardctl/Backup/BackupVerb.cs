@@ -16,28 +16,40 @@ internal static class BackupVerb
     private static readonly TimeSpan BasePatience = TimeSpan.FromSeconds(60), LogPatience = TimeSpan.FromSeconds(3);
 
     private static readonly Argument<string> s_place =
-        new Argument<string>("DEST") { Description = "A file that ends with .rkb, a folder, or s3://BUCKET/PREFIX." }.AsPath();
+        new Argument<string>("DEST")
+        {
+            Description = "The backup location: a file ending in .rkb, a directory, or s3://BUCKET/PREFIX.",
+        }.AsPath();
 
     private static readonly Option<long?> s_rate = Amount(
-        "--rate", "SIZE", "Read the keys of a base at most so fast, per second. [default: 32MiB, and less while the cluster is busy]", Quantity.Bytes, 16 * Limits.Kibi, 1024 * Limits.Gibi);
+        "--rate", "SIZE", "Maximum bytes per second to read for a full backup. [default: 32MiB, or less while the cluster is busy]",
+        Quantity.Bytes, 16 * Limits.Kibi, 1024 * Limits.Gibi);
 
     private static readonly Option<long?> s_keep =
-        Amount("--keep", "TIME", "Every point of so long ago stays restorable. [default: 7d]", Quantity.Millis, Second, 36_500 * Day);
+        Amount("--keep", "TIME", "Retention period: how far back you can restore. [default: 7d]", Quantity.Millis, Second, 36_500 * Day);
 
     private static readonly Option<long?> s_baseEvery =
-        Amount("--base-every", "TIME", "Take a base at least so often. [default: 1d]", Quantity.Millis, Second, 365 * Day);
+        Amount("--base-every", "TIME", "Maximum interval between full backups (bases). [default: 1d]", Quantity.Millis, Second, 365 * Day);
 
     private static readonly Option<long?> s_logEvery =
-        Amount("--log-every", "TIME", "Write a log so often. A disaster loses about so much. [default: 10s]", Quantity.Millis, Second / 10, 3_600 * Second);
+        Amount(
+            "--log-every", "TIME",
+            "Interval between incremental backups (logs). A disaster loses about one interval of writes. [default: 10s]", Quantity.Millis,
+            Second / 10, 3_600 * Second);
 
-    private static readonly Option<bool> s_live = new("--live") { Description = "Compare the newest point with the keys of the cluster that are unchanged since." };
+    private static readonly Option<bool> s_live =
+        new("--live") { Description = "Also compare the latest backup with the running cluster, for keys that have not changed since." };
 
-    public static Command Create() => new("backup", "Save the keys, leases, users and settings of a cluster, and check what was saved.")
+    public static Command Create() => new("backup", "Back up a cluster's keys, leases, users and settings, and verify backups.")
     {
-        Verb("save", "Save the cluster once, at one revision.", SaveAsync, [s_rate, .. GlobalOptions.All]),
-        Verb("run", "Save every change until stopped, so that any moment can be restored.", RunAsync, [s_keep, s_baseEvery, s_logEvery, s_rate, .. GlobalOptions.All]),
-        Verb("list", "Show what a backup can restore.", ListAsync, [BackupPlace.ClusterId, GlobalOptions.Output]),
-        Verb("verify", "Read all of a backup, and check that it restores what it claims.", VerifyAsync, [BackupPlace.ClusterId, s_live, .. GlobalOptions.All]),
+        Verb("save", "Take one full backup, consistent at a single revision.", SaveAsync, [s_rate, .. GlobalOptions.All]),
+        Verb(
+            "run", "Back up every change until stopped, for point-in-time restore.", RunAsync,
+            [s_keep, s_baseEvery, s_logEvery, s_rate, .. GlobalOptions.All]),
+        Verb("list", "Show the time ranges that a backup can restore.", ListAsync, [BackupPlace.ClusterId, GlobalOptions.Output]),
+        Verb(
+            "verify", "Read a whole backup and check that it can be restored.", VerifyAsync,
+            [BackupPlace.ClusterId, s_live, .. GlobalOptions.All]),
         Restore.ToEtcdVerb.Create(),
     };
 

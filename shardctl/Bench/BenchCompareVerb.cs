@@ -16,107 +16,133 @@ internal static class BenchCompareVerb
 {
     private static readonly ImmutableArray<Suite> s_suites =
     [
-        new(PutsSuite.Name, "puts beside the peer's, with and without idempotency keys", HasPeer: true, PutsSuite.RunAsync),
-        new(GetsSuite.Name, "linearizable gets beside the peer's", HasPeer: true, GetsSuite.RunAsync),
-        new(GrpcSuite.Puts, "puts over gRPC beside etcd's", HasPeer: true, GrpcSuite.RunPutsAsync),
-        new(GrpcSuite.Gets, "linearizable ranges of one key over gRPC beside etcd's", HasPeer: true, GrpcSuite.RunGetsAsync),
-        new(PrefixSuite.Name, "time and memory to read many keys by prefix, beside etcd's", HasPeer: true, PrefixSuite.RunAsync),
-        new(MemorySuite.Name, "resident memory with many keys, beside etcd's", HasPeer: true, MemorySuite.RunAsync),
-        new(ShardsSuite.Name, "puts to 64 shards beside one", HasPeer: false, ShardsSuite.RunAsync),
-        new(SequenceSuite.Name, "what one sequence of revisions costs on 8 and 64 shards", HasPeer: false, SequenceSuite.RunAsync),
-        new(GrpcSuite.OnShards, "puts and gets over gRPC on 8 shards, beside etcd's", HasPeer: true, GrpcSuite.RunOnShardsAsync),
-        new(KubernetesSuite.Name, "guarded puts, watches and lists on 8 shards, beside etcd's", HasPeer: true, KubernetesSuite.RunAsync),
-        new(PagesSuite.Name, "all pages of many keys beside those of a tenth of them", HasPeer: false, PagesSuite.RunAsync),
+        new(PutsSuite.Name, "puts vs. --peer, with and without idempotency keys", HasPeer: true, PutsSuite.RunAsync),
+        new(GetsSuite.Name, "linearizable gets vs. --peer", HasPeer: true, GetsSuite.RunAsync),
+        new(GrpcSuite.Puts, "puts over gRPC vs. etcd", HasPeer: true, GrpcSuite.RunPutsAsync),
+        new(GrpcSuite.Gets, "linearizable ranges of one key over gRPC vs. etcd", HasPeer: true, GrpcSuite.RunGetsAsync),
+        new(PrefixSuite.Name, "time and memory to read many keys by prefix vs. etcd", HasPeer: true, PrefixSuite.RunAsync),
+        new(MemorySuite.Name, "resident memory with many keys vs. etcd", HasPeer: true, MemorySuite.RunAsync),
+        new(ShardsSuite.Name, "puts to 64 shards vs. one", HasPeer: false, ShardsSuite.RunAsync),
+        new(SequenceSuite.Name, "cost of a shared revision sequence on 8 and 64 shards", HasPeer: false, SequenceSuite.RunAsync),
+        new(GrpcSuite.OnShards, "puts and gets over gRPC on 8 shards vs. etcd", HasPeer: true, GrpcSuite.RunOnShardsAsync),
+        new(KubernetesSuite.Name, "conditional puts, watches and lists on 8 shards vs. etcd", HasPeer: true, KubernetesSuite.RunAsync),
+        new(PagesSuite.Name, "paginated list of many keys vs. a tenth as many", HasPeer: false, PagesSuite.RunAsync),
         new(KillsSuite.OfSequencer, "how long writes stop after kill -9 of the sequencer", HasPeer: false, KillsSuite.RunSequencerAsync),
-        new(IdleSuite.Name, "CPU and memory of clusters without clients, beside the peer's", HasPeer: true, IdleSuite.RunAsync),
-        new(KillsSuite.Name, "how long writes stop after kill -9 of a leader, beside etcd's", HasPeer: true, KillsSuite.RunAsync),
-        new(AllocationsSuite.Name, "what a put allocates", HasPeer: false, AllocationsSuite.RunAsync),
-        new(WatchersSuite.Name, "how soon many watchers of one key get its events, beside etcd's", HasPeer: true, WatchersSuite.RunAsync),
-        new(IdleWatchersSuite.Name, "resident memory with many idle watchers, beside etcd's", HasPeer: true, IdleWatchersSuite.RunAsync),
-        new(LeasesSuite.Name, "CPU for the renewals of many leases, beside etcd's", HasPeer: true, LeasesSuite.RunAsync),
-        new(QueueSuite.Name, "CPU for a queue's first key and a lock after many deletes, beside etcd's", HasPeer: true, QueueSuite.RunAsync),
-        new(RangesSuite.Name, "CPU for ranges over overwritten and over large values, beside etcd's", HasPeer: true, RangesSuite.RunAsync),
-        new(CatchUpSuite.Name, "CPU for many watchers that resume far back, beside etcd's", HasPeer: true, CatchUpSuite.RunAsync),
-        new(MixedSuite.Name, "95 and 50 % gets among puts, beside the peer's", HasPeer: true, MixedSuite.RunAsync),
-        new(ValuesSuite.Name, "puts of 4 and 64 KiB beside the peer's", HasPeer: true, ValuesSuite.RunAsync),
-        new(LoadedSuite.Name, "puts to a store with many keys beside an empty one", HasPeer: false, LoadedSuite.RunAsync),
-        new(H2LoadSuite.Name, "gRPC calls from h2load beside etcd's", HasPeer: true, H2LoadSuite.RunAsync, H2LoadRun.Program.WhyMissing),
-        new(DotNextSuite.Name, $"puts beside {Peer.DotNextDurable}", HasPeer: false, DotNextSuite.RunAsync, DotNextCluster.WhyMissing),
-        new(ScaleOutSuite.Name, "puts to nine nodes beside three, each with a share of a core; needs root, and runs only if named",
+        new(IdleSuite.Name, "CPU and memory of clusters without clients vs. --peer", HasPeer: true, IdleSuite.RunAsync),
+        new(KillsSuite.Name, "how long writes stop after kill -9 of a leader vs. etcd", HasPeer: true, KillsSuite.RunAsync),
+        new(AllocationsSuite.Name, "bytes allocated per put", HasPeer: false, AllocationsSuite.RunAsync),
+        new(WatchersSuite.Name, "event latency for many watchers of one key vs. etcd", HasPeer: true, WatchersSuite.RunAsync),
+        new(IdleWatchersSuite.Name, "resident memory with many idle watchers vs. etcd", HasPeer: true, IdleWatchersSuite.RunAsync),
+        new(LeasesSuite.Name, "CPU to renew many leases vs. etcd", HasPeer: true, LeasesSuite.RunAsync),
+        new(QueueSuite.Name, "CPU for a queue's first key and a lock after many deletes vs. etcd", HasPeer: true, QueueSuite.RunAsync),
+        new(RangesSuite.Name, "CPU for ranges over overwritten and over large values vs. etcd", HasPeer: true, RangesSuite.RunAsync),
+        new(CatchUpSuite.Name, "CPU for many watchers that resume from an old revision vs. etcd", HasPeer: true, CatchUpSuite.RunAsync),
+        new(MixedSuite.Name, "puts mixed with 95% and 50% gets vs. --peer", HasPeer: true, MixedSuite.RunAsync),
+        new(ValuesSuite.Name, "puts of 4 and 64 KiB vs. --peer", HasPeer: true, ValuesSuite.RunAsync),
+        new(LoadedSuite.Name, "puts to a store with many keys vs. an empty one", HasPeer: false, LoadedSuite.RunAsync),
+        new(H2LoadSuite.Name, "gRPC calls from h2load vs. etcd", HasPeer: true, H2LoadSuite.RunAsync, H2LoadRun.Program.WhyMissing),
+        new(DotNextSuite.Name, $"puts vs. {Peer.DotNextDurable}", HasPeer: false, DotNextSuite.RunAsync, DotNextCluster.WhyMissing),
+        new(ScaleOutSuite.Name, "puts to nine nodes vs. three, each with a share of a core; needs root, and runs only if named",
             HasPeer: false, ScaleOutSuite.RunAsync, ScaleOutSuite.WhyMissing, IsUsual: false),
-        new(LargeSuite.Name, "puts, pages, watches and memory with 10 GiB beside 1 GiB; runs only if named",
+        new(LargeSuite.Name, "puts, pages, watches and memory with 10 GiB vs. 1 GiB; runs only if named",
             HasPeer: false, LargeSuite.RunAsync, IsUsual: false),
-        new(SecureSuite.Name, "puts and gets with TLS and tokens, beside etcd's and beside plain text; needs etcd 3.5, and runs only if named",
+        new(SecureSuite.Name, "puts and gets with TLS and tokens, vs. etcd and vs. plaintext; needs etcd 3.5, and runs only if named",
             HasPeer: true, SecureSuite.RunAsync, IsUsual: false),
-        new(BackupSuite.Name, "size of a backup, and time to save it and to serve from it, beside etcd's; needs etcd 3.5, and runs only if named",
+        new(BackupSuite.Name, "size of a backup, and time to save it and restore it vs. etcd; needs etcd 3.5, and runs only if named",
             HasPeer: true, BackupSuite.RunAsync, IsUsual: false),
-        new(BackupSuite.OfOrdered, "the same with keys that were written in their order, which suits etcd best; runs only if named",
+        new(BackupSuite.OfOrdered, "like backup, but with keys written in sorted order, which suits etcd best; runs only if named",
             HasPeer: true, BackupSuite.RunOrderedAsync, IsUsual: false),
         new(BackupSuite.OfManyKeys, "time and memory to save and restore 2 million small keys; runs only if named",
             HasPeer: false, BackupSuite.RunManyKeysAsync, IsUsual: false),
         new(BackupSuite.OfGibibyte, "time and memory to save and restore 1 GiB; runs only if named",
             HasPeer: false, BackupSuite.RunGibibyteAsync, IsUsual: false),
-        new(BackupSuite.OfGrowth, "time and memory to save and restore 10 million keys beside 1 million; runs only if named",
+        new(BackupSuite.OfGrowth, "time and memory to save and restore 10 million keys vs. 1 million; runs only if named",
             HasPeer: false, BackupSuite.RunGrowthAsync, IsUsual: false),
-        new(BackupLoadSuite.Name, "what a base costs writers, and how far a continuous backup is behind them; runs only if named",
+        new(BackupLoadSuite.Name, "write throughput during a full backup, and lag of a continuous backup; runs only if named",
             HasPeer: false, BackupLoadSuite.RunAsync, IsUsual: false),
         new(RecoverySuite.Name, "time to recover from the loss of two of three nodes; runs only if named",
             HasPeer: false, RecoverySuite.RunAsync, IsUsual: false),
-        new(ChecksSuite.Name, "what comparing replicas costs, and how soon it finds a difference; runs only if named",
+        new(ChecksSuite.Name, "cost of replica checks, and time to detect a mismatch; runs only if named",
             HasPeer: false, ChecksSuite.RunAsync, IsUsual: false),
     ];
 
     private static readonly Argument<string[]> s_benches = new("bench")
     {
         Arity = ArgumentArity.ZeroOrMore,
-        Description = $"Which to run, all if none is named: {string.Join("; ", s_suites.Select(suite => $"{suite.Name}: {suite.Description}"))}.",
+        Description = "The benchmarks to run. By default, all of these run unless noted otherwise:\n"
+            + string.Join('\n', s_suites.Select(suite => $"{suite.Name}: {suite.Description}")),
     };
 
     private static readonly Option<string> s_peer =
-        BenchVerb.Text("--peer", $"What to compare with: {string.Join(", ", Peer.Names)}.", "PEER", Peer.Etcd);
-    private static readonly Option<string> s_etcd = BenchVerb.Text("--etcd", "The etcd to compare with.", "PROGRAM", "etcd").AsPath();
-    private static readonly Option<string> s_directory = new Option<string>("--dir") { Description = "On the disk to be used; a directory is made in it and deleted at the end. [default: the system's for temporary files]", HelpName = "DIR" }.AsPath();
-    private static readonly Option<int> s_rounds = BenchVerb.Whole("--rounds", "How often each load is measured.", 5);
-    private static readonly Option<double> s_seconds = BenchVerb.Seconds("--seconds", "How long each time.", 10);
-    private static readonly Option<double> s_warmUp = BenchVerb.Seconds("--warm-up", "How long to run before that.", 3);
-    private static readonly Option<int> s_kills = BenchVerb.Whole("--kills", "How many leaders to kill, of each system.", 20);
-    private static readonly Option<double> s_idleSeconds = BenchVerb.Seconds("--idle-seconds", "How long to watch idle clusters, after as long a rest.", 60);
+        BenchVerb.Text("--peer", $"The system to compare with: {string.Join(", ", Peer.Names)}.", "PEER", Peer.Etcd);
+    private static readonly Option<string> s_etcd =
+        BenchVerb.Text("--etcd", "The etcd executable to compare with.", "PROGRAM", "etcd").AsPath();
+    private static readonly Option<string> s_directory = new Option<string>("--dir")
+    {
+        Description = "A directory on the disk to test. Data goes into a subdirectory that is deleted afterwards. "
+            + "[default: the system's temporary directory]",
+        HelpName = "DIR",
+    }.AsPath();
+    private static readonly Option<int> s_rounds = BenchVerb.Whole("--rounds", "Number of measurements per workload.", 5);
+    private static readonly Option<double> s_seconds = BenchVerb.Seconds("--seconds", "Duration of each measurement.", 10);
+    private static readonly Option<double> s_warmUp = BenchVerb.Seconds("--warm-up", "Warm-up time before each measurement.", 3);
+    private static readonly Option<int> s_kills = BenchVerb.Whole("--kills", "Number of leaders to kill in each system.", 20);
+    private static readonly Option<double> s_idleSeconds =
+        BenchVerb.Seconds("--idle-seconds", "How long to measure idle clusters. They first rest for the same time.", 60);
     private static readonly Option<double> s_allocationSeconds = BenchVerb.Seconds("--allocation-seconds", "How long to count allocations.", 60);
-    private static readonly Option<int> s_prefixKeys = BenchVerb.Whole("--prefix-keys", "How many keys to read by prefix.", 100_000);
-    private static readonly Option<int> s_memoryKeys = BenchVerb.Whole("--memory-keys", "With how many keys to measure memory.", 1_000_000);
-    private static readonly Option<int> s_watchers = BenchVerb.Whole("--watchers", "How many watchers share one key.", 1_000);
-    private static readonly Option<int> s_idleWatchers = BenchVerb.Whole("--idle-watchers", "How many idle watchers to create.", 10_000);
-    private static readonly Option<int> s_leases = BenchVerb.Whole("--leases", "How many leases to renew.", 100_000);
-    private static readonly Option<int> s_seed = BenchVerb.Whole("--seed", "Equal seeds draw equal requests.", 1);
-    private static readonly Option<int> s_loadedKeys = BenchVerb.Whole("--loaded-keys", "How many keys the loaded store holds.", 1_000_000);
-    private static readonly Option<int> s_nodePercent = BenchVerb.Whole("--node-percent", "A node's share of a core in scale-out.", 15);
-    private static readonly Option<int> s_largeMebibytes = BenchVerb.Whole("--large-mib", "How many MiB of values the large store holds.", 10_240);
+    private static readonly Option<int> s_prefixKeys =
+        BenchVerb.Whole("--prefix-keys", "Number of keys in the 'prefix' benchmark.", 100_000);
+    private static readonly Option<int> s_memoryKeys =
+        BenchVerb.Whole("--memory-keys", "Number of keys in the 'memory' benchmark.", 1_000_000);
+    private static readonly Option<int> s_watchers = BenchVerb.Whole("--watchers", "Number of watchers that watch the same key.", 1_000);
+    private static readonly Option<int> s_idleWatchers = BenchVerb.Whole("--idle-watchers", "Number of idle watchers to create.", 10_000);
+    private static readonly Option<int> s_leases = BenchVerb.Whole("--leases", "Number of leases to renew.", 100_000);
+    private static readonly Option<int> s_seed = BenchVerb.Whole("--seed", "Random seed. The same seed generates the same requests.", 1);
+    private static readonly Option<int> s_loadedKeys =
+        BenchVerb.Whole("--loaded-keys", "Number of keys in the 'loaded' benchmark.", 1_000_000);
+    private static readonly Option<int> s_nodePercent =
+        BenchVerb.Whole("--node-percent", "CPU limit per node in 'scale-out', in percent of a core.", 15);
+    private static readonly Option<int> s_largeMebibytes =
+        BenchVerb.Whole("--large-mib", "MiB of values in the 'large' benchmark.", 10_240);
     private static readonly Option<double> s_scale = new("--scale")
     {
-        Description = "Multiplies the keys or revisions of queue, ranges, catch-up, kubernetes, pages, the gets of sequence, backups and recovery.",
+        Description = "Multiplier for the number of keys or revisions in queue, ranges, catch-up, kubernetes, pages, the gets of "
+            + "sequence, and the backup and recovery benchmarks.",
         HelpName = "FACTOR",
         DefaultValueFactory = _ => 1,
     };
 
-    private static readonly Option<bool> s_noKeyed = new("--no-keyed") { Description = "Leave out the puts with idempotency keys." };
+    private static readonly Option<bool> s_noKeyed = new("--no-keyed") { Description = "Skip the puts with idempotency keys." };
     private static readonly Option<double> s_firstWarmUp =
-        BenchVerb.Seconds("--first-warm-up", "How long a cluster is under load before its first round of throughput; longer while its nodes compile.", 10);
+        BenchVerb.Seconds(
+            "--first-warm-up",
+            "Warm-up time before a cluster's first throughput round. It is extended while the nodes are still JIT-compiling.", 10);
 
     private static readonly Option<string> s_clients =
-        new("--clients") { Description = "Numbers of clients in the benches of throughput. [default: the bench's]", HelpName = "N,..." };
+        new("--clients")
+        {
+            Description = "Client counts for the throughput benchmarks. [default: depends on the benchmark]",
+            HelpName = "N,...",
+        };
 
     private static readonly Option<string> s_connections =
-        BenchVerb.Text("--connections", "Whether those clients have a connection each, or share a few.", "own|shared|both", "both");
+        BenchVerb.Text(
+            "--connections", "Whether each client of a throughput benchmark has its own connection, or all share a few.", "own|shared|both",
+            "both");
 
     private static readonly Option<string> s_charts =
-        new Option<string>("--charts") { Description = "Where to write an SVG of each bench of throughput.", HelpName = "DIR" }.AsPath();
+        new Option<string>("--charts")
+        {
+            Description = "Directory for an SVG chart of each throughput benchmark.",
+            HelpName = "DIR",
+        }.AsPath();
 
     public static Command Create()
     {
         Command command = new(
             "compare",
-            "Start three RaftKv nodes and three servers of a peer on this machine and measure one beside the other. " +
-            "Never both at once; all of it takes some three hours.")
+            "Start three RaftKv nodes and three servers of another system on this machine, and benchmark the two in turn. "
+            + "The default set of benchmarks takes about three hours.")
         {
             s_benches, s_peer, s_etcd, s_directory, s_rounds, s_seconds, s_warmUp, s_firstWarmUp, s_clients, s_connections, s_noKeyed,
             s_charts, s_loadedKeys, s_kills, s_idleSeconds, s_allocationSeconds,

@@ -12,18 +12,20 @@ internal static class BenchProfileVerb
 {
     /// <summary>All samples are held in memory.</summary>
     private const int MaxSeconds = 30;
-    private static readonly Option<double> s_seconds = BenchVerb.Seconds("--seconds", "How long to measure without perf, and with it.", 5);
-    private static readonly Option<double> s_warmUp = BenchVerb.Seconds("--warm-up", "How long to run before that.", 15);
+    private static readonly Option<double> s_seconds =
+        BenchVerb.Seconds("--seconds", "Duration of each measurement: one without perf, one with it.", 5);
+    private static readonly Option<double> s_warmUp = BenchVerb.Seconds("--warm-up", "Warm-up time before measuring.", 15);
     private static readonly Option<string> s_dataDirectory =
         BenchVerb.Text("--data-dir", "The playground's directory.", "DIR", ".data").AsPath();
     private static readonly Option<string> s_out =
-        BenchVerb.Text("--out", "Where to write the flame graph.", "DIR", "out/profile").AsPath();
-    private static readonly Option<bool> s_spread = new("--spread") { Description = "Load all shards, through the nodes of the first." };
+        BenchVerb.Text("--out", "Directory for the flame graph.", "DIR", "out/profile").AsPath();
+    private static readonly Option<bool> s_spread =
+        new("--spread") { Description = "Send requests to all shards, through the nodes that host the first shard." };
 
     /// <param name="loadOptions">The options of bench that describe the load.</param>
     public static Command Create(params IEnumerable<Option> loadOptions)
     {
-        Command command = new("profile", "Put load on a running playground, and show with perf where its nodes spend their CPU time.")
+        Command command = new("profile", "Generate load on a running playground, and profile the CPU usage of its nodes with perf.")
         {
             s_dataDirectory, s_out, s_seconds, s_warmUp, s_spread,
         };

@@ -12,27 +12,41 @@ internal static class BenchVerb
 {
     private const int SharedConnections = 8;
 
-    private static readonly Option<string> s_target = Text("--target", "What answers at the endpoints.", "raftkv|etcd", "raftkv");
+    private static readonly Option<string> s_target =
+        Text("--target", "The API to use: RaftKv's HTTP API, or etcd's gRPC API.", "raftkv|etcd", "raftkv");
     private static readonly Option<string> s_protocol =
-        Text("--protocol", "How RaftKv is spoken to. etcd is spoken to by gRPC.", "http1|http2", "http1");
-    private static readonly Option<int> s_clients = Whole("--clients", "Clients, each with one request under way.", 64);
-    private static readonly Option<int> s_connections = new("--connections") { CustomParser = GlobalOptions.WholeNumber, Description = $"Connections that the clients share. [default: {SharedConnections}; over http1 one for each client]", HelpName = "N" };
-    private static readonly Option<int> s_valueBytes = Whole("--value-bytes", "Length of a value.", 256);
-    private static readonly Option<int> s_keys = Whole("--keys", "How many keys, of 16 bytes, drawn evenly.", 100_000);
-    private static readonly Option<int> s_reads = Whole("--reads", "Linearizable gets among the requests, in percent; the others are puts.", 0);
+        Text("--protocol", "The HTTP version for --target raftkv.", "http1|http2", "http1");
+    private static readonly Option<int> s_clients = Whole("--clients", "Number of clients, each with one request in flight.", 64);
+    private static readonly Option<int> s_connections = new("--connections")
+    {
+        CustomParser = GlobalOptions.WholeNumber,
+        Description = $"Number of connections that the clients share. [default: {SharedConnections}, or one per client with http1]",
+        HelpName = "N",
+    };
+    private static readonly Option<int> s_valueBytes = Whole("--value-bytes", "Size of each value in bytes.", 256);
+    private static readonly Option<int> s_keys = Whole("--keys", "Number of distinct 16-byte keys, chosen uniformly at random.", 100_000);
+    private static readonly Option<int> s_reads =
+        Whole("--reads", "Percentage of requests that are linearizable gets. The rest are puts.", 0);
     private static readonly Option<double> s_seconds = Seconds("--seconds", "How long to measure.", 10);
-    private static readonly Option<double> s_warmUp = Seconds("--warm-up", "How long to run before that.", 3);
-    private static readonly Option<int> s_seed = Whole("--seed", "Equal seeds draw equal requests.", 1);
-    private static readonly Option<bool> s_fill = new("--fill") { Description = "Write every key once before." };
+    private static readonly Option<double> s_warmUp = Seconds("--warm-up", "Warm-up time before measuring.", 3);
+    private static readonly Option<int> s_seed = Whole("--seed", "Random seed. The same seed generates the same requests.", 1);
+    private static readonly Option<bool> s_fill = new("--fill") { Description = "Write every key once before the run." };
     private static readonly Option<bool> s_idempotencyKeys = new("--idempotency-keys")
     {
-        Description = "Give every put an idempotency key, kept for 65 s as the C# client's are. RaftKv only.",
+        Description = "Send an idempotency key with every put. The cluster keeps each for 65 s, as it does for the C# client. RaftKv only.",
     };
-    private static readonly Option<string> s_serverPids = new("--server-pids") { Description = "Processes of this machine whose use to show, instead of what the servers say themselves.", HelpName = "PID,..." };
+    private static readonly Option<string> s_serverPids = new("--server-pids")
+    {
+        Description = "Measure the resource usage of these local processes instead of using the figures that the servers report.",
+        HelpName = "PID,...",
+    };
 
     public static Command Create()
     {
-        Command command = new("bench", "Put load on a running cluster and measure it; connections go to the endpoints in turn. 'shardctl bench compare' starts clusters of its own, of RaftKv and of etcd.")
+        Command command = new(
+            "bench",
+            "Benchmark a running cluster, with connections spread evenly over the endpoints. "
+            + "'shardctl bench compare' starts its own RaftKv and etcd clusters instead.")
         {
             s_target, s_protocol, s_clients, s_connections, s_valueBytes, s_keys, s_reads, s_seconds, s_warmUp, s_seed, s_fill, s_idempotencyKeys, s_serverPids,
         };

@@ -11,11 +11,12 @@ internal static class Change
     private const string Forever = "forever";
     private static readonly TimeSpan LongestWait = TimeSpan.FromDays(30);
 
-    public static readonly Option<bool> DryRun = new("--dry-run") { Description = "Show the plan or the refusal, and change nothing." };
+    public static readonly Option<bool> DryRun =
+        new("--dry-run") { Description = "Show what would happen, or why the change would be rejected, without changing anything." };
 
     public static readonly Option<TimeSpan?> Wait = new("--wait")
     {
-        Description = "Wait until it has ended. The timeout is optional: --wait, or --wait=10m.",
+        Description = "Wait for the operation to finish, with an optional timeout: --wait or --wait=10m.",
         HelpName = "TIMEOUT",
         CustomParser = ParseWait,
     };

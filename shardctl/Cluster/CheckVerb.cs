@@ -17,14 +17,18 @@ internal static class CheckVerb
     public static Command CreateCheck()
     {
         Argument<ulong> shard = Subjects.Shard();
-        Command command = new("check", "Compare all rows of a shard's replicas; exit code 5 unless all voters are equal.") { shard };
+        Command command = new("check", "Compare all data across a shard's replicas. Exits with 5 unless all voters match.") { shard };
         return Session.Verb(command, session => CheckAsync(session, session.Line.GetValue(shard)));
     }
 
     public static Command CreateTrust()
     {
         (Argument<ulong> shard, Argument<string> node) = (Subjects.Shard(), Subjects.Node());
-        Command command = new("trust", "Say which replica of a disputed shard is right. Those that differ are replaced.") { shard, node };
+        Command command = new(
+            "trust", "Choose the correct replica when a shard's replicas disagree. Replicas that differ from it are replaced.")
+        {
+            shard, node,
+        };
         return Change.Verb(command, (session, isDryRun) =>
             session.Client.TrustReplicaAsync(session.Line.GetValue(shard), new TrustRequest(session.Line.GetValue(node)!) { DryRun = isDryRun }));
     }

@@ -51,11 +51,12 @@ internal static class ConfigVerb
                 + "history=10m|until-compact history-revisions=10000 history-size=1GiB revisions=cluster|shard.",
             Arity = ArgumentArity.OneOrMore,
         };
-        Option<bool> confirm = new("--confirm") { Description = "Let several shards share one sequence of revisions. It cannot be undone." };
+        Option<bool> confirm =
+            new("--confirm") { Description = "Confirm switching several shards to revisions=cluster. This cannot be undone." };
         return new Command("config", "Show and change the cluster's settings.")
         {
             Session.Verb(new("get", "Show the settings.") { name }, session => GetAsync(session, session.Line.GetValue(name))),
-            Change.Verb(new("set", "Change settings, all of them or none.") { pairs, confirm }, (session, isDryRun) =>
+            Change.Verb(new("set", "Change one or more settings atomically.") { pairs, confirm }, (session, isDryRun) =>
                 session.Client.SetConfigAsync(Parse(session.Line.GetValue(pairs)!) with { DryRun = isDryRun, Confirm = session.Line.GetValue(confirm) })),
         };
     }

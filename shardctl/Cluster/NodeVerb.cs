@@ -9,16 +9,18 @@ internal static class NodeVerb
 {
     private static readonly Option<bool> s_andHigher = new("--and-higher")
     {
-        Description = "Also the nodes whose names differ only by a higher number at the end. None of them need exist.",
+        Description = "Include nodes with the same name but a higher numeric suffix: kv-3 also selects kv-4, kv-5 and so on. "
+            + "Succeeds even if none exists.",
     };
 
     public static Command Create()
     {
         Argument<string> node = Subjects.Node();
         Command list = new("list", "Show each node's state, zone, disk, replicas, leaders, load and lag.");
-        Command drain = new("drain", "Move all replicas away from a node, and give it no new ones.") { node, s_andHigher };
-        Command undrain = new("undrain", "Let a node take replicas again.") { node, s_andHigher };
-        Command remove = new("remove", "Empty a node, running or gone, and take it out of the cluster for good.") { node, s_andHigher };
+        Command drain = new("drain", "Move all replicas off a node, and stop placing new ones on it.") { node, s_andHigher };
+        Command undrain = new("undrain", "Allow a drained node to host replicas again.") { node, s_andHigher };
+        Command remove =
+            new("remove", "Permanently remove a running or dead node, after moving its replicas to other nodes.") { node, s_andHigher };
         return new Command("node", "List, drain and remove nodes. To add one, start it with --join.")
         {
             Session.Verb(list, ListAsync),

@@ -9,11 +9,11 @@ internal static class OperationVerb
     public static Command Create()
     {
         Argument<ulong> id = Subjects.Operation();
-        Option<bool> open = new("--open") { Description = "Only those that have not ended." };
-        Command list = new("list", "Show the open operations, and the last 200 that have ended.") { open };
-        Command show = new("show", "Show how far an operation has come, or how it has ended.") { id, Change.Wait };
-        Command cancel = new("cancel", "Take back a move, a drain or a removal that has not ended.") { id };
-        return new Command("op", "Follow and cancel operations: moves, splits, drains and removals.")
+        Option<bool> open = new("--open") { Description = "Show only operations in progress." };
+        Command list = new("list", "List the operations in progress and the last 200 finished ones.") { open };
+        Command show = new("show", "Show the progress or result of an operation.") { id, Change.Wait };
+        Command cancel = new("cancel", "Cancel a move, drain or removal that is in progress.") { id };
+        return new Command("op", "Track and cancel operations: moves, splits, drains and removals.")
         {
             Session.Verb(list, session => ListAsync(session, session.Line.GetValue(open))),
             Session.Verb(show, session =>

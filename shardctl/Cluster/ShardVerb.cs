@@ -8,7 +8,7 @@ namespace RaftKv.Shardctl.Cluster;
 /// <summary><c>shardctl shard …</c>: what is done to one shard.</summary>
 internal static class ShardVerb
 {
-    public static Command Create() => new("shard", "Split, move or check one shard, or hand it over; status shows them all.")
+    public static Command Create() => new("shard", "Split, move or check a shard, or transfer its leadership. 'status' lists all shards.")
     {
         CreateSplit(), CreateMove(), TransferVerb.Create(), CheckVerb.CreateCheck(), CheckVerb.CreateTrust(),
     };
@@ -18,13 +18,19 @@ internal static class ShardVerb
         Argument<ulong> shard = Subjects.Shard();
         Option<string> at = new("--at")
         {
-            Description = "The first hash of the new shard, in hex. Zeros at its end may be left out, as status does: c8 is c800…",
+            Description = "The first hash of the new shard, in hex. You can omit trailing zeros, as 'status' does: c8 means c800…",
             HelpName = "HASH",
             CustomParser = Hash,
         };
-        Option<bool> byLoad = new("--by-load") { Description = "Cut where the load of the last second is halved." };
-        Option<bool> confirm = new("--confirm") { Description = "Split even the only shard. Without it, you are told what that changes." };
-        Command command = new("split", "Cut a shard in two, by default in the middle. It cannot be undone.") { shard, at, byLoad, confirm };
+        Option<bool> byLoad = new("--by-load") { Description = "Split at the point that divides the last second's load in half." };
+        Option<bool> confirm = new("--confirm")
+        {
+            Description = "Confirm splitting a cluster's only shard. Without this option, the command explains the consequences.",
+        };
+        Command command = new("split", "Split a shard in two, by default in the middle of its hash range. This cannot be undone.")
+        {
+            shard, at, byLoad, confirm,
+        };
         command.Validators.Add(line =>
         {
             if (line.GetResult(at) is not null && line.GetValue(byLoad)) line.AddError("--at and --by-load both say where to cut.");
@@ -40,8 +46,8 @@ internal static class ShardVerb
     private static Command CreateMove()
     {
         Argument<ulong> shard = Subjects.Shard();
-        Option<string> from = new("--from") { Description = "The node that gives up its replica.", HelpName = "NODE", Required = true };
-        Option<string> to = new("--to") { Description = "The node that gets one.", HelpName = "NODE", Required = true };
+        Option<string> from = new("--from") { Description = "The node to move the replica from.", HelpName = "NODE", Required = true };
+        Option<string> to = new("--to") { Description = "The node to move the replica to.", HelpName = "NODE", Required = true };
         Command command = new("move", "Move one of a shard's replicas to another node.") { shard, from, to };
         return Change.Verb(command, (session, isDryRun) =>
         {

@@ -8,11 +8,15 @@ namespace RaftKv.Shardctl.Cluster;
 /// <summary>The arguments that name a node, a shard or an operation.</summary>
 internal static class Subjects
 {
-    public static Argument<string> Node() => new("node") { Description = "Its name, as node list shows it.", CustomParser = Name };
+    public static Argument<string> Node() => new("node") { Description = "The node's name, as shown by 'node list'.", CustomParser = Name };
 
-    public static Argument<ulong> Shard() => new("shard") { Description = "Its id, as status shows it.", CustomParser = Id };
+    public static Argument<ulong> Shard() => new("shard") { Description = "The shard's id, as shown by 'status'.", CustomParser = Id };
 
-    public static Argument<ulong> Operation() => new("operation") { Description = "Its id, as op list shows it.", CustomParser = Id };
+    public static Argument<ulong> Operation() => new("operation")
+    {
+        Description = "The operation's id, as shown by 'op list'.",
+        CustomParser = Id,
+    };
 
     private static string Name(ArgumentResult argument)
     {

@@ -8,11 +8,11 @@ internal static class TopVerb
 {
     private const int MaxRows = 1_000;
 
-    private static readonly Option<bool> Writes = new("--writes") { Description = "Order by writes, and not by all requests." };
+    private static readonly Option<bool> Writes = new("--writes") { Description = "Sort by writes instead of all requests." };
 
     private static readonly Option<int> Limit = new("--limit")
     {
-        Description = $"How many to show, up to {MaxRows}.",
+        Description = $"Number of rows to show, up to {MaxRows}.",
         HelpName = "COUNT",
         CustomParser = GlobalOptions.WholeNumber,
         DefaultValueFactory = _ => 20,

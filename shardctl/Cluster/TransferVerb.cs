@@ -22,10 +22,10 @@ internal static class TransferVerb
         Argument<ulong> shard = Subjects.Shard();
         Argument<string?> node = new("node")
         {
-            Description = "Who is to lead; without one, whichever of its other voters takes over soonest.",
+            Description = "The new leader. By default, the voter that can take over soonest.",
             Arity = ArgumentArity.ZeroOrOne,
         };
-        Command command = new("transfer-leader", "Hand a shard's leadership to another node. Requests wait a few milliseconds meanwhile.")
+        Command command = new("transfer-leader", "Transfer a shard's leadership to another node. Requests pause for a few milliseconds.")
         {
             shard, node, Change.DryRun, Change.Wait,
         };

@@ -10,9 +10,9 @@ internal static class WhyVerb
     {
         Argument<ulong> id = Subjects.Shard();
         Argument<string> name = Subjects.Node();
-        Command shard = new("shard", "Say why a shard is placed so, and what keeps it from moving or splitting.") { id };
-        Command node = new("node", "Say why a node holds and leads what it does.") { name };
-        return new Command("why", "Explain the placement of a shard, or what a node holds.")
+        Command shard = new("shard", "Explain a shard's placement, and what prevents it from moving or splitting.") { id };
+        Command node = new("node", "Explain why a node has its current replicas and leaders.") { name };
+        return new Command("why", "Explain the placement decisions for a shard or a node.")
         {
             Session.Verb(shard, async session => session.Show(
                 session.ValueOf(await session.Client.GetShardAsync(session.Line.GetValue(id))), ClusterJson.Readable.ShardInfo, Draw)),

@@ -9,7 +9,7 @@ internal static class CoordinationOptions
 {
     public static readonly Option<Fence?> Fence = new("--fence")
     {
-        Description = "Write only while this lock is held. 'shardctl lock' gives its command the fence in RAFTKV_FENCE.",
+        Description = "Write only if the lock with this fence is still held. 'shardctl lock' provides the fence in RAFTKV_FENCE.",
         HelpName = "TOKEN:KEY",
         CustomParser = argument =>
         {
@@ -22,7 +22,7 @@ internal static class CoordinationOptions
 
     public static readonly Option<LeaseId?> Lease = new("--lease")
     {
-        Description = "The key goes when this lease ends.",
+        Description = "Attach the key to this lease. The key is deleted when the lease expires or is revoked.",
         HelpName = "ID",
         CustomParser = argument => LeaseOf(argument),
     };

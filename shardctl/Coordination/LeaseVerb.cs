@@ -13,16 +13,19 @@ internal static class LeaseVerb
 {
     public static Command Create()
     {
-        Argument<long> ttl = new("ttl") { Description = "In seconds; at least 2 are granted.", CustomParser = PutVerb.TtlOf };
-        Argument<LeaseId> id = new("id") { Description = "As 'lease grant' prints it.", CustomParser = CoordinationOptions.LeaseOf };
-        Option<string?> tag = new("--tag") { Description = "The {tag} of its keys; needed with revisions=shard.", HelpName = "TAG" };
-        Command grant = new("grant", "Make a lease, and print its id.") { ttl, tag };
-        return new Command("lease", "Grant, renew and revoke leases. A key that is put with a lease goes when the lease ends.")
+        Argument<long> ttl =
+            new("ttl") { Description = "Time to live in seconds. Values below 2 are raised to 2.", CustomParser = PutVerb.TtlOf };
+        Argument<LeaseId> id =
+            new("id") { Description = "The lease id, as printed by 'lease grant'.", CustomParser = CoordinationOptions.LeaseOf };
+        Option<string?> tag =
+            new("--tag") { Description = "The {tag} that the lease's keys share. Required with revisions=shard.", HelpName = "TAG" };
+        Command grant = new("grant", "Create a lease and print its id.") { ttl, tag };
+        return new Command("lease", "Grant, renew and revoke leases. When a lease ends, the keys attached to it are deleted.")
         {
             Session.Verb(grant, session => GrantAsync(session, session.Line.GetValue(ttl), session.Line.GetValue(tag))),
-            OnLease("show", "Show the time that a lease has left, and its keys.", ShowAsync),
-            Session.Verb(new Command("list", "Show the leases of all shards."), ListAsync),
-            OnLease("renew", "Give a lease its whole ttl again.", RenewAsync),
+            OnLease("show", "Show a lease's remaining time and its keys.", ShowAsync),
+            Session.Verb(new Command("list", "List the leases of all shards."), ListAsync),
+            OnLease("renew", "Reset a lease to its full TTL.", RenewAsync),
             Revoke(),
         };
 
@@ -34,14 +37,15 @@ internal static class LeaseVerb
     {
         Argument<LeaseId?> id = new("id")
         {
-            Description = "As 'lease grant' prints it.",
+            Description = "The lease id, as printed by 'lease grant'.",
             Arity = ArgumentArity.ZeroOrOne,
             CustomParser = given => CoordinationOptions.LeaseOf(given),
         };
-        Option<string?> owner = new("--owner") { Description = "End all leases of this user. Needs the role root.", HelpName = "USER" };
+        Option<string?> owner =
+            new("--owner") { Description = "Revoke all leases of this user. Requires the root role.", HelpName = "USER" };
         Option<ulong?> ownerId = new("--owner-id")
         {
-            Description = "End all leases of a deleted user; 'lease list' shows the id.",
+            Description = "Revoke all leases of a deleted user. 'lease list' shows the user's id.",
             HelpName = "N",
             CustomParser = given =>
             {
@@ -50,7 +54,7 @@ internal static class LeaseVerb
                 return null;
             },
         };
-        Command revoke = new("revoke", "End a lease, or all leases of a user, and delete their keys.") { id, owner, ownerId };
+        Command revoke = new("revoke", "Revoke a lease, or all leases of a user, and delete the attached keys.") { id, owner, ownerId };
         return Session.Verb(revoke, session => (session.Line.GetValue(id), session.Line.GetValue(owner), session.Line.GetValue(ownerId)) switch
         {
             ({ } lease, null, null) => RevokeAsync(session, lease),

@@ -15,22 +15,23 @@ internal static class LockVerb
 
     public static Command Create()
     {
-        Argument<string> name = new("name") { Description = "The lock. On several shards with revisions=shard its name needs a {tag}." };
-        Argument<string[]> words = new("command") { Description = "After '--': the program and its arguments." };
+        Argument<string> name =
+            new("name") { Description = "The lock's name. On several shards with revisions=shard, it must contain a {tag}." };
+        Argument<string[]> words = new("command") { Description = "The program to run and its arguments, after '--'." };
         Option<long> ttl = new("--ttl")
         {
-            Description = "How long the lock outlives this process if that is killed or cut off.",
+            Description = "How long the lock stays held if this process is killed or loses its connection.",
             HelpName = "SECONDS",
             CustomParser = PutVerb.TtlOf,
             DefaultValueFactory = _ => 10,
         };
         Option<double?> wait = new("--wait")
         {
-            Description = "End with exit code 6 if another still holds the lock after so long; 0 does not wait. [default: for ever]",
+            Description = "How long to wait for the lock before exiting with 6. Use 0 to fail immediately. [default: forever]",
             HelpName = "SECONDS",
             CustomParser = argument => GlobalOptions.DecimalNumber(argument),
         };
-        Command command = new("lock", "Run a command while holding a lock. The command is ended if the lock is lost.")
+        Command command = new("lock", "Run a command while holding a lock. The command is terminated if the lock is lost.")
         {
             name, words, ttl, wait, GlobalOptions.Endpoints, GlobalOptions.Seconds,
         };

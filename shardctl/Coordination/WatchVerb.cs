@@ -12,17 +12,18 @@ internal static class WatchVerb
 
     public static Command Create()
     {
-        Option<string?> prefix = new("--prefix") { Description = "In place of the key: all keys that begin so.", HelpName = "TEXT" };
-        Option<ulong> revision = KeyArgument.Revision("--revision", "Begin with this revision, and not with the next change.");
+        Option<string?> prefix =
+            new("--prefix") { Description = "Watch all keys with this prefix instead of a single key.", HelpName = "TEXT" };
+        Option<ulong> revision = KeyArgument.Revision("--revision", "Start at this revision instead of the next change.");
         revision.Aliases.Add("--rev"); // As etcdctl has it.
         Option<bool> previous = new("--prev") { Description = "Also show the value that was replaced or deleted." };
         Option<int?> limit = new("--limit")
         {
-            Description = "End after so many revisions.",
+            Description = "Exit after this many revisions.",
             HelpName = "REVISIONS",
             CustomParser = argument => GlobalOptions.WholeNumber(argument),
         };
-        Command command = new("watch", "Print the changes of a key or a prefix, until Ctrl-C.") { prefix, revision, previous, limit };
+        Command command = new("watch", "Print changes to a key or prefix until you press Ctrl-C.") { prefix, revision, previous, limit };
         KeyInput key = new(command);
         return Session.Verb(command, async session =>
         {

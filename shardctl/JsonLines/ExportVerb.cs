@@ -18,28 +18,33 @@ internal static class ExportVerb
 
     private static readonly Option<string?> s_directory = new Option<string?>("--data-dir")
     {
-        Description = "Read the data directory of a stopped node, and change nothing in it. Exit code 5 if it lacks some hashes.",
+        Description = "Export from the data directory of a stopped node, without modifying it. "
+            + "Exits with 5 if the node lacks some hash ranges.",
         HelpName = "DIR",
     }.AsPath();
 
     private static readonly Option<bool> s_uncommitted = new("--with-uncommitted")
     {
-        Description = "With --data-dir: also apply the entries that its raft log does not know as committed.",
+        Description = "With --data-dir, also apply Raft log entries that are not known to be committed.",
     };
 
     public static Command Create()
     {
         Argument<string> file = new Argument<string>("file")
         {
-            Description = "Where to write; '-' is standard output. The keys go to FILE.partial, which replaces FILE when it is complete.",
+            Description = "The output file, or '-' for standard output. "
+                + "The export is written to FILE.partial, which replaces FILE once it is complete.",
             DefaultValueFactory = _ => StandardStream,
         }.AsPath();
         Option<bool> endMark = new("--end-mark")
         {
-            Description = "End a complete export with the line {\"complete\":true}, for import --require-end-mark.",
+            Description = "Append the trailer line {\"complete\":true} to a complete export, for import --require-end-mark.",
         };
         KeyRange range = new();
-        Command command = new("export", "Write keys with their values as JSON lines, one key a line, for import to read.") { file, endMark, s_directory, s_uncommitted };
+        Command command = new("export", "Export keys and values as JSON Lines, one key per line. 'import' reads this format.")
+        {
+            file, endMark, s_directory, s_uncommitted,
+        };
         range.AddTo(command);
         command.SetAction((result, _) => RunAsync(result.Screen, result, result.GetValue(file)!, range, result.GetValue(endMark)));
         return command;

@@ -10,13 +10,25 @@ internal static class ImportVerb
 {
     public static Command Create()
     {
-        Argument<string> file = new Argument<string>("file") { Description = "The file to read; '-' is standard input." }.AsPath();
-        Option<long> from = new("--from") { Description = "Begin with this line, where an import was stopped.", HelpName = "LINE", CustomParser = LineNumber, DefaultValueFactory = _ => 1 };
+        Argument<string> file = new Argument<string>("file") { Description = "The input file, or '-' for standard input." }.AsPath();
+        Option<long> from = new("--from")
+        {
+            Description = "Start at this line number, to resume an interrupted import.",
+            HelpName = "LINE",
+            CustomParser = LineNumber,
+            DefaultValueFactory = _ => 1,
+        };
         Option<bool> requireEndMark = new("--require-end-mark")
         {
-            Description = "Fail unless the input ends as a complete export --end-mark does. Use it in a pipe.",
+            Description = "Fail unless the input ends with the trailer from export --end-mark. "
+                + "Use this to detect a failed export in a pipe.",
         };
-        Command command = new("import", "Store keys from JSON lines such as {\"key\":\"a\",\"value\":\"b\"}, one key a line, as export writes them. Values that are there are replaced.") { file, from, requireEndMark };
+        Command command = new(
+            "import",
+            "Import keys from JSON Lines as written by 'export', such as {\"key\":\"a\",\"value\":\"b\"}. Existing values are overwritten.")
+        {
+            file, from, requireEndMark,
+        };
         command.SetAction((result, _) => RunAsync(result.Screen, result, result.GetValue(file)!, result.GetValue(from), result.GetValue(requireEndMark)));
         return command;
     }

@@ -15,12 +15,19 @@ internal static class InspectVerb
     public static Command Create()
     {
         Argument<string> directory = Directory();
-        Command command = new("inspect", "Show what a stopped node's data directory holds: who it is, its raft log and its groups. Changes nothing.") { directory };
+        Command command = new(
+            "inspect", "Show the identity, Raft log and replicas in a stopped node's data directory, without modifying it.")
+        {
+            directory,
+        };
         command.SetAction(result => Run(result.Screen, result, result.GetValue(directory)!));
         return command;
     }
 
-    internal static Argument<string> Directory() => new Argument<string>("data-dir") { Description = "The node's --data-dir. No node may run on it." }.AsPath();
+    internal static Argument<string> Directory() => new Argument<string>("data-dir")
+    {
+        Description = "The node's --data-dir. The node must be stopped.",
+    }.AsPath();
 
     /// <summary>An error of the disk or of a store ends the command with one line.</summary>
     internal static T Reading<T>(Func<T> read)

@@ -10,7 +10,13 @@ internal static class VerifyVerb
     public static Command Create()
     {
         Argument<string> directory = InspectVerb.Directory();
-        Command command = new("verify", "Check every checksum and invariant of a stopped node's data directory, without changing it; exit code 1 if there is a problem.") { directory };
+        Command command = new(
+            "verify",
+            "Check every checksum and invariant in a stopped node's data directory, without modifying it. "
+            + "Exits with 1 if there is a problem.")
+        {
+            directory,
+        };
         command.SetAction(result => Run(result.Screen, result, result.GetValue(directory)!));
         return command;
     }

@@ -22,27 +22,33 @@ internal static class RecoverVerb
 
     private static readonly Option<string> s_lost = new("--lost")
     {
-        Description = "The nodes whose disks are gone. They must be switched off.",
+        Description = "The nodes whose disks are lost. They must be powered off.",
         HelpName = "NAME,...",
     };
 
-    private static readonly Option<bool> s_empty = new("--empty") { Description = "Ranges of which no replica survives begin without keys." };
+    private static readonly Option<bool> s_empty =
+        new("--empty") { Description = "Recreate hash ranges that have no surviving replica as empty shards." };
 
     private static readonly Option<string> s_from = new("--from")
     {
-        Description = "Ranges of which no replica survives get their keys from this backup.",
+        Description = "Restore hash ranges that have no surviving replica from this backup.",
         HelpName = "BACKUP",
     };
 
-    private static readonly Option<bool> s_accept = new("--accept-loss") { Description = "Give up the writes that the plan says may be lost." };
+    private static readonly Option<bool> s_accept =
+        new("--accept-loss") { Description = "Confirm that you accept the possible data loss that the plan describes." };
 
-    private static readonly Argument<string> s_plan = new("plan") { Description = "The file that 'recover plan' has written." };
+    private static readonly Argument<string> s_plan = new("plan") { Description = "The plan file written by 'recover plan'." };
 
-    public static Command Create() => new("recover", "Go on with the nodes that are left, after a majority is lost for good.")
+    public static Command Create() => new("recover", "Recover a cluster from its surviving nodes after a permanent loss of quorum.")
     {
-        Verb(new("plan", "Say what would be lost, and write the plan to standard output. It changes nothing.") { s_lost, s_from, s_empty }, PlanAsync, BackupSources.ChoosingOptions),
-        Verb(new("apply", "Carry a plan out. After a failure the same command resumes.") { s_plan, s_accept }, ApplyAsync, BackupSources.ReadingOptions),
-        Verb(new("abort", "Thaw the nodes that an unfinished 'recover apply' has frozen.") { s_lost }, AbortAsync, []),
+        Verb(
+            new("plan", "Print a recovery plan and report what would be lost. Changes nothing.") { s_lost, s_from, s_empty },
+            PlanAsync, BackupSources.ChoosingOptions),
+        Verb(
+            new("apply", "Apply a recovery plan. If it fails, run the same command again to resume.") { s_plan, s_accept }, ApplyAsync,
+            BackupSources.ReadingOptions),
+        Verb(new("abort", "Unfreeze the nodes after an unfinished 'recover apply'.") { s_lost }, AbortAsync, []),
     };
 
     private static Command Verb(Command command, Func<ParseResult, NodeSurvivors, NodeClient, Task> work, IReadOnlyList<Option> ofBackup)

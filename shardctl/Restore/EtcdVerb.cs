@@ -15,17 +15,19 @@ internal static class EtcdVerb
     /// <summary>The member that our alarm names: "RaftKv" in ASCII. So a thaw leaves an alarm of real damage alone.</summary>
     private const ulong Marker = 0x52_61_66_74_4B_76;
 
-    private static readonly Option<string> s_from = new("--from") { Description = "A member of etcd.", HelpName = "HOST:PORT", Required = true };
-    private static readonly Option<string> s_authority = EtcdctlOption("cacert", "FILE", "Speak TLS, and believe the CAs of this file.");
-    private static readonly Option<string> s_certificate = EtcdctlOption("cert", "FILE", "Speak TLS, and show this certificate.");
-    private static readonly Option<string> s_key = EtcdctlOption("key", "FILE", "The key of that certificate.");
+    private static readonly Option<string> s_from =
+        new("--from") { Description = "The client address of an etcd member.", HelpName = "HOST:PORT", Required = true };
+    private static readonly Option<string> s_authority = EtcdctlOption("cacert", "FILE", "Use TLS, and trust the CAs in this file.");
+    private static readonly Option<string> s_certificate = EtcdctlOption("cert", "FILE", "Use TLS, and present this client certificate.");
+    private static readonly Option<string> s_key = EtcdctlOption("key", "FILE", "The private key for --cert.");
     private static readonly Option<string> s_user =
-        EtcdctlOption("user", "NAME", "Log in as this user. The password is asked for, unless ETCDCTL_PASSWORD or a file has it.");
+        EtcdctlOption(
+            "user", "NAME", "Log in as this user. Prompts for the password unless ETCDCTL_PASSWORD or --password-file provides it.");
 
-    public static Command Create() => new("etcd", "Stop and resume the writes of an etcd, to move its data to RaftKv.")
+    public static Command Create() => new("etcd", "Block and unblock writes on an etcd cluster during a migration to RaftKv.")
     {
-        Verb("freeze", "Make etcd refuse all writes, and print its last revision.", isFreeze: true),
-        Verb("thaw", "Undo a freeze.", isFreeze: false),
+        Verb("freeze", "Make etcd reject all writes, and print its last revision.", isFreeze: true),
+        Verb("thaw", "Allow writes again after a freeze.", isFreeze: false),
     };
 
     private static Command Verb(string name, string description, bool isFreeze)

@@ -10,7 +10,8 @@ internal static class PlaygroundRestore
 {
     private static readonly Option<string> s_source = new Option<string>("--restore")
     {
-        Description = "Begin with the keys and users of a backup, or of a snapshot of etcd. The default of --shards is then the source's.",
+        Description = "Start with the keys and users from a backup or an etcd snapshot. "
+            + "--shards then defaults to the source's shard count.",
         HelpName = "SOURCE",
     }.AsPath();
 

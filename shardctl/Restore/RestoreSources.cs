@@ -39,14 +39,18 @@ internal sealed record OpenedSource(string Name, string Description, SourcePin P
 /// <summary>Opens the SOURCE of a command line: one of our backups, or a snapshot of etcd. Throws <see cref="CommandException"/>.</summary>
 internal static class RestoreSources
 {
-    private static readonly Option<bool> s_noHash = new("--no-hash") { Description = "Take a file of etcd that has no hash, as member/snap/db." };
+    private static readonly Option<bool> s_noHash =
+        new("--no-hash") { Description = "Accept an etcd file that has no integrity hash, such as member/snap/db." };
 
     public static IEnumerable<Option> ChoosingOptions => BackupSources.ChoosingOptions.Append(s_noHash);
 
     public static IEnumerable<Option> ReadingOptions => BackupSources.ReadingOptions;
 
     public static Argument<string> NewArgument() =>
-        new Argument<string>("SOURCE") { Description = "A backup (a file, a folder or s3://BUCKET/PREFIX), or a snapshot of etcd." }.AsPath();
+        new Argument<string>("SOURCE")
+        {
+            Description = "A backup (a file, a directory or s3://BUCKET/PREFIX) or an etcd snapshot.",
+        }.AsPath();
 
     public static async Task<OpenedSource> ChooseAsync(ParseResult line, string name)
     {

@@ -16,37 +16,47 @@ internal static class RestoreVerb
 
     private static readonly Option<string> s_cluster = new("--initial-cluster")
     {
-        Description = "The new nodes, and where they reach each other.",
+        Description = "The names and peer addresses of the new nodes.",
         HelpName = "NAME=HOST:PORT,...",
         DefaultValueFactory = _ => "n1=127.0.0.1:2380",
     };
 
-    private static readonly Option<int?> s_shards = Count("--shards", "Into how many shards the keys are divided. [default: as in the source]");
-    private static readonly Option<int?> s_replicas = Count("--replicas", "How many nodes keep a copy of each shard. [default: as in the source; 3 for etcd]");
-    private static readonly Option<ulong?> s_continueAt = Revision("--continue-at", "The source has stopped at this revision: revisions, watches and leases go on.");
-    private static readonly Option<ulong?> s_firstRevision = Revision("--first-revision", "The revision to reopen at. [default: the microseconds since 2020]");
+    private static readonly Option<int?> s_shards = Count("--shards", "Number of shards. [default: same as the source]");
+    private static readonly Option<int?> s_replicas =
+        Count("--replicas", "Number of replicas per shard. [default: same as the source; 3 for etcd]");
+    private static readonly Option<ulong?> s_continueAt = Revision(
+        "--continue-at", "Declare that the source stopped at this revision. This skips the revision bump, so watches and leases continue.");
+    private static readonly Option<ulong?> s_firstRevision =
+        Revision("--first-revision", "The revision to bump the new cluster to. [default: microseconds since 2020]");
 
     private static readonly Option<string> s_name = new Option<string>("--name") { Description = "This node's name in the plan.", HelpName = "NAME", Required = true }.AsPath();
     private static readonly Option<string> s_directory =
         new Option<string>("--data-dir") { Description = "This node's data directory. It must be absent or empty.", HelpName = "DIR", Required = true }.AsPath();
     private static readonly Option<string> s_source =
-        new Option<string>("--source") { Description = "Where the source is on this host. [default: where it was for the plan]", HelpName = "PATH" }.AsPath();
+        new Option<string>("--source")
+        {
+            Description = "The location of the backup or snapshot on this host. [default: the location in the plan]",
+            HelpName = "PATH",
+        }.AsPath();
 
     public static Option<int?> MaxValueBytes { get; } = new("--max-value-bytes")
     {
-        Description = "Take values of etcd up to this size. The nodes need the same option. [default: 1MiB]",
+        Description = "Accept etcd values up to this size. Start the nodes with the same option. [default: 1MiB]",
         HelpName = "SIZE",
         CustomParser = argument => Quantity.Bytes.TryParse(argument.Tokens[0].Value) is >= 1 and <= Limits.MaxValueBytesCeiling and var bytes
             ? (int)bytes
             : Refuse<int>(argument, $"must be a size from 1 to {Quantity.Bytes.Format(Limits.MaxValueBytesCeiling)}"),
     };
 
-    public static Command Create() => new("restore", "Found a new cluster from a backup, or from a snapshot of etcd.") { CreatePlan(), CreateApply() };
+    public static Command Create() => new("restore", "Bootstrap a new cluster from a backup or an etcd snapshot.")
+    {
+        CreatePlan(), CreateApply(),
+    };
 
     private static Command CreatePlan()
     {
         Argument<string> source = RestoreSources.NewArgument();
-        Command command = new("plan", "Check a source, and write the plan of a new cluster to standard output.")
+        Command command = new("plan", "Validate a backup or snapshot, and write a restore plan to standard output.")
         {
             source, s_cluster, s_shards, s_replicas, s_continueAt, s_firstRevision, MaxValueBytes, GlobalOptions.Output,
         };
@@ -65,8 +75,12 @@ internal static class RestoreVerb
 
     private static Command CreateApply()
     {
-        Argument<string> plan = new Argument<string>("PLAN") { Description = "What 'restore plan' has written; - for standard input." }.AsPath();
-        Command command = new("apply", "Build one node's data directory by a plan.") { plan, s_name, s_directory, s_source, GlobalOptions.Output };
+        Argument<string> plan =
+            new Argument<string>("PLAN") { Description = "The plan file written by 'restore plan', or '-' for standard input." }.AsPath();
+        Command command = new("apply", "Build one node's data directory from a restore plan.")
+        {
+            plan, s_name, s_directory, s_source, GlobalOptions.Output,
+        };
         foreach (Option option in RestoreSources.ReadingOptions) command.Options.Add(option);
         command.SetAction((line, _) => ApplyAsync(line, RestorePlan.Read(line.GetValue(plan)!, line.Screen)));
         return command;

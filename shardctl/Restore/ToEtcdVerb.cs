@@ -13,13 +13,14 @@ internal static class ToEtcdVerb
 
     private static readonly Option<bool> s_reopen = new("--reopen")
     {
-        Description = "etcd opens at a revision above all earlier ones, so that every watcher lists again.",
+        Description = "Bump the snapshot's revision above all earlier ones, so that every watcher has to list its keys again.",
     };
 
     public static Command Create()
     {
         Argument<string> source = RestoreSources.NewArgument(), file = new Argument<string>("FILE") { Description = "The snapshot to write." }.AsPath();
-        Command command = new("to-etcd", "Write a backup as a snapshot that etcd restores.") { source, file, s_reopen, GlobalOptions.Output };
+        Command command =
+            new("to-etcd", "Convert a backup into a snapshot that etcd can restore.") { source, file, s_reopen, GlobalOptions.Output };
         foreach (Option option in RestoreSources.ChoosingOptions) command.Options.Add(option);
         command.SetAction((line, _) => RunAsync(line, line.GetValue(source)!, line.GetValue(file)!));
         return command;

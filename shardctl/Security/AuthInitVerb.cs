@@ -11,19 +11,19 @@ internal static class AuthInitVerb
 
     private static readonly Option<string> s_passwordFile = new Option<string>("--password-file")
     {
-        Description = "The password that a new root gets. If there is no such file, it is made with a random password.",
+        Description = "File with the password for a new root user. If the file is missing, it is created with a random password.",
         HelpName = "FILE",
     }.AsPath();
 
     private static readonly Option<string[]> s_grants = new("--grant")
     {
-        Description = "Add this user, who comes by certificate, and give it this role. It may be repeated.",
+        Description = "Add a user who authenticates with a client certificate, and grant the user this role. Can be repeated.",
         HelpName = "USER=ROLE",
     };
 
     public static Command Create()
     {
-        Command init = new("init", "Wait for a new cluster, add root, and turn authentication on. A script may repeat this.")
+        Command init = new("init", "Wait for a new cluster, add the root user, and enable authentication. Safe to run repeatedly.")
         {
             s_passwordFile, s_grants, GlobalOptions.Endpoints, ClusterAccess.TlsDirectory,
         };

@@ -8,36 +8,48 @@ namespace RaftKv.Shardctl.Security;
 /// <summary><c>shardctl auth …</c>.</summary>
 internal static class AuthVerb
 {
-    private static readonly Argument<string> s_user = new("user") { Description = "[default: that of --user]", Arity = ArgumentArity.ZeroOrOne };
-    private static readonly Argument<string> s_age = new("duration") { Description = "Such as 30s or 5m. 0: never." };
-    private static readonly Argument<string> s_directory = new Argument<string>("data-dir") { Description = "Of any node. It may be running." }.AsPath();
-    private static readonly Option<string> s_issuer = new("--issuer") { Description = "As its tokens name it.", HelpName = "URL" };
-    private static readonly Option<string> s_audience = new("--audience") { Description = "Whom the tokens must be for.", HelpName = "TEXT" };
-    private static readonly Option<string> s_claim = new("--claim") { Description = "The claim whose value 'user bind' names. [default: sub]", HelpName = "NAME" };
-    private static readonly Option<bool> s_off = new("--off") { Description = "Take no OIDC tokens." };
+    private static readonly Argument<string> s_user =
+        new("user") { Description = "The user to log in as. [default: the value of --user]", Arity = ArgumentArity.ZeroOrOne };
+    private static readonly Argument<string> s_age = new("duration") { Description = "A duration such as 30s or 5m, or 0 for no limit." };
+    private static readonly Argument<string> s_directory =
+        new Argument<string>("data-dir") { Description = "The data directory of any node, running or stopped." }.AsPath();
+    private static readonly Option<string> s_issuer =
+        new("--issuer") { Description = "The issuer URL, as it appears in the tokens.", HelpName = "URL" };
+    private static readonly Option<string> s_audience =
+        new("--audience") { Description = "The audience that tokens must be issued for.", HelpName = "TEXT" };
+    private static readonly Option<string> s_claim =
+        new("--claim") { Description = "The claim that identifies the user; see 'user bind'. [default: sub]", HelpName = "NAME" };
+    private static readonly Option<bool> s_off = new("--off") { Description = "Stop accepting OIDC tokens." };
 
     public static Command Create()
     {
-        Command login = new("login", $"Print a token for a password, for {Login.TokenVariable}.") { s_user };
+        Command login = new("login", $"Log in with a password, and print a token to use in {Login.TokenVariable}.") { s_user };
         GlobalOptions.AddTo(login);
         login.SetAction((line, _) => LoginAsync(line.Screen, line));
-        Command recover = new("recover", "Print a token of root for ten minutes, made from a node's disk.") { s_directory, GlobalOptions.Output };
-        recover.SetAction(line => Show(line.Screen, GlobalOptions.IsJson(line), RecoveryToken.From(line.GetValue(s_directory)!)));
-        return new Command("auth", "Turn authentication on and off, log in, and change its settings.")
+        Command recover = new("recover", "Create a root token from a node's data directory. The token is valid for ten minutes.")
         {
-            Session.Verb(new("status", "Show the settings of authentication."), async session =>
+            s_directory, GlobalOptions.Output,
+        };
+        recover.SetAction(line => Show(line.Screen, GlobalOptions.IsJson(line), RecoveryToken.From(line.GetValue(s_directory)!)));
+        return new Command("auth", "Enable, disable and configure authentication, or log in.")
+        {
+            Session.Verb(new("status", "Show the authentication settings."), async session =>
                 session.Show(await session.AskAsync(users => users.GetAuthAsync()), SecurityJson.Readable.AuthInfo, Draw)),
-            Session.Verb(new("enable", "Turn authentication on. It adds the user root if that is missing.") { Secrets.FromInput }, AuthEnabling.RunAsync),
+            Session.Verb(
+                new("enable", "Enable authentication, and add the root user if it is missing.") { Secrets.FromInput },
+                AuthEnabling.RunAsync),
             AuthInitVerb.Create(),
-            Session.Verb(new("disable", "Turn authentication off. Users and roles are kept."), session =>
+            Session.Verb(new("disable", "Disable authentication. Users and roles are kept."), session =>
                 session.ChangeAsync("authentication is off: every client that the nodes admit may do everything", users => users.DisableAuthAsync())),
-            Session.Verb(new("whoami", "Show who the cluster takes you for."), async session =>
+            Session.Verb(new("whoami", "Show which user you are authenticated as."), async session =>
                 session.Show(await session.AskAsync(users => users.WhoAmIAsync()), SecurityJson.Readable.CallerInfo, Draw)),
             login,
-            Session.Verb(new("rotate-key", "Replace the key that signs tokens, which ends them all."), session =>
+            Session.Verb(new("rotate-key", "Replace the signing key, invalidating all tokens that it signed."), session =>
                 session.ChangeAsync("the key is new, and all tokens of the old one have ended", users => users.RotateKeyAsync())),
-            Session.Verb(new("oidc", "Take the tokens of an OIDC issuer.") { s_issuer, s_audience, s_claim, s_off }, SetOidcAsync),
-            Session.Verb(new("max-age", "Let a node refuse users when the controller has not confirmed its rights for so long.") { s_age }, SetMaxAgeAsync),
+            Session.Verb(new("oidc", "Accept tokens from an OIDC issuer.") { s_issuer, s_audience, s_claim, s_off }, SetOidcAsync),
+            Session.Verb(
+                new("max-age", "Make nodes reject users if the controller has not confirmed the permissions for this long.") { s_age },
+                SetMaxAgeAsync),
             recover,
         };
     }

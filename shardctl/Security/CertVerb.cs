@@ -16,25 +16,34 @@ internal static class CertVerb
 {
     private const int MaxDays = 3650;
 
-    private static readonly Argument<string> s_directory = new Argument<string>("dir") { Description = "The directory of the CA." }.AsPath();
+    private static readonly Argument<string> s_directory =
+        new Argument<string>("dir") { Description = "The directory that holds the CA." }.AsPath();
     private static readonly Option<int> s_days = new("--days")
     {
-        Description = "How long the certificates hold.",
+        Description = "Validity of the certificates in days.",
         HelpName = "N",
         CustomParser = GlobalOptions.WholeNumber,
         DefaultValueFactory = _ => 365,
     };
 
-    private static readonly Option<bool> s_ifMissing = new("--if-missing") { Description = "Make only what is not there yet, so that a script may repeat this." };
+    private static readonly Option<bool> s_ifMissing =
+        new("--if-missing") { Description = "Create only what is missing, so that the command is safe to repeat." };
 
     public static Command Create()
     {
-        Argument<string[]> nodes = Many("node", "NAME=HOST,… with the names and addresses by which clients reach it. NAME,NAME=… makes one for several nodes.");
+        Argument<string[]> nodes = Many(
+            "node",
+            "NAME=HOST,… gives a node's name and the host names or addresses that clients use. "
+            + "NAME,NAME=… creates one certificate for several nodes.");
         Argument<string[]> users = Many("user", "A user's name.");
-        Argument<string[]> names = new("name") { Description = "Folders of the directory. [default: all]", Arity = ArgumentArity.ZeroOrMore };
-        return new Command("cert", "Make, renew and revoke the certificates of nodes and users.")
+        Argument<string[]> names = new("name")
         {
-            Verb(new("init", "Make a CA, and a folder of certificates for each node and for root.") { s_directory, nodes, s_days, s_ifMissing }, (folder, line) =>
+            Description = "The subdirectories whose certificates to renew. [default: all]",
+            Arity = ArgumentArity.ZeroOrMore,
+        };
+        return new Command("cert", "Create, renew and revoke node and user certificates.")
+        {
+            Verb(new("init", "Create CA, node and root user certificates.") { s_directory, nodes, s_days, s_ifMissing }, (folder, line) =>
             {
                 if (folder.HasAuthority && !line.GetValue(s_ifMissing))
                     throw new CertificateException($"{line.GetValue(s_directory)} has a CA already; 'cert node' adds a node");
@@ -45,22 +54,22 @@ internal static class CertVerb
                 return $"Give each node its folder, and start it with --tls-dir. No node needs ca.key; keep it safe. Then:\n"
                     + $"  export {ClusterAccess.DirectoryVariable}={ShellWord.Quote(Path.GetFullPath(folder.PathOf(CertificateFolder.RootUser)))}";
             }),
-            Verb(new("node", "Make the folders of further nodes.") { s_directory, nodes, s_days, s_ifMissing }, (folder, line) =>
+            Verb(new("node", "Create certificates for additional nodes.") { s_directory, nodes, s_days, s_ifMissing }, (folder, line) =>
             {
                 IssueNodes(folder, line, NodesOf(line.GetValue(nodes)!, taken: []));
                 return null;
             }),
-            Verb(new("user", "Make the folders of users.") { s_directory, users, s_days, s_ifMissing }, (folder, line) =>
+            Verb(new("user", "Create client certificates for users.") { s_directory, users, s_days, s_ifMissing }, (folder, line) =>
             {
                 IssueUsers(folder, line, line.GetValue(users)!);
                 return null;
             }),
-            Verb(new("renew", "Sign certificates anew, with the keys that they have.") { s_directory, names, s_days }, (folder, line) =>
+            Verb(new("renew", "Renew certificates, keeping their private keys.") { s_directory, names, s_days }, (folder, line) =>
             {
                 foreach (string name in line.GetValue(names) is [_, ..] named ? named : folder.Names) folder.Renew(name);
                 return "Copy each tls.crt to its node or user. Nodes take it within five seconds.";
             }),
-            Verb(new("add-ca", "Make a new CA that signs from now on. The old one stays trusted.") { s_directory }, (folder, _) =>
+            Verb(new("add-ca", "Create a new signing CA. The old CA remains trusted.") { s_directory }, (folder, _) =>
             {
                 folder.Authorities();
                 folder.AddAuthority();
@@ -71,7 +80,7 @@ internal static class CertVerb
                 folder.DropOldAuthorities();
                 return "Copy ca.crt to every node and user. Nodes then close the connections of old certificates.";
             }),
-            Verb(new("list", "Show the certificates, and when they expire.") { s_directory }, (_, _) => null),
+            Verb(new("list", "List the certificates and their expiry dates.") { s_directory }, (_, _) => null),
             RevokeVerb.Create(),
         };
     }

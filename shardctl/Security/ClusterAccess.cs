@@ -12,7 +12,7 @@ internal sealed record ClusterAccess(ClientTls? Tls, ClientCredential? Credentia
 
     public static readonly Option<string> TlsDirectory = new Option<string>("--tls-dir")
     {
-        Description = $"Speak TLS, with ca.crt, tls.crt and tls.key of this folder. [env: {DirectoryVariable}]",
+        Description = $"Use TLS with the ca.crt, tls.crt and tls.key in this directory. [env: {DirectoryVariable}]",
         HelpName = "DIR",
     }.AsPath();
 

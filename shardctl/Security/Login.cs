@@ -12,16 +12,17 @@ internal sealed class Login(string? user, string secret, ClientCredential creden
 
     public static readonly Option<string> UserName = new Option<string>("--user")
     {
-        Description = $"Log in as this user. The password is asked for, unless {PasswordVariable} or a file has it. [env: {UserVariable}]",
+        Description = $"Log in as this user. Prompts for the password unless {PasswordVariable} or --password-file provides it. "
+            + $"[env: {UserVariable}]",
         HelpName = "NAME",
     }.AsPath();
 
     public static readonly Option<string> PasswordFile =
-        new Option<string>("--password-file") { Description = "The file with the password of --user.", HelpName = "FILE" }.AsPath();
+        new Option<string>("--password-file") { Description = "Read the password for --user from this file.", HelpName = "FILE" }.AsPath();
 
     public static readonly Option<string> TokenFile = new Option<string>("--token-file")
     {
-        Description = $"Log in with the token in this file. [env: {TokenVariable} has a token itself]",
+        Description = $"Log in with the token in this file. Alternatively, set {TokenVariable} to the token itself.",
         HelpName = "FILE",
     }.AsPath();
 

@@ -11,12 +11,12 @@ internal static class RevokeVerb
     private const int KeyIdChars = 64;
 
     private static readonly Argument<string> s_certificate =
-        new Argument<string>("certificate") { Description = "Its folder, its file, or the id of its key." }.AsPath();
+        new Argument<string>("certificate") { Description = "The certificate's directory, file or key id." }.AsPath();
 
-    private static readonly Option<bool> s_undo = new("--undo") { Description = "Take the certificates of this key again." };
+    private static readonly Option<bool> s_undo = new("--undo") { Description = "Accept certificates with this key again." };
 
     public static Command Create() =>
-        Session.Verb(new("revoke", "Let the cluster refuse a certificate, and all others of its key.") { s_certificate, s_undo }, session =>
+        Session.Verb(new("revoke", "Revoke a certificate, and all others with the same key.") { s_certificate, s_undo }, session =>
         {
             var (title, keyId) = Identify(session.Line.GetValue(s_certificate)!);
             return session.Line.GetValue(s_undo)

@@ -14,25 +14,33 @@ internal static class RoleVerb
     /// <summary>The position is a set of bits: 1 reads, and 2 writes.</summary>
     private static readonly string?[] s_words = [null, "read", "write", "readwrite"];
     private static readonly Option<string[]>[] s_rights = [Right("--read", "read"), Right("--write", "write"), Right("--readwrite", "read and write")];
-    private static readonly Option<bool> s_key = new("--key") { Description = "They are single keys, not prefixes." };
-    private static readonly Option<string> s_end = new("--end") { Description = "It is no prefix, but the first key of a range that ends before this one.", HelpName = "KEY" };
-    private static readonly Option<bool> s_all = new("--all") { Description = "Confirm an empty prefix, which is all keys, or an empty end, which is none." };
-
-    public static Command Create() => new("role", "Add and change roles, which have rights on keys.")
+    private static readonly Option<bool> s_key = new("--key") { Description = "Treat the given keys as exact keys instead of prefixes." };
+    private static readonly Option<string> s_end = new("--end")
     {
-        Session.Verb(WithKeys("add", "Add a role, with rights on prefixes."), AddAsync),
-        Session.Verb(WithKeys("grant", "Give a role rights on prefixes, keys or a range."), session => ChangeAsync(session, isGrant: true)),
-        Session.Verb(WithKeys("revoke", "Take rights from a role. Name the keys as they were granted."), session => ChangeAsync(session, isGrant: false)),
-        Session.Verb(new("delete", "Delete a role, and take it from its users.") { s_role }, session =>
+        Description = "Use the range from the given key up to, but not including, this key instead of a prefix.",
+        HelpName = "KEY",
+    };
+    private static readonly Option<bool> s_all =
+        new("--all") { Description = "Confirm an empty prefix (all keys) or an empty --end (no upper bound)." };
+
+    public static Command Create() => new("role", "Manage roles and their permissions on keys (RBAC).")
+    {
+        Session.Verb(WithKeys("add", "Add a role, optionally with permissions."), AddAsync),
+        Session.Verb(
+            WithKeys("grant", "Grant a role permissions on prefixes, keys or a range."), session => ChangeAsync(session, isGrant: true)),
+        Session.Verb(
+            WithKeys("revoke", "Revoke permissions from a role. Specify the keys exactly as they were granted."),
+            session => ChangeAsync(session, isGrant: false)),
+        Session.Verb(new("delete", "Delete a role and revoke it from its users.") { s_role }, session =>
             session.ChangeAsync($"the role {NameOf(session)} is deleted", users => users.DeleteRoleAsync(NameOf(session)))),
-        Session.Verb(new("list", "Show all roles that were added, with their rights."), async session =>
+        Session.Verb(new("list", "List all custom roles and their permissions."), async session =>
             session.Show(await session.AskAsync(users => users.ListRolesAsync()), SecurityJson.Readable.RoleInfos, (page, all) => Draw(page, all.Roles))),
         Session.Verb(new("get", "Show one role.") { s_role }, async session =>
             session.Show(await session.AskAsync(users => users.GetRoleAsync(NameOf(session))), SecurityJson.Readable.RoleInfo, (page, one) => Draw(page, [one]))),
     };
 
     private static Option<string[]> Right(string name, string verb) =>
-        new(name) { Description = $"The right to {verb} the keys of a prefix. It may be repeated.", HelpName = "PREFIX" };
+        new(name) { Description = $"Permission to {verb} the keys with this prefix. Can be repeated.", HelpName = "PREFIX" };
 
     private static Command WithKeys(string name, string description) =>
         new(name, description) { s_role, s_rights[0], s_rights[1], s_rights[2], s_key, s_end, s_all };

@@ -9,7 +9,8 @@ internal static class Secrets
     private const int MaxChars = 16 * 1024;
 
     public static readonly Option<bool> FromInput = new("--password-stdin") { Description = "Read the new password from standard input." };
-    public static readonly Option<bool> None = new("--no-password") { Description = "The user comes only by certificate or OIDC." };
+    public static readonly Option<bool> None =
+        new("--no-password") { Description = "Set no password. The user can authenticate only with a client certificate or OIDC." };
 
     public static string InFile(string path)
     {

@@ -9,34 +9,39 @@ namespace RaftKv.Shardctl.Security;
 internal static class UserVerb
 {
     private static readonly Argument<string> s_user = AccessSession.Name("user", "The user's name.");
-    private static readonly Argument<string> s_role = AccessSession.Name("role", "One of role list, or root, raftkv:monitor, raftkv:operator, raftkv:backup.");
+    private static readonly Argument<string> s_role =
+        AccessSession.Name("role", "A role from 'role list', or a built-in role: root, raftkv:monitor, raftkv:operator or raftkv:backup.");
     private static readonly Argument<string> s_value = new("value") { Description = "The value of the OIDC claim.", Arity = ArgumentArity.ZeroOrOne };
-    private static readonly Option<bool> s_audit = new("--audit") { Description = "Write all calls of the user to the audit log." };
-    private static readonly Option<bool> s_off = new("--off") { Description = "End it." };
-    private static readonly Option<long?> s_reads = Limit("--reads", "Keys read in a second."), s_writes = Limit("--writes", "Keys written in a second.");
-    private static readonly Option<long?> s_bytes = Limit("--bytes", "Bytes in a second, such as 10M.", isSize: true), s_watchers = Limit("--watchers", "Open watches.");
-    private static readonly Option<long?> s_leases = Limit("--leases", "Leases that the user owns.");
+    private static readonly Option<bool> s_audit = new("--audit") { Description = "Record all of the user's requests in the audit log." };
+    private static readonly Option<bool> s_off = new("--off") { Description = "Turn this setting off for the user." };
+    private static readonly Option<long?> s_reads = Limit("--reads", "Maximum keys read per second."),
+    s_writes = Limit("--writes", "Maximum keys written per second.");
+    private static readonly Option<long?> s_bytes = Limit("--bytes", "Maximum bytes per second, such as 10M.", isSize: true),
+    s_watchers = Limit("--watchers", "Maximum number of open watches.");
+    private static readonly Option<long?> s_leases = Limit("--leases", "Maximum number of leases that the user owns.");
 
-    public static Command Create() => new("user", "Add and change users, and give them roles.")
+    public static Command Create() => new("user", "Manage users and their roles.")
     {
-        Session.Verb(new("add", "Add a user. The password is asked for.") { s_user, Secrets.FromInput, Secrets.None, s_audit }, AddAsync),
-        Verb(new("delete", "Delete a user, and end its tokens and watches.") { s_user }, (session, user) =>
+        Session.Verb(new("add", "Add a user. Prompts for the password.") { s_user, Secrets.FromInput, Secrets.None, s_audit }, AddAsync),
+        Verb(new("delete", "Delete a user, invalidate their tokens and cancel their watches.") { s_user }, (session, user) =>
             session.ChangeAsync($"the user {user} is deleted", users => users.DeleteUserAsync(user))),
-        Session.Verb(new("list", "Show all users."), async session =>
+        Session.Verb(new("list", "List all users."), async session =>
             session.Show(await session.AskAsync(users => users.ListUsersAsync()), SecurityJson.Readable.UserInfos, (page, all) => Draw(page, all.Users))),
         Verb(new("get", "Show one user.") { s_user }, async (session, user) =>
             session.Show(await session.AskAsync(users => users.GetUserAsync(user)), SecurityJson.Readable.UserInfo, (page, one) => Draw(page, [one]))),
-        Verb(new("passwd", "Change a user's password, and end its tokens.") { s_user, Secrets.FromInput, Secrets.None }, (session, user) =>
+        Verb(new("passwd", "Set a user's password and void their tokens.") { s_user, Secrets.FromInput, Secrets.None }, (session, user) =>
             Secrets.NewPassword(session.Screen, session.Line, user) is { } password
                 ? SetAsync(session, user, new(Password: password), "has a new password")
                 : SetAsync(session, user, new(Password: ""), "has no password")),
-        Verb(new("grant", "Give a user a role.") { s_user, s_role }, (session, user) =>
+        Verb(new("grant", "Grant a role to a user.") { s_user, s_role }, (session, user) =>
             session.ChangeAsync($"the user {user} has the role {RoleOf(session)}", users => users.GrantRoleAsync(user, RoleOf(session)))),
-        Verb(new("revoke", "Take a role from a user.") { s_user, s_role }, (session, user) =>
+        Verb(new("revoke", "Revoke a role from a user.") { s_user, s_role }, (session, user) =>
             session.ChangeAsync($"the user {user} has lost the role {RoleOf(session)}", users => users.RevokeRoleAsync(user, RoleOf(session)))),
-        Verb(new("bind", "Let OIDC tokens whose claim has this value stand for a user.") { s_user, s_value, s_off }, BindAsync),
-        Verb(new("limit", "Limit what a user may do at each node. 0 ends a limit.") { s_user, s_reads, s_writes, s_bytes, s_watchers, s_leases }, LimitAsync),
-        Verb(new("audit", "Write all calls of a user to the nodes' audit logs.") { s_user, s_off }, (session, user) => session.Line.GetValue(s_off)
+        Verb(new("bind", "Map OIDC tokens with this claim value to a user.") { s_user, s_value, s_off }, BindAsync),
+        Verb(
+            new("limit", "Set a user's per-node limits. 0 removes a limit.") { s_user, s_reads, s_writes, s_bytes, s_watchers, s_leases },
+            LimitAsync),
+        Verb(new("audit", "Log all of a user's requests for auditing.") { s_user, s_off }, (session, user) => session.Line.GetValue(s_off)
             ? SetAsync(session, user, new(Audit: false), "is not audited")
             : SetAsync(session, user, new(Audit: true), "is audited on the nodes that have --audit-log")),
     };

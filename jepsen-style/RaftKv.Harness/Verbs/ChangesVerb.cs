@@ -14,14 +14,20 @@ internal static class ChangesVerb
 {
     public static Command Create(Screen screen)
     {
-        Option<int?> rounds = RunVerb.Number("--rounds", "Each has new clusters. [default: 3]");
-        Option<int?> size = RunVerb.Number("--shard-mib", "Of the large shard; 0 leaves it out. [default: 1024]");
-        Option<int?> changes = RunVerb.Number("--changes", "Of small shards; 0 leaves them out. [default: 1000]");
-        Option<int?> clients = RunVerb.Number("--clients", "Each has one request under way. [default: 64]");
-        Option<int?> rate = RunVerb.Number("--rate", "Puts a second on the large shard; 0: as fast as they are answered. [default: 0]");
-        Option<int?> seconds = RunVerb.Number("--seconds", "How long the split is watched, and the control run at least. [default: 30]");
-        Option<string> output = new("--out") { Description = "For the nodes.", HelpName = "DIR", DefaultValueFactory = _ => "out/changes" };
-        Command command = new("changes", "Measure what clients notice of splits, moves and rebuilds. A round takes some eight minutes.")
+        Option<int?> rounds = RunVerb.Number("--rounds", "Number of rounds, each on new clusters. [default: 3]");
+        Option<int?> size = RunVerb.Number("--shard-mib", "Size of the large shard in MiB; 0 skips that test. [default: 1024]");
+        Option<int?> changes = RunVerb.Number("--changes", "Number of changes to small shards; 0 skips that test. [default: 1000]");
+        Option<int?> clients = RunVerb.Number("--clients", "Number of clients, each with one request in flight. [default: 64]");
+        Option<int?> rate = RunVerb.Number("--rate", "Puts per second on the large shard; 0 means no limit. [default: 0]");
+        Option<int?> seconds =
+            RunVerb.Number("--seconds", "How long to observe the split. The control run lasts at least as long. [default: 30]");
+        Option<string> output = new("--out")
+        {
+            Description = "Directory for the nodes' data and logs.",
+            HelpName = "DIR",
+            DefaultValueFactory = _ => "out/changes",
+        };
+        Command command = new("changes", "Measure how splits, moves and rebuilds affect clients. A round takes about eight minutes.")
         {
             rounds, size, changes, clients, rate, seconds, output,
         };

@@ -13,8 +13,11 @@ internal static class CheckVerb
 {
     public static Command Create(Screen screen)
     {
-        Argument<string> file = new("history.jsonl") { Description = "A history file, ours or anyone's; docs/contributing/harness.md says what stands in it." };
-        Command command = new("check", "Check a recorded history once more.") { file };
+        Argument<string> file = new("history.jsonl")
+        {
+            Description = "The history file to check, from this or another tool. See docs/contributing/harness.md for the format.",
+        };
+        Command command = new("check", "Check a recorded history again.") { file };
         command.SetAction(result => Check(screen, result.GetValue(file)!));
         return command;
     }

@@ -8,7 +8,10 @@ internal static class CleanVerb
 {
     public static Command Create(Screen screen)
     {
-        Command command = new("clean", "End and remove what a harness that died has left; what others made, or a harness that lives, is not touched. Exit code 1 if something could not be removed.");
+        Command command = new(
+            "clean",
+            "Stop the processes and remove the resources that a crashed harness left behind. "
+            + "Running harnesses and other programs are not affected. Exits with 1 if something could not be removed.");
         command.SetAction(async (_, _) =>
         {
             var (removed, left) = await MadeThings.CleanAsync();

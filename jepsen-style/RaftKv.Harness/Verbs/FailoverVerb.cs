@@ -15,17 +15,41 @@ internal static class FailoverVerb
 
     public static Command Create(Screen screen)
     {
-        Option<int?> repetitions = RunVerb.Number("--reps", $"Of each fault, with each system. [default: {DefaultRepetitions}]");
-        Option<string> faults = new("--faults") { Description = "What hits the leader.", HelpName = "NAME,...", DefaultValueFactory = _ => string.Join(',', LeaderFault.Names) };
-        Option<int?> shards = RunVerb.Number("--shards", "Of RaftKv; etcd has none. [default: 1]");
-        Option<string> protocol = new("--protocol") { Description = "How RaftKv is spoken to; etcd is over HTTP/2.", HelpName = "http1|http2", DefaultValueFactory = _ => "http2" };
-        Option<string> peer = new("--peer") { Description = "Measured beside it, repetition by repetition.", HelpName = "etcd|none", DefaultValueFactory = _ => "etcd" };
-        Option<string> etcd = new("--etcd") { Description = "The etcd to compare with.", HelpName = "PROGRAM", DefaultValueFactory = _ => "etcd" };
-        Option<int?> seed = RunVerb.Number("--seed", "Equal seeds make equal choices. [default: 1]");
-        Option<string> output = new("--out") { Description = "On a disk: where the results are kept, and the clusters while they run.", HelpName = "DIR", DefaultValueFactory = _ => "out/failover" };
-        Option<bool> fresh = new("--fresh") { Description = "Forget what was measured before." };
+        Option<int?> repetitions = RunVerb.Number("--reps", $"Repetitions per fault and system. [default: {DefaultRepetitions}]");
+        Option<string> faults = new("--faults")
+        {
+            Description = "The faults to inject into the leader.",
+            HelpName = "NAME,...",
+            DefaultValueFactory = _ => string.Join(',', LeaderFault.Names),
+        };
+        Option<int?> shards = RunVerb.Number("--shards", "Number of RaftKv shards. [default: 1]");
+        Option<string> protocol = new("--protocol")
+        {
+            Description = "The protocol for RaftKv. Requests to etcd always use HTTP/2.",
+            HelpName = "http1|http2",
+            DefaultValueFactory = _ => "http2",
+        };
+        Option<string> peer = new("--peer")
+        {
+            Description = "The system to compare with. Repetitions alternate between the two systems.",
+            HelpName = "etcd|none",
+            DefaultValueFactory = _ => "etcd",
+        };
+        Option<string> etcd =
+            new("--etcd") { Description = "The etcd executable to compare with.", HelpName = "PROGRAM", DefaultValueFactory = _ => "etcd" };
+        Option<int?> seed = RunVerb.Number("--seed", "Random seed. The same seed gives the same choices. [default: 1]");
+        Option<string> output = new("--out")
+        {
+            Description = "Directory for the results and the clusters' data. It must be on a disk, not in memory.",
+            HelpName = "DIR",
+            DefaultValueFactory = _ => "out/failover",
+        };
+        Option<bool> fresh = new("--fresh") { Description = "Discard earlier results and start over." };
         Option<string> format = OutputOption.Create();
-        Command command = new("failover", "Measure how long writes stop when the leader is killed, paused, cut off, told to stop, or its disk hangs. A repetition takes some 7 s. Resumes where it was stopped, as long as the nodes' build is the same.")
+        Command command = new(
+            "failover",
+            "Measure how long writes stall when the leader is killed, paused, isolated or shut down, or when its disk hangs. "
+            + "A repetition takes about 7 seconds. An interrupted run resumes unless the node build has changed.")
         {
             repetitions, faults, shards, protocol, peer, etcd, seed, output, fresh, format,
         };

@@ -30,7 +30,7 @@ internal static class ListVerb
     public static Command Create(Screen screen)
     {
         Option<string> format = OutputOption.Create();
-        Command command = new("list", "Show workloads and faults, and what this machine cannot inject and why.") { format };
+        Command command = new("list", "List workloads and faults, and explain which faults this machine cannot inject.") { format };
         command.SetAction(result =>
         {
             if (OutputFormat.IsJson(result.GetValue(format)!)) screen.Line(JsonSerializer.Serialize(All(), ListOutputJson.Default.ListOutput));

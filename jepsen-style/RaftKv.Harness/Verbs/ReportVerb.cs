@@ -10,8 +10,8 @@ internal static class ReportVerb
 {
     public static Command Create(Screen screen)
     {
-        Argument<string> directory = new("directory") { Description = "Of a run." };
-        Command command = new("report", "Write a run's page once more, and say where it is.") { directory };
+        Argument<string> directory = new("directory") { Description = "The output directory of a run." };
+        Command command = new("report", "Regenerate the report page of a run and print its path.") { directory };
         command.SetAction(result => Write(screen, result.GetValue(directory)!));
         return command;
     }

@@ -15,23 +15,65 @@ internal static class RunVerb
 
     public static Command Create(Screen screen)
     {
-        Argument<string> what = new("workload|plan.json") { Description = "A workload, as list shows them, or a file with a whole plan." };
-        Option<int?> nodes = Number("--nodes", $"How many nodes. [default: {s_defaults.Nodes}]");
-        Option<int?> shards = Number("--shards", $"How many shards. [default: {s_defaults.Shards}]");
-        Option<string?> revisions = new("--revisions") { Description = $"Who counts revisions. With cluster, calls span shards. [default: {s_defaults.Revisions}]", HelpName = "cluster|shard" };
-        Option<string?> faults = new("--faults") { Description = $"Which faults, as list shows them; each bites at least once. [default: {NoFaults}]", HelpName = "NAME,..." };
-        Option<double?> time = new("--time") { Description = FormattableString.Invariant($"How long clients are at work: 90, 90s, 10m, 2h. [default: {s_defaults.Seconds}s]"), HelpName = "TIME", CustomParser = Duration };
-        Option<double?> faultTime = new("--fault-time") { Description = "How long each fault bites. [default: some seconds, by chance]", HelpName = "TIME", CustomParser = Duration };
-        Option<double?> rate = new("--rate") { Description = FormattableString.Invariant($"Calls a second, of all clients together. [default: {s_defaults.Rate}]"), HelpName = "N", CustomParser = Decimal };
-        Option<int?> concurrency = Number("--concurrency", $"Clients. [default: {s_defaults.Concurrency}]");
-        Option<int?> seed = Number("--seed", "Equal seeds make equal choices. [default: by chance]");
-        Option<int?> timeout = Number("--timeout-ms", $"Of each call. [default: {s_defaults.TimeoutMillis}]");
-        Option<string[]> nodeOptions = new("--node-option") { Description = "A further flag of every node, such as --snapshot-entries=100. May be given several times.", HelpName = "FLAG=VALUE", AllowMultipleArgumentsPerToken = false };
-        Option<bool> namespaces = new("--namespaces") { Description = "Each node in a network namespace of its own, also if no fault needs that. Needs root." };
-        Option<bool> secure = new("--secure") { Description = "TLS on both ports, and clients with credentials, also if no fault needs that." };
-        Option<string> output = new("--out") { Description = "A directory for the run's is made in it.", HelpName = "DIR", DefaultValueFactory = _ => "out" };
-        Option<bool> keep = new("--keep") { Description = "Keep the nodes' data also when the run is valid." };
-        Command command = new("run", "Start a cluster, let clients work on it under faults, and check every answer.") { what, nodes, shards, revisions, faults, time, faultTime, rate, concurrency, seed, timeout, nodeOptions, namespaces, secure, output, keep };
+        Argument<string> what =
+            new("workload|plan.json") { Description = "A workload name from 'jepsen-style list', or a file with a complete plan." };
+        Option<int?> nodes = Number("--nodes", $"Number of nodes. [default: {s_defaults.Nodes}]");
+        Option<int?> shards = Number("--shards", $"Number of shards. [default: {s_defaults.Shards}]");
+        Option<string?> revisions = new("--revisions")
+        {
+            Description = $"The cluster's revision mode. With 'cluster', requests can span shards. [default: {s_defaults.Revisions}]",
+            HelpName = "cluster|shard",
+        };
+        Option<string?> faults = new("--faults")
+        {
+            Description = $"Fault names from 'jepsen-style list'. Each fault is injected at least once. [default: {NoFaults}]",
+            HelpName = "NAME,...",
+        };
+        Option<double?> time = new("--time")
+        {
+            Description = FormattableString.Invariant($"How long the clients run: 90, 90s, 10m or 2h. [default: {s_defaults.Seconds}s]"),
+            HelpName = "TIME",
+            CustomParser = Duration,
+        };
+        Option<double?> faultTime = new("--fault-time")
+        {
+            Description = "How long each fault lasts. [default: a few seconds, chosen at random]",
+            HelpName = "TIME",
+            CustomParser = Duration,
+        };
+        Option<double?> rate = new("--rate")
+        {
+            Description = FormattableString.Invariant($"Total requests per second across all clients. [default: {s_defaults.Rate}]"),
+            HelpName = "N",
+            CustomParser = Decimal,
+        };
+        Option<int?> concurrency = Number("--concurrency", $"Number of clients. [default: {s_defaults.Concurrency}]");
+        Option<int?> seed = Number("--seed", "Random seed. The same seed gives the same choices. [default: random]");
+        Option<int?> timeout = Number("--timeout-ms", $"Request timeout in milliseconds. [default: {s_defaults.TimeoutMillis}]");
+        Option<string[]> nodeOptions = new("--node-option")
+        {
+            Description = "An extra flag for every node, such as --snapshot-entries=100. Can be repeated.",
+            HelpName = "FLAG=VALUE",
+            AllowMultipleArgumentsPerToken = false,
+        };
+        Option<bool> namespaces = new("--namespaces")
+        {
+            Description = "Run each node in its own network namespace, even if no fault requires it. Requires root.",
+        };
+        Option<bool> secure =
+            new("--secure") { Description = "Use TLS on both ports and authenticate the clients, even if no fault requires it." };
+        Option<string> output = new("--out")
+        {
+            Description = "Parent directory for the run's output directory.",
+            HelpName = "DIR",
+            DefaultValueFactory = _ => "out",
+        };
+        Option<bool> keep = new("--keep") { Description = "Keep the nodes' data even if the run is valid." };
+        Command command = new("run", "Start a cluster, run a workload while injecting faults, and check every response.")
+        {
+            what, nodes, shards, revisions, faults, time, faultTime, rate, concurrency, seed, timeout,
+            nodeOptions, namespaces, secure, output, keep,
+        };
         command.SetAction(async (result, _) =>
         {
             RunPlan plan = result.GetValue(what)!.EndsWith(".json", StringComparison.Ordinal) ? RunPlan.Read(result.GetValue(what)!) : s_defaults with { Workload = result.GetValue(what)!, Seed = Random.Shared.Next(1, 1_000_000) };

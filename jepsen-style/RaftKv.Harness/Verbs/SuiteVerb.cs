@@ -18,7 +18,7 @@ internal static class SuiteVerb
     {
         Option<int> seed = Seed();
         Option<string> output = Output("out/tour");
-        Command command = new("tour", "Every workload once, under the main faults: some 15 minutes.") { seed, output };
+        Command command = new("tour", "Run every workload once under the main faults. Takes about 15 minutes.") { seed, output };
         command.SetAction((result, _) => RunAsync(screen, Suite.Tour(result.GetValue(seed)), result.GetValue(output)!, resumes: false));
         return command;
     }
@@ -26,9 +26,15 @@ internal static class SuiteVerb
     public static Command CreateMatrix(Screen screen)
     {
         Option<int> seed = Seed();
-        Option<double> seconds = new("--seconds") { Description = "Of each run.", HelpName = "N", DefaultValueFactory = _ => 20 };
+        Option<double> seconds = new("--seconds") { Description = "Duration of each run.", HelpName = "N", DefaultValueFactory = _ => 20 };
         Option<string> output = Output("out/matrix");
-        Command command = new("matrix", "Every workload under every fault: some seven hours. Resumes where it was stopped, as long as the nodes' build is the same.") { seed, seconds, output };
+        Command command = new(
+            "matrix",
+            "Run every workload under every fault. Takes about seven hours. "
+            + "An interrupted matrix resumes unless the node build has changed.")
+        {
+            seed, seconds, output,
+        };
         command.SetAction((result, _) => RunAsync(screen, Suite.Matrix(result.GetValue(seed), result.GetValue(seconds)), result.GetValue(output)!, resumes: true));
         return command;
     }
@@ -36,10 +42,20 @@ internal static class SuiteVerb
     public static Command CreateSoak(Screen screen)
     {
         Option<int> seed = Seed();
-        Option<double> minutes = new("--minutes") { Description = "How long clients are at work, all runs together; starting, final reads and checks come on top.", HelpName = "N", DefaultValueFactory = _ => 120 };
-        Option<double> seconds = new("--run-seconds") { Description = "How long clients are at work in each run.", HelpName = "N", DefaultValueFactory = _ => 180 };
+        Option<double> minutes = new("--minutes")
+        {
+            Description = "Total time under load across all runs, excluding startup, final reads and checks.",
+            HelpName = "N",
+            DefaultValueFactory = _ => 120,
+        };
+        Option<double> seconds =
+            new("--run-seconds") { Description = "Time under load in each run.", HelpName = "N", DefaultValueFactory = _ => 180 };
         Option<string> output = Output("out/soak");
-        Command command = new("soak", "Hours of mixed faults: every workload by turns, four to eight faults at once, clusters of all sizes. Resumes where it was stopped, as long as the nodes' build is the same. Several may run side by side, each with a seed and a directory of its own.")
+        Command command = new(
+            "soak",
+            "Run all workloads in turn for hours, with four to eight faults at once, on clusters of all sizes. "
+            + "An interrupted soak resumes unless the node build has changed. "
+            + "To run several soaks at once, give each its own seed and directory.")
         {
             seed, minutes, seconds, output,
         };
@@ -131,7 +147,17 @@ internal static class SuiteVerb
         return summary.Invalid > 0 ? ExitCode.Invalid : summary.Valid == summary.Planned ? ExitCode.Valid : ExitCode.Unknown;
     }
 
-    private static Option<int> Seed() => new("--seed") { Description = "Of all runs.", HelpName = "N", DefaultValueFactory = _ => 1 };
+    private static Option<int> Seed() => new("--seed")
+    {
+        Description = "Random seed for all runs.",
+        HelpName = "N",
+        DefaultValueFactory = _ => 1,
+    };
 
-    private static Option<string> Output(string directory) => new("--out") { Description = "Where its runs are kept.", HelpName = "DIR", DefaultValueFactory = _ => directory };
+    private static Option<string> Output(string directory) => new("--out")
+    {
+        Description = "Directory for the output of the runs.",
+        HelpName = "DIR",
+        DefaultValueFactory = _ => directory,
+    };
 }

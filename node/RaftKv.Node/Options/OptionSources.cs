@@ -24,7 +24,8 @@ internal static class OptionSources
     {
         // A RootCommand would show the name of the program's file in the help, and users never type that.
         const string About = "RaftKv node: a member of a replicated, sharded key-value store.\n"
-            + $"With {CheckReady} before its options it starts no node, but asks the running one: exit code 0 if that is ready, else 1.";
+            + $"To probe a running node instead of starting one, put {CheckReady} before the options. "
+            + "The probe exits with 0 if the node is ready, otherwise with 1.";
         Command root = new("raftkv-node", About) { new HelpOption(), new VersionOption() };
         Dictionary<OptionName, Option<string>> flags = [];
         foreach (OptionName name in OptionTable.All.Append(OptionTable.ConfigFile))
