@@ -11,7 +11,7 @@ public sealed class ProjectReferenceTests
 
     /// <summary>What each project references, by the table of the house: rows "| `node/RaftKv.Kv` | what is in it | MultiRaft, Contracts |".</summary>
     private static readonly Dictionary<string, string[]> House = Repository.ReadLines(Map)
-        .SkipWhile(line => line != "## The house").Skip(1).TakeWhile(line => !line.StartsWith('#'))
+        .SkipWhile(line => line != "## Projects").Skip(1).TakeWhile(line => !line.StartsWith('#'))
         .Where(line => line.StartsWith("| `", StringComparison.Ordinal))
         .Select(line => line.Split('|', StringSplitOptions.TrimEntries))
         .ToDictionary(cells => NameOf(cells[1].Trim('`') + ".csproj"), cells => cells[3] == "–" ? [] : cells[3].Split(", ").Select(name => Prefix + name).ToArray());
