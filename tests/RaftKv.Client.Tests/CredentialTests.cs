@@ -1,5 +1,3 @@
-using RaftKv.Tests.Fakes;
-
 namespace RaftKv.Client.Tests;
 
 /// <summary>Passwords and tokens at nodes that refuse them. shardctl.Tests shows them to a real node.</summary>

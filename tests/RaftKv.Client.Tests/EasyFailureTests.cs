@@ -1,6 +1,5 @@
 using System.Net;
 using NSubstitute;
-using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Client.Tests;
 

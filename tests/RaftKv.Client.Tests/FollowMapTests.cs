@@ -1,6 +1,5 @@
 using System.Text;
 using RaftKv.Contracts;
-using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Client.Tests;
 

@@ -1,5 +1,3 @@
-using RaftKv.Tests.Fakes;
-
 namespace RaftKv.Client.Tests;
 
 /// <summary>Watches, leases and locks at nodes that fail. shardctl.Tests runs them against real nodes.</summary>

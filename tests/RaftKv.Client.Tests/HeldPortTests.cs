@@ -1,6 +1,5 @@
 using System.Net;
 using System.Net.Sockets;
-using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Client.Tests;
 

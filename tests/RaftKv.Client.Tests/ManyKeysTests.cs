@@ -1,6 +1,5 @@
 using System.Text;
 using System.Text.Json;
-using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Client.Tests;
 

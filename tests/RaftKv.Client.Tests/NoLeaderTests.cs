@@ -1,5 +1,3 @@
-using RaftKv.Tests.Fakes;
-
 namespace RaftKv.Client.Tests;
 
 /// <summary>Two of three nodes are dead. The error is what the third one says, whichever endpoint was tried last.</summary>

@@ -1,5 +1,3 @@
-using RaftKv.Tests.Fakes;
-
 namespace RaftKv.Client.Tests;
 
 public sealed class NodeClientTests

@@ -4,7 +4,6 @@ using Microsoft.Extensions.DependencyInjection;
 using Microsoft.Extensions.Hosting;
 using Microsoft.Extensions.Options;
 using RaftKv.Extensions;
-using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Client.Tests;
 

@@ -4,7 +4,6 @@ using RaftKv.Caching;
 using RaftKv.Contracts;
 using RaftKv.DistributedLock;
 using RaftKv.Extensions;
-using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Client.Tests;
 

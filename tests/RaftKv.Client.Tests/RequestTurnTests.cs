@@ -1,5 +1,4 @@
 using System.Net;
-using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Client.Tests;
 

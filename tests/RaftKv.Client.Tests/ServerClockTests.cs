@@ -1,5 +1,4 @@
 using System.Globalization;
-using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Client.Tests;
 

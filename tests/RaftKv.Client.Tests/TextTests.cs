@@ -1,5 +1,4 @@
 using System.Text;
-using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Client.Tests;
 

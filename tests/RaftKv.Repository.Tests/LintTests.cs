@@ -18,7 +18,8 @@ public sealed class LintTests
     private const string MachinePath = @"(?<![\w./\\-])/(work|tmp|root|home/\w+)(?![\w.-])";
 
     [Fact]
-    public void Tests_do_not_sleep() => Lint(SleepInTest, path => IsCSharp(path) && Regex.IsMatch(path, @"^tests/[^/]+\.Tests/"));
+    public void Tests_do_not_sleep() =>
+        Lint(SleepInTest, path => IsCSharp(path) && Regex.IsMatch(path, @"^tests/[^/]+\.(Tests|TestSupport|Fakes)/"));
 
     [Fact]
     public void Syncs_do_not_go_through_the_runtime() => Lint(SwallowedSync, IsCSharp);

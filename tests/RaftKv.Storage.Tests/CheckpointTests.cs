@@ -1,6 +1,6 @@
 using System.Globalization;
 using RaftKv.MultiRaft.Ports;
-using RaftKv.OrderedStores;
+using RaftKv.TestSupport.Conformance;
 
 namespace RaftKv.Storage.Tests;
 

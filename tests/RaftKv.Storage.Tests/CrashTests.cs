@@ -1,6 +1,6 @@
 using System.Diagnostics;
 using RaftKv.MultiRaft.Ports;
-using RaftKv.OrderedStores;
+using RaftKv.TestSupport.Conformance;
 
 namespace RaftKv.Storage.Tests;
 

@@ -1,7 +1,7 @@
 using System.Diagnostics;
 using RaftKv.MultiRaft.Ports;
-using RaftKv.OrderedStores;
 using RaftKv.Raft;
+using RaftKv.TestSupport.Conformance;
 
 namespace RaftKv.Storage.Tests;
 

@@ -1,5 +1,5 @@
 using RaftKv.MultiRaft.Ports;
-using RaftKv.OrderedStores;
+using RaftKv.TestSupport.Conformance;
 
 namespace RaftKv.Storage.Tests;
 

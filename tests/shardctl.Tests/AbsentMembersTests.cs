@@ -2,7 +2,6 @@ using RaftKv.Client;
 using RaftKv.Contracts;
 using RaftKv.Shardctl.Playground;
 using RaftKv.Shardctl.Security;
-using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Shardctl.Tests;
 

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Text;
-using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Shardctl.Tests;
 

@@ -5,7 +5,6 @@ using System.Reflection;
 using System.Runtime.CompilerServices;
 using System.Text;
 using System.Text.Json;
-using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Tests.Restore;
 
 namespace RaftKv.Shardctl.Tests;

@@ -1,5 +1,4 @@
 using System.Text;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Shardctl.Tests;
 

@@ -1,6 +1,5 @@
 using System.Text.Json;
 using RaftKv.Client;
-using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Shardctl.Tests;
 

@@ -1,7 +1,6 @@
 using System.Text;
 using RaftKv.Client;
 using RaftKv.Shardctl.Tests.Coordination;
-using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Shardctl.Tests;
 

@@ -1,7 +1,6 @@
 using System.Buffers.Text;
 using System.Text;
 using RaftKv.Client;
-using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Shardctl.Tests;
 

@@ -1,5 +1,4 @@
 using RaftKv.Client;
-using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Shardctl.Tests;
 

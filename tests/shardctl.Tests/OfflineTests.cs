@@ -2,7 +2,6 @@ using System.Security.Cryptography;
 using System.Text.Json;
 using RaftKv.Client;
 using RaftKv.Contracts;
-using RaftKv.Node.Tests.Support;
 using RaftKv.RaftLog;
 using RaftKv.RaftLog.Posix;
 using RaftKv.Shardctl.Offline;
@@ -267,7 +266,7 @@ public sealed class StoppedNodeFixture : IAsyncLifetime
             Assert.Equal(RequestOutcome.Applied, (i % 7 == 6 ? await client.DeleteAsync(key) : await client.PutAsync(key, new byte[100])).Outcome);
         }
 
-        using (HttpResponseMessage put = await Node.Tests.Support.Client.Http.PutAsync(new Uri(_cluster.Nodes[0].Url, "/v1/kv/mortal?ttl=3600"), new StringContent("for an hour"))) put.EnsureSuccessStatusCode();
+        using (HttpResponseMessage put = await TestSupport.Nodes.Client.Http.PutAsync(new Uri(_cluster.Nodes[0].Url, "/v1/kv/mortal?ttl=3600"), new StringContent("for an hour"))) put.EnsureSuccessStatusCode();
         ProcessId = _cluster.Nodes[0].ProcessId;
         InspectedWhileRunning = await Shardctl.RunAsync("inspect", Directory);
         VerifiedWhileRunning = await Shardctl.RunAsync("verify", Directory);

@@ -1,5 +1,4 @@
-using RaftKv.Node.Tests.Support;
-using NodeCalls = RaftKv.Node.Tests.Support.Client;
+using NodeCalls = RaftKv.TestSupport.Nodes.Client;
 
 namespace RaftKv.Shardctl.Tests;
 

@@ -5,7 +5,6 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using System.Text.Json.Serialization;
 using System.Text.RegularExpressions;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Shardctl.Tests;
 

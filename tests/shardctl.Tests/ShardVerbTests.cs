@@ -1,5 +1,3 @@
-using RaftKv.Tests.Fakes;
-
 namespace RaftKv.Shardctl.Tests;
 
 /// <summary>shard transfer-leader: what it asks, prints and ends with.</summary>

@@ -1,5 +1,4 @@
 using System.Text;
-using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Playground;
 using Spectre.Console;
 

@@ -1,5 +1,3 @@
-using RaftKv.Tests.Fakes;
-
 namespace RaftKv.Shardctl.Tests;
 
 /// <summary>A misspelt verb or option is named with what it was probably meant to be.</summary>

@@ -2,10 +2,8 @@ using System.Text;
 using System.Text.Json;
 using RaftKv.Client;
 using RaftKv.Contracts.Admin;
-using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Cluster;
 using RaftKv.Shardctl.Tests.Cluster;
-using RaftKv.Tests.Fakes;
 using Spectre.Console;
 
 namespace RaftKv.Shardctl.Tests;

@@ -4,7 +4,6 @@ using System.Security.Cryptography;
 using System.Text;
 using System.Text.Json;
 using RaftKv.Client;
-using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Tests.Security;
 
 namespace RaftKv.Shardctl.Tests;

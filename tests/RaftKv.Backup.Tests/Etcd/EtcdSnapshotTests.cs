@@ -7,7 +7,7 @@ using RaftKv.Contracts;
 using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.MultiRaft.Wire;
-using static RaftKv.Backup.Tests.Etcd.ListedSource;
+using static RaftKv.Fakes.Backups.ListedSource;
 
 namespace RaftKv.Backup.Tests.Etcd;
 

@@ -6,7 +6,7 @@ using System.Text.RegularExpressions;
 using RaftKv.Contracts;
 using RaftKv.Controller;
 using RaftKv.Kv;
-using static RaftKv.Backup.Tests.SampleBackup;
+using static RaftKv.Fakes.Backups.SampleBackup;
 
 namespace RaftKv.Backup.Tests;
 

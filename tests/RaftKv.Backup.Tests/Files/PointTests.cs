@@ -1,6 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.Kv;
-using static RaftKv.Backup.Tests.SampleBackup;
+using static RaftKv.Fakes.Backups.SampleBackup;
 
 namespace RaftKv.Backup.Tests;
 

@@ -2,10 +2,8 @@ using RaftKv.Contracts;
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
-using RaftKv.MultiRaft.Tests;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
-using RaftKv.Simulator;
 
 namespace RaftKv.Controller.Tests;
 

@@ -3,7 +3,6 @@ using RaftKv.Kv;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
-using RaftKv.Simulator;
 
 namespace RaftKv.Controller.Tests;
 

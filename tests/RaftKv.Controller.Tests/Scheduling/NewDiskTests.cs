@@ -1,5 +1,4 @@
 using RaftKv.Raft;
-using RaftKv.Simulator.Scheduling;
 
 namespace RaftKv.Controller.Tests;
 

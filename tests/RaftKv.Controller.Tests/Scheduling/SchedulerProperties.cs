@@ -1,7 +1,6 @@
 using CsCheck;
 using RaftKv.Contracts;
 using RaftKv.Raft;
-using RaftKv.Simulator.Scheduling;
 
 namespace RaftKv.Controller.Tests;
 

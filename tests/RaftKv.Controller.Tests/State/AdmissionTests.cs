@@ -1,7 +1,6 @@
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
-using RaftKv.Simulator;
 
 namespace RaftKv.Controller.Tests;
 

@@ -1,8 +1,6 @@
 using CsCheck;
 using RaftKv.Contracts;
-using RaftKv.MultiRaft.Tests;
 using RaftKv.MultiRaft.Wire;
-using RaftKv.Simulator;
 
 namespace RaftKv.Controller.Tests;
 

@@ -1,6 +1,5 @@
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
-using RaftKv.Simulator;
 
 namespace RaftKv.Controller.Tests;
 

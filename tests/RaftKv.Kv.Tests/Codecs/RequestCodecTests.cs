@@ -1,6 +1,5 @@
 using CsCheck;
 using RaftKv.Contracts;
-using RaftKv.MultiRaft.Tests;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 

@@ -1,6 +1,5 @@
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
-using RaftKv.MultiRaft.Tests;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv.Tests.Routing;

@@ -1,10 +1,8 @@
 using RaftKv.Contracts;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
-using RaftKv.MultiRaft.Tests;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
-using RaftKv.Simulator;
 
 namespace RaftKv.Kv.Tests.Routing;
 

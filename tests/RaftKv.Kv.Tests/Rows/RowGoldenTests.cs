@@ -1,8 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
-using RaftKv.MultiRaft.Tests;
 using RaftKv.Raft;
-using RaftKv.Simulator;
 
 namespace RaftKv.Kv.Tests.Rows;
 

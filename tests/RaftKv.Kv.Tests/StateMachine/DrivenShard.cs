@@ -3,7 +3,6 @@ using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.MultiRaft;
 using RaftKv.Raft;
-using RaftKv.Simulator;
 
 namespace RaftKv.Kv.Tests.StateMachine;
 

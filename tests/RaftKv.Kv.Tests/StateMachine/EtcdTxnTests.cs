@@ -1,9 +1,7 @@
 using Google.Protobuf;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
-using RaftKv.Node.Tests.Etcd;
 using RaftKv.Raft;
-using RaftKv.Simulator;
 
 namespace RaftKv.Kv.Tests.StateMachine;
 

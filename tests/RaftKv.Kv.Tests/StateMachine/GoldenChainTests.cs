@@ -1,8 +1,6 @@
 using System.Buffers.Binary;
 using RaftKv.Contracts;
-using RaftKv.MultiRaft.Tests;
 using RaftKv.Raft;
-using RaftKv.Simulator;
 
 namespace RaftKv.Kv.Tests.StateMachine;
 

@@ -1,7 +1,6 @@
 using System.Buffers.Binary;
 using Google.Protobuf;
 using RaftKv.Contracts;
-using RaftKv.MultiRaft.Tests;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv.Tests.StateMachine;

@@ -1,7 +1,6 @@
 using System.Text;
 using RaftKv.Contracts;
 using RaftKv.Raft;
-using RaftKv.Simulator;
 
 namespace RaftKv.Kv.Tests.StateMachine;
 

@@ -1,7 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
-using RaftKv.Simulator;
 
 namespace RaftKv.Kv.Tests.StateMachine;
 

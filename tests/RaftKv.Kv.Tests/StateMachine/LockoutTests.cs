@@ -1,6 +1,5 @@
 using RaftKv.Contracts;
 using RaftKv.Raft;
-using RaftKv.Simulator;
 
 namespace RaftKv.Kv.Tests.StateMachine;
 

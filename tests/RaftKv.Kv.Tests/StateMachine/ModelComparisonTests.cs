@@ -1,7 +1,5 @@
 using RaftKv.Contracts;
-using RaftKv.MultiRaft.Tests;
 using RaftKv.Raft;
-using RaftKv.Simulator;
 
 namespace RaftKv.Kv.Tests.StateMachine;
 

@@ -1,5 +1,4 @@
 using RaftKv.Contracts;
-using RaftKv.MultiRaft.Tests;
 
 namespace RaftKv.Kv.Tests.StateMachine;
 

@@ -1,7 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
-using RaftKv.Simulator;
 
 namespace RaftKv.Kv.Tests.StateMachine;
 

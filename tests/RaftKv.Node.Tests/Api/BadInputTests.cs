@@ -1,6 +1,5 @@
 using System.Net.Sockets;
 using System.Text;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Api;
 

@@ -1,5 +1,4 @@
 using System.Globalization;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Api;
 

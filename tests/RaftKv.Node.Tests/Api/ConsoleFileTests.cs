@@ -1,6 +1,5 @@
 using System.IO.Compression;
 using RaftKv.Node.Http;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Api;
 

@@ -1,5 +1,3 @@
-using RaftKv.Node.Tests.Support;
-
 namespace RaftKv.Node.Tests.Api;
 
 /// <summary>Idempotency keys and ttl over HTTP.</summary>

@@ -1,5 +1,4 @@
 using RaftKv.Node.Etcd;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Api;
 

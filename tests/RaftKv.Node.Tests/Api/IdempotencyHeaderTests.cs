@@ -1,5 +1,4 @@
 using System.Buffers.Binary;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Api;
 

@@ -1,6 +1,5 @@
 using System.Text.Json;
 using RaftKv.Node.Services;
-using RaftKv.Node.Tests.Support;
 using RaftKv.Raft;
 
 namespace RaftKv.Node.Tests.Api;

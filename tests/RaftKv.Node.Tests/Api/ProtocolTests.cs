@@ -1,7 +1,6 @@
 using System.Net;
 using System.Text;
 using RaftKv.Node.Http;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Api;
 

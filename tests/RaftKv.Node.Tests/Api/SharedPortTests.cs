@@ -1,7 +1,6 @@
 using System.Net;
 using Microsoft.AspNetCore.Connections;
 using RaftKv.Node.Sockets;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Api;
 

@@ -1,5 +1,3 @@
-using RaftKv.Node.Tests.Support;
-
 namespace RaftKv.Node.Tests.Api;
 
 /// <summary>One node with two shards that count by themselves, and a small value limit, shared by the tests of the HTTP API; each uses keys of its own.</summary>

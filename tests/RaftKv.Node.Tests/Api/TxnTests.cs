@@ -1,7 +1,6 @@
 using System.Text;
 using System.Text.Json;
 using RaftKv.Contracts;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Api;
 

@@ -1,5 +1,3 @@
-using RaftKv.Node.Tests.Support;
-
 namespace RaftKv.Node.Tests.Cluster;
 
 /// <summary>Three processes, real sockets, real disks: what is acknowledged stays, whoever dies or pauses.</summary>

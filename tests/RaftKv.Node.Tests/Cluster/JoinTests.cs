@@ -1,5 +1,4 @@
 using RaftKv.Contracts;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Cluster;
 

@@ -1,5 +1,3 @@
-using RaftKv.Node.Tests.Support;
-
 namespace RaftKv.Node.Tests.Cluster;
 
 /// <summary>Leases are the cluster's: an option of its first start, and nodes that would not keep them alike do not talk.</summary>

@@ -1,6 +1,5 @@
 using System.Text;
 using System.Text.Json;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Cluster;
 

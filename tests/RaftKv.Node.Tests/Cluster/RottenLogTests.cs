@@ -1,5 +1,3 @@
-using RaftKv.Node.Tests.Support;
-
 namespace RaftKv.Node.Tests.Cluster;
 
 /// <summary>Rot in the raft log that shows only while the node runs: it stops, naming file and offset, and the other nodes go on.</summary>

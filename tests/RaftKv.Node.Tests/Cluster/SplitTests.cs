@@ -3,7 +3,6 @@ using Grpc.Core;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Tests.Etcd;
-using RaftKv.Node.Tests.Support;
 using static RaftKv.Node.Tests.Support.Tags;
 
 namespace RaftKv.Node.Tests.Cluster;

@@ -1,5 +1,3 @@
-using RaftKv.Node.Tests.Support;
-
 namespace RaftKv.Node.Tests.Cluster;
 
 /// <summary>A disk is an identity: a node that lost its own may not come back under its name and vote again.</summary>

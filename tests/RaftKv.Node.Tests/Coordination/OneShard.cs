@@ -1,5 +1,3 @@
-using RaftKv.Node.Tests.Support;
-
 namespace RaftKv.Node.Tests.Coordination;
 
 /// <summary>One node with one shard, shared by the tests of watches, leases and locks; each uses keys of its own.</summary>

@@ -1,5 +1,3 @@
-using RaftKv.Node.Tests.Support;
-
 namespace RaftKv.Node.Tests.CrossShard;
 
 /// <summary>One node with eight shards and one sequence. Each test uses keys of its own.</summary>

@@ -2,7 +2,6 @@ using System.Globalization;
 using Google.Protobuf;
 using RaftKv.CommandLine;
 using RaftKv.Contracts;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Direct;
 

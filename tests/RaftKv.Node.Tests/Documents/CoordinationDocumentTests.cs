@@ -1,5 +1,4 @@
 using System.Text.RegularExpressions;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Documents;
 

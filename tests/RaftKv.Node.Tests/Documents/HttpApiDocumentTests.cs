@@ -1,7 +1,6 @@
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using RaftKv.Contracts;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Documents;
 

@@ -3,7 +3,6 @@ using System.Threading.Channels;
 using Etcdserverpb;
 using Google.Protobuf;
 using Grpc.Core;
-using RaftKv.Node.Tests.Support;
 using V3Electionpb;
 using V3Lockpb;
 

@@ -9,7 +9,6 @@ using Grpc.Health.V1;
 using Grpc.Net.Client;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Etcd;
 

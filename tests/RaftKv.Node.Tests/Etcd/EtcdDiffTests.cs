@@ -1,7 +1,6 @@
 using System.Globalization;
 using Google.Protobuf;
 using RaftKv.Contracts.Etcd;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Etcd;
 

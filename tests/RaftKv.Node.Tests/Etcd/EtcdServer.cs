@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Globalization;
 using RaftKv.Contracts.Etcd;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Etcd;
 

@@ -1,6 +1,5 @@
 using Grpc.Core;
 using RaftKv.Contracts.Etcd;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Etcd;
 

@@ -10,7 +10,6 @@ using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Etcd;
 using RaftKv.Node.Sockets;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Etcd;
 

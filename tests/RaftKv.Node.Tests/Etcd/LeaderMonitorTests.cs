@@ -4,7 +4,6 @@ using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Etcd;
 using RaftKv.Node.Native;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Etcd;
 

@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using Grpc.Core;
 using RaftKv.Contracts.Etcd;
-using RaftKv.Node.Tests.Support;
 using static RaftKv.Contracts.Etcd.AlarmRequest.Types;
 
 namespace RaftKv.Node.Tests.Etcd;

@@ -1,7 +1,6 @@
 using Google.Protobuf;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
-using RaftKv.Node.Tests.Support;
 using static RaftKv.Node.Tests.Etcd.EtcdClient;
 
 namespace RaftKv.Node.Tests.Etcd;

@@ -6,7 +6,6 @@ using Google.Protobuf;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Etcd;
 using RaftKv.Node.Tests.Coordination;
-using RaftKv.Node.Tests.Support;
 using static RaftKv.Node.Tests.Etcd.EtcdClient;
 
 namespace RaftKv.Node.Tests.Etcd;

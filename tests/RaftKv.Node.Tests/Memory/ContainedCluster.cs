@@ -2,7 +2,6 @@ using System.Diagnostics;
 using System.Globalization;
 using System.Text.Json;
 using RaftKv.Contracts;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Memory;
 

@@ -1,7 +1,6 @@
 using System.Globalization;
 using RaftKv.CommandLine;
 using RaftKv.Contracts;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Memory;
 

@@ -8,7 +8,6 @@ using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Services;
 using RaftKv.Node.Tests.Etcd;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Memory;
 

@@ -6,7 +6,6 @@ using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Options;
 using RaftKv.Node.Tests.Etcd;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Memory;
 

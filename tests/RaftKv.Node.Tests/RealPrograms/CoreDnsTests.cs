@@ -1,7 +1,6 @@
 using System.Net;
 using System.Net.Sockets;
 using System.Text;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.RealPrograms;
 

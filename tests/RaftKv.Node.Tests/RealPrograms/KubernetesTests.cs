@@ -5,7 +5,6 @@ using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Nodes;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Tests.Etcd;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.RealPrograms;
 

@@ -2,7 +2,6 @@ using System.Globalization;
 using System.Text.Json.Nodes;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Tests.Etcd;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.RealPrograms;
 

@@ -4,7 +4,6 @@ using System.Text.Json.Nodes;
 using Google.Protobuf;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Tests.Etcd;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.RealPrograms;
 

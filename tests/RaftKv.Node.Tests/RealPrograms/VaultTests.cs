@@ -1,5 +1,4 @@
 using System.Text.Json.Nodes;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.RealPrograms;
 

@@ -1,6 +1,5 @@
 using Google.Protobuf;
 using RaftKv.Contracts.Etcd;
-using RaftKv.Node.Tests.Support;
 using static RaftKv.Node.Tests.Etcd.EtcdClient;
 using static RaftKv.Node.Tests.Security.GuardedCluster;
 

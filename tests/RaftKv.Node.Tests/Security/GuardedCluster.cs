@@ -2,7 +2,6 @@ using System.Net.Security;
 using System.Text.Json;
 using RaftKv.CommandLine;
 using RaftKv.Contracts.Tls;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Security;
 

@@ -1,5 +1,3 @@
-using RaftKv.Node.Tests.Support;
-
 namespace RaftKv.Node.Tests.Security;
 
 /// <summary>Three nodes with two shards. They serve callers without a certificate while authentication is off.</summary>

@@ -8,7 +8,6 @@ using System.Text;
 using RaftKv.Contracts.Tls;
 using RaftKv.Controller;
 using RaftKv.Node.Security;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Security;
 

@@ -1,7 +1,6 @@
 using System.Collections.Concurrent;
 using System.Net;
 using System.Text;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Security;
 

@@ -1,5 +1,4 @@
 using System.Diagnostics;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Security;
 

@@ -1,6 +1,5 @@
 using RaftKv.Controller;
 using RaftKv.Node.Security;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Security;
 

@@ -1,7 +1,6 @@
 using System.Text;
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Wire;
-using RaftKv.Node.Tests.Support;
 using RaftKv.Raft;
 
 namespace RaftKv.Node.Tests.Security;

@@ -3,7 +3,6 @@ using System.Text;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Controller;
 using RaftKv.MultiRaft.Wire;
-using RaftKv.Node.Tests.Support;
 using static RaftKv.Node.Tests.Security.GuardedCluster;
 
 namespace RaftKv.Node.Tests.Security;

@@ -1,7 +1,6 @@
 using System.Net.Security;
 using RaftKv.CommandLine;
 using RaftKv.Net;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Security;
 

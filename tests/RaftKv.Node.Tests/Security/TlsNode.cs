@@ -1,7 +1,6 @@
 using System.Net.Security;
 using System.Text.Json;
 using RaftKv.CommandLine;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Security;
 

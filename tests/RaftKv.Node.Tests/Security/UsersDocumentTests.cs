@@ -1,5 +1,4 @@
 using RaftKv.Node.Http;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Security;
 

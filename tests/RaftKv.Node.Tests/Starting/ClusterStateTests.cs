@@ -5,7 +5,6 @@ using RaftKv.Controller;
 using RaftKv.Node.Cluster;
 using RaftKv.Node.Options;
 using RaftKv.Node.Services;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Starting;
 

@@ -1,5 +1,3 @@
-using RaftKv.Node.Tests.Support;
-
 namespace RaftKv.Node.Tests.Starting;
 
 /// <summary>A node that has no file to spare can still run the code that it has not run yet.</summary>

@@ -1,5 +1,3 @@
-using RaftKv.Node.Tests.Support;
-
 namespace RaftKv.Node.Tests.Starting;
 
 /// <summary>A start that waits says why, in its log and to probes.</summary>

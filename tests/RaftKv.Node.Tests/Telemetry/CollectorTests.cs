@@ -2,7 +2,6 @@ using System.Collections.Concurrent;
 using System.Net;
 using System.Text;
 using System.Text.Json;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Telemetry;
 

@@ -6,7 +6,6 @@ using RaftKv.Node.Options;
 using RaftKv.Node.Telemetry;
 using RaftKv.Node.Tests.Api;
 using RaftKv.Node.Tests.Etcd;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Telemetry;
 

@@ -3,7 +3,6 @@ using RaftKv.Contracts;
 using RaftKv.Contracts.Health;
 using RaftKv.Controller;
 using RaftKv.Node.Services;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Telemetry;
 

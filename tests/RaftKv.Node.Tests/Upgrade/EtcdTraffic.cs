@@ -2,7 +2,6 @@ using Google.Protobuf;
 using Grpc.Core;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Tests.Etcd;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Upgrade;
 

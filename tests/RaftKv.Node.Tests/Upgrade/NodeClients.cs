@@ -2,7 +2,6 @@ using System.Net.Http.Headers;
 using System.Net.Security;
 using System.Text;
 using System.Text.Json;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Upgrade;
 

@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using System.Net;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Node.Tests.Upgrade;
 

@@ -1,7 +1,6 @@
 using System.Runtime.ExceptionServices;
 using Google.Protobuf;
 using RaftKv.Backup;
-using RaftKv.Backup.Tests;
 using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Kv;

@@ -3,7 +3,6 @@ using System.Diagnostics;
 using System.Text;
 using RaftKv.Backup;
 using RaftKv.Contracts;
-using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Backup;
 
 namespace RaftKv.Shardctl.Tests.Backup;

@@ -6,7 +6,6 @@ using System.Text.RegularExpressions;
 using Amazon.S3;
 using RaftKv.Backup;
 using RaftKv.Client;
-using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Backup;
 using RaftKv.Shardctl.Tests.Coordination;
 using RaftKv.Shardctl.Tests.Security;

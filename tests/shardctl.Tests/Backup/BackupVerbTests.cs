@@ -1,6 +1,5 @@
 using System.Globalization;
 using RaftKv.Client;
-using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Backup;
 using RaftKv.Shardctl.Tests.Coordination;
 

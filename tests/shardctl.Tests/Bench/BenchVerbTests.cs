@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Text.Json;
 using RaftKv.Client;
-using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Playground;
 
 namespace RaftKv.Shardctl.Tests.Bench;

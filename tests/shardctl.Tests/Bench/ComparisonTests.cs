@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Globalization;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Shardctl.Tests.Bench;
 

@@ -1,7 +1,6 @@
 using System.Text;
 using RaftKv.Contracts.Admin;
 using RaftKv.Shardctl.Cluster;
-using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Shardctl.Tests.Cluster;
 

@@ -2,7 +2,6 @@ using System.Diagnostics;
 using System.Text.Json.Nodes;
 using RaftKv.Contracts;
 using RaftKv.MultiRaft.Ports;
-using RaftKv.Node.Tests.Support;
 using RaftKv.Storage;
 
 namespace RaftKv.Shardctl.Tests.Cluster;

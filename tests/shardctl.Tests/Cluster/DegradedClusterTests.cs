@@ -1,5 +1,3 @@
-using RaftKv.Node.Tests.Support;
-
 namespace RaftKv.Shardctl.Tests.Cluster;
 
 /// <summary>What status, the verbs and the metrics say while three real nodes fail one after the other.</summary>

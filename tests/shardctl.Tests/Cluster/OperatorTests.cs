@@ -2,7 +2,6 @@ using System.Text.Json;
 using System.Text.RegularExpressions;
 using RaftKv.Client;
 using RaftKv.Contracts.Admin;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Shardctl.Tests.Cluster;
 

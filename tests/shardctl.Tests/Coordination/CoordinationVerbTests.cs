@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using RaftKv.Client;
-using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Coordination;
 
 namespace RaftKv.Shardctl.Tests.Coordination;

@@ -1,6 +1,5 @@
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
-using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Tests.Restore;
 using RaftKv.Shardctl.Tests.Security;
 

@@ -1,6 +1,4 @@
 using System.Diagnostics;
-using RaftKv.Node.Tests.Support;
-using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Shardctl.Tests.JsonLines;
 

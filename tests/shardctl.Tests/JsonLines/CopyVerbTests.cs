@@ -4,8 +4,6 @@ using System.Runtime.Versioning;
 using System.Text;
 using System.Text.Json;
 using RaftKv.Client;
-using RaftKv.Node.Tests.Support;
-using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Shardctl.Tests.JsonLines;
 

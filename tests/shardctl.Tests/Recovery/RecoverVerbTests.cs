@@ -2,7 +2,6 @@ using System.Text.Json;
 using System.Text.Json.Nodes;
 using RaftKv.Client;
 using RaftKv.Controller;
-using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Recovery;
 using RaftKv.Shardctl.Tests.Restore;
 

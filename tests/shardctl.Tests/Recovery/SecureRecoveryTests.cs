@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Text.Json.Nodes;
-using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Tests.Backup;
 using RaftKv.Shardctl.Tests.Restore;
 using RaftKv.Shardctl.Tests.Security;

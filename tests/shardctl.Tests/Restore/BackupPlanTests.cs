@@ -1,7 +1,6 @@
 using System.Text.Json.Nodes;
-using RaftKv.Backup.Tests;
 using RaftKv.Shardctl.Tests.Backup;
-using static RaftKv.Backup.Tests.SampleBackup;
+using static RaftKv.Fakes.Backups.SampleBackup;
 
 namespace RaftKv.Shardctl.Tests.Restore;
 

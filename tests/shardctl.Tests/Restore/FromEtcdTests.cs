@@ -1,7 +1,6 @@
 using System.Diagnostics;
 using System.Text.Json.Nodes;
 using System.Text.RegularExpressions;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Shardctl.Tests.Restore;
 
@@ -106,7 +105,7 @@ public sealed partial class FromEtcdTests : IAsyncDisposable
 
         var (other, _) = await _shop.StartEtcdAsync("other");
         using StringContent alarm = new("""{"action":"ACTIVATE","alarm":"CORRUPT","memberID":7}""");
-        (await Node.Tests.Support.Client.Http.PostAsync($"http://{other}/v3/maintenance/alarm", alarm)).EnsureSuccessStatusCode();
+        (await TestSupport.Nodes.Client.Http.PostAsync($"http://{other}/v3/maintenance/alarm", alarm)).EnsureSuccessStatusCode();
         Shardctl.Complained(await Shardctl.RunAsync("etcd", "thaw", "--from", other), ExitCode.Precondition, "not from a freeze");
     }
 

@@ -1,5 +1,3 @@
-using RaftKv.Node.Tests.Support;
-
 namespace RaftKv.Shardctl.Tests.Restore;
 
 /// <summary>shardctl of release 1.2 saved this backup from the cluster of the fixture data-v1.2.</summary>

@@ -1,11 +1,9 @@
 using System.Diagnostics;
 using System.Text;
 using System.Text.Json.Nodes;
-using RaftKv.Backup.Tests.Etcd;
 using RaftKv.Contracts;
 using RaftKv.Kv;
-using RaftKv.Node.Tests.Support;
-using static RaftKv.Backup.Tests.Etcd.ListedSource;
+using static RaftKv.Fakes.Backups.ListedSource;
 
 namespace RaftKv.Shardctl.Tests.Restore;
 
@@ -41,7 +39,7 @@ public sealed class ReopeningTests : IAsyncDisposable
         Assert.Equal(ExitCode.Precondition, (await Shardctl.RunAsync("put", "b", "x", "--fence", "3:lock", "--endpoints", address)).ExitCode);
         Assert.Equal(ExitCode.NotFound, (await Shardctl.RunAsync("lease", "renew", $"{LongLease:x}", "--endpoints", address)).ExitCode);
         await Wait.UntilAsync("the short lease ends", async () => await _shop.EtcdctlAsync(address, "get", "--prefix", "short/") == "");
-        Assert.Equal("v", await Node.Tests.Support.Client.GetAsync(node.Url, "lock"));
+        Assert.Equal("v", await TestSupport.Nodes.Client.GetAsync(node.Url, "lock"));
 
         ulong first = await PutAsync(address);
         Assert.True(first > 1UL << 40, $"{first}");
@@ -79,7 +77,7 @@ public sealed class ReopeningTests : IAsyncDisposable
 
         Assert.Equal(0, (await Shardctl.RunAsync("config", "set", "revisions=cluster", "--confirm", "--endpoints", old.Url.Authority)).ExitCode);
         await Wait.UntilAsync(
-            "one sequence", async () => (await Node.Tests.Support.Client.GetJsonAsync(old.Url, "/v1/status")).TryGetProperty("sequence", out _));
+            "one sequence", async () => (await TestSupport.Nodes.Client.GetJsonAsync(old.Url, "/v1/status")).TryGetProperty("sequence", out _));
         string revision = $"{await PutAsync(old.Url.Authority)}", file = _shop.PathOf("twins.rkb");
         Assert.Equal(0, (await Shardctl.RunAsync("backup", "save", file, "--endpoints", old.Url.Authority)).ExitCode);
         Shardctl.Complained(
@@ -124,13 +122,13 @@ public sealed class ReopeningTests : IAsyncDisposable
             "both sides have refused each other",
             () => Task.FromResult(restored[..2].Append(old.Nodes[2]).All(node => node.Output.Contains("belongs to cluster", StringComparison.Ordinal))),
             () => restored[0].Output + old.Nodes[2].Output);
-        await Wait.UntilAsync("a write", async () => await Node.Tests.Support.Client.PutAsync(restored[0].Url, "after", "x") == Outcome.Applied);
+        await Wait.UntilAsync("a write", async () => await TestSupport.Nodes.Client.PutAsync(restored[0].Url, "after", "x") == Outcome.Applied);
         Assert.DoesNotContain(restored[..2], node => node.HasEnded);
 
         await old.Nodes[2].DisposeAsync();
         restored[2].Start();
         await restored[2].WaitReadyAsync();
-        Assert.Equal("x", await Node.Tests.Support.Client.GetAsync(restored[2].Url, "after"));
+        Assert.Equal("x", await TestSupport.Nodes.Client.GetAsync(restored[2].Url, "after"));
     }
 
     [Fact]

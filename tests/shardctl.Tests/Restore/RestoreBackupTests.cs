@@ -2,7 +2,6 @@ using System.Security.Cryptography;
 using System.Text.Json.Nodes;
 using RaftKv.Client;
 using RaftKv.Contracts;
-using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Tests.Coordination;
 using RaftKv.Shardctl.Tests.Recovery;
 
@@ -47,7 +46,7 @@ public sealed class RestoreBackupTests : IAsyncDisposable
         for (int i = 0; i < 3; i++)
         {
             string address = $"127.0.0.1:{port + (2 * i)}";
-            await Wait.UntilAsync($"{address} is ready", async () => (await Node.Tests.Support.Client.Http.GetAsync($"http://{address}/readyz")).IsSuccessStatusCode);
+            await Wait.UntilAsync($"{address} is ready", async () => (await TestSupport.Nodes.Client.Http.GetAsync($"http://{address}/readyz")).IsSuccessStatusCode);
             Assert.Equal("precious\nkept\n", await _shop.EtcdctlAsync(address, "get", "precious"));
         }
     }
@@ -69,7 +68,7 @@ public sealed class RestoreBackupTests : IAsyncDisposable
         foreach (NodeUnderTest node in nodes)
         {
             Uri key = new(node.Url, "/v1/kv/large");
-            Assert.True((await Node.Tests.Support.Client.Http.GetByteArrayAsync(key)).AsSpan().SequenceEqual(value));
+            Assert.True((await TestSupport.Nodes.Client.Http.GetByteArrayAsync(key)).AsSpan().SequenceEqual(value));
             string ranged = await _shop.EtcdctlAsync(node.Url.Authority, "get", "", "--from-key", "-w", "json", "--command-timeout", $"{Wait.Limit.TotalSeconds}s");
             Assert.True((string?)JsonNode.Parse(ranged)!["kvs"]![0]!["value"] == base64);
             Assert.True((await Shardctl.RunAsync("export", "-", "--endpoints", node.Url.Authority)).Out.Length > base64.Length);
@@ -87,7 +86,7 @@ public sealed class RestoreBackupTests : IAsyncDisposable
         File.WriteAllText(_shop.PathOf("plan.json"), plan.Out);
         Shardctl.Ended applied = await Shardctl.RunAsync(["recover", "apply", _shop.PathOf("plan.json"), "--accept-loss", .. survivor]);
         Assert.True(applied.ExitCode == 0, $"{applied}");
-        Assert.True((await Node.Tests.Support.Client.Http.GetByteArrayAsync(new Uri(nodes[1].Url, "/v1/kv/large"))).AsSpan().SequenceEqual(value));
+        Assert.True((await TestSupport.Nodes.Client.Http.GetByteArrayAsync(new Uri(nodes[1].Url, "/v1/kv/large"))).AsSpan().SequenceEqual(value));
 
         using RaftKvClient restored = ShardedNode.ClientOf(nodes[1]);
         Assert.Equal(ErrorCode.ValueTooLarge.Code, (await restored.PutAsync("large"u8.ToArray(), value.AsMemory(0, Limits.Mebi + 1))).Error?.Code);

@@ -1,11 +1,9 @@
 using System.Text;
 using System.Text.Json.Nodes;
-using RaftKv.Backup.Tests.Etcd;
 using RaftKv.Contracts;
 using RaftKv.Controller;
-using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Restore;
-using static RaftKv.Backup.Tests.Etcd.ListedSource;
+using static RaftKv.Fakes.Backups.ListedSource;
 
 namespace RaftKv.Shardctl.Tests.Restore;
 

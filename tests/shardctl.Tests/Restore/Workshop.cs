@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using System.Text.Json.Nodes;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Shardctl.Tests.Restore;
 

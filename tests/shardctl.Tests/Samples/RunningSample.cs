@@ -1,6 +1,5 @@
 using System.Collections.Concurrent;
 using System.Diagnostics;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Shardctl.Tests.Samples;
 

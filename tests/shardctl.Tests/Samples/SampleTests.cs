@@ -3,8 +3,6 @@ using System.Net;
 using System.Text;
 using System.Text.Json.Nodes;
 using RaftKv.Client;
-using RaftKv.Node.Tests.Support;
-using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Shardctl.Tests.Samples;
 

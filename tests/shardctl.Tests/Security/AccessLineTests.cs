@@ -1,5 +1,3 @@
-using RaftKv.Tests.Fakes;
-
 namespace RaftKv.Shardctl.Tests.Security;
 
 /// <summary>What the verbs on users say about wrong command lines, and about answers that a healthy node does not give.</summary>

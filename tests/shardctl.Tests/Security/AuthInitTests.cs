@@ -1,5 +1,3 @@
-using RaftKv.Node.Tests.Support;
-
 namespace RaftKv.Shardctl.Tests.Security;
 
 public sealed class AuthInitTests

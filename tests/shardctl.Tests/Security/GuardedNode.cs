@@ -1,5 +1,3 @@
-using RaftKv.Node.Tests.Support;
-
 namespace RaftKv.Shardctl.Tests.Security;
 
 /// <summary>One real node with TLS and authentication, set up as the manual says. The tests that share it have users of their own.</summary>

@@ -1,5 +1,4 @@
 using RaftKv.Client;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Shardctl.Tests.Security;
 

@@ -1,6 +1,5 @@
 using System.Diagnostics;
 using RaftKv.Client;
-using RaftKv.Node.Tests.Support;
 
 namespace RaftKv.Shardctl.Tests.Security;
 

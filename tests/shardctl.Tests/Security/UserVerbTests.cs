@@ -3,7 +3,6 @@ using System.Text;
 using System.Text.Json;
 using System.Text.RegularExpressions;
 using RaftKv.Client;
-using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Tests.Coordination;
 
 namespace RaftKv.Shardctl.Tests.Security;

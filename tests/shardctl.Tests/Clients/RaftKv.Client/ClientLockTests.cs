@@ -1,5 +1,4 @@
 using RaftKv.Client;
-using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Tests.Coordination;
 
 namespace RaftKv.Shardctl.Tests.Clients;

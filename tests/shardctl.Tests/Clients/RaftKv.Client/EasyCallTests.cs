@@ -1,6 +1,5 @@
 using System.Text.Json;
 using RaftKv.Client;
-using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Tests.Coordination;
 
 namespace RaftKv.Shardctl.Tests.Clients;

@@ -1,7 +1,6 @@
 using System.Text;
 using RaftKv.Client;
 using RaftKv.Extensions;
-using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Tests.Coordination;
 using static RaftKv.Shardctl.Tests.Clients.SequencedNode;
 

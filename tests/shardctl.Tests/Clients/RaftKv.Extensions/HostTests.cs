@@ -9,9 +9,7 @@ using Microsoft.Extensions.Logging.Abstractions;
 using Microsoft.Extensions.Options;
 using RaftKv.Client;
 using RaftKv.Extensions;
-using RaftKv.Node.Tests.Support;
 using RaftKv.Shardctl.Tests.Coordination;
-using RaftKv.Tests.Fakes;
 
 namespace RaftKv.Shardctl.Tests.Clients;
 

@@ -1,0 +1,19 @@
+using RaftKv.Controller;
+
+namespace RaftKv.Fakes.Scheduling;
+
+/// <summary>What a node of a <see cref="ModelCluster"/> would report.</summary>
+public sealed class ModelNode(NodeFacts facts)
+{
+    public NodeFacts Facts => facts;
+
+    /// <summary>Null while it runs.</summary>
+    public long? SilentSince { get; set; }
+
+    /// <summary>Only the controller misses it.</summary>
+    public bool IsHeardByPeers { get; set; }
+
+    public long RoomBytes { get; set; } = long.MaxValue;
+
+    public List<DamagedReplica> Damaged { get; } = [];
+}
