@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Text;
+using RaftKv.Contracts;
 using RaftKv.Kv;
 using RaftKv.MultiRaft.Wire;
 
@@ -34,16 +35,16 @@ internal static class EtcdBuckets
         ReadOnlyMemory<byte> key = default, value = default;
         ulong created = 0, modified = 0, version = 0, lease = 0;
         valueBytes = 0;
-        for (ProtoFields fields = new(row.Value, row.Offset, row.IsCut); fields.MoveNext();)
+        for (ProtoReader fields = FieldsOf(row.Value, row.Offset, row.IsCut); fields.MoveNext();)
         {
             switch (fields.Field)
             {
-                case 1: key = fields.Bytes; break;
-                case 2: created = fields.Number; break;
-                case 3: modified = fields.Number; break;
-                case 4: version = fields.Number; break;
-                case 5: (value, valueBytes) = (fields.Bytes, fields.Number); break;
-                case 6: lease = fields.Number; break;
+                case 1: key = row.Value[fields.Range]; break;
+                case 2: created = fields.Value; break;
+                case 3: modified = fields.Value; break;
+                case 4: version = fields.Value; break;
+                case 5: (value, valueBytes) = (row.Value[fields.Range], fields.Value); break;
+                case 6: lease = fields.Value; break;
             }
         }
 
@@ -57,12 +58,12 @@ internal static class EtcdBuckets
 
     public static void WriteKey(ByteWriter to, in KeyRecord key)
     {
-        ProtoFields.Write(to, 1, key.Key.Span);
-        ProtoFields.Write(to, 2, key.Created);
-        ProtoFields.Write(to, 3, key.Revision);
-        ProtoFields.Write(to, 4, key.Version);
-        if (!key.Value.IsEmpty) ProtoFields.Write(to, 5, key.Value.Span);
-        ProtoFields.Write(to, 6, (ulong)key.Lease);
+        to.Block(1, key.Key.Span);
+        to.Number(2, key.Created);
+        to.Number(3, key.Revision);
+        to.Number(4, key.Version);
+        if (!key.Value.IsEmpty) to.Block(5, key.Value.Span);
+        to.Number(6, (ulong)key.Lease);
     }
 
     public static void WritePlace(Span<byte> place, ulong revision, ulong item)
@@ -85,13 +86,17 @@ internal static class EtcdBuckets
         file.EndBucket(Meta);
     }
 
+    /// <summary>Returns a reader that reports malformed input as corruption of the row at <paramref name="offset"/>.</summary>
+    public static ProtoReader FieldsOf(ReadOnlyMemory<byte> message, long offset, bool isTruncated = false) =>
+        new(message.Span, _ => EtcdSnapshotException.Damaged(offset, "a row is no protobuf message")) { AllowsTruncation = isTruncated };
+
     public static LeaseRecord ReadLease(BoltRow row)
     {
         ulong id = 0, seconds = 0;
-        for (ProtoFields fields = new(row.Value, row.Offset); fields.MoveNext();)
+        for (ProtoReader fields = FieldsOf(row.Value, row.Offset); fields.MoveNext();)
         {
-            if (fields.Field == 1) id = fields.Number;
-            if (fields.Field == 2) seconds = fields.Number;
+            if (fields.Field == 1) id = fields.Value;
+            if (fields.Field == 2) seconds = fields.Value;
         }
 
         if (id == 0 || row.Key.Length != sizeof(ulong) || BinaryPrimitives.ReadUInt64BigEndian(row.Key.Span) != id)
@@ -110,8 +115,8 @@ internal static class EtcdBuckets
         {
             BinaryPrimitives.WriteInt64BigEndian(key, id);
             value.Clear();
-            ProtoFields.Write(value, 1, (ulong)id);
-            ProtoFields.Write(value, 2, seconds);
+            value.Number(1, (ulong)id);
+            value.Number(2, seconds);
             file.Add(key, value.Written);
         }
 

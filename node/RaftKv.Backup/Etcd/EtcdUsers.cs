@@ -3,6 +3,7 @@ using System.Text;
 using System.Text.RegularExpressions;
 using System.Text.Unicode;
 using Google.Protobuf;
+using RaftKv.Contracts;
 using RaftKv.Controller;
 using RaftKv.MultiRaft.Wire;
 
@@ -69,11 +70,13 @@ internal static partial class EtcdUsers
         if (name.StartsWith(RoleRecord.BuiltIn, StringComparison.Ordinal))
             throw new EtcdSnapshotException($"the role {AccessRules.Shown(name)} begins with '{RoleRecord.BuiltIn}', which is reserved");
         List<KeyRight> rights = [];
-        for (ProtoFields fields = new(row.Value, row.Offset); fields.MoveNext();)
+        for (ProtoReader fields = EtcdBuckets.FieldsOf(row.Value, row.Offset); fields.MoveNext();)
         {
+            if (fields.Field != 2) continue;
+            KeyRight right = ReadRight(row.Value[fields.Range], row.Offset);
+
             // Older releases of etcd take a range that ends before it begins. It allows nothing.
-            if (fields.Field == 2 && ReadRight(fields.Bytes, row.Offset) is { Keys: { IsEmpty: false } and not { IsOneKey: true, Start.IsEmpty: true } } right)
-                rights.Add(right);
+            if (right.Keys is { IsEmpty: false } and not { IsOneKey: true, Start.IsEmpty: true }) rights.Add(right);
         }
 
         return new RoleRecord(name, [.. rights.OrderBy(static right => right.Key.ToByteArray(), s_byteOrder)]);
@@ -82,14 +85,14 @@ internal static partial class EtcdUsers
     private static KeyRight ReadRight(ReadOnlyMemory<byte> message, long offset)
     {
         KeyRight right = new(Rights.Read, ByteString.Empty, ByteString.Empty);
-        for (ProtoFields fields = new(message, offset); fields.MoveNext();)
+        for (ProtoReader fields = EtcdBuckets.FieldsOf(message, offset); fields.MoveNext();)
         {
             right = fields.Field switch
             {
-                1 when fields.Number > 2 => throw EtcdSnapshotException.Damaged(offset, $"a permission has the type {fields.Number}"),
-                1 => right with { Rights = (Rights)(fields.Number + 1) },
-                2 => right with { Key = ByteString.CopyFrom(fields.Bytes.Span) },
-                3 => right with { End = ByteString.CopyFrom(fields.Bytes.Span) },
+                1 when fields.Value > 2 => throw EtcdSnapshotException.Damaged(offset, $"a permission has the type {fields.Value}"),
+                1 => right with { Rights = (Rights)(fields.Value + 1) },
+                2 => right with { Key = ByteString.CopyFrom(fields.Bytes) },
+                3 => right with { End = ByteString.CopyFrom(fields.Bytes) },
                 _ => right,
             };
         }
@@ -100,9 +103,9 @@ internal static partial class EtcdUsers
     private static UserRecord ReadUser(BoltRow row, ulong id, HashSet<string> knownRoles, List<string> warnings)
     {
         UserRecord user = new(id, NameOf(row, "user"));
-        for (ProtoFields fields = new(row.Value, row.Offset); fields.MoveNext();)
+        for (ProtoReader fields = EtcdBuckets.FieldsOf(row.Value, row.Offset); fields.MoveNext();)
         {
-            string text = fields.Field is 2 or 3 ? Encoding.UTF8.GetString(fields.Bytes.Span) : "";
+            string text = fields.Field is 2 or 3 ? Encoding.UTF8.GetString(fields.Bytes) : "";
             if (fields.Field == 2) user = user with { PasswordHash = text };
             if (fields.Field == 3 && (knownRoles.Contains(text) || RoleRecord.IsBuiltIn(text))) user = user with { Roles = user.Roles.Add(text) };
         }
@@ -124,25 +127,25 @@ internal static partial class EtcdUsers
     private static byte[] ValueOf(UserRecord user)
     {
         ByteWriter value = new(), options = new();
-        ProtoFields.Write(value, 1, Encoding.UTF8.GetBytes(user.Name));
-        if (user.PasswordHash.Length > 0) ProtoFields.Write(value, 2, Encoding.UTF8.GetBytes(user.PasswordHash));
-        foreach (byte[] role in InByteOrder(user.Roles)) ProtoFields.Write(value, 3, role);
-        ProtoFields.Write(options, 1, user.PasswordHash.Length == 0 ? 1UL : 0);
-        ProtoFields.Write(value, 4, options.Written);
+        value.Block(1, Encoding.UTF8.GetBytes(user.Name));
+        if (user.PasswordHash.Length > 0) value.Block(2, Encoding.UTF8.GetBytes(user.PasswordHash));
+        foreach (byte[] role in InByteOrder(user.Roles)) value.Block(3, role);
+        options.Number(1, user.PasswordHash.Length == 0 ? 1UL : 0);
+        value.Block(4, options.Written);
         return value.ToArray();
     }
 
     private static byte[] ValueOf(RoleRecord role)
     {
         ByteWriter value = new(), permission = new();
-        ProtoFields.Write(value, 1, Encoding.UTF8.GetBytes(role.Name));
+        value.Block(1, Encoding.UTF8.GetBytes(role.Name));
         foreach (KeyRight right in role.Keys)
         {
             permission.Clear();
-            ProtoFields.Write(permission, 1, (ulong)right.Rights - 1);
-            ProtoFields.Write(permission, 2, right.Key.Span);
-            if (!right.End.IsEmpty) ProtoFields.Write(permission, 3, right.End.Span);
-            ProtoFields.Write(value, 2, permission.Written);
+            permission.Number(1, (ulong)right.Rights - 1);
+            permission.Block(2, right.Key.Span);
+            if (!right.End.IsEmpty) permission.Block(3, right.End.Span);
+            value.Block(2, permission.Written);
         }
 
         return value.ToArray();

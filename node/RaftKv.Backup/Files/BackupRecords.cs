@@ -2,6 +2,7 @@ using RaftKv.Contracts;
 using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.MultiRaft.Wire;
+using static RaftKv.Backup.ProtoWriter;
 
 namespace RaftKv.Backup;
 
@@ -27,8 +28,8 @@ public static class BackupRecords
     /// <summary>Hot path.</summary>
     public static void Write(ByteWriter writer, in KeyRecord record)
     {
-        writer.BlockHead(VersionField, Fields.SizeOfBlock(record.Key.Length) + Fields.SizeOf(record.Created) + Fields.SizeOf(record.Revision)
-            + Fields.SizeOf(record.Version) + Fields.SizeOfBlock(record.Value.Length) + Fields.SizeOf((ulong)record.Lease) + Fields.SizeOf(record.TtlMillis));
+        writer.BlockHead(VersionField, SizeOfBlock(record.Key.Length) + SizeOf(record.Created) + SizeOf(record.Revision)
+            + SizeOf(record.Version) + SizeOfBlock(record.Value.Length) + SizeOf((ulong)record.Lease) + SizeOf(record.TtlMillis));
         writer.Bytes(1, record.Key.Span);
         writer.Number(2, record.Created);
         writer.Number(3, record.Revision);
@@ -42,15 +43,13 @@ public static class BackupRecords
     public static KeyRecord TakeVersion(ref ReadOnlyMemory<byte> records)
     {
         if (Take(ref records, out ReadOnlyMemory<byte> body) is var kind and not VersionField) throw new MalformedException($"a record of kind {kind} among versions");
-        ReadOnlySpan<byte> bytes = body.Span;
         Span<ulong> numbers = stackalloc ulong[16];
         (Range key, Range value) = (default, default);
-        for (int at = 0; at < bytes.Length;)
+        for (ProtoReader fields = FieldsOf(body); fields.MoveNext();)
         {
-            int field = Fields.Read(bytes, ref at, out ulong number, out Range block);
-            if (field == 1) key = block;
-            else if (field == 5) value = block;
-            else numbers[field] = number;
+            if (fields.Field == 1) key = fields.Range;
+            else if (fields.Field == 5) value = fields.Range;
+            else numbers[(int)fields.Field] = fields.IsVarint ? fields.Value : 0;
         }
 
         KeyRecord record = new(body[key], body[value], numbers[3], numbers[2], numbers[4], (long)numbers[6], numbers[EtcdWire.TtlField]);
@@ -69,7 +68,7 @@ public static class BackupRecords
             BackupNote.Settings settings => (SettingsField, NumbersOf(settings.Cluster), []),
             _ => throw new ArgumentOutOfRangeException(nameof(note)),
         };
-        writer.BlockHead(record.Kind, record.Numbers.Sum(Fields.SizeOf) + Fields.SizeOfBlock(record.Block.Length));
+        writer.BlockHead(record.Kind, record.Numbers.Sum(SizeOf) + SizeOfBlock(record.Block.Length));
         for (int i = 0; i < record.Numbers.Length; i++) writer.Number(i + 1, record.Numbers[i]);
         writer.Bytes(record.Numbers.Length + 1, record.Block);
     }
@@ -84,20 +83,24 @@ public static class BackupRecords
 
     private static int Take(ref ReadOnlyMemory<byte> records, out ReadOnlyMemory<byte> body)
     {
-        int end = 0, kind = Fields.Read(records.Span, ref end, out _, out Range block);
-        body = records[block];
-        records = records[end..];
-        return kind;
+        ProtoReader record = FieldsOf(records);
+        if (!record.MoveNext()) throw new MalformedException("a record is missing");
+        body = records[record.Range];
+        records = records[record.Position..];
+        return (int)record.Field;
     }
+
+    private static ProtoReader FieldsOf(ReadOnlyMemory<byte> message) =>
+        new(message.Span, static problem => new MalformedException(problem)) { RequiresShortTags = true };
 
     private static BackupNote ReadNote(int kind, ReadOnlyMemory<byte> body)
     {
         Span<ulong> numbers = stackalloc ulong[16];
         Span<Range> blocks = stackalloc Range[16];
-        for (int at = 0; at < body.Length;)
+        for (ProtoReader fields = FieldsOf(body); fields.MoveNext();)
         {
-            int field = Fields.Read(body.Span, ref at, out ulong number, out Range block);
-            (numbers[field], blocks[field]) = (number, block);
+            numbers[(int)fields.Field] = fields.IsVarint ? fields.Value : 0;
+            blocks[(int)fields.Field] = fields.Range;
         }
 
         return kind switch

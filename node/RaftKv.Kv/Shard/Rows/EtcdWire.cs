@@ -1,4 +1,5 @@
 using Google.Protobuf;
+using RaftKv.Contracts;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
@@ -52,15 +53,19 @@ public static class EtcdWire
     /// <summary>The key of the first of the rows that <see cref="WriteRow"/> has written, and how many bytes that row has.</summary>
     public static (ReadOnlyMemory<byte> Key, int Bytes) FirstRowOf(ReadOnlyMemory<byte> rows)
     {
-        ByteReader reader = new(rows[1..]);
-        int length = (int)VarInt.Read(ref reader), bytes = 1 + reader.Position + length;
-        reader.Skip(1);
-        int keyBytes = (int)VarInt.Read(ref reader);
-        return (reader.Rest[..keyBytes], bytes);
+        Range row = FirstFieldOf(rows.Span);
+        ReadOnlyMemory<byte> fields = rows[row];
+        return (fields[FirstFieldOf(fields.Span)], row.End.Value);
     }
 
     /// <summary>How many bytes <see cref="WriteRow"/> writes.</summary>
     internal static int SizeOfRow(int keyBytes, in KeyVersion version, int valueBytes) => SizeOfBlock(LengthOf(keyBytes, version, valueBytes));
+
+    private static Range FirstFieldOf(ReadOnlySpan<byte> message)
+    {
+        ProtoReader reader = new(message, static problem => new MalformedException(problem));
+        return reader.MoveNext() ? reader.Range : throw new MalformedException("an empty row");
+    }
 
     private static int LengthOf(int keyBytes, in KeyVersion version, int valueBytes) => SizeOfBlock(keyBytes) + SizeOfBlock(valueBytes)
         + SizeOf(version.Created) + SizeOf(version.Revision) + SizeOf(version.Version) + SizeOf((ulong)version.Lease);

@@ -1,6 +1,7 @@
 using System.Threading.Channels;
 using Google.Protobuf;
 using RaftKv.Client;
+using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 
 namespace RaftKv.Bench.Streams;
@@ -79,8 +80,8 @@ public sealed class LeaseLoad(ClientEndpoint server, int leases, CancellationTok
     private bool Read(ReadOnlySpan<byte> message, long arrival)
     {
         Interlocked.Increment(ref _answered);
-        for (ProtoFields field = new(message); field.MoveNext();)
-            if (field is { Number: LeaseKeepAliveResponse.TTLFieldNumber, Value: > 0 }) Interlocked.Increment(ref _renewed);
+        for (ProtoReader field = new(message, static _ => new WireException("bad-message")); field.MoveNext();)
+            if (field.Field == LeaseKeepAliveResponse.TTLFieldNumber && (long)field.Value > 0) Interlocked.Increment(ref _renewed);
         return true;
     }
 }

@@ -1,5 +1,6 @@
 using System.Buffers.Binary;
 using System.Diagnostics;
+using RaftKv.Contracts;
 using RaftKv.Contracts.Etcd;
 
 namespace RaftKv.Bench.Streams;
@@ -30,12 +31,12 @@ internal sealed class WatchTally(int watchers, int warmUpPuts, bool isOfPrefix =
     public bool Read(ReadOnlySpan<byte> message, long arrival)
     {
         long id = 0;
-        for (ProtoFields field = new(message); field.MoveNext();)
+        for (ProtoReader field = FieldsOf(message); field.MoveNext();)
         {
-            if (field.Number == WatchResponse.WatchIdFieldNumber) id = field.Value;
-            else if (field.Number == WatchResponse.EventsFieldNumber) ReadEvent(id, field.Bytes, arrival);
-            else if (field.Number == WatchResponse.CreatedFieldNumber) Created++;
-            else if (field.Number == WatchResponse.CanceledFieldNumber)
+            if (field.Field == WatchResponse.WatchIdFieldNumber) id = (long)field.Value;
+            else if (field.Field == WatchResponse.EventsFieldNumber) ReadEvent(id, field.Bytes, arrival);
+            else if (field.Field == WatchResponse.CreatedFieldNumber) Created++;
+            else if (field.Field == WatchResponse.CanceledFieldNumber)
                 throw new WireException($"a watcher was cancelled: {WatchResponse.Parser.ParseFrom(message)}");
         }
 
@@ -53,14 +54,14 @@ internal sealed class WatchTally(int watchers, int warmUpPuts, bool isOfPrefix =
     private void ReadEvent(long id, ReadOnlySpan<byte> change, long arrival)
     {
         (long version, long revision, long sent) = (0, 0, 0);
-        for (ProtoFields part = new(change); part.MoveNext();)
+        for (ProtoReader part = FieldsOf(change); part.MoveNext();)
         {
-            if (part.Number != Event.KvFieldNumber) continue;
-            for (ProtoFields field = new(part.Bytes); field.MoveNext();)
+            if (part.Field != Event.KvFieldNumber) continue;
+            for (ProtoReader field = FieldsOf(part.Bytes); field.MoveNext();)
             {
-                if (field.Number == KeyValue.VersionFieldNumber) version = field.Value;
-                else if (field.Number == KeyValue.ModRevisionFieldNumber) revision = field.Value;
-                else if (field is { Number: KeyValue.ValueFieldNumber, Value: >= sizeof(long) })
+                if (field.Field == KeyValue.VersionFieldNumber) version = (long)field.Value;
+                else if (field.Field == KeyValue.ModRevisionFieldNumber) revision = (long)field.Value;
+                else if (field is { Field: KeyValue.ValueFieldNumber, Bytes.Length: >= sizeof(long) })
                     sent = BinaryPrimitives.ReadInt64LittleEndian(field.Bytes);
             }
         }
@@ -77,4 +78,6 @@ internal sealed class WatchTally(int watchers, int warmUpPuts, bool isOfPrefix =
 
     private void Record(long sent, long arrival) =>
         Delays.Record(Stopwatch.GetElapsedTime(sent, arrival).Ticks / TimeSpan.TicksPerMicrosecond);
+
+    private static ProtoReader FieldsOf(ReadOnlySpan<byte> message) => new(message, static _ => new WireException("bad-message"));
 }
