@@ -41,9 +41,10 @@ public sealed partial class RaftKvClient
                 continue;
             }
 
-            using WatchReader reader = new(await answer.Content.ReadAsStreamAsync(end.Token), TimeSpan.FromSeconds(2 * progress), _time);
+            using Stream body = await answer.Content.ReadAsStreamAsync(end.Token);
+            await using WatchReader reader = new(body, TimeSpan.FromSeconds(2 * progress), _time, end.Token);
             RequestError? canceled = null;
-            while (await reader.NextAsync(end.Token) is var (name, id, data))
+            while (await reader.NextAsync() is var (name, id, data))
             {
                 seen = id;
                 if (data.Error is { } error)
