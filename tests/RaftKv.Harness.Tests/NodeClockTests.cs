@@ -1,4 +1,5 @@
 using System.Globalization;
+using Microsoft.Extensions.Time.Testing;
 using RaftKv.Harness.Cluster;
 
 namespace RaftKv.Harness.Tests;
@@ -7,7 +8,7 @@ namespace RaftKv.Harness.Tests;
 public sealed class NodeClockTests : IDisposable
 {
     private readonly string _file = Path.GetTempFileName();
-    private readonly SetTime _time = new();
+    private readonly FakeTimeProvider _time = new();
 
     public void Dispose() => File.Delete(_file);
 
@@ -37,7 +38,7 @@ public sealed class NodeClockTests : IDisposable
     {
         NodeClock clock = new(_file, bendsAll: true, _time);
         clock.OnStart();
-        _time.Now += TimeSpan.FromSeconds(50);
+        _time.Advance(TimeSpan.FromSeconds(50));
         clock.SetRate(rate);
         (double offset, double told) = Read();
         Assert.Equal((50, rate), (Math.Round((offset - 0.03) / (1 - rate), 3), told));
@@ -61,15 +62,5 @@ public sealed class NodeClockTests : IDisposable
     {
         double[] words = [.. File.ReadAllText(_file).Split(" x").Select(word => double.Parse(word, CultureInfo.InvariantCulture))];
         return (words[0], words[1]);
-    }
-
-    /// <summary>Time moves only when a test moves it.</summary>
-    private sealed class SetTime : TimeProvider
-    {
-        public TimeSpan Now { get; set; }
-
-        public override long GetTimestamp() => Now.Ticks;
-
-        public override long TimestampFrequency => TimeSpan.TicksPerSecond;
     }
 }

@@ -1,3 +1,4 @@
+using Microsoft.Extensions.Time.Testing;
 using RaftKv.Node.Cluster;
 
 namespace RaftKv.Node.Tests.Telemetry;
@@ -6,7 +7,7 @@ public sealed class LastBackupTests
 {
     private const long Start = 1_800_000_000_000;
 
-    private readonly SetTime _time = new();
+    private readonly FakeTimeProvider _time = new(DateTimeOffset.FromUnixTimeMilliseconds(Start));
     private readonly List<long> _told = [];
     private readonly List<long> _saved = [];
 
@@ -26,7 +27,7 @@ public sealed class LastBackupTests
         LastBackup last = Make(saved: Start - 9_000);
         Assert.Equal(9_000, last.AgeMillis);
         last.OnReported(5_000);
-        _time.Millis += 60_000;
+        _time.Advance(TimeSpan.FromMinutes(1));
         last.OnHeard(Start - 7_000);
         Assert.Equal(65_000, last.AgeMillis);
         last.OnHeard(Start);
@@ -38,7 +39,12 @@ public sealed class LastBackupTests
     public void Frequent_reports_are_sent_once_a_second_and_written_every_ten_and_at_the_end()
     {
         LastBackup last = Make(saved: null);
-        for (; _time.Millis < Start + 25_000; _time.Millis += 100) last.OnReported(0);
+        for (int i = 0; i < 250; i++)
+        {
+            last.OnReported(0);
+            _time.Advance(TimeSpan.FromMilliseconds(100));
+        }
+
         last.Save();
         Assert.Equal(25, _told.Count);
         Assert.Equal([Start, Start + 10_000, Start + 20_000, Start + 24_900], _saved);
@@ -56,11 +62,4 @@ public sealed class LastBackupTests
     }
 
     private LastBackup Make(long? saved) => new(saved, _time, _told.Add, _saved.Add);
-
-    private sealed class SetTime : TimeProvider
-    {
-        public long Millis { get; set; } = Start;
-
-        public override DateTimeOffset GetUtcNow() => DateTimeOffset.FromUnixTimeMilliseconds(Millis);
-    }
 }
