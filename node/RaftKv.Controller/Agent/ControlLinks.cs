@@ -32,7 +32,7 @@ internal enum ControlKind : byte
     /// <summary>A <see cref="RevisionAnswer"/>.</summary>
     RevisionAnswer = 8,
 
-    /// <summary>A <see cref="SequencePosition"/>: send a frame when there is a newer one.</summary>
+    /// <summary>A <see cref="SequencerPosition"/>: send a frame when there is a newer one.</summary>
     AwaitUpdate = 9,
 
     /// <summary>A <see cref="WatermarkUpdate"/>.</summary>

@@ -24,7 +24,7 @@ internal sealed class SequenceAgent(AgentOptions options, GroupWorker worker, Se
 
     public void Ask(RevisionRequest request, bool isRepeated) => links.Send(Addressees(isRepeated), ControlKind.RevisionRequest, request.Write);
 
-    public void AwaitUpdate(SequencePosition known, bool isRepeated) => links.Send(Addressees(isRepeated), ControlKind.AwaitUpdate, known.Write);
+    public void AwaitUpdate(SequencerPosition known, bool isRepeated) => links.Send(Addressees(isRepeated), ControlKind.AwaitUpdate, known.Write);
 
     public void OnControl(long now, NodeId from, ControlKind kind, ref ByteReader reader)
     {
@@ -34,7 +34,7 @@ internal sealed class SequenceAgent(AgentOptions options, GroupWorker worker, Se
                 Leader?.OnRequest(now, from, RevisionRequest.Read(ref reader));
                 break;
             case ControlKind.AwaitUpdate:
-                Leader?.OnAwaitUpdate(from, SequencePosition.Read(ref reader));
+                Leader?.OnAwaitUpdate(from, SequencerPosition.Read(ref reader));
                 break;
             case ControlKind.RevisionAnswer:
                 _answerer = from;

@@ -13,7 +13,7 @@ public sealed class Sequencer(ulong bound, ulong? since)
     private readonly Dictionary<HashRange, LinkedListNode<Watermark>> _byHashes = [];
 
     /// <summary>An empty cluster is at revision 1, as etcd is.</summary>
-    public SequencePosition Position { get; private set; } = new(Math.Max(1, bound), Math.Max(1, bound));
+    public SequencerPosition Position { get; private set; } = new(Math.Max(1, bound), Math.Max(1, bound));
 
     public ulong? Since => since;
 
@@ -43,9 +43,9 @@ public sealed class Sequencer(ulong bound, ulong? since)
     }
 
     /// <summary>Whether a node with that frame lacks something.</summary>
-    public bool IsAfter(SequencePosition known) => (Position.Base, Position.Newest).CompareTo((known.Base, known.Newest)) > 0;
+    public bool IsAfter(SequencerPosition known) => (Position.Base, Position.Newest).CompareTo((known.Base, known.Newest)) > 0;
 
-    public WatermarkUpdate UpdateAfter(SequencePosition known)
+    public WatermarkUpdate UpdateAfter(SequencerPosition known)
     {
         ulong newest = known.Base == Position.Base ? known.Newest : 0;
         List<Watermark> changed = [];

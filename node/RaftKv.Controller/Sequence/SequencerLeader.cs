@@ -15,7 +15,7 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
 
     /// <summary>By node: its last question, and the answer once there is one. A repeated question gets the same.</summary>
     private readonly Dictionary<NodeId, (ulong Id, RevisionAnswer? Answer)> _last = [];
-    private readonly SortedDictionary<NodeId, SequencePosition> _awaiting = [];
+    private readonly SortedDictionary<NodeId, SequencerPosition> _awaiting = [];
     private readonly Queue<(NodeId From, RevisionRequest Request)> _proved = [];
     private Sequencer? _sequencer;
     private (ulong Bound, ulong Reserve, ulong Newest, long At) _raised = (0, LeastReserve, 0, 0);
@@ -39,7 +39,7 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
         if (!worker.TryRead(now, GroupId.Controller, proof)) proof.OnDropped();
     }
 
-    public void OnAwaitUpdate(NodeId from, SequencePosition known) => _awaiting[from] = known;
+    public void OnAwaitUpdate(NodeId from, SequencerPosition known) => _awaiting[from] = known;
 
     /// <summary>Answers what can be answered.</summary>
     public void Advance(long now)

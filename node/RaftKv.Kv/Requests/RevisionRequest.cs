@@ -6,7 +6,7 @@ namespace RaftKv.Kv;
 /// <summary>How far the sequence has come.</summary>
 /// <param name="Base">The number that the sequencer began at. No two sequencers that have given numbers share it.</param>
 /// <remarks><code>base u64 | newest u64</code></remarks>
-public readonly record struct SequencePosition(ulong Base, ulong Newest)
+public readonly record struct SequencerPosition(ulong Base, ulong Newest)
 {
     public void Write(ByteWriter writer)
     {
@@ -14,7 +14,7 @@ public readonly record struct SequencePosition(ulong Base, ulong Newest)
         writer.U64(Newest);
     }
 
-    public static SequencePosition Read(ref ByteReader reader) => new(reader.U64(), reader.U64());
+    public static SequencerPosition Read(ref ByteReader reader) => new(reader.U64(), reader.U64());
 }
 
 /// <summary>The last number that was given for some hashes.</summary>
@@ -24,7 +24,7 @@ public readonly record struct Watermark(HashRange Hashes, ulong Revision);
 /// <param name="Since">The first revision that all shards share. Null while some shard still counts by itself: the marks say nothing then.</param>
 /// <remarks><code>position | since (optional u64) | list of (hash start u64 | hash end u64 | number u64) | after u64</code></remarks>
 /// <param name="After">The marks up to this number are left out, because the addressee has said that it has them.</param>
-public sealed record WatermarkUpdate(SequencePosition Position, ulong? Since, IReadOnlyList<Watermark> Watermarks, ulong After = 0)
+public sealed record WatermarkUpdate(SequencerPosition Position, ulong? Since, IReadOnlyList<Watermark> Watermarks, ulong After = 0)
 {
     public void Write(ByteWriter writer)
     {
@@ -35,7 +35,7 @@ public sealed record WatermarkUpdate(SequencePosition Position, ulong? Since, IR
     }
 
     public static WatermarkUpdate Read(ref ByteReader reader) => new(
-        SequencePosition.Read(ref reader), reader.OptionalU64(), reader.List(static (ref from) => new Watermark(KvListRequest.ReadRange(ref from), from.U64())),
+        SequencerPosition.Read(ref reader), reader.OptionalU64(), reader.List(static (ref from) => new Watermark(KvListRequest.ReadRange(ref from), from.U64())),
         reader.U64());
 }
 
@@ -46,7 +46,7 @@ public readonly record struct RevisionReservation(HashRange Hashes, ulong Revisi
 /// <param name="Id">The same in each repetition.</param>
 /// <param name="Known">The frame that the node has.</param>
 /// <remarks><code>id u64 | position | list of (hash start u64 | hash end u64 | revision u64 | count u32)</code></remarks>
-public sealed record RevisionRequest(ulong Id, SequencePosition Known, IReadOnlyList<RevisionReservation> Reservations)
+public sealed record RevisionRequest(ulong Id, SequencerPosition Known, IReadOnlyList<RevisionReservation> Reservations)
 {
     public void Write(ByteWriter writer)
     {
@@ -61,7 +61,7 @@ public sealed record RevisionRequest(ulong Id, SequencePosition Known, IReadOnly
 
     public static RevisionRequest Read(ref ByteReader reader) => new(
         reader.U64(),
-        SequencePosition.Read(ref reader),
+        SequencerPosition.Read(ref reader),
         reader.List(static (ref from) => new RevisionReservation(KvListRequest.ReadRange(ref from), from.U64(), from.U32())));
 
     internal static void Write(ByteWriter writer, HashRange hashes, ulong number)

@@ -16,13 +16,13 @@ public sealed class SequencerTests
         RevisionRequest request = new(1, default, [new(s_lower, 7, 3), new(s_upper, 500, 2)]);
         Assert.Equal(502UL, _sequencer.BoundFor(request));
         Assert.Equal([101, 501], _sequencer.Answer(request).FirstRevisions);
-        Assert.Equal(new SequencePosition(100, 502), _sequencer.Position);
+        Assert.Equal(new SequencerPosition(100, 502), _sequencer.Position);
     }
 
     [Fact]
     public void A_frame_has_only_the_marks_that_the_node_lacks()
     {
-        SequencePosition known = _sequencer.Answer(new(1, default, [new(s_lower, 0, 1), new(s_upper, 0, 1)])).Update.Position;
+        SequencerPosition known = _sequencer.Answer(new(1, default, [new(s_lower, 0, 1), new(s_upper, 0, 1)])).Update.Position;
         _sequencer.Answer(new(2, known, [new(s_lower, 0, 5)]));
         Assert.Equal([new Watermark(s_lower, 107)], _sequencer.UpdateAfter(known).Watermarks);
         Assert.Empty(_sequencer.UpdateAfter(_sequencer.Position).Watermarks);

@@ -9,7 +9,7 @@ namespace RaftKv.Controller.Tests;
 /// <summary>The damaged body of a control frame is read or refused in one line, within bounded memory.</summary>
 public sealed class MutatedControlTests
 {
-    private static readonly WatermarkUpdate s_frame = new(new SequencePosition(1, 2), 3, [new Watermark(new HashRange(4, 500), 6)]);
+    private static readonly WatermarkUpdate s_frame = new(new SequencerPosition(1, 2), 3, [new Watermark(new HashRange(4, 500), 6)]);
     private static readonly UserRecord s_user = new(1, "alice") { PasswordHash = "$2a$10$hash", Roles = ["app", "root"], Binding = "a@example.com" };
     private static readonly RoleRecord s_role = new("app", [new KeyRight(Rights.ReadWrite, ByteString.CopyFromUtf8("a/"), ByteString.CopyFromUtf8("a0"))]);
     private static readonly AccessSettings s_settings = new()

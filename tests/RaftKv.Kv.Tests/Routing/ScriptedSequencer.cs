@@ -9,7 +9,7 @@ internal sealed class ScriptedSequencer(RouterNode node) : ISequencerLink
 
     public void Ask(RevisionRequest request, bool isRepeated) => _open = request;
 
-    public void AwaitUpdate(SequencePosition known, bool isRepeated)
+    public void AwaitUpdate(SequencerPosition known, bool isRepeated)
     {
     }
 

@@ -25,7 +25,7 @@ public sealed class SerializableReadTests : ISequencerLink
         _questions = 0;
     }
 
-    private WatermarkUpdate Frame => new(new SequencePosition(0, _newest), Since: 0, [.. _marks]);
+    private WatermarkUpdate Frame => new(new SequencerPosition(0, _newest), Since: 0, [.. _marks]);
 
     [Fact]
     public void A_read_of_an_idle_shard_names_the_newest_revision_and_asks_nobody() =>
@@ -84,7 +84,7 @@ public sealed class SerializableReadTests : ISequencerLink
         _node.Host.Worker.PostCompletion((Action<long>)(now => _node.Router.Sequence.OnAnswer(now, answer)));
     }
 
-    void ISequencerLink.AwaitUpdate(SequencePosition known, bool isRepeated) => Assert.Fail("Only watches wait for a frame.");
+    void ISequencerLink.AwaitUpdate(SequencerPosition known, bool isRepeated) => Assert.Fail("Only watches wait for a frame.");
 
     private SerializableGet Read(ulong revision = 0)
     {

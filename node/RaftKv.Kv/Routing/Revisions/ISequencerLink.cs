@@ -7,5 +7,5 @@ public interface ISequencerLink
     void Ask(RevisionRequest request, bool isRepeated);
 
     /// <summary>Asks for one frame, as soon as there is a newer one. It needs no proof of leadership.</summary>
-    void AwaitUpdate(SequencePosition known, bool isRepeated);
+    void AwaitUpdate(SequencerPosition known, bool isRepeated);
 }

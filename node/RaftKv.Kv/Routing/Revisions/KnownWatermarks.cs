@@ -13,11 +13,11 @@ internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
     private Dictionary<ulong, ulong> _watermarks = [];
     private ShardMap _indexedBy = map.Current;
     private List<(KvCall Call, ulong Revision)> _waiting = [];
-    private (SequencePosition Known, long At)? _awaited;
+    private (SequencerPosition Known, long At)? _awaited;
 
     public ISequencerLink? Link { get; set; }
 
-    public SequencePosition Position { get; private set; }
+    public SequencerPosition Position { get; private set; }
 
     /// <inheritdoc cref="WatermarkUpdate.Since"/>
     public ulong? Since { get; private set; }
