@@ -15,202 +15,326 @@ internal static class MetricTable
     private const string Asleep = "raftkv.asleep";
     private const string Port = "raftkv.port";
     private const string Member = "To";
-    private const string AsEtcd = "As in etcd.";
+    private const string AsEtcd = "Use it as you would with etcd.";
 
     public static readonly MetricName Requests = Seconds(
-        "raftkv.server.request.duration", "Requests, from their head until their answer is written",
-        "Many 429: the node has too much to do. 503 and 504: shards have no leader, or writes take too long; see /readyz and the stages below. 499 counts clients that went away.", Call, Status);
+        "raftkv.server.request.duration", "Request latency, from receiving the headers to writing the response",
+        "Many 429s mean that the node is overloaded. "
+        + "503 and 504 mean that shards have no leader or writes are too slow: check /readyz and the `raftkv.write.*` metrics. "
+        + "499 means that the client disconnected.",
+        Call, Status);
     public static readonly MetricName DirectRequests = Counter(
-        "raftkv.server.requests.direct", "{request}", "Requests on keys that took the direct path, past the web framework",
-        "Few of all such requests: let clients keep their connections. Traces and the log level debug close the direct path.");
-    public static readonly MetricName Connections = Gauge("raftkv.server.connections", "{connection}", "Open connections of clients", "Near `--max-connections`: let clients keep and share connections, or raise the limit.");
-    public static readonly MetricName ConnectionsRefused = Counter("raftkv.server.connections.refused", "{connection}", "Connections of clients that were closed at once because there were too many", "Any growth: as above.");
+        "raftkv.server.requests.direct", "{request}", "Key requests served by the direct path, a fast path that bypasses the web framework",
+        "If their share is low, make clients reuse connections. Tracing and the debug log level disable the direct path.");
+    public static readonly MetricName Connections = Gauge(
+        "raftkv.server.connections", "{connection}", "Open client connections",
+        "If this nears `--max-connections`, make clients reuse and share connections, or raise the limit.");
+    public static readonly MetricName ConnectionsRefused = Counter(
+        "raftkv.server.connections.refused", "{connection}", "Client connections rejected because of the connection limit",
+        "If this increases, make clients share connections, or raise `--max-connections`.");
     public static readonly MetricName UntakenBytes = Gauge(
-        "raftkv.server.answers.untaken", "By", "Memory of answers that clients have not taken yet",
-        "Near `maxUntakenAnswerBytes`: clients ask for more than they read, and large reads are refused.");
+        "raftkv.server.answers.untaken", "By", "Memory held by responses that clients have not read yet",
+        "Near the `maxUntakenAnswerBytes` limit, large reads are rejected. Look for clients that request more data than they read.");
     public static readonly MetricName OpenStreams = Gauge(
-        "raftkv.server.streams", "{stream}", "Open HTTP/2 streams, without those of one key on the direct path",
-        "Steady growth: a client leaves calls open. Above 120,000 new ones are refused.");
+        "raftkv.server.streams", "{stream}", "Open HTTP/2 streams, excluding single-key requests on the direct path",
+        "Steady growth means that a client leaks streams. Above 120,000, new streams are rejected.");
     public static readonly MetricName SlowClients = Counter(
-        "raftkv.server.slow_clients.aborted", "{abort}", "Streams and connections that were aborted because their client read or sent too slowly",
-        "Any growth: a client hangs, or its network is too slow for what it asks.");
-    public static readonly MetricName Watchers = Gauge("raftkv.watchers", "{watcher}", "Open watches; a contender that waits for a lock has two", "Steady growth: a client does not cancel its watches.");
-    public static readonly MetricName WatchHistoryReads = Counter("raftkv.watch.history.reads", "{read}", "Reads of the store for watchers whose events were not in memory", "Steady growth: clients read more slowly than keys change, or reconnect all the time.");
+        "raftkv.server.slow_clients.aborted", "{abort}", "Streams and connections aborted because the client read or sent too slowly",
+        "An increase means that a client hangs, or that its network is too slow for its requests.");
+    public static readonly MetricName Watchers = Gauge(
+        "raftkv.watchers", "{watcher}", "Open watches; a client waiting for a lock uses two",
+        "Steady growth means that a client does not cancel its watches.");
+    public static readonly MetricName WatchHistoryReads = Counter(
+        "raftkv.watch.history.reads", "{read}", "Store reads for watchers whose events were not in memory",
+        "Steady growth means that watchers cannot keep up with the writes, or keep reconnecting.");
 
     public static readonly MetricName Leases = Gauge(
-        "raftkv.leases", "{lease}", "Leases in this node's memory; each counts once for every shard that has it or one of its keys",
-        "Steady growth: a client leaks leases. `shardctl lease list` names their owners.");
+        "raftkv.leases", "{lease}", "Leases in this node's memory, counted once per shard that holds the lease or one of its keys",
+        "Steady growth means that a client leaks leases. `shardctl lease list` shows the owners.");
 
     public static readonly MetricName LeaseLimit = Gauge(
-        "raftkv.leases.limit", "{lease}", "This node's `maxLeasesPerNode`",
-        "Less than twice the leases: the user who has most of them may be refused.");
+        "raftkv.leases.limit", "{lease}", "Maximum number of leases on this node (`maxLeasesPerNode`)",
+        "Once `raftkv.leases` exceeds half of this limit, the user with the most leases may be denied new ones.");
 
     public static readonly MetricName SecurityAlarms = Gauge(
-        "raftkv.security.alarms", "{alarm}", "Alarms of this kind that are raised", "Above 0: `shardctl status` and the log say what to do.", "raftkv.kind");
+        "raftkv.security.alarms", "{alarm}", "Active security alarms, by kind",
+        "If this is above 0, `shardctl status` and the log explain what to do.", "raftkv.kind");
     public static readonly MetricName CertificateExpiry = Gauge(
-        "raftkv.tls.certificate.remaining", "s", "Time until the certificate of this port expires", "Below some weeks: renew it.", Port);
+        "raftkv.tls.certificate.remaining", "s", "Time until the port's certificate expires",
+        "Renew the certificate when only a few weeks remain.", Port);
     public static readonly MetricName FailedHandshakes = Counter(
-        "raftkv.tls.handshakes.failed", "{handshake}", "Handshakes that failed, or whose certificate was refused", "Any growth: the log names address and reason.", Port);
+        "raftkv.tls.handshakes.failed", "{handshake}", "Failed TLS handshakes, including rejected certificates",
+        "If this increases, check the log for the remote address and the reason.", Port);
     public static readonly MetricName PlainConnections = Gauge(
-        "raftkv.tls.plain_connections", "{connection}", "Open connections without TLS to a port that has it", "Above 0: `--allow-insecure` is still needed.", Port);
+        "raftkv.tls.plain_connections", "{connection}", "Open plaintext connections to a port that has TLS enabled",
+        "While this is above 0, a client or peer still depends on `--allow-insecure`.", Port);
     public static readonly MetricName PlainAllowed = Gauge(
-        "raftkv.tls.plain_allowed", "", "1 while a port that has TLS also takes plain text, else 0", "1 after a move to TLS: restart the node without `--allow-insecure`.", Port);
+        "raftkv.tls.plain_allowed", "", "1 if a TLS port also accepts plaintext, otherwise 0",
+        "If this is still 1 after a migration to TLS, restart the node without `--allow-insecure`.", Port);
 
-    public static readonly MetricName Write = Seconds("raftkv.write.duration", "A put or delete that a client sent to this node, from its hand-over to consensus until its answer is written", "Slow: the stages below tell where the time goes.");
-    public static readonly MetricName Persist = Seconds("raftkv.write.persist.duration", "A leader's batch of one shard, from its proposal until it is on this node's disk", "Slow: the disk is. Compare `raftkv.log.sync.duration`.");
+    public static readonly MetricName Write = Seconds(
+        "raftkv.write.duration", "Latency of puts and deletes received by this node, from submission to Raft until the response is written",
+        "If this is high, the other `raftkv.write.*` metrics show which stage is slow.");
+    public static readonly MetricName Persist = Seconds(
+        "raftkv.write.persist.duration", "Time from a shard leader proposing a batch until the batch is on the leader's disk",
+        "High values indicate a slow disk. Compare with `raftkv.log.sync.duration`.");
     public static readonly MetricName Commit = Seconds(
-        "raftkv.write.commit.duration", "The same batch, from then until a majority has it; about 0 when the others were faster", "Slow: the network is, or the disks of the other nodes are.");
-    public static readonly MetricName Apply = Seconds("raftkv.write.apply.duration", "A leader's run of entries of one shard, from committed until it is in the store", "Slow: the processor is busy, or RocksDB waits for its disk.");
-    public static readonly MetricName Reply = Seconds("raftkv.write.reply.duration", "A put or delete of a shard that this node leads, from applied until its answer is written", "Slow: the processor is busy, or clients read slowly.");
+        "raftkv.write.commit.duration",
+        "Time from a batch reaching the leader's disk until a quorum has it; near 0 if the followers were faster",
+        "High values indicate a slow network, or slow disks on other nodes.");
+    public static readonly MetricName Apply = Seconds(
+        "raftkv.write.apply.duration", "Time from commit until a shard leader has applied a batch of entries to its store",
+        "High values mean that the CPU is busy or RocksDB is waiting for the disk.");
+    public static readonly MetricName Reply = Seconds(
+        "raftkv.write.reply.duration", "Time from applying a put or delete on the leader until the response is written",
+        "High values mean that the CPU is busy or clients read slowly.");
 
-    public static readonly MetricName SyncTime = Seconds("raftkv.log.sync.duration", "Syncs of the raft log's disk", "Above some ten milliseconds: every write waits for it. Use a faster disk, or one that is not shared.");
-    public static readonly MetricName Syncs = Counter("raftkv.log.syncs", "{sync}", "Syncs of the raft log's files and directory", "Judge it with the time that each takes.");
-    public static readonly MetricName LogWritten = Counter("raftkv.log.written", "By", "Bytes written to the raft log, with padding and the zeros that are written ahead", "Near what the disk can write: spread the leaderships or the shards.");
-    public static readonly MetricName LogSize = Gauge("raftkv.log.size", "By", "Size of the raft log's files, without the spare ones", "Above the budget for long: a shard's log cannot be cut. Look for replicas that are stopped or far behind in /v1/status.");
-    public static readonly MetricName LogBudget = Gauge("raftkv.log.budget", "By", "The size that the raft log should stay within", "It is there to compare the size with.");
+    public static readonly MetricName SyncTime = Seconds(
+        "raftkv.log.sync.duration", "Time to sync the Raft log to disk",
+        "Every write waits for a sync. If syncs take more than about 10 ms, use a faster or dedicated disk.");
+    public static readonly MetricName Syncs = Counter(
+        "raftkv.log.syncs", "{sync}", "Syncs of the Raft log's files and directory", "Read this together with `raftkv.log.sync.duration`.");
+    public static readonly MetricName LogWritten = Counter(
+        "raftkv.log.written", "By", "Bytes written to the Raft log, including padding and preallocated zeros",
+        "If the rate nears the disk's throughput, spread leaders or shards over more nodes.");
+    public static readonly MetricName LogSize = Gauge(
+        "raftkv.log.size", "By", "Size of the Raft log's files, excluding spare files",
+        "If this stays above `raftkv.log.budget`, a shard's log cannot be compacted. Check /v1/status for stopped or lagging replicas.");
+    public static readonly MetricName LogBudget = Gauge(
+        "raftkv.log.budget", "By", "Target maximum size of the Raft log", "Compare with `raftkv.log.size`.");
 
-    public static readonly MetricName StoreSize = Gauge("raftkv.store.size", "By", "Size of the table files of all shards on this node", "Grows without end: more data is stored than goes. See `raftkv.disk.free`.");
-    public static readonly MetricName StoreLive = Gauge("raftkv.store.live", "By", "About how much of them is rows that no newer row replaces", "Much less than the size for long: compactions do not keep up with the writes.");
-    public static readonly MetricName StoreMemory = Gauge("raftkv.store.memory", "By", "Memory for rows that are in no file yet", "Grows without end: the disk does not keep up.");
-    public static readonly MetricName DiskFree = Gauge("raftkv.disk.free", "By", "Free space for this process on the disk of the data directory", "Near the floor: delete data, or give the node a larger disk.");
-    public static readonly MetricName DiskFloor = Gauge("raftkv.disk.floor", "By", "The free space below which this node refuses puts for the shards that it leads", "Set it with `--min-free-disk-bytes` and `--min-free-disk-percent`.");
-    public static readonly MetricName DiskFull = Gauge("raftkv.disk.full", "", "1 while the disk is below its floor, else 0", "1: free some space at once. The node hands its shards over, and refuses puts for those that nobody can take.");
-    public static readonly MetricName DiskStalled = Gauge("raftkv.disk.stalled", "", "1 while a write of the raft log takes so long that this node leads nothing, else 0", "1: the disk hangs. Replace it, or find out what else uses it.");
-    public static readonly MetricName ReplicasStopped = Gauge("raftkv.replicas.stopped", "{replica}", "Replicas that this node has stopped because their stores are damaged, until they are replaced", "Above 0: the disk returns wrong data. `stopped` in /v1/status names the shards and files.");
+    public static readonly MetricName StoreSize = Gauge(
+        "raftkv.store.size", "By", "Size of the RocksDB table files of all shards on this node",
+        "Continuous growth means that clients add more data than they delete. Watch `raftkv.disk.free`.");
+    public static readonly MetricName StoreLive = Gauge(
+        "raftkv.store.live", "By", "Estimated size of the live data in the table files, excluding overwritten rows",
+        "If this stays far below `raftkv.store.size`, RocksDB compaction is not keeping up with writes.");
+    public static readonly MetricName StoreMemory = Gauge(
+        "raftkv.store.memory", "By", "Memory used by rows that are not yet flushed to table files",
+        "Continuous growth means that the disk is not keeping up.");
+    public static readonly MetricName DiskFree = Gauge(
+        "raftkv.disk.free", "By", "Free space available to the node on the data directory's disk",
+        "If this nears `raftkv.disk.floor`, delete data or enlarge the disk.");
+    public static readonly MetricName DiskFloor = Gauge(
+        "raftkv.disk.floor", "By", "Minimum free space, below which the node rejects puts for the shards that it leads",
+        "Set it with `--min-free-disk-bytes` and `--min-free-disk-percent`.");
+    public static readonly MetricName DiskFull = Gauge(
+        "raftkv.disk.full", "", "1 if free disk space is below the minimum, otherwise 0",
+        "If this is 1, free up space immediately. The node transfers leadership of its shards, and rejects puts for those that no other "
+        + "node can take.");
+    public static readonly MetricName DiskStalled = Gauge(
+        "raftkv.disk.stalled", "", "1 if the node has given up leadership because a Raft log write is taking too long, otherwise 0",
+        "If this is 1, the disk is hanging. Replace it, or find out what else is using it.");
+    public static readonly MetricName ReplicasStopped = Gauge(
+        "raftkv.replicas.stopped", "{replica}", "Replicas on this node that are stopped because of a corrupt store and not yet replaced",
+        "A value above 0 means that the disk returned bad data. The `stopped` field of /v1/status lists the shards and files.");
 
-    public static readonly MetricName Groups = Gauge("raftkv.groups", "{group}", "Raft groups on this node, one for each shard that it has a replica of", "`candidate` for longer than an election: these shards have no leader. See /readyz.", Asleep, Role);
-    public static readonly MetricName LeaderChanges = Counter("raftkv.group.leader_changes", "{change}", "How often a replica here learned of another leader", "Steady growth: elections follow each other. Look for slow disks, a slow network or a busy processor.");
-    public static readonly MetricName RoleChanges = Counter("raftkv.group.role_changes", "{change}", "How often a replica here took a role", "As above. /debug/groups/{id} tells the reason of each change.", Role);
+    public static readonly MetricName Groups = Gauge(
+        "raftkv.groups", "{group}", "Raft groups on this node, one per shard replica, by role and hibernation state",
+        "A group that stays a `candidate` for longer than an election has no leader. Check /readyz.", Asleep, Role);
+    public static readonly MetricName LeaderChanges = Counter(
+        "raftkv.group.leader_changes", "{change}", "Leader changes seen by this node's replicas",
+        "Steady growth means repeated elections. Look for slow disks, a slow network or a busy CPU.");
+    public static readonly MetricName RoleChanges = Counter(
+        "raftkv.group.role_changes", "{change}", "Raft role changes of this node's replicas, by new role",
+        "Steady growth means repeated elections. /debug/groups/{id} gives the reason for each change.", Role);
 
-    public static readonly MetricName QueueLength = Gauge("raftkv.pump.queue.length", "{item}", "What waits for each of the node's four threads: step (consensus), persist (raft log), apply (stores), snapshot", "Grows: this thread is the bottleneck.", Pump);
-    public static readonly MetricName QueueSize = Gauge("raftkv.pump.queue.size", "By", "Bytes of what waits", "As above. When a queue is full, clients get 429 `overloaded`.", Pump);
+    public static readonly MetricName QueueLength = Gauge(
+        "raftkv.pump.queue.length", "{item}",
+        "Items queued for each event loop (pump): step (consensus), persist (Raft log), apply (stores) and snapshot",
+        "An event loop whose queue grows is the bottleneck.", Pump);
+    public static readonly MetricName QueueSize = Gauge(
+        "raftkv.pump.queue.size", "By", "Bytes queued for each event loop (pump)",
+        "A growing queue shows the bottleneck. When a queue is full, clients get 429 `overloaded`.", Pump);
     public static readonly MetricName ApplyStalled = Gauge(
-        "raftkv.apply.stalled", "", "1 while APPLY has been at one entry or read for more than 5 s, else 0",
-        "1: this node applies and reads nothing. The log and /readyz name shard and index. If the disk is well, please report it.");
-    public static readonly MetricName FramesDropped = Counter("raftkv.pump.frames.dropped", "{frame}", "Frames from peers that found a full queue, or that were not valid", "Steady growth: the node does not keep up with its peers.");
+        "raftkv.apply.stalled", "", "1 if the apply thread has spent over 5 s on a single entry or read, otherwise 0",
+        "A stalled node cannot apply writes or serve reads. The log and /readyz show the shard and index. "
+        + "If the disk is healthy, report a bug.");
+    public static readonly MetricName FramesDropped = Counter(
+        "raftkv.pump.frames.dropped", "{frame}", "Frames from peers that were dropped because they were invalid or a queue was full",
+        "Steady growth means that the node cannot keep up with its peers.");
 
-    public static readonly MetricName SnapshotsSent = Counter("raftkv.snapshots.sent", "{snapshot}", "Snapshots that followers have installed from here", "Steady growth: followers fall too far behind. Raise `--catch-up-entries`, or find out why they are slow.");
-    public static readonly MetricName SnapshotsInstalled = Counter("raftkv.snapshots.installed", "{snapshot}", "Snapshots that this node has installed", "As above; here this node is the slow one.");
-    public static readonly MetricName SnapshotsFailed = Counter("raftkv.snapshots.failed", "{snapshot}", "Snapshots that were not installed in the end, sent or received", "Steady growth: the log names the reason.");
-    public static readonly MetricName SnapshotsWaiting = Gauge("raftkv.snapshots.waiting", "{snapshot}", "Snapshots offered to this node that wait for free space on its disk", "Above 0 for long: free some space. Until then these replicas do not catch up.");
+    public static readonly MetricName SnapshotsSent = Counter(
+        "raftkv.snapshots.sent", "{snapshot}", "Snapshots sent by this node and installed by followers",
+        "Steady growth means that followers fall too far behind. Raise `--catch-up-entries`, or find out why they are slow.");
+    public static readonly MetricName SnapshotsInstalled = Counter(
+        "raftkv.snapshots.installed", "{snapshot}", "Snapshots that this node has installed",
+        "Steady growth means that this node keeps falling behind. Find out why it is slow, or raise `--catch-up-entries`.");
+    public static readonly MetricName SnapshotsFailed = Counter(
+        "raftkv.snapshots.failed", "{snapshot}", "Incoming and outgoing snapshots that were never installed",
+        "If this grows steadily, check the log for the reason.");
+    public static readonly MetricName SnapshotsWaiting = Gauge(
+        "raftkv.snapshots.waiting", "{snapshot}", "Incoming snapshots waiting for free disk space",
+        "If this stays above 0, free up space. The affected replicas cannot catch up until you do.");
 
     public static readonly MetricName ControllerMajority = Gauge(
-        "raftkv.controller.has_majority", "", "1 while this node hears a majority of the controller's voters, else 0",
-        "0 on all nodes: nothing is repaired, moved or split, and with one sequence of revisions nothing is written. Bring a node back. 0 on one node: it is cut off.");
+        "raftkv.controller.has_majority", "", "1 if this node is in contact with a quorum of the controller's voters, otherwise 0",
+        "If one node reports 0, it is partitioned. If all do, bring a node back: repairs, moves and splits have stopped, and so have "
+        + "writes if shards share a revision sequence.");
     public static readonly MetricName Frozen = Gauge(
-        "raftkv.recovery.frozen", "", "1 while a recovery has frozen this node, else 0",
-        "1: the node serves nothing. Repeat `shardctl recover apply`, or end it with `shardctl recover abort`.");
+        "raftkv.recovery.frozen", "", "1 if `shardctl recover` has frozen this node, otherwise 0",
+        "A frozen node serves no requests. Run `shardctl recover apply` again, or cancel with `shardctl recover abort`.");
     public static readonly MetricName OtherReleases = Gauge(
-        "raftkv.peers.other_release", "{node}", "Members that run another release than this node",
-        "Above 0 after an upgrade: a node still runs the old build. `shardctl status` names it.");
+        "raftkv.peers.other_release", "{node}", "Members running a different release than this node",
+        "If this is above 0 after an upgrade, a node still runs the old release. `shardctl status` shows which.");
 
     public static readonly MetricName SequenceQuestions = Counter(
-        "raftkv.sequence.questions", "{question}", "Questions of this node to the sequencer. One serves all writes and reads that wait",
-        "None while clients write: the sequencer does not answer. `shardctl status` says why.");
+        "raftkv.sequence.questions", "{question}",
+        "Requests from this node to the sequencer, which assigns revisions; one request covers all waiting reads and writes",
+        "If this stops increasing while clients write, the sequencer is not responding. `shardctl status` shows why.");
     public static readonly MetricName SequenceEntries = Counter(
-        "raftkv.sequence.entries", "{entry}", "Entries of the shards led here that have got their revisions from the sequencer",
-        "Few for each question under load: the node leads few shards, or its clients are few.");
+        "raftkv.sequence.entries", "{entry}", "Log entries that received revisions from the sequencer, in shards led by this node",
+        "Divide by `raftkv.sequence.questions` to get the batch size. "
+        + "Small batches under load mean that the node leads few shards or has few clients.");
     public static readonly MetricName SequenceFills = Counter(
-        "raftkv.sequence.fills", "{entry}", "Empty entries that let reads go on in a shard whose last revision was never written",
-        "Steady growth: the sequencer or the shards change their leaders all the time.");
+        "raftkv.sequence.fills", "{entry}", "Empty log entries written to unblock reads after a shard's reserved revision went unused",
+        "Steady growth means that the sequencer or the shard leaders keep changing.");
     public static readonly MetricName SequenceWait = Gauge(
-        "raftkv.sequence.wait", "s", "For how long calls of this node have waited for the sequencer, in whole seconds",
-        "2 or more: its writes stand still. See that the controller has a leader, and that this node reaches it.");
+        "raftkv.sequence.wait", "s", "How long this node's requests have been waiting for the sequencer, in whole seconds",
+        "At 2 or more, the node's writes are stalled. Check that the controller has a leader and that this node can reach it.");
     public static readonly MetricName StuckTransactions = Gauge(
-        "raftkv.transactions.stuck", "{transaction}", "Transactions over shards that a shard led here has held for more than two seconds",
-        "Above 0: their keys are locked, and watches over the shard wait. `shardctl status` says for what.");
+        "raftkv.transactions.stuck", "{transaction}",
+        "Cross-shard transactions unresolved for over two seconds, in shards led by this node",
+        "A stuck transaction locks its keys and delays watches on the shard. `shardctl status` shows what it is waiting for.");
 
     public static readonly MetricName ClusterNodes = Gauge(
-        "raftkv.cluster.nodes", "{node}", "Members by health: up, suspect or down", "Any that is not up: see `shardctl node list`.", "raftkv.health");
+        "raftkv.cluster.nodes", "{node}", "Members by health: up, suspect or down", "If any member is not up, check `shardctl node list`.",
+        "raftkv.health");
     public static readonly MetricName ClusterShards = Gauge(
-        "raftkv.cluster.shards", "{shard}", "Shards that own keys", "Fast growth: `max-shard-size` or `split-load` is too low. Shards never merge.");
+        "raftkv.cluster.shards", "{shard}", "Number of data shards",
+        "Fast growth means that `max-shard-size` or `split-load` is too low. Shards never merge.");
     public static readonly MetricName ClusterLeaderless = Gauge(
-        "raftkv.cluster.shards.leaderless", "{shard}", "Shards that no node reports to lead",
-        "Above 0 for longer than an election: their keys are not served. `shardctl why shard` says why.");
+        "raftkv.cluster.shards.leaderless", "{shard}", "Shards without a known leader",
+        "If this stays above 0 for longer than an election, some keys are unavailable. Run `shardctl why shard`.");
     public static readonly MetricName ClusterMissingVoters = Gauge(
-        "raftkv.cluster.shards.missing_voters", "{shard}", "Shards with fewer voters than they should have; shard 0 counts too",
-        "Above 0 for long: no node can take the missing replicas. Add one.");
+        "raftkv.cluster.shards.missing_voters", "{shard}", "Shards with too few voters, including the controller (shard 0)",
+        "If this stays above 0, no node can host the missing replicas. Add a node.");
     public static readonly MetricName ClusterDegraded = Gauge(
-        "raftkv.cluster.shards.degraded", "{shard}", "Shards that miss a voter, or have one that is stopped or on a node that is not up",
-        "Above 0: they survive fewer failures than they should. `shardctl status` says why.");
+        "raftkv.cluster.shards.degraded", "{shard}", "Shards with a voter that is missing, stopped or on a node that is not up",
+        "Degraded shards tolerate fewer failures. `shardctl status` shows the cause.");
     public static readonly MetricName ClusterReplicas = Gauge(
-        "raftkv.cluster.replicas", "{replica}", "The setting `replicas`", "Below 3 with three nodes or more: `shardctl config set replicas=3`.");
+        "raftkv.cluster.replicas", "{replica}", "Configured number of replicas per shard",
+        "If this is below 3 and you have at least three nodes, run `shardctl config set replicas=3`.");
     public static readonly MetricName ClusterOperations = Gauge(
-        "raftkv.cluster.operations.open", "{operation}", "Moves, splits, drains and removals that have not ended",
-        "Above 0 for hours: `shardctl op list` says what they wait for.");
+        "raftkv.cluster.operations.open", "{operation}", "Moves, splits, drains and removals in progress",
+        "If this stays above 0 for hours, `shardctl op list` shows what the operations are waiting for.");
     public static readonly MetricName ClusterMismatched = Gauge(
-        "raftkv.cluster.shards.mismatched", "{shard}", "Shards whose replicas have differed within the last day, or still wait for an operator",
-        "Above 0: a disk, memory or a bug has changed data. If `shardctl status` names the shard, choose a replica with `shardctl shard trust`.");
+        "raftkv.cluster.shards.mismatched", "{shard}",
+        "Shards with a replica mismatch in the last day, or with one that still needs an operator",
+        "A mismatch means that a disk, memory or a bug corrupted data. "
+        + "If `shardctl status` lists the shard, choose the correct replica with `shardctl shard trust`.");
 
     public static readonly MetricName BackupAge = Gauge(
-        "raftkv.backup.age", "s", "Age of the newest restorable point that `shardctl backup` has reported to any node",
-        "Above what you may lose, or absent: see the output of `shardctl backup run`.");
+        "raftkv.backup.age", "s", "Age of the latest restorable point that `shardctl backup` has reported to any node",
+        "If this is absent or exceeds the data loss that you can accept, check the output of `shardctl backup run`.");
     public static readonly MetricName ClusterAlarms = Gauge(
-        "raftkv.cluster.alarms", "{alarm}", "Alarms that clients of etcd's API have raised",
-        "Above 0: puts are refused. See `etcdctl alarm list`, and end them with `etcdctl alarm disarm`.");
+        "raftkv.cluster.alarms", "{alarm}", "Active alarms raised through the etcd API",
+        "Puts are rejected while an alarm is active. Check `etcdctl alarm list`, and clear alarms with `etcdctl alarm disarm`.");
     public static readonly MetricName ClusterLag = Gauge(
-        "raftkv.cluster.lag", "{entry}", "The most committed entries that any replica lacks",
-        "Steady growth: a node is slow or away. `shardctl node list` names it.");
+        "raftkv.cluster.lag", "{entry}", "Largest replication lag of any replica, in committed entries",
+        "Steady growth means that a node is slow or down. `shardctl node list` shows which.");
 
     public static readonly MetricName EtcdHasLeader = Gauge(
-        "etcd.server.has_leader", "", "1 while every shard with a voter on this node knows a leader, else 0", "0: see /readyz.");
-    public static readonly MetricName EtcdIsLeader = Gauge("etcd.server.is_leader", "", "1 while this node leads a shard, else 0", AsEtcd);
+        "etcd.server.has_leader", "", "1 if every shard with a voter on this node has a known leader, otherwise 0",
+        "If this is 0, check /readyz.");
+    public static readonly MetricName EtcdIsLeader = Gauge(
+        "etcd.server.is_leader", "", "1 if this node leads at least one shard, otherwise 0", AsEtcd);
     public static readonly MetricName EtcdLeaderChanges = Counter(
-        "etcd.server.leader_changes_seen", "{change}", "How often a replica here learned of another leader; shard 0 does not count",
-        "With several shards one lost node counts once for each shard that it led, and so does the balance. Raise etcd's threshold.");
+        "etcd.server.leader_changes_seen", "{change}", "Leader changes seen by this node's replicas, excluding the controller (shard 0)",
+        "A node failure or a rebalance counts once per affected shard. With several shards, use a higher alert threshold than for etcd.");
     public static readonly MetricName EtcdProposalsFailed = Counter(
-        "etcd.server.proposals_failed", "{request}", "Writes over gRPC, and puts, deletes and transactions over HTTP, that found no leader, capacity or time",
-        "Steady growth: see `raftkv.server.request.duration` by status.");
+        "etcd.server.proposals_failed", "{request}",
+        "Writes that failed because of a missing leader, overload or a timeout; covers gRPC writes and HTTP puts, deletes and transactions",
+        "If this grows steadily, break down `raftkv.server.request.duration` by status code.");
     public static readonly MetricName EtcdQuota = Gauge(
-        "etcd.server.quota_backend_bytes", "By", "The size that the stores will have when the disk reaches its floor", "It falls when others fill the disk.");
+        "etcd.server.quota_backend_bytes", "By", "Size that the stores can reach before free disk space hits the minimum",
+        "This falls when other files fill the disk.");
     public static readonly MetricName EtcdSize = Gauge(
-        "etcd.mvcc.db.total_size_in_bytes", "By", "`raftkv.store.size` and `raftkv.store.memory` together", "Near the quota: see `raftkv.disk.free`.");
+        "etcd.mvcc.db.total_size_in_bytes", "By", "Sum of `raftkv.store.size` and `raftkv.store.memory`",
+        "If this nears `etcd.server.quota_backend_bytes`, check `raftkv.disk.free`.");
     public static readonly MetricName EtcdSizeInUse = Gauge(
-        "etcd.mvcc.db.total_size_in_use_in_bytes", "By", "`raftkv.store.live` and `raftkv.store.memory` together", "See `raftkv.store.live`.");
+        "etcd.mvcc.db.total_size_in_use_in_bytes", "By", "Sum of `raftkv.store.live` and `raftkv.store.memory`",
+        "See `raftkv.store.live`.");
     public static readonly MetricName EtcdSync = Seconds("etcd.disk.wal_fsync_duration", "The same as `raftkv.log.sync.duration`", AsEtcd);
     public static readonly MetricName EtcdCommit = Seconds(
-        "etcd.disk.backend_commit_duration", "The same as `raftkv.write.apply.duration`: only leaders measure it, and it holds no sync", AsEtcd);
+        "etcd.disk.backend_commit_duration",
+        "The same as `raftkv.write.apply.duration`, which is measured only on leaders and includes no disk sync", AsEtcd);
     public static readonly MetricName EtcdRoundTrip = Seconds(
-        "etcd.network.peer_round_trip_time", "Round trips of heartbeats, by the member's id; none with members of release 1.1",
-        "Slow: the network is, or one of the two nodes lacks processor time.", Member);
+        "etcd.network.peer_round_trip_time", "Heartbeat round-trip time by member id; not measured for members running release 1.1",
+        "High values mean that the network is slow or one of the two nodes is short of CPU.", Member);
     public static readonly MetricName EtcdSendFailures = Counter(
-        "etcd.network.peer_sent_failures", "{frame}", "Heartbeats that could not be sent, by the member's id", "Steady growth: the member is away.", Member);
+        "etcd.network.peer_sent_failures", "{frame}", "Heartbeats that could not be sent, by member id",
+        "Steady growth means that the member is unreachable.", Member);
     public static readonly MetricName GrpcHandled = Counter(
-        "grpc.server.handled", "{request}", "Calls of etcd's API over gRPC that have ended; only in /metrics", AsEtcd,
-        "grpc_code", "grpc_method", "grpc_service", "grpc_type");
+        "grpc.server.handled", "{request}", "Completed gRPC calls to the etcd API; available only in /metrics", AsEtcd, "grpc_code",
+        "grpc_method", "grpc_service", "grpc_type");
     public static readonly MetricName GrpcHandling = Seconds(
-        "grpc.server.handling", "How long these calls took; only in /metrics", AsEtcd, "grpc_method", "grpc_service", "grpc_type");
+        "grpc.server.handling", "Latency of gRPC calls to the etcd API; available only in /metrics", AsEtcd, "grpc_method", "grpc_service",
+        "grpc_type");
 
-    public static readonly MetricName ProcessCpu = Counter("process.cpu", "s", "Processor time, user and system", "See `dotnet.process.cpu.time`.");
+    public static readonly MetricName ProcessCpu = Counter(
+        "process.cpu", "s", "User and system CPU time", "See `dotnet.process.cpu.time`.");
     public static readonly MetricName ProcessResident = Gauge("process.resident_memory", "By", "Resident memory", "See `dotnet.process.memory.working_set`.");
     public static readonly MetricName ProcessVirtual = Gauge(
-        "process.virtual_memory", "By", "Address space", "Hundreds of GiB are normal: .NET reserves them for its heap.");
-    public static readonly MetricName ProcessOpenFiles = Gauge("process.open_fds", "{file}", "Open files and sockets", "Near the limit: raise it, and restart.");
-    public static readonly MetricName ProcessMaxFiles = Gauge("process.max_fds", "{file}", "The limit of open files", "Set it with `ulimit -n`.");
-    public static readonly MetricName ProcessStart = Gauge("process.start_time", "s", "When the process started, in Unix time", "It changes: the node has restarted.");
+        "process.virtual_memory", "By", "Virtual address space", "Hundreds of GiB are normal: .NET reserves them for its heap.");
+    public static readonly MetricName ProcessOpenFiles = Gauge(
+        "process.open_fds", "{file}", "Open files and sockets", "If this nears `process.max_fds`, raise the limit and restart the node.");
+    public static readonly MetricName ProcessMaxFiles = Gauge("process.max_fds", "{file}", "Open file limit", "Set it with `ulimit -n`.");
+    public static readonly MetricName ProcessStart = Gauge(
+        "process.start_time", "s", "Start time of the process, in Unix time", "A change means that the node restarted.");
 
     /// <summary>.NET's own, in the order of its documentation. .NET makes their instruments, not this node.</summary>
     private static readonly MetricName[] s_runtime =
     [
-        Counter("dotnet.process.cpu.time", "s", "Processor time of the process", "Near all processors all the time: the node needs more of them, or fewer leaderships.", "cpu.mode"),
-        Gauge("dotnet.process.memory.working_set", "By", "Memory of the process", "Near the machine's memory: the node will be killed. Lower `--max-value-bytes`, or give it more."),
-        Gauge("dotnet.process.cpu.count", "{cpu}", "Processors that the process may use", "Fewer than you gave it: look at its cgroup."),
-        Counter("dotnet.gc.collections", "{collection}", "Garbage collections", "Judge it by the time they take.", "gc.heap.generation"),
-        Counter("dotnet.gc.heap.total_allocated", "By", "Bytes allocated on the managed heap since the start", "Of use when you compare two versions under the same load."),
-        Gauge("dotnet.gc.last_collection.memory.committed_size", "By", "Memory that the managed heap holds", "Grows without end: please report it."),
-        Gauge("dotnet.gc.last_collection.heap.size", "By", "Size of the managed heap after the last collection", "As above.", "gc.heap.generation"),
-        Gauge("dotnet.gc.last_collection.heap.fragmentation.size", "By", "How much of that is gaps", "As above.", "gc.heap.generation"),
-        Counter("dotnet.gc.pause.time", "s", "How long garbage collections have stopped the process", "More than a few percent of the time: requests wait for it. Give the node more memory."),
-        Counter("dotnet.jit.compiled_il.size", "By", "Code compiled while the process runs", "Grows in the first minutes only."),
-        Counter("dotnet.jit.compiled_methods", "{method}", "Methods compiled while the process runs", "As above."),
-        Counter("dotnet.jit.compilation.time", "s", "Time that this took", "As above."),
-        Counter("dotnet.monitor.lock_contentions", "{contention}", "How often a thread had to wait for a lock", "Of use to developers."),
-        Gauge("dotnet.thread_pool.thread.count", "{thread}", "Threads of the pool that serves requests", "Grows for minutes: something blocks them. Please report it."),
-        Counter("dotnet.thread_pool.work_item.count", "{work_item}", "Work items that the pool has done", "Of use to developers."),
-        Gauge("dotnet.thread_pool.queue.length", "{work_item}", "Work items that wait for the pool", "Above some hundred for long: the processor is too busy."),
-        Gauge("dotnet.timer.count", "{timer}", "Timers that run", "Of use to developers."),
-        Gauge("dotnet.assembly.count", "{assembly}", "Assemblies that are loaded", "Of use to developers."),
-        Counter("dotnet.exceptions", "{exception}", "Exceptions that were thrown; most are clients and peers that go away", "Many of one kind: the log says more.", "error.type"),
+        Counter(
+            "dotnet.process.cpu.time", "s", "CPU time of the process",
+            "If all cores are always busy, give the node more cores or fewer shards to lead.", "cpu.mode"),
+        Gauge(
+            "dotnet.process.memory.working_set", "By", "Resident memory of the process",
+            "If this nears the machine's memory, the kernel will kill the node. Add memory, or lower `--max-value-bytes`."),
+        Gauge(
+            "dotnet.process.cpu.count", "{cpu}", "CPUs available to the process",
+            "If this is lower than you expect, check the process's cgroup."),
+        Counter(
+            "dotnet.gc.collections", "{collection}", "Garbage collections", "Read this together with `dotnet.gc.pause.time`.",
+            "gc.heap.generation"),
+        Counter(
+            "dotnet.gc.heap.total_allocated", "By", "Bytes allocated on the managed heap since the start",
+            "Useful for comparing two releases under the same load."),
+        Gauge(
+            "dotnet.gc.last_collection.memory.committed_size", "By", "Memory committed for the managed heap",
+            "If this grows without bound, report a bug."),
+        Gauge(
+            "dotnet.gc.last_collection.heap.size", "By", "Size of the managed heap after the last collection",
+            "If this grows without bound, report a bug.", "gc.heap.generation"),
+        Gauge(
+            "dotnet.gc.last_collection.heap.fragmentation.size", "By", "Fragmented space in the managed heap after the last collection",
+            "If this grows without bound, report a bug.", "gc.heap.generation"),
+        Counter(
+            "dotnet.gc.pause.time", "s", "Total time paused for garbage collection",
+            "Pauses delay requests. If they exceed a few percent of the time, give the node more memory."),
+        Counter(
+            "dotnet.jit.compiled_il.size", "By", "Bytes of code compiled by the JIT", "This should grow only in the first few minutes."),
+        Counter(
+            "dotnet.jit.compiled_methods", "{method}", "Methods compiled by the JIT", "This should grow only in the first few minutes."),
+        Counter("dotnet.jit.compilation.time", "s", "Time spent in JIT compilation", "This should grow only in the first few minutes."),
+        Counter(
+            "dotnet.monitor.lock_contentions", "{contention}", "How often a thread had to wait for a lock",
+            "Mainly useful to RaftKv developers."),
+        Gauge(
+            "dotnet.thread_pool.thread.count", "{thread}", "Threads in the pool that serves requests",
+            "If this grows for minutes, something is blocking the threads. Report a bug."),
+        Counter(
+            "dotnet.thread_pool.work_item.count", "{work_item}", "Work items completed by the thread pool",
+            "Mainly useful to RaftKv developers."),
+        Gauge(
+            "dotnet.thread_pool.queue.length", "{work_item}", "Work items queued for the thread pool",
+            "If this stays above a few hundred, the CPU is overloaded."),
+        Gauge("dotnet.timer.count", "{timer}", "Active timers", "Mainly useful to RaftKv developers."),
+        Gauge("dotnet.assembly.count", "{assembly}", "Loaded assemblies", "Mainly useful to RaftKv developers."),
+        Counter(
+            "dotnet.exceptions", "{exception}", "Exceptions thrown, mostly because clients or peers disconnected",
+            "If one type is frequent, check the log.", "error.type"),
     ];
 
     public static IReadOnlyList<MetricSection> Sections { get; } =
@@ -219,11 +343,11 @@ internal static class MetricTable
         new("Leases", [Leases, LeaseLimit]),
         new("Security", [SecurityAlarms, CertificateExpiry, FailedHandshakes, PlainConnections, PlainAllowed]),
         new("Writes, stage by stage", [Write, Persist, Commit, Apply, Reply]),
-        new("The raft log", [SyncTime, Syncs, LogWritten, LogSize, LogBudget]),
+        new("The Raft log", [SyncTime, Syncs, LogWritten, LogSize, LogBudget]),
         new("Stores and disk", [StoreSize, StoreLive, StoreMemory, DiskFree, DiskFloor, DiskFull, DiskStalled, ReplicasStopped]),
         new("Shards and their leaders", [Groups, LeaderChanges, RoleChanges]),
         new("The cluster, as each node sees it", [ControllerMajority, Frozen, OtherReleases]),
-        new("One sequence of revisions", [SequenceQuestions, SequenceEntries, SequenceFills, SequenceWait, StuckTransactions]),
+        new("Sequencer and transactions", [SequenceQuestions, SequenceEntries, SequenceFills, SequenceWait, StuckTransactions]),
         new(
             "The cluster, on the controller's leader only",
             [ClusterNodes, ClusterShards, ClusterLeaderless, ClusterMissingVoters, ClusterDegraded, ClusterReplicas, ClusterOperations, ClusterLag, ClusterAlarms,
@@ -231,9 +355,9 @@ internal static class MetricTable
         new("Backups", [BackupAge]),
         new("Queues", [QueueLength, QueueSize, ApplyStalled, FramesDropped]),
         new("Snapshots", [SnapshotsSent, SnapshotsInstalled, SnapshotsFailed, SnapshotsWaiting]),
-        new("Links between nodes", TransportMetricTable.All),
+        new("Peer connections", TransportMetricTable.All),
         new(
-            "Under etcd's names",
+            "etcd-compatible metrics",
             [
                 EtcdHasLeader, EtcdIsLeader, EtcdLeaderChanges, EtcdProposalsFailed, EtcdQuota, EtcdSize, EtcdSizeInUse, EtcdSync, EtcdCommit,
                 EtcdRoundTrip, EtcdSendFailures, GrpcHandled, GrpcHandling,

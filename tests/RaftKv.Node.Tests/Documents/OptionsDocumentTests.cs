@@ -11,10 +11,12 @@ public sealed class OptionsDocumentTests
     [Fact]
     public void The_document_says_what_the_table_says() => DocumentTables.Check("docs/reference/options.md",
     [
-        "| option | variable | default | values | what it is for |",
+        "| option | variable | default | values | description |",
         "|---|---|---|---|---|",
         .. OptionTable.All.Prepend(OptionTable.ConfigFile).Select(option =>
-            DocumentTables.Row($"`{option.Flag}`", $"`{option.Variable}`", option.Default ?? "must be given", option.Range ?? $"`{option.ValueName}`", option.Purpose)),
+            DocumentTables.Row(
+                $"`{option.Flag}`", $"`{option.Variable}`",
+                option.Default ?? "required", option.Range ?? $"`{option.ValueName}`", option.Purpose)),
     ]);
 
     /// <summary>A default in words is none that can be given.</summary>
