@@ -1,4 +1,4 @@
-# Three RaftKv nodes on this machine, with TLS and a login. Run make image first. docs/operating/containers.md has the rest.
+# Runs three local RaftKv nodes with TLS and authentication. Run "make image" first. See docs/operating/containers.md.
 #
 #   docker compose up                            the first time, it prints the password of the user root
 #   https://localhost:2379/ui/                   the console
@@ -29,7 +29,7 @@ x-node: &node
 x-cluster: &cluster
   RAFTKV_TLS_DIR: /etc/raftkv/tls
   RAFTKV_INITIAL_CLUSTER: n1=n1:2380,n2=n2:2380,n3=n3:2380
-  # A node with an empty volume joins the others. It founds a cluster only if all three are empty.
+  # A node with an empty volume joins the others. The nodes bootstrap a new cluster only if all three volumes are empty.
   RAFTKV_JOIN: n1:2380,n2:2380,n3:2380
   RAFTKV_MAY_FOUND: "true"
 
@@ -42,7 +42,8 @@ x-shardctl: &shardctl
     SHARDCTL_TLS_DIR: /etc/raftkv/tls
 
 services:
-  # Each node has one URL for browsers and containers alike: a browser takes any NAME.localhost for this machine, and a container finds the alias.
+  # Each node's URL works from both browsers and containers. Browsers resolve NAME.localhost to this machine, and containers resolve it
+  # through the network alias.
   n1:
     <<: *node
     environment:
@@ -76,7 +77,7 @@ services:
     ports: ["127.0.0.1:2399:2399"]
     volumes: ["n3:/var/lib/raftkv", "n3-tls:/etc/raftkv/tls:ro"]
 
-  # Makes the certificates, and ends. Each folder is a volume of its own, so a node sees neither the CA's key nor another's.
+  # Creates the certificates and exits. Each directory is a separate volume, so a node can read only its own private key.
   certs: &certs
     <<: *shardctl
     command: [cert, init, /certs, "n1=n1,n1.localhost", "n2=n2,n2.localhost", "n3=n3,n3.localhost", --if-missing]
@@ -89,7 +90,7 @@ services:
       - root-tls:/certs/root
       - prometheus-tls:/certs/prometheus
 
-  # Adds the users, turns authentication on, and ends. Until then the nodes admit only clients with a certificate.
+  # Adds the users, enables authentication and exits. Until then, the nodes accept only clients with a certificate.
   auth:
     <<: *shardctl
     command: [auth, init, --password-file, /etc/raftkv/tls/password, --grant, "prometheus=raftkv:monitor"]
@@ -105,7 +106,7 @@ services:
     <<: *certs
     profiles: [monitoring]
     command: [cert, user, /certs, prometheus, --if-missing]
-    # Prometheus runs as our user, to read its key. Mounting its data here gives that volume the same owner.
+    # Prometheus runs as the RaftKv user so that it can read its key. Mounting its data volume here gives the volume that owner.
     volumes: ["ca:/certs:ro", "prometheus-tls:/certs/prometheus", "prometheus:/var/lib/raftkv"]
     depends_on:
       certs: { condition: service_completed_successfully }
@@ -122,12 +123,12 @@ services:
       - ../monitoring/alerts.yml:/etc/prometheus/alerts.yml:ro
       - prometheus-tls:/tls:ro
       - prometheus:/data
-    # Before authentication is on, its certificate would allow everything.
+    # Prometheus waits for authentication to be enabled, because until then its certificate would grant full access.
     depends_on:
       prometheus-cert: { condition: service_completed_successfully }
       auth: { condition: service_completed_successfully }
 
-  # It has no admin and no login. Whoever reaches the port may look at the dashboards, and can change nothing.
+  # Grafana has no admin account and no login. Anyone who can reach the port gets read-only access to the dashboards.
   grafana:
     <<: *confined
     profiles: [monitoring]
@@ -142,7 +143,7 @@ services:
       GF_AUTH_ANONYMOUS_ENABLED: "true"
       GF_AUTH_ANONYMOUS_ORG_ROLE: Viewer
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/grafana/dashboards/cluster.json
-      # It asks no host on the internet.
+      # These settings stop Grafana from contacting the internet.
       GF_ANALYTICS_REPORTING_ENABLED: "false"
       GF_ANALYTICS_CHECK_FOR_UPDATES: "false"
       GF_ANALYTICS_CHECK_FOR_PLUGIN_UPDATES: "false"

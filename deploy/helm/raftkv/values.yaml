@@ -1,82 +1,87 @@
-# docs/operating/kubernetes.md says how to install, scale, upgrade and restore.
+# See docs/operating/kubernetes.md for how to install, scale, upgrade and restore.
 
-# Where you have pushed what "make image" has made. The tag's default is the chart's appVersion.
+# The image that you built with "make image" and pushed to your registry. The tag defaults to the chart's appVersion.
 image:
   repository: ""
   tag: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# The number of nodes, at least 3. Change it with helm, which drains nodes before it stops them. kubectl scale does not.
+# The number of nodes, at least 3. Scale with helm, which drains nodes before stopping them; kubectl scale does not drain.
 replicas: 3
 
-# For tools that render the chart without asking the cluster, and so cannot see that replicas was lowered.
-# Set it after the first installation. Every upgrade then needs a cluster that answers.
+# Run the drain hook on every upgrade. Enable this if your tool renders the chart without cluster access ("helm template"), because it
+# cannot detect a scale-down. Set it only after the first installation: every upgrade then requires a responsive cluster.
 alwaysDrain: false
 
-# Options of the nodes by their names, such as "initial-shards: 16" or "log-format: json".
+# Node options by name, such as "initial-shards: 16" or "log-format: json". See docs/reference/options.md.
 options: {}
 
-# The largest legal request needs 1Gi. A node sizes its caches by the limit of memory, and its threads by a limit of cpu.
+# A node needs 1Gi to handle the largest allowed request. It sizes its caches from the memory limit and its threads from the CPU limit.
 resources:
   requests: { cpu: 500m, memory: 1Gi }
   limits: { memory: 1Gi }
 
-# Each node's volume. Kubernetes refuses to change these after the installation.
+# The volume of each node. Kubernetes does not allow changing these values after installation.
 storage:
   size: 20Gi
   className: ""
 
 tls:
-  # "secrets": you make them. "cert-manager": it makes and renews them. "none": no TLS, and no authentication.
+  # Where certificates come from. With "secrets" you provide them, and with "cert-manager" they are issued and renewed automatically.
+  # "none" disables both TLS and authentication.
   source: secrets
-  # Each has ca.crt, tls.crt and tls.key. The defaults are NAME-node-tls, NAME-root-tls and so on.
+  # The names of the TLS secrets, each with ca.crt, tls.crt and tls.key. The defaults are NAME-node-tls, NAME-root-tls and so on.
   secrets: { node: "", root: "", backup: "", prometheus: "" }
   certManager:
-    # Such as { kind: Issuer, name: kv-ca }. Whoever can get a certificate from it can become root. The default is a new CA.
+    # The issuer to use, such as { kind: Issuer, name: kv-ca }. By default, the chart creates a new CA.
+    # Anyone who can get a certificate from this issuer can authenticate as root.
     issuerRef: {}
-    # Further names by which clients reach the nodes.
+    # Additional DNS names that clients use to reach the nodes.
     dnsNames: []
 
-# A secret whose key "password" becomes root's first password. By default the chart makes NAME-root-password.
+# A secret whose "password" key holds the initial root password. By default, the chart creates NAME-root-password.
 rootPasswordSecret: ""
 
 service:
   type: ClusterIP
   annotations: {}
 
-# "required" leaves a pod pending if it would make the zones uneven, and needs the zone's label on every host.
+# How strictly to spread pods across zones: "preferred" or "required". With "required", every host needs a zone label, and a pod stays
+# pending if scheduling it would unbalance the zones.
 zones: preferred
 
 backup:
   enabled: false
-  # Either s3://BUCKET/PREFIX, or the name of a PersistentVolumeClaim of yours that all hosts can mount at once (ReadWriteMany).
+  # The backup destination. Set either s3 to s3://BUCKET/PREFIX, or claim to an existing ReadWriteMany PersistentVolumeClaim.
   s3: ""
   claim: ""
-  # A secret with the variables AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION, and perhaps AWS_ENDPOINT_URL.
+  # A secret with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and optionally AWS_ENDPOINT_URL.
   s3Secret: ""
-  # A secret whose key "backup.key" encrypts the backups.
+  # A secret whose "backup.key" entry holds the encryption key for backups.
   keySecret: ""
+  # The retention period for point-in-time restore.
   keep: 7d
 
-# The text of a plan of "shardctl restore plan". It is for "helm template --show-only templates/restore.yaml".
+# The output of "shardctl restore plan", for use with "helm template --show-only templates/restore.yaml".
 restorePlan: ""
 
-# For the Prometheus Operator.
+# Integration with the Prometheus Operator.
 monitoring:
   enabled: false
   interval: 15s
-  # Those by which your Prometheus selects ServiceMonitors and rules.
+  # The labels that your Prometheus uses to select ServiceMonitors and rules.
   labels: {}
-  # --set-file monitoring.rules=deploy/monitoring/alerts.yml. One copy covers all clusters that a Prometheus scrapes.
+  # Alerting rules. Load them with --set-file monitoring.rules=deploy/monitoring/alerts.yml.
+  # One copy covers all clusters that a Prometheus scrapes.
   rules: ""
 
-# Of the backup agent and the jobs.
+# Resources for the backup agent and the jobs.
 toolResources:
   requests: { cpu: 50m, memory: 128Mi }
   limits: { memory: 512Mi }
 
-# The rest holds for all pods.
+# The following settings apply to all pods.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 10001
@@ -90,6 +95,7 @@ tolerations: []
 affinity: {}
 priorityClassName: ""
 
-# NAME is the release's name if that contains "raftkv", else RELEASE-raftkv. The nodes are named after it, so it must never change.
+# Overrides NAME, the prefix of resource names. NAME defaults to the release name if that contains "raftkv", and otherwise to
+# RELEASE-raftkv. Node names derive from it, so never change it after installation.
 fullnameOverride: ""
 clusterDomain: cluster.local
