@@ -20,10 +20,11 @@ public sealed partial class ReadmeTests
     private const string ClusterPage = "docs/reference/shardctl-cluster.md";
     private const string OfflinePage = "docs/reference/shardctl-offline.md";
     private const string BenchPage = "docs/reference/shardctl-bench.md";
+    private const string ComparePage = "docs/contributing/bench-compare.md";
     private const string DataDirectory = ".data/";
     private const int FirstClientPort = 2379;
 
-    private static readonly string[] s_pages = [SharedPage, KeysPage, ClusterPage, OfflinePage, BenchPage];
+    private static readonly string[] s_pages = [SharedPage, KeysPage, ClusterPage, OfflinePage, BenchPage, ComparePage];
 
     /// <summary>On one shard, because revisions of several have gaps. The offline page stops a node.</summary>
     [Fact]
