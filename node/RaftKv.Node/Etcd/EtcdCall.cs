@@ -20,14 +20,16 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, Caller
     /// <summary>A stream that was opened at a starting node waits until this time of <see cref="BootClock"/> for the first leader.</summary>
     public long? StartupDeadline { get; init; }
 
-    /// <summary>For a stream that began at a starting node, tells whether the node has become ready since.</summary>
+    /// <summary>Returns whether the node has become ready. Only a stream that was opened at a starting node has this function.</summary>
     public Func<bool>? HasBeenReady { get; init; }
 
-    /// <summary>For the small requests of leases and locks. They get 7 s at most, as in etcd, so that the client can try another node.</summary>
+    /// <summary>
+    /// The caller for small lease and lock requests. As in etcd, they time out within 7 s, so that the client can try another node.
+    /// </summary>
     public Caller Short =>
         Caller with { TimeoutMillis = Math.Min(Caller.TimeoutMillis, Limits.DefaultDeadlineMillis + 2_000), EndsWithoutLeader = false };
 
-    /// <summary>For questions that take the node's default time, whatever the client has named.</summary>
+    /// <summary>The caller for requests that use the node's default timeout instead of the client's deadline.</summary>
     public Caller Untimed => Caller.WithoutExpiry with { TimeoutMillis = Limits.DefaultDeadlineMillis };
 
     public CancellationToken Gone => Caller.Gone;
@@ -35,7 +37,7 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, Caller
     /// <summary>The second header is how metadata reaches etcd's JSON gateway.</summary>
     public bool NeedsLeader => Http.Request.Headers["hasleader"] == "true" || Http.Request.Headers["Grpc-Metadata-Hasleader"] == "true";
 
-    /// <summary>Of the metadata raftkv-tag. Throws <see cref="ApiException"/>.</summary>
+    /// <summary>The hash of the metadata raftkv-tag. Throws <see cref="ApiException"/>.</summary>
     public ulong? TagHash => LeaseText.ReadTag(Http.Request.Headers);
 
     private CancellationToken Stopping => Http.RequestServices.GetRequiredService<IHostApplicationLifetime>().ApplicationStopping;
@@ -64,7 +66,7 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, Caller
         if (Stopping.IsCancellationRequested) throw new RpcException(EtcdError.Stopped);
     }
 
-    /// <summary>For a call that waits without an end of its own. It also ends with <see cref="LeaderLost"/>.</summary>
+    /// <summary>Returns a source that is cancelled when the client leaves, the node stops, or <see cref="LeaderLost"/> fires.</summary>
     public CancellationTokenSource UntilGoneOrStopping() => CancellationTokenSource.CreateLinkedTokenSource(Gone, Stopping, LeaderLost);
 
     /// <summary>A stream tries again after this error, unless its client wants to hear that there is no leader.</summary>
@@ -76,10 +78,16 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, Caller
         if (isLeaderless && NeedsLeader && !awaitsStartup) throw NoLeaderError();
     }
 
-    /// <summary>Ends a stream whose request has found no leader. The last request of the startup wait may fail well after that wait.</summary>
-    public RpcException NoLeaderError() => BootClock.NowMicros < StartupDeadline + (2_000L * Limits.DefaultDeadlineMillis)
-        ? new RpcException(EtcdError.Starting)
-        : EtcdError.From(ErrorCode.NoLeader, "");
+    /// <summary>Returns the error that ends a stream for lack of a leader: "starting" during startup, otherwise "no leader".</summary>
+    public RpcException NoLeaderError()
+    {
+        // The monitor cancels a stream because of the node's current state. A failed request reports on the past instead: the last request
+        // of the startup wait may time out well after that wait, even if the node has become ready since.
+        bool isStarting = LeaderLost.IsCancellationRequested
+            ? HasBeenReady?.Invoke() == false
+            : BootClock.NowMicros < StartupDeadline + (2_000L * Limits.DefaultDeadlineMillis);
+        return isStarting ? new RpcException(EtcdError.Starting) : EtcdError.From(ErrorCode.NoLeader, "");
+    }
 
     /// <summary>What the client is told of an exception that is not yet in etcd's terms; null for any other.</summary>
     public RpcException? ErrorOf(Exception exception) => exception switch
@@ -87,8 +95,7 @@ internal readonly record struct EtcdCall(HttpContext Http, Limits Limits, Caller
         ApiException problem => EtcdError.FromAdmitted(problem),
         OperationCanceledException when Stopping.IsCancellationRequested => new RpcException(EtcdError.Stopped),
         OperationCanceledException or IOException when Gone.IsCancellationRequested => new RpcException(Status.DefaultCancelled),
-        OperationCanceledException when LeaderLost.IsCancellationRequested =>
-            HasBeenReady?.Invoke() == false ? new RpcException(EtcdError.Starting) : EtcdError.From(ErrorCode.NoLeader, ""),
+        OperationCanceledException when LeaderLost.IsCancellationRequested => NoLeaderError(),
 
         // At the deadline gRPC completes the response before it cancels the call, so a write in between fails.
         InvalidOperationException when Gone.IsCancellationRequested || GrpcApi.CodeOf(Http) == StatusCode.DeadlineExceeded =>
