@@ -109,7 +109,8 @@ internal sealed class DirectApi(
         return null;
     }
 
-    public async Task AnswerAsync(Identity identity, IMessage rpc, IRangeAnswer answer, BudgetShare share, long? clientDeadline, CancellationToken gone)
+    public async Task AnswerAsync(
+        Identity identity, IMessage rpc, IAnswerWriter answer, BudgetShare share, long? clientDeadline, CancellationToken gone)
     {
         using AnswerMemory memory = new(share);
         Caller caller = Caller.OfEtcd(identity, clientDeadline, limits, memory, gone);

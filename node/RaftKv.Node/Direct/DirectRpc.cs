@@ -13,7 +13,7 @@ namespace RaftKv.Node.Direct;
 /// once on their way to the socket; through Kestrel they would be copied four times. It runs in a <see cref="LoopContext"/>.
 /// </summary>
 internal sealed class DirectRpc(DirectApi api, Http2Output output, BudgetShare share, Identity identity, IMessage request, long? clientDeadline)
-    : IDirectStream, IRangeAnswer, IDisposable
+    : IDirectStream, IAnswerWriter, IDisposable
 {
     private readonly CancellationTokenSource _gone = new();
     private TaskCompletionSource? _released;

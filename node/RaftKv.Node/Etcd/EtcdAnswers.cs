@@ -8,7 +8,7 @@ namespace RaftKv.Node.Etcd;
 
 /// <summary>Where a call of etcd's API writes its messages, over gRPC or JSON. Nothing leaves before a flush, or the call's end.</summary>
 /// <remarks>Rows and events come from the shards encoded. They follow a message as they are: protobuf reads both as one message.</remarks>
-internal abstract class EtcdAnswers(HttpResponse response) : IRangeAnswer
+internal abstract class EtcdAnswers(HttpResponse response) : IAnswerWriter
 {
     public bool HasStarted => response.HasStarted;
 

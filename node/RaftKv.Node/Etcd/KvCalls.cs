@@ -28,7 +28,7 @@ internal sealed class KvCalls(Keys keys, Transactions transactions, Lists lists,
         await (isPlain && !isSingle ? stream.StreamAsync(lists.Open(call.Caller, request), headers) : RangeAsync(request, stream, call));
     }
 
-    public async Task RangeAsync(RangeRequest request, IRangeAnswer answers, EtcdCall call)
+    public async Task RangeAsync(RangeRequest request, IAnswerWriter answers, EtcdCall call)
     {
         if (SingleOf(request) is { } get)
         {
@@ -46,7 +46,8 @@ internal sealed class KvCalls(Keys keys, Transactions transactions, Lists lists,
     }
 
     /// <summary>A range that is checked, and is no read of one key.</summary>
-    public Task SeveralAsync(RangeRequest request, IRangeAnswer answer, Caller caller) => RangeCall.AnswerAsync(lists, headers, request, answer, caller);
+    public Task SeveralAsync(RangeRequest request, IAnswerWriter answer, Caller caller) =>
+        RangeCall.AnswerAsync(lists, headers, request, answer, caller);
 
     /// <summary>
     /// This is how a waiter of etcd's clients finds the one before it. As a transaction it is served from the shard's index of the queue.

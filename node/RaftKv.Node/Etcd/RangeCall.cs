@@ -17,7 +17,7 @@ namespace RaftKv.Node.Etcd;
 /// fifth of their limit, because a slow client that holds a quarter is ended. The others are only measured, and are read again at the same
 /// revision while the client takes them.
 /// </remarks>
-internal sealed class RangeCall(RangeReader reader, EtcdHeaders headers, RangeRequest request, IRangeAnswer answers, Caller caller)
+internal sealed class RangeCall(RangeReader reader, EtcdHeaders headers, RangeRequest request, IAnswerWriter answers, Caller caller)
 {
     /// <summary>A little is left for the header of the answer.</summary>
     private const long MaxRowBytes = int.MaxValue - 1024;
@@ -25,7 +25,7 @@ internal sealed class RangeCall(RangeReader reader, EtcdHeaders headers, RangeRe
     private readonly List<ReadOnlyMemory<byte>> _kept = [];
     private long _bytes;
 
-    public static async Task AnswerAsync(Lists lists, EtcdHeaders headers, RangeRequest request, IRangeAnswer answers, Caller caller)
+    public static async Task AnswerAsync(Lists lists, EtcdHeaders headers, RangeRequest request, IAnswerWriter answers, Caller caller)
     {
         long deadline = caller.Deadline;
         while (true)

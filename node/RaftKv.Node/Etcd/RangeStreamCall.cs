@@ -10,7 +10,7 @@ namespace RaftKv.Node.Etcd;
 /// As in etcd 3.7, the message with the last keys also has the header, the count and "more", and no earlier message lacks keys.
 /// Kubernetes relies on that: it stops reading at the message that fills its page.
 /// </remarks>
-internal sealed class RangeStreamCall(EtcdAnswers answers, EtcdCall call) : IRangeAnswer
+internal sealed class RangeStreamCall(EtcdAnswers answers, EtcdCall call) : IAnswerWriter
 {
     /// <summary>As in etcd, the first message is small, so that the client can begin while the rest is on the wire.</summary>
     private const int FirstMessageKeys = 10;

@@ -3,8 +3,8 @@ using RaftKv.Contracts.Etcd;
 
 namespace RaftKv.Node.Etcd;
 
-/// <summary>Where a <see cref="RangeCall"/> writes its answer.</summary>
-internal interface IRangeAnswer
+/// <summary>Writes the answer to a range or a transaction of etcd's API to the client.</summary>
+internal interface IAnswerWriter
 {
     bool HasStarted { get; }
 
