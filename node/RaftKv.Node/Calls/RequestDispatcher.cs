@@ -28,6 +28,12 @@ internal sealed class RequestDispatcher(string nodeName, Limits limits, GroupWor
         PendingCall call = Begin(caller, request.Encode(), request.Operation, hash);
         KvResponse answer = await call.Completion;
         if (answer.IsMisrouted) onMisrouted?.Invoke();
+        return Finish(caller, call, answer);
+    }
+
+    /// <summary>Returns the answer of a completed call, or throws its error. A client's write is recorded in the metrics.</summary>
+    public KvResponse Finish(in Caller caller, PendingCall call, KvResponse answer)
+    {
         ApiException.ThrowIfFailed(answer);
         if (call.IsWrite && !caller.Identity.IsNode) OnAnswered(call, answer);
         return answer;

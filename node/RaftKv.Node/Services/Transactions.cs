@@ -55,10 +55,12 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
             ? await dispatcher.AskAsync(caller, request, ShardResolver.FirstHashOf(keys.Ranges()))
             : await dispatcher.AskAsync(caller, request, shards.HashOf(keys.Ranges()), onMisrouted: () => shards.HashOf(keys.Ranges()));
         TxnResponse response = TxnResponse.Parser.ParseFrom(answer.Value.Span);
-        response.Header = new ResponseHeader { Revision = (long)answer.Revision, RaftTerm = answer.Term.Value };
+        response.Header = HeaderOf(answer);
         caller.Identity.Usage?.OnServed(bytes: 0, FurtherKeysIn(response));
         return response;
     }
+
+    private static ResponseHeader HeaderOf(KvResponse answer) => new() { Revision = (long)answer.Revision, RaftTerm = answer.Term.Value };
 
     /// <summary>Whether the transaction has the shape and the size of <see cref="LockQueue.Leave"/>.</summary>
     private static bool IsResignation(TxnRequest txn) => txn is
@@ -91,7 +93,7 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
         _ => 0,
     });
 
-    /// <summary>Null: nothing was written, and the transaction itself must find out why.</summary>
+    /// <summary>Returns null if the put was rejected. The caller then runs the full transaction to find out why.</summary>
     private async ValueTask<TxnResponse?> TryPutAsync(Caller caller, KvRequest put)
     {
         PendingCall call = dispatcher.Begin(caller, put.Encode(), put.Operation, KeyHash.Of(put.Key.Span));
@@ -99,11 +101,10 @@ internal sealed class Transactions(RequestDispatcher dispatcher, Access access, 
 
         // The condition, or the lease. A transaction whose comparison fails does not need its lease.
         if (answer.Error is { Outcome: ErrorOutcome.NotApplied, Retryable: false } || answer.Error == ErrorCode.TooManyLeases) return null;
-        ApiException.ThrowIfFailed(answer);
-        dispatcher.OnAnswered(call, answer);
+        dispatcher.Finish(caller, call, answer);
         return new TxnResponse
         {
-            Header = new ResponseHeader { Revision = (long)answer.Revision, RaftTerm = answer.Term.Value },
+            Header = HeaderOf(answer),
             Succeeded = true,
             Responses = { new ResponseOp { ResponsePut = new PutResponse { Header = new ResponseHeader { Revision = (long)answer.Revision } } } },
         };
