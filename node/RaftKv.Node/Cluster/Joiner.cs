@@ -28,10 +28,7 @@ internal sealed class Joiner(NodeOptions options, StartWait wait)
     public async Task<Description> DescribeAsync()
     {
         while (_cluster is null && options.MayFound && await TryChooseAsync(await NextMemberAsync()) is { } obstacle) await WaitAsync(obstacle);
-        _cluster ??= await AskAsync(new Question());
-        if (Founders.IsOtherToken(options.ClusterToken, _cluster.ClusterId, _cluster.Map, _cluster.State))
-            throw new OptionException(
-                $"--join {Member.Address} belongs to cluster {_cluster.ClusterId:x16}, which was not founded with this --cluster-token");
+        _cluster ??= await DescribeFirstReachableAsync();
         return NodeBoot.LeaseComplaint(options, _cluster.Map) is { } why
             ? throw new OptionException($"--join {Member.Address} {why}")
             : _cluster;
@@ -45,8 +42,7 @@ internal sealed class Joiner(NodeOptions options, StartWait wait)
         try
         {
             Description cluster = await new Question().AskAsync(member, wait.Tls.Transport, wait.Stop);
-            if (options.InitialCluster!.All(founder => cluster.State.NodeNamed(founder.Name) is null)
-                || Founders.IsOtherToken(options.ClusterToken, cluster.ClusterId, cluster.Map, cluster.State))
+            if (options.InitialCluster!.All(founder => cluster.State.NodeNamed(founder.Name) is null) || HasOtherToken(cluster))
             {
                 return $"{member.Address} belongs to cluster {cluster.ClusterId:x16}, which has another --cluster-token or no node of --initial-cluster";
             }
@@ -94,6 +90,18 @@ internal sealed class Joiner(NodeOptions options, StartWait wait)
     }
 
     private StartRefusedException Refusal(string why) => new($"--join {Member.Address}: {why}");
+
+    /// <summary>Without --may-found, the first member that answers determines the cluster, and a different token is an error.</summary>
+    private async Task<Description> DescribeFirstReachableAsync()
+    {
+        Description cluster = await AskAsync(new Question());
+        if (!HasOtherToken(cluster)) return cluster;
+        throw new OptionException(
+            $"--join {Member.Address} belongs to cluster {cluster.ClusterId:x16}, which was not founded with this --cluster-token");
+    }
+
+    private bool HasOtherToken(Description cluster) =>
+        Founders.IsOtherToken(options.ClusterToken, cluster.ClusterId, cluster.Map, cluster.State);
 
     private async Task<Description> AskAsync(Question question)
     {
