@@ -27,7 +27,10 @@ internal sealed class LoginThrottle
         return true;
     }
 
-    /// <summary>An attempt slows down others from when it waits to be hashed, so that many at once gain nothing.</summary>
+    /// <summary>
+    /// Counts an attempt as soon as it is queued for hashing, so that parallel guesses gain nothing. An attempt that the full queue has
+    /// rejected counts too, if the rejection reveals that the password is wrong.
+    /// </summary>
     public void OnTried(long now, string address, string name)
     {
         Attempts attempts = AttemptsOf(address, name);
@@ -75,7 +78,7 @@ internal sealed class LoginThrottle
 
     private sealed class Attempts
     {
-        /// <summary>Those that have failed, or wait to be hashed.</summary>
+        /// <summary>The number of attempts that <see cref="OnTried"/> has counted.</summary>
         public int Count { get; set; }
 
         public long NextAt { get; set; }

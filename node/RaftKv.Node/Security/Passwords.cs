@@ -46,7 +46,7 @@ internal sealed class Passwords(bool allowsEmpty = false) : IDisposable
     {
         if (Encoding.UTF8.GetByteCount(password) is var bytes and > MaxBytes)
             throw new AccessRefusedException(ErrorCode.BadArgument, AccessRefusal.Other, $"the password has {bytes} bytes, the limit is {MaxBytes}");
-        lock (_lock) return Enqueue(address, () => BCrypt.Net.BCrypt.HashPassword(password, Cost));
+        lock (_lock) return TryEnqueue(address, () => BCrypt.Net.BCrypt.HashPassword(password, Cost)) ?? throw QueueFull();
     }
 
     /// <param name="user">Null if none has the name.</param>
@@ -76,10 +76,11 @@ internal sealed class Passwords(bool allowsEmpty = false) : IDisposable
             }
 
             if (_checking.TryGetValue(id, out Task<bool>? same)) return same;
+            Task<bool>? check = TryEnqueue(address, Check);
 
-            // Where the right password is remembered, even a refusal for lack of room tells that this one is wrong.
-            if (right is not null || HasRoom(address)) _throttle.OnTried(now, address, name);
-            return _checking[id] = Enqueue(address, Check);
+            // If the right password is cached, even a rejection by the full queue reveals that this one is wrong, so the attempt counts.
+            if (right is not null || check is not null) _throttle.OnTried(now, address, name);
+            return _checking[id] = check ?? throw QueueFull();
         }
 
         bool Check()
@@ -113,13 +114,14 @@ internal sealed class Passwords(bool allowsEmpty = false) : IDisposable
     /// <summary>bcrypt repeats a password with its closing zero byte, so any run of zero bytes has the hash of the empty password.</summary>
     private bool IsRefusedAsEmpty(string password) => !allowsEmpty && !password.AsSpan().ContainsAnyExcept('\0');
 
-    /// <summary>Under the lock. An address gets a place only while it has fewer than are free, so a few addresses cannot take them all.</summary>
-    private bool HasRoom(string address) => _waitingAddresses.Count(one => one == address) < MaxWaiting - _waitingAddresses.Count;
+    private AccessRefusedException QueueFull() =>
+        new(ErrorCode.RateLimited, AccessRefusal.Other, $"{_waitingAddresses.Count} passwords wait to be hashed");
 
-    private Task<T> Enqueue<T>(string address, Func<T> work)
+    /// <summary>Queues the work, or returns null if the queue has no slot for this address. The caller must hold the lock.</summary>
+    private Task<T>? TryEnqueue<T>(string address, Func<T> work)
     {
-        if (!HasRoom(address))
-            throw new AccessRefusedException(ErrorCode.RateLimited, AccessRefusal.Other, $"{_waitingAddresses.Count} passwords wait to be hashed");
+        // An address gets a slot only while it holds fewer slots than are free, so a few addresses cannot take them all.
+        if (_waitingAddresses.Count(one => one == address) >= MaxWaiting - _waitingAddresses.Count) return null;
         if (_thread is null) (_thread = FatalError.GuardedThread("PASSWORDS", Run)).Start();
         TaskCompletionSource<T> done = new(TaskCreationOptions.RunContinuationsAsynchronously);
         _waitingAddresses.Add(address);
