@@ -152,7 +152,7 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
         {
             if (watcher.Query.Keys.Hash is null && hub.Map.HasOneSequence) continue;
             watcher.FallBehind();
-            if (watcher.Query.Keys.Hash is { } hash) watcher.MoveTo(hub.FeedOf(hub.Map.Current.ByHash(hash).Range, Next));
+            if (watcher.Query.Keys.Hash is { } hash) watcher.MoveTo(hub.FeedOfHash(hash, Next));
             else watcher.Cancel(WatchEnd.Split(watcher.Next));
         }
     }

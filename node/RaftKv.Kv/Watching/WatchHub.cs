@@ -59,8 +59,21 @@ public sealed class WatchHub(WatchOptions options, LiveMap map, ShardRead read, 
     /// <summary>For a new watcher.</summary>
     internal long TakeNumber() => _numbers++;
 
+    /// <summary>Chooses the feed for a new watcher.</summary>
+    /// <param name="head">The answer to <see cref="ChangesRequest.Head"/> for these keys.</param>
+    internal ShardFeed FeedOf(EtcdRange keys, ChangesChunk head)
+    {
+        // The head may predate the first split. After that split, a watcher of a single hash belongs to the feed of its own shard.
+        return head.Shard.IsFull && map.HasOneSequence && keys.Hash is { } hash
+            ? FeedOfHash(hash, head.Newest + 1)
+            : FeedOfShard(head.Shard, head.Newest + 1);
+    }
+
+    /// <summary>Returns the feed of the shard that now owns the hash. A new feed begins at revision <paramref name="next"/>.</summary>
+    internal ShardFeed FeedOfHash(ulong hash, ulong next) => FeedOfShard(map.Current.ByHash(hash).Range, next);
+
     /// <param name="next">Where a new feed begins. The revision before it must be one of a shard that owned all these hashes.</param>
-    internal ShardFeed FeedOf(HashRange shard, ulong next) =>
+    private ShardFeed FeedOfShard(HashRange shard, ulong next) =>
         _feeds.TryGetValue(shard, out ShardFeed? feed) ? feed : _feeds[shard] = new ShardFeed(this, shard, next);
 
     internal void Forget(ShardFeed feed) => _feeds.Remove(feed.Shard);

@@ -32,9 +32,7 @@ public sealed class WatchStream(WatchHub hub, Action onReady)
     /// <param name="head">The answer to <see cref="ChangesRequest.Head"/> of the watched keys.</param>
     public void Add(long id, WatchQuery query, ulong start, ChangesChunk head)
     {
-        // The head may be from before the first split. The feed of all shards has sent its watchers of one hash away by now.
-        HashRange shard = head.Shard.IsFull && hub.Map.HasOneSequence && query.Keys.Hash is { } hash ? hub.Map.Current.ByHash(hash).Range : head.Shard;
-        Watcher watcher = new(id, query, this, hub.FeedOf(shard, head.Newest + 1), start) { Number = hub.TakeNumber() };
+        Watcher watcher = new(id, query, this, hub.FeedOf(query.Keys, head), start) { Number = hub.TakeNumber() };
         _watchers.Add(id, watcher);
         hub.Watchers++;
         watcher.Feed.Add(watcher);
