@@ -72,9 +72,7 @@ internal sealed class RestorePlanner(Screen screen, OpenedSource source, DateTim
             throw new CommandException(ExitCode.Usage, $"--first-revision {first}: must be above the source's revision, {revision}, and at most {MaxFirstRevision}");
         if (first is not null) return;
         const string Advice = "set the clock, or give a --first-revision above every revision that the old cluster has reached";
-        if (source.Time > now + TimeSpan.FromMinutes(1)) throw Refusal($"this machine's clock, {now:u}, is behind the backup, {source.Time:u}; {Advice}");
-        if (ClockRevision is var reopened && reopened <= revision)
-            throw Refusal($"this machine's clock, {now:u}, gives the first revision {reopened}, which is not above the source's, {revision}; {Advice}");
+        if (source.ClockProblemAt(now) is { } problem) throw Refusal($"{problem}; {Advice}");
     }
 
     /// <summary>As <c>auth enable</c>: somebody must be able to administer the new cluster.</summary>

@@ -33,6 +33,15 @@ internal sealed record OpenedSource(string Name, string Description, SourcePin P
     /// <summary>Its shards had no common revision.</summary>
     public bool CountsByShard => Pin.Backup is { Point.IsShared: false };
 
+    /// <summary>Returns why this machine's clock cannot supply a revision above all of the source's, or null if it can.</summary>
+    public string? ClockProblemAt(DateTimeOffset now)
+    {
+        if (Time > now + TimeSpan.FromMinutes(1)) return $"this machine's clock, {now:u}, is behind the backup, {Time:u}";
+        ulong first = Controller.Reopening.RevisionAt(now.ToUnixTimeMilliseconds());
+        if (first > Reached) return null;
+        return $"this machine's clock, {now:u}, gives the first revision {first}, which is not above the source's, {Reached}";
+    }
+
     public void Dispose() => Files.Dispose();
 }
 

@@ -54,8 +54,7 @@ internal static class ToEtcdVerb
     /// <summary>The same as for a restored cluster of ours. The snapshot is compacted there, so no earlier watch can resume.</summary>
     private static ulong ReopenedRevision(OpenedSource source, DateTimeOffset now)
     {
-        ulong revision = Controller.Reopening.RevisionAt(now.ToUnixTimeMilliseconds());
-        if (revision > source.Reached && !(source.Time > now + TimeSpan.FromMinutes(1))) return revision;
+        if (source.ClockProblemAt(now) is null) return Controller.Reopening.RevisionAt(now.ToUnixTimeMilliseconds());
         throw new CommandException(
             ExitCode.Precondition, $"{s_reopen.Name}: this machine's clock, {now:u}, is behind {source.Name}, which is at revision {source.Reached}");
     }
