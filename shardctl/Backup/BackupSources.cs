@@ -72,14 +72,13 @@ internal static class BackupSources
         (ulong? revision, DateTimeOffset? time, ulong? cluster) = (line.GetValue(s_toRevision), TimeIn(line), BackupPlace.ClusterIn(line));
         if (revision is not null && time is not null) throw new CommandException(ExitCode.Usage, $"{s_toRevision.Name} and {s_toTime.Name} exclude each other");
         BackupPlace place = BackupPlace.Of(line, location);
-        ulong highest = 0;
         OpenedBackup opened = Opened(place, () =>
         {
             // A file that has rotted must not keep other points from being restored. A revision that needs it lies in a gap.
             List<BackupException> unreadable = [];
             BackupCatalog catalog = place.Catalog(cluster, unreadable.Add);
             if (catalog.Bases.Count == 0 && unreadable is [var first, ..]) throw first;
-            (int bases, highest) = (unreadable.Count, catalog.Highest);
+            int bases = unreadable.Count;
             RestorePoint point = revision is { } wanted ? RestorePoint.AtRevision(catalog, wanted)
                 : time is { } at ? RestorePoint.AtTime(catalog, at)
                 : RestorePoint.Newest(catalog);
@@ -92,9 +91,9 @@ internal static class BackupSources
             foreach (BackupException failure in unreadable) Warn($"left out: {failure.Message}");
             return point;
         });
-        if (revision is null && time is null && highest > opened.Source.Revision)
-            Warn($"the cluster went on to revision {highest}, and the backup has a gap after revision {opened.Source.Revision}");
-        return opened with { Highest = highest };
+        if (revision is null && time is null && opened.Highest > opened.Source.Revision)
+            Warn($"the cluster went on to revision {opened.Highest}, and the backup has a gap after revision {opened.Source.Revision}");
+        return opened;
 
         void Warn(string text) => line.Screen.Error.WriteLine(TerminalText.Escape($"Warning: {text}"));
     }
@@ -139,7 +138,7 @@ internal static class BackupSources
                 S3Endpoint = place.S3?.Endpoint,
                 S3Region = place.S3?.Region,
             };
-            return new OpenedBackup(pin, new BackupRestoreSource(point), place);
+            return new OpenedBackup(pin, new BackupRestoreSource(point), place) { Highest = point.Highest };
         }
         catch
         {

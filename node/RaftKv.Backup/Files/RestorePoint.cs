@@ -9,10 +9,13 @@ public sealed record RestorePoint(BackupChain Chain, TimeMark Mark)
     /// <summary>An agent marks each second. A time further than this from the last mark before it was not observed.</summary>
     private static readonly TimeSpan MaxMarkAge = TimeSpan.FromSeconds(10);
 
+    /// <summary>The <see cref="BackupCatalog.Highest"/> revision of the catalog that the point was chosen from, or 0 without one.</summary>
+    public ulong Highest { get; private init; }
+
     public static RestorePoint Newest(BackupCatalog catalog)
     {
         BackupChain chain = catalog.ChainOf(catalog.Bases is [.., var newest] ? newest : throw NoBase());
-        return At(chain, chain.End);
+        return At(catalog, chain, chain.End);
     }
 
     public static RestorePoint AtRevision(BackupCatalog catalog, ulong revision)
@@ -24,7 +27,7 @@ public sealed record RestorePoint(BackupChain Chain, TimeMark Mark)
             : MarksOf(chain.Logs.Where(log => log.Last.Position.Covers(goal)).Take(1)).FirstOrDefault(one => one.Position.Covers(goal));
         if (chain?.Base.Last.IsShared == false || !(mark ?? chain?.End ?? next!).IsShared)
             throw new BackupException("the shards of this cluster counted their own revisions (revisions=shard): choose the point with --to-time") { IsBadRequest = true };
-        return mark is null ? throw Gap($"revision {revision}", chain?.End, next) : At(chain!, mark with { Position = goal });
+        return mark is null ? throw Gap($"revision {revision}", chain?.End, next) : At(catalog, chain!, mark with { Position = goal });
     }
 
     /// <summary>The last mark at or before the time.</summary>
@@ -41,7 +44,7 @@ public sealed record RestorePoint(BackupChain Chain, TimeMark Mark)
         }
 
         bool isKnown = time - before.Time <= MaxMarkAge || before.Position.Equals(next?.Position);
-        return isKnown ? At(chain, before) : throw Gap(Show(time), before, next);
+        return isKnown ? At(catalog, chain, before) : throw Gap(Show(time), before, next);
     }
 
     /// <summary>Rounded up to a second. So the time of a mark, as it is shown, chooses that mark or a later one.</summary>
@@ -50,7 +53,8 @@ public sealed record RestorePoint(BackupChain Chain, TimeMark Mark)
 
     public static string Show(TimeMark mark) => $"{mark.Position} at {Show(mark.Time)}";
 
-    private static RestorePoint At(BackupChain chain, TimeMark mark) => new(chain.UpTo(mark), mark);
+    private static RestorePoint At(BackupCatalog catalog, BackupChain chain, TimeMark mark) =>
+        new(chain.UpTo(mark), mark) { Highest = catalog.Highest };
 
     /// <summary>The chain of the newest base that is early enough, and the base after that one.</summary>
     private static (BackupChain? Chain, TimeMark? Next) Around(BackupCatalog catalog, Func<TimeMark, bool> isEarlyEnough)
