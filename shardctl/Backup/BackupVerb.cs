@@ -76,11 +76,16 @@ internal static class BackupVerb
         try
         {
             if (place.S3 is null) place.Store.AbortStaleUploads();
-            saved = await WithProgressAsync(line.Screen, "saving", report => new BaseSaver(source, place, RateIn(line))
+            saved = await WithProgressAsync(line.Screen, "saving", async report =>
             {
-                OnProgress = (share, _, _) => report(share),
-                OnRestart = why => line.Screen.Complain($"warning: {why}"),
-            }.SaveAsync(cluster: 0, signals.Stop));
+                BaseSaver saver = new(source, place, RateIn(line))
+                {
+                    OnProgress = (share, _, _) => report(share),
+                    OnRestart = why => line.Screen.Complain($"warning: {why}"),
+                };
+                if (place.File is null) await saver.CheckFolderAsync();
+                return await saver.SaveAsync(cluster: 0, signals.Stop);
+            });
         }
         catch (OperationCanceledException) when (signals.Stop.IsCancellationRequested)
         {

@@ -32,10 +32,9 @@ internal sealed class BaseSaver(IBackupSource source, BackupPlace place, ScanRat
         }
     }
 
-    /// <param name="cluster">0: whichever answers, if it fits the folder.</param>
+    /// <param name="cluster">The id of the cluster to save, or 0 for whichever cluster answers.</param>
     public async Task<SavedFile> SaveAsync(ulong cluster, CancellationToken stop)
     {
-        if (cluster == 0 && place.File is null) await ExpectToFitAsync();
         BackupPage size = await source.AskAsync(new BackupQuestion(BackupTopic.Size, cluster));
         for (int attempt = 1; ; attempt++)
         {
@@ -52,8 +51,9 @@ internal sealed class BaseSaver(IBackupSource source, BackupPlace place, ScanRat
         }
     }
 
-    /// <summary>A base of another history or another key would spoil the folder. That is listed first, because an agent may write to it.</summary>
-    private async Task ExpectToFitAsync()
+    /// <summary>Throws if the folder has files of this cluster with a different history or encryption key.</summary>
+    /// <remarks>The folder is listed before the cluster reports its revision, because an agent may add newer files meanwhile.</remarks>
+    public async Task CheckFolderAsync()
     {
         try
         {
