@@ -3,7 +3,6 @@ using RaftKv.Bench;
 using RaftKv.Bench.Meters;
 using RaftKv.Client;
 using RaftKv.Shardctl.Bench.Profile;
-using RaftKv.Shardctl.Security;
 
 namespace RaftKv.Shardctl.Bench;
 
@@ -39,7 +38,7 @@ internal static class BenchProfileVerb
         GlobalOptions.Refuse(result, "profile", GlobalOptions.Endpoints, GlobalOptions.Output);
         LoadPlan plan = PlanOf(result);
         string playground = result.GetValue(s_dataDirectory)!;
-        using NodeClient client = ClusterAccess.Of(result).NewNodeClient(plan.RequestTimeout);
+        using NodeClient client = GlobalOptions.NodeClientOf(result);
         ProfileTarget target = await ProfileTarget.FindAsync(playground, client, cancellation);
         if (Perf.Program.WhyMissing() is { } why) throw new CommandException(ExitCode.Usage, why);
         string directory = BenchVerb.OutputDirectory(result, s_out)!;
