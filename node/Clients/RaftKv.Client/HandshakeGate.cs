@@ -18,20 +18,11 @@ internal sealed class HandshakeGate(TimeProvider time)
     /// <param name="isWanted">Asked after a wait. If it says no, this throws <see cref="OperationCanceledException"/>.</param>
     public async Task<T> RunAsync<T>(Func<Task<T>> connect, Func<bool> isWanted, CancellationToken cancellation)
     {
-        Task turn = _turns.WaitAsync(cancellation);
-        bool waits = !turn.IsCompleted;
-        await turn.ConfigureAwait(false);
-        Task<T> connecting;
-        try
-        {
-            connecting = !waits || isWanted() ? connect() : Task.FromCanceled<T>(new CancellationToken(canceled: true));
-            await ((Task)connecting).WaitAsync(s_longestTurn, time, CancellationToken.None).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
-        }
-        finally
-        {
-            _turns.Release();
-        }
-
+        Task waiting = _turns.WaitAsync(cancellation);
+        bool waits = !waiting.IsCompleted;
+        await waiting.ConfigureAwait(false);
+        using RequestTurns.Turn turn = new(_turns, s_longestTurn, time);
+        Task<T> connecting = !waits || isWanted() ? connect() : Task.FromCanceled<T>(new CancellationToken(canceled: true));
         return await connecting.ConfigureAwait(false);
     }
 }

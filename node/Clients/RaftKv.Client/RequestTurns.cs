@@ -36,6 +36,7 @@ internal sealed class RequestTurns(int atOnce, TimeSpan patience, TimeSpan longe
         return null;
     }
 
+    /// <summary>A slot taken from a semaphore. The slot is released once, when the turn expires or is disposed of.</summary>
     public sealed class Turn : IDisposable
     {
         private readonly ITimer _timer;
