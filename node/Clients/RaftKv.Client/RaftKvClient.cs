@@ -20,9 +20,6 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
     /// <summary>The most that is taken off a node's deadline for its answer to arrive, and again for a connection to be made.</summary>
     private const int MaxMarginMillis = 1_000;
 
-    /// <summary>These operations wait for no turn, because a burst of other requests must neither lose a lock nor prolong it.</summary>
-    private const string Renewal = "lease renew", Revocation = "lease revoke", LockCheck = "lock check";
-
     private readonly RaftKvClientOptions _options;
     private readonly RequestPlanOptions _plan;
     private readonly TimeProvider _time;
@@ -171,14 +168,19 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
     /// <param name="first">The endpoint to begin with; null: the one that answered last.</param>
     /// <param name="key">Of a request on one key: if the map is known, it goes to the nodes of that key's shard.</param>
     /// <param name="mayRenew">Whether a refused token is replaced, once.</param>
+    /// <param name="skipsQueue">
+    /// Whether the request is exempt from <see cref="RequestTurns"/>. Lease renewals, revocations and lock checks are exempt, because a
+    /// burst of other requests must not cause a lock to be lost or held longer.
+    /// </param>
     private async Task<Run> RunAsync(
         string operation, RequestKind kind, Func<HttpRequestMessage> makeRequest, CancellationToken cancellation, WriteKey? writeKey = null,
-        RequestPlanOptions? options = null, int? first = null, ReadOnlyMemory<byte> key = default, bool mayRenew = true)
+        RequestPlanOptions? options = null, int? first = null, ReadOnlyMemory<byte> key = default, bool mayRenew = true,
+        bool skipsQueue = false)
     {
         Route[] any = _routes.Any;
         if (any.Length == 0) throw new ArgumentOutOfRangeException(null, "RaftKvClientOptions.Endpoints is empty: name at least one, such as 127.0.0.1:2379");
         using ObservedCall? call = ObservedCall.TryBegin(operation, _options.OnEvent, _time);
-        RequestTurns? turns = operation is Renewal or Revocation or LockCheck ? null : _turns;
+        RequestTurns? turns = skipsQueue ? null : _turns;
         using RequestTurns.Turn? turn = turns is null ? null : await turns.TryTakeAsync(cancellation);
         int begin = (first ?? _preferred) % any.Length;
         if (turns is not null && turn is null)

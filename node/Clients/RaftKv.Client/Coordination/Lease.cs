@@ -81,7 +81,7 @@ public sealed class Lease : ILease
             GiveUp();
             if (_isEndedInTime || clientDisposed.IsCancellationRequested) return;
             RequestError why = (exception as RaftKvException)?.Error ?? RequestError.Local(RequestError.NoAnswer, $"lease {Id} was not renewed in time, or its lock is gone");
-            _client.Tell(new(ClientEventKind.LeaseLost, "lease renew", why));
+            _client.Tell(new(ClientEventKind.LeaseLost, OperationNames.LeaseRenew, why));
         }
     }
 

@@ -31,6 +31,6 @@ public sealed partial class RaftKvClient
         return Read(run.Last, type) ?? throw new RaftKvException(RequestOutcome.Rejected, NotRaftKv(run.Last));
     }
 
-    private Task<Run> ReadAsync(string operation, string target, CancellationToken cancellation) =>
-        RunAsync(operation, RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, target), cancellation);
+    private Task<Run> ReadAsync(string operation, string target, CancellationToken cancellation, bool skipsQueue = false) =>
+        RunAsync(operation, RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Get, target), cancellation, skipsQueue: skipsQueue);
 }

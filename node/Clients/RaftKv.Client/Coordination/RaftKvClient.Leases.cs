@@ -35,7 +35,9 @@ public sealed partial class RaftKvClient
     /// <summary>Ends a lease, and deletes its keys at one revision. False if it is known to have ended before this call.</summary>
     public async Task<bool> RevokeLeaseAsync(LeaseId id, CancellationToken cancellation = default)
     {
-        Run run = await RunAsync(Revocation, RequestKind.KeyedWrite, () => Writing(HttpMethod.Delete, $"v1/leases/{id}"), cancellation);
+        Run run = await RunAsync(
+            OperationNames.LeaseRevoke, RequestKind.KeyedWrite, () => Writing(HttpMethod.Delete, $"v1/leases/{id}"), cancellation,
+            skipsQueue: true);
         if (run.Outcome == RequestOutcome.Applied) return true;
         return run.Last.Error?.Code == ErrorCode.LeaseNotFound.Code ? run.MayBeApplied : throw FailureOf(run);
     }
@@ -43,7 +45,7 @@ public sealed partial class RaftKvClient
     /// <summary>Null if there is no such lease.</summary>
     public async Task<LeaseInfo?> GetLeaseAsync(LeaseId id, bool withKeys = false, CancellationToken cancellation = default)
     {
-        Run run = await ReadAsync("lease get", $"v1/leases/{id}{(withKeys ? "?keys" : "")}", cancellation);
+        Run run = await ReadAsync(OperationNames.LeaseGet, $"v1/leases/{id}{(withKeys ? "?keys" : "")}", cancellation);
         return run.Last.Error?.Code == ErrorCode.LeaseNotFound.Code ? null : LeaseOf(run);
     }
 
@@ -76,7 +78,9 @@ public sealed partial class RaftKvClient
     {
         // A renewal is repeated whatever its outcome, so its little time goes to the node and not to a margin.
         RequestPlanOptions plan = micros < _plan.TimeoutMicros ? _plan with { TimeoutMicros = micros, AnswerMarginMicros = 0 } : _plan;
-        Run run = await RunAsync(Renewal, RequestKind.KeyedWrite, () => Writing(HttpMethod.Post, $"v1/leases/{id}/renew"), cancellation, null, plan);
+        Run run = await RunAsync(
+            OperationNames.LeaseRenew, RequestKind.KeyedWrite, () => Writing(HttpMethod.Post, $"v1/leases/{id}/renew"), cancellation,
+            options: plan, skipsQueue: true);
         return (LeaseOf(run), run.SentAtMicros);
     }
 

@@ -173,7 +173,7 @@ public sealed partial class RaftKvClient
     /// <summary>The revision at which the contender's key was created; 0 if it is gone.</summary>
     private async Task<ulong> PlaceOfAsync(Contender contender, CancellationToken cancellation)
     {
-        Run run = await ReadAsync(LockCheck, TargetOf(BytesOf(contender.Key)), cancellation);
+        Run run = await ReadAsync("lock check", TargetOf(BytesOf(contender.Key)), cancellation, skipsQueue: true);
         return run.Outcome == RequestOutcome.Applied ? run.Last.Number("RaftKv-Created") : throw FailureOf(run);
     }
 }
