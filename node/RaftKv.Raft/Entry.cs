@@ -17,7 +17,7 @@ public enum EntryKind : byte
 /// <param name="FeatureLevel">The cluster feature level the entry was written under; 0 is the first release.</param>
 /// <param name="StampMillis">Shard time as its leader stamped it, in milliseconds; 0 is no stamp.</param>
 /// <param name="RevisionFloor">The first of the numbers that its writes take as revisions; 0 if it has none.</param>
-/// <param name="Payload">The command, encoded once at the front door. The memory is immutable and lives as long as the entry.</param>
+/// <param name="Payload">The encoded command. The memory is immutable and lives as long as the entry.</param>
 public readonly record struct Entry(
     LogIndex Index,
     Term Term,

@@ -7,8 +7,8 @@ using RaftKv.Raft;
 namespace RaftKv.Simulator;
 
 /// <summary>
-/// A client of etcd's API. It asks the shards what the node's door asks them: transactions, ranges and compactions. All such clients share a
-/// few keys of one prefix, which nobody else touches. <see cref="EtcdOracle"/> judges the answers.
+/// A client of etcd's API. It sends the shards the same transactions, ranges and compactions as a node's services do. All such clients
+/// share a few keys of one prefix, which nobody else touches. <see cref="EtcdOracle"/> judges the answers.
 /// </summary>
 internal sealed class EtcdClient(World world, SplitMix random)
 {

@@ -8,9 +8,9 @@ using RaftKv.Raft;
 namespace RaftKv.Simulator;
 
 /// <summary>
-/// A client whose requests are on many keys: batches, transactions and lists, through the plans that the server's door uses. Each item is one operation in
-/// its key's history, from when the request was sent to when it was answered. Two keys are only ever written together, by transactions: whoever reads both at
-/// once must find them at one revision.
+/// A client that sends batches, transactions and lists, using the same plans as a node's services. Each item is one operation in its key's
+/// history, which lasts from the request to the answer. Two of the keys are only ever written together, by transactions, so a read of both
+/// must find them at the same revision.
 /// </summary>
 internal sealed class ManyKeysClient(World world, SplitMix random)
 {

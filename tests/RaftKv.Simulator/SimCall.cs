@@ -74,7 +74,7 @@ internal sealed class SimCall : KvCall
         Send(world, node, request, KeyHash.Of(key), timeoutMicros, response => onDone(OutcomeOf(operation, response)));
     }
 
-    /// <summary>Sends a request that the first release does not know to any node. A node of that release refuses it at its door.</summary>
+    /// <summary>Sends a request that is newer than release 1.0 to any node. A node of that release rejects it on arrival.</summary>
     public static void SendNew(World world, SplitMix random, KvRequest request, ulong hash, Action<KvResponse> onDone)
     {
         SimNode node = world.AnyNode(random);
@@ -95,7 +95,7 @@ internal sealed class SimCall : KvCall
     /// <summary>The node died: whatever it was doing, the client will not hear of it.</summary>
     public void OnConnectionLost() => Answer(CallEnd.Broken, KvResponse.Fail(ErrorCode.OutcomeUnknown, "the connection was lost"));
 
-    /// <summary>Refused at the door: definitely not applied.</summary>
+    /// <summary>Rejects the call because the node's queue is full. The request was definitely not applied.</summary>
     public void Refuse() => Answer(CallEnd.Answered, KvResponse.Fail(ErrorCode.Overloaded, "this node has too much waiting"));
 
     /// <summary>What the answer to a put, get or delete means for the history of its key.</summary>
