@@ -38,6 +38,22 @@ public sealed class MixedClusterTests
         Assert.Equal(3, Appended(node).FeatureLevel);
     }
 
+    /// <summary>The leader keeps sending entries to the removed replica until the removal is applied.</summary>
+    [Fact]
+    public void An_old_member_holds_the_feature_level_down_until_its_removal_is_applied()
+    {
+        RouterNode node = RouterNode.LeaderOfThree();
+        node.Links.OlderProtocols[RouterNode.N3] = 1;
+        node.Host.Worker.ProposeMembers(node.Now, node.Group.Group, MemberChange.Remove(new ReplicaId(3)));
+        node.Tick();
+        node.Receive(node.From(2, MessageKind.AppendResponse, 6) with { Index = node.Group.LastIndex });
+        Assert.DoesNotContain(node.Group.Configuration.Members, member => member.Node == RouterNode.N3);
+        Assert.Equal(0, node.Host.Worker.FeatureLevelOf(node.Group.Group));
+
+        node.Receive(node.From(2, MessageKind.AppendResponse, 6) with { Index = node.Group.LastIndex });
+        Assert.Equal(3, node.Host.Worker.FeatureLevelOf(node.Group.Group));
+    }
+
     /// <summary>A node that this one has not met yet may be of any release.</summary>
     [Fact]
     public void A_member_that_has_not_shaken_hands_counts_as_old()

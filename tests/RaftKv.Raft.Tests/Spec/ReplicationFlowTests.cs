@@ -251,6 +251,18 @@ public sealed class ReplicationFlowTests
         Assert.Empty(leader.LogReads);
     }
 
+    // With one disk read for each message, a follower that is far behind would take minutes to catch up.
+    [Fact]
+    public void One_log_read_fills_several_messages()
+    {
+        Replica leader = WithLaggard(maxAppendBytes: EntrySize);
+        leader.AnswerLogRead();
+        leader.Receive(Some.Ack(3, 1, 1, 2)); // The probe has succeeded, so the leader may pipeline again.
+        leader.TakeSent();
+        leader.AnswerLogRead();
+        Assert.Equal(["[3/t1]", "[4/t1]", "[5/t1]", "[6/t1]"], AppendsTo(leader, 3));
+    }
+
     [Fact]
     public void Nothing_is_sent_to_a_follower_and_nothing_asked_twice_while_its_log_read_is_out()
     {
@@ -385,9 +397,10 @@ public sealed class ReplicationFlowTests
     }
 
     /// <summary>A leader that keeps nothing in memory; entries 2 … 6 are applied, and r3, in doubt about its log, needs them from the disk.</summary>
-    private static Replica WithLaggard()
+    private static Replica WithLaggard(int? maxAppendBytes = null)
     {
-        Replica leader = Pipelining(options => options with { MaxCachedBytes = 0 });
+        Replica leader = Pipelining(
+            options => options with { MaxCachedBytes = 0, MaxAppendBytes = maxAppendBytes ?? options.MaxAppendBytes });
         leader.HoldsLogReads = true;
         for (int i = 0; i < 5; i++) leader.Propose("x");
         leader.Receive(Some.Ack(2, 1, 1, 6));
