@@ -71,14 +71,14 @@ internal sealed class LivesOracle(World world, SimNode node)
     public void OnStart(long votesFrom)
     {
         _answered.Clear();
-        (_awaited, _votesFrom) = ([.. node.Nodes], votesFrom);
+        (_awaited, _votesFrom) = ([.. node.Links.Nodes], votesFrom);
         _votesAtStart = node.Host!.Worker.Groups.ToDictionary(group => group.Group, group => (group.Term, group.Vote));
     }
 
     public void AfterStep(long now)
     {
         if (_votesAtStart is null) return;
-        if (now >= _votesFrom || _answered.IsSupersetOf(_awaited.Intersect(node.Nodes)))
+        if (now >= _votesFrom || _answered.IsSupersetOf(_awaited.Intersect(node.Links.Nodes)))
         {
             _votesAtStart = null;
             return;

@@ -70,10 +70,12 @@ internal sealed class LostTimes
     {
         SimNode? node = _world.LeaderOf(id);
         if (node?.Group(id) is not { } leader) return LookMicros;
-        bool canWrite = !node.IsPaused && leader.TransferTarget.IsNone && leader.TermAt(leader.Applied) == leader.Term && HasMajority(leader, IsReached);
+        bool canWrite = !node.Pumps.IsPaused && leader.TransferTarget.IsNone && leader.TermAt(leader.Applied) == leader.Term
+            && HasMajority(leader, IsReached);
         return canWrite ? 0 : LookMicros;
 
-        bool IsReached(SimNode voter) => voter == node || (voter is { IsRunning: true, IsPaused: false } && _world.Network.Connects(node, voter));
+        bool IsReached(SimNode voter) =>
+            voter == node || (voter is { IsRunning: true, Pumps.IsPaused: false } && _world.Network.Connects(node, voter));
     }
 
     /// <summary>Whether that is so of the nodes of as many voters as it takes to elect a leader.</summary>

@@ -60,11 +60,11 @@ internal sealed class Nemesis(World world, SplitMix random)
                 node.Crash(cutPower: random.Chance(500_000));
                 if (!node.IsRunning) node.Start();
                 break;
-            case Fault.Pause: node.PauseFor(random.Below(3_000_000)); break;
-            case Fault.PauseLeader: (Leader() ?? node).PauseFor(random.Below(3_000_000)); break;
-            case Fault.SlowDisk: node.SlowDiskFor(random.Below(5_000_000)); break;
-            case Fault.HangDisk: node.HangDiskFor(random.Below(30_000_000)); break;
-            case Fault.HangDiskOfLeader: (Leader() ?? node).HangDiskFor(random.Below(10_000_000)); break;
+            case Fault.Pause: node.Pumps.PauseFor(random.Below(3_000_000)); break;
+            case Fault.PauseLeader: (Leader() ?? node).Pumps.PauseFor(random.Below(3_000_000)); break;
+            case Fault.SlowDisk: node.Storage.SlowDownFor(random.Below(5_000_000)); break;
+            case Fault.HangDisk: node.Storage.HangNextWriteFor(random.Below(30_000_000)); break;
+            case Fault.HangDiskOfLeader: (Leader() ?? node).Storage.HangNextWriteFor(random.Below(10_000_000)); break;
             case Fault.StopNode: node.Stop(restartAfter: random.Below(2_000_000)); break;
             case Fault.StopLeader: (Leader() ?? node).Stop(restartAfter: random.Below(2_000_000)); break;
             case Fault.TransferLeadership: (Leader() ?? node).TransferLeaderships(); break;
@@ -84,9 +84,11 @@ internal sealed class Nemesis(World world, SplitMix random)
                     if (peer != resets && random.Chance(700_000)) world.Network.Reset(resets, peer, backAfter: random.Below(400_000));
                 break;
             case Fault.FailSync: node.FailNextSync(); break;
-            case Fault.FillDisk: node.FillDiskFor(random.Below(10_000_000)); break;
-            case Fault.FillDiskOfLeader: (Leader() ?? node).FillDiskFor(random.Below(10_000_000)); break;
-            case Fault.ChangeClockRate: node.RunClockAt(perMille: 100 + random.Below(FastestClockPerMille - 100), forMicros: random.Below(8_000_000)); break;
+            case Fault.FillDisk: node.Storage.FillFor(random.Below(10_000_000)); break;
+            case Fault.FillDiskOfLeader: (Leader() ?? node).Storage.FillFor(random.Below(10_000_000)); break;
+            case Fault.ChangeClockRate:
+                node.Clock.RunAt(perMille: 100 + random.Below(FastestClockPerMille - 100), forMicros: random.Below(8_000_000));
+                break;
             case Fault.HandOverAndIsolate:
                 SimNode old = Leader() ?? node;
                 old.TransferLeaderships();
@@ -143,7 +145,7 @@ internal sealed class Nemesis(World world, SplitMix random)
             case Fault.IsolateLeader: Isolate((Leader() ?? node).Index); break;
             case Fault.IsolateSlowLeader:
                 SimNode leader = Leader() ?? node;
-                leader.RunClockAt(perMille: 100, forMicros: random.Below(8_000_000));
+                leader.Clock.RunAt(perMille: 100, forMicros: random.Below(8_000_000));
                 Isolate(leader.Index);
                 break;
             case Fault.PartitionHalves:

@@ -156,7 +156,7 @@ internal sealed class SimCall : KvCall
         _world.CountStale(response.AgeMicros is not null);
         if (response.AgeMicros is not { } age) return;
         SimNode server = _world.Nodes.First(node => node.Name == response.Node);
-        LogIndex floor = _world.FloorOf(_group, server.TimeWhenItsClockRead(server.ClockAt(_begunAt) - age));
+        LogIndex floor = _world.FloorOf(_group, server.Clock.TimeOf(server.Clock.ReadingAt(_begunAt) - age));
         Invariant.Holds(response.Index >= floor, $"{_group}: a stale read at {server.Name} says that it is at most {age} µs old and is of {response.Index}, but {floor} had been shown before");
     }
 
@@ -175,7 +175,9 @@ internal sealed class SimCall : KvCall
     {
         if (response.Error is not null || IsCrossShard || response.IsReplay || response.Items.Any(item => item.IsReplay) || !KvRequest.HasPut(Request)) return;
         SimNode leader = _world.Nodes.First(node => node.Name == response.Node);
-        Invariant.Holds(leader.FullSince is not { } since || since > _begunAt, $"{_group}: {leader.Name} took a put although its disk was full");
+        Invariant.Holds(
+            leader.Storage.FullSince is not { } since || since > _begunAt,
+            $"{_group}: {leader.Name} took a put although its disk was full");
     }
 
     /// <summary>

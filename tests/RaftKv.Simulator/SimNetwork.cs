@@ -52,7 +52,7 @@ internal sealed class SimNetwork(World world, SplitMix random)
         SimOptions options = world.Options;
         bool isQuiet = world.IsQuiet;
         // A real link takes no frames before its first handshake. Other worlds lose them without a word, as one more fault.
-        if (options.IsCalm && target.HasYetToAdmit(from)) return SendStatus.Unreachable;
+        if (options.IsCalm && target.Links.HasYetToAdmit(from)) return SendStatus.Unreachable;
         if (!target.IsRunning && random.Below(2) == 0) return SendStatus.Unreachable;
         if (!isQuiet && random.Chance(options.DropChance)) return (SendStatus)random.Below(3);
         Transmit(from, target, frame);
@@ -108,7 +108,7 @@ internal sealed class SimNetwork(World world, SplitMix random)
     {
         world.After(world.Options.NetworkBaseMicros + random.Below(world.Options.NetworkSpreadMicros), () =>
         {
-            if (!_cut[from.Index, to.Index]) to.OnConnection(from, isUp);
+            if (!_cut[from.Index, to.Index]) to.Links.OnConnection(from, isUp);
         });
     }
 
@@ -124,7 +124,7 @@ internal sealed class SimNetwork(World world, SplitMix random)
             if (_cut[from.Index, to.Index] || disksLost != _disksLost[from.Index] + _disksLost[to.Index]) return;
             Delivered++;
             world.Note(0x100 + (ulong)from.Index, (ulong)to.Index << 32 | (uint)frame.Length);
-            to.Deliver(from, frame);
+            to.Links.Deliver(from, frame);
         });
     }
 

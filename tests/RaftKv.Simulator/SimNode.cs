@@ -1,4 +1,3 @@
-using System.Buffers;
 using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.MultiRaft;
@@ -10,35 +9,19 @@ using RaftKv.RaftLog;
 namespace RaftKv.Simulator;
 
 /// <summary>
-/// One node: the production pumps, log, row layout and router, on a simulated disk, clock and network. Pumps run when the
-/// scheduler says so; what a thread would do in between, other events do.
+/// One node: the production code on simulated storage, clock, threads and links. This class starts and ends the node's process.
 /// </summary>
-internal sealed partial class SimNode : IPeerLinks
+/// <remarks>All parts draw from the node's one random stream, so the order of their draws determines what a seed does.</remarks>
+internal sealed partial class SimNode
 {
-    private const ulong ClusterId = 0xC1;
-    private const long FreeDiskFloorBytes = 1_000_000;
+    public const ulong ClusterId = 0xC1;
     private readonly World _world;
     private readonly SplitMix _random;
-    private SimDisk _disk;
-    private SimDisk _metaDisk;
-    private SimShardStores _stores;
-    private PeerDisks? _peerDisks;
-    private NodeLives? _lives;
-    private ulong _diskId;
     private readonly List<DurabilityOracle> _lostDisks = [];
 
-    /// <summary>Where the log has rotted, until a start has shown whether that matters.</summary>
-    private (string Name, long Offset)? _rot;
-    private readonly bool[] _isScheduled = new bool[4];
-    private long _life;
+    /// <summary>This counter grows whenever the process starts or ends.</summary>
+    private long _incarnation;
     private bool _isDead;
-    private long _pausedUntil;
-    private long _slowUntil;
-    private long _nextWriteHangs;
-    private long _fullUntil;
-    private long _tickScheduledFor;
-    private long? _readClockAt;
-    private long _snapshotsScheduledFor;
 
     public SimNode(World world, int index, SplitMix random)
     {
@@ -48,10 +31,10 @@ internal sealed partial class SimNode : IPeerLinks
         Id = new NodeId(Contracts.NodeIdentity.IdOf(Name));
         _random = random;
         LivesOracle = new LivesOracle(world, this);
-        (_disk, _metaDisk, _stores, _diskId) = NewDisks();
-        int spread = world.Options.ClockRateSpreadPerMille;
-        _clockPerMille = _ownClockPerMille = 1000 + (spread == 0 ? 0 : random.Below(2 * spread + 1) - spread);
-        _clockAt = 1_000_000 + random.Below(1_000_000_000);
+        Storage = new SimStorage(world, this, random);
+        Clock = new SimClock(world, random);
+        Pumps = new SimPumps(world, this, random);
+        Links = new SimLinks(world, this);
         _isFounder = index < world.Options.Nodes - world.Options.Spares;
         (IsOutside, _saved) = (!_isFounder, world.Cluster?.Initial);
         if (_isFounder && world.Options.IsUpgraded) Protocol = Hello.OldestProtocol;
@@ -66,19 +49,22 @@ internal sealed partial class SimNode : IPeerLinks
         public override DateTimeOffset GetUtcNow() => DateTimeOffset.FromUnixTimeMilliseconds(world.WallMillis);
     }
 
-    private enum Pump
-    {
-        Step,
-        Persist,
-        Apply,
-        Snapshot,
-    }
-
     public int Index { get; }
 
     public string Name { get; }
 
     public NodeId Id { get; }
+
+    public SimStorage Storage { get; }
+
+    public SimClock Clock { get; }
+
+    public SimPumps Pumps { get; }
+
+    public SimLinks Links { get; }
+
+    /// <summary>The current reading of this node's clock, in µs.</summary>
+    public long Now => Clock.Now;
 
     /// <summary>Null while the process is down.</summary>
     public MultiRaftHost? Host { get; private set; }
@@ -91,7 +77,8 @@ internal sealed partial class SimNode : IPeerLinks
     public LivesOracle LivesOracle { get; private set; }
 
     /// <summary>Whether the node holds the entry durably, or did before its disk was taken away: then its acknowledgement counted.</summary>
-    public bool HasHeld(GroupId group, LogIndex index, Term term) => Durability.Holds(group, index, term) || _lostDisks.Exists(lost => lost.Holds(group, index, term));
+    public bool HasHeld(GroupId group, LogIndex index, Term term) =>
+        Durability.Holds(group, index, term) || _lostDisks.Exists(lost => lost.Holds(group, index, term));
 
     /// <summary>Client calls under way at this node.</summary>
     public List<SimCall> Calls { get; } = [];
@@ -104,29 +91,44 @@ internal sealed partial class SimNode : IPeerLinks
     /// <summary>The newest that its release speaks.</summary>
     public ushort Protocol { get; private set; } = Hello.NewestProtocol;
 
-    public bool IsPaused => _world.Now < _pausedUntil;
-
     /// <summary>It runs, and no fault holds up its process, its disk or its clock.</summary>
-    public bool IsWell => IsWellButForSpace && FullSince is null;
+    public bool IsWell => IsWellButForSpace && Storage.FullSince is null;
 
-    public bool IsWellButForSpace => IsRunning && !IsPaused && _world.Now >= _slowUntil && _nextWriteHangs == 0 && _clockPerMille == _ownClockPerMille;
+    public bool IsWellButForSpace => IsRunning && !Pumps.IsPaused && !Storage.IsSlow && Clock.HasNormalRate;
 
-    /// <summary>Since when its disk has been below the floor, and it knew; null while there is room.</summary>
-    public long? FullSince { get; private set; }
+    /// <summary>Runs the action after a delay in world time, unless the current process has ended by then.</summary>
+    public void After(long micros, Action action)
+    {
+        long incarnation = _incarnation;
+        _world.After(micros, () =>
+        {
+            if (incarnation == _incarnation) action();
+        });
+    }
+
+    /// <summary>Starts the node after a delay, unless it is already running by then.</summary>
+    public void StartAfter(long micros) => _world.After(micros, () =>
+    {
+        if (!IsRunning) Start();
+    });
 
     public void Start()
     {
         if (_isDead || IsOutside) return;
         Invariant.Holds(!IsRunning);
-        _life++;
+        _incarnation++;
         BootId = _random.Next() | 1;
-        Array.Clear(_isScheduled);
         // Now and then a node dies while it is being born.
-        if (_life == 1 && _random.Chance(100_000)) _disk.CrashAfterOperations = (int)_random.Below(12);
-        _tickScheduledFor = _snapshotsScheduledFor = 0;
+        if (_incarnation == 1 && _random.Chance(100_000)) Storage.Log.CrashAfterOperations = (int)_random.Below(12);
         try
         {
-            SegmentedRaftLog log = SegmentedRaftLog.Open(_disk, new RaftLogOptions { SegmentBytes = _world.Options.SegmentBytes, ZeroAheadBytes = 16 * 1024, BudgetBytes = _world.Options.LogBudgetSegments * _world.Options.SegmentBytes }, _random.Next(), out RecoveredLog recovered);
+            RaftLogOptions options = new()
+            {
+                SegmentBytes = _world.Options.SegmentBytes,
+                ZeroAheadBytes = 16 * 1024,
+                BudgetBytes = _world.Options.LogBudgetSegments * _world.Options.SegmentBytes,
+            };
+            SegmentedRaftLog log = SegmentedRaftLog.Open(Storage.Log, options, _random.Next(), out RecoveredLog recovered);
             if (LivesOracle.PutBack is not null) Durability = DurabilityOracle.Of(recovered);
             ObservedLog observed = new(log, Durability, LivesOracle);
             Durability.CheckRecovered(Name, recovered);
@@ -137,23 +139,24 @@ internal sealed partial class SimNode : IPeerLinks
             }
 
             if (recovered.Identity is null) recovered = BeBorn(observed);
-            if (_rot is not null) Settle(isRefused: false);
-            _peerDisks = PeerDisks.Open(_metaDisk);
-            _lives = Protocol < Hello.BudgetProtocol ? null : LivesOf(log);
+            if (Storage.LogCorruption is not null) ResolveCorruption(isRefused: false);
+            Links.Open(log);
             StartHost(observed, recovered);
         }
-        catch (LogCorruptException corrupt) when (_rot is { } rot)
+        catch (LogCorruptException corrupt) when (Storage.LogCorruption is { } rot)
         {
             _world.Trace(() => $"{Name} refuses to start: {corrupt.Message}");
-            Invariant.Holds(corrupt.File == rot.Name && corrupt.Offset <= rot.Offset, $"{Name}: what has rotted is {rot.Name} at offset {rot.Offset}, what is told of is {corrupt.File} at {corrupt.Offset}");
-            Settle(isRefused: true);
+            Invariant.Holds(
+                corrupt.File == rot.Name && corrupt.Offset <= rot.Offset,
+                $"{Name}: {rot.Name} is corrupt at offset {rot.Offset}, but the error names {corrupt.File} at {corrupt.Offset}");
+            ResolveCorruption(isRefused: true);
         }
         catch (Exception crash) when (crash is SimulatedCrashException or DiskFailedException)
         {
             _world.Trace(() => $"{Name} crashes at start: {crash.Message}");
             Host = null;
             Down(cutPower: _random.Chance(500_000));
-            _world.After(1_000 + _random.Below(500_000), () => { if (!IsRunning) Start(); });
+            StartAfter(1_000 + _random.Below(500_000));
         }
     }
 
@@ -175,7 +178,6 @@ internal sealed partial class SimNode : IPeerLinks
         if (cutPower && Host!.LogWriter.HasWork) TearTheBatchBeingWritten();
         _world.CountSnapshots(Host!.Snapshots.Installed);
         Host = null;
-        _readClockAt = null;
         Down(cutPower);
         if (!cutPower) _world.Network.TellConnections(this, isUp: false);
         foreach (SimCall call in Calls) call.OnConnectionLost();
@@ -187,12 +189,10 @@ internal sealed partial class SimNode : IPeerLinks
     {
         if (!IsRunning) return;
         _world.Trace(() => $"{Name} is asked to stop");
-        long life = _life;
-        Host!.Worker.PostCompletion((Action<long>)(now => Host.Worker.BeginHandOver(now, () => _world.After(1, () =>
+        Host!.Worker.PostCompletion((Action<long>)(now => Host.Worker.BeginHandOver(now, () => After(1, () =>
         {
-            if (life != _life) return;
             Crash(cutPower: false);
-            _world.After(restartAfter, () => { if (!IsRunning) Start(); });
+            StartAfter(restartAfter);
         }))));
     }
 
@@ -207,9 +207,6 @@ internal sealed partial class SimNode : IPeerLinks
         }));
     }
 
-    /// <summary>Every peer has met this node, and would know another disk of its.</summary>
-    public bool IsKnownToAll => _world.Nodes.All(peer => peer == this || (peer._peerDisks?.Knows(Id) ?? false));
-
     /// <summary>The disk is replaced by an empty one, and the node starts as if for the first time.</summary>
     public void Wipe()
     {
@@ -221,16 +218,18 @@ internal sealed partial class SimNode : IPeerLinks
     {
         Crash(cutPower: true);
         _world.Trace(() => $"{Name} loses its disk");
-        (_disk, _metaDisk, _stores, _diskId) = NewDisks();
-        (FullSince, _note, _prepared) = (null, Controller.RecoveryNote.None, null);
+        Storage.ReplaceWithEmpty();
+        _note = RecoveryNote.None;
+        _prepared = null;
         _lostDisks.Add(Durability);
         Durability = new DurabilityOracle();
         LivesOracle = new LivesOracle(_world, this);
     }
 
     /// <summary>Null if it does not run.</summary>
-    public DiskCopy? CopyDisks() =>
-        IsRunning ? new DiskCopy(LivesOracle, LivesOracle.Batches, _disk.Copy(), _metaDisk.Copy(), _stores.Copy(), _saved) : null;
+    public DiskCopy? CopyDisks() => IsRunning
+        ? new DiskCopy(LivesOracle, LivesOracle.Batches, Storage.Log.Copy(), Storage.Meta.Copy(), Storage.Stores.Copy(), _saved)
+        : null;
 
     /// <summary>
     /// Starts the node on an older copy. It exchanges hellos, but no frames and no calls: nothing is promised of a copy that nobody notices.
@@ -240,7 +239,9 @@ internal sealed partial class SimNode : IPeerLinks
         Crash(cutPower: true);
         _world.Trace(() => $"{Name} gets an older copy of its disk");
         _lostDisks.Add(Durability);
-        (_disk, _metaDisk, _stores, _saved, LivesOracle.PutBack) = (copy.Log, copy.Meta, copy.Stores, copy.State, copy);
+        Storage.ReplaceWith(copy);
+        _saved = copy.State;
+        LivesOracle.PutBack = copy;
         Start();
     }
 
@@ -251,114 +252,13 @@ internal sealed partial class SimNode : IPeerLinks
         _isDead = true;
     }
 
-    /// <summary>The process stops running for a while; its clock and the world go on.</summary>
-    public void PauseFor(long micros)
-    {
-        _world.Trace(() => $"{Name} is paused for {micros} µs");
-        _pausedUntil = Math.Max(_pausedUntil, _world.Now + micros);
-    }
-
-    public void SlowDiskFor(long micros) => _slowUntil = Math.Max(_slowUntil, _world.Now + micros);
-
-    /// <summary>The next write of the log takes that long.</summary>
-    public void HangDiskFor(long micros) => _nextWriteHangs = micros;
-
-    public SimShardStores Stores => _stores;
-
-    public bool TryRot(SplitMix chance) => _stores.TryRot(chance);
-
-    /// <summary>A bit of its log flips: under the running process, or while it is down. Or the newest segment is gone when it comes back.</summary>
-    public bool TryRotLog(SplitMix chance)
-    {
-        if (!IsRunning && chance.Chance(200_000) && _disk.TryLoseNewestSegment() is { } lost)
-        {
-            _world.Trace(() => $"{Name}: {lost} is lost");
-            _rot = (lost, 0);
-            return true;
-        }
-
-        if (_disk.TryRot(chance) is not { } rot) return false;
-        _world.Trace(() => $"{Name}: {rot.Name} rots at offset {rot.Offset}");
-        _rot = rot;
-        return true;
-    }
-
-    public bool HasRottenLog => _rot is not null;
-
     public bool IsStopped(GroupId group) => Host is { } host && host.Worker.Stopped.Any(stopped => stopped.Group == group);
 
-    /// <summary>Others fill its disk, for a while or until it is emptied.</summary>
-    public void FillDiskFor(long micros)
-    {
-        _fullUntil = Math.Max(_fullUntil, _world.Now + micros);
-        _world.Etcd.MayBeShortened |= _world.Cluster is not null;
-        if (FullSince is null) SetFree(_random.Below(FreeDiskFloorBytes));
-        _world.After(micros, () => { if (_world.Now >= _fullUntil) EmptyDisk(); });
-    }
+    public void FailNextSync() => Storage.Log.FailNextSync = true;
 
-    public void EmptyDisk()
-    {
-        _fullUntil = 0;
-        if (FullSince is not null) SetFree(long.MaxValue);
-    }
-
-    public void FailNextSync() => _disk.FailNextSync = true;
-
-    public void CrashInNextDiskOperations(int operations) => _disk.CrashAfterOperations = operations;
+    public void CrashInNextDiskOperations(int operations) => Storage.Log.CrashAfterOperations = operations;
 
     public RaftGroup? Group(GroupId group) => Host?.Worker.Find(group);
-
-    /// <inheritdoc/>
-    public SendStatus Send(NodeId to, ReadOnlySpan<byte> frame)
-    {
-        if (LivesOracle.PutBack is not null) return SendStatus.Unreachable;
-        byte[] bytes = frame.ToArray();
-        LivesOracle.OnSent(bytes);
-        return _world.Network.Send(this, to, bytes);
-    }
-
-    /// <inheritdoc/>
-    public void SendBulk(NodeId to, ReadOnlySpan<byte> frame) => Send(to, frame);
-
-    /// <inheritdoc/>
-    public IReadOnlyCollection<NodeId> Nodes =>
-        [.. ((Known ?? _world.Cluster?.Initial)?.Members.Where(node => !node.IsLost).Select(node => node.Id) ?? _world.Nodes.Select(node => node.Id)).Where(id => id != Id)];
-
-    /// <inheritdoc/>
-    public ulong BootIdOf(NodeId node) => _world.NodeOf(node).BootId;
-
-    /// <inheritdoc/>
-    public ushort ProtocolOf(NodeId node) => Math.Min(Protocol, _world.NodeOf(node).Protocol);
-
-    /// <summary>A frame arrives, perhaps damaged: the production codec decides.</summary>
-    public void Deliver(SimNode from, byte[] frame)
-    {
-        // Both ends of a connection must have accepted each other.
-        if (!IsRunning || !ShakesHandsWith(from) || !ComparesLivesWith(from)) return;
-        from.LivesOracle.OnDelivered(frame, this);
-        bool isOfLostDisk = from.HasLostDisk && !HasLostDisk && _note.Stage == Controller.RecoveryStage.Done;
-        Invariant.Holds(!isOfLostDisk, $"{Name} hears {from.Name}, which a recovery has given up");
-        ReadOnlySequence<byte> bytes = new(frame);
-        try
-        {
-            while (PeerFrame.TryRead(ref bytes, out FrameKind kind, out byte[] body))
-            {
-                _world.Cluster?.OnFrame(from, this, kind);
-                Host!.Worker.OnFrame(from.Id, kind, body);
-            }
-        }
-        catch (MalformedException)
-        {
-            _world.Network.Refused++; // A real link closes the connection; the next one is open at once.
-        }
-    }
-
-    public void OnConnection(SimNode from, bool isUp)
-    {
-        if (!IsRunning || !ShakesHandsWith(from) || !ComparesLivesWith(from)) return;
-        _world.Trace(() => $"{Name} has {(isUp ? "a" : "lost its")} connection from {from.Name}");
-        Host!.Worker.OnConnection(from.Id, isUp ? from.BootId : 0);
-    }
 
     /// <summary>A client's call arrives. False: connection refused.</summary>
     public bool TryCall(SimCall call)
@@ -369,56 +269,16 @@ internal sealed partial class SimNode : IPeerLinks
         return true;
     }
 
-    private void SetFree(long bytes)
-    {
-        _disk.FreeBytes = bytes;
-        _stores.RoomBytes = bytes - FreeDiskFloorBytes;
-        FullSince = bytes < FreeDiskFloorBytes ? _world.Now : null;
-        TellSpace();
-    }
-
     /// <summary>
-    /// A start has met the rot: it was refused, and the node stays down; or what had been promised was found, and so the rot lies where nothing counts.
+    /// Records how a start on a corrupt log has ended. Either the node refused to start and stays down, or it recovered everything that it
+    /// had acknowledged, so the corruption was harmless.
     /// </summary>
-    private void Settle(bool isRefused)
+    private void ResolveCorruption(bool isRefused)
     {
-        _rot = null;
+        Storage.ForgetLogCorruption();
         if (isRefused) _isDead = true;
         _world.OnRotSettled(this, isRefused);
     }
-
-    /// <summary>What the shell does once a second.</summary>
-    private void TellSpace() => Host?.Worker.PostCompletion(new DiskSpace(_disk.FreeBytes, FreeDiskFloorBytes));
-
-    /// <summary>A world without a controller does not tell a starting node of its connections, and stores positions only with other records.</summary>
-    private NodeLives LivesOf(SegmentedRaftLog log) => _world.Cluster is null
-        ? new(_diskId, BootId, log.RecoveredLives, log.LastBatch) { AwaitPeersMicros = 0, SaveAfterMicros = long.MaxValue }
-        : new(_diskId, BootId, log.RecoveredLives, log.LastBatch);
-
-    /// <summary>Both ends tell back what they have seen of each other. False: nothing more passes to this node.</summary>
-    private bool ComparesLivesWith(SimNode other)
-    {
-        if (other.IsRunning) HearHelloOf(other);
-        if (other.IsRunning && IsRunning) other.HearHelloOf(this);
-        return LivesOracle.PutBack is null;
-    }
-
-    private void HearHelloOf(SimNode other)
-    {
-        if (_lives is null) return;
-        string? denial = _lives.Denial(other.Hello with { SeenPosition = other._lives?.PositionOf(Id) ?? default });
-        LivesOracle.OnHello(other, denial);
-        if (denial is null) return;
-        _world.Trace(() => $"{Name} ends: {denial}");
-        Die();
-    }
-
-    private bool Refuses(SimNode peer) => _peerDisks is { } disks && disks.Knows(peer.Id) && disks.Refusal(peer.Hello) is not null;
-
-    private Hello Hello => new(Hello.OldestProtocol, Hello.NewestProtocol, ClusterId, 0, Id, _diskId, BootId, default, Name);
-
-    private (SimDisk Log, SimDisk Meta, SimShardStores Stores, ulong Id) NewDisks() =>
-        (new SimDisk(_random.Fork(2)), new SimDisk(_random.Fork(8)), new SimShardStores(_random.Fork(7), _world.Options.FlushChance, OnWritten), _random.Next() | 1);
 
     private void StartHost(IRaftLog log, RecoveredLog recovered)
     {
@@ -440,40 +300,38 @@ internal sealed partial class SimNode : IPeerLinks
             ManyFollowers = world.ManyFollowers,
             HasLeases = world.HasLeases,
             Clock = () => Now,
-            Lives = _lives,
+            Lives = Links.Lives,
         };
-        KvStateMachines shards = new(_stores, World.Limits with { MaxEntryBytes = world.MaxEntryBytes }, world.VersionCacheBytes, world.HeldRowBytes)
+        KvStateMachines shards = new(
+            Storage.Stores, World.Limits with { MaxEntryBytes = world.MaxEntryBytes }, world.VersionCacheBytes, world.HeldRowBytes)
         {
             Placement = world.Placement,
             ShortcutKeys = Index == 0 ? KvStateMachine.ShortcutKeys : world.ShortcutKeys, // Replicas must not differ by their caches.
         };
-        NodeMachines machines = new(_stores, shards);
-        Host = MultiRaftHost.Start(options, recovered, log, machines, this, Now);
+        NodeMachines machines = new(Storage.Stores, shards);
+        Host = MultiRaftHost.Start(options, recovered, log, machines, Links, Now);
         RouterOptions router = new(Name, BootId)
         {
             WallClock = new WallClock(_world),
             MaxKeyAheadMillis = World.Limits.MaxIdempotencyKeyAheadMillis,
             MaxLeases = _world.Options.HasSmallNode && Index == 0 ? 12 : World.Limits.MaxLeasesPerNode,
         };
-        Connect(new Router(router, _world.Map, Host.Worker, this), machines);
+        Connect(new Router(router, _world.Map, Host.Worker, Links), machines);
         StartSurvivor(log);
-        Host.Worker.OnWork = () => Schedule(Pump.Step);
-        Host.LogWriter.OnWork = () => Schedule(Pump.Persist);
-        Host.Applier.OnWork = () => Schedule(Pump.Apply);
-        Host.Snapshots.OnWork = () => Schedule(Pump.Snapshot);
-        if (FullSince is not null) TellSpace();
+        Pumps.Attach();
+        if (Storage.FullSince is not null) Storage.ReportFreeSpace();
         _world.Safety.OnRestart(this);
-        LivesOracle.OnStart(votesFrom: Now + (_lives?.AwaitPeersMicros ?? 0));
+        LivesOracle.OnStart(votesFrom: Now + (Links.Lives?.AwaitPeersMicros ?? 0));
         _world.Trace(() => $"{Name} starts");
         _world.Network.TellConnections(this, isUp: true);
         if (_world.Cluster is not null) _world.Network.AcceptConnections(this);
-        Schedule(Pump.Step);
+        Pumps.ScheduleStep();
     }
 
     /// <summary>The power fails in the middle of a write: the batch that waits gets as far into it as chance has it.</summary>
     private void TearTheBatchBeingWritten()
     {
-        _disk.CrashAfterOperations = (int)_random.Below(4);
+        Storage.Log.CrashAfterOperations = (int)_random.Below(4);
         try
         {
             Host!.LogWriter.RunOnce(Now);
@@ -482,7 +340,7 @@ internal sealed partial class SimNode : IPeerLinks
         {
             _world.Trace(() => $"{Name}: {crash.Message}");
         }
-        catch (LogCorruptException) when (_rot is not null)
+        catch (LogCorruptException) when (Storage.LogCorruption is not null)
         {
             // The batch has met the rot while it carried records. The process ends either way.
         }
@@ -490,132 +348,9 @@ internal sealed partial class SimNode : IPeerLinks
 
     private void Down(bool cutPower)
     {
-        _life++;
-        _disk.CrashAfterOperations = -1;
-        _disk.FailNextSync = false;
-        _stores.Crash();
+        _incarnation++;
+        Storage.OnProcessEnded(cutPower);
         foreach (SimNode peer in _world.Nodes) peer.LivesOracle.OnPeerDown(this);
-        if (!cutPower) return;
-        _disk.CutPower();
-        _metaDisk.CutPower();
-    }
-
-    private void Schedule(Pump pump)
-    {
-        if (_isScheduled[(int)pump]) return;
-        _isScheduled[(int)pump] = true;
-        if (pump == Pump.Persist) Host!.LogWriter.Begin(Now);
-        At(Delay(pump), pump);
-    }
-
-    private void At(long delay, Pump pump)
-    {
-        long life = _life;
-        _world.After(delay, () =>
-        {
-            if (life == _life) Run(pump);
-        });
-    }
-
-    private void Run(Pump pump)
-    {
-        if (IsPaused)
-        {
-            At(_pausedUntil - _world.Now, pump);
-            return;
-        }
-
-        _isScheduled[(int)pump] = false;
-        try
-        {
-            RunOnce(pump);
-        }
-        catch (Exception crash) when (crash is SimulatedCrashException or DiskFailedException)
-        {
-            _world.Trace(() => $"{Name}: {crash.Message}");
-            Crash(cutPower: _random.Chance(500_000));
-            _world.After(1_000 + _random.Below(2_000_000), () => { if (!IsRunning) Start(); });
-        }
-        catch (LogCorruptException corrupt) when (_rot is not null)
-        {
-            _world.Trace(() => $"{Name} stops: {corrupt.Message}");
-            Crash(cutPower: false);
-            Start();
-        }
-    }
-
-    private void RunOnce(Pump pump)
-    {
-        switch (pump)
-        {
-            case Pump.Step:
-                if (_world.Options.HasLeases && TryFallBehindTheClock()) break;
-                Host!.Worker.RunOnce(_readClockAt ?? Now);
-                _readClockAt = null;
-                LivesOracle.AfterStep(Now);
-                if (!_world.IsRecovered) _world.Safety.AfterStep(this);
-                ScheduleTick();
-                if (Host.Worker.HasWork) Schedule(Pump.Step);
-                break;
-            case Pump.Persist:
-                Host!.LogWriter.RunOnce(Now);
-                if (Host.LogWriter.HasWork) Schedule(Pump.Persist);
-                break;
-            case Pump.Apply:
-                Host!.Applier.RunOnce();
-                _world.AfterApply(this);
-                foreach (IStateMachine machine in Protocol < Hello.NewestProtocol ? Host.Worker.Machines : [])
-                    Invariant.Holds(machine.FeatureLevel <= FeatureLevel.Of(Protocol), $"{Name} speaks protocol {Protocol}, and has to apply feature level {machine.FeatureLevel}");
-                if (Host.Applier.HasWork) Schedule(Pump.Apply);
-                break;
-            case Pump.Snapshot:
-                Host!.Snapshots.RunOnce(Now);
-                ScheduleSnapshotsDue();
-                if (Host.Snapshots.HasWork) Schedule(Pump.Snapshot);
-                break;
-        }
-
-        _world.Note((ulong)pump + 1, (ulong)Index);
-    }
-
-    /// <summary>STEP has taken its work and read the clock, and then its thread is not run for a while, nor is any other of the process: so it is with a machine that is suspended.</summary>
-    private bool TryFallBehindTheClock()
-    {
-        if (_readClockAt is not null || _world.IsQuiet || !_random.Chance(_world.Options.StaleClockChance)) return false;
-        Host!.Worker.TakeWork();
-        _readClockAt = Now;
-        PauseFor(_random.Below(1_500_000));
-        Schedule(Pump.Step);
-        return true;
-    }
-
-    /// <summary>Wakes STEP for its next tick, by this node's clock; work that comes before does not wait for it.</summary>
-    private void ScheduleTick()
-    {
-        long due = Host!.Worker.NextTickAt;
-        if (due == _tickScheduledFor) return;
-        _tickScheduledFor = due;
-        long life = _life;
-        _world.After(Math.Max(1, (due - Now) * 1000 / _clockPerMille + 1), () =>
-        {
-            if (life != _life) return;
-            _tickScheduledFor = 0; // The clock may have slowed meanwhile: then this comes too early, and another must follow.
-            Run(Pump.Step);
-        });
-    }
-
-    private void ScheduleSnapshotsDue()
-    {
-        long due = Host!.Snapshots.NextDueAt;
-        if (due == long.MaxValue || due == _snapshotsScheduledFor) return;
-        _snapshotsScheduledFor = due;
-        long life = _life;
-        _world.After(Math.Max(1, (due - Now) * 1000 / _clockPerMille + 1), () =>
-        {
-            if (life != _life) return;
-            _snapshotsScheduledFor = 0; // As with ticks: a clock that has slowed makes this come too early.
-            Run(Pump.Snapshot);
-        });
     }
 
     /// <summary>Whoever asked has gone.</summary>
@@ -624,23 +359,5 @@ internal sealed partial class SimNode : IPeerLinks
         public void OnEnded(GroupId group, TransferResult result)
         {
         }
-    }
-
-    private long TakeHang()
-    {
-        long hang = _nextWriteHangs;
-        _nextWriteHangs = 0;
-        return hang;
-    }
-
-    private long Delay(Pump pump)
-    {
-        SimOptions options = _world.Options;
-        return pump switch
-        {
-            Pump.Step => 1 + _random.Below(100),
-            Pump.Persist => 1 + TakeHang() + _random.Below(2 * options.SyncMicros) + (_world.Now < _slowUntil || _random.Chance(options.SlowDiskChance) ? _random.Below(400_000) : 0),
-            _ => 1 + _random.Below(2 * options.ApplyMicros),
-        };
     }
 }

@@ -63,7 +63,8 @@ internal sealed class DifferenceOracle(World world, ClusterOracle cluster, Split
         if (Differing() is { } shard) return $"the replicas of {shard.Id} differ, or are not at one index";
         if (cluster.Newest.Shards.Values.Any(one => one.Voters.Any(voter => cluster.Newest.IsSetAside(one, voter.Node)))) return "a voter is set aside";
 
-        return _stopped.Where(one => world.NodeOf(one.Member.Node) is var node && node.Facts.DiskId == one.Disk && !node.Stores.Quarantined.Contains(one.Shard))
+        return _stopped.Where(one => world.NodeOf(one.Member.Node) is var node && node.Facts.DiskId == one.Disk
+                && !node.Storage.Stores.Quarantined.Contains(one.Shard))
             .Select(one => $"{one.Member} of {one.Shard} is not in quarantine").FirstOrDefault();
     }
 
@@ -73,7 +74,8 @@ internal sealed class DifferenceOracle(World world, ClusterOracle cluster, Split
     /// <summary>Replicas hold other rows back from their stores, so this looks only at what was planted.</summary>
     private static (ulong Chain, ulong Stray) StateOf(SimNode node, GroupId group)
     {
-        if (node.Host?.Worker.MachineOf(group) is not KvStateMachine machine || node.Stores.Find(group) is not { } store) return default;
+        if (node.Host?.Worker.MachineOf(group) is not KvStateMachine machine || node.Storage.Stores.Find(group) is not { } store)
+            return default;
 
         return (machine.Meta.ChainHash, XxHash3.HashToUInt64(store.Get([StrayTag])));
     }
@@ -83,7 +85,7 @@ internal sealed class DifferenceOracle(World world, ClusterOracle cluster, Split
         GroupId group = AnyShard().Id;
         SimNode? node = random.Chance(500_000) ? world.LeaderOf(group) : world.AnyNode(random);
         if (world.IsQuiet) return;
-        if (node?.Host?.Worker.MachineOf(group) is not KvStateMachine machine || node.Stores.Find(group) is not { } store)
+        if (node?.Host?.Worker.MachineOf(group) is not KvStateMachine machine || node.Storage.Stores.Find(group) is not { } store)
         {
             world.After(100_000, Plant);
             return;

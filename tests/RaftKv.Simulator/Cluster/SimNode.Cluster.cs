@@ -19,7 +19,8 @@ internal sealed partial class SimNode
     /// <summary>It has not joined yet, or was removed.</summary>
     public bool IsOutside { get; private set; }
 
-    public NodeFacts Facts => new(Name, _diskId, $"{Name}:1") { Zone = _world.Options.Zones == 0 ? "" : $"z{Index % _world.Options.Zones}" };
+    public NodeFacts Facts =>
+        new(Name, Storage.DiskId, $"{Name}:1") { Zone = _world.Options.Zones == 0 ? "" : $"z{Index % _world.Options.Zones}" };
 
     /// <summary>The newest state that it has; null if its release or its world has no controller.</summary>
     public ClusterState? Known => IsOfFirstRelease ? null : IsRunning ? _agent?.State : _saved;
@@ -41,7 +42,12 @@ internal sealed partial class SimNode
     public void LeaveDiskBehind()
     {
         ReplaceDisk();
-        (IsOutside, Protocol, _isFounder, _isDead, _rot, _peerDisks) = (true, Hello.NewestProtocol, false, false, null, null);
+        IsOutside = true;
+        Protocol = Hello.NewestProtocol;
+        _isFounder = false;
+        _isDead = false;
+        Storage.ForgetLogCorruption();
+        Links.ForgetPeers();
         _world.Network.ForgetFramesOf(this);
     }
 
@@ -52,13 +58,10 @@ internal sealed partial class SimNode
         Start();
     }
 
-    /// <summary>The other node has joined, and this one refuses it until it has the state that says so.</summary>
-    public bool HasYetToAdmit(SimNode other) => IsRunning && Known?.Number < other.Known?.Number && !Admits(other);
-
     private RecoveredLog BeBorn(ObservedLog log)
     {
-        DiskIdentity identity = new(ClusterId, Id, _diskId, Name, _world.Map.ToFile());
-        if (_isFounder) return NodeBirth.Run(identity, _world.Map, log, _stores);
+        DiskIdentity identity = new(ClusterId, Id, Storage.DiskId, Name, _world.Map.ToFile());
+        if (_isFounder) return NodeBirth.Run(identity, _world.Map, log, Storage.Stores);
         log.AddInitialised(identity);
         log.Commit();
         return new RecoveredLog(identity, []);
@@ -90,17 +93,16 @@ internal sealed partial class SimNode
             Access = _savedAccess,
             OnAccess = OnAccess,
         };
-        _agent = new ClusterAgent(options, _saved, router, Host!.Worker, machines, this);
+        _agent = new ClusterAgent(options, _saved, router, Host!.Worker, machines, Links);
         Host.Connect(_agent, _agent);
     }
 
     /// <summary>Saving takes a while, and a crash may come first.</summary>
     private void OnState(ClusterState state)
     {
-        long life = _life;
-        _world.After(1 + _random.Below(300_000), () =>
+        After(1 + _random.Below(300_000), () =>
         {
-            if (life != _life || state.Number < _saved!.Number) return;
+            if (state.Number < _saved!.Number) return;
             _saved = state;
             if (Admission.HasRemoved(state, Facts)) LeaveDiskBehind();
         });
@@ -108,30 +110,13 @@ internal sealed partial class SimNode
 
     private void OnAccess(AccessState state)
     {
-        (long life, AccessAgent agent) = (_life, _agent!.Access);
+        AccessAgent agent = _agent!.Access;
         _world.Rights?.OnCopy(this, state);
-        _world.After(1 + _random.Below(_random.Chance(200_000) ? 600_000 : 20_000), () =>
+        After(1 + _random.Below(_random.Chance(200_000) ? 600_000 : 20_000), () =>
         {
-            if (life != _life || state.Number < _savedAccess?.Number) return;
+            if (state.Number < _savedAccess?.Number) return;
             _savedAccess = state;
             Host!.Worker.PostCompletion((Action<long>)(now => agent.OnSaved(now, state.Number)));
         });
-    }
-
-    /// <summary>Whether both ends accept each other. If not, the one with the older state fetches the other's.</summary>
-    private bool ShakesHandsWith(SimNode other)
-    {
-        if (_world.Cluster is null) return _peerDisks!.Refusal(other.Hello) is null && !other.Refuses(this);
-        if (other.IsOutside || other._peerDisks is null) return false;
-        if (Admits(other) && other.Admits(this)) return true;
-        if (!other.IsRunning || Known is not { } own || other.Known is not { } theirs || own.Number == theirs.Number) return false;
-        (own.Number < theirs.Number ? this : other).Host!.Worker.PostCompletion(own.Number < theirs.Number ? theirs : own);
-        return false;
-    }
-
-    private bool Admits(SimNode other)
-    {
-        Hello hello = other.Hello with { ProtocolMax = other.Protocol };
-        return Admission.Refusal(Known ?? _world.Cluster!.Initial, _peerDisks!, hello) is null;
     }
 }

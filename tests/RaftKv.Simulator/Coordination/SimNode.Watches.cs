@@ -1,6 +1,5 @@
 using RaftKv.Contracts;
 using RaftKv.Kv;
-using RaftKv.MultiRaft.Ports;
 
 namespace RaftKv.Simulator;
 
@@ -12,12 +11,6 @@ internal sealed partial class SimNode
 
     /// <summary>Null while the process is down. Each start makes another one.</summary>
     public LiveMap? Map { get => IsRunning ? field : null; private set; }
-
-    private void OnWritten(WriteBatch batch)
-    {
-        if (!_world.IsRecovered) _world.Coordination?.Versions.OnWritten(batch);
-        _world.Disaster?.Oracle.OnWritten(batch, isOfOldCluster: true);
-    }
 
     private void StartHub(Router router)
     {

@@ -166,7 +166,7 @@ internal sealed class Disaster(World world, SplitMix random) : ISurvivors
     {
         if (plan.Losses.Count == 0 || !random.Chance(250_000)) return;
         SimNode node = Survivors.ElementAt((int)random.Below(Survivors.Count()));
-        if (node.TryRot(random)) node.Restart(crashesWithin: -1);
+        if (node.Storage.Stores.TryRot(random)) node.Restart(crashesWithin: -1);
     }
 
     private string? Unhealed()

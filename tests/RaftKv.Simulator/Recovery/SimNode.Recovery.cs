@@ -15,7 +15,9 @@ internal sealed partial class SimNode
     private ulong _lostDiskId;
 
     /// <summary>It still has the disk that a disaster has hit.</summary>
-    public bool HasLostDisk => _diskId == _lostDiskId;
+    public bool HasLostDisk => Storage.DiskId == _lostDiskId;
+
+    public bool HasFinishedRecovery => _note.Stage == RecoveryStage.Done;
 
     private NewShards NewShards => new(
         _prepared ??= new SimShardStores(onWritten: batch => _world.Disaster!.Oracle.OnWritten(batch, isOfOldCluster: false)),
@@ -26,7 +28,7 @@ internal sealed partial class SimNode
 
     public void Lose()
     {
-        _lostDiskId = _diskId;
+        _lostDiskId = Storage.DiskId;
         Die();
     }
 
@@ -41,9 +43,9 @@ internal sealed partial class SimNode
     public void Restart(int crashesWithin, bool cutPower = false)
     {
         Crash(cutPower);
-        _disk.CrashAfterOperations = crashesWithin;
+        Storage.Log.CrashAfterOperations = crashesWithin;
         Start();
-        _disk.CrashAfterOperations = -1;
+        Storage.Log.CrashAfterOperations = -1;
     }
 
     public bool HasUnappliedSplit(RaftGroup group) =>
@@ -71,7 +73,7 @@ internal sealed partial class SimNode
     private bool TryCarryOut(ObservedLog log, RecoveredLog recovered)
     {
         if (_note is not { Stage: RecoveryStage.Ordered, Order: { } order }) return false;
-        NewShards.CarryOut(order, recovered, log, _stores);
+        NewShards.CarryOut(order, recovered, log, Storage.Stores);
         if (_random.Chance(100_000)) throw new SimulatedCrashException("before the order is noted as done");
         (_saved, _savedAccess, _note) = (order.State, order.Access, _note with { Stage = RecoveryStage.Done });
         log.Dispose();

@@ -1,0 +1,138 @@
+using System.Buffers;
+using RaftKv.Controller;
+using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+using RaftKv.RaftLog;
+
+namespace RaftKv.Simulator;
+
+/// <summary>A node's end of its links to peers. It repeats the checks of a real handshake for every frame that arrives.</summary>
+internal sealed class SimLinks(World world, SimNode node) : IPeerLinks
+{
+    private PeerDisks? _peerDisks;
+
+    /// <summary>Detects that a node runs on an older copy of its disk. It is null on releases before 1.2.</summary>
+    public NodeLives? Lives { get; private set; }
+
+    /// <summary>Whether every peer has met this node, and would therefore notice a replaced disk.</summary>
+    public bool IsKnownToAll => world.Nodes.All(peer => peer == node || (peer.Links._peerDisks?.Knows(node.Id) ?? false));
+
+    /// <inheritdoc/>
+    public IReadOnlyCollection<NodeId> Nodes => [.. Members.Where(id => id != node.Id)];
+
+    private IEnumerable<NodeId> Members => (node.Known ?? world.Cluster?.Initial) is { } state
+        ? state.Members.Where(member => !member.IsLost).Select(member => member.Id)
+        : world.Nodes.Select(member => member.Id);
+
+    private Hello Hello => new(
+        Hello.OldestProtocol, Hello.NewestProtocol, SimNode.ClusterId, 0, node.Id, node.Storage.DiskId, node.BootId, default, node.Name);
+
+    /// <summary>Loads what a starting node has stored about its peers and its own earlier runs.</summary>
+    public void Open(SegmentedRaftLog log)
+    {
+        _peerDisks = PeerDisks.Open(node.Storage.Meta);
+        Lives = node.Protocol < Hello.BudgetProtocol ? null : LivesOf(log);
+    }
+
+    public void ForgetPeers() => _peerDisks = null;
+
+    /// <inheritdoc/>
+    public SendStatus Send(NodeId to, ReadOnlySpan<byte> frame)
+    {
+        if (node.LivesOracle.PutBack is not null) return SendStatus.Unreachable;
+        byte[] bytes = frame.ToArray();
+        node.LivesOracle.OnSent(bytes);
+        return world.Network.Send(node, to, bytes);
+    }
+
+    /// <inheritdoc/>
+    public void SendBulk(NodeId to, ReadOnlySpan<byte> frame) => Send(to, frame);
+
+    /// <inheritdoc/>
+    public ulong BootIdOf(NodeId peer) => world.NodeOf(peer).BootId;
+
+    /// <inheritdoc/>
+    public ushort ProtocolOf(NodeId peer) => Math.Min(node.Protocol, world.NodeOf(peer).Protocol);
+
+    /// <summary>Receives a frame. The frame may be corrupt, which the production codec must detect.</summary>
+    public void Deliver(SimNode from, byte[] frame)
+    {
+        if (!TryConnect(from)) return;
+        from.LivesOracle.OnDelivered(frame, node);
+        bool isOfLostDisk = from.HasLostDisk && !node.HasLostDisk && node.HasFinishedRecovery;
+        Invariant.Holds(!isOfLostDisk, $"{node.Name} hears {from.Name}, which a recovery has given up");
+        ReadOnlySequence<byte> bytes = new(frame);
+        try
+        {
+            while (PeerFrame.TryRead(ref bytes, out FrameKind kind, out byte[] body))
+            {
+                world.Cluster?.OnFrame(from, node, kind);
+                node.Host!.Worker.OnFrame(from.Id, kind, body);
+            }
+        }
+        catch (MalformedException)
+        {
+            world.Network.Refused++; // A real link closes the connection and opens the next one at once.
+        }
+    }
+
+    public void OnConnection(SimNode from, bool isUp)
+    {
+        if (!TryConnect(from)) return;
+        world.Trace(() => $"{node.Name} has {(isUp ? "a" : "lost its")} connection from {from.Name}");
+        node.Host!.Worker.OnConnection(from.Id, isUp ? from.BootId : 0);
+    }
+
+    /// <summary>Whether the other node has joined, but this node rejects it because its own cluster state is older.</summary>
+    public bool HasYetToAdmit(SimNode other) => node.IsRunning && node.Known?.Number < other.Known?.Number && !Admits(other);
+
+    private bool TryConnect(SimNode other) => node.IsRunning && ShakesHandsWith(other) && ComparesLivesWith(other);
+
+    /// <summary>Returns whether both ends accept each other. If not, the end with the older cluster state fetches the newer one.</summary>
+    private bool ShakesHandsWith(SimNode other)
+    {
+        if (world.Cluster is null) return _peerDisks!.Refusal(other.Links.Hello) is null && !other.Links.Refuses(node);
+        if (other.IsOutside || other.Links._peerDisks is null) return false;
+        if (Admits(other) && other.Links.Admits(node)) return true;
+        if (!other.IsRunning || node.Known is not { } own || other.Known is not { } theirs) return false;
+        if (own.Number < theirs.Number) node.Host!.Worker.PostCompletion(theirs);
+        if (theirs.Number < own.Number) other.Host!.Worker.PostCompletion(own);
+        return false;
+    }
+
+    private bool Admits(SimNode other)
+    {
+        Hello hello = other.Links.Hello with { ProtocolMax = other.Protocol };
+        return Admission.Refusal(node.Known ?? world.Cluster!.Initial, _peerDisks!, hello) is null;
+    }
+
+    private bool Refuses(SimNode peer) => _peerDisks is { } disks && disks.Knows(peer.Id) && disks.Refusal(peer.Links.Hello) is not null;
+
+    /// <summary>Each end reports the position that it has seen of the other. Returns false if this node runs on an older copy.</summary>
+    private bool ComparesLivesWith(SimNode other)
+    {
+        if (other.IsRunning) OnHello(other);
+        if (other.IsRunning && node.IsRunning) other.Links.OnHello(node);
+        return node.LivesOracle.PutBack is null;
+    }
+
+    private void OnHello(SimNode from)
+    {
+        if (Lives is null) return;
+        string? denial = Lives.Denial(from.Links.Hello with { SeenPosition = from.Links.Lives?.PositionOf(node.Id) ?? default });
+        node.LivesOracle.OnHello(from, denial);
+        if (denial is null) return;
+        world.Trace(() => $"{node.Name} ends: {denial}");
+        node.Die();
+    }
+
+    /// <summary>
+    /// In a world without a controller, a starting node is not told of its connections, so it does not wait for peers. Such a node stores
+    /// their positions only along with other records.
+    /// </summary>
+    private NodeLives LivesOf(SegmentedRaftLog log) => world.Cluster is null
+        ? new(node.Storage.DiskId, node.BootId, log.RecoveredLives, log.LastBatch) { AwaitPeersMicros = 0, SaveAfterMicros = long.MaxValue }
+        : new(node.Storage.DiskId, node.BootId, log.RecoveredLives, log.LastBatch);
+}

@@ -1,0 +1,176 @@
+using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+using RaftKv.RaftLog;
+
+namespace RaftKv.Simulator;
+
+/// <summary>Stands in for a node's threads: each turn of a pump is an event that runs after a random delay.</summary>
+internal sealed class SimPumps(World world, SimNode node, SplitMix random)
+{
+    private readonly bool[] _isScheduled = new bool[4];
+    private long _pausedUntil;
+    private long _tickScheduledFor;
+    private long _snapshotsScheduledFor;
+
+    /// <summary>The clock reading that STEP took before it was suspended, and will use for its next turn.</summary>
+    private long? _staleNow;
+
+    private enum Pump
+    {
+        Step,
+        Persist,
+        Apply,
+        Snapshot,
+    }
+
+    public bool IsPaused => world.Now < _pausedUntil;
+
+    private MultiRaftHost Host => node.Host!;
+
+    /// <summary>Takes over the pumps of a process that has just started. A pause outlasts the restart.</summary>
+    public void Attach()
+    {
+        Array.Clear(_isScheduled);
+        _tickScheduledFor = 0;
+        _snapshotsScheduledFor = 0;
+        _staleNow = null;
+        Host.Worker.OnWork = ScheduleStep;
+        Host.LogWriter.OnWork = () => Schedule(Pump.Persist);
+        Host.Applier.OnWork = () => Schedule(Pump.Apply);
+        Host.Snapshots.OnWork = () => Schedule(Pump.Snapshot);
+    }
+
+    public void ScheduleStep() => Schedule(Pump.Step);
+
+    /// <summary>Suspends the process for a while. The node's clock and the rest of the world keep running.</summary>
+    public void PauseFor(long micros)
+    {
+        world.Trace(() => $"{node.Name} is paused for {micros} µs");
+        _pausedUntil = Math.Max(_pausedUntil, world.Now + micros);
+    }
+
+    private void Schedule(Pump pump)
+    {
+        if (_isScheduled[(int)pump]) return;
+        _isScheduled[(int)pump] = true;
+        if (pump == Pump.Persist) Host.LogWriter.Begin(node.Now);
+        RunAfter(DrawDelay(pump), pump);
+    }
+
+    private long DrawDelay(Pump pump) => pump switch
+    {
+        Pump.Step => 1 + random.Below(100),
+        Pump.Persist => node.Storage.DrawWriteMicros(),
+        _ => 1 + random.Below(2 * world.Options.ApplyMicros),
+    };
+
+    private void RunAfter(long delay, Pump pump) => node.After(delay, () => Run(pump));
+
+    private void Run(Pump pump)
+    {
+        if (IsPaused)
+        {
+            RunAfter(_pausedUntil - world.Now, pump);
+            return;
+        }
+
+        _isScheduled[(int)pump] = false;
+        try
+        {
+            RunOnce(pump);
+        }
+        catch (Exception crash) when (crash is SimulatedCrashException or DiskFailedException)
+        {
+            world.Trace(() => $"{node.Name}: {crash.Message}");
+            node.Crash(cutPower: random.Chance(500_000));
+            node.StartAfter(1_000 + random.Below(2_000_000));
+        }
+        catch (LogCorruptException corrupt) when (node.Storage.LogCorruption is not null)
+        {
+            world.Trace(() => $"{node.Name} stops: {corrupt.Message}");
+            node.Crash(cutPower: false);
+            node.Start();
+        }
+    }
+
+    private void RunOnce(Pump pump)
+    {
+        switch (pump)
+        {
+            case Pump.Step:
+                if (world.Options.HasLeases && TrySuspendAfterReadingClock()) break;
+                Host.Worker.RunOnce(_staleNow ?? node.Now);
+                _staleNow = null;
+                node.LivesOracle.AfterStep(node.Now);
+                if (!world.IsRecovered) world.Safety.AfterStep(node);
+                ScheduleTick();
+                if (Host.Worker.HasWork) Schedule(Pump.Step);
+                break;
+            case Pump.Persist:
+                Host.LogWriter.RunOnce(node.Now);
+                if (Host.LogWriter.HasWork) Schedule(Pump.Persist);
+                break;
+            case Pump.Apply:
+                Host.Applier.RunOnce();
+                world.AfterApply(node);
+                if (node.Protocol < Hello.NewestProtocol) CheckFeatureLevels();
+                if (Host.Applier.HasWork) Schedule(Pump.Apply);
+                break;
+            case Pump.Snapshot:
+                Host.Snapshots.RunOnce(node.Now);
+                ScheduleSnapshotsDue();
+                if (Host.Snapshots.HasWork) Schedule(Pump.Snapshot);
+                break;
+        }
+
+        world.Note((ulong)pump + 1, (ulong)node.Index);
+    }
+
+    private void CheckFeatureLevels()
+    {
+        foreach (IStateMachine machine in Host.Worker.Machines)
+        {
+            Invariant.Holds(
+                machine.FeatureLevel <= FeatureLevel.Of(node.Protocol),
+                $"{node.Name} speaks protocol {node.Protocol}, and has to apply feature level {machine.FeatureLevel}");
+        }
+    }
+
+    /// <summary>Occasionally suspends the whole process just after STEP has taken its work and read the clock.</summary>
+    private bool TrySuspendAfterReadingClock()
+    {
+        if (_staleNow is not null || world.IsQuiet || !random.Chance(world.Options.StaleClockChance)) return false;
+        Host.Worker.TakeWork();
+        _staleNow = node.Now;
+        PauseFor(random.Below(1_500_000));
+        Schedule(Pump.Step);
+        return true;
+    }
+
+    /// <summary>Wakes STEP when the node's clock reaches the next tick. Work that arrives earlier does not wait for the tick.</summary>
+    private void ScheduleTick()
+    {
+        long due = Host.Worker.NextTickAt;
+        if (due == _tickScheduledFor) return;
+        _tickScheduledFor = due;
+        node.After(node.Clock.DelayUntil(due), () =>
+        {
+            _tickScheduledFor = 0; // If the clock has slowed down, this event is early, and the same tick must be scheduled again.
+            Run(Pump.Step);
+        });
+    }
+
+    private void ScheduleSnapshotsDue()
+    {
+        long due = Host.Snapshots.NextDueAt;
+        if (due == long.MaxValue || due == _snapshotsScheduledFor) return;
+        _snapshotsScheduledFor = due;
+        node.After(node.Clock.DelayUntil(due), () =>
+        {
+            _snapshotsScheduledFor = 0; // This event is also early if the clock has slowed down.
+            Run(Pump.Snapshot);
+        });
+    }
+}
