@@ -37,7 +37,7 @@ public sealed partial class DocumentTests
         ExpectNone(runbooks.Where(runbook => ProblemOf(Readme, runbook) is not null));
         Assert.Equal(alerts, Found(Repository.ReadText("deploy/monitoring/alerts.test.yml"), "(?<=- alertname: ).+"));
 
-        string[] tables = Found(Repository.ReadText("docs/operating/monitoring.md"), @"(?<=\| alert \|\n.+\n)(\|.+\n)+");
+        string[] tables = Found(Repository.ReadText("docs/operating/monitoring.md"), @"(?<=\| Alert \|\n.+\n)(\|.+\n)+");
         string[] cells = Found(string.Concat(tables), @"[^|]+(?=\|\n)");
         Assert.Equal(alerts.Order(), cells.SelectMany(cell => cell.Split(',')).Select(name => name.Trim(' ', '`')).Distinct().Order());
 

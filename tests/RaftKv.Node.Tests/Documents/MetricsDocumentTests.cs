@@ -18,7 +18,7 @@ public sealed partial class MetricsDocumentTests(SingleNode single)
         .. i == 0 ? (string[])[] : [""],
         $"## {section.Title}",
         "",
-        "| metric | in /metrics | type | unit | attributes | what it measures | what to look for |",
+        "| Metric | In /metrics | Type | Unit | Attributes | What it measures | What to look for |",
         "|---|---|---|---|---|---|---|",
         .. section.Metrics.Select(metric => DocumentTables.Row(
             $"`{metric.Name}`", $"`{FamilyOf(metric)}`", metric.Type.ToString().ToLowerInvariant(), metric.Unit.Length == 0 ? "–" : $"`{metric.Unit}`",

@@ -11,7 +11,7 @@ public sealed class OptionsDocumentTests
     [Fact]
     public void The_document_says_what_the_table_says() => DocumentTables.Check("docs/reference/options.md",
     [
-        "| option | variable | default | values | description |",
+        "| Option | Variable | Default | Values | Description |",
         "|---|---|---|---|---|",
         .. OptionTable.All.Prepend(OptionTable.ConfigFile).Select(option =>
             DocumentTables.Row(
