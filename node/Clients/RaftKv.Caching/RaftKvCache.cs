@@ -26,11 +26,13 @@ public sealed class RaftKvCache(RaftKvClient client, string prefix = "cache/", T
     /// <summary>Returns the value even if its sliding expiry cannot be written, for example because the disk is full.</summary>
     public async Task<byte[]?> GetAsync(string key, CancellationToken token = default) => (await UseAsync(KeyOf(key), token)).Value;
 
+    /// <inheritdoc/>
     public async Task RefreshAsync(string key, CancellationToken token = default)
     {
         if ((await UseAsync(KeyOf(key), token)).Slide is { Error.Status: not 412 } failed) failed.EnsureSuccess();
     }
 
+    /// <inheritdoc/>
     public async Task SetAsync(string key, byte[] value, DistributedCacheEntryOptions options, CancellationToken token = default)
     {
         ArgumentNullException.ThrowIfNull(value);
@@ -45,17 +47,22 @@ public sealed class RaftKvCache(RaftKvClient client, string prefix = "cache/", T
         (await PutAsync(KeyOf(key), entry.UsedAt(now), now, WriteCondition.None, token)).EnsureSuccess();
     }
 
+    /// <inheritdoc/>
     public async Task RemoveAsync(string key, CancellationToken token = default) =>
         (await client.DeleteAsync(KeyOf(key), cancellation: token)).EnsureSuccess();
 
+    /// <inheritdoc/>
     // These run on the thread pool. Otherwise they would deadlock on a thread with a synchronization context.
     public byte[]? Get(string key) => Task.Run(() => GetAsync(key)).GetAwaiter().GetResult();
 
+    /// <inheritdoc/>
     public void Refresh(string key) => Task.Run(() => RefreshAsync(key)).GetAwaiter().GetResult();
 
+    /// <inheritdoc/>
     public void Set(string key, byte[] value, DistributedCacheEntryOptions options) =>
         Task.Run(() => SetAsync(key, value, options)).GetAwaiter().GetResult();
 
+    /// <inheritdoc/>
     public void Remove(string key) => Task.Run(() => RemoveAsync(key)).GetAwaiter().GetResult();
 
     private static long? MillisOf(TimeSpan? span) => span is null ? null : (long)Math.Ceiling(span.Value.TotalMilliseconds);

@@ -48,6 +48,7 @@ public sealed class ClientCredential
         return new(getToken);
     }
 
+    /// <summary>Describes the credential without revealing its secret.</summary>
     public override string ToString() => _title;
 
     internal Task<Proof> GetAsync(TimeSpan timeout, TimeProvider time)

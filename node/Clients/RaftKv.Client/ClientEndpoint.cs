@@ -14,6 +14,7 @@ public sealed record ClientEndpoint(string Host, int Port)
     /// <summary><c>host:port</c>.</summary>
     public string Address => string.Create(CultureInfo.InvariantCulture, $"{(Host.Contains(':', StringComparison.Ordinal) ? $"[{Host}]" : Host)}:{Port}");
 
+    /// <summary>The base URL of the node's HTTP API.</summary>
     public Uri Url => new($"{(IsTls ? "https" : "http")}://{Address}/");
 
     /// <summary>

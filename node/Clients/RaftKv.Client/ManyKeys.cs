@@ -7,8 +7,13 @@ namespace RaftKv.Client;
 /// <summary>What one operation of a batch or transaction does.</summary>
 public enum OperationKind
 {
+    /// <summary>Stores a value under a key.</summary>
     Put,
+
+    /// <summary>Reads a key.</summary>
     Get,
+
+    /// <summary>Deletes a key.</summary>
     Delete,
 }
 
@@ -21,21 +26,28 @@ public sealed record Operation(OperationKind Kind, ReadOnlyMemory<byte> Key, Rea
     /// <summary>For a put without a ttl: the key is deleted when this lease ends.</summary>
     public LeaseId? Lease { get; init; }
 
+    /// <summary>Whether this operation is a put or a delete.</summary>
     public bool IsWrite => Kind != OperationKind.Get;
 
+    /// <summary>Creates an operation that stores a value. Only a batch accepts a <paramref name="condition"/>.</summary>
     public static Operation Put(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value, TimeSpan? ttl = null, WriteCondition condition = default) => new(OperationKind.Put, key, value, ttl, condition);
 
+    /// <summary>Creates an operation that reads a key. Only a batch accepts a <paramref name="revision"/>.</summary>
     public static Operation Get(ReadOnlyMemory<byte> key, ulong revision = 0) => new(OperationKind.Get, key, Revision: revision);
 
+    /// <summary>Creates an operation that deletes a key. Only a batch accepts a <paramref name="condition"/>.</summary>
     public static Operation Delete(ReadOnlyMemory<byte> key, WriteCondition condition = default) => new(OperationKind.Delete, key, Condition: condition);
 
+    /// <summary>Creates an operation that stores text as UTF-8. Only a batch accepts a <paramref name="condition"/>.</summary>
     [OverloadResolutionPriority(-1)]
     public static Operation Put(string key, string value, TimeSpan? ttl = null, WriteCondition condition = default) =>
         Put(RaftKvClient.BytesOf(key), RaftKvClient.BytesOf(value), ttl, condition);
 
+    /// <summary>Creates an operation that reads a key. Only a batch accepts a <paramref name="revision"/>.</summary>
     [OverloadResolutionPriority(-1)]
     public static Operation Get(string key, ulong revision = 0) => Get(RaftKvClient.BytesOf(key), revision);
 
+    /// <summary>Creates an operation that deletes a key. Only a batch accepts a <paramref name="condition"/>.</summary>
     [OverloadResolutionPriority(-1)]
     public static Operation Delete(string key, WriteCondition condition = default) => Delete(RaftKvClient.BytesOf(key), condition);
 }
@@ -64,19 +76,35 @@ public sealed record BatchResult(RequestOutcome Outcome, ImmutableArray<Operatio
 /// <summary>The property of a key that a transaction compares.</summary>
 public enum CompareTarget
 {
+    /// <summary>The key's value.</summary>
     Value,
+
+    /// <summary>The revision at which the key was last modified (etcd's mod revision).</summary>
     Revision,
+
+    /// <summary>The number of times that the key has been written since it was created, starting at 1.</summary>
     Version,
+
+    /// <summary>The revision at which the key was created.</summary>
     Created,
+
+    /// <summary>Whether the key exists: 1 if it does, and 0 otherwise.</summary>
     Exists,
 }
 
 /// <summary>How the property must compare with the operand.</summary>
 public enum CompareRelation
 {
+    /// <summary>The property equals the operand.</summary>
     Equal,
+
+    /// <summary>The property differs from the operand.</summary>
     NotEqual,
+
+    /// <summary>The property is less than the operand.</summary>
     Less,
+
+    /// <summary>The property is greater than the operand.</summary>
     Greater,
 }
 
@@ -86,18 +114,24 @@ public enum CompareRelation
 /// </summary>
 public sealed record Compare(ReadOnlyMemory<byte> Key, CompareTarget Target, CompareRelation Relation, ulong Number = 0, ReadOnlyMemory<byte> Value = default)
 {
+    /// <summary>Creates a comparison that holds if the key was last modified at <paramref name="revision"/>.</summary>
     public static Compare RevisionIs(ReadOnlyMemory<byte> key, ulong revision) => new(key, CompareTarget.Revision, CompareRelation.Equal, revision);
 
+    /// <summary>Creates a comparison that holds if the key has exactly this value.</summary>
     public static Compare ValueIs(ReadOnlyMemory<byte> key, ReadOnlyMemory<byte> value) => new(key, CompareTarget.Value, CompareRelation.Equal, Value: value);
 
+    /// <summary>Creates a comparison that requires the key to exist, or to be absent if <paramref name="exists"/> is false.</summary>
     public static Compare Exists(ReadOnlyMemory<byte> key, bool exists = true) => new(key, CompareTarget.Exists, CompareRelation.Equal, exists ? 1UL : 0);
 
+    /// <summary>Creates a comparison that holds if the key was last modified at <paramref name="revision"/>.</summary>
     [OverloadResolutionPriority(-1)]
     public static Compare RevisionIs(string key, ulong revision) => RevisionIs(RaftKvClient.BytesOf(key), revision);
 
+    /// <summary>Creates a comparison that holds if the key's value is exactly this text in UTF-8.</summary>
     [OverloadResolutionPriority(-1)]
     public static Compare ValueIs(string key, string value) => ValueIs(RaftKvClient.BytesOf(key), RaftKvClient.BytesOf(value));
 
+    /// <summary>Creates a comparison that requires the key to exist, or to be absent if <paramref name="exists"/> is false.</summary>
     [OverloadResolutionPriority(-1)]
     public static Compare Exists(string key, bool exists = true) => Exists(RaftKvClient.BytesOf(key), exists);
 }
@@ -135,6 +169,7 @@ public sealed record ListQuery(ReadOnlyMemory<byte> Prefix = default, ReadOnlyMe
     /// </summary>
     public ReadConsistency Consistency { get; init; }
 
+    /// <summary>Creates a query that lists all keys that start with <paramref name="prefix"/>.</summary>
     public static ListQuery OfPrefix(string prefix) => new(RaftKvClient.BytesOf(prefix));
 }
 
@@ -157,5 +192,6 @@ public sealed record CountResult(RequestOutcome Outcome, long Count, RequestErro
 /// <summary>A list could not go on.</summary>
 public sealed class ListFailedException(RequestError error) : Exception(error.ToString())
 {
+    /// <summary>The error that ended the list.</summary>
     public RequestError Error { get; } = error;
 }

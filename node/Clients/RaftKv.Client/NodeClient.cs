@@ -13,20 +13,25 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
 {
     private readonly HttpClient _http = HttpConnections.Create(timeout, tls, wrap: null, out _);
 
+    /// <summary>Creates a client without TLS settings. The timeout applies to each request.</summary>
     public NodeClient(TimeSpan timeout)
         : this(timeout, tls: null)
     {
     }
 
+    /// <summary>The TLS settings that this client was created with, if any.</summary>
     public ClientTls? Tls => tls;
 
     /// <inheritdoc cref="RaftKvClientOptions.Credential"/>
     public ClientCredential? Credential { get; init; }
 
+    /// <summary>Returns the status of a node and its replicas (<c>GET /v1/status</c>).</summary>
     public Task<NodeStatus> StatusAsync(ClientEndpoint node, CancellationToken cancellation = default) => AskAsync(node, "v1/status", ClientJson.Default.NodeStatus, cancellation);
 
+    /// <summary>Returns the cluster members that a node knows (<c>GET /v1/nodes</c>).</summary>
     public Task<NodeList> NodesAsync(ClientEndpoint node, CancellationToken cancellation = default) => AskAsync(node, "v1/nodes", ClientJson.Default.NodeList, cancellation);
 
+    /// <summary>Returns a node's copy of the shard map (<c>GET /v1/shards</c>).</summary>
     public Task<ShardList> ShardsAsync(ClientEndpoint node, CancellationToken cancellation = default) => AskAsync(node, "v1/shards", ClientJson.Default.ShardList, cancellation);
 
     /// <summary>The open operations that the node knows of, without their progress. It does not ask the controller.</summary>
@@ -62,6 +67,7 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
     public Task<byte[]> ExchangeAsync(ClientEndpoint node, string path, byte[]? body, CancellationToken cancellation = default) =>
         ExchangeAsync(node, path, body, isAlwaysExplained: true, cancellation);
 
+    /// <summary>Closes the client's connections.</summary>
     public void Dispose() => _http.Dispose();
 
     private async Task<T> AskAsync<T>(ClientEndpoint node, string path, JsonTypeInfo<T> type, CancellationToken cancellation)
@@ -126,6 +132,7 @@ public sealed class NodeClient(TimeSpan timeout, ClientTls? tls) : IDisposable
 /// <param name="isListening">Something accepted the connection. The process may be alive, but paused or overloaded.</param>
 public sealed class NodeUnreachableException(ClientEndpoint node, string why, bool isListening) : Exception($"{node}: {why}")
 {
+    /// <summary>Whether a server appears to be listening at the node's address.</summary>
     public bool IsListening { get; } = isListening;
 
     /// <summary>The node runs, and refuses this client's credentials or rights.</summary>

@@ -16,6 +16,7 @@ public sealed record NodeStatus(
     /// <summary>Replicas that do nothing any more, because their stores are damaged.</summary>
     public IReadOnlyList<StoppedReplicaStatus>? Stopped { get; init; }
 
+    /// <summary>The state of the node's data disk, or null if the node does not report it.</summary>
     public DiskStatus? Disk { get; init; }
 
     /// <summary>Null from releases up to 1.1.</summary>
@@ -37,6 +38,7 @@ public sealed record NodeStatus(
 /// <param name="Clients">Null if the port has no TLS, and so is <paramref name="Peers"/>.</param>
 public sealed record SecurityStatus(ImmutableArray<SecurityAlarmStatus> Alarms, TlsStatus? Clients = null, TlsStatus? Peers = null)
 {
+    /// <summary>Whether authentication is enabled.</summary>
     public bool AuthEnabled { get; init; }
 }
 
@@ -80,6 +82,7 @@ public sealed record ClusterKnowledge(
     public IReadOnlyList<MismatchInfo>? Disputes { get; init; }
 }
 
+/// <summary>Reports where a node is stuck in applying its log: the shard, the log index, and the duration so far.</summary>
 public sealed record ApplyStallStatus(ulong Shard, ulong Index, long Millis);
 
 /// <summary>A node's process since its start. Counts only grow.</summary>
@@ -104,6 +107,7 @@ public sealed record RaftLogStatus(long Syncs, long WrittenBytes)
 public sealed record GroupStatus(
     ulong Shard, string ReplicaId, string Role, ulong Term, string? Leader, ulong Commit, ulong Applied, ulong Last, ulong Durable, ulong Revision, StoreStatus? Store = null)
 {
+    /// <summary>Whether this replica considers itself the leader of its shard.</summary>
     public bool IsLeader => Role == "leader";
 }
 

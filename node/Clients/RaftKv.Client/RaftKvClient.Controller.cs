@@ -14,6 +14,7 @@ public sealed partial class RaftKvClient
     /// <summary>Users, roles and authentication.</summary>
     public UserAdmin Users => new(this);
 
+    /// <summary>Lists the nodes of the cluster.</summary>
     public Task<AdminResult<NodeInfos>> ListNodesAsync(CancellationToken cancellation = default) =>
         LookAsync("nodes", AdminJson.Default.NodeInfos, cancellation);
 
@@ -34,6 +35,7 @@ public sealed partial class RaftKvClient
     public Task<AdminResult<HotKeys>> TopKeysAsync(bool byWrites = false, int limit = 20, CancellationToken cancellation = default) =>
         LookAsync($"top/keys?by={(byWrites ? "writes" : "requests")}&limit={limit}", AdminJson.Default.HotKeys, cancellation);
 
+    /// <summary>Returns the cluster-wide settings.</summary>
     public Task<AdminResult<ClusterConfig>> GetConfigAsync(CancellationToken cancellation = default) =>
         LookAsync("config", AdminJson.Default.ClusterConfig, cancellation);
 
@@ -41,6 +43,7 @@ public sealed partial class RaftKvClient
     public Task<AdminResult<OperationInfos>> ListOperationsAsync(bool openOnly = false, CancellationToken cancellation = default) =>
         LookAsync(openOnly ? "operations?state=open" : "operations", AdminJson.Default.OperationInfos, cancellation);
 
+    /// <summary>Returns the current state of an operation, such as a move or a drain.</summary>
     public Task<AdminResult<OperationInfo>> GetOperationAsync(ulong id, CancellationToken cancellation = default) =>
         LookAsync($"operations/{id}", AdminJson.Default.OperationInfo, cancellation);
 
@@ -56,9 +59,11 @@ public sealed partial class RaftKvClient
     public Task<AdminResult<OperationInfo>> RemoveNodeAsync(string name, bool dryRun = false, CancellationToken cancellation = default) =>
         PostAsync($"{NodePath(name)}/remove", dryRun, cancellation);
 
+    /// <summary>Starts to split a shard in two. Use <see cref="GetOperationAsync"/> to follow the progress.</summary>
     public Task<AdminResult<OperationInfo>> SplitShardAsync(ulong shard, SplitRequest split, CancellationToken cancellation = default) =>
         ChangeAsync(HttpMethod.Post, $"shards/{shard}/split", split, AdminJson.Default.SplitRequest, cancellation);
 
+    /// <summary>Starts to move a replica to another node. Use <see cref="GetOperationAsync"/> to follow the progress.</summary>
     public Task<AdminResult<OperationInfo>> MoveShardAsync(ulong shard, MoveRequest move, CancellationToken cancellation = default) =>
         ChangeAsync(HttpMethod.Post, $"shards/{shard}/move", move, AdminJson.Default.MoveRequest, cancellation);
 
@@ -66,6 +71,7 @@ public sealed partial class RaftKvClient
     public Task<AdminResult<CheckInfo>> CheckShardAsync(ulong shard, CancellationToken cancellation = default) => AskAsync(
         RequestKind.Read, () => new HttpRequestMessage(HttpMethod.Post, $"{AdminPath}shards/{shard}/check"), AdminJson.Default.CheckInfo, cancellation);
 
+    /// <summary>Returns the progress or the result of the check that <see cref="CheckShardAsync"/> started.</summary>
     public Task<AdminResult<CheckInfo>> GetCheckAsync(ulong shard, CancellationToken cancellation = default) =>
         LookAsync($"shards/{shard}/check", AdminJson.Default.CheckInfo, cancellation);
 
@@ -73,6 +79,7 @@ public sealed partial class RaftKvClient
     public Task<AdminResult<OperationInfo>> TrustReplicaAsync(ulong shard, TrustRequest trust, CancellationToken cancellation = default) =>
         ChangeAsync(HttpMethod.Post, $"shards/{shard}/trust", trust, AdminJson.Default.TrustRequest, cancellation);
 
+    /// <summary>Changes the cluster-wide settings that <paramref name="config"/> specifies, and keeps the others.</summary>
     public Task<AdminResult<OperationInfo>> SetConfigAsync(ConfigRequest config, CancellationToken cancellation = default) =>
         ChangeAsync(HttpMethod.Patch, "config", config, AdminJson.Default.ConfigRequest, cancellation);
 

@@ -39,6 +39,7 @@ public sealed partial class RaftKvClient : IRaftKvClient, IDisposable
     /// <summary>The endpoint that answered last, as a position in <see cref="Routes.Any"/>. That may have become shorter since.</summary>
     private volatile int _preferred;
 
+    /// <summary>Creates a client. It uses the system clock unless you pass <paramref name="time"/>.</summary>
     public RaftKvClient(RaftKvClientOptions options, TimeProvider? time = null)
     {
         _options = options;

@@ -6,6 +6,7 @@ public class RaftKvException(RequestOutcome outcome, RequestError error) : Excep
     /// <summary>Rejected or Unknown.</summary>
     public RequestOutcome Outcome { get; } = outcome;
 
+    /// <summary>The error code, the details and the endpoint of the failure.</summary>
     public RequestError Error { get; } = error;
 
     /// <inheritdoc cref="HttpAttempt.MayPassLater"/>
@@ -19,5 +20,6 @@ public class RaftKvException(RequestOutcome outcome, RequestError error) : Excep
 /// <summary>A write may have been applied, or may be applied yet. Repeat it only if applying it twice does no harm.</summary>
 public sealed class OutcomeUnknownException(RequestError error) : RaftKvException(RequestOutcome.Unknown, error)
 {
+    /// <inheritdoc/>
     public override string Message => $"the write may or may not be applied: {base.Message}";
 }

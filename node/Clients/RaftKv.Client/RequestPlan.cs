@@ -29,6 +29,7 @@ public sealed record RequestPlanOptions
     /// <summary>The first wait's ceiling; it doubles with every wait up to <see cref="BackoffMaxMicros"/>.</summary>
     public long BackoffMinMicros { get; init; } = 25_000;
 
+    /// <summary>The upper limit of the backoff between retries, in microseconds.</summary>
     public long BackoffMaxMicros { get; init; } = 1_000_000;
 
     /// <summary>

@@ -6,11 +6,13 @@ namespace RaftKv.Client;
 /// <summary>When a write applies: always, if the key is absent, or if its revision is the one named.</summary>
 public readonly record struct WriteCondition
 {
+    /// <summary>No condition: the write applies regardless of the key's current state.</summary>
     public static readonly WriteCondition None;
 
     /// <summary>The key has no value.</summary>
     public static readonly WriteCondition IfAbsent = new() { IsIfAbsent = true };
 
+    /// <summary>Whether the write applies only if the key does not exist.</summary>
     public bool IsIfAbsent { get; private init; }
 
     /// <summary>The revision that the key must have; 0 if any will do.</summary>
@@ -52,6 +54,7 @@ public sealed record RequestError(string Code, int Status, string Detail, Client
     /// <summary>With the code <c>shard-busy</c>: the id of the operation that is in the way.</summary>
     public ulong? Operation { get; init; }
 
+    /// <summary>Returns the details of the error, preceded by the endpoint if there is one.</summary>
     public override string ToString() => Endpoint is { Port: 0 } ? Detail : string.Create(CultureInfo.InvariantCulture, $"{Endpoint}: {Detail}");
 
     /// <summary>An error that no endpoint has caused.</summary>

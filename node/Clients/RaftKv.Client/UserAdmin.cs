@@ -28,6 +28,7 @@ public sealed class UserAdmin
     public Task<AdminResult<CallerInfo>> WhoAmIAsync(CancellationToken cancellation = default) =>
         LookAsync("v1/whoami", AdminJson.Default.CallerInfo, cancellation);
 
+    /// <summary>Returns the cluster's authentication settings.</summary>
     public Task<AdminResult<AuthInfo>> GetAuthAsync(CancellationToken cancellation = default) =>
         LookAsync(Auth, AdminJson.Default.AuthInfo, cancellation);
 
@@ -35,6 +36,7 @@ public sealed class UserAdmin
     public Task<AdminResult<AccessChanged>> EnableAuthAsync(CancellationToken cancellation = default) =>
         ChangeAsync(HttpMethod.Patch, Auth, new AuthRequest(Enabled: true), AdminJson.Default.AuthRequest, cancellation);
 
+    /// <summary>Disables authentication for the whole cluster.</summary>
     public Task<AdminResult<AccessChanged>> DisableAuthAsync(CancellationToken cancellation = default) =>
         ChangeAsync(HttpMethod.Patch, Auth, new AuthRequest(Enabled: false), AdminJson.Default.AuthRequest, cancellation);
 
@@ -56,9 +58,11 @@ public sealed class UserAdmin
     public Task<AdminResult<AccessChanged>> RevokeCertificatesAsync(string keyId, CancellationToken cancellation = default) =>
         ChangeAsync(HttpMethod.Put, PathOf($"{Auth}/revoked", keyId), [], cancellation);
 
+    /// <summary>Undoes <see cref="RevokeCertificatesAsync"/>, so that the key's certificates are accepted again.</summary>
     public Task<AdminResult<AccessChanged>> RestoreCertificatesAsync(string keyId, CancellationToken cancellation = default) =>
         ChangeAsync(HttpMethod.Delete, PathOf($"{Auth}/revoked", keyId), [], cancellation);
 
+    /// <summary>Lists all users.</summary>
     public Task<AdminResult<UserInfos>> ListUsersAsync(CancellationToken cancellation = default) =>
         LookAsync(Users, AdminJson.Default.UserInfos, cancellation);
 
@@ -70,15 +74,19 @@ public sealed class UserAdmin
     public Task<AdminResult<AccessChanged>> AddUserAsync(string name, string? password, CancellationToken cancellation = default) =>
         ChangeAsync(HttpMethod.Post, Users, new NewUserRequest(name, password), AdminJson.Default.NewUserRequest, cancellation);
 
+    /// <summary>Applies the changes in <paramref name="change"/>, such as a new password, to a user.</summary>
     public Task<AdminResult<AccessChanged>> ChangeUserAsync(string name, UserRequest change, CancellationToken cancellation = default) =>
         ChangeAsync(HttpMethod.Patch, PathOf(Users, name), change, AdminJson.Default.UserRequest, cancellation);
 
+    /// <summary>Deletes a user.</summary>
     public Task<AdminResult<AccessChanged>> DeleteUserAsync(string name, CancellationToken cancellation = default) =>
         ChangeAsync(HttpMethod.Delete, PathOf(Users, name), [], cancellation);
 
+    /// <summary>Grants a role to a user.</summary>
     public Task<AdminResult<AccessChanged>> GrantRoleAsync(string user, string role, CancellationToken cancellation = default) =>
         ChangeAsync(HttpMethod.Post, $"{PathOf(Users, user)}/grant", new RoleRequest(role), AdminJson.Default.RoleRequest, cancellation);
 
+    /// <summary>Revokes a role from a user.</summary>
     public Task<AdminResult<AccessChanged>> RevokeRoleAsync(string user, string role, CancellationToken cancellation = default) =>
         ChangeAsync(HttpMethod.Post, $"{PathOf(Users, user)}/revoke", new RoleRequest(role), AdminJson.Default.RoleRequest, cancellation);
 
@@ -90,6 +98,7 @@ public sealed class UserAdmin
     public Task<AdminResult<RoleInfo>> GetRoleAsync(string name, CancellationToken cancellation = default) =>
         LookAsync(PathOf(Roles, name), AdminJson.Default.RoleInfo, cancellation);
 
+    /// <summary>Creates a role without permissions. Use <see cref="GrantKeysAsync"/> to add them.</summary>
     public Task<AdminResult<AccessChanged>> AddRoleAsync(string name, CancellationToken cancellation = default) =>
         ChangeAsync(HttpMethod.Post, Roles, new RoleRequest(name), AdminJson.Default.RoleRequest, cancellation);
 

@@ -7,21 +7,26 @@ namespace RaftKv.DistributedLock;
 /// <remarks>Calls throw <see cref="RaftKvException"/> when the cluster cannot answer.</remarks>
 public sealed class RaftKvLock(RaftKvClient client, string name, TimeSpan? ttl = null) : IDistributedLock
 {
+    /// <inheritdoc/>
     public string Name => name;
 
+    /// <inheritdoc/>
     public async ValueTask<IDistributedSynchronizationHandle?> TryAcquireAsync(
         TimeSpan timeout = default, CancellationToken cancellationToken = default) =>
         await client.TryAcquireLockAsync(name, timeout, ttl, cancellationToken) is { } held ? new RaftKvLockHandle(held) : null;
 
+    /// <inheritdoc/>
     public async ValueTask<IDistributedSynchronizationHandle> AcquireAsync(
         TimeSpan? timeout = null, CancellationToken cancellationToken = default) =>
         await TryAcquireAsync(timeout ?? Timeout.InfiniteTimeSpan, cancellationToken)
         ?? throw new TimeoutException($"another still holds the lock {name} after {timeout}");
 
+    /// <inheritdoc/>
     // These run on the thread pool. Otherwise they would deadlock on a thread with a synchronization context.
     public IDistributedSynchronizationHandle? TryAcquire(TimeSpan timeout = default, CancellationToken cancellationToken = default) =>
         Task.Run(() => TryAcquireAsync(timeout, cancellationToken).AsTask(), cancellationToken).GetAwaiter().GetResult();
 
+    /// <inheritdoc/>
     public IDistributedSynchronizationHandle Acquire(TimeSpan? timeout = null, CancellationToken cancellationToken = default) =>
         Task.Run(() => AcquireAsync(timeout, cancellationToken).AsTask(), cancellationToken).GetAwaiter().GetResult();
 }

@@ -29,8 +29,10 @@ public sealed class RaftKvLockHandle : IDistributedSynchronizationHandle
         }
     }
 
+    /// <summary>Releases the lock.</summary>
     public ValueTask DisposeAsync() => new(ReleaseAsync());
 
+    /// <summary>Releases the lock, and blocks until the request has finished.</summary>
     public void Dispose() => ReleaseAsync().GetAwaiter().GetResult();
 
     private Task ReleaseAsync()

@@ -13,6 +13,7 @@ public sealed class RaftKvLockProvider(RaftKvClient client, string prefix = "loc
 {
     private const int MaxTagChars = 1_000;
 
+    /// <summary>Returns the lock with this name, without acquiring it.</summary>
     public RaftKvLock CreateLock(string name) => new(client, $"{prefix}{{{TagOf(name)}}}", ttl);
 
     IDistributedLock IDistributedLockProvider.CreateLock(string name) => CreateLock(name);

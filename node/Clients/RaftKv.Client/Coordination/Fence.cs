@@ -13,6 +13,7 @@ public sealed record Fence
     /// <summary>Each later holder of the same lock has a higher one.</summary>
     public ulong Token { get; }
 
+    /// <summary>Parses the form TOKEN:KEY. Returns false if the text is not a valid fence.</summary>
     public static bool TryParse(string? text, [NotNullWhen(true)] out Fence? fence)
     {
         fence = text?.Split(':', 2) is [var number, { Length: > 0 } key] && !key.AsSpan().ContainsAnyExceptInRange('!', '~')
@@ -22,5 +23,6 @@ public sealed record Fence
         return fence is not null;
     }
 
+    /// <summary>Returns the form TOKEN:KEY, which <see cref="TryParse"/> accepts.</summary>
     public override string ToString() => _text;
 }

@@ -18,6 +18,7 @@ public sealed class HeldLock : IHeldLock
 
     internal HeldLock(RaftKvClient client, Contender contender, Fence fence) => (_client, _contender, Fence) = (client, contender, fence);
 
+    /// <summary>The name of the lock or election.</summary>
     public string Name => _contender.Name;
 
     /// <summary>For <see cref="RaftKvClient.WithFence"/>.</summary>

@@ -25,8 +25,10 @@ public sealed class Lease : ILease
         _ = Background.Run(() => RenewAsync(sentAtMicros, clientDisposed));
     }
 
+    /// <summary>The id with which you attach keys to this lease.</summary>
     public LeaseId Id { get; }
 
+    /// <summary>How long the lease lasts after each renewal.</summary>
     public TimeSpan Ttl { get; }
 
     /// <summary>

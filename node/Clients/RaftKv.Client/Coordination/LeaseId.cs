@@ -6,6 +6,7 @@ namespace RaftKv.Client;
 /// <summary>Names a lease. Its text is 16 hex digits, as in the HTTP API and in etcdctl.</summary>
 public readonly record struct LeaseId(long Value)
 {
+    /// <summary>Parses a hexadecimal lease id. Returns false if the text is malformed or the id is 0.</summary>
     public static bool TryParse(string? text, out LeaseId id)
     {
         bool isNumber = long.TryParse(text, NumberStyles.AllowHexSpecifier, CultureInfo.InvariantCulture, out long value);
@@ -13,6 +14,7 @@ public readonly record struct LeaseId(long Value)
         return isNumber && value != 0;
     }
 
+    /// <summary>Returns the id as 16 hexadecimal digits.</summary>
     public override string ToString() => Value.ToString("x16", CultureInfo.InvariantCulture);
 }
 

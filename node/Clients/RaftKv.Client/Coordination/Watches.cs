@@ -24,8 +24,10 @@ public sealed record WatchQuery(ReadOnlyMemory<byte> Key, bool IsPrefix = false)
     /// <summary>Called inside the enumeration, whenever the state changes and after each round of failed attempts.</summary>
     public Action<WatchStatus>? OnStatus { get; init; }
 
+    /// <summary>Creates a query that watches one key.</summary>
     public static WatchQuery OfKey(string key) => new(RaftKvClient.BytesOf(key));
 
+    /// <summary>Creates a query that watches all keys that start with <paramref name="prefix"/>.</summary>
     public static WatchQuery OfPrefix(string prefix) => new(RaftKvClient.BytesOf(prefix), IsPrefix: true);
 }
 
@@ -37,6 +39,7 @@ public sealed record WatchChange(ulong Revision, ImmutableArray<KeyEvent> Events
 /// <param name="Previous">Null if it was not asked for, if the key was absent, or if the history no longer has it.</param>
 public sealed record KeyEvent(byte[] Key, WatchedValue? Current, WatchedValue? Previous)
 {
+    /// <summary>Whether this event deleted the key.</summary>
     public bool IsDelete => Current is null;
 
     /// <summary>Throws <see cref="DecoderFallbackException"/> when the key is not UTF-8.</summary>
@@ -50,6 +53,7 @@ public sealed record WatchedValue(byte[] Value, ulong Revision, ulong Created, u
     public string Text() => RaftKvClient.TextOf(Value);
 }
 
+/// <summary>Whether a watch is connected to a node.</summary>
 public enum WatchState
 {
     /// <summary>A node serves the watch.</summary>
@@ -70,6 +74,7 @@ public class WatchEndedException(RequestError error, ulong nextRevision) : RaftK
     /// <summary>The first revision that the watch has not delivered.</summary>
     public ulong NextRevision { get; } = nextRevision;
 
+    /// <inheritdoc/>
     public override string Message => $"the watch cannot go on at revision {NextRevision}: {base.Message}";
 }
 
