@@ -356,7 +356,7 @@ public sealed class Router : IRouter
     internal bool MustRereadAtRevision(KvCall call, KvResponse response)
     {
         if (call.IsWrite) return false;
-        if (_map.HasOneSequence && response.IsAhead) return true;
+        if (_map.HasOneSequence && response.IsFutureRevision) return true;
 #if MUTANTS
         if (Mutants.On(Mutant.ReadMissesAdoption)) return false;
 #endif
@@ -559,7 +559,7 @@ public sealed class Router : IRouter
     private void OnAnswer(long now, NodeId from, in AnswerFrame answer)
     {
         if (answer.OriginBoot != _options.BootId || !_forwarded.Remove(answer.Number, out KvCall? call)) return;
-        KvResponse response = answer.Response;
+        KvResponse response = answer.Response.AsAnswerTo(call.Operation);
         call.ForwardNumber = 0;
         Serializable.OnAnswer(response);
         if (response.Error == ErrorCode.NoLeader && response.Conflict is null)
@@ -624,7 +624,7 @@ public sealed class Router : IRouter
         }
 
         // The frame of a serializable read may be old, so it does not prove that a revision lies in the future.
-        if (call.PrefersReadRevision && response.IsAhead) call.DropReadRevision();
+        if (call.PrefersReadRevision && response.IsFutureRevision) call.DropReadRevision();
         if (!call.HasReadRevision && MustRereadAtRevision(call, response))
         {
             (call.IsAhead, call.WasReadHere) = (true, false);

@@ -114,7 +114,7 @@ internal readonly struct ShardAnswers(Router router, ReadOnlyMemory<byte> reques
         {
             KvResponse item = ServeGet(state, get, ageMicros);
             budget -= item.Value.Length;
-            if (budget < 0) return items.Count == 0 ? place.WithUnfit(item.Value.Length) : place with { Items = [.. items] };
+            if (budget < 0) return items.Count == 0 ? place with { UnfitBytes = item.Value.Length } : place with { Items = [.. items] };
             items.Add(item);
         }
 

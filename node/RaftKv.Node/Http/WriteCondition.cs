@@ -94,7 +94,8 @@ internal sealed class WriteCondition
     public KvResponse Unwrap(KvResponse answer)
     {
         // Only the get can be too large, and it is there to tell the revision of a key that does not meet the condition.
-        if (answer.Error == ErrorCode.BatchTooLarge) return Refused(answer with { Value = default, Existed = true }, "the key has another revision");
+        if (answer.Error == ErrorCode.BatchTooLarge)
+            return Refused(answer with { Exceeded = null, Existed = true }, "the key has another revision");
         if (answer.Error is not null) return answer;
         bool isWritten = answer.Succeeded != _isOneOf;
         if (!isWritten && RefusedAt is { } known) return Refused(answer with { Revision = known, Existed = known > 0 });

@@ -311,6 +311,6 @@ public sealed class RequestCodecTests
     private static KvResponse Read(byte[] bytes)
     {
         ByteReader reader = new(bytes);
-        return KvResponse.Read(ref reader);
+        return KvResponseCodec.Read(ref reader);
     }
 }

@@ -127,7 +127,7 @@ public sealed class BatchPlanTests
     private static KvResponse Serve(KvBatchPart part, int[] sizes)
     {
         long left = BudgetOf(part);
-        if (sizes[part.Positions[0]] > left) return new KvResponse { Index = new LogIndex(20) }.WithUnfit(sizes[part.Positions[0]]);
+        if (sizes[part.Positions[0]] > left) return new KvResponse { Index = new LogIndex(20), UnfitBytes = sizes[part.Positions[0]] };
         return Answer([.. part.Positions.TakeWhile(position => (left -= sizes[position]) >= 0).Select(position => new KvResponse { Existed = true, Value = new byte[sizes[position]] })]);
     }
 

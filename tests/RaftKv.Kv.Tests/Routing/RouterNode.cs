@@ -298,7 +298,7 @@ internal sealed record SentAnswer(NodeId To, ulong OriginBoot, ulong Number, KvR
     {
         ByteReader reader = new(frame.Body);
         Assert.Equal(1, reader.U8());
-        SentAnswer parsed = new(frame.To, reader.U64(), reader.U64(), KvResponse.Read(ref reader));
+        SentAnswer parsed = new(frame.To, reader.U64(), reader.U64(), KvResponseCodec.Read(ref reader));
         reader.ExpectEnd();
         return parsed;
     }

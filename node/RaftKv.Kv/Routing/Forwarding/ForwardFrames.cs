@@ -120,7 +120,7 @@ internal readonly record struct AnswerFrame(ulong OriginBoot, ulong Number, KvRe
     /// <summary>Reads what stands behind the format. Throws <see cref="MalformedException"/>.</summary>
     public static AnswerFrame Read(ref ByteReader reader)
     {
-        AnswerFrame frame = new(reader.U64(), reader.U64(), KvResponse.Read(ref reader));
+        AnswerFrame frame = new(reader.U64(), reader.U64(), KvResponseCodec.Read(ref reader));
         reader.ExpectEnd();
         return frame;
     }

@@ -1,0 +1,158 @@
+using System.Runtime.InteropServices;
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+using static System.Buffers.Binary.BinaryPrimitives;
+
+namespace RaftKv.Kv;
+
+/// <summary>Encodes and decodes a <see cref="KvResponse"/> for the peer protocol.</summary>
+/// <remarks>
+/// <code>
+/// error code (text, empty = none) | detail (text) | node (text) | group u64 | epoch version u64 | epoch conf version u64
+/// | term u64 | index u64 | revision u64 | prev revision u64 | created u64 | version u64 | existed u8 | flags u8 | ttl ms u64
+/// | value (block) | leader hint u64 | age µs i64 (-1 = unknown, or not stale) | succeeded u8
+/// | lease i64 (flag 8) | conflict (flag 16) | decision (flag 32) | item count u32 | item…
+/// </code>
+/// An item is a response without items. The format of release 1.0 has no spare fields, so three members travel in the fields of others:
+/// <list type="bullet">
+/// <item><see cref="KvResponse.ShardRevision"/> replaces the previous revision when flag 4 is set.</item>
+/// <item><see cref="KvResponse.Exceeded"/> is the value of an error, as two i64.</item>
+/// <item><see cref="KvResponse.UnfitBytes"/> is the value of a GetMany, as one i64.</item>
+/// </list>
+/// </remarks>
+internal static class KvResponseCodec
+{
+    /// <summary>The size of an encoded response whose texts and value are empty.</summary>
+    private const int MinBytes = 119;
+    private const int ExceededLength = 16;
+    private const int UnfitLength = 8;
+
+    private const byte ReplayFlag = 1;
+    private const byte LeaderLeaseFlag = 2;
+    private const byte ShardRevisionFlag = 4;
+    private const byte KeyLeaseFlag = 8;
+    private const byte ConflictFlag = 16;
+    private const byte DecisionFlag = 32;
+    private const byte NoReadRevisionFlag = 64;
+
+    public static void Write(this KvResponse response, ByteWriter writer)
+    {
+        writer.Text(response.Error?.Code ?? "");
+        writer.Text(response.Detail);
+        writer.Text(response.Node);
+        writer.U64(response.Group.Value);
+        writer.U64(response.Epoch.Version);
+        writer.U64(response.Epoch.ConfVersion);
+        writer.U64(response.Term.Value);
+        writer.U64(response.Index.Value);
+        writer.U64(response.Revision);
+        writer.U64(response.ShardRevision ?? response.PrevRevision);
+        writer.U64(response.Created);
+        writer.U64(response.Version);
+        writer.Flag(response.Existed);
+        writer.U8(FlagsOf(response));
+        writer.U64(response.TtlMillis);
+        WriteValue(response, writer);
+        writer.U64(response.LeaderHint.Value);
+        writer.U64((ulong)(response.AgeMicros ?? -1));
+        writer.Flag(response.Succeeded);
+        if (response.Lease != 0) writer.U64((ulong)response.Lease);
+        response.Conflict?.Write(writer);
+        if (response.Decision is { } decision) TxnDecision.Write(writer, decision);
+        writer.U32((uint)response.Items.Length);
+        foreach (KvResponse item in response.Items) item.Write(writer);
+    }
+
+    /// <summary>Decodes a response. Pass the result to <see cref="AsAnswerTo"/> once its request is known.</summary>
+    /// <exception cref="MalformedException">The bytes are not a response.</exception>
+    public static KvResponse Read(ref ByteReader reader)
+    {
+        KvResponse response = ReadOne(ref reader, out int count);
+        if (count == 0) return response;
+        KvResponse[] items = new KvResponse[count];
+        for (int i = 0; i < count; i++)
+        {
+            items[i] = ReadOne(ref reader, out int nested);
+            if (nested > 0) throw new MalformedException("items within an item");
+        }
+
+        return response with { Items = ImmutableCollectionsMarshal.AsImmutableArray(items) };
+    }
+
+    /// <summary>Finishes decoding a response. Only the request's operation tells whether a value of eight bytes is a size.</summary>
+    public static KvResponse AsAnswerTo(this KvResponse decoded, KvOperation operation) =>
+        operation == KvOperation.GetMany && decoded.Value.Length == UnfitLength
+            ? decoded with { UnfitBytes = int.CreateSaturating(ReadInt64LittleEndian(decoded.Value.Span)), Value = default }
+            : decoded;
+
+    private static byte FlagsOf(KvResponse response) => (byte)(
+        (response.IsReplay ? ReplayFlag : 0)
+        | (response.IsByLease ? LeaderLeaseFlag : 0)
+        | (response.ShardRevision is not null ? ShardRevisionFlag : 0)
+        | (response.Lease != 0 ? KeyLeaseFlag : 0)
+        | (response.Conflict is not null ? ConflictFlag : 0)
+        | (response.Decision is not null ? DecisionFlag : 0)
+        | (response.LacksReadRevision ? NoReadRevisionFlag : 0));
+
+    private static void WriteValue(KvResponse response, ByteWriter writer)
+    {
+        switch (response)
+        {
+            case { Changes: { } changes }:
+                writer.U32((uint)changes.Bytes);
+                changes.Write(writer);
+                break;
+            case { Exceeded: var (limit, actual) }:
+                writer.U32(ExceededLength);
+                writer.U64((ulong)limit);
+                writer.U64((ulong)actual);
+                break;
+            case { UnfitBytes: { } unfit }:
+                writer.U32(UnfitLength);
+                writer.U64((ulong)unfit);
+                break;
+            default:
+                writer.Block(response.Value.Span);
+                break;
+        }
+    }
+
+    private static KvResponse ReadOne(ref ByteReader reader, out int items)
+    {
+        string code = reader.Text();
+        byte flags;
+        KvResponse response = new()
+        {
+            // An unfamiliar error code comes from a newer release. This node cannot tell whether such a write was applied.
+            Error = code.Length == 0 ? null : ErrorCode.Find(code) ?? ErrorCode.OutcomeUnknown,
+            Detail = reader.Text(),
+            Node = reader.Text(),
+            Group = new GroupId(reader.U64()),
+            Epoch = new ShardEpoch(reader.U64(), reader.U64()),
+            Term = new Term(reader.U64()),
+            Index = new LogIndex(reader.U64()),
+            Revision = reader.U64(),
+            PrevRevision = reader.U64(),
+            Created = reader.U64(),
+            Version = reader.U64(),
+            Existed = reader.U8() != 0,
+            IsReplay = ((flags = reader.U8()) & ReplayFlag) != 0,
+            IsByLease = (flags & LeaderLeaseFlag) != 0,
+            LacksReadRevision = (flags & NoReadRevisionFlag) != 0,
+            TtlMillis = reader.U64(),
+            Value = reader.Block(),
+            LeaderHint = new NodeId(reader.U64()),
+            AgeMicros = reader.I64() is >= 0 and var age ? age : null,
+            Succeeded = reader.U8() != 0,
+            Lease = (flags & KeyLeaseFlag) == 0 ? 0 : reader.I64(),
+            Conflict = (flags & ConflictFlag) == 0 ? null : Conflict.Read(ref reader),
+            Decision = (flags & DecisionFlag) == 0 ? null : TxnDecision.Read(ref reader),
+        };
+        items = reader.Count(MinBytes);
+        if ((flags & ShardRevisionFlag) != 0) response = response with { ShardRevision = response.PrevRevision, PrevRevision = 0 };
+        if (response.Error is null || response.Value.Length != ExceededLength) return response;
+        ByteReader numbers = new(response.Value);
+        return response with { Exceeded = (numbers.I64(), numbers.I64()), Value = default };
+    }
+}
