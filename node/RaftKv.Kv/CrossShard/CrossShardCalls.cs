@@ -44,7 +44,8 @@ public sealed class CrossShardCalls : ICrossShardCalls
     {
         bool isPlain = call.Operation is KvOperation.Put or KvOperation.Delete or KvOperation.Get && !KvRequest.HasLeaseOrFence(call.Request);
         if (isPlain || (conflict is null && !Spans(KvRequest.Decode(call.Request), _host.Router.Map.Current))) return false;
-        (_host.Now, call.IsCrossShard) = (now, true);
+        _host.Now = now;
+        call.Become(CallState.CrossShard);
         (long limit, long wanted) = (_host.Router.Options.MaxCallBytes, _plannedBytes + BytesOf(call));
         if (wanted <= limit) _ = RunAsync(call, conflict);
         else call.TryComplete(KvResponse.Fail(ErrorCode.Overloaded, $"calls over shards of {_plannedBytes} bytes are under way, the limit is {limit}", _host.Router.NodeName).Over(limit, wanted));
@@ -108,7 +109,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
         }
 
         _plannedBytes -= BytesOf(call);
-        call.WasUnknown |= write is { WasUnknown: true };
+        if (write is { WasUnknown: true }) call.Certainty.OnUnknown();
         call.TryComplete(answer.Items.Length > 0 && request.Operation is KvOperation.Txn or KvOperation.ReadTxn ? Placed(answer, KvTxn.Decode(request.Value)) : answer);
         return true;
     }

@@ -29,7 +29,7 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest asked)
             while (piece is null) piece = await (asked.CountOnly ? CountAsync([.. calls.Map.Shards]) : MergeAsync([.. calls.Map.Shards]));
 
             // The rows of a past revision do not depend on the header, which must not be older than one that this node has sent.
-            ulong header = isStale && asked.Revision != 0 ? Math.Max(newest, calls.Host.Router.Serializable.NewestSeen) : newest;
+            ulong header = isStale && asked.Revision != 0 ? Math.Max(newest, calls.Host.Router.Sequence.Serializable.NewestSeen) : newest;
             KvResponse answer = new() { Node = calls.Host.Router.NodeName, Term = _first.Term, Revision = header, Value = piece.Encode() };
             _rented.ForEach(EtcdPiece.Return);
             return answer;

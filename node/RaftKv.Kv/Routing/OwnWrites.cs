@@ -12,7 +12,7 @@ internal sealed class OwnWrites(GroupWorker worker, LeaderSearch leaders)
     private readonly Dictionary<GroupId, AcknowledgedWrite> _newest = [];
 
     /// <summary>Whether the replica that has answered a stale read lacks a write that the read must see.</summary>
-    public static bool IsTooOld(KvCall read, KvResponse answer) => answer.Index != LogIndex.Zero && answer.Index < read.LeastIndex;
+    public static bool IsTooOld(KvCall call, KvResponse answer) => answer.Index != LogIndex.Zero && answer.Index < call.Read.MinIndex;
 
     /// <summary>Where the writes of a shard are noted.</summary>
     public AcknowledgedWrite Of(GroupId group) => CollectionsMarshal.GetValueRefOrAddDefault(_newest, group, out _) ??= new();
@@ -21,26 +21,26 @@ internal sealed class OwnWrites(GroupWorker worker, LeaderSearch leaders)
     /// Makes a stale read wait for the newest write that this node has acknowledged. That needs no other node if the entry is in the log
     /// here. False: the replica here lacks it, or has not applied it in time.
     /// </summary>
-    public bool TryCatchUp(KvCall read, LocalAttempt attempt)
+    public bool TryCatchUp(KvCall call, LocalAttempt attempt)
     {
 #if MUTANTS
         if (Mutants.On(Mutant.StaleReadMissesOwnWrite)) return true;
 #endif
-        var (index, term) = _newest.TryGetValue(read.Group, out AcknowledgedWrite? newest) ? newest.Position : default;
-        read.LeastIndex = attempt.LeastIndex = index;
-        if (worker.Find(read.Group) is not { } here || here.Applied >= index) return true;
-        if (read.WasReadHere || worker.IsDiskStalled) return false;
-        return read.WasReadHere = worker.TryLearnCommit(read.Group, index, term);
+        var (index, term) = _newest.TryGetValue(call.Group, out AcknowledgedWrite? newest) ? newest.Position : default;
+        call.Read.MinIndex = attempt.MinIndex = index;
+        if (worker.Find(call.Group) is not { } here || here.Applied >= index) return true;
+        if (call.Read.HasTriedFollower || worker.IsDiskStalled) return false;
+        return call.Read.HasTriedFollower = worker.TryLearnCommit(call.Group, index, term);
     }
 
     /// <summary>
     /// After an answer that <see cref="IsTooOld"/>. True the first time: the node that answered the write may be asked at once. After that
     /// the read waits for the next tick, and the node that was too old is no longer taken for the leader.
     /// </summary>
-    public bool TryAskAgain(KvCall read, NodeId tooOld)
+    public bool TryAskAgain(KvCall call, NodeId tooOld)
     {
-        if (!read.WasAnsweredTooOld) return read.WasAnsweredTooOld = true;
-        leaders.Forget(read.Group, tooOld);
+        if (!call.Read.WasAnsweredTooOld) return call.Read.WasAnsweredTooOld = true;
+        leaders.Forget(call.Group, tooOld);
         return false;
     }
 

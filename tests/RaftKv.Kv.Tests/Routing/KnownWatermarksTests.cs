@@ -14,34 +14,34 @@ public sealed class KnownWatermarksTests
     [Fact]
     public void A_frame_for_an_earlier_life_is_not_taken()
     {
-        Take(Base, after: 105, (1, 110));
+        Apply(Base, after: 105, (1, 110));
         Assert.Equal(0UL, _known.Newest);
-        Take(Base, after: 0, (0, 103));
-        Take(Base, after: 105, (1, 110));
+        Apply(Base, after: 0, (0, 103));
+        Apply(Base, after: 105, (1, 110));
         Assert.Equal((103UL, 103UL, Base), Known);
-        Take(Base, after: 103, (0, 105), (1, 110));
+        Apply(Base, after: 103, (0, 105), (1, 110));
         Assert.Equal((110UL, 105UL, 110UL), Known);
     }
 
     [Fact]
     public void A_late_frame_lowers_nothing()
     {
-        Take(Base, after: 0, (0, 105), (1, 110));
-        Take(Base, after: 0, (0, 103));
+        Apply(Base, after: 0, (0, 105), (1, 110));
+        Apply(Base, after: 0, (0, 103));
         Assert.Equal((110UL, 105UL, 110UL), Known);
     }
 
     [Fact]
     public void Of_a_new_sequencer_only_a_whole_frame_is_taken_and_then_none_of_the_old_one()
     {
-        Take(Base, after: 0, (0, 105));
-        Take(500, after: 501, (1, 502));
+        Apply(Base, after: 0, (0, 105));
+        Apply(500, after: 501, (1, 502));
         Assert.Equal((105UL, 105UL, Base), Known);
-        Take(500, after: 0, (1, 502));
-        Take(Base, after: 105, (0, 107));
+        Apply(500, after: 0, (1, 502));
+        Apply(Base, after: 105, (0, 107));
         Assert.Equal((502UL, 500UL, 502UL), Known);
     }
 
-    private void Take(ulong begin, ulong after, params (int Shard, ulong Number)[] watermarks) => _known.Take(
+    private void Apply(ulong begin, ulong after, params (int Shard, ulong Number)[] watermarks) => _known.Apply(
         new WatermarkUpdate(new(begin, watermarks[^1].Number), Since: 0, [.. watermarks.Select(watermark => new Watermark(s_map.Shards[watermark.Shard].Range, watermark.Number))], after));
 }

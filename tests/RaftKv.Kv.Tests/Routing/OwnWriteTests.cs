@@ -48,7 +48,7 @@ public sealed class OwnWriteTests
         ShardDescription only = Assert.Single(node.Map.Shards);
         node.Router.UpdateMap([new(shardOfNextMap, only.Range, only.Epoch, only.Replicas)], new Dictionary<GroupId, ShardSplit>());
         node.Router.UpdateMap([only], new Dictionary<GroupId, ShardSplit>());
-        Assert.Equal(leastIndex, Stale(node).LeastIndex.Value);
+        Assert.Equal(leastIndex, Stale(node).Read.MinIndex.Value);
     }
 
     private static TestCall Stale(RouterNode node) => node.Call(new KvRequest(KvOperation.Get, node.KeyIn(1), Consistency: KvConsistency.Stale));

@@ -34,7 +34,7 @@ public sealed class SerializableReadTests : ISequencerLink
     [Fact]
     public void A_node_that_has_seen_a_revision_beyond_its_frame_asks_the_sequencer_once()
     {
-        _node.Router.Serializable.OnAnswer(new KvResponse { Revision = _newest = 20 });
+        _node.Router.Sequence.Serializable.OnAnswer(new KvResponse { Revision = _newest = 20 });
         Assert.Equal((20UL, 20UL, 1), (Read().Answer?.ShardRevision, Read().Answer?.ShardRevision, _questions));
     }
 
@@ -54,7 +54,7 @@ public sealed class SerializableReadTests : ISequencerLink
         _isSilent = true;
         _marks.Add(new Watermark(_node.Map.Shards[0].Range, _newest = 20));
         if (lacksMark) _node.Router.Sequence.OnUpdate(_node.Now, Frame);
-        else _node.Router.Serializable.OnAnswer(new KvResponse { Revision = _newest });
+        else _node.Router.Sequence.Serializable.OnAnswer(new KvResponse { Revision = _newest });
 
         SerializableGet first = Read();
         _node.After(_node.Router.Options.RetryMicros);

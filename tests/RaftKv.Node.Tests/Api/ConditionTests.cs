@@ -97,6 +97,7 @@ public sealed class ConditionTests(SingleNode single)
         RawResponse refused = await RawHttp.OnceAsync(port, "PUT", "/v1/kv/large", [1], ("If-Match", $"\"7\", {Other}"));
         Assert.Equal((412, "precondition-failed", "the key has another revision"), (refused.Status, refused.Code, refused.Json.GetProperty("detail").GetString()));
         Assert.False(refused.Headers.ContainsKey("ETag"));
+        Assert.False(refused.Json.TryGetProperty("limit", out _));
         Assert.Equal(200, (await RawHttp.OnceAsync(port, "PUT", "/v1/kv/large", new byte[Large], ("If-Match", "*"))).Status);
     }
 

@@ -65,6 +65,14 @@ internal readonly record struct ForwardFrame(
         return (originBoot, reader.U64());
     }
 
+    /// <summary>Checks the format byte of a forward, inquiry or answer frame, and returns a reader for the rest.</summary>
+    public static ByteReader Open(ReadOnlyMemory<byte> body)
+    {
+        ByteReader reader = new(body);
+        byte format = reader.U8();
+        return format == Format ? reader : throw new MalformedException($"frame format {format}, this build knows {Format}");
+    }
+
     public static ByteWriter Begin(FrameKind kind, int capacity, params ReadOnlySpan<ulong> head)
     {
         ByteWriter frame = new(capacity);

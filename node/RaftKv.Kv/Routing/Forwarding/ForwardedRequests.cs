@@ -7,32 +7,36 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// Takes the requests that other nodes forward to this one, runs each at most once, and answers over the link. Only a replica here may run
-/// them: nothing is forwarded a second time. The origin is told who leads instead.
+/// Receives the requests that other nodes forward, and runs each at most once on a local replica. A request is never forwarded a second
+/// time. If this node cannot serve it, the origin gets a leader hint instead.
 /// </summary>
-/// <remarks>Owned by <see cref="Router"/>; on the STEP thread.</remarks>
-internal sealed class ForwardedRequests(Router router, ulong bootId, GroupWorker worker, IPeerLinks links, RequestRunner runner)
+/// <remarks>The router owns this class and uses it on STEP. <see cref="Forwarder"/> is the sending side.</remarks>
+internal sealed class ForwardedRequests(
+    Router router, GroupWorker worker, IPeerLinks links, RequestRunner runner, LeaderlessShards leaderless)
 {
-    /// <summary>No answer is kept for longer, whatever deadline its request names.</summary>
-    private const long LongestWaitMicros = 600_000_000;
+    /// <summary>The longest time for which an unsent answer is kept, whatever the deadline of its request.</summary>
+    private const long MaxKeepMicros = 600_000_000;
 
-    /// <summary>For the reply to an inquiry, which names no deadline.</summary>
-    private const long ReplyWaitMicros = 10_000_000;
+    /// <summary>The time for which an unsent reply to an inquiry is kept. An inquiry has no deadline of its own.</summary>
+    private const long ReplyKeepMicros = 10_000_000;
 
     private readonly OpenForwards _open = new();
     private readonly Dictionary<NodeId, (ulong BootId, ReplayWindow Window)> _origins = [];
 
-    /// <summary>Ticks must come.</summary>
+    /// <summary>Whether some request still needs ticks, to resend its answer or to expire.</summary>
     public bool HasOpen => !_open.IsEmpty;
+
+    private string NodeName => router.NodeName;
 
     public void OnTick(long now) => _open.Sweep(now);
 
-    /// <summary>Throws <see cref="MalformedException"/> for what no router of this protocol sends.</summary>
+    /// <exception cref="MalformedException">The frame holds a request that no correct node would forward.</exception>
     public void OnForward(long now, NodeId from, in ForwardFrame frame)
     {
         KvRequest request = KvRequest.DecodeWhole(frame.Request);
         if (request.Info.LeaderCommand is { } name) throw new MalformedException($"{name} from another node: only leaders propose it");
-        if (request.KeyAheadMillis != 0) throw new MalformedException("another node says how far an idempotency key is ahead: only leaders do");
+        if (request.KeyAheadMillis != 0)
+            throw new MalformedException("another node says how far an idempotency key is ahead: only leaders do");
         if (!IsCurrent(from, frame.OriginBoot, frame.AddresseeBoot) || frame.RemainingMicros == 0) return;
         bool isNew = WindowOf(from, frame.OriginBoot).TryTake(frame.Number);
 #if MUTANTS
@@ -40,8 +44,8 @@ internal sealed class ForwardedRequests(Router router, ulong bootId, GroupWorker
 #endif
         if (!isNew) return;
 
-        GroupId group = frame.Group;
-        (ReadBarrier? barrier, ReadOnlyMemory<byte> encoded) = (null, frame.Request);
+        ReadBarrier? barrier = null;
+        ReadOnlyMemory<byte> encoded = frame.Request;
         if (request.Operation == KvOperation.ReadAt)
         {
             (barrier, encoded) = ReadBarrier.Unwrap(request.Value);
@@ -49,27 +53,58 @@ internal sealed class ForwardedRequests(Router router, ulong bootId, GroupWorker
         }
 
         bool isKept = !KvCall.MayRepeat(request.Operation, encoded);
+        bool hasOldPermissions = frame.AuthRevision < router.MinAuthRevision;
 #if MUTANTS
         isKept &= !Mutants.On(Mutant.LostAnswerAwaited);
+        hasOldPermissions &= !Mutants.On(Mutant.ForwardOfOldRightsTaken);
 #endif
-        ForwardedAttempt attempt = new(router, from, frame.OriginBoot, frame.Number, encoded)
+        ForwardedAttempt attempt = new(router, links, from, frame.OriginBoot, frame.Number, encoded)
         {
             KnownVersion = frame.EpochVersion,
             Barrier = barrier,
             KeepsUnsent = isKept,
         };
-        if (isKept) _open.Add(now, attempt, now + (long)Math.Min(frame.RemainingMicros, LongestWaitMicros));
-        bool hasOldRights = frame.AuthRevision < router.MinAuthRevision;
-#if MUTANTS
-        hasOldRights &= !Mutants.On(Mutant.ForwardOfOldRightsTaken);
-#endif
-        if (hasOldRights)
-        {
-            attempt.Refuse(KvResponse.Fail(ErrorCode.RightsChanged, $"node {router.NodeName} has newer rights than the request was checked against", router.NodeName));
-            return;
-        }
+        if (isKept) _open.Add(now, attempt, now + (long)Math.Min(frame.RemainingMicros, MaxKeepMicros));
+        if (!hasOldPermissions) Run(now, frame.Group, request, encoded, attempt);
+        else attempt.Refuse(Fail(ErrorCode.RightsChanged, $"node {NodeName} has newer rights than the request was checked against"));
+    }
 
-        byte knownLevel = FeatureLevel.Of(links.ProtocolOf(from));
+    /// <summary>
+    /// Tells the origin what has happened to a request that it is still waiting for. If the request has not arrived, its number is used up
+    /// now, so it can never run and the origin may resend it. If it has arrived but no answer will follow, the outcome is unknown.
+    /// </summary>
+    public void OnInquiry(long now, NodeId from, in InquiryFrame inquiry)
+    {
+        if (!IsCurrent(from, inquiry.OriginBoot, inquiry.AddresseeBoot)) return;
+        if (_open.Find(inquiry.OriginBoot, inquiry.Number) is { } open && WillAnswer(now, open)) return;
+        ForwardedAttempt reply = new(router, links, from, inquiry.OriginBoot, inquiry.Number, request: default)
+        {
+            KnownVersion = 0,
+            KeepsUnsent = true,
+        };
+        _open.Add(now, reply, now + ReplyKeepMicros);
+        bool hasArrived = !WindowOf(from, inquiry.OriginBoot).TryTake(inquiry.Number);
+#if MUTANTS
+        hasArrived &= !Mutants.On(Mutant.LostAnswerTakenForLostRequest);
+#endif
+        string lost = $"node {NodeName} has taken the request, and its answer is lost; it may have taken effect";
+        if (hasArrived) reply.Refuse(Fail(ErrorCode.OutcomeUnknown, lost));
+        else reply.RefuseAsNoLeader($"the request has not reached node {NodeName}", leader: default);
+    }
+
+    /// <summary>
+    /// Builds the answer to a request that did not fit into STEP's inbox, or returns null if the frame is unreadable. Any thread may call
+    /// this.
+    /// </summary>
+    public byte[]? RefusalOf(ReadOnlyMemory<byte> body)
+    {
+        if (ForwardFrame.TryReadSender(body) is not var (originBoot, number)) return null;
+        return new AnswerFrame(originBoot, number, Fail(ErrorCode.Overloaded, "too much waits for the shard's leader")).ToFrame().ToArray();
+    }
+
+    private void Run(long now, GroupId group, in KvRequest request, ReadOnlyMemory<byte> encoded, ForwardedAttempt attempt)
+    {
+        byte knownLevel = FeatureLevel.Of(links.ProtocolOf(attempt.Origin));
         switch (runner.TryRun(now, group, request.Operation, request.Consistency, encoded, attempt, knownLevel))
         {
             case RunStatus.Begun or RunStatus.Waiting:
@@ -78,48 +113,31 @@ internal sealed class ForwardedRequests(Router router, ulong bootId, GroupWorker
             case RunStatus.Refused:
                 break;
             case RunStatus.NotHere:
-                // Only what a replica here knows is passed on. Hints of other nodes would travel in circles.
-                attempt.RefuseAsNoLeader($"node {router.NodeName} does not lead shard {group.Value}", worker.LeaderNodeOf(group) ?? default);
+                // The hint comes only from the local replica. Passing on other nodes' hints could make a stale one circulate.
+                attempt.RefuseAsNoLeader($"node {NodeName} does not lead shard {group.Value}", worker.LeaderNodeOf(group) ?? default);
                 break;
             case RunStatus.HandingOver:
-                attempt.RefuseAsNoLeader($"node {router.NodeName} is handing over shard {group.Value}", worker.TransferTargetOf(group) ?? default);
+                attempt.RefuseAsNoLeader($"node {NodeName} is handing over shard {group.Value}", worker.TransferTargetOf(group) ?? default);
                 break;
             case var status:
                 throw new InvariantViolatedException($"{group}: a forwarded request ended with {status}");
         }
     }
 
+    /// <summary>Tells whether neither node has restarted since the frame was sent. After a restart nobody awaits its answer.</summary>
+    private bool IsCurrent(NodeId from, ulong originBoot, ulong addresseeBoot) =>
+        addresseeBoot == router.Options.BootId && originBoot == links.BootIdOf(from);
+
     /// <summary>
-    /// The origin has waited for long. If its request has not arrived, the number is taken now: the request will never run, and the origin
-    /// may send it anew. If the answer was lost on its way, or none will come, the outcome is unknown.
+    /// Tells whether the origin can still expect an answer. It cannot if the write is in the log of a former leader that has been cut off
+    /// from its shard for several seconds.
     /// </summary>
-    public void OnInquiry(long now, NodeId from, in InquiryFrame inquiry)
+    private bool WillAnswer(long now, ForwardedAttempt open)
     {
-        if (!IsCurrent(from, inquiry.OriginBoot, inquiry.AddresseeBoot)) return;
-        if (_open.Find(inquiry.OriginBoot, inquiry.Number) is { } open && WillAnswer(now, open)) return;
-        ForwardedAttempt reply = new(router, from, inquiry.OriginBoot, inquiry.Number, request: default) { KnownVersion = 0, KeepsUnsent = true };
-        _open.Add(now, reply, now + ReplyWaitMicros);
-        bool hasArrived = !WindowOf(from, inquiry.OriginBoot).TryTake(inquiry.Number);
-#if MUTANTS
-        hasArrived &= !Mutants.On(Mutant.LostAnswerTakenForLostRequest);
-#endif
-        string lost = $"node {router.NodeName} has taken the request, and its answer is lost; it may have taken effect";
-        if (hasArrived) reply.Refuse(KvResponse.Fail(ErrorCode.OutcomeUnknown, lost, router.NodeName));
-        else reply.RefuseAsNoLeader($"the request has not reached node {router.NodeName}", leader: default);
+        if (open.IsAnswered) return open.UnsentBytes > 0;
+        if (open.Proposal == default) return true;
+        return !open.Proposal.IsLost(worker) && (leaderless.MicrosOf(now, open.Proposal.Group) ?? 0) < router.Options.UnavailableMicros;
     }
-
-    /// <summary>The answer to a forwarded request for which the inbox had no room; null if nobody waits for one. From any thread.</summary>
-    public byte[]? RefusalOf(ReadOnlyMemory<byte> body) => ForwardFrame.TryReadSender(body) is { } sender
-        ? new AnswerFrame(sender.OriginBoot, sender.Number, KvResponse.Fail(ErrorCode.Overloaded, "too much waits for the shard's leader", router.NodeName)).ToFrame().ToArray()
-        : null;
-
-    /// <summary>False for an earlier life of this process, or from an earlier life of that one: whoever asked has long given up.</summary>
-    private bool IsCurrent(NodeId from, ulong originBoot, ulong addresseeBoot) => addresseeBoot == bootId && originBoot == links.BootIdOf(from);
-
-    /// <summary>A former leader that hears no new one may be cut off from its shard for long.</summary>
-    private bool WillAnswer(long now, ForwardedAttempt open) =>
-        open.IsAnswered ? open.UnsentBytes > 0 :
-            open.Proposal == default || (!open.Proposal.IsLost(worker) && !router.IsLongLeaderless(now, open.Proposal.Group));
 
     private ReplayWindow WindowOf(NodeId origin, ulong originBoot)
     {
@@ -128,4 +146,6 @@ internal sealed class ForwardedRequests(Router router, ulong bootId, GroupWorker
         _origins[origin] = (originBoot, window);
         return window;
     }
+
+    private KvResponse Fail(ErrorCode error, string detail) => KvResponse.Fail(error, detail, NodeName);
 }

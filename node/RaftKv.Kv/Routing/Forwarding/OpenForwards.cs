@@ -26,7 +26,7 @@ internal sealed class OpenForwards
     public void Add(long now, ForwardedAttempt attempt, long deadline)
     {
         if (_open.Count >= _sweepAtCount) Sweep(now);
-        _open[attempt.Name] = (attempt, deadline);
+        _open[attempt.Id] = (attempt, deadline);
     }
 
     /// <summary>Sends the answers that wait, and forgets what is answered or too late.</summary>

@@ -28,22 +28,22 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
     public NodeId? KnownLeaderOf(GroupId group) => HasReplica(group) ? worker.LeaderNodeOf(group) : null;
 
     /// <summary>The node to forward a call to, and its boot id; null: none can be reached now.</summary>
-    /// <param name="isLong">The call has waited for long: a replica here that still knows no leader may have been removed and not heard of
+    /// <param name="hasWaitedLong">The call has waited for long: a replica here that still knows no leader may have been removed and not heard of
     /// it.</param>
-    public (NodeId Node, ulong BootId)? NodeToAsk(KvCall call, bool isLong)
+    public (NodeId Node, ulong BootId)? NodeToAsk(KvCall call, bool hasWaitedLong)
     {
         // These follow a linearizable read, and the node that has answered that one is known to be well.
         bool followsRead = call is { Attempts: 1, Operation: KvOperation.Changes or KvOperation.EtcdList };
-        NodeId? last = followsRead || call.WasAnsweredTooOld ? HintOf(call.Group) : null;
-        NodeId? node = call.IsStaleRead ? last ?? AnyOtherNode(call.Group, isLong) : LeaderNodeOf(call.Group, isLong);
-        if (node is null && call.HasReadRevision) node = AnyOtherNode(call.Group, isLong); // Another follower may have reached the mark.
+        NodeId? last = followsRead || call.Read.WasAnsweredTooOld ? HintOf(call.Group) : null;
+        NodeId? node = call.IsStaleRead ? last ?? AnyOtherNode(call.Group, hasWaitedLong) : LeaderNodeOf(call.Group, hasWaitedLong);
+        if (node is null && call.HasReadRevision) node = AnyOtherNode(call.Group, hasWaitedLong); // Another follower may have reached the mark.
         if (node is not { } asked || _unreachable.Contains(asked)) return null;
         ulong boot = links.BootIdOf(asked);
         return boot == 0 ? null : (asked, boot);
     }
 
     /// <summary>Whether the group has a leader, as far as is known here.</summary>
-    public bool IsLed(GroupId group) => worker.LeaderNodeOf(group) is not null || _hints.ContainsKey(group);
+    public bool HasLeader(GroupId group) => worker.LeaderNodeOf(group) is not null || _hints.ContainsKey(group);
 
     public void OnTick() => _unreachable.Clear();
 
@@ -74,18 +74,27 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
         else _hints.Remove(group);
     }
 
-    private NodeId? LeaderNodeOf(GroupId group, bool isLong)
+    /// <summary>Updates the hint from an answer to a forwarded call. Only a leader can serve most calls, so its answer is proof.</summary>
+    public void OnAnswered(KvCall call, NodeId from, KvResponse answer)
+    {
+        ErrorCode? error = answer.Error;
+        bool hasRun = error != ErrorCode.OutcomeUnknown && error != ErrorCode.Overloaded && error != ErrorCode.RightsChanged;
+        if (call.IsTransfer) _hints.Remove(call.Group);
+        else if (hasRun && call is { IsStaleRead: false, HasReadRevision: false }) OnHint(call.Group, from);
+    }
+
+    private NodeId? LeaderNodeOf(GroupId group, bool hasWaitedLong)
     {
         if (KnownLeaderOf(group) is { } known) return known;
-        if (worker.Find(group) is { IsLeaving: false, Configuration.Members.IsEmpty: false } && !isLong) return null;
+        if (worker.Find(group) is { IsLeaving: false, Configuration.Members.IsEmpty: false } && !hasWaitedLong) return null;
         NodeId? hint = HintOf(group) ?? worker.LeaderNodeOf(group);
-        return hint is { } likely && links.BootIdOf(likely) != 0 ? likely : AnyOtherNode(group, isLong);
+        return hint is { } likely && links.BootIdOf(likely) != 0 ? likely : AnyOtherNode(group, hasWaitedLong);
     }
 
     /// <summary>At first one of the members that the map names. Later any node: the map may be old, and they may all have moved.</summary>
-    private NodeId? AnyOtherNode(GroupId group, bool isLong)
+    private NodeId? AnyOtherNode(GroupId group, bool hasWaitedLong)
     {
-        ShardDescription? shard = isLong || !map.IsKeptUp ? null : map.Current.ById(group.Value);
+        ShardDescription? shard = hasWaitedLong || !map.HasController ? null : map.Current.ById(group.Value);
         NodeId[] members = [.. links.Nodes.Where(node => shard?.ReplicaOn(node.Value) is not null).Order()];
         NodeId[] others = members.Length > 0 ? members : [.. links.Nodes.Order()]; // A shard's only replica may just have left this node.
         for (int i = 0; i < others.Length; i++)

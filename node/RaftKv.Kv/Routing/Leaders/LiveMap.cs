@@ -34,7 +34,7 @@ public sealed class LiveMap(ShardMap initial)
     public ulong NewestRevision { get => Volatile.Read(ref _newestRevision); internal set => Volatile.Write(ref _newestRevision, value); }
 
     /// <summary>Whether a controller keeps its members up to date.</summary>
-    internal bool IsKeptUp => _planned is not null;
+    internal bool HasController => _planned is not null;
 
     /// <param name="planned">By parent: the splits that the controller has decided, and not seen done.</param>
     public void Update(IEnumerable<ShardDescription> shards, IReadOnlyDictionary<GroupId, ShardSplit> planned)

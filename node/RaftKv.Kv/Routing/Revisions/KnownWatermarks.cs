@@ -32,7 +32,7 @@ internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
     }
 
     /// <summary>Returns the calls that have waited for it.</summary>
-    public IEnumerable<KvCall> Take(WatermarkUpdate update)
+    public IEnumerable<KvCall> Apply(WatermarkUpdate update)
     {
         if (update.Position.Base < Position.Base) return [];
 

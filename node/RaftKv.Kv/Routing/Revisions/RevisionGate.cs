@@ -106,11 +106,11 @@ internal sealed class RevisionGate(RouterOptions options, GroupWorker worker, Kn
         _reads.RemoveAll(static read => read.IsCompleted);
         _askedReads.RemoveAll(static read => read.IsCompleted);
         bool isNeeded = !IsStalled || _hasDemand || _reads.Count + _askedReads.Count > 0;
-        if (isNeeded && now - _sentAt >= options.RetryMicros / 10) Repeat(now);
+        if (isNeeded && now - _sentAt >= options.RetryMicros / 10) Resend(now);
     }
 
     /// <summary>Sends the open question again, if there is one.</summary>
-    public void Repeat(long now)
+    public void Resend(long now)
     {
         if (_open is null) return;
         (_sentAt, _hasDemand) = (now, false);

@@ -4,47 +4,61 @@ using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
-/// <summary>What the node's part of the controller tells its router of the sequence, and asks it. On the STEP thread.</summary>
+/// <summary>
+/// Connects the router to the sequencer, which gives out the revisions of all shards. It decides which reads need a read revision, and
+/// resumes them when the sequencer has answered. docs/internals/sequence.md describes the protocol.
+/// </summary>
+/// <remarks>Only the STEP thread may use this class, unless a member says otherwise.</remarks>
 public sealed class SequenceRouting
 {
+    private readonly string _nodeName;
     private readonly LiveMap _map;
-    private readonly Action<long, KvCall> _resume;
+    private readonly Action<long, KvCall> _route;
 
-    /// <param name="resume">Routes a call again that has waited for a frame.</param>
-    internal SequenceRouting(RouterOptions options, GroupWorker worker, LiveMap map, Action<long, KvCall> resume)
+    /// <param name="route">The callback that routes a read again after it has waited for its read revision.</param>
+    internal SequenceRouting(
+        RouterOptions options, GroupWorker worker, LiveMap map, LeaderlessShards leaderless, Action<long, KvCall> route)
     {
-        (_map, _resume) = (map, resume);
+        _nodeName = options.NodeName;
+        _map = map;
+        _route = route;
         Watermarks = new KnownWatermarks(map, repeatMicros: options.RetryMicros / 2);
-        Gate = new RevisionGate(options, worker, Watermarks, OnUpdate);
+        Gate = new RevisionGate(options, worker, Watermarks, OnReadRevision);
+        CatchUp = new WatermarkCatchUp(worker, options.RetryMicros);
         Claims = new LockClaims(lifeMicros: options.RetryMicros / 2);
+        Serializable = new SerializableReads(options, worker, map, this, leaderless);
     }
 
     public ISequencerLink Link { set => Watermarks.Link = value; }
 
-    /// <summary>From any thread.</summary>
+    /// <summary>The gate's counters for metrics. Any thread may read them.</summary>
     public GateCounts Counts => Gate.Counts;
 
-    internal KnownWatermarks Watermarks { get; }
-
-    internal RevisionGate Gate { get; }
-
-    internal LockClaims Claims { get; }
-
-    /// <summary>When the sequencer last answered this node.</summary>
-    internal long AnsweredAt { get; private set; }
-
-    internal ICrossShardCalls? CrossShard { get; set; }
-
-    /// <summary>Some call has needed the sequencer since it was last asked.</summary>
+    /// <summary>Whether calls on this node currently need the sequencer.</summary>
     public bool IsNeeded => Gate.HasCalls;
 
     /// <inheritdoc cref="KnownWatermarks.Newest"/>
     public ulong Newest => Watermarks.Newest;
 
-    /// <summary>No number up to <see cref="Newest"/> that was given for this hash is higher.</summary>
+    internal KnownWatermarks Watermarks { get; }
+
+    internal RevisionGate Gate { get; }
+
+    internal WatermarkCatchUp CatchUp { get; }
+
+    internal LockClaims Claims { get; }
+
+    internal SerializableReads Serializable { get; }
+
+    internal ICrossShardCalls? CrossShard { get; set; }
+
+    /// <summary>The time at which the sequencer last answered a request of this node.</summary>
+    internal long AnsweredAt { get; private set; }
+
+    /// <summary>Returns the known watermark of the shard that owns the hash.</summary>
     public ulong WatermarkOf(ulong hash) => Watermarks.WatermarkOf(_map.Current.ByHash(hash));
 
-    /// <summary>For how long the sequencer has owed this node an answer, in µs.</summary>
+    /// <inheritdoc cref="RevisionGate.WaitedMicros"/>
     public long WaitedMicros(long now) => Gate.WaitedMicros(now);
 
     public void OnAnswer(long now, RevisionAnswer answer)
@@ -56,40 +70,91 @@ public sealed class SequenceRouting
 
     public void OnUpdate(long now, WatermarkUpdate update)
     {
-        foreach (KvCall call in Watermarks.Take(update)) OnUpdate(now, call);
+        foreach (KvCall call in Watermarks.Apply(update)) OnReadRevision(now, call);
     }
 
-    /// <summary>The shard's leader here takes no new transactions over shards until then, so that it can split.</summary>
+    /// <summary>Makes the local leader refuse new cross-shard transactions until the given time, so that its shard can split.</summary>
     public void Close(GroupId shard, long untilMicros) => Claims.Close(shard, untilMicros);
 
-    /// <summary>True: the call waits for a frame, and is routed again when it has one.</summary>
-    internal bool TryAwaitRevision(KvCall call)
+    internal void OnTick(long now)
     {
-        if (call.ReadRevision != 0 || !(call.NeedsReadRevision || call.Operation == KvOperation.NewestRevision)) return false;
-        if (call.AwaitsFrame) return true;
-        call.AwaitsFrame = true;
-        if (call.Operation == KvOperation.NewestRevision && KvRequest.NumberOf(KvRequest.Decode(call.Request)) is > 0 and var revision)
-        {
-            if (revision > Watermarks.Newest) Watermarks.Await(call, revision);
-            else (call.ReadRevision, call.AwaitsFrame) = (Watermarks.Newest, false);
-        }
-        else
-        {
-            Gate.AddRead(call);
-        }
-
-        return call.AwaitsFrame;
+        Gate.OnTick(now);
+        Watermarks.OnTick(now);
+        Claims.OnTick(now);
     }
 
-    /// <summary>What a replica must have reached to serve a call that has its frame.</summary>
-    internal ReadBarrier BarrierFor(KvCall call, ShardDescription shard) =>
-        new(Math.Min(Math.Max(call.ReadRevision, call.Horizon), Watermarks.WatermarkOf(shard)), call.ReadRevision, call.IsExact);
-
-    /// <summary>A sequencer that has not seen the adoption end gives no frame. The call then asks again.</summary>
-    private void OnUpdate(long now, KvCall call)
+    internal void OnTurn(long now)
     {
-        if (call is { HasDroppedReadRevision: true, AwaitsFrame: false }) return;
-        (call.ReadRevision, call.AwaitsFrame, call.HasAskedSequencer) = (call.ReadRevision != 0 ? call.ReadRevision : Watermarks.Newest, false, true);
-        _resume(now, call);
+        Gate.OnTurn(now);
+        Watermarks.OnTurn(now);
+        Serializable.OnTurn();
+    }
+
+    /// <summary>
+    /// Takes a call that must not go to its shard now, and returns true. The call is then handed to a cross-shard plan, waits for a read
+    /// revision, or is complete.
+    /// </summary>
+    internal bool TryIntercept(long now, KvCall call)
+    {
+        // A shard can report that it uses the sequencer before this node's map says so.
+        if (!_map.HasOneSequence) return call.Read is { IsRevisionRequired: true, HasSequencerAnswered: false } && TryAwaitRevision(call);
+        if (call is not InternalCall && CrossShard!.TryTake(now, call)) return true;
+        if (TryAwaitRevision(call) || Serializable.TryAwaitRevision(now, call)) return true;
+        if (call.Operation == KvOperation.NewestRevision)
+            call.TryComplete(new KvResponse { Node = _nodeName, Revision = call.ReadRevision });
+        else if (call.PlannedVersion != 0 && call.PlannedVersion != call.RoutedVersion)
+            call.TryComplete(KvResponse.Fail(ErrorCode.WrongShard, "the shard has split", _nodeName, call.Group));
+        return call.IsCompleted;
+    }
+
+    /// <summary>Returns how far a replica must have applied to serve the call, or null if the call has no read revision.</summary>
+    internal ReadBarrier? BarrierFor(KvCall call, ShardDescription shard)
+    {
+        if (!call.HasReadRevision) return null;
+        ulong watermark = Math.Min(Math.Max(call.ReadRevision, call.Horizon), Watermarks.WatermarkOf(shard));
+        return new ReadBarrier(watermark, call.ReadRevision, call.IsExact);
+    }
+
+    /// <summary>Tells whether a read's answer cannot be trusted without a read revision. Any thread may call this.</summary>
+    internal bool MustRereadAtRevision(KvCall call, KvResponse response)
+    {
+        if (call.IsWrite) return false;
+
+        // The shard has not reached the requested revision. Only the sequencer knows whether the cluster has.
+        if (_map.HasOneSequence && response.IsFutureRevision) return true;
+#if MUTANTS
+        if (Mutants.On(Mutant.ReadMissesAdoption)) return false;
+#endif
+
+        // The shard has adopted the sequence, but this node did not know that when it routed the read.
+        return response.LacksReadRevision && _map.Current.Shards.Length > 1 && call is not InternalCall
+            && call is { NeedsReadRevision: true, Read.HasSequencerAnswered: false, Operation: not KvOperation.Changes };
+    }
+
+    /// <summary>Makes the call wait if it lacks a read revision that it needs. Returns true if it waits.</summary>
+    private bool TryAwaitRevision(KvCall call)
+    {
+        bool asksForNewest = call.Operation == KvOperation.NewestRevision;
+        if (call.HasReadRevision || !(call.NeedsReadRevision || asksForNewest)) return false;
+        ulong minimum = asksForNewest ? KvRequest.NumberOf(KvRequest.Decode(call.Request)) : 0;
+        if (minimum != 0 && minimum <= Newest)
+        {
+            call.Read.Revision = Newest;
+            return false;
+        }
+
+        call.Become(CallState.WaitingForRevision);
+        if (minimum == 0) Gate.AddRead(call);
+        else Watermarks.Await(call, minimum);
+        return true;
+    }
+
+    private void OnReadRevision(long now, KvCall call)
+    {
+        // A serializable read may have gone ahead without the revision.
+        if (call.State != CallState.WaitingForRevision) return;
+        call.Read.OnSequencerAnswered(Newest);
+        call.Become(CallState.Routing);
+        _route(now, call);
     }
 }

@@ -4,36 +4,36 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// Keeps the header revisions of etcd's serializable reads from going backwards on several shards. Such a read is served at a frame that is
-/// at least as new as every revision that this node has seen. While nothing is written, that takes no other node.
+/// Keeps the header revisions of etcd's serializable reads from going backwards on several shards. Such a read gets a read revision that is
+/// at least as new as every revision that this node has seen. While nothing is written, this needs no other node.
 /// </summary>
 /// <remarks>
-/// A serializable read must answer without a quorum, so the frame is optional. If the sequencer or the shard's leader does not answer, the
-/// read is served from the replica as it is, and names the replica's own revision. Owned by <see cref="Router"/>; on the STEP thread.
+/// A serializable read must answer without a quorum, so the read revision is optional. If the sequencer or the shard's leader does not
+/// answer, the replica serves its current state and reports its own revision. Only STEP uses this class.
 /// </remarks>
 internal sealed class SerializableReads(
     RouterOptions options, GroupWorker worker, LiveMap map, SequenceRouting sequence, LeaderlessShards leaderless)
 {
-    /// <summary>After a read of a shard has waited in vain, later ones do not wait until this time.</summary>
+    /// <summary>After a read of a shard has timed out, later reads of that shard skip the wait until the stored time.</summary>
     private readonly Dictionary<GroupId, long> _unavailableUntil = [];
     private ulong _seen;
-    private bool _hasLookedThisTurn;
+    private bool _hasScannedThisTurn;
     private bool _hasAllShards;
 
-    /// <summary>The newest revision that a replica here has applied, or that another node has answered with.</summary>
+    /// <summary>The newest revision that a local replica has applied, or that another node has answered with.</summary>
     public ulong NewestSeen
     {
         get
         {
-            if (!_hasLookedThisTurn) LookAtReplicas();
+            if (!_hasScannedThisTurn) ScanReplicas();
             return _seen;
         }
     }
 
-    /// <summary>A read must get one retry before it gives up: even on a healthy cluster it may reach a replica that is being removed.</summary>
+    /// <summary>The timeout allows one retry, because even in a healthy cluster a read can reach a replica that is being removed.</summary>
     private long TimeoutMicros => 2 * options.RetryMicros;
 
-    public void OnTurn() => _hasLookedThisTurn = false;
+    public void OnTurn() => _hasScannedThisTurn = false;
 
     public void OnAnswer(KvResponse forwarded)
     {
@@ -41,51 +41,51 @@ internal sealed class SerializableReads(
         foreach (KvResponse item in forwarded.Items) OnAnswer(item);
     }
 
-    /// <summary>Gives the read a frame if it can use one. Returns true if the read waits for the sequencer, and is routed again then.</summary>
-    public bool TryAwaitRevision(long now, KvCall read)
+    /// <summary>Gives a serializable read its read revision if possible. Returns true if the read must wait for the sequencer.</summary>
+    public bool TryAwaitRevision(long now, KvCall call)
     {
 #if MUTANTS
         if (Mutants.On(Mutant.SerializableReadNamesShardRevision)) return false;
 #endif
-        if (!read.PrefersReadRevision) return false;
-        if (read.AwaitsFrame) return true;
-        bool mayWait = now >= _unavailableUntil.GetValueOrDefault(read.Group)
-            && (leaderless.MicrosOf(now, read.Group) ?? 0) < TimeoutMicros;
-        if (read.ReadRevision == 0 && !AreWatermarksCurrent(now))
+        if (!call.PrefersReadRevision) return false;
+        bool mayWait = now >= _unavailableUntil.GetValueOrDefault(call.Group)
+            && (leaderless.MicrosOf(now, call.Group) ?? 0) < TimeoutMicros;
+        if (!call.HasReadRevision && !AreWatermarksCurrent(now))
         {
+            if (mayWait && sequence.WaitedMicros(now) < TimeoutMicros) call.Become(CallState.WaitingForRevision);
+            else call.DropReadRevision();
+
             // The sequencer is asked even if this read does not wait. Otherwise the node would not notice when it answers again.
-            read.AwaitsFrame = mayWait && sequence.WaitedMicros(now) < TimeoutMicros;
-            read.HasDroppedReadRevision = !read.AwaitsFrame;
-            sequence.Gate.AddRead(read);
-            return read.AwaitsFrame;
+            sequence.Gate.AddRead(call);
+            return call.State == CallState.WaitingForRevision;
         }
 
-        if (read.ReadRevision == 0) read.ReadRevision = sequence.Newest;
-        if (!mayWait && !HasReachedWatermark(read)) read.DropReadRevision();
+        if (!call.HasReadRevision) call.Read.Revision = sequence.Newest;
+        if (!mayWait && !HasReachedWatermark(call)) call.DropReadRevision();
         return false;
     }
 
-    /// <summary>Returns true if the read has waited too long for its frame or mark, and must be routed again without them.</summary>
-    public bool TryGiveUp(long now, KvCall read)
+    /// <summary>Drops the read revision of a read that has waited too long. Returns true if the caller must route it again.</summary>
+    public bool TryGiveUp(long now, KvCall call)
     {
-        if (!read.PrefersReadRevision || !(read.AwaitsFrame || read.HasReadRevision)) return false;
-        long waited = now - read.PostedAt;
-        if (waited < Math.Min(TimeoutMicros, (read.DeadlineMicros - read.PostedAt) / 2)) return false;
+        if (!call.PrefersReadRevision || !(call.State == CallState.WaitingForRevision || call.HasReadRevision)) return false;
+        long waited = now - call.AdmittedAt;
+        if (waited < Math.Min(TimeoutMicros, (call.DeadlineMicros - call.AdmittedAt) / 2)) return false;
 
-        // One client's short deadline says nothing about the shard.
-        if (waited >= TimeoutMicros) _unavailableUntil[read.Group] = now + (2 * TimeoutMicros);
-        read.DropReadRevision();
+        // Only the full timeout marks the shard as unavailable. One client's short deadline must not affect other clients.
+        if (waited >= TimeoutMicros) _unavailableUntil[call.Group] = now + (2 * TimeoutMicros);
+        call.DropReadRevision();
         return true;
     }
 
-    /// <summary>A node that lacks a replica of some shard does not see all writes, so it trusts its frame only briefly.</summary>
+    /// <summary>A node that lacks a replica of some shard does not see all writes, so it trusts its watermarks only briefly.</summary>
     private bool AreWatermarksCurrent(long now) =>
         sequence.Newest >= Math.Max(1, NewestSeen) && (_hasAllShards || now - sequence.AnsweredAt < options.RetryMicros / 5);
 
-    private bool HasReachedWatermark(KvCall read) =>
-        worker.MachineOf(read.Group) is KvStateMachine shard && shard.CommittedRevision >= Math.Min(read.ReadRevision, sequence.WatermarkOf(read.Hash));
+    private bool HasReachedWatermark(KvCall call) => worker.MachineOf(call.Group) is KvStateMachine shard
+        && shard.CommittedRevision >= Math.Min(call.ReadRevision, sequence.WatermarkOf(call.Hash));
 
-    private void LookAtReplicas()
+    private void ScanReplicas()
     {
         int shards = 0;
         foreach (KvStateMachine shard in worker.Machines.OfType<KvStateMachine>())
@@ -95,6 +95,6 @@ internal sealed class SerializableReads(
         }
 
         _hasAllShards = shards >= map.Current.Shards.Length;
-        _hasLookedThisTurn = true;
+        _hasScannedThisTurn = true;
     }
 }

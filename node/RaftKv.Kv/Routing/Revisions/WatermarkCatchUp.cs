@@ -1,42 +1,33 @@
-using RaftKv.Contracts;
 using RaftKv.MultiRaft;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
-/// <summary>A call that a node makes for itself. Its answer comes on the STEP thread, in a later turn.</summary>
-internal sealed class InternalCall(GroupWorker worker, KvRequest request, ulong hash, long deadlineMicros, Action<long, KvResponse> onAnswer)
-    : KvCall(request.Encode(), request.Operation, hash, deadlineMicros)
-{
-    public void Post() => worker.PostCompletion(this);
-
-    protected override void OnCompleted(KvResponse response) => worker.PostCompletion((Action<long>)(now => onAnswer(now, response)));
-}
-
-/// <summary>
-/// Brings a follower here to a mark that its reads wait for. It would hear of the commit only with the next append or heartbeat, and the
-/// number may never have been appended. So it asks its leader, once for all reads of the shard. Owned by STEP.
-/// </summary>
+/// <summary>Asks a shard's leader to bring the local follower up to the watermark that its reads are waiting for.</summary>
+/// <remarks>
+/// Without this, the follower would learn of the commit only with the next append or heartbeat. It could even wait forever, because a
+/// reserved revision may never be appended. All reads of a shard share one request. Only STEP uses this class.
+/// </remarks>
 internal sealed class WatermarkCatchUp(GroupWorker worker, long timeoutMicros)
 {
-    /// <summary>By shard whose leader is being asked: the highest mark that reads have wanted since.</summary>
+    /// <summary>The highest watermark that reads need, for each shard that has a request in flight.</summary>
     private readonly Dictionary<GroupId, ulong> _wanted = [];
 
     public void CatchUp(long now, KvStateMachine follower, ulong watermark)
     {
         GroupId group = follower.Group;
-        bool isAsking = _wanted.TryGetValue(group, out ulong wanted);
+        bool isInFlight = _wanted.TryGetValue(group, out ulong wanted);
         _wanted[group] = Math.Max(wanted, watermark);
-        if (isAsking) return;
-        HashRange hashes = follower.Members.Range;
-        new InternalCall(worker, KvRequest.OfNumber(KvOperation.Reach, watermark), hashes.Start, now + timeoutMicros, OnAnswer).Post();
+        if (isInFlight) return;
+        KvRequest reach = KvRequest.OfNumber(KvOperation.Reach, watermark);
+        new InternalCall(worker, reach, follower.Members.Range.Start, now + timeoutMicros, OnAnswer).Post();
 
-        void OnAnswer(long then, KvResponse answer)
+        void OnAnswer(long answeredAt, KvResponse answer)
         {
             _wanted.Remove(group, out ulong next);
             if (answer.Error is not null || answer.Group != group || worker.MachineOf(group) is not KvStateMachine machine) return;
             worker.TryLearnCommit(group, answer.Index, answer.Term);
-            if (next > answer.Revision) CatchUp(then, machine, next);
+            if (next > answer.Revision) CatchUp(answeredAt, machine, next);
         }
     }
 }

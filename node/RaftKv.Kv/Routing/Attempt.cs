@@ -1,0 +1,138 @@
+using RaftKv.MultiRaft.Ports;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// One attempt to run a request on a local replica. The host reports to this object how the proposal, read or leadership transfer has
+/// ended, and the subclass delivers the answer.
+/// </summary>
+/// <remarks>STEP sets the properties before it starts the request. APPLY then reads them and produces the answer.</remarks>
+internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : IProposalOwner, IReadOwner, ITransferOwner
+{
+    private ReadPoint _point;
+
+    /// <summary>The shard's version in the map of the node that routed the request.</summary>
+    public required ulong KnownVersion { get; init; }
+
+    /// <summary>The watermark that the replica must reach before it serves the read, if the read has a read revision.</summary>
+    public ReadBarrier? Barrier { get; set; }
+
+    /// <summary>Whether the write may hold one of the <see cref="LockClaims"/>, which it must release once it is applied.</summary>
+    public bool MayHaveClaim { get; set; }
+
+    /// <summary>Whether the call still waits for this attempt, and has not started a later one. Only STEP may read this.</summary>
+    public virtual bool IsCurrent => true;
+
+    public abstract bool IsWanted { get; }
+
+    /// <inheritdoc cref="KvResponse.AgeMicros"/>
+    public long? AgeMicros { get; set; }
+
+    /// <summary>The shard's current time at its leader. A read of a lease needs it to compute the remaining time to live.</summary>
+    public ulong TimeMillis { get; set; }
+
+    /// <summary>The log index that the replica must apply before it serves a stale read.</summary>
+    public LogIndex MinIndex { get; set; }
+
+    /// <summary>The log position of the write, once it has been appended.</summary>
+    public Proposal Proposal { get; set; }
+
+    /// <summary>The lease slots that <see cref="TableBudget"/> has reserved for this write. Disposing releases them.</summary>
+    public IDisposable? PendingLeases { get; set; }
+
+    /// <summary>The node that forwarded the request, or the default id for a call of this node.</summary>
+    public virtual NodeId Origin => default;
+
+    protected Router Router { get; } = router;
+
+    protected int RequestBytes => request.Length;
+
+    /// <summary>Ends the attempt with an error instead of running it.</summary>
+    public void Refuse(KvResponse refusal)
+    {
+        PendingLeases?.Dispose();
+        OnRefused(refusal);
+    }
+
+    /// <summary>Records that the <see cref="RevisionGate"/> has got a revision for the write and appended it.</summary>
+    public virtual void OnAppended(Proposal proposal) => Proposal = proposal;
+
+    public void OnApplied(GroupId group, LogIndex index, Term term, object? result)
+    {
+        PendingLeases?.Dispose();
+        LockSet? wanted = (result as Conflicted)?.Wanted;
+        if (wanted is not null || (MayHaveClaim && result is not Conflicted)) PostClaim(group, LockClaims.ClaimantOf(request), wanted);
+        Complete(AnswersOf(group, term).Describe(index, result));
+    }
+
+    public void OnEnded(GroupId group, TransferResult result) => Complete(AnswersOf(group, result.Term).Describe(result));
+
+    public void Serve(IStateMachine machine, GroupId group, Term term, bool isByLease)
+    {
+        KvResponse? response = ServeOrWait((KvStateMachine)machine, group, term, KvRequest.Decode(request));
+        if (response is not null) Complete(isByLease ? response with { IsByLease = true } : response);
+    }
+
+    public virtual void OnSuperseded() => PendingLeases?.Dispose();
+
+    public abstract void OnDropped();
+
+    protected abstract void Complete(KvResponse response);
+
+    protected abstract void OnRefused(KvResponse refusal);
+
+    /// <summary>Notifies the subclass that the read has to wait inside the state machine.</summary>
+    protected virtual void OnWaiting()
+    {
+    }
+
+    private ShardAnswers AnswersOf(GroupId group, Term term) => new(Router, request, group, term);
+
+    private void PostClaim(GroupId group, TxnId claimant, LockSet? wanted) =>
+        Router.Post(now => Router.Sequence.Claims.Set(now, group, claimant, wanted));
+
+    /// <summary>
+    /// Serves the read, or returns null if it must wait for a change, a watermark or a cross-shard transaction. In that case the state
+    /// machine calls <see cref="Serve"/> again later.
+    /// </summary>
+    private KvResponse? ServeOrWait(KvStateMachine state, GroupId group, Term term, in KvRequest read)
+    {
+        ShardAnswers answers = AnswersOf(group, term);
+        bool isSequenced = state.Meta.IsSequenced || Barrier is not null;
+
+        // The routing node has missed a split. It must learn of it first, because the read may now need more shards or a read revision.
+        if (isSequenced && state.Meta.Epoch.Version > KnownVersion && read.Operation != KvOperation.Reach) return answers.AfterSplit(state);
+        if (read.Operation == KvOperation.Changes && TryAwaitChange(state, group, term, ChangesRequest.Decode(read.Value))) return null;
+        if (!isSequenced) return answers.Serve(state, read, AgeMicros, TimeMillis);
+        if (!state.TryBeginRead(ref _point, read, Barrier, KnownVersion, out ReadWait wait))
+        {
+            OnWaiting();
+            state.AwaitRead(wait, () => IsWanted, ServeLater(state, group, term));
+            return null;
+        }
+
+        try
+        {
+            KvResponse response = answers.Serve(state, read, AgeMicros, TimeMillis, isExact: Barrier is { IsExact: true });
+            response.LacksReadRevision = Barrier is null;
+            return response;
+        }
+        finally
+        {
+            state.EndRead();
+        }
+    }
+
+    private bool TryAwaitChange(KvStateMachine state, GroupId group, Term term, ChangesRequest changes)
+    {
+        bool mayWait = changes.Waits && ShardAnswers.OwnsAll(state, changes);
+        if (mayWait && Origin == default) state.FeedReserve.OnWaiting(changes);
+        if (!mayWait || changes.Revision <= state.Meta.Revision) return false;
+        if (IsWanted) state.AwaitChange(Origin, changes.Hashes, ServeLater(state, group, term));
+        return true;
+    }
+
+    /// <summary>The closure is made in a method of its own, so that reads that do not wait do not allocate it.</summary>
+    private Action ServeLater(KvStateMachine state, GroupId group, Term term) => () => Serve(state, group, term, isByLease: false);
+}

@@ -1,0 +1,45 @@
+namespace RaftKv.Kv;
+
+/// <summary>Decides when a call has run out of time, and fails it with its <see cref="DeadlineOutcome"/>. Only STEP uses it.</summary>
+internal sealed class CallDeadlines(
+    RouterOptions options, LiveMap map, LeaderSearch leaders, LeaderlessShards leaderless, Forwarder forwarder)
+{
+    public bool IsDue(long now, KvCall call) => now >= call.DeadlineMicros || (call.EndsWithoutLeader && IsUnavailable(now, call));
+
+    public void Expire(KvCall call, bool isReopening)
+    {
+        ExpiredCall expired = new(KindOf(call), call.Certainty.MayBeApplied, isReopening, ConflictOf(call), leaders.HasLeader(call.Group));
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.DefiniteFailureAfterAppend)) expired = expired with { MayBeApplied = false };
+#endif
+        forwarder.ForgetHint(call);
+        call.TryComplete(DeadlineOutcome.Of(expired, options.NodeName, call.Group));
+    }
+
+    private static CallKind KindOf(KvCall call) => call switch
+    {
+        { IsWrite: true } => CallKind.Write,
+        { IsTransfer: true } => CallKind.Transfer,
+        { IsStaleRead: true } => CallKind.StaleRead,
+        _ => CallKind.Read,
+    };
+
+    private KvResponse? ConflictOf(KvCall call)
+    {
+        if (call.State != CallState.WaitingForRevision) return map.IsAdopted ? call.LastConflict?.OutOfTime() : call.LastConflict;
+        return new Conflict(ConflictKind.NoSequencer).ToResponse(options.NodeName, call.Group);
+    }
+
+    /// <summary>Tells whether the leader or sequencer that the call needs has been missing for longer than an election explains.</summary>
+    private bool IsUnavailable(long now, KvCall call)
+    {
+        long waited = now - call.AdmittedAt;
+        if (waited < options.LeaderlessMicros || (call.IsStaleRead && call.Attempts == 1)) return false;
+        if (call.State == CallState.WaitingForRevision || call.LastConflict?.Conflict?.Kind == ConflictKind.NoSequencer)
+            return waited >= options.UnavailableMicros;
+        if (leaderless.MicrosOf(now, call.Group) is { } micros) return micros >= options.UnavailableMicros;
+
+        // Without a local replica, this node knows only what other nodes have answered.
+        return waited >= options.UnavailableMicros && !leaders.HasLeader(call.Group) && !forwarder.AwaitsLiveNode(now, call);
+    }
+}

@@ -1,0 +1,43 @@
+using RaftKv.Contracts;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+internal enum CallKind
+{
+    StaleRead,
+    Read,
+    Write,
+    Transfer,
+}
+
+/// <summary>The facts that decide which error a call gets when its time is up.</summary>
+/// <param name="MayBeApplied">Whether some attempt may have taken effect: see <see cref="WriteCertainty"/>.</param>
+/// <param name="IsReopening">Whether the call was held back because the cluster is still reopening after a restore or recovery.</param>
+/// <param name="Conflict">The error of the last conflict that delayed the call, if there was one.</param>
+/// <param name="HasLeader">Whether this node knows a leader of the call's shard.</param>
+internal readonly record struct ExpiredCall(CallKind Kind, bool MayBeApplied, bool IsReopening, KvResponse? Conflict, bool HasLeader);
+
+/// <summary>Chooses the error for a call that has run out of time. An unknown outcome takes precedence over every other cause.</summary>
+internal static class DeadlineOutcome
+{
+    public static KvResponse Of(in ExpiredCall call, string node, GroupId group)
+    {
+        return call switch
+        {
+            { MayBeApplied: true, Kind: CallKind.Transfer } =>
+                Fail(ErrorCode.TransferUnknown, "the leader was asked to hand over and had not answered when the deadline passed"),
+            { MayBeApplied: true } =>
+                Fail(ErrorCode.OutcomeUnknown, "the write may have been appended; its outcome was not known when the deadline passed"),
+            { IsReopening: true } => Fail(ErrorCode.NoLeader, Router.NotReopened),
+            { Conflict: { } conflict } => conflict,
+            { Kind: CallKind.StaleRead } => Fail(ErrorCode.Deadline, "no replica could be reached before the deadline"),
+            { Kind: CallKind.Read, HasLeader: true } =>
+                Fail(ErrorCode.Deadline, "the shard has a leader, as far as is known here, but had not answered when the deadline passed"),
+            { Kind: CallKind.Write } => Fail(ErrorCode.NoLeader, "no leader could be reached before the deadline; nothing was appended"),
+            _ => Fail(ErrorCode.NoLeader, "no leader could be reached before the deadline"),
+        };
+
+        KvResponse Fail(ErrorCode error, string detail) => KvResponse.Fail(error, detail, node, group);
+    }
+}

@@ -1,0 +1,65 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>An attempt for a request that another node has forwarded. The answer goes back to that node over the peer link.</summary>
+internal sealed class ForwardedAttempt(
+    Router router, IPeerLinks links, NodeId origin, ulong originBoot, ulong number, ReadOnlyMemory<byte> request)
+    : Attempt(router, request)
+{
+    /// <summary>The approximate memory that an attempt and its answer use, not counting the request and the values.</summary>
+    private const int OverheadBytes = 512;
+
+    private KvResponse? _unsent;
+    private volatile bool _isAnswered;
+
+    public (ulong OriginBoot, ulong Number) Id => (originBoot, number);
+
+    public override NodeId Origin => origin;
+
+    public override bool IsWanted => true;
+
+    /// <summary>Whether the answer has been produced. It may not have been sent yet.</summary>
+    public bool IsAnswered => _isAnswered;
+
+    /// <summary>
+    /// Whether to keep the answer if the link does not accept it. Set this only for attempts in <see cref="OpenForwards"/>, which limits
+    /// their memory. Other attempts must drop the answer, because APPLY references all attempts until its turn ends.
+    /// </summary>
+    public required bool KeepsUnsent { get; init; }
+
+    /// <summary>The memory held by an answer that could not be sent, or zero if there is no such answer.</summary>
+    public long UnsentBytes => _isAnswered && _unsent is { } unsent ? OverheadBytes + RequestBytes + unsent.ValueBytes : 0;
+
+    public override void OnSuperseded()
+    {
+        base.OnSuperseded();
+        RefuseAsNoLeader("another leader's entry took its place in the log", leader: default);
+    }
+
+    public override void OnDropped() => RefuseAsNoLeader("leadership was lost before the read was confirmed", leader: default);
+
+    /// <summary>Tells the origin that this attempt will never be applied, so that it can safely try another node.</summary>
+    public void RefuseAsNoLeader(string why, NodeId leader) =>
+        Complete(KvResponse.Fail(ErrorCode.NoLeader, why, Router.NodeName) with { LeaderHint = leader });
+
+    /// <summary>Offers the unsent answer to the link again. Only STEP may call this.</summary>
+    public bool TrySendAgain()
+    {
+        Complete(_unsent!);
+        return _unsent is null;
+    }
+
+    protected override void OnRefused(KvResponse refusal) => Complete(refusal);
+
+    protected override void Complete(KvResponse response)
+    {
+        KvResponse adapted = links.ProtocolOf(origin) < Hello.EtcdProtocol ? response.ForFirstRelease() : response;
+        bool isSent = links.Send(origin, new AnswerFrame(originBoot, number, adapted).ToFrame().Written) == SendStatus.Queued;
+        _unsent = isSent || !KeepsUnsent ? null : response;
+        _isAnswered = true;
+    }
+}

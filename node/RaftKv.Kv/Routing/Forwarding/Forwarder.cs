@@ -1,0 +1,155 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Sends this node's calls to other nodes, matches the answers to the calls, and finds out what has happened when no answer comes.
+/// <see cref="ForwardedRequests"/> is the receiving side.
+/// </summary>
+/// <remarks>The router owns this class and uses it only on STEP. It is on the hot path.</remarks>
+internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeerLinks links, LeaderSearch leaders, RequestRunner runner)
+{
+    /// <summary>This limit keeps thousands of waiting calls from flooding a slow leader with inquiries.</summary>
+    private const int MaxInquiriesPerTick = 256;
+
+    /// <summary>The attempts that await an answer, by <see cref="KvCall.ForwardNumber"/>. A call has at most one.</summary>
+    private readonly Dictionary<ulong, InFlight> _inFlight = [];
+    private ulong _lastNumber;
+    private int _inquiriesThisTick;
+
+    public void OnTick() => _inquiriesThisTick = 0;
+
+    /// <summary>Returns the node whose answer the call awaits, or null if it awaits none.</summary>
+    public NodeId? TargetOf(KvCall call) => call.ForwardNumber == 0 ? null : _inFlight[call.ForwardNumber].Node;
+
+    public bool AwaitsLiveNode(long now, KvCall call) => TargetOf(call) is { } node && worker.IsAlive(now, node);
+
+    /// <summary>Sends the current attempt to the node most likely to serve it. If none is reachable, the call waits for a leader.</summary>
+    public void Forward(long now, KvCall call, ReadBarrier? barrier)
+    {
+        if (leaders.NodeToAsk(call, hasWaitedLong: now - call.AdmittedAt >= options.LeaderlessMicros) is not var (node, bootId))
+        {
+            call.Become(CallState.WaitingForLeader);
+            return;
+        }
+
+        ReadOnlyMemory<byte> request = barrier?.Wrap(call.Request) ?? call.Request;
+        if (AdaptToReleaseOf(node, call, ref request) is { } refusal)
+        {
+            call.TryComplete(refusal);
+            return;
+        }
+
+        ulong remainingMicros = (ulong)Math.Max(0, call.DeadlineMicros - now);
+        ForwardFrame frame = new(options.BootId, bootId, ++_lastNumber, Hops: 1, remainingMicros, call.Group, call.RoutedVersion, request)
+        {
+            AuthRevision = call.AuthRevision!.Value,
+        };
+        SendStatus status = links.Send(node, frame.ToFrame().Written);
+        if (status != SendStatus.Queued)
+        {
+            OnNotSent(call, node, status);
+            return;
+        }
+
+        _inFlight.Add(frame.Number, new InFlight(call, node, bootId));
+        call.ForwardNumber = frame.Number;
+        call.Timer.Start(now, node, options.RetryMicros);
+        call.OnSent();
+        call.Become(CallState.Forwarded);
+    }
+
+    /// <summary>Returns the call that awaits this answer, or null if the answer is late or a duplicate.</summary>
+    public KvCall? TakeCallOf(in AnswerFrame answer)
+    {
+        if (answer.OriginBoot != options.BootId || !_inFlight.Remove(answer.Number, out InFlight sent)) return null;
+        sent.Call.ForwardNumber = 0;
+        return sent.Call;
+    }
+
+    /// <summary>Stops waiting for the call's forwarded attempt, if it has one. A later answer to that attempt is ignored.</summary>
+    public void Forget(KvCall call)
+    {
+        if (call.ForwardNumber == 0) return;
+        _inFlight.Remove(call.ForwardNumber);
+        call.ForwardNumber = 0;
+    }
+
+    /// <summary>Drops the leader hint that a timed-out attempt followed, so that the next call tries another node.</summary>
+    /// <remarks>Each attempt drops the hint only once, because another call may have confirmed that leader since.</remarks>
+    public void ForgetHint(KvCall call)
+    {
+        if (call.IsLongPoll || !_inFlight.TryGetValue(call.ForwardNumber, out InFlight sent) || sent.HasDroppedHint) return;
+        _inFlight[call.ForwardNumber] = sent with { HasDroppedHint = true };
+        leaders.Forget(call.Group, sent.Node);
+    }
+
+    /// <summary>
+    /// Handles the timeout of a forwarded call that is not safe to repeat. If the target is gone, the outcome is unknown. Otherwise the
+    /// request or its answer may have been lost with a connection, so this node asks the target.
+    /// </summary>
+    public void InquireOrGiveUp(long now, KvCall call)
+    {
+        const string OfTransfer = "the node that led the shard leads it no more and has not answered";
+        const string OfWrite =
+            "the node it was forwarded to is gone or no longer leads the shard, and has not answered; it may have appended the write";
+        InFlight sent = _inFlight[call.ForwardNumber];
+        if (!IsTargetGone(now, sent)) Inquire(now, sent);
+        else if (call.IsTransfer) Fail(call, ErrorCode.TransferUnknown, OfTransfer);
+        else Fail(call, ErrorCode.OutcomeUnknown, OfWrite);
+    }
+
+    /// <summary>Rewrites the request if the node runs an older release. Returns an error if that release cannot serve it.</summary>
+    private KvResponse? AdaptToReleaseOf(NodeId node, KvCall call, ref ReadOnlyMemory<byte> request)
+    {
+        if (call.Info.ForOlderNode is { } rewrite && links.ProtocolOf(node) < Hello.BudgetProtocol) request = rewrite(request);
+        if (links.ProtocolOf(node) >= Hello.EtcdProtocol) return null;
+        return runner.AdaptToFirstRelease(ref request, call.Group, "the node that leads the shard");
+    }
+
+    /// <summary>Handles a frame that the link has not accepted. The frame will never arrive, so the attempt had no effect.</summary>
+    private void OnNotSent(KvCall call, NodeId node, SendStatus status)
+    {
+        if (status == SendStatus.Full)
+        {
+            Fail(call, ErrorCode.Overloaded, "too much waits to be sent to the shard's leader");
+            return;
+        }
+
+        leaders.OnUnreachable(call.Group, node);
+        call.Become(CallState.WaitingForLeader);
+    }
+
+    /// <summary>
+    /// Tells whether the target will probably never answer, because it has restarted or another node now leads the shard. If no local
+    /// replica knows the leader, the target counts as gone when its heartbeats have stopped.
+    /// </summary>
+    private bool IsTargetGone(long now, in InFlight sent)
+    {
+        if (links.BootIdOf(sent.Node) != sent.BootId) return true;
+        if (leaders.KnownLeaderOf(sent.Call.Group) is { } leader) return leader != sent.Node;
+        return now - sent.Call.Timer.StartedAt >= 2 * options.LeaderlessMicros && !worker.IsAlive(now, sent.Node);
+    }
+
+    private void Inquire(long now, in InFlight sent)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.LostAnswerAwaited)) return;
+#endif
+        if (now - sent.InquiredAt < options.RetryMicros || links.ProtocolOf(sent.Node) < Hello.BudgetProtocol) return;
+        if (++_inquiriesThisTick > MaxInquiriesPerTick) return;
+        ulong number = sent.Call.ForwardNumber;
+        _inFlight[number] = sent with { InquiredAt = now };
+        links.Send(sent.Node, new InquiryFrame(options.BootId, sent.BootId, number).ToFrame().Written);
+    }
+
+    private void Fail(KvCall call, ErrorCode error, string detail) =>
+        call.TryComplete(KvResponse.Fail(error, detail, options.NodeName, call.Group));
+
+    /// <param name="BootId">The boot id that the target had when the request was sent.</param>
+    private readonly record struct InFlight(KvCall Call, NodeId Node, ulong BootId, long InquiredAt = 0, bool HasDroppedHint = false);
+}

@@ -1,0 +1,52 @@
+namespace RaftKv.Kv;
+
+/// <summary>An attempt for a call of this node. A final answer completes the call directly, and any other goes to the router.</summary>
+/// <param name="acknowledged">The record of the shard's newest acknowledged write. It is null unless the call is a write.</param>
+internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite? acknowledged) : Attempt(router, call.Request)
+{
+    private readonly int _number = call.Attempts;
+
+    public override bool IsCurrent => !call.IsCompleted && call.Attempts == _number;
+
+    public override bool IsWanted => !call.IsCompleted;
+
+    public override void OnAppended(Proposal proposal)
+    {
+        base.OnAppended(proposal);
+        call.OnSent(proposal);
+    }
+
+    public override void OnSuperseded()
+    {
+        base.OnSuperseded();
+        Router.Post(now => Router.OnSuperseded(now, call));
+    }
+
+    public override void OnDropped() => call.OnReadDropped();
+
+    protected override void OnWaiting() => call.Read.HasWaitedInReplica = true;
+
+    protected override void OnRefused(KvResponse refusal)
+    {
+        if (refusal.Conflict is null) call.TryComplete(refusal);
+        else PostToRouter(refusal);
+    }
+
+    protected override void Complete(KvResponse response)
+    {
+        acknowledged?.OnAppliedHere(response.Index);
+
+        // STEP may be starting another attempt of a repeatable write right now, so only STEP can tell whether an error is definite.
+        bool needsCertainty = call.IsWrite && call.IsRepeatable && (response.Error is not null || !response.Items.IsEmpty);
+        if (needsCertainty || AsksForRetry(response) || Router.Sequence.MustRereadAtRevision(call, response)) PostToRouter(response);
+        else call.TryComplete(response);
+    }
+
+    private static bool AsksForRetry(KvResponse response) => response.Conflict is not null || response.IsMisrouted;
+
+    private void PostToRouter(KvResponse response) => Router.Post(now =>
+    {
+        // An answer that asks for a retry is obsolete once a later attempt has started.
+        if (call.Attempts == _number || !AsksForRetry(response)) Router.OnAnswer(now, call, response);
+    });
+}

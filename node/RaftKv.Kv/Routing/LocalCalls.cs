@@ -1,0 +1,72 @@
+using RaftKv.MultiRaft;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>Runs this node's calls on its own replicas. A leader takes any call, and a follower that is up to date takes reads.</summary>
+/// <remarks>The router owns this class and uses it only on STEP. It is on the hot path.</remarks>
+internal sealed class LocalCalls(Router router, GroupWorker worker, RequestRunner runner, LeaderSearch leaders, OwnWrites ownWrites)
+{
+    private readonly long _retryMicros = router.Options.RetryMicros;
+
+    /// <summary>Gives the current attempt to the local replica. Returns false if the call must be forwarded instead.</summary>
+    public bool TryRun(long now, KvCall call, ReadBarrier? barrier)
+    {
+        call.Timer.Start(now, node: default, _retryMicros);
+        LocalAttempt attempt = new(router, call, call.IsWrite ? ownWrites.Of(call.Group) : null)
+        {
+            KnownVersion = call.RoutedVersion,
+            Barrier = barrier,
+        };
+        if (barrier is not null && !TryClaimReplica(call)) return false;
+        if (call.SeesOwnWrites && !ownWrites.TryCatchUp(call, attempt)) return false;
+
+        RunStatus status = runner.TryRun(now, call.Group, call.Operation, call.Consistency, call.Request, attempt);
+        if (status == RunStatus.NotHere && TryFollowerRead(now, call, attempt)) status = RunStatus.Begun;
+        if (status == RunStatus.NotHere) return false;
+        if (status is RunStatus.Begun or RunStatus.Waiting) router.Load.Count(call.Group, call.Operation, call.Request);
+        if (status == RunStatus.Begun) call.OnSent(attempt.Proposal);
+        call.Become(status == RunStatus.HandingOver ? CallState.WaitingForLeader : CallState.Local);
+        return true;
+    }
+
+    /// <summary>
+    /// Tells whether the local replica is still working on the attempt, in which case a retry would only add load. This holds for any call
+    /// at a leader that has not lost it, and for a stale read that is merely queued for APPLY.
+    /// </summary>
+    public bool IsInProgress(KvCall call)
+    {
+        if (call.State != CallState.Local || call.Read.HasWaitedInReplica || worker.Find(call.Group) is not { } replica) return false;
+        return call.IsStaleRead ? replica.Applied >= call.Read.MinIndex : replica.Role == Role.Leader && !call.Proposal.IsLost(worker);
+    }
+
+    /// <summary>
+    /// Decides whether the local replica serves a read that has a read revision. A follower gets one attempt with a short timeout. After
+    /// that the read goes to the leader too, and the first answer wins.
+    /// </summary>
+    private bool TryClaimReplica(KvCall call)
+    {
+        if (worker.Find(call.Group) is { Role: Role.Leader }) return true;
+        if (call.Read.HasTriedFollower || !leaders.HasReplica(call.Group) || worker.IsDiskStalled) return false;
+        call.Read.HasTriedFollower = true;
+        call.Timer.ShortenTo(_retryMicros / 10);
+        return true;
+    }
+
+    /// <summary>
+    /// Starts a linearizable read on the local follower, which asks its leader for a read index. A follower that lags is skipped, because
+    /// the read would have to wait for it to catch up.
+    /// </summary>
+    private bool TryFollowerRead(long now, KvCall call, LocalAttempt attempt)
+    {
+        bool isEligible = call is { Info.Kind: OperationKind.Read, Consistency: KvConsistency.Linearizable, HasReadRevision: false }
+            && !call.Read.HasTriedFollower && leaders.HasReplica(call.Group) && RequestRunner.HasState(worker.Find(call.Group))
+            && worker.AgeMicros(now, call.Group) < _retryMicros;
+        if (!isEligible || !worker.TryRead(now, call.Group, attempt)) return false;
+        call.Read.HasTriedFollower = true;
+
+        // The follower may fall behind or be removed without knowing it, so most of the time is saved for a retry at the leader.
+        call.Timer.ShortenTo((call.DeadlineMicros - now) / 4);
+        return true;
+    }
+}

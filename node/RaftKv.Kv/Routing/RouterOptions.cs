@@ -1,0 +1,35 @@
+using RaftKv.Contracts;
+
+namespace RaftKv.Kv;
+
+/// <summary>The identity, limits and timeouts of a node's <see cref="Router"/>.</summary>
+/// <param name="BootId">A random number that identifies this run of the process.</param>
+public sealed record RouterOptions(string NodeName, ulong BootId)
+{
+    /// <summary>The maximum number of calls in flight. Further calls are refused as overloaded.</summary>
+    public int MaxCalls { get; init; } = 65_536;
+
+    /// <summary>The maximum total size of the requests in flight. A request stays in memory until its call completes.</summary>
+    public long MaxCallBytes { get; init; } = 256 * Limits.Mebi;
+
+    /// <inheritdoc cref="Limits.MaxLeasesPerNode"/>
+    public long MaxLeases { get; init; } = Limits.Default.MaxLeasesPerNode;
+
+    /// <summary>
+    /// The initial timeout of an attempt. When it passes, the router retries a call that is safe to repeat. For any other forwarded
+    /// write, it asks the leader what has happened to the request.
+    /// </summary>
+    public long RetryMicros { get; init; } = 500_000;
+
+    /// <summary>The wall clock, which is used only to check the timestamps in idempotency keys.</summary>
+    public required TimeProvider WallClock { get; init; }
+
+    /// <summary>The maximum time by which the timestamp in an idempotency key may be ahead of the wall clock.</summary>
+    public long MaxKeyAheadMillis { get; init; } = Limits.Default.MaxIdempotencyKeyAheadMillis;
+
+    /// <summary>The time for which a call waits for the local replica to learn of a leader, before the router tries other nodes.</summary>
+    public long LeaderlessMicros { get; init; } = 1_000_000;
+
+    /// <summary>A shard that has had no leader for this long counts as unavailable. The time allows for one failed election.</summary>
+    internal long UnavailableMicros => 5 * LeaderlessMicros;
+}
