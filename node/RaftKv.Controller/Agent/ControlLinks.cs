@@ -32,16 +32,18 @@ internal enum ControlKind : byte
     /// <summary>A <see cref="RevisionAnswer"/>.</summary>
     RevisionAnswer = 8,
 
-    /// <summary>A <see cref="SequencerPosition"/>: send a frame when there is a newer one.</summary>
+    /// <summary>A <see cref="SequencerPosition"/>: send a watermark update once the sequencer is past it.</summary>
     AwaitUpdate = 9,
 
     /// <summary>A <see cref="WatermarkUpdate"/>.</summary>
     WatermarkUpdate = 10,
 
-    /// <summary>shard u64 | revision u64: the shard takes numbers, and has counted no further by itself.</summary>
+    /// <summary>shard u64 | revision u64: the shard is sequenced, and has counted no further by itself.</summary>
     Adopted = 11,
 
-    /// <summary>See <see cref="AccessPeers"/>. The kinds from here to <see cref="NewestAccess"/> are the <see cref="AccessAgent"/>'s.</summary>
+    /// <summary>
+    /// See <see cref="AccessPeers"/>. The kinds from here to <see cref="NewestAccess"/> are the <see cref="AccessAgent"/>'s.
+    /// </summary>
     HasAccess = 12,
 
     /// <summary>number u64: send your rights if they are newer.</summary>
@@ -69,7 +71,9 @@ internal enum ControlKind : byte
 /// <summary>Sends control frames, also to this node itself. On the STEP thread.</summary>
 internal sealed class ControlLinks(NodeId own, GroupWorker worker, IPeerLinks links)
 {
-    /// <summary>Whether a node has said that it knows the controller. An older build closes a connection at a frame it does not know.</summary>
+    /// <summary>
+    /// Whether a node has said that it knows the controller. An older build closes a connection at a frame it does not know.
+    /// </summary>
     public bool Understands(NodeId node) => Speaks(node, Hello.ControllerProtocol);
 
     public bool Speaks(NodeId node, ushort protocol) => node == own || links.ProtocolOf(node) >= protocol;

@@ -5,26 +5,28 @@ using RaftKv.MultiRaft.Wire;
 namespace RaftKv.Controller;
 
 /// <summary>
-/// The sequence's part of every node. It links the front to the sequencer, is the sequencer while this node leads shard 0, and lets the
-/// shards that are led here adopt the sequence. On the STEP thread.
+/// Runs on every node, and carries messages between its router and the sequencer. It also hosts the sequencer while this node leads the
+/// controller, and makes the shards that this node leads adopt the sequence. Only STEP uses it.
 /// </summary>
-internal sealed class SequenceAgent(AgentOptions options, GroupWorker worker, SequenceRouting routing, ControlLinks links, Func<ClusterState> state)
-    : ISequencerLink
+internal sealed class SequenceAgent(
+    AgentOptions options, GroupWorker worker, SequenceRouting routing, ControlLinks links, Func<ClusterState> state) : ISequencerLink
 {
     private SequencerLeader? _leader;
 
-    /// <summary>The node that has answered last.</summary>
+    /// <summary>The node that sent the last answer. It is the best guess if no local replica knows the controller's leader.</summary>
     private NodeId? _answerer;
     private long _adoptAt;
-    private long _handOverAt;
+    private long _transferAt;
 
-    /// <summary>Null unless this node leads shard 0.</summary>
+    /// <summary>The sequencer of the current term, or null if this node does not lead the controller.</summary>
     private SequencerLeader? Leader => _leader = worker.Find(GroupId.Controller) is not { Role: Role.Leader } group ? null
         : _leader?.Term == group.Term ? _leader : new SequencerLeader(worker, group, links);
 
-    public void Ask(RevisionRequest request, bool isRepeated) => links.Send(Addressees(isRepeated), ControlKind.RevisionRequest, request.Write);
+    public void Ask(RevisionRequest request, bool isRepeated) =>
+        links.Send(Addressees(isRepeated), ControlKind.RevisionRequest, request.Write);
 
-    public void AwaitUpdate(SequencerPosition known, bool isRepeated) => links.Send(Addressees(isRepeated), ControlKind.AwaitUpdate, known.Write);
+    public void AwaitUpdate(SequencerPosition known, bool isRepeated) =>
+        links.Send(Addressees(isRepeated), ControlKind.AwaitUpdate, known.Write);
 
     public void OnControl(long now, NodeId from, ControlKind kind, ref ByteReader reader)
     {
@@ -54,7 +56,7 @@ internal sealed class SequenceAgent(AgentOptions options, GroupWorker worker, Se
     public void OnTick(long now)
     {
         if (state().IsAdopting && now >= _adoptAt) Adopt(now);
-        if (now >= _handOverAt && routing.WaitedMicros(now) >= 4 * options.RoundMicros) HandOverIfAlone(now);
+        if (now >= _transferAt && routing.WaitedMicros(now) >= 4 * options.RoundMicros) TransferIfCutOff(now);
     }
 
     private IEnumerable<NodeId> Addressees(bool isRepeated)
@@ -64,15 +66,20 @@ internal sealed class SequenceAgent(AgentOptions options, GroupWorker worker, Se
         return isRepeated ? ControlLinks.Members(state()).Union([node]) : [node];
     }
 
-    /// <summary>A shard's revision when it is first seen to take numbers is above all that it has counted by itself.</summary>
+    /// <summary>
+    /// Proposes the adoption in each shard that this node leads. Once a shard has applied it, this reports the shard's revision to the
+    /// controller, which starts the shared sequence above all reported revisions.
+    /// </summary>
     private void Adopt(long now)
     {
         _adoptAt = now + (options.RoundMicros / 10);
         foreach (RaftGroup group in worker.Groups.Where(static group => group.IsSettledLeader).ToArray())
         {
             if (worker.MachineOf(group.Group) is not KvStateMachine shard) continue;
-            if (shard.IsSequenced) links.Send(links.Controllers(state()), ControlKind.Adopted, writer => Write(writer, shard));
-            else if (worker.FeatureLevelOf(shard.Group) is >= FeatureLevel.WithBudget and var level) worker.Propose(now, shard.Group, level, KvRequest.AdoptCommand, null);
+            if (shard.IsSequenced)
+                links.Send(links.Controllers(state()), ControlKind.Adopted, writer => Write(writer, shard));
+            else if (worker.FeatureLevelOf(shard.Group) is >= FeatureLevel.WithBudget and var level)
+                worker.Propose(now, shard.Group, level, KvRequest.AdoptCommand, null);
         }
 
         static void Write(ByteWriter writer, KvStateMachine shard)
@@ -83,15 +90,17 @@ internal sealed class SequenceAgent(AgentOptions options, GroupWorker worker, Se
     }
 
     /// <summary>
-    /// A majority of shard 0 is alive, so it should have a leader, and this node does not reach that. Another node may, and its shards would
-    /// take writes again there.
+    /// Transfers this node's leaderships away if it seems to be cut off from the sequencer. If a quorum of the controller is alive, a
+    /// sequencer should exist, and the shards may accept writes again on a node that reaches it.
     /// </summary>
-    private void HandOverIfAlone(long now)
+    private void TransferIfCutOff(long now)
     {
-        _handOverAt = now + (4 * options.RoundMicros);
+        _transferAt = now + (4 * options.RoundMicros);
         ShardRecord controller = state().Shards[GroupId.Controller];
-        if (!routing.IsNeeded || controller.Voters.Count(voter => worker.IsAlive(now, voter.Node)) < controller.Members.Incoming.Majority) return;
-        foreach (RaftGroup group in worker.Groups.Where(static group => group is { Role: Role.Leader, IsAsleep: false, Group.IsController: false }).ToArray())
-            worker.TryTransfer(now, group.Group, default, Nobody.Instance);
+        int alive = controller.Voters.Count(voter => worker.IsAlive(now, voter.Node));
+        if (!routing.IsNeeded || alive < controller.Members.Incoming.Majority) return;
+        RaftGroup[] led =
+            [.. worker.Groups.Where(static group => group is { Role: Role.Leader, IsAsleep: false, Group.IsController: false })];
+        foreach (RaftGroup group in led) worker.TryTransfer(now, group.Group, default, Nobody.Instance);
     }
 }

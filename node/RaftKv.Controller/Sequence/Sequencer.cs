@@ -2,22 +2,26 @@ using RaftKv.Kv;
 
 namespace RaftKv.Controller;
 
-/// <summary>Gives out the numbers of one leadership of shard 0, and remembers for which hashes. Pure.</summary>
-/// <remarks>Invariant: base ≤ every mark ≤ newest ≤ the durable bound. No earlier sequencer has given a number above the base.</remarks>
-/// <param name="bound">As of an entry of this leadership.</param>
-/// <param name="since">See <see cref="ClusterState.Since"/>.</param>
+/// <summary>
+/// Gives out revisions during one term of the controller's leader, and records the watermark of each hash range. It does no I/O.
+/// </summary>
+/// <remarks>
+/// The invariant is base ≤ every watermark ≤ newest ≤ the durable bound. No earlier sequencer has given out a revision above the base.
+/// </remarks>
+/// <param name="bound">The durable bound, read after the leader has applied an entry of its own term. It becomes the base.</param>
+/// <param name="since">The first revision that all shards share: see <see cref="ClusterState.Since"/>.</param>
 public sealed class Sequencer(ulong bound, ulong? since)
 {
-    /// <summary>The newest mark is the last, so a frame costs only what has changed.</summary>
+    /// <summary>The watermarks are ordered by revision, so building an update visits only those that have changed.</summary>
     private readonly LinkedList<Watermark> _watermarks = [];
     private readonly Dictionary<HashRange, LinkedListNode<Watermark>> _byHashes = [];
 
-    /// <summary>An empty cluster is at revision 1, as etcd is.</summary>
+    /// <summary>The base and the newest revision. Both are at least 1, because an empty cluster is at revision 1, as in etcd.</summary>
     public SequencerPosition Position { get; private set; } = new(Math.Max(1, bound), Math.Max(1, bound));
 
     public ulong? Since => since;
 
-    /// <summary>The bound that must be durable before this question is answered.</summary>
+    /// <summary>Returns the bound that must be durable before this request may be answered.</summary>
     public ulong BoundFor(RevisionRequest request)
     {
         ulong last = request.Reservations.Count == 0 ? 0 : Position.Newest;
@@ -42,14 +46,15 @@ public sealed class Sequencer(ulong bound, ulong? since)
         return new RevisionAnswer(request.Id, firsts, UpdateAfter(request.Known));
     }
 
-    /// <summary>Whether a node with that frame lacks something.</summary>
+    /// <summary>Tells whether a node at the given position needs an update.</summary>
     public bool IsAfter(SequencerPosition known) => (Position.Base, Position.Newest).CompareTo((known.Base, known.Newest)) > 0;
 
     public WatermarkUpdate UpdateAfter(SequencerPosition known)
     {
         ulong newest = known.Base == Position.Base ? known.Newest : 0;
         List<Watermark> changed = [];
-        for (LinkedListNode<Watermark>? watermark = _watermarks.Last; watermark?.Value.Revision > newest; watermark = watermark.Previous) changed.Add(watermark.Value);
+        for (LinkedListNode<Watermark>? watermark = _watermarks.Last; watermark?.Value.Revision > newest; watermark = watermark.Previous)
+            changed.Add(watermark.Value);
         return new WatermarkUpdate(Position, since, changed, newest);
     }
 }

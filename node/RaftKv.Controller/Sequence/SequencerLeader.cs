@@ -5,20 +5,22 @@ using RaftKv.MultiRaft.Ports;
 namespace RaftKv.Controller;
 
 /// <summary>
-/// The sequencer in one leadership of shard 0. It answers a question when a majority has confirmed the leader after the question came, and
-/// when the durable bound covers its numbers. On the STEP thread. Hot path.
+/// Runs the <see cref="Sequencer"/> on the controller's leader for one term. It answers a request only after a quorum has confirmed the
+/// leadership, as for a read index, and only if the durable bound covers the revisions. It runs on STEP and is on the hot path.
 /// </summary>
 internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, ControlLinks links)
 {
-    /// <summary>The least that an entry raises the bound by. A new leader skips what is left of it.</summary>
-    private const ulong LeastReserve = 100_000;
+    /// <summary>
+    /// The minimum number of revisions by which one log entry raises the bound. A new leader skips those that are still unused.
+    /// </summary>
+    private const ulong MinReserve = 100_000;
 
-    /// <summary>By node: its last question, and the answer once there is one. A repeated question gets the same.</summary>
+    /// <summary>The id of each node's last request, and its answer once there is one. A resent request gets the same answer.</summary>
     private readonly Dictionary<NodeId, (ulong Id, RevisionAnswer? Answer)> _last = [];
     private readonly SortedDictionary<NodeId, SequencerPosition> _awaiting = [];
-    private readonly Queue<(NodeId From, RevisionRequest Request)> _proved = [];
+    private readonly Queue<(NodeId From, RevisionRequest Request)> _confirmed = [];
     private Sequencer? _sequencer;
-    private (ulong Bound, ulong Reserve, ulong Newest, long At) _raised = (0, LeastReserve, 0, 0);
+    private (ulong Bound, ulong Reserve, ulong Newest, long At) _raised = (0, MinReserve, 0, 0);
 
     public Term Term { get; } = group.Term;
 
@@ -41,16 +43,17 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
 
     public void OnAwaitUpdate(NodeId from, SequencerPosition known) => _awaiting[from] = known;
 
-    /// <summary>Answers what can be answered.</summary>
+    /// <summary>Answers the confirmed requests that the bound covers, and sends updates to the nodes that wait for one.</summary>
     public void Advance(long now)
     {
-        if ((_proved.Count == 0 && _awaiting.Count == 0) || group is not { IsSettledLeader: true } || group.Term != Term) return;
-        if (worker.MachineOf(GroupId.Controller) is not ControllerMachine machine || machine.State.Reopening?.Stage == ReopeningStage.Planned) return;
+        if ((_confirmed.Count == 0 && _awaiting.Count == 0) || group is not { IsSettledLeader: true } || group.Term != Term) return;
+        if (worker.MachineOf(GroupId.Controller) is not ControllerMachine machine) return;
+        if (machine.State.Reopening?.Stage == ReopeningStage.Planned) return;
         var (bound, since) = machine.Sequence;
 
-        // When the adoption has ended, the sequence begins anew above all that shards have counted by themselves.
+        // Once all shards have adopted the sequence, the sequencer restarts above the revisions that they had counted on their own.
         if (_sequencer is null || _sequencer.Since != since) _sequencer = new Sequencer(BaseOf(bound), since);
-        for (; _proved.TryPeek(out var next); _proved.Dequeue())
+        for (; _confirmed.TryPeek(out var next); _confirmed.Dequeue())
         {
             ulong needed = _sequencer.BoundFor(next.Request);
             if (needed != 0) Reserve(now, needed, bound);
@@ -70,17 +73,21 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
 
     private static ulong BaseOf(ulong bound) =>
 #if MUTANTS
-        Mutants.On(Mutant.SequencerStartsBelowBound) && bound > LeastReserve ? bound - LeastReserve :
+        Mutants.On(Mutant.SequencerStartsBelowBound) && bound > MinReserve ? bound - MinReserve :
 #endif
         bound;
 
-    /// <summary>Raises the bound when half of the reserve is used, by what a second takes if that is more than the least.</summary>
+    /// <summary>
+    /// Raises the durable bound when half of the reserve is used. The new reserve lasts about one second at the current rate of writes.
+    /// </summary>
     private void Reserve(long now, ulong needed, ulong bound)
     {
         if (needed + (_raised.Reserve / 2) <= Math.Max(bound, _raised.Bound)) return;
-        ulong used = _raised.At == 0 ? 0 : (needed - Math.Min(needed, _raised.Newest)) * 1_000_000 / (ulong)Math.Max(100_000, now - _raised.At);
-        ulong reserve = Math.Clamp(used, LeastReserve, 1_000 * LeastReserve);
-        ProposeResult result = worker.Propose(now, GroupId.Controller, FeatureLevel.WithEtcd, ControllerMachine.RaiseBound(needed + reserve), null);
+        ulong used = needed - Math.Min(needed, _raised.Newest);
+        ulong perSecond = _raised.At == 0 ? 0 : used * 1_000_000 / (ulong)Math.Max(100_000, now - _raised.At);
+        ulong reserve = Math.Clamp(perSecond, MinReserve, 1_000 * MinReserve);
+        ProposeResult result =
+            worker.Propose(now, GroupId.Controller, FeatureLevel.WithEtcd, ControllerMachine.RaiseBound(needed + reserve), null);
         if (result.Status == ProposeStatus.Appended) _raised = (needed + reserve, reserve, needed, now);
     }
 
@@ -91,7 +98,7 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
         public bool TryEndAtProof(long now, Term term)
         {
             if (term != leader.Term) return true;
-            leader._proved.Enqueue((from, request));
+            leader._confirmed.Enqueue((from, request));
             leader.Advance(now);
             return true;
         }

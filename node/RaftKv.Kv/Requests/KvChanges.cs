@@ -94,7 +94,7 @@ public sealed record WatchEvent(ulong Revision, bool IsDelete, ReadOnlyMemory<by
 /// <param name="Next">The revision to go on with, at <paramref name="NextItem"/>. 0: what was asked for is swept away.</param>
 /// <remarks>
 /// <code>
-/// at an exact mark: settled u64 | last written u64
+/// at an exact read revision: settled u64 | last written u64
 /// hash start u64 | hash end u64 | oldest u64 | newest u64 | next u64 | next item u32 | event…
 /// event: revision u64 | is delete u8 | key (block) | encoded (block) | previous at u32
 /// </code>
@@ -108,7 +108,7 @@ public sealed record ChangesChunk(HashRange Shard, ulong Oldest, ulong Newest, u
     public int Bytes => (Standing is null ? 44 : 60) + Events.Sum(static change => 21 + change.Key.Length + change.Encoded.Length);
 
     /// <summary>The chunk of an answer, whether it is from this node or from another. Throws <see cref="MalformedException"/>.</summary>
-    /// <param name="isExact">It was asked for at an exact mark.</param>
+    /// <param name="isExact">It was asked for at an exact read revision.</param>
     public static ChangesChunk Of(KvResponse answer, bool isExact = false)
     {
         if (answer.Changes is { } own) return own;

@@ -38,7 +38,7 @@ public enum KvOperation : byte
     /// <summary>From here on the shard takes its revisions from the sequencer.</summary>
     Adopt = 13,
 
-    /// <summary>Takes a number and writes nothing, so that the shard reaches a mark.</summary>
+    /// <summary>Uses up a revision and writes nothing, so that the shard reaches a watermark.</summary>
     Fill = 14,
 
     /// <summary>Lets keys of other shards be attached to a lease: see <see cref="LeaseTicket"/>.</summary>
@@ -75,7 +75,7 @@ public enum KvOperation : byte
     /// <summary>The keys of this shard that are attached to a lease of another one.</summary>
     ListAttached = 27,
 
-    /// <summary>Locks this shard's <see cref="TxnPart"/> of a transaction over shards. It is answered with a <see cref="Vote"/>.</summary>
+    /// <summary>Locks this shard's <see cref="TxnPart"/> of a cross-shard transaction. It is answered with a <see cref="Vote"/>.</summary>
     Prepare = 28,
 
     /// <summary>Decides a transaction in its home, and writes the home's <see cref="TxnPart"/>.</summary>
@@ -90,12 +90,12 @@ public enum KvOperation : byte
     /// <summary>Between nodes: another read, with its <see cref="ReadBarrier"/>.</summary>
     ReadAt = 32,
 
-    /// <summary>The leader answers when it has applied the mark that is the value, u64.</summary>
+    /// <summary>The leader answers when it has reached the watermark in the request's value, a u64.</summary>
     Reach = 33,
 
     /// <summary>
-    /// Within a node: it is answered with the newest revision of the cluster. Its value, u64, is a revision to wait for. With 0 the answer is
-    /// linearizable.
+    /// Within a node: it is answered with the newest revision of the cluster. Its value, u64, is a revision to wait for. With 0 the answer
+    /// is linearizable.
     /// </summary>
     NewestRevision = 34,
 
@@ -110,7 +110,7 @@ internal enum OperationKind
 {
     Read,
 
-    /// <summary>Only the leader serves it, because only the leader knows the shard's time, or can fill a mark.</summary>
+    /// <summary>Only the leader serves it, because only the leader knows the shard's time, or can append up to a watermark.</summary>
     LeaderRead,
 
     /// <summary>It is in no log, but must not be repeated: the next leader would give its leadership away too.</summary>
@@ -139,7 +139,7 @@ internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRe
     /// <summary>If only leaders propose it: what an error calls it.</summary>
     public string? LeaderCommand { get; private init; }
 
-    /// <summary>In a shard that takes numbers, its entry needs some.</summary>
+    /// <summary>Whether a sequenced shard must reserve a revision before it appends this operation.</summary>
     public bool NeedsRevision { get; private init; }
 
     /// <summary>Rewrites an encoded request for a node before <see cref="Hello.BudgetProtocol"/>. Null: it needs no change.</summary>
@@ -173,7 +173,7 @@ internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRe
         KvOperation.ListAttached => new(Read, WithBudget, r => LeaseRequest.Decode(r)),
         KvOperation.ReadAt => new(Read, WithBudget, r => ReadBarrier.Unwrap(r.Value)),
         KvOperation.Reach => new(LeaderRead, WithBudget, ExpectNumber),
-        KvOperation.NewestRevision => new(Read, WithBudget, ExpectNumber) { LeaderCommand = "a request for a frame" },
+        KvOperation.NewestRevision => new(Read, WithBudget, ExpectNumber) { LeaderCommand = "a request for the newest revision" },
         KvOperation.Get => new(Read, First) { IsOnOneKey = true },
         KvOperation.GetMany => new(Read, First, r => KvGets.Decode(r.Value)),
         KvOperation.ReadTxn => new(Read, First, r => ExpectNoWrite(KvTxn.Decode(r.Value).HasWrites)),

@@ -103,7 +103,9 @@ public sealed record KvResponse
     /// <summary>The cause of an error that the router or a cross-shard plan can overcome by trying again.</summary>
     public Conflict? Conflict { get; init; }
 
-    /// <summary>The commit decision of a cross-shard transaction, as its home shard reports it. Null means that it did not commit.</summary>
+    /// <summary>
+    /// The commit decision of a cross-shard transaction, as its home shard reports it. Null means that it did not commit.
+    /// </summary>
     public TxnDecision? Decision { get; init; }
 
     /// <summary>The deferred work that <see cref="Merged"/> runs. Until then, the items are the answers of the single shards.</summary>

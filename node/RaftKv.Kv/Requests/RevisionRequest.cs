@@ -3,8 +3,8 @@ using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
 
-/// <summary>How far the sequence has come.</summary>
-/// <param name="Base">The number that the sequencer began at. No two sequencers that have given numbers share it.</param>
+/// <summary>Identifies a sequencer, and says which revision it has given out last.</summary>
+/// <param name="Base">The revision at which this sequencer started. Each sequencer that gives out revisions has a different base.</param>
 /// <remarks><code>base u64 | newest u64</code></remarks>
 public readonly record struct SequencerPosition(ulong Base, ulong Newest)
 {
@@ -17,13 +17,19 @@ public readonly record struct SequencerPosition(ulong Base, ulong Newest)
     public static SequencerPosition Read(ref ByteReader reader) => new(reader.U64(), reader.U64());
 }
 
-/// <summary>The last number that was given for some hashes.</summary>
+/// <summary>The last revision that the sequencer has reserved for a hash range.</summary>
 public readonly record struct Watermark(HashRange Hashes, ulong Revision);
 
-/// <summary>The newest number, and the marks that the addressee lacks. Hashes without a mark have the base as theirs.</summary>
-/// <param name="Since">The first revision that all shards share. Null while some shard still counts by itself: the marks say nothing then.</param>
-/// <remarks><code>position | since (optional u64) | list of (hash start u64 | hash end u64 | number u64) | after u64</code></remarks>
-/// <param name="After">The marks up to this number are left out, because the addressee has said that it has them.</param>
+/// <summary>
+/// The sequencer's position, with the watermarks that the receiving node lacks. A hash range that has never had a reservation from this
+/// sequencer has the base as its watermark.
+/// </summary>
+/// <param name="Since">
+/// The first revision that all shards share. It is null while some shard still counts its own revisions, and the watermarks must not be
+/// used until then.
+/// </param>
+/// <remarks><code>position | since (optional u64) | list of (hash start u64 | hash end u64 | revision u64) | after u64</code></remarks>
+/// <param name="After">Watermarks up to this revision are omitted, because the receiving node has reported that it has them.</param>
 public sealed record WatermarkUpdate(SequencerPosition Position, ulong? Since, IReadOnlyList<Watermark> Watermarks, ulong After = 0)
 {
     public void Write(ByteWriter writer)
@@ -35,16 +41,20 @@ public sealed record WatermarkUpdate(SequencerPosition Position, ulong? Since, I
     }
 
     public static WatermarkUpdate Read(ref ByteReader reader) => new(
-        SequencerPosition.Read(ref reader), reader.OptionalU64(), reader.List(static (ref from) => new Watermark(KvListRequest.ReadRange(ref from), from.U64())),
+        SequencerPosition.Read(ref reader), reader.OptionalU64(),
+        reader.List(static (ref from) => new Watermark(KvListRequest.ReadRange(ref from), from.U64())),
         reader.U64());
 }
 
-/// <summary>So many numbers, above this revision, for the shard that owns these hashes.</summary>
+/// <summary>
+/// Asks for <paramref name="Count"/> consecutive revisions for the shard that owns a hash range. They must be above
+/// <paramref name="Revision"/>, the shard's current revision.
+/// </summary>
 public readonly record struct RevisionReservation(HashRange Hashes, ulong Revision, uint Count);
 
-/// <summary>What a node asks the sequencer, for all its waiting writes and reads.</summary>
-/// <param name="Id">The same in each repetition.</param>
-/// <param name="Known">The frame that the node has.</param>
+/// <summary>A node's request to the sequencer on behalf of all its waiting writes and reads.</summary>
+/// <param name="Id">The id of the request, which stays the same when the request is resent.</param>
+/// <param name="Known">The position up to which the node already has the watermarks.</param>
 /// <remarks><code>id u64 | position | list of (hash start u64 | hash end u64 | revision u64 | count u32)</code></remarks>
 public sealed record RevisionRequest(ulong Id, SequencerPosition Known, IReadOnlyList<RevisionReservation> Reservations)
 {
@@ -64,16 +74,17 @@ public sealed record RevisionRequest(ulong Id, SequencerPosition Known, IReadOnl
         SequencerPosition.Read(ref reader),
         reader.List(static (ref from) => new RevisionReservation(KvListRequest.ReadRange(ref from), from.U64(), from.U32())));
 
-    internal static void Write(ByteWriter writer, HashRange hashes, ulong number)
+    internal static void Write(ByteWriter writer, HashRange hashes, ulong revision)
     {
         writer.U64(hashes.Start);
         writer.U64(hashes.End);
-        writer.U64(number);
+        writer.U64(revision);
     }
 }
 
-/// <param name="FirstRevisions">The first number for each wish.</param>
-/// <remarks><code>id u64 | list of u64 | frame</code></remarks>
+/// <summary>The sequencer's answer to a <see cref="RevisionRequest"/>.</summary>
+/// <param name="FirstRevisions">The first revision of each reservation, in the order of the request.</param>
+/// <remarks><code>id u64 | list of u64 | watermark update</code></remarks>
 public sealed record RevisionAnswer(ulong Id, IReadOnlyList<ulong> FirstRevisions, WatermarkUpdate Update)
 {
     public void Write(ByteWriter writer)
@@ -83,5 +94,6 @@ public sealed record RevisionAnswer(ulong Id, IReadOnlyList<ulong> FirstRevision
         Update.Write(writer);
     }
 
-    public static RevisionAnswer Read(ref ByteReader reader) => new(reader.U64(), reader.List(static (ref from) => from.U64()), WatermarkUpdate.Read(ref reader));
+    public static RevisionAnswer Read(ref ByteReader reader) =>
+        new(reader.U64(), reader.List(static (ref from) => from.U64()), WatermarkUpdate.Read(ref reader));
 }

@@ -3,7 +3,7 @@ using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
 
-/// <summary>Names one attempt at a transaction over shards. The smaller id is the older, and wins where locks collide.</summary>
+/// <summary>Names one attempt at a cross-shard transaction. The smaller id is the older, and wins where locks collide.</summary>
 /// <param name="Number">The newest revision that its node knew. Later attempts keep it, so every transaction becomes the oldest.</param>
 /// <remarks><code>number u64 BE | boot id u64 BE | counter u64 BE | retries u64 BE</code></remarks>
 public readonly record struct TxnId(ulong Number, ulong BootId, ulong Counter, ulong Retries) : IComparable<TxnId>

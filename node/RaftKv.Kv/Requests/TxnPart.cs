@@ -2,7 +2,7 @@ using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
 
-/// <summary>What one shard gets of a call over shards: the value of a Prepare, a Finish or an Evaluate.</summary>
+/// <summary>What one shard gets of a cross-shard call: the value of a Prepare, a Finish or an Evaluate.</summary>
 /// <param name="Version">Of the shard's epoch that the call was divided for. At another one the shard refuses it.</param>
 /// <param name="Request">
 /// An encoded <see cref="KvRequest"/>. A transaction keeps its shape, but what concerns other shards is left empty, unless

@@ -5,21 +5,21 @@ using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
-/// <summary>Makes the stale reads at this node see the writes that this node has acknowledged.</summary>
-/// <remarks>Owned by <see cref="Router"/>, on the STEP thread. Hot path.</remarks>
+/// <summary>Gives stale reads read-your-writes consistency for the writes that this node has acknowledged.</summary>
+/// <remarks>The router owns this class and uses it only on STEP. It is on the hot path.</remarks>
 internal sealed class OwnWrites(GroupWorker worker, LeaderSearch leaders)
 {
     private readonly Dictionary<GroupId, AcknowledgedWrite> _newest = [];
 
-    /// <summary>Whether the replica that has answered a stale read lacks a write that the read must see.</summary>
+    /// <summary>Tells whether the answering replica lacks a write that the stale read must see.</summary>
     public static bool IsTooOld(KvCall call, KvResponse answer) => answer.Index != LogIndex.Zero && answer.Index < call.Read.MinIndex;
 
-    /// <summary>Where the writes of a shard are noted.</summary>
+    /// <summary>Returns the record of the shard's newest acknowledged write.</summary>
     public AcknowledgedWrite Of(GroupId group) => CollectionsMarshal.GetValueRefOrAddDefault(_newest, group, out _) ??= new();
 
     /// <summary>
-    /// Makes a stale read wait for the newest write that this node has acknowledged. That needs no other node if the entry is in the log
-    /// here. False: the replica here lacks it, or has not applied it in time.
+    /// Makes a stale read wait until the local replica has applied the newest acknowledged write. Returns false if the read must go to
+    /// another node, because the local log lacks that entry or the replica has been too slow before.
     /// </summary>
     public bool TryCatchUp(KvCall call, LocalAttempt attempt)
     {
@@ -34,8 +34,8 @@ internal sealed class OwnWrites(GroupWorker worker, LeaderSearch leaders)
     }
 
     /// <summary>
-    /// After an answer that <see cref="IsTooOld"/>. True the first time: the node that answered the write may be asked at once. After that
-    /// the read waits for the next tick, and the node that was too old is no longer taken for the leader.
+    /// Handles an answer that is too old. The first time it returns true, and the read may go straight to the node that answered the write.
+    /// After that the read must wait for the next tick, and the lagging node loses its leader hint.
     /// </summary>
     public bool TryAskAgain(KvCall call, NodeId tooOld)
     {

@@ -20,7 +20,7 @@ internal readonly struct ShardAnswers(Router router, ReadOnlyMemory<byte> reques
         state.Meta.Range.Contains(asked.Hashes);
 
     /// <summary>Serves a read. On the APPLY thread, between batches.</summary>
-    /// <param name="isExact">It is a part of a read over shards.</param>
+    /// <param name="isExact">Whether the request is part of a cross-shard read.</param>
     public KvResponse Serve(KvStateMachine state, in KvRequest asked, long? ageMicros, ulong timeMillis, bool isExact = false) => asked.Operation switch
     {
         KvOperation.Changes => ServeChanges(state, ChangesRequest.Decode(asked.Value), isExact),

@@ -3,42 +3,46 @@ using RaftKv.Raft;
 
 namespace RaftKv.MultiRaft.Ports;
 
-/// <summary>What routes requests to groups. Runs on the STEP thread, as part of its turn.</summary>
+/// <summary>Routes requests to Raft groups. The host calls it on the STEP thread, as part of each turn.</summary>
 public interface IRouter
 {
-    /// <summary>Work that came through the inbox.</summary>
+    /// <summary>Handles work that was posted to STEP's inbox.</summary>
     void OnPosted(long now, object work);
 
-    /// <summary>A forwarded request or an answer. Throws <see cref="MalformedException"/> when it does not parse.</summary>
+    /// <summary>
+    /// Handles a peer frame that is not for Raft, such as a forwarded request. Throws <see cref="MalformedException"/> if it is invalid.
+    /// </summary>
     void OnPeerFrame(long now, NodeId from, FrameKind kind, ReadOnlyMemory<byte> body);
 
-    /// <summary>The group's replica here has learned of another leader, perhaps itself: what waited for one can go on.</summary>
+    /// <summary>Reports that the local replica has learned of a new leader, possibly itself, so waiting calls can resume.</summary>
     void OnLeaderKnown(long now, GroupId group);
 
-    /// <summary>Something has a deadline, or waits to be tried again: ticks must come.</summary>
+    /// <summary>Whether the router needs ticks, because a call has a deadline or awaits a retry.</summary>
     bool HasCalls { get; }
 
     /// <summary>
-    /// A frame that came from another node and could not be taken in, for the inbox is full: what is known not to be done is worth an answer.
-    /// Returns it, or null. From any thread.
+    /// Builds the reply to a peer frame that was dropped because the inbox is full, so that the sender learns that it had no effect.
+    /// Returns null if no reply is needed. Any thread may call this.
     /// </summary>
     byte[]? RefusalOf(FrameKind kind, ReadOnlyMemory<byte> body);
 
-    /// <summary>Once a tick: deadlines and retries.</summary>
+    /// <summary>Checks deadlines and retries calls, once per tick.</summary>
     void OnTick(long now);
 
-    /// <summary>The time has come that was given to <see cref="GroupWorker.WakeAt"/>.</summary>
+    /// <summary>Reports that a time requested with <see cref="GroupWorker.WakeAt"/> has arrived.</summary>
     void OnWoken(long now) { }
 
-    /// <summary>All work of a turn has been handled. What is proposed now still leaves in this turn.</summary>
+    /// <summary>Reports that all events of this turn have been handled. Entries proposed now are still sent in this turn.</summary>
     void OnTurn(long now) { }
 
     /// <summary>
-    /// A group's deadline command is due at this time of the group. True: it needs numbers, and the router calls
-    /// <see cref="GroupWorker.ProposeDeadlines(long, GroupId, ulong)"/> when it has them.
+    /// Reports that keys or leases of a group are due to expire. If it returns true, the host does not propose the expiry. The router then
+    /// calls <see cref="GroupWorker.ProposeDeadlines(long, GroupId, ulong)"/> itself once it has revisions for it.
     /// </summary>
     bool TakesDeadlineCommand(GroupId group, ulong timeMillis) => false;
 
-    /// <summary>A group that is led here is about to sleep. False: the router has a last entry for it, and is asked again.</summary>
+    /// <summary>
+    /// Asks whether a group that this node leads may hibernate. It returns false if the router has one more entry to append first.
+    /// </summary>
     bool MaySleep(long now, GroupId group) => true;
 }

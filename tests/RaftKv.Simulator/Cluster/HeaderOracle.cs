@@ -4,7 +4,9 @@ using RaftKv.Raft;
 namespace RaftKv.Simulator;
 
 /// <summary>Checks that a serializable read of etcd's API names no older revision than its node had answered with before.</summary>
-/// <remarks>Under faults a read may give up its frame, and then promises nothing. <see cref="EtcdOracle"/> checks the rows of all reads.</remarks>
+/// <remarks>
+/// Under faults a read may give up its read revision, and then promises nothing. <see cref="EtcdOracle"/> checks the rows of all reads.
+/// </remarks>
 internal sealed class HeaderOracle
 {
     private readonly Dictionary<ulong, ulong> _shownByBoot = [];

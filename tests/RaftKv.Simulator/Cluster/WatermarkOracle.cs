@@ -3,8 +3,8 @@ using RaftKv.Raft;
 namespace RaftKv.Simulator;
 
 /// <summary>
-/// A node's marks must cover every put up to its newest revision. One that is too low seldom shows to clients: only while a replica there
-/// lags, and nothing else is written to its shard.
+/// A node's watermarks must cover every put up to its newest revision. One that is too low seldom shows to clients: only while a replica
+/// there lags, and nothing else is written to its shard.
 /// </summary>
 internal sealed class WatermarkOracle(World world)
 {

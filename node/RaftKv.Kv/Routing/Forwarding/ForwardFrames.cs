@@ -3,33 +3,36 @@ using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
-/// <summary>A request that one node's router sends to the node that leads the shard.</summary>
-/// <param name="OriginBoot">Boot id of the process that asks, and <paramref name="AddresseeBoot"/> of the one it means.</param>
-/// <param name="Number">Counts what the origin forwards, from 1. The addressee takes each number once: see
-/// <see cref="ReplayWindow"/>.</param>
-/// <param name="Hops">How often the request was forwarded, this time included.</param>
-/// <param name="RemainingMicros">What is left until its deadline.</param>
-/// <param name="EpochVersion">Of the shard, as the origin knows it.</param>
+/// <summary>A request that a router sends to another node, usually the shard's leader.</summary>
+/// <param name="OriginBoot">The sender's boot id.</param>
+/// <param name="AddresseeBoot">The receiver's boot id. A receiver that has restarted since ignores the request.</param>
+/// <param name="Number">
+/// The sequence number of the request at its origin, starting at 1. The receiver's <see cref="ReplayWindow"/> accepts it only once.
+/// </param>
+/// <param name="Hops">The number of times that the request has been forwarded, including this time.</param>
+/// <param name="RemainingMicros">The time left until the request's deadline.</param>
+/// <param name="EpochVersion">The shard's version in the origin's map.</param>
 /// <param name="Request">An encoded <see cref="KvRequest"/>.</param>
 /// <remarks>
 /// <code>
-/// format u8 (1) | origin boot u64 | addressee boot u64 | number u64 | hops u8 | remaining µs u64 | group u64 | epoch version u64 | request (block)
-/// | unless 0: number of the rights u64
+/// format u8 (1) | origin boot u64 | addressee boot u64 | number u64 | hops u8 | remaining µs u64 | group u64 | epoch version u64
+/// | request (block) | auth revision u64 (omitted if 0)
 /// </code>
 /// </remarks>
 internal readonly record struct ForwardFrame(
-    ulong OriginBoot, ulong AddresseeBoot, ulong Number, byte Hops, ulong RemainingMicros, GroupId Group, ulong EpochVersion, ReadOnlyMemory<byte> Request)
+    ulong OriginBoot, ulong AddresseeBoot, ulong Number, byte Hops, ulong RemainingMicros, GroupId Group, ulong EpochVersion,
+    ReadOnlyMemory<byte> Request)
 {
     public const byte Format = 1;
     private const byte MaxHops = 3;
 
-    /// <summary>Format, both boot ids and the number.</summary>
+    /// <summary>The size of the format byte, both boot ids and the number.</summary>
     private const int HeadBytes = 25;
 
     /// <inheritdoc cref="KvCall.AuthRevision"/>
     public ulong AuthRevision { get; init; }
 
-    /// <summary>The whole frame, ready to send.</summary>
+    /// <summary>Encodes this message as a complete peer frame.</summary>
     public ByteWriter ToFrame()
     {
         ByteWriter frame = Begin(FrameKind.Forward, 96 + Request.Length, OriginBoot, AddresseeBoot, Number);
@@ -43,18 +46,20 @@ internal readonly record struct ForwardFrame(
         return frame;
     }
 
-    /// <summary>Reads what stands behind the format. Throws <see cref="MalformedException"/>.</summary>
+    /// <summary>Decodes the body after its format byte. Throws <see cref="MalformedException"/> if it is invalid.</summary>
     public static ForwardFrame Read(ref ByteReader reader)
     {
-        ForwardFrame frame = new(reader.U64(), reader.U64(), reader.U64(), reader.U8(), reader.U64(), new GroupId(reader.U64()), reader.U64(), reader.Block());
+        ForwardFrame frame = new(
+            reader.U64(), reader.U64(), reader.U64(), reader.U8(), reader.U64(), new GroupId(reader.U64()), reader.U64(), reader.Block());
         if (reader.Remaining > 0) frame = frame with { AuthRevision = reader.U64() };
         reader.ExpectEnd();
-        if (frame.Number == 0 || frame.Hops > MaxHops) throw new MalformedException($"forwarded request {frame.Number} after {frame.Hops} hops");
+        if (frame.Number == 0 || frame.Hops > MaxHops)
+            throw new MalformedException($"forwarded request {frame.Number} after {frame.Hops} hops");
         return frame;
     }
 
     /// <summary>
-    /// Who waits for the answer to a frame's body, of which nothing else has been checked; null if even that cannot be read.
+    /// Reads just enough of an unchecked frame to address an answer to it. Returns null if the frame is too short or has another format.
     /// </summary>
     public static (ulong OriginBoot, ulong Number)? TryReadSender(ReadOnlyMemory<byte> body)
     {
@@ -83,7 +88,10 @@ internal readonly record struct ForwardFrame(
     }
 }
 
-/// <summary>Asks what has become of the <see cref="ForwardFrame"/> with these members. A request that is still under way gets no reply.</summary>
+/// <summary>
+/// Asks a node what has happened to the <see cref="ForwardFrame"/> with the same boot ids and number. The node does not reply if it is
+/// still working on that request.
+/// </summary>
 /// <remarks>
 /// <code>
 /// format u8 (1) | origin boot u64 | addressee boot u64 | number u64
@@ -91,7 +99,7 @@ internal readonly record struct ForwardFrame(
 /// </remarks>
 internal readonly record struct InquiryFrame(ulong OriginBoot, ulong AddresseeBoot, ulong Number)
 {
-    /// <summary>The whole frame, ready to send.</summary>
+    /// <summary>Encodes this message as a complete peer frame.</summary>
     public ByteWriter ToFrame()
     {
         ByteWriter frame = ForwardFrame.Begin(FrameKind.Inquiry, 48, OriginBoot, AddresseeBoot, Number);
@@ -99,7 +107,7 @@ internal readonly record struct InquiryFrame(ulong OriginBoot, ulong AddresseeBo
         return frame;
     }
 
-    /// <summary>Reads what follows the format. Throws <see cref="MalformedException"/>.</summary>
+    /// <summary>Decodes the body after its format byte. Throws <see cref="MalformedException"/> if it is invalid.</summary>
     public static InquiryFrame Read(ref ByteReader reader)
     {
         InquiryFrame frame = new(reader.U64(), reader.U64(), reader.U64());
@@ -108,15 +116,15 @@ internal readonly record struct InquiryFrame(ulong OriginBoot, ulong AddresseeBo
     }
 }
 
-/// <summary>The answer to a forwarded request; <paramref name="OriginBoot"/> and <paramref name="Number"/> are the request's.</summary>
+/// <summary>The answer to the <see cref="ForwardFrame"/> with the same origin boot id and number.</summary>
 /// <remarks>
 /// <code>
-/// format u8 (1) | origin boot u64 | number u64 | response (<see cref="KvResponse"/>)
+/// format u8 (1) | origin boot u64 | number u64 | response (<see cref="KvResponseCodec"/>)
 /// </code>
 /// </remarks>
 internal readonly record struct AnswerFrame(ulong OriginBoot, ulong Number, KvResponse Response)
 {
-    /// <summary>The whole frame, ready to send.</summary>
+    /// <summary>Encodes this message as a complete peer frame.</summary>
     public ByteWriter ToFrame()
     {
         ByteWriter frame = ForwardFrame.Begin(FrameKind.Answer, 256 + (int)Response.ValueBytes, OriginBoot, Number);
@@ -125,7 +133,7 @@ internal readonly record struct AnswerFrame(ulong OriginBoot, ulong Number, KvRe
         return frame;
     }
 
-    /// <summary>Reads what stands behind the format. Throws <see cref="MalformedException"/>.</summary>
+    /// <summary>Decodes the body after its format byte. Throws <see cref="MalformedException"/> if it is invalid.</summary>
     public static AnswerFrame Read(ref ByteReader reader)
     {
         AnswerFrame frame = new(reader.U64(), reader.U64(), KvResponseCodec.Read(ref reader));

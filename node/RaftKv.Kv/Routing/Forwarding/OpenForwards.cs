@@ -4,20 +4,22 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// The forwarded requests that their origin cannot repeat, until their answers have left. Each direction between two nodes has a
-/// connection of its own, so a request can arrive while there is no way back yet. Its answer then waits here.
+/// Tracks the forwarded requests that their origin cannot safely repeat, until their answers have been sent. Two nodes use one connection
+/// for each direction, so a request can arrive before the connection back is up. Its answer then waits here.
 /// </summary>
-/// <remarks>Owned by <see cref="ForwardedRequests"/>; on the STEP thread. Hot path.</remarks>
+/// <remarks><see cref="ForwardedRequests"/> owns this class and uses it only on STEP. It is on the hot path.</remarks>
 internal sealed class OpenForwards
 {
-    /// <summary>Of the answers that wait, with their requests. Further ones are dropped, and their outcome is called unknown.</summary>
+    /// <summary>
+    /// The maximum memory for unsent answers and their requests. Further answers are dropped, and their origins report an unknown outcome.
+    /// </summary>
     private const long MaxUnsentBytes = 64 * Limits.Mebi;
 
-    private const int Few = 128;
+    private const int MinSweepCount = 128;
 
     private readonly Dictionary<(ulong OriginBoot, ulong Number), (ForwardedAttempt Attempt, long Deadline)> _open = [];
     private readonly HashSet<NodeId> _unreachable = [];
-    private int _sweepAtCount = Few;
+    private int _sweepAtCount = MinSweepCount;
 
     public bool IsEmpty => _open.Count == 0;
 
@@ -29,18 +31,19 @@ internal sealed class OpenForwards
         _open[attempt.Id] = (attempt, deadline);
     }
 
-    /// <summary>Sends the answers that wait, and forgets what is answered or too late.</summary>
+    /// <summary>Retries the unsent answers, and removes the requests that are answered or past their deadline.</summary>
     public void Sweep(long now)
     {
         long unsentBytes = 0;
         _unreachable.Clear();
-        foreach (var (name, (attempt, deadline)) in _open)
+        foreach (var (id, (attempt, deadline)) in _open)
         {
             if (!attempt.IsAnswered && now < deadline) continue;
-            if (attempt.UnsentBytes > 0 && !_unreachable.Contains(attempt.Origin) && !attempt.TrySendAgain()) _unreachable.Add(attempt.Origin);
-            if (attempt.UnsentBytes == 0 || now >= deadline || (unsentBytes += attempt.UnsentBytes) > MaxUnsentBytes) _open.Remove(name);
+            if (attempt.UnsentBytes > 0 && !_unreachable.Contains(attempt.Origin) && !attempt.TrySendAgain())
+                _unreachable.Add(attempt.Origin);
+            if (attempt.UnsentBytes == 0 || now >= deadline || (unsentBytes += attempt.UnsentBytes) > MaxUnsentBytes) _open.Remove(id);
         }
 
-        _sweepAtCount = Math.Max(Few, 2 * _open.Count);
+        _sweepAtCount = Math.Max(MinSweepCount, 2 * _open.Count);
     }
 }

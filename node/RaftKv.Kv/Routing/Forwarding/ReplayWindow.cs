@@ -3,8 +3,8 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// Which of another node's forwarded requests were taken already: each number at most once, and none below a bounded window.
-/// So a frame that is delivered twice, or late, is never appended twice.
+/// A sliding window over the numbers of one peer's forwarded requests. It accepts each number at most once, and none that has fallen out of
+/// the window, so a duplicated or delayed frame is never appended twice.
 /// </summary>
 internal sealed class ReplayWindow
 {
@@ -12,7 +12,7 @@ internal sealed class ReplayWindow
     private readonly ulong[] _taken = new ulong[Width / 64];
     private ulong _highest;
 
-    /// <summary>Takes <paramref name="number"/> (≥ 1). False if it was taken before or is too old to tell.</summary>
+    /// <summary>Accepts a number, which must be at least 1. Returns false if it was accepted before or is too old to tell.</summary>
     public bool TryTake(ulong number)
     {
         Invariant.Holds(number > 0);

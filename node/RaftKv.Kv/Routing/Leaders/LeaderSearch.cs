@@ -6,68 +6,81 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// Decides which node to ask for a group that this node does not lead: the leader that the replica here knows; else the one that answers
-/// have named; else any node that was ever reached, each in its turn.
+/// Chooses the node to forward a call to. It prefers the leader that the local replica knows, then the leader hint from earlier answers,
+/// and otherwise tries the known nodes in turn.
 /// </summary>
-/// <remarks>Owned by <see cref="Router"/>; on the STEP thread.</remarks>
+/// <remarks>The router owns this class and uses it only on STEP.</remarks>
 internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap map)
 {
     private readonly Dictionary<GroupId, NodeId> _hints = [];
 
-    /// <summary>Nodes to which a frame could not be sent since the last tick.</summary>
+    /// <summary>The nodes whose link has been found down since the last tick.</summary>
     private readonly HashSet<NodeId> _unreachable = [];
     private uint _nextProbe;
 
-    /// <summary>Who leads a group, as far as answers have shown.</summary>
+    /// <summary>Returns the group's leader according to the answers to forwarded calls, or null if they have named none.</summary>
     public NodeId? HintOf(GroupId group) => _hints.TryGetValue(group, out NodeId hint) ? hint : null;
 
-    /// <summary>Whether a replica here will go on hearing from the group's leader. One that is leaving counts as none.</summary>
+    /// <summary>
+    /// Tells whether this node has a replica of the group. A replica that is being removed does not count, because it will stop hearing
+    /// from the leader.
+    /// </summary>
     public bool HasReplica(GroupId group) => worker.Find(group) is { IsLeaving: false };
 
-    /// <summary>Who leads a group, as far as the replica here knows.</summary>
+    /// <summary>
+    /// Returns the group's leader according to the local replica, or null if there is no such replica or it knows no leader.
+    /// </summary>
     public NodeId? KnownLeaderOf(GroupId group) => HasReplica(group) ? worker.LeaderNodeOf(group) : null;
 
-    /// <summary>The node to forward a call to, and its boot id; null: none can be reached now.</summary>
-    /// <param name="hasWaitedLong">The call has waited for long: a replica here that still knows no leader may have been removed and not heard of
-    /// it.</param>
+    /// <summary>Returns the node to forward the call to and its boot id, or null if the call should wait.</summary>
+    /// <param name="hasWaitedLong">
+    /// Whether to stop relying on the local replica and the map. A replica that knows no leader for a long time may have been removed
+    /// without being told.
+    /// </param>
     public (NodeId Node, ulong BootId)? NodeToAsk(KvCall call, bool hasWaitedLong)
     {
-        // These follow a linearizable read, and the node that has answered that one is known to be well.
+        // Watches and range scans start with a linearizable read. The hint names the node that has just answered it, which is therefore
+        // healthy.
         bool followsRead = call is { Attempts: 1, Operation: KvOperation.Changes or KvOperation.EtcdList };
         NodeId? last = followsRead || call.Read.WasAnsweredTooOld ? HintOf(call.Group) : null;
         NodeId? node = call.IsStaleRead ? last ?? AnyOtherNode(call.Group, hasWaitedLong) : LeaderNodeOf(call.Group, hasWaitedLong);
-        if (node is null && call.HasReadRevision) node = AnyOtherNode(call.Group, hasWaitedLong); // Another follower may have reached the mark.
+
+        // A read with a read revision needs no leader, because another follower may have reached its watermark.
+        if (node is null && call.HasReadRevision) node = AnyOtherNode(call.Group, hasWaitedLong);
         if (node is not { } asked || _unreachable.Contains(asked)) return null;
         ulong boot = links.BootIdOf(asked);
         return boot == 0 ? null : (asked, boot);
     }
 
-    /// <summary>Whether the group has a leader, as far as is known here.</summary>
+    /// <summary>Tells whether the local replica or a hint names a leader of the group.</summary>
     public bool HasLeader(GroupId group) => worker.LeaderNodeOf(group) is not null || _hints.ContainsKey(group);
 
     public void OnTick() => _unreachable.Clear();
 
-    /// <summary>Until the next tick nobody tries this node again. Another one may lead by then.</summary>
+    /// <summary>Skips an unreachable node until the next tick. Another node may have become the leader by then.</summary>
     public void OnUnreachable(GroupId group, NodeId node)
     {
         _unreachable.Add(node);
         Forget(group, node);
     }
 
-    /// <summary>The node leads the group no more, or nothing is heard from it.</summary>
+    /// <summary>Drops the hint if it names this node, which has lost the leadership or stopped answering.</summary>
     public void Forget(GroupId group, NodeId node)
     {
         if (HintOf(group) == node) _hints.Remove(group);
     }
 
-    /// <summary>A node that has given up its replicas may be removed next. A write that it is sent then would end unknown.</summary>
+    /// <summary>
+    /// Drops the hints that name a node without a replica of the shard. Such a node may be removed next, and a write sent to it would then
+    /// have an unknown outcome.
+    /// </summary>
     public void ForgetFormerMembers()
     {
         foreach ((GroupId group, NodeId hint) in _hints)
             if (map.Current.ById(group.Value)?.ReplicaOn(hint.Value) is null) _hints.Remove(group);
     }
 
-    /// <summary>Another node has said who leads the group; default: it does not know.</summary>
+    /// <summary>Stores the leader that another node has named. The default id means that it knows none, and clears the hint.</summary>
     public void OnHint(GroupId group, NodeId leader)
     {
         if (leader != default) _hints[group] = leader;
@@ -91,12 +104,17 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
         return hint is { } likely && links.BootIdOf(likely) != 0 ? likely : AnyOtherNode(group, hasWaitedLong);
     }
 
-    /// <summary>At first one of the members that the map names. Later any node: the map may be old, and they may all have moved.</summary>
+    /// <summary>
+    /// Picks the next node in rotation among the shard's members. After a long wait it picks among all nodes, because the map may be out of
+    /// date and all replicas may have moved.
+    /// </summary>
     private NodeId? AnyOtherNode(GroupId group, bool hasWaitedLong)
     {
         ShardDescription? shard = hasWaitedLong || !map.HasController ? null : map.Current.ById(group.Value);
         NodeId[] members = [.. links.Nodes.Where(node => shard?.ReplicaOn(node.Value) is not null).Order()];
-        NodeId[] others = members.Length > 0 ? members : [.. links.Nodes.Order()]; // A shard's only replica may just have left this node.
+
+        // The map names no other member if the shard's only replica has just left this node.
+        NodeId[] others = members.Length > 0 ? members : [.. links.Nodes.Order()];
         for (int i = 0; i < others.Length; i++)
         {
             NodeId node = others[(int)(_nextProbe++ % (uint)others.Length)];

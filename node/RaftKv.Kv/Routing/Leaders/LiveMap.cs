@@ -4,8 +4,8 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// The map that a node routes by: the controller's, and beyond it the splits that shards are known to have applied. So requests find a
-/// new shard without the controller. Any thread reads it; STEP changes it.
+/// The shard map that a node routes by. It is the controller's map, plus the planned splits that shards are known to have applied, so
+/// requests find a new shard even while the controller is down. STEP updates the map, and any thread may read it.
 /// </summary>
 public sealed class LiveMap(ShardMap initial)
 {
@@ -14,41 +14,49 @@ public sealed class LiveMap(ShardMap initial)
     private ulong _since = ulong.MaxValue;
     private ulong _newestRevision;
 
-    /// <summary>Read it once for each decision.</summary>
+    /// <summary>The current immutable map. Read it once per decision, because STEP may replace it at any time.</summary>
     public ShardMap Current => _current;
 
-    /// <summary>From this revision on all shards share one sequence; null if they do not. Set it before the map that depends on it.</summary>
+    /// <summary>
+    /// The first revision from which all shards share one sequence, or null if they do not. Set it before calling <see cref="Update"/>, so
+    /// that no thread sees the new shards without it.
+    /// </summary>
     public ulong? Since
     {
         get => Volatile.Read(ref _since) is var since and not ulong.MaxValue ? since : null;
         set => Volatile.Write(ref _since, value ?? ulong.MaxValue);
     }
 
-    /// <summary>All shards take their revisions from the sequencer.</summary>
+    /// <summary>Whether all shards take their revisions from the sequencer.</summary>
     public bool IsAdopted => Since is not null;
 
-    /// <summary>There are several shards, and calls may span them.</summary>
+    /// <summary>Whether there are several shards that share one sequence, so that cross-shard calls are possible.</summary>
     public bool HasOneSequence => _current.Shards.Length > 1 && IsAdopted;
 
-    /// <summary>The newest revision of the cluster that this node has heard of; 0 without one sequence.</summary>
+    /// <summary>The newest cluster revision that this node has heard of, or zero if the shards share no sequence.</summary>
     public ulong NewestRevision { get => Volatile.Read(ref _newestRevision); internal set => Volatile.Write(ref _newestRevision, value); }
 
-    /// <summary>Whether a controller keeps its members up to date.</summary>
+    /// <summary>Whether a controller keeps this map up to date. Otherwise it is the static map of release 1.0.</summary>
     internal bool HasController => _planned is not null;
 
-    /// <param name="planned">By parent: the splits that the controller has decided, and not seen done.</param>
+    /// <summary>Installs the controller's map, and keeps the splits that this node already knows to be done.</summary>
+    /// <param name="planned">The splits that the controller has ordered but not yet seen completed, by the shard that splits.</param>
     public void Update(IEnumerable<ShardDescription> shards, IReadOnlyDictionary<GroupId, ShardSplit> planned)
     {
         _planned = planned;
         Set(shards.SelectMany(shard => _current.ById(shard.Id)?.Epoch.Version > shard.Epoch.Version ? Halves(shard) : [shard]));
     }
 
-    /// <summary>A replica of the shard has applied this version. False if the map cannot show that yet.</summary>
+    /// <summary>
+    /// Advances the map to a shard version that a replica has reported, by applying the planned split. Returns false if the node needs a
+    /// newer map from the controller first.
+    /// </summary>
     public bool TryReach(GroupId group, ulong version)
     {
         if (_current.ById(group.Value) is not { } known) return false;
         if (known.Epoch.Version >= version) return true;
-        if (_planned is null || !_planned.TryGetValue(group, out ShardSplit split) || split.Epoch.Version != known.Epoch.Version) return false;
+        if (_planned is null || !_planned.TryGetValue(group, out ShardSplit split)) return false;
+        if (split.Epoch.Version != known.Epoch.Version) return false;
         Set(_current.Shards.SelectMany(shard => shard.Id == known.Id ? Halves(shard) : [shard]));
         return version == known.Epoch.Version + 1;
     }

@@ -1,11 +1,17 @@
 namespace RaftKv.Kv;
 
-/// <summary>How a node reaches the sequencer. Whatever is sent may be lost, late or doubled. On the STEP thread.</summary>
+/// <summary>Sends messages to the sequencer from the STEP thread. A message may be lost, delayed or duplicated.</summary>
 public interface ISequencerLink
 {
-    /// <param name="isRepeated">There was no answer: every node that may lead shard 0 should get it.</param>
+    /// <param name="isRepeated">
+    /// Whether the request has gone unanswered before. It is then sent to every member of the controller, because the leader may have
+    /// changed.
+    /// </param>
     void Ask(RevisionRequest request, bool isRepeated);
 
-    /// <summary>Asks for one frame, as soon as there is a newer one. It needs no proof of leadership.</summary>
+    /// <summary>
+    /// Asks the sequencer to send one watermark update as soon as it has moved past <paramref name="known"/>. The sequencer does not
+    /// confirm its leadership first, so the update cannot serve a linearizable read.
+    /// </summary>
     void AwaitUpdate(SequencerPosition known, bool isRepeated);
 }

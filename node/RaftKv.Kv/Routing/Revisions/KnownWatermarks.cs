@@ -2,15 +2,20 @@ using RaftKv.Contracts;
 
 namespace RaftKv.Kv;
 
-/// <summary>The newest frame that this node has, and the calls that wait for a newer one. Owned by STEP.</summary>
+/// <summary>
+/// Holds this node's copy of the sequencer's watermarks, and the calls that wait for a future revision. Only STEP uses it.
+/// </summary>
 /// <remarks>
-/// Marks belong to hashes, not to shards. A replica that has applied a number has applied every split that was committed before the number
-/// was given. So a replica that has reached the mark of some hashes, and owns them, lacks no write of them.
+/// Watermarks belong to hash ranges rather than shards, so they stay valid across splits. A replica that has applied a revision has also
+/// applied every split that was committed before that revision was reserved. If it has reached the watermark of a range and still owns that
+/// range, it therefore has all of the range's writes.
 /// </remarks>
 internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
 {
-    /// <summary>By the shards of <see cref="_indexedBy"/>. Those that are missing have the base.</summary>
-    private Dictionary<ulong, ulong> _watermarks = [];
+    /// <summary>
+    /// The watermark of each shard in <see cref="_indexedBy"/>. A shard without an entry has the sequencer's base as its watermark.
+    /// </summary>
+    private readonly Dictionary<ulong, ulong> _watermarks = [];
     private ShardMap _indexedBy = map.Current;
     private List<(KvCall Call, ulong Revision)> _waiting = [];
     private (SequencerPosition Known, long At)? _awaited;
@@ -22,7 +27,7 @@ internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
     /// <inheritdoc cref="WatermarkUpdate.Since"/>
     public ulong? Since { get; private set; }
 
-    /// <summary>The newest revision at which shards can be read together; 0 if there is none.</summary>
+    /// <summary>The newest cluster revision that this node has heard of, or zero if the shards do not share a sequence yet.</summary>
     public ulong Newest => Since is null ? 0 : Position.Newest;
 
     public ulong WatermarkOf(ShardDescription shard)
@@ -31,21 +36,30 @@ internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
         return _watermarks.GetValueOrDefault(shard.Id, Position.Base);
     }
 
-    /// <summary>Returns the calls that have waited for it.</summary>
+    /// <summary>Applies an update from the sequencer, and returns the waiting calls whose revision has now been reached.</summary>
     public IEnumerable<KvCall> Apply(WatermarkUpdate update)
     {
         if (update.Position.Base < Position.Base) return [];
 
-        // It was made for an earlier life of this node, and lacks marks that this one has never had.
+        // An update omits the watermarks that this node had reported to know. If the node has restarted since, it has lost those, and must
+        // ignore the update.
         bool hasGap = update.After > (update.Position.Base == Position.Base ? Position.Newest : 0);
 #if MUTANTS
         hasGap &= !Mutants.On(Mutant.FrameOfEarlierLifeTaken);
 #endif
         if (hasGap) return [];
         FollowSplits();
-        if (update.Position.Base > Position.Base) (_watermarks, Position, Since) = ([], update.Position, null);
-        (Position, Since) = (Position with { Newest = Math.Max(Position.Newest, update.Position.Newest) }, Since ?? update.Since);
-        foreach (Watermark watermark in update.Watermarks) Note(watermark);
+        if (update.Position.Base > Position.Base)
+        {
+            // A new sequencer has started above everything that the previous one gave out.
+            _watermarks.Clear();
+            Position = update.Position;
+            Since = null;
+        }
+
+        Position = Position with { Newest = Math.Max(Position.Newest, update.Position.Newest) };
+        Since ??= update.Since;
+        foreach (Watermark watermark in update.Watermarks) Raise(watermark);
         map.NewestRevision = Math.Max(map.NewestRevision, Newest);
         if (_waiting.Count == 0) return [];
         ILookup<bool, (KvCall Call, ulong Revision)> byReached = _waiting.ToLookup(waiting => waiting.Revision <= Newest);
@@ -53,7 +67,7 @@ internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
         return byReached[true].Select(static waiting => waiting.Call);
     }
 
-    /// <summary>The call waits until the sequence has reached the revision.</summary>
+    /// <summary>Holds the call until the cluster has reached the revision.</summary>
     public void Await(KvCall call, ulong revision) => _waiting.Add((call, revision));
 
     public void OnTurn(long now)
@@ -71,7 +85,7 @@ internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
         Link!.AwaitUpdate(Position, isRepeated: true);
     }
 
-    private void Note(Watermark watermark)
+    private void Raise(Watermark watermark)
     {
         for (ShardDescription shard = _indexedBy.ByHash(watermark.Hashes.Start); ; shard = _indexedBy.ByHash(shard.Range.End))
         {
@@ -80,7 +94,7 @@ internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
         }
     }
 
-    /// <summary>A child has the mark of its parent, which has taken those of both halves so far.</summary>
+    /// <summary>Gives each newly split shard the watermark of its parent, which has covered both halves until now.</summary>
     private void FollowSplits()
     {
         if (map.Current is var current && ReferenceEquals(current, _indexedBy)) return;

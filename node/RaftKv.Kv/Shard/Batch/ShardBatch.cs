@@ -64,7 +64,7 @@ internal sealed class ShardBatch
     /// <summary><see cref="View"/> if later versions may exist; 0 if the newest ones are wanted.</summary>
     public ulong Past => View < LastWritten ? View : 0;
 
-    /// <summary>The number of the oldest undecided part. It may still write at any later revision.</summary>
+    /// <summary>The reserved revision of the oldest undecided part. It may still write at any later revision.</summary>
     public ulong Held { get; set; } = ulong.MaxValue;
 
     /// <summary>The rows of a kind, for a part that keeps them all in memory.</summary>
@@ -142,7 +142,7 @@ internal sealed class ShardBatch
         new($"{Group}: the entry at {Meta.Applied} has the {what.GetType().Name} {what}, which this build does not know");
 }
 
-/// <summary>Hands out the revisions of the entry that is being applied. In a shard that takes numbers, they are the entry's numbers.</summary>
+/// <summary>Hands out the revisions of the entry that is being applied. In a sequenced shard, these were reserved for the entry.</summary>
 internal sealed class EntryRevisions(ShardBatch shard)
 {
     private ulong _floor;
@@ -150,13 +150,15 @@ internal sealed class EntryRevisions(ShardBatch shard)
 
     public ulong Next => Math.Max(_floor, shard.Meta.Revision + 1);
 
-    /// <summary>The entry's last number; 0 if it has none.</summary>
+    /// <summary>The entry's last reserved revision; 0 if it has none.</summary>
     public ulong Last => _last;
 
     /// <summary>In a shard that counts by itself, no revision is below the entry's floor.</summary>
     public void Begin(in Entry entry) => _floor = shard.Meta.IsSequenced ? 0 : entry.RevisionFloor;
 
-    /// <summary>Puts the shard just before the entry's numbers. False: they are late or missing, and the entry must do nothing.</summary>
+    /// <summary>
+    /// Puts the shard just before the entry's reserved revisions. False: they are late or missing, and the entry must do nothing.
+    /// </summary>
     public bool TryBegin(ulong first, uint count)
     {
 #if MUTANTS
@@ -173,6 +175,6 @@ internal sealed class EntryRevisions(ShardBatch shard)
         return shard.Meta.Revision = Next;
     }
 
-    /// <summary>The numbers that the entry has not taken are gone too.</summary>
+    /// <summary>Skips the reserved revisions that the entry has not used.</summary>
     public void End() => (shard.Meta.Revision, _last) = (Math.Max(shard.Meta.Revision, _last), 0);
 }

@@ -10,7 +10,7 @@ namespace RaftKv.Kv;
 /// Renewals and expiry are entries of one log, so no leader can end a lease whose renewal was acknowledged.
 /// <para>After a split both halves have every lease. The half that owns its home serves it. In the other half it runs out, and deletes the
 /// keys there. So a lease that may have keys in both halves is not renewed any more.</para>
-/// <para>In a shard that takes numbers, that copy is a guest row and never runs out. So is the row that a key with a ticket brings. The
+/// <para>In a sequenced shard, that copy is a guest row and never runs out. So is the row that a key with a ticket brings. The
 /// home knows the lease's spread, and ends it by a transaction if that reaches into other shards.</para>
 /// <para>A displaced lease has a guest row in the shard that its id names, even without keys there. That row reserves the id.</para>
 /// </remarks>
@@ -37,7 +37,9 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     /// <summary>The <see cref="KvRequest.User"/> of the entry that is being applied.</summary>
     public ulong User { get; set; }
 
-    /// <summary>The leases that wait for the transaction that ends them. A split may have given the homes of some to another shard.</summary>
+    /// <summary>
+    /// The leases that wait for the transaction that ends them. A split may have given the homes of some to another shard.
+    /// </summary>
     public IReadOnlyList<LeaseTicket> Due => _table.Due;
 
     private bool ReservesIds => shard.Meta is { IsSequenced: true, HasUniqueLeases: true };
@@ -128,7 +130,9 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
         }
     }
 
-    /// <summary>Null unless this shard is the lease's home, and it is another user's. For other shards the plan compares the ticket's owner.</summary>
+    /// <summary>
+    /// Null unless this shard is the lease's home, and it is another user's. For other shards the plan compares the ticket's owner.
+    /// </summary>
     public ShardRefusal? RefusalOfUser(long id) =>
 #if MUTANTS
         !Mutants.On(Mutant.LeaseOwnerIgnored) &&
@@ -150,7 +154,9 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     /// <inheritdoc cref="LeaseTable.LongestTtlMillis"/>
     public ulong LongestTtlMillis => _table.LongestTtlMillis;
 
-    /// <summary>Every lease gets one full ttl, because renewals may have been lost. A guest cannot tell whether its home still knows it.</summary>
+    /// <summary>
+    /// Every lease gets one full ttl, because renewals may have been lost. A guest cannot tell whether its home still knows it.
+    /// </summary>
     public void Reopen(Reopen reopen)
     {
         foreach (long id in _table.Ids)
@@ -170,7 +176,9 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
 
     public List<long> TakeDue() => _table.TakeDue();
 
-    /// <summary>The row of this lease, at home or as a guest. Null if there is none, or if the id is that of a lease with another home.</summary>
+    /// <summary>
+    /// The row of this lease, at home or as a guest. Null if there is none, or if the id is that of a lease with another home.
+    /// </summary>
     public LeaseRow? RowOf(LeaseName name) => _table.Find(name.Id) is { } row && row.Home == name.Home ? row : null;
 
     /// <summary>A lease whose keys had no need of a tag in the only shard may have them anywhere.</summary>
@@ -201,8 +209,8 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     }
 
     /// <summary>
-    /// For a row whose deadline has passed. True: it stays, as a guest or as a lease that a transaction must end. No attachments may be among
-    /// the held rows.
+    /// For a row whose deadline has passed. True: it stays, as a guest or as a lease that a transaction must end. No attachments may be
+    /// among the held rows.
     /// </summary>
     public bool TryKeep(long id)
     {
@@ -317,8 +325,8 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     private bool IsAmbiguous(long id, in LeaseRow local) => ReservesIds && local.MayHaveTwin(id) && local.Owner != User;
 
     /// <summary>
-    /// Whether a put may mean another lease than the one of this id in this shard. A put names no tag, so a lease that may have a twin takes
-    /// only keys of its own tag. If a ticket proves that there is a twin, the lease takes them only from its owner.
+    /// Whether a put may mean another lease than the one of this id in this shard. A put names no tag, so a lease that may have a twin
+    /// takes only keys of its own tag. If a ticket proves that there is a twin, the lease takes them only from its owner.
     /// </summary>
     private bool MayMeanTwin(ReadOnlySpan<byte> key, long id)
     {
@@ -330,8 +338,8 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     }
 
     /// <summary>
-    /// Looks for a lease of this id with any home. An answer without a lease or an error says that this shard need never be asked again: all
-    /// its displaced leases have reserved their ids, and all later ones will.
+    /// Looks for a lease of this id with any home. An answer without a lease or an error says that this shard need never be asked again:
+    /// all its displaced leases have reserved their ids, and all later ones will.
     /// </summary>
     private EtcdApplied Search(long id, ulong nowMillis)
     {
@@ -350,7 +358,7 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
         return shard.Meta.IsSequenced ? lease with { Spread = lease.Spread | LeaseSpread.BitOf(hash) } : lease with { IsLoose = true };
     }
 
-    /// <summary>For a row whose home is elsewhere. The copies that splits have made before the shard took numbers are no guests.</summary>
+    /// <summary>For a row whose home is elsewhere. The copies that splits have made before the shard was sequenced are no guests.</summary>
     private bool IsGuest(in LeaseRow row) =>
 #if MUTANTS
         !Mutants.On(Mutant.GuestRunsOut) &&

@@ -4,7 +4,7 @@ using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
-/// <summary>The result of a step of a transaction over shards.</summary>
+/// <summary>The result of a step of a cross-shard transaction.</summary>
 /// <param name="Result">As of the request alone.</param>
 /// <param name="Value">A vote, or a part of an answer.</param>
 internal sealed record StepApplied(object Result, TxnDecision? Decision = null, ReadOnlyMemory<byte> Value = default);

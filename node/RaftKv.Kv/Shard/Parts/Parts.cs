@@ -63,7 +63,7 @@ internal sealed class Parts
 
     public bool Holds(byte[] key) => _all.Exists(prepared => prepared.Locks.Has(key));
 
-    /// <summary>The number of the first part that may change what this read finds; null if none may.</summary>
+    /// <summary>The reserved revision of the first part that may change what this read finds; null if none may.</summary>
     public ulong? FirstInTheWayOf(in KvRequest read)
     {
 #if MUTANTS

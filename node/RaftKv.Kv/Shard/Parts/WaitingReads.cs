@@ -1,10 +1,10 @@
 namespace RaftKv.Kv;
 
-/// <summary>Where one read stands in a shard that takes numbers. It decides at which revision the read is served. Owned by APPLY.</summary>
+/// <summary>Where one read stands in a sequenced shard. It decides at which revision the read is served. Owned by APPLY.</summary>
 /// <remarks>
 /// A part that may write what is read holds the read up, because its client may have been answered. Parts that come later must not hold it
-/// up for ever. So the read pins a revision, and waits only for the parts before that. A read without a mark first waits for the parts that
-/// it has met, whose revisions it cannot know.
+/// up for ever. So the read pins a revision, and waits only for the parts before that. A read without a barrier first waits for the parts
+/// that it has met, whose revisions it cannot know.
 /// </remarks>
 internal struct ReadPoint
 {
@@ -13,7 +13,7 @@ internal struct ReadPoint
 
     /// <summary>The revision to show as the newest. Null: the read must wait for <paramref name="wait"/>.</summary>
     /// <param name="version">Of the epoch that the asking node knows.</param>
-    /// <param name="held">The number of the first part in its way.</param>
+    /// <param name="held">The reserved revision of the first part in its way.</param>
     public ulong? TryFix(in ShardMeta meta, ReadBarrier? barrier, ulong version, ulong? held, out ReadWait wait)
     {
         wait = new ReadWait(barrier?.Watermark ?? 0, barrier is null ? 0 : version, Part: null);
@@ -27,7 +27,9 @@ internal struct ReadPoint
     }
 }
 
-/// <summary>What a read waits for: that the shard reaches a revision and a version, and that the part with a number has ended.</summary>
+/// <summary>
+/// What a read waits for: that the shard reaches a revision and a version, and that the part with a reserved revision has ended.
+/// </summary>
 internal readonly record struct ReadWait(ulong Revision, ulong Version, ulong? Part)
 {
     public bool IsReached(in ShardMeta meta) =>

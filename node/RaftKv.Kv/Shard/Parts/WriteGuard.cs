@@ -7,7 +7,9 @@ namespace RaftKv.Kv;
 /// <param name="Wanted">If it was locked: what it needs.</param>
 internal sealed record Conflicted(Conflict Conflict, ShardEpoch Epoch, LockSet? Wanted = null);
 
-/// <summary>In a shard that takes numbers: whether a write can be applied here and now, as far as other shards are concerned. Owned by APPLY.</summary>
+/// <summary>
+/// In a sequenced shard: whether a write can be applied here and now, as far as other shards are concerned. Owned by APPLY.
+/// </summary>
 internal sealed class WriteGuard(ShardBatch shard, ShardLeases leases, Parts parts)
 {
     public Conflicted Refuse(ConflictKind kind, TxnId holder = default, ulong spread = 0) => new(new Conflict(kind, holder, spread), shard.Meta.Epoch);
@@ -28,7 +30,9 @@ internal sealed class WriteGuard(ShardBatch shard, ShardLeases leases, Parts par
     }
 
     /// <summary>For a write whose other shards have been asked, or will be.</summary>
-    /// <param name="covered">The hashes of all shards that take part in the grant or end of a lease. Null: another shard checks that.</param>
+    /// <param name="covered">
+    /// The hashes of all shards that take part in the grant or end of a lease. Null: another shard checks that.
+    /// </param>
     public Conflicted? ConflictOf(ParsedWrite write, TxnId id, List<LeaseTicket> tickets, IEnumerable<HashRange>? covered)
     {
         ref readonly KvRequest request = ref write.Request;

@@ -16,13 +16,15 @@ public readonly record struct IdempotencyTally(ulong FloorMillis, ulong Records,
 
 /// <summary>From feature level 2 on the sweep follows a compaction after a while, and divides large revisions.</summary>
 /// <param name="Limit">The revision that it sweeps up to now; ≤ <see cref="ShardMeta.CompactRevision"/>.</param>
-/// <param name="NextLimit">If it is above <paramref name="Limit"/>, it becomes the limit from the shard time <paramref name="NextMillis"/> on.</param>
+/// <param name="NextLimit">
+/// If it is above <paramref name="Limit"/>, it becomes the limit from the shard time <paramref name="NextMillis"/> on.
+/// </param>
 /// <param name="Item">Unless 0, <see cref="ShardMeta.SweptRevision"/> is swept only before this one of its changes.</param>
 public readonly record struct SweepState(ulong Limit, ulong NextLimit, ulong NextMillis, uint Item);
 
 /// <summary>A shard's own state beside its rows; written in the same batch as what it covers.</summary>
 /// <param name="Applied">The last entry applied, and <paramref name="AppliedTerm"/> its term.</param>
-/// <param name="Revision">The last revision assigned. In a shard that takes numbers, no later entry takes one at or below it.</param>
+/// <param name="Revision">The last revision assigned. In a sequenced shard, no later entry takes one at or below it.</param>
 /// <param name="ShardTimeMillis">The largest stamp applied.</param>
 /// <param name="ChainHash">XXH64 chained over (this, canonical batch) of everything applied; equal on all replicas at equal index.</param>
 /// <param name="DedupFloorMillis">This and the next two are the <see cref="IdempotencyTally"/> of long windows; at feature level 0 there
@@ -37,8 +39,8 @@ public readonly record struct SweepState(ulong Limit, ulong NextLimit, ulong Nex
 /// | compact revision u64 | swept revision u64 | written bytes u64        (not in format 1: all 0)
 /// | feature level u8 | old records u64 | short floor ms u64 | short records u64 | short bytes u64        (from format 4 on)
 /// | sweep limit u64 | next limit u64 | next ms u64 | item u32        (from format 5 on)
-/// | takes numbers u8        (from format 7 on)
-/// | writes u64 | adopted start u64 | adopted end u64        (from format 6 on, in a shard that takes numbers)
+/// | is sequenced u8         (from format 7 on)
+/// | writes u64 | adopted start u64 | adopted end u64        (from format 6 on, in a sequenced shard)
 ///
 /// Feature levels 0 and 1 write formats 3 and 4, level 2 writes format 5 or 6, and level 3 writes format 7.
 /// Formats 1 and 2 are still read; of 2 only rows of the change index differ.
@@ -79,16 +81,18 @@ public record struct ShardMeta(
 
     public SweepState Sweep { get; set; }
 
-    /// <summary>The hashes that the shard owned when it began to take numbers. Null: it counts its revisions by itself.</summary>
+    /// <summary>The hashes that the shard owned when it adopted the sequence. Null: it counts its revisions by itself.</summary>
     public HashRange? Adopted { get; set; }
 
-    /// <summary>In a shard that takes numbers: at how many revisions it has written.</summary>
+    /// <summary>In a sequenced shard: at how many revisions it has written.</summary>
     public ulong NumberedWrites { get; set; }
 
     /// <summary>Whether its revisions come from the sequencer.</summary>
     public readonly bool IsSequenced => Adopted is not null;
 
-    /// <summary>Grows by one with each revision at which the shard writes. Numbers have gaps, so their difference says nothing.</summary>
+    /// <summary>
+    /// Grows by one with each revision at which the shard writes. Shared revisions have gaps, so their difference says nothing.
+    /// </summary>
     public readonly ulong Writes => IsSequenced ? NumberedWrites : Revision;
 
     public readonly bool IsFirstLevel => FeatureLevel == MultiRaft.FeatureLevel.First;
@@ -123,7 +127,7 @@ public record struct ShardMeta(
     public static ShardMeta AtBirth(ShardDescription shard, ulong firstRevision = 0) =>
         new(BirthIndex, BirthTerm, firstRevision, 0, 0, shard.Range, shard.Epoch, 0, 0, 0) { FeatureLevel = firstRevision == 0 ? MultiRaft.FeatureLevel.First : MultiRaft.FeatureLevel.WithEtcd };
 
-    /// <summary>Several shards of a new cluster with one sequence take numbers from the start.</summary>
+    /// <summary>Several shards of a new cluster with one sequence are sequenced from the start.</summary>
     public static ShardMeta AtBirth(ShardDescription shard, ShardMap map) => map is { Revisions: RevisionScope.Cluster, Shards.Length: > 1 }
         ? AtBirth(shard, map.FirstRevision) with { FeatureLevel = MultiRaft.FeatureLevel.WithBudget, Adopted = shard.Range }
         : AtBirth(shard, map.FirstRevision);

@@ -32,7 +32,7 @@ internal abstract class TxnPlanner(ShardBatch shard, VersionStore versions, Shar
     /// <summary>Follows a path, and makes the answer and the writes for this revision.</summary>
     public abstract void Plan(List<bool> path, ulong revision);
 
-    /// <summary>In place of both stages, for this shard's part of a transaction over shards.</summary>
+    /// <summary>In place of both stages, for this shard's part of a cross-shard transaction.</summary>
     /// <param name="withOperations">False: only the comparisons are wanted.</param>
     public abstract Vote MakeVote(bool withOperations);
 
