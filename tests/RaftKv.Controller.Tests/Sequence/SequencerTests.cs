@@ -11,7 +11,7 @@ public sealed class SequencerTests
     private readonly Sequencer _sequencer = new(bound: 100, since: 0);
 
     [Fact]
-    public void Numbers_begin_above_the_bound_and_above_the_revision_of_their_shard()
+    public void Revisions_begin_above_the_bound_and_above_the_revision_of_their_shard()
     {
         RevisionRequest request = new(1, default, [new(s_lower, 7, 3), new(s_upper, 500, 2)]);
         Assert.Equal(502UL, _sequencer.BoundFor(request));
@@ -20,7 +20,7 @@ public sealed class SequencerTests
     }
 
     [Fact]
-    public void A_frame_has_only_the_marks_that_the_node_lacks()
+    public void An_update_has_only_the_watermarks_that_the_node_lacks()
     {
         SequencerPosition known = _sequencer.Answer(new(1, default, [new(s_lower, 0, 1), new(s_upper, 0, 1)])).Update.Position;
         _sequencer.Answer(new(2, known, [new(s_lower, 0, 5)]));

@@ -8,9 +8,9 @@ namespace RaftKv.Kv.Tests.Routing;
 public sealed class SerializableReadTests : ISequencerLink
 {
     private readonly RouterNode _node = RouterNode.Alone(shards: 2);
-    private readonly List<Watermark> _marks = [];
+    private readonly List<Watermark> _watermarks = [];
     private ulong _newest = 10;
-    private int _questions;
+    private int _requests;
     private bool _isSilent;
 
     public SerializableReadTests()
@@ -22,24 +22,24 @@ public sealed class SerializableReadTests : ISequencerLink
         _node.Router.Sequence.Link = this;
         _ = new CrossShardCalls(_node.Router, _node.Host.Worker, Limits.Default);
         Assert.Equal((11UL, 12UL), (_node.Put(shard: 1).Ended.Revision, _node.Put(shard: 2).Ended.Revision));
-        _questions = 0;
+        _requests = 0;
     }
 
-    private WatermarkUpdate Frame => new(new SequencerPosition(0, _newest), Since: 0, [.. _marks]);
+    private WatermarkUpdate Update => new(new SequencerPosition(0, _newest), Since: 0, [.. _watermarks]);
 
     [Fact]
     public void A_read_of_an_idle_shard_names_the_newest_revision_and_asks_nobody() =>
-        Assert.Equal((12UL, 0), (Read().Answer?.ShardRevision, _questions));
+        Assert.Equal((12UL, 0), (Read().Answer?.ShardRevision, _requests));
 
     [Fact]
-    public void A_node_that_has_seen_a_revision_beyond_its_frame_asks_the_sequencer_once()
+    public void A_node_that_has_seen_a_revision_beyond_its_watermarks_asks_the_sequencer_once()
     {
         _node.Router.Sequence.Serializable.OnAnswer(new KvResponse { Revision = _newest = 20 });
-        Assert.Equal((20UL, 20UL, 1), (Read().Answer?.ShardRevision, Read().Answer?.ShardRevision, _questions));
+        Assert.Equal((20UL, 20UL, 1), (Read().Answer?.ShardRevision, Read().Answer?.ShardRevision, _requests));
     }
 
     [Fact]
-    public void A_revision_beyond_the_known_frame_is_not_taken_for_a_future_one()
+    public void A_revision_beyond_the_known_watermarks_is_not_taken_for_a_future_one()
     {
         _newest = 20;
         Assert.True(Read(revision: 20).Answer!.Existed);
@@ -49,11 +49,11 @@ public sealed class SerializableReadTests : ISequencerLink
     [Theory]
     [InlineData(true)]
     [InlineData(false)]
-    public void Without_the_sequencer_a_read_names_only_what_its_replica_has_and_the_next_one_does_not_wait(bool lacksMark)
+    public void Without_the_sequencer_a_read_names_only_what_its_replica_has_and_the_next_one_does_not_wait(bool isBehind)
     {
         _isSilent = true;
-        _marks.Add(new Watermark(_node.Map.Shards[0].Range, _newest = 20));
-        if (lacksMark) _node.Router.Sequence.OnUpdate(_node.Now, Frame);
+        _watermarks.Add(new Watermark(_node.Map.Shards[0].Range, _newest = 20));
+        if (isBehind) _node.Router.Sequence.OnUpdate(_node.Now, Update);
         else _node.Router.Sequence.Serializable.OnAnswer(new KvResponse { Revision = _newest });
 
         SerializableGet first = Read();
@@ -71,20 +71,20 @@ public sealed class SerializableReadTests : ISequencerLink
 
     void ISequencerLink.Ask(RevisionRequest request, bool isRepeated)
     {
-        _questions++;
+        _requests++;
         if (_isSilent) return;
         List<ulong> firsts = [];
         foreach (RevisionReservation reservation in request.Reservations)
         {
             firsts.Add(_newest + 1);
-            _marks.Add(new Watermark(reservation.Hashes, _newest += reservation.Count));
+            _watermarks.Add(new Watermark(reservation.Hashes, _newest += reservation.Count));
         }
 
-        RevisionAnswer answer = new(request.Id, firsts, Frame);
+        RevisionAnswer answer = new(request.Id, firsts, Update);
         _node.Host.Worker.PostCompletion((Action<long>)(now => _node.Router.Sequence.OnAnswer(now, answer)));
     }
 
-    void ISequencerLink.AwaitUpdate(SequencerPosition known, bool isRepeated) => Assert.Fail("Only watches wait for a frame.");
+    void ISequencerLink.AwaitUpdate(SequencerPosition known, bool isRepeated) => Assert.Fail("Only watches wait for an update.");
 
     private SerializableGet Read(ulong revision = 0)
     {

@@ -1,0 +1,228 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv.Tests.Routing;
+
+/// <summary>
+/// The test drives a gate directly, and plays both the router and the sequencer. An in-memory host supplies the shards' logs.
+/// </summary>
+public sealed class RevisionGateTests : ISequencerLink
+{
+    private static readonly GroupId s_first = new(1);
+    private static readonly GroupId s_second = new(2);
+
+    private readonly List<(RevisionRequest Request, bool IsRepeated)> _sent = [];
+    private readonly List<KvCall> _resumed = [];
+    private RouterNode _shards;
+    private RevisionGate _gate;
+
+    public RevisionGateTests()
+    {
+        _shards = RouterNode.Alone(shards: 2);
+        _shards.Host.Worker.Propose(Now, s_first, FeatureLevel.Newest, KvRequest.AdoptCommand, null);
+        _shards.Host.Worker.Propose(Now, s_second, FeatureLevel.Newest, KvRequest.AdoptCommand, null);
+        _shards.Tick();
+        _gate = NewGate();
+    }
+
+    private long Now => _shards.Now;
+
+    [Fact]
+    public void One_request_reserves_revisions_for_all_waiting_writes_and_each_gets_its_own()
+    {
+        Write[] writes = [Add(s_first, count: 3), Add(s_second), Add(s_first)];
+        RevisionRequest request = Turn();
+        Assert.Equal([4u, 1u], request.Reservations.Select(reservation => reservation.Count));
+        Assert.Equal(_shards.Map.Shards.Select(shard => shard.Range), request.Reservations.Select(reservation => reservation.Hashes));
+        Assert.All(writes, write => Assert.False(write.IsAppended));
+        Answer(request, 10, 14);
+        Assert.Equal([10UL, 14UL, 13UL], writes.Select(write => write.Response!.Revision));
+    }
+
+    [Fact]
+    public void A_call_that_arrives_after_the_request_waits_for_the_next_one_even_if_the_first_is_resent()
+    {
+        KvCall early = AddRead();
+        RevisionRequest first = Turn();
+        KvCall late = AddRead();
+        Write write = Add(s_first);
+        _gate.OnTurn(Now);
+        _gate.OnTick(Now + RouterNode.TickMicros);
+        Assert.Equal([(first, true)], _sent);
+        Answer(first);
+        Assert.Equal([early], _resumed);
+        Assert.False(write.IsAppended);
+        Answer(Turn(), 10);
+        Assert.Equal([early, late], _resumed);
+        Assert.Equal(10UL, write.Response?.Revision);
+    }
+
+    [Fact]
+    public void A_duplicate_of_an_earlier_answer_is_ignored()
+    {
+        Add(s_first);
+        RevisionRequest first = Turn();
+        Answer(first, 10);
+        Write write = Add(s_first);
+        Turn();
+        Answer(first, 10);
+        Assert.False(write.IsAppended);
+    }
+
+    [Fact]
+    public void An_abandoned_write_is_not_appended_and_its_revision_is_skipped()
+    {
+        Write abandoned = Add(s_first);
+        Write next = Add(s_first);
+        RevisionRequest request = Turn();
+        abandoned.IsAbandoned = true;
+        Answer(request, 10);
+        Assert.Equal((false, 11UL), (abandoned.IsAppended, next.Response?.Revision));
+    }
+
+    [Fact]
+    public void Writes_that_a_stalled_gate_has_refused_are_not_appended_when_the_answer_comes_after_all()
+    {
+        Write requested = Add(s_first);
+        RevisionRequest request = Turn();
+        Write waiting = Add(s_second);
+        _gate.OnTick(Now + 999_999);
+        Assert.Null(requested.Response);
+        _gate.OnTick(Now + 1_000_000);
+        Assert.False(_gate.TryAdd(s_first, waiting, default, FeatureLevel.Newest, 1));
+        Answer(request, 10);
+        Add(s_first);
+        Answer(Turn(), 11);
+        Assert.All([requested, waiting], write => Assert.Equal(ConflictKind.NoSequencer, write.Response?.Conflict?.Kind));
+        Assert.All([requested, waiting], write => Assert.False(write.IsAppended));
+    }
+
+    [Fact]
+    public void A_stalled_gate_resends_only_while_a_call_needs_it()
+    {
+        Add(s_first);
+        RevisionRequest request = Turn();
+        _gate.OnTick(Now + 1_000_000);
+        Assert.Equal((0, false), (_sent.Count, _gate.HasCalls));
+        AddRead();
+        _gate.OnTick(Now + 2_000_000);
+        Assert.Equal([(request, true)], _sent);
+    }
+
+    [Theory]
+    [InlineData(true, 0)]
+    [InlineData(false, 1)]
+    public void A_shard_reaches_a_watermark_by_an_empty_write_only_if_it_has_no_real_one(bool hasWrite, long fills)
+    {
+        _gate.Require(_shards.Group, 9);
+        if (hasWrite) Add(s_first);
+        Answer(Turn(), 10);
+        var shard = (KvStateMachine)_shards.Host.Worker.MachineOf(s_first)!;
+        Assert.Equal((10UL, fills), (shard.CommittedRevision, _gate.Counts.Fills));
+        _gate.Require(_shards.Group, 10);
+        Assert.False(_gate.HasCalls);
+    }
+
+    [Fact]
+    public void A_shard_has_one_expiry_in_the_gate_at_a_time()
+    {
+        for (ulong revision = 10_000; revision <= 20_000; revision += 10_000)
+        {
+            _gate.AddExpiry(s_first);
+            _gate.AddExpiry(s_first);
+            RevisionRequest request = Turn();
+            Assert.Equal(KvStateMachine.ExpiryRevisions, Assert.Single(request.Reservations).Count);
+            Answer(request, revision);
+        }
+    }
+
+    [Fact]
+    public void A_new_leader_reserves_nothing_until_it_has_applied_an_entry_of_its_term()
+    {
+        _shards = RouterNode.NewLeaderOfThree();
+        _gate = NewGate();
+        Add(s_first);
+        _gate.OnTurn(Now);
+        Assert.Empty(_sent);
+        _shards.Receive(_shards.From(2, MessageKind.AppendResponse, 6) with { Index = new LogIndex(11) });
+        Assert.Single(Turn().Reservations);
+    }
+
+    [Fact]
+    public void Writes_of_a_deposed_leader_are_handed_back_for_a_retry()
+    {
+        _shards = RouterNode.LeaderOfThree();
+        _gate = NewGate();
+        Write requested = Add(s_first);
+        RevisionRequest request = Turn();
+        Write waiting = Add(s_first);
+        _shards.IsReplacedByN2(term: 7, index: 12, previousTerm: 6);
+        Answer(request, 10);
+        _gate.OnTurn(Now);
+        Assert.All([requested, waiting], write => Assert.Equal((true, false), (write.IsSuperseded, write.IsAppended)));
+        Assert.Empty(_sent);
+    }
+
+    void ISequencerLink.Ask(RevisionRequest request, bool isRepeated) => _sent.Add((request, isRepeated));
+
+    void ISequencerLink.AwaitUpdate(SequencerPosition known, bool isRepeated) => Assert.Fail("The gate never subscribes to updates.");
+
+    private RevisionGate NewGate() => new(
+        _shards.Router.Options, _shards.Host.Worker, new KnownWatermarks(new LiveMap(_shards.Map), 1) { Link = this },
+        (_, read) => _resumed.Add(read));
+
+    private Write Add(GroupId shard, uint count = 1)
+    {
+        byte[] put = new KvRequest(KvOperation.Put, _shards.KeyIn(shard.Value)).Encode();
+        Write write = new(_shards.Router, put) { KnownVersion = 1 };
+        Assert.True(_gate.TryAdd(shard, write, put, FeatureLevel.Newest, count));
+        return write;
+    }
+
+    private TestCall AddRead()
+    {
+        TestCall read = new(new KvRequest(KvOperation.Get, _shards.KeyIn(1)), long.MaxValue);
+        _gate.AddRead(read);
+        return read;
+    }
+
+    /// <summary>Ends a turn, and returns the one request that the gate must send in it.</summary>
+    private RevisionRequest Turn()
+    {
+        _sent.Clear();
+        _gate.OnTurn(Now);
+        RevisionRequest request = Assert.Single(_sent).Request;
+        _sent.Clear();
+        return request;
+    }
+
+    private void Answer(RevisionRequest request, params ulong[] firstRevisions)
+    {
+        _gate.OnAnswer(Now, new RevisionAnswer(request.Id, firstRevisions, new WatermarkUpdate(default, 0, [])));
+        _shards.Tick();
+    }
+
+    private sealed class Write(Router router, byte[] request) : Attempt(router, request)
+    {
+        public KvResponse? Response { get; private set; }
+
+        public bool IsAppended => Proposal != default;
+
+        public bool IsSuperseded { get; private set; }
+
+        public bool IsAbandoned { get; set; }
+
+        public override bool IsCurrent => !IsAbandoned;
+
+        public override bool IsWanted => !IsAbandoned;
+
+        public override void OnSuperseded() => IsSuperseded = true;
+
+        public override void OnDropped() => Assert.Fail("Only reads are dropped.");
+
+        protected override void Complete(KvResponse response) => Response = response;
+
+        protected override void OnRefused(KvResponse refusal) => Response = refusal;
+    }
+}
