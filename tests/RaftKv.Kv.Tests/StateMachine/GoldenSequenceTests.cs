@@ -18,7 +18,7 @@ public sealed class GoldenSequenceTests
         GoldenHex.AssertEqual("chain-sequence.txt", [.. Enumerable.Range(1, 20).Select(seed => ($"seed {seed}", ChainOf(seed, seen)))]);
         string[] wanted =
         [
-            "Put writes", "Finish writes", "Settle writes", "Revoke writes", "Expire writes", "Locked", "NoTicket", "Spread", "Aborted",
+            "Put writes", "Finish writes", "Resolve writes", "Revoke writes", "Expire writes", "Locked", "NoTicket", "Spread", "Aborted",
             "lease-exists", "lease-not-found", "permission-denied",
         ];
         Assert.Empty(wanted.Except(seen));
