@@ -3,75 +3,102 @@ using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
-/// <summary>Reads the changes of all shards up to a frame, and makes one chunk of them, as a single shard with all keys would.</summary>
-/// <param name="quiet">By shard: its own last answer that had no undecided part. A commit raises no mark, so marks alone would not do.</param>
-internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest asked, Dictionary<ulong, ShardStanding> quiet)
+/// <summary>
+/// Fetches the next events for a cross-shard watch. It reads the changes of all shards up to one read revision, and merges them into the
+/// <see cref="ChangesChunk"/> that a single shard with all keys would return.
+/// </summary>
+/// <param name="standings">The progress that each shard last reported, by shard id. All plans of a node use it to skip idle shards.</param>
+internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dictionary<ulong, ShardStanding> standings)
 {
-    private const uint LeastShareBytes = 16 * Limits.Kibi;
+    private const uint MinBytesPerShard = 16 * Limits.Kibi;
 
     private Term _term;
     private long _firstRevisionBytes;
 
     public async Pending<KvResponse> RunAsync()
     {
-        ulong at = await calls.NewestRevisionAsync(asked.Waits ? asked.Revision : 0), since = calls.Watermarks.Since ?? 0;
-        ChangesChunk all = new(HashRange.Full, since, at, asked.Revision < Math.Max(1, since) ? 0 : Math.Max(asked.Revision, at + 1), 0, []);
-        ChangesChunk?[] chunks = [null];
-        while (chunks.Contains(null))
-        {
-            ShardDescription[] shards = [.. calls.Map.Shards.Where(shard => all.Next == 0 || !IsQuiet(shard, at))];
-            uint share = Math.Min(asked.MaxBytes, Math.Max(LeastShareBytes, asked.MaxBytes / (uint)Math.Max(1, shards.Length)));
-            Pending<ChangesChunk?>[] reads = [.. shards.Select(shard => ReadAsync(shard, at, all.Next == 0 ? 0 : asked.Revision, share))];
-            chunks = new ChangesChunk?[reads.Length];
-            for (int i = 0; i < reads.Length; i++) chunks[i] = await reads[i];
-        }
+        ulong readRevision = await calls.NewestRevisionAsync(request.Waits ? request.Revision : 0);
+        ulong oldest = calls.Watermarks.Since ?? 0;
 
-        KvResponse answer = new() { Node = calls.Host.Router.NodeName, Term = _term, Revision = at };
-        return answer with { Merge = () => answer with { Changes = Merge(all, chunks!) } };
+        // If the request names no revision, or one from before the shared sequence, the shards report only their oldest and newest ones.
+        bool readsEvents = request.Revision >= Math.Max(1, oldest);
+        ulong first = readsEvents ? request.Revision : 0;
+        ulong next = readsEvents ? Math.Max(first, readRevision + 1) : 0;
+        ChangesChunk?[] chunks;
+        do
+        {
+            ShardDescription[] shards = [.. calls.Map.Shards.Where(shard => !readsEvents || !IsUnchanged(shard, readRevision))];
+            uint evenShare = request.MaxBytes / (uint)Math.Max(1, shards.Length);
+            uint maxBytes = Math.Min(request.MaxBytes, Math.Max(MinBytesPerShard, evenShare));
+            chunks = await Pending.WhenAll(shards.Select(shard => ReadAsync(shard, readRevision, first, maxBytes)));
+        }
+        while (chunks.Contains(null));
+
+        ChangesChunk empty = new(HashRange.Full, oldest, readRevision, next, 0, []);
+        KvResponse answer = new() { Node = calls.Host.Router.NodeName, Term = _term, Revision = readRevision };
+        return answer with { Merge = () => answer with { Changes = Merge(empty, chunks!) } };
     }
 
-    /// <summary>Up to where all shards have come. The events of one shard keep their order, and those of several come in key order.</summary>
-    private static ChangesChunk Merge(ChangesChunk all, ChangesChunk[] chunks)
+    /// <summary>
+    /// Merges the shards' events, up to the first revision that some shard has not delivered. The events of a revision keep their order if
+    /// they come from one shard, and are sorted by key if they come from several.
+    /// </summary>
+    private static ChangesChunk Merge(ChangesChunk merged, ChangesChunk[] chunks)
     {
-        foreach (ChangesChunk chunk in chunks) all = all with { Oldest = Math.Max(all.Oldest, chunk.Oldest), Next = Math.Min(all.Next, chunk.Next) };
+        foreach (ChangesChunk chunk in chunks)
+            merged = merged with { Oldest = Math.Max(merged.Oldest, chunk.Oldest), Next = Math.Min(merged.Next, chunk.Next) };
 
-        // A revision that is too large stays unfinished. Its events tell the hub so.
-        bool isTooLarge = Array.Exists(chunks, chunk => chunk.Next == all.Next && chunk.NextItem > 0);
+        // A revision above the size limit is returned incomplete. The watch hub needs its events to see that it exceeds the limit.
+        bool isTooLarge = Array.Exists(chunks, chunk => chunk.Next == merged.Next && chunk.NextItem > 0);
         var byRevision = chunks
             .SelectMany(static (chunk, shard) => chunk.Events.Select(change => (Change: change, Shard: shard)))
-            .Where(one => one.Change.Revision < all.Next || (isTooLarge && one.Change.Revision == all.Next))
-            .GroupBy(static one => one.Change.Revision)
+            .Where(item => item.Change.Revision < merged.Next || (isTooLarge && item.Change.Revision == merged.Next))
+            .GroupBy(static item => item.Change.Revision)
             .OrderBy(static revision => revision.Key);
         foreach (var revision in byRevision)
         {
-            IEnumerable<WatchEvent> events = revision.Select(static one => one.Change);
-            all.Events.AddRange(revision.First().Shard == revision.Last().Shard ? events : events.OrderBy(static change => change.Key, ByteArrayComparer.InOrder));
+            IEnumerable<WatchEvent> events = revision.Select(static item => item.Change);
+            bool isFromOneShard = revision.First().Shard == revision.Last().Shard;
+            merged.Events.AddRange(isFromOneShard ? events : events.OrderBy(static change => change.Key, ByteArrayComparer.InOrder));
         }
 
-        return isTooLarge ? all with { NextItem = 1 } : all;
+        return isTooLarge ? merged with { NextItem = 1 } : merged;
     }
 
-    private bool IsQuiet(ShardDescription shard, ulong at) =>
+    /// <summary>
+    /// Tells whether the shard's last answer proves that it has no events for this request. The shard's watermark alone is no proof,
+    /// because a participant commits a cross-shard transaction without raising its watermark.
+    /// </summary>
+    private bool IsUnchanged(ShardDescription shard, ulong readRevision)
+    {
 #if MUTANTS
-        (Mutants.On(Mutant.WatchSkipsShardByItsMark) && calls.Watermarks.WatermarkOf(shard) < asked.Revision) ||
+        if (Mutants.On(Mutant.WatchSkipsShardByItsMark) && calls.Watermarks.WatermarkOf(shard) < request.Revision) return true;
 #endif
-        (quiet.TryGetValue(shard.Id, out var last) && last.Settled >= Math.Min(at, calls.Watermarks.WatermarkOf(shard)) && last.LastWritten < asked.Revision);
+        if (!standings.TryGetValue(shard.Id, out ShardStanding last)) return false;
+        bool isUpToDate = last.Settled >= Math.Min(readRevision, calls.Watermarks.WatermarkOf(shard));
+        return isUpToDate && last.LastWritten < request.Revision;
+    }
 
-    /// <summary>Whole revisions of one shard. Null if it has split.</summary>
-    private async Pending<ChangesChunk?> ReadAsync(ShardDescription shard, ulong at, ulong first, uint maxBytes)
+    /// <summary>
+    /// Reads one shard's events, starting at revision <paramref name="first"/>. It repeats the request until that revision is complete or
+    /// exceeds the size limit. Returns null if the shard has split.
+    /// </summary>
+    private async Pending<ChangesChunk?> ReadAsync(ShardDescription shard, ulong readRevision, ulong first, uint maxBytes)
     {
         List<WatchEvent> events = [];
-        for (uint item = 0; ;)
+        ChangesRequest next = request with { Hashes = shard.Range, Revision = first, MaxBytes = maxBytes, Item = 0, Waits = false };
+        while (true)
         {
-            ChangesRequest request = asked with { Hashes = shard.Range, Revision = first, MaxBytes = maxBytes, Item = item, Waits = false };
-            if (await calls.AskAsync([(request.ToRequest(), shard)], at) is not [var answer]) return null;
+            if (await calls.ReadShardsAsync([(next.ToRequest(), shard)], readRevision) is not [var answer]) return null;
             ChangesChunk chunk = ChangesChunk.Of(answer, isExact: true);
-            (quiet[shard.Id], _term) = (chunk.Standing!.Value, answer.Term);
+            standings[shard.Id] = chunk.Standing!.Value;
+            _term = answer.Term;
             events.AddRange(chunk.Events);
             if (chunk.NextItem == 0 || chunk.Next > first) return chunk with { Events = events, NextItem = 0 };
-            (item, maxBytes) = (chunk.NextItem, asked.MaxBytes);
+
             _firstRevisionBytes += chunk.Events.Sum(static change => (long)change.Bytes);
             if (_firstRevisionBytes > calls.Host.Limits.MaxWatchRevisionBytes) return chunk with { Events = events };
+            next = next with { Item = chunk.NextItem, MaxBytes = request.MaxBytes };
         }
     }
 }

@@ -4,32 +4,38 @@ using RaftKv.MultiRaft;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// In a cluster with one sequence, takes the calls from the router that need several shards, and answers them as a single shard with all
-/// keys would. Its plans make ordinary calls through the router.
+/// Takes over the calls that need several shards, and answers each as a single shard with all keys would. For each call it runs a plan,
+/// which is an async method that sends ordinary calls through the <see cref="Router"/> and combines their answers.
 /// </summary>
-/// <remarks>Runs on the STEP thread. No clock, I/O or randomness of its own.</remarks>
+/// <remarks>
+/// The shards must share one revision sequence. Plans run on the STEP thread and use no clock, I/O or randomness, so that the simulator can
+/// run them deterministically.
+/// </remarks>
 public sealed class CrossShardCalls : ICrossShardCalls
 {
     private readonly PlanHost _host;
-    private readonly CoordinatorState _shared;
+    private readonly CoordinatorState _coordinator;
     private readonly TxnResolver _resolver;
-    private readonly Dictionary<ulong, ShardStanding> _quiet = [];
+    private readonly Dictionary<ulong, ShardStanding> _standings = [];
 
-    /// <summary>The router stops counting a call whose client has gone, while its plan may wait on.</summary>
-    private long _plannedBytes;
+    /// <summary>
+    /// The estimated memory of all running plans. The router's own limit is not enough, because it stops counting a call when the client
+    /// cancels, although the plan may still be waiting.
+    /// </summary>
+    private long _runningBytes;
 
     public CrossShardCalls(Router router, GroupWorker worker, Limits limits)
     {
         _host = new PlanHost(router, worker, limits);
-        _shared = new CoordinatorState(_host);
-        _resolver = new TxnResolver(_host, _shared);
+        _coordinator = new CoordinatorState(_host);
+        _resolver = new TxnResolver(_host, _coordinator);
         router.Sequence.CrossShard = this;
     }
 
     /// <inheritdoc cref="TxnResolver.Stuck"/>
     public IReadOnlyList<StuckTxn> Stuck => _resolver.Stuck;
 
-    /// <summary>Ticks must come.</summary>
+    /// <summary>Whether a shard that this node leads has an unresolved transaction, so that <see cref="OnTick"/> has work to do.</summary>
     public bool HasCalls => _resolver.HasWork;
 
     public void OnWoken(long now) => _host.OnWoken(now);
@@ -42,64 +48,80 @@ public sealed class CrossShardCalls : ICrossShardCalls
 
     bool ICrossShardCalls.TryTake(long now, KvCall call, Conflict? conflict)
     {
-        bool isPlain = call.Operation is KvOperation.Put or KvOperation.Delete or KvOperation.Get && !KvRequest.HasLeaseOrFence(call.Request);
-        if (isPlain || (conflict is null && !Spans(KvRequest.Decode(call.Request), _host.Router.Map.Current))) return false;
+        bool isSingleKey = call.Operation is KvOperation.Put or KvOperation.Delete or KvOperation.Get;
+        if (isSingleKey && !KvRequest.HasLeaseOrFence(call.Request)) return false;
+        if (conflict is null && !SpansShards(KvRequest.Decode(call.Request), _host.Router.Map.Current)) return false;
+
         _host.Now = now;
         call.Become(CallState.CrossShard);
-        (long limit, long wanted) = (_host.Router.Options.MaxCallBytes, _plannedBytes + BytesOf(call));
-        if (wanted <= limit) _ = RunAsync(call, conflict);
-        else call.TryComplete(KvResponse.Fail(ErrorCode.Overloaded, $"calls over shards of {_plannedBytes} bytes are under way, the limit is {limit}", _host.Router.NodeName).Over(limit, wanted));
+        if (RefusalOf(call) is { } refusal) call.TryComplete(refusal);
+        else _ = RunAsync(call, conflict);
         return true;
     }
 
-    /// <summary>The request, its parsed copy, and the plan.</summary>
+    /// <summary>Estimates the memory that a call's plan needs for the encoded request, its parsed copy and its own state.</summary>
     private static long BytesOf(KvCall call) => (2L * call.Request.Length) + (2 * Limits.Kibi);
 
-    /// <summary>Whether the end of a lease spans shards, only its home knows.</summary>
-    private static bool Spans(in KvRequest request, ShardMap map)
+    /// <summary>
+    /// Tells whether the request is known to need several shards. A revoke never is, because only the lease's home shard knows where its
+    /// keys are. That shard answers with <see cref="ConflictKind.Spread"/> if it needs others.
+    /// </summary>
+    private static bool SpansShards(in KvRequest request, ShardMap map) => request.Operation switch
     {
-        switch (request.Operation)
-        {
-            case KvOperation.Compact: return true;
-            case KvOperation.EtcdList: return KvListRequest.Decode(request.Value).Range.IsFull;
-            case KvOperation.Changes: return ChangesRequest.Decode(request.Value).Hashes.IsFull;
-            case KvOperation.ReadLease: return LeaseRequest.Decode(request).WantsKeys;
-            case KvOperation.Grant: return LeaseRequest.Decode(request).ChecksAllHomes;
-            case KvOperation.Put or KvOperation.Delete or KvOperation.Batch or KvOperation.Txn or KvOperation.EtcdTxn: break;
-            case KvOperation.ReadTxn or KvOperation.EtcdRead: break;
-            default: return false;
-        }
+        KvOperation.Compact => true,
+        KvOperation.EtcdList => KvListRequest.Decode(request.Value).Range.IsFull,
+        KvOperation.Changes => ChangesRequest.Decode(request.Value).Hashes.IsFull,
+        KvOperation.ReadLease => LeaseRequest.Decode(request).WantsKeys,
+        KvOperation.Grant => LeaseRequest.Decode(request).ChecksAllHomes,
+        KvOperation.Put or KvOperation.Delete or KvOperation.Batch => KeysSpanShards(request, map),
+        KvOperation.Txn or KvOperation.EtcdTxn or KvOperation.ReadTxn or KvOperation.EtcdRead => KeysSpanShards(request, map),
+        _ => false,
+    };
 
+    /// <summary>Tells whether the request's keys, their leases and the lock of its fence belong to more than one shard.</summary>
+    private static bool KeysSpanShards(in KvRequest request, ShardMap map)
+    {
         Footprint footprint = Footprint.Of(request);
-        ulong? shard = request.Fence is { } fence ? map.ByKey(fence.Key.Span).Id : null;
+        ulong? firstShard = request.Fence is { } fence ? map.ByKey(fence.Key.Span).Id : null;
         foreach (UsedRange used in footprint.Uses)
         {
-            if (used.Keys.Hash is not { } hash || TicketCache.IsForeign(used, map)) return true;
+            if (used.Keys.Hash is not { } hash || TicketCache.HasRemoteLease(used, map)) return true;
+            ulong shard = map.ByHash(hash).Id;
+            firstShard ??= shard;
 
-            // The items of a batch that a split has parted are refused one by one.
-            if ((shard ??= map.ByHash(hash).Id) != map.ByHash(hash).Id) return request.Operation != KvOperation.Batch || request.Fence is not null;
+            // A batch is not atomic. If a split has moved some of its keys, the shard refuses just those items, and no plan is needed.
+            if (shard != firstShard) return request.Operation != KvOperation.Batch || request.Fence is not null;
         }
 
         return false;
+    }
+
+    private KvResponse? RefusalOf(KvCall call)
+    {
+        long limit = _host.Router.Options.MaxCallBytes;
+        long needed = _runningBytes + BytesOf(call);
+        if (needed <= limit) return null;
+        string detail = $"calls over shards of {_runningBytes} bytes are under way, the limit is {limit}";
+        return KvResponse.Fail(ErrorCode.Overloaded, detail, _host.Router.NodeName).Over(limit, needed);
     }
 
     private async Pending<bool> RunAsync(KvCall call, Conflict? conflict)
     {
         using PlanCalls calls = new(_host, call.DeadlineMicros, call);
         KvRequest request = KvRequest.Decode(call.Request);
-        TxnPlan? write = !call.IsWrite || call.Operation is KvOperation.Compact or KvOperation.Grant ? null
-            : new(calls, _shared, call.Request, call.Hash) { Spread = conflict?.Spread ?? 0, NeedsTickets = conflict?.Kind == ConflictKind.NoTicket };
+        bool isStale = request.Consistency == KvConsistency.Stale;
         KvResponse answer;
-        _plannedBytes += BytesOf(call);
+        _runningBytes += BytesOf(call);
         try
         {
-            answer = await (write?.RunAsync() ?? call.Operation switch
+            answer = await (call.Operation switch
             {
-                KvOperation.EtcdList => new RangePlan(calls, KvListRequest.Decode(request.Value)).RunAsync(request.Consistency == KvConsistency.Stale),
-                KvOperation.Changes => new ChangesPlan(calls, ChangesRequest.Decode(request.Value), _quiet).RunAsync(),
+                KvOperation.EtcdList => new RangePlan(calls, KvListRequest.Decode(request.Value)).RunAsync(isStale),
+                KvOperation.Changes => new ChangesPlan(calls, ChangesRequest.Decode(request.Value), _standings).RunAsync(),
                 KvOperation.ReadLease => ReadLeaseAsync(calls, request, call.Hash),
-                KvOperation.Grant => new GrantPlan(calls, _shared, request).RunAsync(),
+                KvOperation.Grant => new GrantPlan(calls, _coordinator, request).RunAsync(),
                 KvOperation.Compact => CompactAsync(calls, call.Request),
+                _ when call.IsWrite => WriteAsync(calls, call, conflict),
                 _ => ReadTxnAsync(calls, call.Request),
             });
         }
@@ -108,86 +130,142 @@ public sealed class CrossShardCalls : ICrossShardCalls
             answer = failed.Answer;
         }
 
-        _plannedBytes -= BytesOf(call);
-        if (write is { WasUnknown: true }) call.Certainty.OnUnknown();
-        call.TryComplete(answer.Items.Length > 0 && request.Operation is KvOperation.Txn or KvOperation.ReadTxn ? Placed(answer, KvTxn.Decode(request.Value)) : answer);
+        _runningBytes -= BytesOf(call);
+        bool hasTxnItems = answer.Items.Length > 0 && request.Operation is KvOperation.Txn or KvOperation.ReadTxn;
+        call.TryComplete(hasTxnItems ? WithItemShards(answer, KvTxn.Decode(request.Value)) : answer);
         return true;
     }
 
-    /// <summary>The index of the answer is one of the home's log. A result from another shard names that shard, and no index.</summary>
-    private KvResponse Placed(KvResponse answer, KvTxn txn) => answer with
+    private async Pending<KvResponse> WriteAsync(PlanCalls calls, KvCall call, Conflict? conflict)
     {
-        Items =
-        [
-            .. answer.Items.Zip(answer.Succeeded ? txn.Then : txn.Else, (item, operation) =>
-                _host.Router.Map.Current.ByKey(operation.Key.Span) is var shard && shard.Id == answer.Group.Value
-                    ? item
-                    : item with { Group = new Raft.GroupId(shard.Id), Epoch = shard.Epoch, Term = default, Index = default }),
-        ],
-    };
+        TxnPlan plan = new(calls, _coordinator, call.Request, call.Hash)
+        {
+            Spread = conflict?.Spread ?? 0,
+            NeedsFreshTickets = conflict?.Kind == ConflictKind.NoTicket,
+        };
+        try
+        {
+            return await plan.RunAsync();
+        }
+        finally
+        {
+            if (plan.HasUnknownAttempt) call.Certainty.OnUnknown();
+        }
+    }
 
-    /// <summary>A compaction may pass the frame while it is read. The client has not named that revision, so a newer one will do.</summary>
+    /// <summary>
+    /// Labels each result of an HTTP transaction with the shard that owns its key. Results from outside the home shard get no term or log
+    /// index, because the answer's position refers to the home shard's log.
+    /// </summary>
+    private KvResponse WithItemShards(KvResponse answer, KvTxn txn)
+    {
+        return answer with { Items = [.. answer.Items.Zip(answer.Succeeded ? txn.Then : txn.Else, WithShard)] };
+
+        KvResponse WithShard(KvResponse item, KvRequest operation)
+        {
+            ShardDescription shard = _host.Router.Map.Current.ByKey(operation.Key.Span);
+            if (shard.Id == answer.Group.Value) return item;
+            return item with { Group = new Raft.GroupId(shard.Id), Epoch = shard.Epoch, Term = default, Index = default };
+        }
+    }
+
+    /// <summary>
+    /// Runs a read-only transaction. If its read revision is compacted meanwhile, the transaction restarts at a newer one, because the
+    /// client asked for the current state and not for that revision.
+    /// </summary>
     private static async Pending<KvResponse> ReadTxnAsync(PlanCalls calls, byte[] encoded)
     {
-        (KvRequest request, TxnReader reader) = (KvRequest.Decode(encoded), new TxnReader(calls, encoded));
+        KvRequest request = KvRequest.Decode(encoded);
+        TxnReader reader = new(calls, encoded);
         while (true)
         {
             try
             {
-                return await (request.Operation == KvOperation.ReadTxn ? reader.ReadAsync(KvTxn.Decode(request.Value)) : reader.ReadAsync(EtcdTxn.Decode(request.Value)));
+                if (request.Operation == KvOperation.ReadTxn) return await reader.ReadAsync(KvTxn.Decode(request.Value));
+                return await reader.ReadAsync(EtcdTxn.Decode(request.Value));
             }
             catch (PlanFailedException failed) when (failed.Answer.Conflict?.Kind == ConflictKind.Compacted)
             {
-                if (!await calls.PauseAsync()) return failed.Answer;
+                if (!await calls.BackOffAsync()) return failed.Answer;
             }
         }
     }
 
-    /// <summary>Attachments have no history. So it shows the keys that stay attached throughout, and perhaps others that were meanwhile.</summary>
-    private static async Pending<KvResponse> ReadLeaseAsync(PlanCalls calls, KvRequest request, ulong home)
+    /// <summary>Reads a lease from its home shard, and collects its attached keys from every shard that may have some.</summary>
+    /// <remarks>
+    /// The list is not a snapshot, because shards keep no history of attachments. It contains every key that stays attached throughout the
+    /// call, and may contain keys that are attached or detached meanwhile.
+    /// </remarks>
+    private static async Pending<KvResponse> ReadLeaseAsync(PlanCalls calls, KvRequest request, ulong homeHash)
     {
         while (true)
         {
-            KvResponse first = await calls.Send(request, home);
+            KvResponse first = await calls.Send(request, homeHash);
             if (first.Error is not null || LeaseAnswer.Decode(first.Value) is not { Spread: not 0 } lease) return first;
             ShardMap map = calls.Map;
-            if (map.ByHash(home) is var shard && (shard.Id, shard.Epoch.Version) != (first.Group.Value, first.Epoch.Version)) continue;
+            ShardDescription home = map.ByHash(homeHash);
+            if (home.Id != first.Group.Value || home.Epoch.Version != first.Epoch.Version) continue;
+
             KvRequest list = request with { Operation = KvOperation.ListAttached };
-            Pending<KvResponse>[] asked = [.. map.Shards.Where(other => other.Id != shard.Id && LeaseSpread.Touches(lease.Spread, other.Range)).Select(other => calls.Send(list, other))];
+            var others = map.Shards.Where(shard => shard.Id != home.Id && LeaseSpread.Touches(lease.Spread, shard.Range));
+            Pending<KvResponse>[] sent = [.. others.Select(shard => calls.Send(list, shard))];
             List<ReadOnlyMemory<byte>> keys = [.. lease.Keys];
             bool hasSplit = false;
-            foreach (Pending<KvResponse> pending in asked)
+            foreach (Pending<KvResponse> pending in sent)
             {
-                KvResponse guest = await pending;
-                if (guest.Error is null) keys.AddRange(LeaseAnswer.Decode(guest.Value).Keys);
-                else if (guest.IsMisrouted && !calls.IsOver) hasSplit = true;
-                else if (guest.Error != ErrorCode.LeaseNotFound) return guest;
+                KvResponse attached = await pending;
+                if (attached.Error is null) keys.AddRange(LeaseAnswer.Decode(attached.Value).Keys);
+                else if (attached.IsMisrouted && !calls.MustStop) hasSplit = true;
+                else if (attached.Error != ErrorCode.LeaseNotFound) return attached;
             }
 
-            if (hasSplit) continue;
-            if (ShardRefusal.OfAnswer(keys.Sum(static key => (long)key.Length), calls.Host.Limits) is { Exceeded: { } over } tooLarge)
-                return calls.Failure(tooLarge.Error, $"the keys of the lease have {over.Actual} bytes; the limit is {over.Limit}").Answer.Over(over.Limit, over.Actual);
-            KvResponse last = await calls.Send((LeaseRequest.Decode(request) with { WantsKeys = false }).As(KvOperation.ReadLease), home);
-            return last.Error is not null ? last : last with { Value = (LeaseAnswer.Decode(last.Value) with { Keys = [.. keys.Order(ByteArrayComparer.InOrder)] }).Encode() };
+            if (!hasSplit) return await CompleteLeaseAsync(calls, request, homeHash, keys);
         }
     }
 
-    /// <summary>Each shard compacts by an entry of its own. It has taken effect if some shard had not come so far.</summary>
+    /// <summary>Answers with a lease and its collected keys. It reads the lease again, because the lease may have ended since.</summary>
+    private static async Pending<KvResponse> CompleteLeaseAsync(
+        PlanCalls calls, KvRequest request, ulong homeHash, List<ReadOnlyMemory<byte>> keys)
+    {
+        long keyBytes = keys.Sum(static key => (long)key.Length);
+        if (ShardRefusal.OfAnswer(keyBytes, calls.Host.Limits) is { Exceeded: { } exceeded } tooLarge)
+        {
+            string detail = $"the keys of the lease have {exceeded.Actual} bytes; the limit is {exceeded.Limit}";
+            return calls.Failure(tooLarge.Error, detail).Answer.Over(exceeded.Limit, exceeded.Actual);
+        }
+
+        LeaseRequest withoutKeys = LeaseRequest.Decode(request) with { WantsKeys = false };
+        KvResponse answer = await calls.Send(withoutKeys.As(KvOperation.ReadLease), homeHash);
+        if (answer.Error is not null) return answer;
+        LeaseAnswer lease = LeaseAnswer.Decode(answer.Value) with { Keys = [.. keys.Order(ByteArrayComparer.InOrder)] };
+        return answer with { Value = lease.Encode() };
+    }
+
+    /// <summary>
+    /// Compacts every shard with a separate log entry. The call fails as "already compacted" only if all shards say so. If some shards
+    /// compact and another one fails, the outcome is reported as unknown.
+    /// </summary>
     private async Pending<KvResponse> CompactAsync(PlanCalls calls, byte[] encoded)
     {
         ulong newest = await calls.NewestRevisionAsync();
-        calls.ExpectShared(KvRequest.NumberOf(KvRequest.Decode(encoded)), newest);
-        List<KvResponse> answers = [];
-        for (ShardMap? asked = null; asked?.Shards.Length != calls.Map.Shards.Length;)
-        {
-            asked = calls.Map;
-            foreach (Pending<KvResponse> shard in asked.Shards.Select(one => new TxnPlan(calls, _shared, encoded, one.Range.Start).RunAsync()).ToArray())
-                answers.Add(await shard);
-        }
+        calls.ThrowIfUnreadable(KvRequest.NumberOf(KvRequest.Decode(encoded)), newest);
 
-        KvResponse? done = answers.Find(static answer => answer.Error is null);
-        if (answers.Find(static answer => answer.Error is { } error && error != ErrorCode.RevisionCompacted) is not { } failed) return done ?? answers[0];
+        // A shard that splits off meanwhile may miss the entry, so the loop repeats until the number of shards is stable.
+        List<KvResponse> answers = [];
+        ShardMap map;
+        do
+        {
+            map = calls.Map;
+            var compactions = map.Shards.Select(shard => new TxnPlan(calls, _coordinator, encoded, shard.Range.Start).RunAsync());
+            answers.AddRange(await Pending.WhenAll(compactions));
+        }
+        while (map.Shards.Length != calls.Map.Shards.Length);
+
+        KvResponse? compacted = answers.Find(static answer => answer.Error is null);
+        KvResponse? failed = answers.Find(static answer => answer.Error is { } error && error != ErrorCode.RevisionCompacted);
+        if (failed is null) return compacted ?? answers[0];
+        if (compacted is null) return failed;
         string detail = $"some shards are compacted; shard {failed.Group.Value} has answered {failed.Error!.Code}: {failed.Detail}";
-        return done is null ? failed : KvResponse.Fail(ErrorCode.OutcomeUnknown, detail, failed.Node, failed.Group);
+        return KvResponse.Fail(ErrorCode.OutcomeUnknown, detail, failed.Node, failed.Group);
     }
 }

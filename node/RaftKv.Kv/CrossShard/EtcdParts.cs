@@ -4,17 +4,27 @@ using RaftKv.Contracts.Etcd;
 
 namespace RaftKv.Kv;
 
-/// <summary>Divides a transaction of etcd's API among shards, and puts their answers together.</summary>
+/// <summary>Divides an etcd transaction into one part per shard, and merges the shards' responses into one.</summary>
 internal static class EtcdParts
 {
-    /// <summary>What must be locked. A range over all shards that is read as it is now is read afterwards, at the revision before.</summary>
-    public static IEnumerable<EtcdRange> Locked(TxnRequest txn) => EtcdTxn.Compares(txn)
-        .Select(static compare => EtcdRange.Of(compare.Key, compare.RangeEnd))
-        .Concat(EtcdTxn.Operations(txn).Where(static one => one.RequestRange is not { Revision: <= 0 } || KeysOf(one).Hash is not null).Select(KeysOf));
+    /// <summary>
+    /// Returns the keys and ranges that the transaction must lock. A read of the current state of a cross-shard range needs no lock,
+    /// because it is served after the commit, at the revision just before the transaction's.
+    /// </summary>
+    public static IEnumerable<EtcdRange> KeysToLock(TxnRequest txn)
+    {
+        IEnumerable<EtcdRange> compared = EtcdTxn.Compares(txn).Select(static compare => EtcdRange.Of(compare.Key, compare.RangeEnd));
+        return compared.Concat(EtcdTxn.Operations(txn).Where(NeedsLock).Select(KeysOf));
+
+        static bool NeedsLock(RequestOp operation) =>
+            operation.RequestRange is not { Revision: <= 0 } || KeysOf(operation).Hash is not null;
+    }
 
     public static EtcdRange KeysOf(RequestOp operation) => EtcdTxn.UseOf(operation).Keys;
 
-    /// <summary>The shards in which some of these keys may be, in the order of the ranges.</summary>
+    /// <summary>
+    /// Returns the shards that may own keys in these ranges. Shards selected by a single key or a hash tag come first, in request order.
+    /// </summary>
     public static ShardDescription[] ShardsOf(IEnumerable<EtcdRange> ranges, ShardMap map)
     {
         ulong?[] hashes = [.. ranges.Select(static range => range.Hash)];
@@ -22,59 +32,83 @@ internal static class EtcdParts
         return [.. (hashes.Contains(null) ? named.Concat(map.Shards) : named).DistinctBy(static shard => shard.Id)];
     }
 
-    /// <summary>The transaction with what concerns other shards left empty.</summary>
+    /// <summary>
+    /// Encodes one shard's part of the transaction. Comparisons and operations on other shards' keys become empty placeholders, so that
+    /// each has the same position in all parts.
+    /// </summary>
     public static byte[] PartOf(TxnRequest txn, HashRange owned) => Project(txn, owned).ToByteArray();
 
+    /// <summary>Returns the operations that run when the transaction takes the branches of this <see cref="TxnDecision.Path"/>.</summary>
     public static IEnumerable<RequestOp> OperationsOn(TxnRequest txn, List<bool> path)
     {
         int step = 0;
         return EtcdTxn.Follow(txn, _ => path[step++]).ToArray();
     }
 
-    /// <summary>The answer of the whole, and its revision.</summary>
-    /// <param name="parts">The answers of all shards that an operation on the path concerns, but for puts that return nothing.</param>
-    /// <param name="before">The revision that the transaction has read. It writes at the next one.</param>
-    public static (TxnResponse Response, ulong Revision) Merge(TxnRequest txn, List<bool> path, IEnumerable<TxnResponse> parts, ulong before)
+    /// <summary>Merges the shards' responses into the response of the whole transaction, and returns it with its header revision.</summary>
+    /// <param name="parts">
+    /// The responses of the shards that the executed operations touch. A put needs no response unless it returns the previous value.
+    /// </param>
+    /// <param name="readRevision">The revision of the state that the transaction read. Its writes have the next revision.</param>
+    public static (TxnResponse Response, ulong Revision) Merge(
+        TxnRequest txn, List<bool> path, IEnumerable<TxnResponse> parts, ulong readRevision)
     {
-        (int step, ulong now) = (0, before);
-        return (MergeTxn(txn, [.. parts]), now);
+        int step = 0;
 
-        TxnResponse MergeTxn(TxnRequest one, TxnResponse[] answers)
+        // As in etcd, the headers show the read revision until an operation changes a key, and the next revision from then on.
+        ulong revision = readRevision;
+        TxnResponse response = MergeTxn(txn, [.. parts]);
+        return (response, revision);
+
+        TxnResponse MergeTxn(TxnRequest request, TxnResponse[] answers)
         {
             TxnResponse merged = new() { Succeeded = path[step++], Header = new ResponseHeader() };
-            foreach (var (i, operation) in (merged.Succeeded ? one.Success : one.Failure).Index())
+            foreach (var (i, operation) in (merged.Succeeded ? request.Success : request.Failure).Index())
             {
-                ResponseOp[] found = [.. answers.Select(answer => answer.Responses[i]).Where(static op => op.ResponseCase != ResponseOp.ResponseOneofCase.None)];
-                merged.Responses.Add(operation switch
-                {
-                    { RequestTxn: { } nested } => new() { ResponseTxn = MergeTxn(nested, [.. found.Select(static op => op.ResponseTxn)]) },
-                    { RequestRange: { } range } => new() { ResponseRange = MergeRange(range, [.. found.Select(static op => op.ResponseRange)], now) },
-                    { RequestPut: not null } => new() { ResponsePut = new() { Header = HeaderOf(now = before + 1), PrevKv = found.FirstOrDefault()?.ResponsePut.PrevKv } },
-                    _ => new ResponseOp { ResponseDeleteRange = MergeDelete([.. found.Select(static op => op.ResponseDeleteRange)]) },
-                });
+                IEnumerable<ResponseOp> results = answers
+                    .Select(answer => answer.Responses[i])
+                    .Where(static result => result.ResponseCase != ResponseOp.ResponseOneofCase.None);
+                merged.Responses.Add(MergeOperation(operation, [.. results]));
             }
 
             return merged;
         }
 
-        DeleteRangeResponse MergeDelete(DeleteRangeResponse[] found)
+        ResponseOp MergeOperation(RequestOp operation, ResponseOp[] results) => operation switch
         {
-            long deleted = found.Sum(static part => part.Deleted);
-            if (deleted > 0) now = before + 1;
-            return new() { Header = HeaderOf(now), Deleted = deleted, PrevKvs = { InOrder(found.SelectMany(static part => part.PrevKvs)) } };
+            { RequestTxn: { } nested } => new() { ResponseTxn = MergeTxn(nested, [.. results.Select(static op => op.ResponseTxn)]) },
+            { RequestRange: { } range } =>
+                new() { ResponseRange = MergeRange(range, [.. results.Select(static op => op.ResponseRange)], revision) },
+            { RequestPut: not null } => new() { ResponsePut = MergePut(results.FirstOrDefault()?.ResponsePut) },
+            _ => new() { ResponseDeleteRange = MergeDelete([.. results.Select(static op => op.ResponseDeleteRange)]) },
+        };
+
+        PutResponse MergePut(PutResponse? result)
+        {
+            revision = readRevision + 1;
+            return new() { Header = HeaderOf(revision), PrevKv = result?.PrevKv };
+        }
+
+        DeleteRangeResponse MergeDelete(DeleteRangeResponse[] results)
+        {
+            long deleted = results.Sum(static part => part.Deleted);
+            if (deleted > 0) revision = readRevision + 1;
+            IEnumerable<KeyValue> previous = InOrder(results.SelectMany(static part => part.PrevKvs));
+            return new() { Header = HeaderOf(revision), Deleted = deleted, PrevKvs = { previous } };
         }
     }
 
     private static ResponseHeader HeaderOf(ulong revision) => new() { Revision = (long)revision };
 
-    private static IEnumerable<KeyValue> InOrder(IEnumerable<KeyValue> rows) => rows.OrderBy(static row => row.Key.Memory, ByteArrayComparer.InOrder);
+    private static IEnumerable<KeyValue> InOrder(IEnumerable<KeyValue> rows) =>
+        rows.OrderBy(static row => row.Key.Memory, ByteArrayComparer.InOrder);
 
-    private static RangeResponse MergeRange(RangeRequest asked, RangeResponse[] found, ulong now)
+    private static RangeResponse MergeRange(RangeRequest request, RangeResponse[] results, ulong revision)
     {
-        IEnumerable<KeyValue> rows = InOrder(found.SelectMany(static part => part.Kvs));
-        if (EtcdRows.WantedOf(asked) is > 0 and var wanted) rows = rows.Take(int.CreateSaturating(wanted));
-        RangeResponse merged = EtcdRows.Answer(asked, [.. rows], found.Sum(static part => part.Count));
-        merged.Header = HeaderOf(now);
+        IEnumerable<KeyValue> rows = InOrder(results.SelectMany(static part => part.Kvs));
+        if (EtcdRows.WantedOf(request) is > 0 and var wanted) rows = rows.Take(int.CreateSaturating(wanted));
+        RangeResponse merged = EtcdRows.Answer(request, [.. rows], results.Sum(static part => part.Count));
+        merged.Header = HeaderOf(revision);
         return merged;
     }
 
@@ -82,27 +116,30 @@ internal static class EtcdParts
     {
         return new TxnRequest
         {
-            Compare = { txn.Compare.Select(compare => IsHere(EtcdRange.Of(compare.Key, compare.RangeEnd)) ? compare : new Compare()) },
+            Compare = { txn.Compare.Select(compare => MayOwn(EtcdRange.Of(compare.Key, compare.RangeEnd)) ? compare : new Compare()) },
             Success = { txn.Success.Select(OperationOf) },
             Failure = { txn.Failure.Select(OperationOf) },
         };
 
-        bool IsHere(EtcdRange keys) => keys.Hash is not { } hash || owned.Contains(hash);
+        bool MayOwn(EtcdRange keys) => keys.Hash is not { } hash || owned.Contains(hash);
 
         RequestOp OperationOf(RequestOp operation) => operation switch
         {
             { RequestTxn: { } nested } => new() { RequestTxn = Project(nested, owned) },
-            _ when !IsHere(KeysOf(operation)) => new(),
-            { RequestRange: { } range } => new() { RequestRange = ShareOf(range) },
+            _ when !MayOwn(KeysOf(operation)) => new(),
+            { RequestRange: { } range } => new() { RequestRange = RangeForShard(range) },
             _ => operation,
         };
     }
 
-    /// <summary>A shard sends the rows that could decide the answer: one more than the limit, with the values that the sort needs.</summary>
-    private static RangeRequest ShareOf(RangeRequest asked) => new(asked)
+    /// <summary>
+    /// Adapts a range request for one shard. The shard returns one row more than the limit, so that the merge can set <c>more</c>. It also
+    /// returns values for a keys-only request if the merge must sort by them.
+    /// </summary>
+    private static RangeRequest RangeForShard(RangeRequest request) => new(request)
     {
-        Limit = asked.Limit is > 0 and < long.MaxValue ? asked.Limit + 1 : 0,
-        KeysOnly = !EtcdRows.NeedsValues(asked),
-        SortTarget = EtcdRows.NeedsAll(asked) ? asked.SortTarget : RangeRequest.Types.SortTarget.Key,
+        Limit = request.Limit is > 0 and < long.MaxValue ? request.Limit + 1 : 0,
+        KeysOnly = !EtcdRows.NeedsValues(request),
+        SortTarget = EtcdRows.NeedsAll(request) ? request.SortTarget : RangeRequest.Types.SortTarget.Key,
     };
 }

@@ -3,42 +3,52 @@ using RaftKv.Contracts;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// Lets this node's transactions on the same keys take turns, in the order in which they came. So a shard sees at most one contender for a
-/// key from each node, however many clients fight over it. Only speed depends on this. Owned by STEP.
+/// Makes each cross-shard transaction wait for the earlier ones on this node that write one of its keys. A shard then sees at most one
+/// writer of a key from each node, however many clients contend for that key.
 /// </summary>
+/// <remarks>The queues only reduce retries; the shards' locks provide isolation. Only the STEP thread may use this class.</remarks>
 internal sealed class KeyQueues(PlanHost host)
 {
-    /// <summary>By the hash of a whole key: when the last transaction that writes it has ended, and all before it.</summary>
-    private readonly Dictionary<ulong, Pending<bool>> _last = [];
+    /// <summary>
+    /// The tail of each key's queue, by the hash of the whole key. A tail completes when all queued writers of the key have finished.
+    /// </summary>
+    private readonly Dictionary<ulong, Pending<bool>> _tails = [];
 
     /// <summary>
-    /// True at the turn of these keys. False when so little time is left that the transaction would lock them in vain, as all of a long queue
-    /// would. Complete <paramref name="end"/> in either case.
+    /// Queues a transaction, and returns true when its turn comes. Returns false if it is still waiting shortly before its deadline.
+    /// Without that margin, every transaction in a long queue would lock its keys only to time out.
     /// </summary>
-    public Pending<bool> AwaitTurnAsync(UsedRange[] uses, long deadlineMicros, Pending<bool> end)
+    /// <param name="finished">The signal that releases the next transaction. The caller must complete it whatever the result.</param>
+    public Pending<bool> AwaitTurnAsync(UsedRange[] uses, long deadlineMicros, Pending<bool> finished)
     {
-        ILookup<ulong, KeyUse> keys = uses.Where(static used => used.Keys.IsOneKey).ToLookup(static used => XxHash64.Hash(used.Keys.Start.Span), static used => used.Use);
-        Pending<bool>[] earlier = [.. keys.Select(key => _last.GetValueOrDefault(key.Key)).OfType<Pending<bool>>().Distinct()];
+        ILookup<ulong, KeyUse> keys = uses
+            .Where(static used => used.Keys.IsOneKey)
+            .ToLookup(static used => XxHash64.Hash(used.Keys.Start.Span), static used => used.Use);
+        Pending<bool>[] predecessors = [.. keys.Select(key => _tails.GetValueOrDefault(key.Key)).OfType<Pending<bool>>().Distinct()];
         ulong[] written = [.. keys.Where(static key => key.Any(static use => (use & KeyUse.Write) != 0)).Select(static key => key.Key)];
-        Pending<bool> turn = earlier.Length == 0 ? new() : host.Until(deadlineMicros - Math.Min((deadlineMicros - host.Now) / 4, host.Router.Options.RetryMicros));
-        _ = PassOnAsync(earlier, turn, end, written);
+        long marginMicros = Math.Min((deadlineMicros - host.Now) / 4, host.Router.Options.RetryMicros);
+        Pending<bool> turn = predecessors.Length == 0 ? new() : host.TimeoutAt(deadlineMicros - marginMicros);
+        _ = HoldPlaceAsync(predecessors, turn, finished, written);
         return turn;
     }
 
-    /// <summary>One that gives up early keeps its place, or those behind it would run beside the one whose turn it is.</summary>
-    private async Pending<bool> PassOnAsync(Pending<bool>[] earlier, Pending<bool> turn, Pending<bool> end, ulong[] written)
+    /// <summary>
+    /// Holds a transaction's place in the queues until it and its predecessors have finished. A transaction that times out keeps its place;
+    /// otherwise its successors would start while a predecessor is still running.
+    /// </summary>
+    private async Pending<bool> HoldPlaceAsync(Pending<bool>[] predecessors, Pending<bool> turn, Pending<bool> finished, ulong[] written)
     {
-        Pending<bool> passed = new();
-        foreach (ulong key in written) _last[key] = passed;
-        foreach (Pending<bool> one in earlier) await one;
+        Pending<bool> released = new();
+        foreach (ulong key in written) _tails[key] = released;
+        foreach (Pending<bool> predecessor in predecessors) await predecessor;
 
-        // Through the host, or a queue of transactions that have all given up would end in one deep recursion.
-        if (earlier.Length > 0) await host.Until(host.Now);
+        // Resuming from a timer unwinds the stack. A long queue of timed-out transactions would otherwise drain in one deep recursion.
+        if (predecessors.Length > 0) await host.TimeoutAt(host.Now);
         turn.Complete(true);
-        await end;
+        await finished;
         foreach (ulong key in written)
-            if (_last[key] == passed) _last.Remove(key);
-        passed.Complete(true);
+            if (_tails[key] == released) _tails.Remove(key);
+        released.Complete(true);
         return true;
     }
 }

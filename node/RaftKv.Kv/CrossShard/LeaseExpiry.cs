@@ -3,40 +3,46 @@ using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
-/// <summary>Ends the leases of one shard that have run out and have keys in other shards, while it is led here. Owned by STEP.</summary>
-/// <remarks>It goes round them, and passes those by that need a shard which has just failed it. So they keep no other lease alive.</remarks>
-internal sealed class LeaseExpiry(PlanHost host, CoordinatorState shared, GroupId group)
+/// <summary>Revokes those expired leases of one shard that have keys in other shards. It runs on the node that leads the shard.</summary>
+/// <remarks>
+/// It visits the leases round-robin, and skips any that need a shard which has recently timed out. An unavailable shard therefore does not
+/// hold up the expiry of unrelated leases. Only the STEP thread may use this class.
+/// </remarks>
+internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, GroupId group)
 {
-    private const int MaxEnding = 64;
-    private const int MaxLookedAt = 1_024;
+    private const int MaxRevokesInFlight = 64;
+    private const int MaxLeasesPerPass = 1_024;
 
-    private readonly HashSet<long> _ending = [];
+    private readonly HashSet<long> _revoking = [];
     private readonly Dictionary<HashRange, long> _avoidedUntil = [];
-    private int _next;
+    private int _cursor;
 
-    public void EndSome()
+    public void StartRevokes()
     {
         if (!host.Router.Map.HasOneSequence || host.Worker.Find(group) is not { IsSettledLeader: true }) return;
-        if (host.Worker.MachineOf(group) is not KvStateMachine { Unfinished.DueLeases: var all, Members.Range: var own }) return;
+        if (host.Worker.MachineOf(group) is not KvStateMachine { Unfinished.DueLeases: var expired, Members.Range: var owned }) return;
         HashRange[] avoided = [.. _avoidedUntil.Where(shard => shard.Value > host.Now).Select(static shard => shard.Key)];
-        for (int left = Math.Min(all.Count, MaxLookedAt); left > 0 && _ending.Count < MaxEnding; left--)
+        for (int left = Math.Min(expired.Count, MaxLeasesPerPass); left > 0 && _revoking.Count < MaxRevokesInFlight; left--)
         {
-            LeaseTicket due = all[_next = (_next + 1) % all.Count];
-            bool canEnd = own.Contains(due.Lease.Home) && !Array.Exists(avoided, hashes => LeaseSpread.Touches(due.Spread, hashes));
-            if (canEnd && _ending.Add(due.Lease.Id)) _ = EndAsync(due);
+            _cursor = (_cursor + 1) % expired.Count;
+            LeaseTicket due = expired[_cursor];
+            bool canRevoke = owned.Contains(due.Lease.Home) && !Array.Exists(avoided, hashes => LeaseSpread.Touches(due.Spread, hashes));
+            if (canRevoke && _revoking.Add(due.Lease.Id)) _ = RevokeAsync(due);
         }
     }
 
-    /// <summary>The end of one lease makes room for the next at once.</summary>
-    private async Pending<bool> EndAsync(LeaseTicket due)
+    /// <summary>Revokes one lease in a cross-shard transaction, and then starts the next revokes without waiting for a tick.</summary>
+    private async Pending<bool> RevokeAsync(LeaseTicket due)
     {
         byte[] revoke = new LeaseRequest([due.Lease]).As(KvOperation.Revoke).Encode();
         PlanCalls calls = host.BackgroundCalls();
-        KvResponse answer = await new TxnPlan(calls, shared, revoke, due.Lease.Home) { Spread = due.Spread, IsExpiry = true }.RunAsync();
-        _ending.Remove(due.Lease.Id);
-        if (answer is { Error: not null, Conflict: null } && calls.IsOver && answer.Group != group && calls.Map.ById(answer.Group.Value) is { } silent)
-            _avoidedUntil[silent.Range] = host.Now + host.Router.Options.LeaderlessMicros;
-        if (answer.Error is null || calls.IsOver) EndSome();
+        TxnPlan plan = new(calls, coordinator, revoke, due.Lease.Home) { Spread = due.Spread, IsExpiry = true };
+        KvResponse answer = await plan.RunAsync();
+        _revoking.Remove(due.Lease.Id);
+        bool hasTimedOut = answer is { Error: not null, Conflict: null } && calls.MustStop;
+        if (hasTimedOut && answer.Group != group && calls.Map.ById(answer.Group.Value) is { } unavailable)
+            _avoidedUntil[unavailable.Range] = host.Now + host.Router.Options.LeaderlessMicros;
+        if (answer.Error is null || calls.MustStop) StartRevokes();
         return answer.Error is null;
     }
 }

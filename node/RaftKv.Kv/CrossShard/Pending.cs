@@ -4,10 +4,13 @@ using System.Runtime.ExceptionServices;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// What a plan awaits. Unlike a task it knows no threads: whoever completes it runs its continuations at once, in order. So plans read top
-/// to bottom, and stay deterministic.
+/// A single-threaded replacement for <c>Task</c> in cross-shard plans. Completing it runs its continuations immediately and in order, so
+/// plans can be async methods and still be deterministic.
 /// </summary>
-/// <remarks>It carries only a <see cref="PlanFailedException"/>. Any other exception is a fault, and leaves through whoever runs the plan.</remarks>
+/// <remarks>
+/// Only a <see cref="PlanFailedException"/> is passed to the awaiting method. Any other exception is a bug, and propagates to the code that
+/// started or resumed the plan.
+/// </remarks>
 [AsyncMethodBuilder(typeof(PendingBuilder<>))]
 internal sealed class Pending<T> : INotifyCompletion
 {
@@ -23,16 +26,36 @@ internal sealed class Pending<T> : INotifyCompletion
 
     public void OnCompleted(Action continuation) => _continuations += continuation;
 
-    /// <summary>Only the first call counts.</summary>
+    /// <summary>Sets the result and runs the continuations. Later calls are ignored, so a result can race with a timeout.</summary>
     public void Complete(T result, PlanFailedException? failure = null)
     {
         if (IsCompleted) return;
-        (IsCompleted, _result, _failure, Action? continuations, _continuations) = (true, result, failure, _continuations, null);
+        IsCompleted = true;
+        _result = result;
+        _failure = failure;
+        Action? continuations = _continuations;
+        _continuations = null;
         continuations?.Invoke();
     }
 }
 
-/// <summary>Ends a plan with this answer.</summary>
+/// <summary>Combines several <see cref="Pending{T}"/> results.</summary>
+internal static class Pending
+{
+    /// <summary>
+    /// Starts all operations by enumerating them, and then awaits them in order. It throws at the first failed one, without waiting for the
+    /// rest.
+    /// </summary>
+    public static async Pending<T[]> WhenAll<T>(IEnumerable<Pending<T>> operations)
+    {
+        Pending<T>[] started = [.. operations];
+        T[] results = new T[started.Length];
+        for (int i = 0; i < started.Length; i++) results[i] = await started[i];
+        return results;
+    }
+}
+
+/// <summary>Stops a cross-shard plan, and carries the error response for its client.</summary>
 internal sealed class PlanFailedException(KvResponse answer) : Exception(answer.Detail)
 {
     public KvResponse Answer => answer;
@@ -47,9 +70,13 @@ internal sealed class PendingBuilder<T>
 
     public static PendingBuilder<T> Create() => new();
 
-    /// <summary>The machine is boxed once, before its first step.</summary>
+    /// <summary>Starts the async method. Its state machine is boxed first, so that every continuation resumes the same copy.</summary>
     public void Start<TMachine>(ref TMachine machine)
-        where TMachine : IAsyncStateMachine => (_moveNext = ((IAsyncStateMachine)machine).MoveNext)();
+        where TMachine : IAsyncStateMachine
+    {
+        _moveNext = ((IAsyncStateMachine)machine).MoveNext;
+        _moveNext();
+    }
 
     public void SetStateMachine(IAsyncStateMachine machine) => _moveNext = machine.MoveNext;
 

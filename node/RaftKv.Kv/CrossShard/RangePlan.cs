@@ -3,134 +3,172 @@ using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
 
-/// <summary>Makes one piece of a range over all shards, as a single shard with all keys would: see <see cref="KvOperation.EtcdList"/>.</summary>
-/// <remarks>It keeps nothing for the next piece. Rows that a shard has sent beyond the end of the piece are read again then.</remarks>
-internal sealed class RangePlan(PlanCalls calls, KvListRequest asked)
+/// <summary>
+/// Reads one page of a key range from all shards at one revision. It merges their rows into the page (an <see cref="EtcdPiece"/>) that a
+/// single shard with all keys would return for <see cref="KvOperation.EtcdList"/>.
+/// </summary>
+/// <remarks>The plan keeps no state between pages. Rows beyond the end of the page are dropped, and read again for the next one.</remarks>
+internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
 {
-    private const uint LeastShareBytes = 16 * Limits.Kibi;
+    private const uint MinBytesPerShard = 16 * Limits.Kibi;
 
     private readonly List<ReadOnlyMemory<byte>> _rented = [];
-    private KvResponse _first = null!;
-    private ulong _at;
+    private KvResponse _firstAnswer = null!;
+    private ulong _readRevision;
 
-    /// <param name="isStale">A later piece. Its revision needs no proof if this node knows it.</param>
+    /// <param name="isStale">
+    /// Whether the read need not be linearizable, as with the later pages of a range. Such a read skips the round trip to the sequencer if
+    /// it names a revision that this node already knows.
+    /// </param>
     public async Pending<KvResponse> RunAsync(bool isStale)
     {
-        ulong newest = isStale && asked.Revision != 0 && asked.Revision <= calls.Watermarks.Newest ? calls.Watermarks.Newest : await calls.NewestRevisionAsync();
-        _at = asked.Revision == 0 ? newest : asked.Revision;
-        calls.ExpectShared(_at, newest);
+        bool isStaleAtRevision = isStale && request.Revision != 0;
+        bool skipsSequencer = isStaleAtRevision && request.Revision <= calls.Watermarks.Newest;
+        ulong newest = skipsSequencer ? calls.Watermarks.Newest : await calls.NewestRevisionAsync();
+        _readRevision = request.Revision == 0 ? newest : request.Revision;
+        calls.ThrowIfUnreadable(_readRevision, newest);
         calls.Horizon = isStale ? 0 : newest;
 #if MUTANTS
         if (Mutants.On(Mutant.PastReadMissesCompaction)) calls.Horizon = 0;
 #endif
         try
         {
-            EtcdPiece? piece = null;
-            while (piece is null) piece = await (asked.CountOnly ? CountAsync([.. calls.Map.Shards]) : MergeAsync([.. calls.Map.Shards]));
+            EtcdPiece? page = null;
+            while (page is null)
+            {
+                ShardDescription[] shards = [.. calls.Map.Shards];
+                page = await (request.CountOnly ? CountAsync(shards) : ReadRowsAsync(shards));
+            }
 
-            // The rows of a past revision do not depend on the header, which must not be older than one that this node has sent.
-            ulong header = isStale && asked.Revision != 0 ? Math.Max(newest, calls.Host.Router.Sequence.Serializable.NewestSeen) : newest;
-            KvResponse answer = new() { Node = calls.Host.Router.NodeName, Term = _first.Term, Revision = header, Value = piece.Encode() };
+            // A node's header revisions must never go backwards. Raising this one is safe, because the request fixes the rows' revision.
+            Router router = calls.Host.Router;
+            ulong header = isStaleAtRevision ? Math.Max(newest, router.Sequence.Serializable.NewestSeen) : newest;
+            KvResponse answer = new() { Node = router.NodeName, Term = _firstAnswer.Term, Revision = header, Value = page.Encode() };
             _rented.ForEach(EtcdPiece.Return);
             return answer;
         }
         catch (PlanFailedException failed)
         {
-            // A compaction has passed the frame. The client has not named that revision, so a newer one will do.
-            bool isOvertaken = asked.Revision == 0 && failed.Answer.Error == ErrorCode.RevisionCompacted;
-            return isOvertaken && await calls.PauseAsync() ? await RunAsync(isStale) : failed.Answer with { Revision = newest };
+            // A client that named no revision must not see a compaction error, so its read restarts at a newer revision.
+            bool isOvertaken = request.Revision == 0 && failed.Answer.Error == ErrorCode.RevisionCompacted;
+            if (isOvertaken && await calls.BackOffAsync()) return await RunAsync(isStale);
+            return failed.Answer with { Revision = newest };
         }
     }
 
-    /// <summary>Null stands for the end of the range, after all keys.</summary>
-    private static int Compare(ReadOnlyMemory<byte>? one, ReadOnlyMemory<byte>? other) =>
-        one is { } left && other is { } right ? left.Span.SequenceCompareTo(right.Span) : (one is null ? 1 : 0) - (other is null ? 1 : 0);
+    /// <summary>Compares two keys in byte order. Null stands for the end of the range, and sorts after every key.</summary>
+    private static int Compare(ReadOnlyMemory<byte>? left, ReadOnlyMemory<byte>? right)
+    {
+        if (left is null) return right is null ? 0 : 1;
+        return right is null ? -1 : left.Value.Span.SequenceCompareTo(right.Value.Span);
+    }
 
-    private static ReadOnlyMemory<byte>? NextOf(IEnumerable<EtcdPiece> pieces, int sign) =>
-        pieces.Select(static piece => piece.Chunk.Next).Aggregate((best, next) => sign * Compare(next, best) > 0 ? next : best);
+    private static ReadOnlyMemory<byte>? LowestNextKey(EtcdPiece[] pages) =>
+        pages.Select(static page => page.Chunk.Next).Aggregate(static (lowest, next) => Compare(next, lowest) < 0 ? next : lowest);
 
-    /// <summary>Each shard counts as far as one chunk goes. Then the others count on to where the farthest has come.</summary>
+    private static ReadOnlyMemory<byte>? HighestNextKey(EtcdPiece[] pages) =>
+        pages.Select(static page => page.Chunk.Next).Aggregate(static (highest, next) => Compare(next, highest) > 0 ? next : highest);
+
+    /// <summary>
+    /// Counts the keys of one page, or returns null after a split. Each shard stops after a bounded amount of work. A count cannot be
+    /// trimmed like a list of rows, so the shards that stopped early continue up to the key that the farthest shard has reached.
+    /// </summary>
     private async Pending<EtcdPiece?> CountAsync(ShardDescription[] shards)
     {
-        if (await AskAsync(shards.Select(shard => (asked, shard))) is not { } pieces) return null;
-
-        // A shard that has reached the end of the range has counted up to there, so all others must.
-        ReadOnlyMemory<byte>? goal = NextOf(pieces, sign: 1);
+        if (await ReadPagesAsync(shards.Select(shard => (request, shard))) is not { } pages) return null;
+        ReadOnlyMemory<byte>? pageEnd = HighestNextKey(pages);
         ulong count = 0;
         while (true)
         {
-            foreach (EtcdPiece piece in pieces) count += piece.Chunk.Count;
-            var behind = pieces.Zip(shards).Where(one => Compare(one.First.Chunk.Next, goal) < 0).ToArray();
-            if (behind.Length == 0) return new EtcdPiece(new KvListChunk(HashRange.Full, _at, goal, count, []), default);
-            shards = [.. behind.Select(static one => one.Second)];
-            pieces = await AskAsync(behind.Select(one => (asked with { Start = one.First.Chunk.Next!.Value, End = goal ?? asked.End }, one.Second)));
-            if (pieces is null) return null;
+            List<(KvListRequest List, ShardDescription Shard)> remaining = [];
+            foreach (var (page, shard) in pages.Zip(shards))
+            {
+                count += page.Chunk.Count;
+                if (Compare(page.Chunk.Next, pageEnd) < 0)
+                    remaining.Add((request with { Start = page.Chunk.Next!.Value, End = pageEnd ?? request.End }, shard));
+            }
+
+            if (remaining.Count == 0) return new EtcdPiece(new KvListChunk(HashRange.Full, _readRevision, pageEnd, count, []), default);
+            shards = [.. remaining.Select(static read => read.Shard)];
+            pages = await ReadPagesAsync(remaining);
+            if (pages is null) return null;
         }
     }
 
-    private async Pending<EtcdPiece?> MergeAsync(ShardDescription[] shards)
+    /// <summary>Reads the rows of one page by asking each shard for its share of them. Returns null after a split.</summary>
+    private async Pending<EtcdPiece?> ReadRowsAsync(ShardDescription[] shards)
     {
-        // Hashes scatter the keys. Three standard deviations above its share, a shard has seldom sent too few.
-        double mean = (double)asked.MaxRows / shards.Length;
-        KvListRequest share = asked with
+        // Hashing distributes keys randomly, so the mean share plus three standard deviations is almost always enough to fill the page.
+        double mean = (double)request.MaxRows / shards.Length;
+        KvListRequest share = request with
         {
-            MaxRows = (uint)Math.Min(asked.MaxRows, mean + (3 * Math.Sqrt(mean)) + 2),
-            MaxBytes = Math.Max(LeastShareBytes, asked.MaxBytes / (uint)shards.Length),
+            MaxRows = (uint)Math.Min(request.MaxRows, mean + (3 * Math.Sqrt(mean)) + 2),
+            MaxBytes = Math.Max(MinBytesPerShard, request.MaxBytes / (uint)shards.Length),
             IsStrict = true,
         };
-        if (await AskAsync(shards.Select(shard => (share, shard))) is not { } pieces) return null;
-        EtcdPiece merged = Merge(pieces);
+        if (await ReadPagesAsync(shards.Select(shard => (share, shard))) is not { } pages) return null;
+        EtcdPiece merged = Merge(pages);
         if (merged.Chunk is not { Count: 0, Next: { } next }) return merged;
 
-        // The next row is larger than a share, or a shard has looked at many keys in vain. No other shard has a key before that one.
-        ShardDescription slowest = shards[Array.FindIndex(pieces, piece => Compare(piece.Chunk.Next, next) == 0)];
-        byte[] after = [.. next.Span, 0];
-        if (await AskAsync([(asked with { Start = next, End = after }, slowest)]) is not [var single]) return null;
-        bool isFound = single.Chunk.Count > 0, hasMoved = !next.Span.SequenceEqual(asked.Start.Span);
-        return isFound || !hasMoved ? single with { Chunk = merged.Chunk with { Next = after, Count = single.Chunk.Count } } : merged;
+        // The page is empty because the next row exceeds a shard's share of bytes, or because a shard has scanned only deleted keys.
+        // No shard has a row before the key where that shard stopped, so the plan reads that key alone to make progress.
+        ShardDescription slowest = shards[Array.FindIndex(pages, page => Compare(page.Chunk.Next, next) == 0)];
+        byte[] afterNext = [.. next.Span, 0];
+        if (await ReadPagesAsync([(request with { Start = next, End = afterNext }, slowest)]) is not [var single]) return null;
+        bool hasAdvanced = !next.Span.SequenceEqual(request.Start.Span);
+        if (single.Chunk.Count == 0 && hasAdvanced) return merged;
+        return single with { Chunk = merged.Chunk with { Next = afterNext, Count = single.Chunk.Count } };
     }
 
-    /// <summary>The rows in order, as far as every shard has looked.</summary>
-    private EtcdPiece Merge(EtcdPiece[] pieces)
+    /// <summary>
+    /// Merges the shards' rows in key order. The result ends no later than the lowest key at which any shard stopped, because rows of that
+    /// shard could be missing from there on.
+    /// </summary>
+    private EtcdPiece Merge(EtcdPiece[] pages)
     {
-        ReadOnlyMemory<byte>? horizon = NextOf(pieces, sign: -1);
+        ReadOnlyMemory<byte>? pageEnd = LowestNextKey(pages);
 #if MUTANTS
-        if (Mutants.On(Mutant.MergePassesSlowestShard)) horizon = NextOf(pieces, sign: 1);
+        if (Mutants.On(Mutant.MergePassesSlowestShard)) pageEnd = HighestNextKey(pages);
 #endif
-        PriorityQueue<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>> heads = new(ByteArrayComparer.InOrder);
-        foreach (EtcdPiece piece in pieces) Enqueue(piece.Rows);
+        PriorityQueue<ReadOnlyMemory<byte>, ReadOnlyMemory<byte>> byFirstKey = new(ByteArrayComparer.InOrder);
+        foreach (EtcdPiece page in pages) Enqueue(page.Rows);
         ByteWriter rows = calls.Host.MergedRows;
         rows.Clear();
         ulong count = 0;
-        for (; heads.TryDequeue(out ReadOnlyMemory<byte> rest, out ReadOnlyMemory<byte> key) && Compare(key, horizon) < 0; count++)
+        while (byFirstKey.TryDequeue(out ReadOnlyMemory<byte> rest, out ReadOnlyMemory<byte> key) && Compare(key, pageEnd) < 0)
         {
-            if (count == asked.MaxRows || rows.Length > asked.MaxBytes)
+            if (count == request.MaxRows || rows.Length > request.MaxBytes)
             {
-                horizon = key;
+                pageEnd = key;
                 break;
             }
 
             int length = EtcdWire.FirstRowOf(rest).Bytes;
             rows.Raw(rest.Span[..length]);
             Enqueue(rest[length..]);
+            count++;
         }
 
-        return new EtcdPiece(new KvListChunk(HashRange.Full, _at, horizon, count, []), count == 0 ? default : rows.WrittenMemory);
+        return new EtcdPiece(new KvListChunk(HashRange.Full, _readRevision, pageEnd, count, []), count == 0 ? default : rows.WrittenMemory);
 
         void Enqueue(ReadOnlyMemory<byte> rest)
         {
-            if (!rest.IsEmpty) heads.Enqueue(rest, EtcdWire.FirstRowOf(rest).Key);
+            if (!rest.IsEmpty) byFirstKey.Enqueue(rest, EtcdWire.FirstRowOf(rest).Key);
         }
     }
 
-    private async Pending<EtcdPiece[]?> AskAsync(IEnumerable<(KvListRequest List, ShardDescription Shard)> parts)
+    private async Pending<EtcdPiece[]?> ReadPagesAsync(IEnumerable<(KvListRequest List, ShardDescription Shard)> reads)
     {
-        if (await calls.AskAsync(parts.Select(part => (RequestOf(part.List, part.Shard), part.Shard)), _at) is not { } answers) return null;
-        _first ??= answers[0];
+        var requests = reads.Select(read => (RequestFor(read.List, read.Shard), read.Shard));
+        if (await calls.ReadShardsAsync(requests, _readRevision) is not { } answers) return null;
+        _firstAnswer ??= answers[0];
         _rented.AddRange(answers.Select(static answer => answer.Value));
         return Array.ConvertAll(answers, static answer => EtcdPiece.Decode(answer.Value));
     }
 
-    private KvRequest RequestOf(KvListRequest list, ShardDescription shard) =>
-        new(KvOperation.EtcdList, default, (list with { Range = shard.Range, Revision = _at, CountsRest = false, MeasureOnly = false }).Encode());
+    private KvRequest RequestFor(KvListRequest list, ShardDescription shard)
+    {
+        KvListRequest forShard = list with { Range = shard.Range, Revision = _readRevision, CountsRest = false, MeasureOnly = false };
+        return new KvRequest(KvOperation.EtcdList, default, forShard.Encode());
+    }
 }

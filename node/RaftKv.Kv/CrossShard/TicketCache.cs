@@ -2,49 +2,70 @@ using RaftKv.Contracts;
 
 namespace RaftKv.Kv;
 
-/// <summary>The tickets that this node has got, so that most puts with a lease of another shard take one entry. Owned by STEP.</summary>
+/// <summary>
+/// Fetches and caches lease tickets. A put needs a <see cref="LeaseTicket"/> if its lease is stored in a different shard from its key; the
+/// ticket proves that the lease existed. Fetching one costs a log entry in the lease's shard, which the cache saves for most puts.
+/// </summary>
+/// <remarks>docs/internals/leases.md describes the protocol. Only the STEP thread may use this class.</remarks>
 internal sealed class TicketCache
 {
-    private const int MaxKept = 100_000;
+    private const int Capacity = 100_000;
 
     private readonly Dictionary<long, (LeaseTicket Ticket, ulong Owner)> _byLease = [];
 
-    /// <summary>Whether the key's shard will ask for a ticket, unless the id was chosen with the key's tag.</summary>
-    public static bool IsForeign(in UsedRange put, ShardMap map) =>
+    /// <summary>
+    /// Tells whether the put's lease id maps to a different shard from its key. The put then needs a ticket, unless the lease was granted
+    /// with the key's hash tag and is therefore stored with the key.
+    /// </summary>
+    public static bool HasRemoteLease(in UsedRange put, ShardMap map) =>
         put.Lease != 0 && map.ByHash(LeaseName.Of(put.Lease).Home).Id != map.ByKey(put.Keys.Start.Span).Id;
 
-    /// <summary>A ticket for each lease of these puts that lives in another shard than its key.</summary>
-    /// <param name="areRefused">A shard has missed one, so all are asked for anew. Otherwise keys with a tag try without.</param>
-    /// <param name="user">Must be allowed to use the leases. A shard takes no ticket of an earlier lease of the same id, so that is exact.</param>
-    public async Pending<List<LeaseTicket>> GetAsync(PlanCalls calls, IEnumerable<UsedRange> puts, bool areRefused, ulong user)
+    /// <summary>Returns the tickets that these puts need, and fetches the missing ones from their leases' home shards.</summary>
+    /// <param name="mustRefresh">Whether to fetch every ticket again, because a shard has reported one as missing or outdated.</param>
+    /// <param name="user">
+    /// The user who must be allowed to use the leases. Checking a cached owner is safe: if the lease's id has been reused since, the shard
+    /// refuses the cached ticket.
+    /// </param>
+    public async Pending<List<LeaseTicket>> GetAsync(PlanCalls calls, IEnumerable<UsedRange> puts, bool mustRefresh, ulong user)
     {
-        List<Pending<LeaseTicket>> asked = [];
+        List<Pending<LeaseTicket>> fetches = [];
         List<LeaseTicket> tickets = [];
-        foreach (IGrouping<long, UsedRange> lease in puts.Where(put => IsForeign(put, calls.Map)).GroupBy(static put => put.Lease))
+        foreach (IGrouping<long, UsedRange> lease in puts.Where(put => HasRemoteLease(put, calls.Map)).GroupBy(static put => put.Lease))
         {
-            ulong bits = lease.Aggregate(0UL, static (all, put) => all | LeaseSpread.BitOf(KeyHash.Of(put.Keys.Start.Span)));
-            bool isKept = _byLease.TryGetValue(lease.Key, out var kept);
+            ulong spread = lease.Aggregate(0UL, static (bits, put) => bits | LeaseSpread.BitOf(KeyHash.Of(put.Keys.Start.Span)));
+            bool isCached = _byLease.TryGetValue(lease.Key, out var cached);
 #if MUTANTS
-            if (Mutants.On(Mutant.TicketOfOtherHashesTaken) && !areRefused) bits &= isKept ? 0 : bits;
+            if (Mutants.On(Mutant.TicketOfOtherHashesTaken) && !mustRefresh && isCached) spread = 0;
 #endif
-            if (!areRefused && isKept && (kept.Ticket.Spread & bits) == bits && !LeaseState.Excludes(kept.Owner, user)) tickets.Add(kept.Ticket);
-            else if (areRefused || isKept || !lease.All(static put => KeyHash.IsTagged(put.Keys.Start.Span))) asked.Add(AdmitAsync(calls, lease.Key, bits, user));
+            bool isUsable = isCached && (cached.Ticket.Spread & spread) == spread && !LeaseState.Excludes(cached.Owner, user);
+
+            // Keys with a hash tag are first tried without a ticket, because their lease may be stored with that tag.
+            bool mayBeLocal = !isCached && lease.All(static put => KeyHash.IsTagged(put.Keys.Start.Span));
+            if (isUsable && !mustRefresh) tickets.Add(cached.Ticket);
+            else if (mustRefresh || !mayBeLocal) fetches.Add(FetchAsync(calls, lease.Key, spread, user));
         }
 
-        foreach (Pending<LeaseTicket> ticket in asked) tickets.Add(await ticket);
+        foreach (Pending<LeaseTicket> fetch in fetches) tickets.Add(await fetch);
         return tickets;
     }
 
-    private async Pending<LeaseTicket> AdmitAsync(PlanCalls calls, long id, ulong bits, ulong user)
+    /// <summary>
+    /// Fetches a ticket from the lease's home shard. A missing lease is not an error yet, because its put may be in a branch that does not
+    /// run. The returned ticket then says that the lease was not found.
+    /// </summary>
+    private async Pending<LeaseTicket> FetchAsync(PlanCalls calls, long leaseId, ulong spread, ulong user)
     {
-        LeaseTicket ticket = new(LeaseName.Of(id), 0, bits);
+        LeaseTicket ticket = new(LeaseName.Of(leaseId), 0, spread);
         KvResponse answer = await calls.Send(ticket.ToAdmit(), ticket.Lease.Home);
-        _byLease.Remove(id);
+        _byLease.Remove(leaseId);
         if (answer.Error == ErrorCode.LeaseNotFound) return ticket;
-        if (answer.Error is not null) throw new PlanFailedException(TxnPlan.BeforeAnyEffect(answer));
-        if (_byLease.Count == MaxKept) _byLease.Clear();
+        if (answer.Error is not null) throw new PlanFailedException(TxnPlan.AsNotApplied(answer));
+
         LeaseAnswer admitted = LeaseAnswer.Decode(answer.Value);
-        (ticket, ulong owner) = _byLease[id] = (ticket with { Number = answer.Revision, Spread = admitted.Spread }, admitted.Leases is [var lease] ? lease.Owner : 0);
+        ulong owner = admitted.Leases is [var lease] ? lease.Owner : 0;
+        ticket = ticket with { Number = answer.Revision, Spread = admitted.Spread };
+        if (_byLease.Count == Capacity) _byLease.Clear();
+        _byLease[leaseId] = (ticket, owner);
 #if MUTANTS
         if (Mutants.On(Mutant.TicketOwnerIgnored)) return ticket;
 #endif

@@ -4,200 +4,274 @@ using RaftKv.Contracts.Etcd;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// Runs one write that needs several shards: a transaction, the end of a lease, or any write whose lease or fence lives elsewhere. The other
-/// shards prepare, the home decides and answers, and the others commit afterwards.
+/// Coordinates the two-phase commit of one cross-shard write: a transaction, a lease grant or revoke, or a write whose lease or fence is in
+/// another shard. The participants lock their keys and vote (Prepare), the home shard decides (Finish), and the participants then commit.
 /// </summary>
 /// <remarks>
-/// It aborts only while no Finish can be in a log. After silence the outcome is unknown, and the shards find it out by themselves. Where
-/// locks collide the older transaction waits, and the younger one gives up its locks and tries again.
+/// The coordinator aborts only if the home shard has certainly not committed. If a Finish gets no answer, the participants learn its
+/// outcome through <see cref="TxnResolver"/>. Lock conflicts follow the wait-die rule: an older transaction waits, and a younger one
+/// releases its locks and retries. docs/internals/transactions.md describes the protocol.
 /// </remarks>
-/// <param name="hash">That the request was routed by.</param>
-internal sealed class TxnPlan(PlanCalls calls, CoordinatorState shared, byte[] encoded, ulong hash)
+/// <param name="hash">The hash that the request was routed by. It selects the home shard, except for etcd transactions.</param>
+internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byte[] encoded, ulong hash)
 {
-    private static readonly KvRequest s_nothing = new(KvOperation.EtcdTxn, default);
+    private static readonly KvRequest s_emptyTxn = new(KvOperation.EtcdTxn, default);
 
     private readonly KvRequest _request = KvRequest.Decode(encoded);
-    private TxnRequest? _etcd;
-    private KvTxn? _txn;
+    private TxnRequest? _etcdTxn;
+    private KvTxn? _httpTxn;
     private UsedRange[] _uses = [];
     private List<LeaseTicket> _tickets = [];
     private TxnId _id;
-    private uint _patienceMillis;
-    private bool _givesWay;
+    private uint _extraTimeoutMillis;
 
-    /// <summary>The end of the last attempt in the other shards.</summary>
+    /// <summary>Whether a shard has made the current attempt fail, so that waiting for locks in other shards is pointless.</summary>
+    private bool _hasAttemptFailed;
+
+    /// <summary>The background work that sends the last attempt's commit or abort to its participants.</summary>
     private Pending<bool>? _resolving;
 
-    /// <summary>The spread of the lease that the plan ends or grants.</summary>
+    /// <summary>
+    /// The hash ranges that a lease grant or revoke must cover, as a <see cref="LeaseSpread"/> bitmap. Their shards become participants.
+    /// </summary>
     public ulong Spread { get; set; }
 
-    /// <inheritdoc cref="TxnPart.IsExpiry"/>
+    /// <summary>Whether the write revokes an expired lease. The home shard then checks that the lease really has expired.</summary>
     public bool IsExpiry { get; init; }
 
-    /// <summary>A shard has missed a ticket.</summary>
-    public bool NeedsTickets { get; set; }
+    /// <summary>Whether the next attempt must bypass the <see cref="TicketCache"/>, because a shard lacked a valid lease ticket.</summary>
+    public bool NeedsFreshTickets { get; set; }
 
-    /// <summary>An attempt with an idempotency key has ended unknown, and was repeated.</summary>
-    public bool WasUnknown { get; private set; }
+    /// <summary>
+    /// Whether an attempt with an idempotency key had an unknown outcome. A failed retry then does not prove that nothing was applied.
+    /// </summary>
+    public bool HasUnknownAttempt { get; private set; }
 
-    /// <summary>A step that may itself have been applied has ended the plan before it could take effect.</summary>
-    public static KvResponse BeforeAnyEffect(KvResponse step) => step.Error == ErrorCode.OutcomeUnknown
-        ? step with { Error = ErrorCode.Deadline, Detail = $"shard {step.Group.Value} had not answered when the deadline passed; nothing was applied" }
-        : step;
-
-    /// <summary>Brings a decision to its parts, and then lets the home forget it. False: somebody must do that again.</summary>
-    public static async Pending<bool> CommitAsync(PlanCalls calls, KeptDecision kept, ulong home)
+    /// <summary>
+    /// Converts the failure of a preparatory step, such as a Prepare, into the client's answer. An unknown outcome becomes a deadline
+    /// error, because the client's write cannot take effect without a Finish.
+    /// </summary>
+    public static KvResponse AsNotApplied(KvResponse failure)
     {
-        bool isDone = await ResolveAsync(calls, kept.Parts.Select(part => new Resolution(ResolutionKind.Commit, kept.Id, part, kept.Decision)));
+        if (failure.Error != ErrorCode.OutcomeUnknown) return failure;
+        string detail = $"shard {failure.Group.Value} had not answered when the deadline passed; nothing was applied";
+        return failure with { Error = ErrorCode.Deadline, Detail = detail };
+    }
+
+    /// <summary>
+    /// Sends a commit decision to its participants. When all have confirmed it, the home shard is told to forget the decision. Otherwise
+    /// the method returns false, and the <see cref="TxnResolver"/> of the home shard's leader retries later.
+    /// </summary>
+    public static async Pending<bool> CommitAsync(PlanCalls calls, KeptDecision kept, ulong homeHash)
+    {
+        var commits = kept.Parts.Select(participant => new Resolution(ResolutionKind.Commit, kept.Id, participant, kept.Decision));
+        bool isConfirmed = await ResolveAsync(calls, commits);
 #if MUTANTS
-        isDone |= Mutants.On(Mutant.DecisionForgottenEarly);
+        isConfirmed |= Mutants.On(Mutant.DecisionForgottenEarly);
 #endif
-        if (isDone) _ = calls.Send(new Resolution(ResolutionKind.Forget, kept.Id, home).ToRequest(), home);
-        return isDone;
+        if (isConfirmed) _ = calls.Send(new Resolution(ResolutionKind.Forget, kept.Id, homeHash).ToRequest(), homeHash);
+        return isConfirmed;
     }
 
     public async Pending<KvResponse> RunAsync()
     {
         ParsedWrite parsed = new(_request);
-        (_etcd, _txn, _uses) = (parsed.Etcd, parsed.Txn, parsed.Footprint.Uses.ToArray());
-        _id = shared.NewId(calls.Watermarks.Position.Newest);
-        Pending<bool> end = new();
+        _etcdTxn = parsed.Etcd;
+        _httpTxn = parsed.Txn;
+        _uses = parsed.Footprint.Uses.ToArray();
+        _id = coordinator.NewId(calls.Watermarks.Position.Newest);
+        Pending<bool> finished = new();
         try
         {
-            bool hasParts = Divide(calls.Map).Others.Length > 0;
-            if (hasParts && (!await shared.Queues.AwaitTurnAsync(_uses, calls.DeadlineMicros, end) || calls.IsOver))
-                return new Conflict(ConflictKind.Locked).ToResponse(calls.Host.Router.NodeName, default);
-            return await AttemptAllAsync();
+            if (Divide(calls.Map).Participants.Length > 0)
+            {
+                bool hasTurn = await coordinator.Queues.AwaitTurnAsync(_uses, calls.DeadlineMicros, finished);
+                if (!hasTurn || calls.MustStop) return new Conflict(ConflictKind.Locked).ToResponse(calls.Host.Router.NodeName, default);
+            }
+
+            return await RunAttemptsAsync();
         }
         finally
         {
-            if (_resolving is { IsCompleted: false }) _resolving.OnCompleted(() => end.Complete(true));
-            else end.Complete(true);
+            // The next transaction on these keys starts only after the participants have released their locks.
+            if (_resolving is { IsCompleted: false }) _resolving.OnCompleted(() => finished.Complete(true));
+            else finished.Complete(true);
         }
     }
 
     private static async Pending<bool> ResolveAsync(PlanCalls calls, IEnumerable<Resolution> resolutions)
     {
-        bool isDone = true;
-        foreach (Pending<KvResponse> sent in resolutions.Select(one => calls.Send(one.ToRequest(), one.Hash)).ToArray()) isDone &= (await sent).Error is null;
-        return isDone;
+        KvResponse[] answers = await Pending.WhenAll(resolutions.Select(resolution => calls.Send(resolution.ToRequest(), resolution.Hash)));
+        return Array.TrueForAll(answers, static answer => answer.Error is null);
     }
 
-    private async Pending<KvResponse> AttemptAllAsync()
+    /// <summary>
+    /// Ranks a failed Prepare; the plan acts on the lowest rank. Final errors come first, then conflicts that require a different attempt,
+    /// and then lock conflicts, which only require waiting.
+    /// </summary>
+    private static int RankOf(KvResponse refusal) => refusal switch
     {
-        for (ulong passed = 0; ; _id = _id with { Retries = _id.Retries + 1 })
+        { Conflict.Kind: ConflictKind.Locked } => 2,
+        { Conflict: not null } or { IsMisrouted: true } => 1,
+        _ => 0,
+    };
+
+    private async Pending<KvResponse> RunAttemptsAsync()
+    {
+        ulong reachedRevision = 0;
+        while (true)
         {
-            _tickets = await shared.Tickets.GetAsync(calls, _uses, NeedsTickets, _request.User);
+            _tickets = await coordinator.Tickets.GetAsync(calls, _uses, NeedsFreshTickets, _request.User);
             Division division = Divide(calls.Map);
-            if (_etcd is not null && !division.IsWhole) new TxnReader(calls, encoded).ExpectShared(_etcd);
-            long begunAt = calls.Host.Now;
+            if (_etcdTxn is not null && !division.HomeHasAllKeys) new TxnReader(calls, encoded).ThrowIfBeforeSequence(_etcdTxn);
+            long startedAt = calls.Host.Now;
             KvResponse answer = await AttemptAsync(division);
-            shared.OnSeen(answer.Revision);
-            if (answer.Error is null) return division.IsWhole ? answer : await CompleteAsync(answer);
-            if (answer.Error == ErrorCode.BadRevision && !division.IsWhole && NamesRevisionIn(passed, answer.Revision))
+            coordinator.OnRevisionSeen(answer.Revision);
+            if (answer.Error is null) return division.HomeHasAllKeys ? answer : await ReadResultsAsync(answer);
+
+            if (answer.Error == ErrorCode.BadRevision && !division.HomeHasAllKeys && ReadsRevisionIn(reachedRevision, answer.Revision))
             {
-                // A part has voted before a revision that the home has seen come. The next votes are later than both.
-                passed = answer.Revision;
-                if (!await AwaitResolvedAsync()) return BeforeAnyEffect(answer with { Error = ErrorCode.OutcomeUnknown });
-                continue;
+                // A participant voted that a requested revision is in the future, but the cluster has reached that revision since.
+                // The votes of the next attempt will accept it.
+                reachedRevision = answer.Revision;
+                if (!await AwaitResolvedAsync()) return AsNotApplied(answer with { Error = ErrorCode.OutcomeUnknown });
+            }
+            else
+            {
+                bool isUnknownWithKey = answer.Error == ErrorCode.OutcomeUnknown && !_request.IdempotencyKey.IsEmpty;
+                HasUnknownAttempt |= isUnknownWithKey;
+                bool isRetryable = answer.Conflict is not null || answer.IsMisrouted || isUnknownWithKey;
+                if (!isRetryable || answer.Conflict?.Kind == ConflictKind.NoSequencer) return answer;
+                AdjustNextAttempt(answer, attemptMicros: calls.Host.Now - startedAt);
+                if (!await calls.BackOffAsync() || !await AwaitResolvedAsync()) return answer.OutOfTime();
             }
 
-            bool isRepeated = answer.Error == ErrorCode.OutcomeUnknown && !_request.IdempotencyKey.IsEmpty;
-            WasUnknown |= isRepeated;
-            if ((answer.Conflict is null && !answer.IsMisrouted && !isRepeated) || answer.Conflict?.Kind == ConflictKind.NoSequencer) return answer;
-
-            NeedsTickets = answer.Conflict?.Kind == ConflictKind.NoTicket;
-            Spread |= answer.Conflict?.Spread ?? 0;
-            if (answer.Conflict is { Kind: ConflictKind.Aborted, Holder: var floor })
-            {
-                // If the votes have taken too long, they will take as long again.
-                shared.OnSeen(floor.Number + 1);
-                long patience = Math.Clamp(calls.DeadlineMicros - calls.Host.Now, 0, 2 * (calls.Host.Now - begunAt));
-                (_id, _patienceMillis) = (shared.NewId(calls.Watermarks.Position.Newest), (uint)(patience / 1_000));
-            }
-
-            if (!await calls.PauseAsync() || !await AwaitResolvedAsync()) return answer.OutOfTime();
+            _id = _id with { Retries = _id.Retries + 1 };
         }
     }
 
-    /// <summary>The next attempt would collide with the parts of the last one.</summary>
-    private async Pending<bool> AwaitResolvedAsync()
+    private void AdjustNextAttempt(KvResponse failure, long attemptMicros)
     {
-        if (_resolving is not { IsCompleted: false }) return !calls.IsOver;
-        Pending<bool> first = calls.Host.Until(calls.DeadlineMicros);
-        _resolving.OnCompleted(() => first.Complete(true));
-        return await first && !calls.IsOver;
+        NeedsFreshTickets = failure.Conflict?.Kind == ConflictKind.NoTicket;
+        Spread |= failure.Conflict?.Spread ?? 0;
+        if (failure.Conflict is not { Kind: ConflictKind.Aborted, Holder: var floor }) return;
+
+        // A participant has timed out, so the home shard now refuses all ids up to the floor. The next attempt needs a higher id.
+        // It will probably be just as slow, so it also asks its participants for a longer timeout.
+        coordinator.OnRevisionSeen(floor.Number + 1);
+        _id = coordinator.NewId(calls.Watermarks.Position.Newest);
+        long extraMicros = Math.Clamp(calls.DeadlineMicros - calls.Host.Now, 0, 2 * attemptMicros);
+        _extraTimeoutMillis = (uint)(extraMicros / 1_000);
     }
 
-    private bool NamesRevisionIn(ulong after, ulong last) =>
-        _etcd is not null && EtcdTxn.Operations(_etcd).Any(one => one.RequestRange?.Revision > (long)after && one.RequestRange.Revision <= (long)last);
+    /// <summary>
+    /// Waits until the participants have answered the last attempt's abort, because a retry would conflict with that attempt's locks.
+    /// Returns false if the plan must stop instead of retrying.
+    /// </summary>
+    private async Pending<bool> AwaitResolvedAsync()
+    {
+        if (_resolving is not { IsCompleted: false }) return !calls.MustStop;
+        Pending<bool> isResolved = calls.Host.TimeoutAt(calls.DeadlineMicros);
+        _resolving.OnCompleted(() => isResolved.Complete(true));
+        return await isResolved && !calls.MustStop;
+    }
 
+    private bool ReadsRevisionIn(ulong after, ulong last) => _etcdTxn is not null && EtcdTxn.Operations(_etcdTxn)
+        .Exists(operation => operation.RequestRange is { } range && range.Revision > (long)after && range.Revision <= (long)last);
+
+    /// <summary>Chooses the home shard and the participants. Each attempt chooses again, because a shard may have split.</summary>
     private Division Divide(ShardMap map)
     {
-        ShardDescription[] touched = _etcd is not null || _txn is not null ? EtcdParts.ShardsOf(_uses.Select(static used => used.Keys), map) : [];
-        bool isWhole = touched.Length <= 1;
-        ShardDescription[] locked = isWhole ? touched : _etcd is null ? touched : EtcdParts.ShardsOf(EtcdParts.Locked(_etcd), map);
+        bool isTxn = _etcdTxn is not null || _httpTxn is not null;
+        ShardDescription[] touched = isTxn ? EtcdParts.ShardsOf(_uses.Select(static used => used.Keys), map) : [];
+        bool homeHasAllKeys = touched.Length <= 1;
+        ShardDescription[] locked = homeHasAllKeys || _etcdTxn is null ? touched : EtcdParts.ShardsOf(EtcdParts.KeysToLock(_etcdTxn), map);
+        ShardDescription home = ChooseHome(map, locked);
 
-        // The idempotency record of a transaction is with its smallest key. Any other is best decided where it writes.
-        ulong? written = _uses.Where(static used => (used.Use & KeyUse.Write) != 0).Select(static used => used.Keys.Hash).FirstOrDefault(static one => one is not null);
-        ShardDescription home = _etcd is null ? map.ByHash(hash) : written is { } one ? map.ByHash(one) : locked[(int)(_id.Counter % (ulong)locked.Length)];
-        IEnumerable<ShardDescription> others = locked.Concat(Spread == 0 ? [] : map.Shards.Where(shard => LeaseSpread.Touches(Spread, shard.Range)));
-        if (_request.Fence is { } fence) others = others.Append(map.ByKey(fence.Key.Span));
-        return new Division(home, [.. others.Where(shard => shard.Id != home.Id).DistinctBy(static shard => shard.Id)], isWhole);
+        IEnumerable<ShardDescription> involved = locked;
+        if (Spread != 0) involved = involved.Concat(map.Shards.Where(shard => LeaseSpread.Touches(Spread, shard.Range)));
+        if (_request.Fence is { } fence) involved = involved.Append(map.ByKey(fence.Key.Span));
+        ShardDescription[] participants = [.. involved.Where(shard => shard.Id != home.Id).DistinctBy(static shard => shard.Id)];
+        return new Division(home, participants, homeHasAllKeys);
+    }
+
+    /// <summary>
+    /// Chooses the shard that decides the write. Most requests must use the shard that they were routed to, because it stores their
+    /// idempotency record or lease. An etcd transaction can use any of its shards, and prefers one that it writes to.
+    /// </summary>
+    private ShardDescription ChooseHome(ShardMap map, ShardDescription[] locked)
+    {
+        if (_etcdTxn is null) return map.ByHash(hash);
+        foreach (UsedRange used in _uses)
+            if ((used.Use & KeyUse.Write) != 0 && used.Keys.Hash is { } written) return map.ByHash(written);
+        return locked[(int)(_id.Counter % (ulong)locked.Length)];
     }
 
     private async Pending<KvResponse> AttemptAsync(Division division)
     {
-        _givesWay = false;
-        Pending<KvResponse>[] prepares = [.. division.Others.Select(shard => SendAsync(PartOf(division, shard).As(KvOperation.Prepare), shard))];
-        KvResponse[] votes = new KvResponse[prepares.Length];
-        for (int i = 0; i < votes.Length; i++) votes[i] = await prepares[i];
-
-        // What cannot be mended comes first, then what must be.
-        KvResponse? refusal = votes.Where(static vote => vote.Error is not null)
-            .MinBy(static vote => vote.Conflict?.Kind == ConflictKind.Locked ? 2 : vote.Conflict is not null || vote.IsMisrouted ? 1 : 0);
-        KvResponse answer = refusal is not null ? BeforeAnyEffect(refusal) : await SendAsync(FinishOf(division, votes), division.Home);
-        if (votes.Length == 0) return answer;
-
-        List<ulong> parts = [.. division.Others.Where((_, i) => votes[i].Error is null || votes[i].Error == ErrorCode.OutcomeUnknown).Select(static shard => shard.Range.Start)];
-        bool isInDoubt = answer.Error == ErrorCode.OutcomeUnknown;
-#if MUTANTS
-        isInDoubt &= !Mutants.On(Mutant.AbortInDoubt);
-#endif
-        if (answer.Decision is { } decision) _resolving = CommitAsync(calls.Host.BackgroundCalls(), new KeptDecision(_id, decision, parts), division.Home.Range.Start);
-        else if (!isInDoubt) _resolving = ResolveAsync(calls.Host.BackgroundCalls(), parts.Select(part => new Resolution(ResolutionKind.Abort, _id, part)));
+        _hasAttemptFailed = false;
+        var prepares = division.Participants.Select(shard => SendAsync(PartFor(division, shard).As(KvOperation.Prepare), shard));
+        KvResponse[] votes = await Pending.WhenAll(prepares);
+        KvResponse? refusal = votes.Where(static vote => vote.Error is not null).MinBy(RankOf);
+        KvResponse answer = refusal is not null ? AsNotApplied(refusal) : await SendAsync(FinishFor(division, votes), division.Home);
+        if (votes.Length > 0) StartResolving(division, votes, answer);
         return answer;
     }
 
-    /// <summary>Sends a Prepare or a Finish, and again for as long as only younger transactions are in its way.</summary>
+    /// <summary>
+    /// Sends a commit or an abort to every participant that may have prepared. It sends neither if the outcome is unknown.
+    /// </summary>
+    private void StartResolving(Division division, KvResponse[] votes, KvResponse outcome)
+    {
+        var mayHavePrepared = division.Participants.Where((_, i) => votes[i].Error is null || votes[i].Error == ErrorCode.OutcomeUnknown);
+        List<ulong> participants = [.. mayHavePrepared.Select(static shard => shard.Range.Start)];
+        bool isInDoubt = outcome.Error == ErrorCode.OutcomeUnknown;
+#if MUTANTS
+        isInDoubt &= !Mutants.On(Mutant.AbortInDoubt);
+#endif
+        PlanCalls background = calls.Host.BackgroundCalls();
+        if (outcome.Decision is { } decision)
+            _resolving = CommitAsync(background, new KeptDecision(_id, decision, participants), division.Home.Range.Start);
+        else if (!isInDoubt)
+            _resolving = ResolveAsync(background, participants.Select(shard => new Resolution(ResolutionKind.Abort, _id, shard)));
+    }
+
+    /// <summary>Sends a Prepare or a Finish, and retries it as long as only younger transactions hold the locks that it needs.</summary>
     private async Pending<KvResponse> SendAsync(KvRequest step, ShardDescription shard)
     {
         while (true)
         {
             KvResponse answer = await calls.Send(step, shard);
-            bool waits = answer.Conflict is { Kind: ConflictKind.Locked, Holder: var holder } && _id.IsOlderThan(holder);
-            _givesWay |= answer.Error is not null && !waits;
-            if (!waits || _givesWay || !await calls.PauseAsync()) return answer;
+            bool mayWait = answer.Conflict is { Kind: ConflictKind.Locked, Holder: var holder } && _id.IsOlderThan(holder);
+            _hasAttemptFailed |= answer.Error is not null && !mayWait;
+            if (!mayWait || _hasAttemptFailed || !await calls.BackOffAsync()) return answer;
         }
     }
 
-    private TxnPart PartOf(Division division, ShardDescription shard)
+    private TxnPart PartFor(Division division, ShardDescription shard)
     {
-        bool isWhole = division.IsWhole && shard.Id == division.Home.Id;
-        KvRequest inner = division.IsWhole ? _request.Operation is KvOperation.Revoke or KvOperation.Grant ? _request : s_nothing
-            : new KvRequest(_request.Operation, default, _etcd is not null ? EtcdParts.PartOf(_etcd, shard.Range) : TxnReader.PartOf(_txn!, shard.Range));
-        return new TxnPart(_id, shard.Epoch.Version, isWhole ? encoded : (inner with { Fence = _request.Fence, User = _request.User }).Encode())
+        bool isWhole = division.HomeHasAllKeys && shard.Id == division.Home.Id;
+        byte[] request = isWhole ? encoded : (RequestFor(division, shard) with { Fence = _request.Fence, User = _request.User }).Encode();
+        return new TxnPart(_id, shard.Epoch.Version, request)
         {
             Home = division.Home.Range.Contains(hash) ? hash : division.Home.Range.Start,
             IsWhole = isWhole,
-            PatienceMillis = _patienceMillis,
+            PatienceMillis = _extraTimeoutMillis,
             Tickets = _tickets,
         };
     }
 
-    private KvRequest FinishOf(Division division, KvResponse[] votes)
+    /// <summary>Returns one shard's share of the request. A participant that only checks the fence gets an empty transaction.</summary>
+    private KvRequest RequestFor(Division division, ShardDescription shard)
     {
-        TxnPart part = PartOf(division, division.Home) with
+        if (division.HomeHasAllKeys) return _request.Operation is KvOperation.Revoke or KvOperation.Grant ? _request : s_emptyTxn;
+        byte[] part = _etcdTxn is not null ? EtcdParts.PartOf(_etcdTxn, shard.Range) : TxnReader.PartOf(_httpTxn!, shard.Range);
+        return new KvRequest(_request.Operation, default, part);
+    }
+
+    private KvRequest FinishFor(Division division, KvResponse[] votes)
+    {
+        TxnPart part = PartFor(division, division.Home) with
         {
             Votes = [.. votes.Select(static vote => vote.Value)],
             IsExpiry = IsExpiry,
@@ -211,52 +285,39 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState shared, byte[] e
         };
     }
 
-    /// <summary>The transaction has taken effect. Reads what its answer lacks.</summary>
-    private async Pending<KvResponse> CompleteAsync(KvResponse decided)
+    /// <summary>
+    /// Reads the values that a committed transaction returns, because votes carry no values. A failure of this read is reported as an
+    /// unknown outcome, since any other error would tell the client that nothing was applied.
+    /// </summary>
+    private async Pending<KvResponse> ReadResultsAsync(KvResponse decided)
     {
-        calls.HasWritten = true;
+        calls.HasCommitted = true;
         TxnReader reader = new(calls, encoded);
         KvResponse read;
         try
         {
-            read = _txn is not null
-                ? await reader.WithValuesAsync(_txn, decided, decided.Revision - 1)
-                : await reader.AnswerAsync(_etcd!, decided.Decision!.Path, decided.Decision.Revision - 1);
+            read = _httpTxn is not null
+                ? await reader.WithValuesAsync(_httpTxn, decided, decided.Revision - 1)
+                : await reader.ReadResultsAsync(_etcdTxn!, decided.Decision!.Path, decided.Decision.Revision - 1);
         }
         catch (PlanFailedException failed)
         {
             read = failed.Answer;
         }
 
-        return read.Merge is null ? With(read) : decided with { Items = read.Items, Merge = () => With(read.Merged()) };
+        return read.Merge is null ? AnswerWith(read) : decided with { Items = read.Items, Merge = () => AnswerWith(read.Merged()) };
 
-        KvResponse With(KvResponse found)
+        KvResponse AnswerWith(KvResponse results)
         {
-            if (found.Error is null) return decided with { Revision = found.Revision, Value = found.Value, Items = found.Items, Decision = null };
-            string detail = $"it was applied at revision {decided.Revision}, but its answer could not be read: {found.Error.Code}: {found.Detail}";
+            if (results.Error is null)
+                return decided with { Revision = results.Revision, Value = results.Value, Items = results.Items, Decision = null };
+            string cause = $"{results.Error.Code}: {results.Detail}";
+            string detail = $"it was applied at revision {decided.Revision}, but its answer could not be read: {cause}";
             return KvResponse.Fail(ErrorCode.OutcomeUnknown, detail, decided.Node, decided.Group);
         }
     }
 
-    /// <param name="IsWhole">All its keys are in the home.</param>
-    private sealed record Division(ShardDescription Home, ShardDescription[] Others, bool IsWhole);
-}
-
-/// <summary>What the writes over shards of one node share. Owned by STEP.</summary>
-internal sealed class CoordinatorState(PlanHost host)
-{
-    private ulong _counter;
-    private ulong _newest = 1;
-
-    public TicketCache Tickets { get; } = new();
-
-    /// <summary>The shards that <see cref="GrantPlan"/> need not search, because all their leases can be found through their ids.</summary>
-    public HashSet<ulong> ShardsWithoutTwins { get; } = [];
-
-    public KeyQueues Queues { get; } = new(host);
-
-    /// <summary>A node that leads no shard asks the sequencer for nothing, and would always make the oldest ids.</summary>
-    public void OnSeen(ulong revision) => _newest = Math.Max(_newest, revision);
-
-    public TxnId NewId(ulong newest) => new(Math.Max(_newest, newest), host.Router.Options.BootId, ++_counter, 0);
+    /// <summary>Names the shards of one attempt: the home shard, which decides, and the participants, which prepare and vote.</summary>
+    /// <param name="HomeHasAllKeys">Whether the home shard runs the whole request. Participants then serve only a lease or fence.</param>
+    private sealed record Division(ShardDescription Home, ShardDescription[] Participants, bool HomeHasAllKeys);
 }

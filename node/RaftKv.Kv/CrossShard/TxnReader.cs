@@ -5,109 +5,146 @@ using RaftKv.Contracts.Etcd;
 
 namespace RaftKv.Kv;
 
-/// <summary>Reads what transactions over shards find, at one revision: those that only read, and the answers of those that have written.</summary>
-/// <param name="request">The client's, encoded.</param>
+/// <summary>
+/// Evaluates a cross-shard transaction at one read revision, without taking locks. It serves read-only transactions, and fetches the values
+/// that a writing transaction returns after it has committed.
+/// </summary>
+/// <param name="request">The client's encoded <see cref="KvRequest"/>.</param>
 internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
 {
-    /// <summary>Some shard's answer, for its term.</summary>
-    private KvResponse _place = new() { Node = calls.Host.Router.NodeName };
+    /// <summary>
+    /// The template for the client's answer. It takes its term, shard id and epoch from one of the shards that were read.
+    /// </summary>
+    private KvResponse _header = new() { Node = calls.Host.Router.NodeName };
 
-    /// <summary>The transaction with the values of other shards left out.</summary>
+    /// <summary>Encodes one shard's part of an HTTP transaction. The part keeps all keys, but only the values of the shard's own.</summary>
     public static byte[] PartOf(KvTxn txn, HashRange owned)
     {
-        return new KvTxn([.. txn.Compare.Select(one => IsHere(one.Key) ? one : one with { Value = default })], Project(txn.Then), Project(txn.Else)).Encode();
+        var compares = txn.Compare.Select(compare => IsOwned(compare.Key) ? compare : compare with { Value = default });
+        return new KvTxn([.. compares], Project(txn.Then), Project(txn.Else)).Encode();
 
-        bool IsHere(ReadOnlyMemory<byte> key) => owned.Contains(KeyHash.Of(key.Span));
+        bool IsOwned(ReadOnlyMemory<byte> key) => owned.Contains(KeyHash.Of(key.Span));
 
-        ImmutableArray<KvRequest> Project(ImmutableArray<KvRequest> branch) => [.. branch.Select(one => IsHere(one.Key) ? one : one with { Value = default })];
+        ImmutableArray<KvRequest> Project(ImmutableArray<KvRequest> branch) =>
+            [.. branch.Select(operation => IsOwned(operation.Key) ? operation : operation with { Value = default })];
     }
 
-    /// <summary>Throws if a range of it names a revision at which shards have counted by themselves.</summary>
-    public void ExpectShared(TxnRequest txn)
+    /// <summary>Fails the plan as "compacted" if the transaction reads a revision from before the shards shared one sequence.</summary>
+    public void ThrowIfBeforeSequence(TxnRequest txn)
     {
         foreach (RequestOp operation in EtcdTxn.Operations(txn))
-            if (operation.RequestRange is { Revision: > 0 and var revision } && (ulong)revision < calls.Watermarks.Since) calls.ExpectShared((ulong)revision, calls.Watermarks.Newest);
-    }
-
-    public async Pending<KvResponse> ReadAsync(TxnRequest txn)
-    {
-        ulong at = await calls.NewestRevisionAsync();
-        ExpectShared(txn);
-        IEnumerable<EtcdRange> compared = EtcdTxn.Compares(txn).Select(static compare => EtcdRange.Of(compare.Key, compare.RangeEnd));
-        KvResponse[] votes = await EvaluateAsync(compared, owned => new(KvOperation.EtcdTxn, default, EtcdParts.PartOf(txn, owned)), path: null, at);
-        Tally tally = new(txn, Array.ConvertAll(votes, static vote => Vote.Decode(vote.Value)));
-        if (votes.Length > 0 && tally.RefusalOf(calls.Host.Limits, long.MaxValue) is { } refusal) return Refused(refusal, at);
-        return await AnswerAsync(txn, tally.Path, at);
-    }
-
-    public async Pending<KvResponse> ReadAsync(KvTxn txn)
-    {
-        ulong at = await calls.NewestRevisionAsync();
-        KvResponse[] votes = await EvaluateAsync(Footprint.Of(txn).Ranges(), owned => new(KvOperation.Txn, default, PartOf(txn, owned)), path: null, at);
-        Tally tally = new(txn, Array.ConvertAll(votes, static vote => Vote.Decode(vote.Value)));
-        if (tally.RefusalOf(calls.Host.Limits, long.MaxValue) is { } refusal) return Refused(refusal, at);
-        KvResponse answer = await WithValuesAsync(txn, Describe(new KvTxnApplied(null, tally.Path[0], at, tally.ItemsAt(at), _place.Epoch)), at);
-        return answer.Items.FirstOrDefault(static item => item.Error is not null) ?? answer;
-    }
-
-    /// <summary>What the operations on a path find, if they run on the state at <paramref name="before"/>.</summary>
-    public async Pending<KvResponse> AnswerAsync(TxnRequest txn, List<bool> path, ulong before)
-    {
-        RequestOp[] operations = [.. EtcdParts.OperationsOn(txn, path).Where(static one => one.RequestPut is not { PrevKv: false })];
-        if (operations.Length > 0) await calls.NewestRevisionAsync(before);
-        KvResponse[] parts = await EvaluateAsync(
-            operations.Select(EtcdParts.KeysOf), owned => new(KvOperation.EtcdTxn, default, EtcdParts.PartOf(txn, owned)), path, before);
-        return _place with { Items = [.. parts], Merge = Merge };
-
-        KvResponse Merge()
         {
-            var (response, revision) = EtcdParts.Merge(txn, path, parts.Select(static part => TxnResponse.Parser.ParseFrom(part.Value.Span)), before);
-            return ShardRefusal.OfAnswer(BytesOf(response), calls.Host.Limits) is { } tooLarge
-                ? Refused(tooLarge, before)
-                : _place with { Revision = revision, Value = response.ToByteArray() };
+            if (operation.RequestRange is { Revision: > 0 and var revision } && (ulong)revision < calls.Watermarks.Since)
+                calls.ThrowIfUnreadable((ulong)revision, calls.Watermarks.Newest);
         }
     }
 
-    /// <summary>Fetches the values that the gets of a transaction have found in other shards. One that is not kept any more stays an error.</summary>
-    /// <param name="before">The newest revision that the transaction has read.</param>
-    public async Pending<KvResponse> WithValuesAsync(KvTxn txn, KvResponse answer, ulong before)
+    /// <summary>Runs a read-only etcd transaction. It evaluates the comparisons first, and then reads the chosen branches.</summary>
+    public async Pending<KvResponse> ReadAsync(TxnRequest txn)
+    {
+        ulong readRevision = await calls.NewestRevisionAsync();
+        ThrowIfBeforeSequence(txn);
+        IEnumerable<EtcdRange> compared = EtcdTxn.Compares(txn).Select(static compare => EtcdRange.Of(compare.Key, compare.RangeEnd));
+        KvResponse[] votes = await EvaluateAsync(compared, owned => RequestFor(txn, owned), path: null, readRevision);
+        Tally tally = new(txn, Array.ConvertAll(votes, static vote => Vote.Decode(vote.Value)));
+        if (votes.Length > 0 && tally.RefusalOf(calls.Host.Limits, long.MaxValue) is { } refusal) return Refused(refusal, readRevision);
+        return await ReadResultsAsync(txn, tally.Path, readRevision);
+    }
+
+    /// <summary>Runs a read-only HTTP transaction. It evaluates everything but the values first, and then fetches those.</summary>
+    public async Pending<KvResponse> ReadAsync(KvTxn txn)
+    {
+        ulong readRevision = await calls.NewestRevisionAsync();
+        KvResponse[] votes = await EvaluateAsync(Footprint.Of(txn).Ranges(), owned => RequestFor(txn, owned), path: null, readRevision);
+        Tally tally = new(txn, Array.ConvertAll(votes, static vote => Vote.Decode(vote.Value)));
+        if (tally.RefusalOf(calls.Host.Limits, long.MaxValue) is { } refusal) return Refused(refusal, readRevision);
+        KvTxnApplied withoutValues = new(null, tally.Path[0], readRevision, tally.ItemsAt(readRevision), _header.Epoch);
+        KvResponse answer = await WithValuesAsync(txn, Describe(withoutValues), readRevision);
+        return answer.Items.FirstOrDefault(static item => item.Error is not null) ?? answer;
+    }
+
+    /// <summary>Computes the response of an etcd transaction by evaluating its operations on the state at the read revision.</summary>
+    /// <param name="path">The branches that the transaction takes: see <see cref="TxnDecision.Path"/>.</param>
+    public async Pending<KvResponse> ReadResultsAsync(TxnRequest txn, List<bool> path, ulong readRevision)
+    {
+        RequestOp[] reads = [.. EtcdParts.OperationsOn(txn, path).Where(static operation => operation.RequestPut is not { PrevKv: false })];
+        if (reads.Length > 0) await calls.NewestRevisionAsync(readRevision);
+        KvResponse[] answers = await EvaluateAsync(reads.Select(EtcdParts.KeysOf), owned => RequestFor(txn, owned), path, readRevision);
+        return _header with { Items = [.. answers], Merge = Merge };
+
+        KvResponse Merge()
+        {
+            IEnumerable<TxnResponse> parts = answers.Select(static answer => TxnResponse.Parser.ParseFrom(answer.Value.Span));
+            var (response, revision) = EtcdParts.Merge(txn, path, parts, readRevision);
+            if (ShardRefusal.OfAnswer(BytesOf(response), calls.Host.Limits) is { } tooLarge) return Refused(tooLarge, readRevision);
+            return _header with { Revision = revision, Value = response.ToByteArray() };
+        }
+    }
+
+    /// <summary>
+    /// Fills in the values for the gets of an HTTP transaction. In <paramref name="answer"/>, each item that lacks its value has the error
+    /// "compacted". The item keeps that error if its value really has been compacted.
+    /// </summary>
+    public async Pending<KvResponse> WithValuesAsync(KvTxn txn, KvResponse answer, ulong readRevision)
     {
         if (answer.Items.All(static item => item.Error is null)) return answer;
         await calls.NewestRevisionAsync(answer.Revision);
         ImmutableArray<KvRequest> operations = answer.Succeeded ? txn.Then : txn.Else;
-        Pending<KvResponse>[] items = [.. answer.Items.Select((item, i) => WithValueAsync(item, operations[i].Key, Math.Max(before, item.Revision)))];
-        KvResponse[] filled = new KvResponse[items.Length];
-        for (int i = 0; i < items.Length; i++) filled[i] = await items[i];
-        return answer with { Items = [.. filled] };
+        var fetches = answer.Items.Select((item, i) => WithValueAsync(item, operations[i].Key, Math.Max(readRevision, item.Revision)));
+        KvResponse[] items = await Pending.WhenAll(fetches);
+        return answer with { Items = [.. items] };
     }
 
-    private static long BytesOf(TxnResponse response) => response.Responses.Sum(static one => one.ResponseTxn is { } nested
-        ? BytesOf(nested)
-        : (one.ResponseRange?.Kvs ?? one.ResponseDeleteRange?.PrevKvs ?? []).Append(one.ResponsePut?.PrevKv).Sum(static row => (long)(row?.Key.Length + row?.Value.Length ?? 0)));
+    private static KvRequest RequestFor(TxnRequest txn, HashRange owned) => new(KvOperation.EtcdTxn, default, EtcdParts.PartOf(txn, owned));
 
-    /// <summary>History may have passed the transaction, while the key has kept its value.</summary>
-    private async Pending<KvResponse> WithValueAsync(KvResponse item, ReadOnlyMemory<byte> key, ulong at)
+    private static KvRequest RequestFor(KvTxn txn, HashRange owned) => new(KvOperation.Txn, default, PartOf(txn, owned));
+
+    private static long BytesOf(TxnResponse response) => response.Responses.Sum(static result => result switch
+    {
+        { ResponseTxn: { } nested } => BytesOf(nested),
+        { ResponseRange: { } range } => range.Kvs.Sum(BytesOfRow),
+        { ResponseDeleteRange: { } delete } => delete.PrevKvs.Sum(BytesOfRow),
+        { ResponsePut.PrevKv: { } previous } => BytesOfRow(previous),
+        _ => 0,
+    });
+
+    private static long BytesOfRow(KeyValue row) => row.Key.Length + row.Value.Length;
+
+    /// <summary>
+    /// Fetches the value of one get at the given revision. If that revision has been compacted, the key's current value is used instead,
+    /// provided that the key has not been modified since.
+    /// </summary>
+    private async Pending<KvResponse> WithValueAsync(KvResponse item, ReadOnlyMemory<byte> key, ulong revision)
     {
         if (item.Error is null) return item;
-        KvResponse found = await calls.Send(new KvRequest(KvOperation.Get, key, Revision: at, Consistency: KvConsistency.Stale), KeyHash.Of(key.Span));
-        if (found.Error == ErrorCode.RevisionCompacted) found = await calls.Send(new KvRequest(KvOperation.Get, key), KeyHash.Of(key.Span));
+        ulong hash = KeyHash.Of(key.Span);
+        KvRequest get = new(KvOperation.Get, key);
+        KvResponse found = await calls.Send(get with { Revision = revision, Consistency = KvConsistency.Stale }, hash);
+        if (found.Error == ErrorCode.RevisionCompacted) found = await calls.Send(get, hash);
         if (found.Error is not null) throw new PlanFailedException(found);
         return found.Revision == item.Revision ? item with { Error = null, Detail = "", Value = found.Value } : item;
     }
 
-    private async Pending<KvResponse[]> EvaluateAsync(IEnumerable<EtcdRange> keys, Func<HashRange, KvRequest> partOf, List<bool>? path, ulong at)
+    /// <summary>Asks each shard that may own some of the keys to evaluate its part of the transaction, and retries after a split.</summary>
+    /// <param name="path">The branches whose results the shards return. If it is null, each shard returns a <see cref="Vote"/>.</param>
+    private async Pending<KvResponse[]> EvaluateAsync(
+        IEnumerable<EtcdRange> keys, Func<HashRange, KvRequest> partOf, List<bool>? path, ulong readRevision)
     {
         while (true)
         {
-            if (await calls.AskAsync(EtcdParts.ShardsOf(keys, calls.Map).Select(shard => (RequestOf(shard), shard)), at) is not { } answers) continue;
-            if (answers.Length > 0) _place = _place with { Term = answers[0].Term, Group = answers[0].Group, Epoch = answers[0].Epoch };
+            var reads = EtcdParts.ShardsOf(keys, calls.Map).Select(shard => (EvaluateIn(shard), shard));
+            if (await calls.ReadShardsAsync(reads, readRevision) is not { } answers) continue;
+            if (answers is [var first, ..]) _header = _header with { Term = first.Term, Group = first.Group, Epoch = first.Epoch };
             return answers;
         }
 
-        KvRequest RequestOf(ShardDescription shard) => new TxnPart(default, shard.Epoch.Version, partOf(shard.Range).Encode()) { Path = path }.As(KvOperation.Evaluate);
+        KvRequest EvaluateIn(ShardDescription shard) =>
+            new TxnPart(default, shard.Epoch.Version, partOf(shard.Range).Encode()) { Path = path }.As(KvOperation.Evaluate);
     }
 
-    private KvResponse Refused(ShardRefusal refusal, ulong revision) => Describe(new EtcdApplied(refusal.Error, revision, _place.Epoch, null, refusal.Exceeded));
+    private KvResponse Refused(ShardRefusal refusal, ulong revision) =>
+        Describe(new EtcdApplied(refusal.Error, revision, _header.Epoch, null, refusal.Exceeded));
 
-    private KvResponse Describe(object result) => new ShardAnswers(calls.Host.Router, request, _place.Group, _place.Term).Describe(default, result);
+    private KvResponse Describe(object result) =>
+        new ShardAnswers(calls.Host.Router, request, _header.Group, _header.Term).Describe(default, result);
 }

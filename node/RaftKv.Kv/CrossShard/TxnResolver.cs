@@ -1,93 +1,131 @@
-using System.Runtime.InteropServices;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
-/// <summary>A transaction that a shard led here has held for long.</summary>
-/// <param name="WaitsFor">The shard that decides it. Default: it is decided here, and some part has not confirmed that.</param>
+/// <summary>Describes a cross-shard transaction that has stayed unresolved for too long in a shard that this node leads.</summary>
+/// <param name="WaitsFor">
+/// The home shard whose decision is awaited. The default value means that <paramref name="Shard"/> is itself the home shard, and that a
+/// participant has not yet confirmed the commit.
+/// </param>
 public readonly record struct StuckTxn(GroupId Shard, TxnId Id, long Millis, GroupId WaitsFor)
 {
-    /// <summary>For people. Completes "waits for".</summary>
+    /// <summary>A description of what blocks the transaction. Status messages print it after the words "waits for".</summary>
     public string Awaited => WaitsFor == default
         ? "its other shards to confirm that they have written it"
         : $"shard {WaitsFor.Value} to say whether it was committed, and keeps its keys locked";
 }
 
 /// <summary>
-/// Ends what the shards led here have left unfinished: parts whose node has gone, decisions that not all parts have, and leases that are
-/// due. Every step may be repeated. Owned by STEP.
+/// Resolves the cross-shard transactions that a failed or slow coordinator has left in the shards that this node leads. After a timeout,
+/// a participant asks the home shard for the outcome, and a home shard resends its commits. The resolver also runs
+/// <see cref="LeaseExpiry"/>.
 /// </summary>
-internal sealed class TxnResolver(PlanHost host, CoordinatorState shared)
+/// <remarks>Every step is idempotent, so the coordinator may still be running. Only the STEP thread may use this class.</remarks>
+internal sealed class TxnResolver(PlanHost host, CoordinatorState coordinator)
 {
-    private readonly Dictionary<(GroupId Shard, TxnId Id, bool IsDecision), Job> _jobs = [];
-    private readonly Dictionary<GroupId, LeaseExpiry> _due = [];
+    private readonly Dictionary<JobKey, Job> _jobs = [];
+    private readonly Dictionary<GroupId, LeaseExpiry> _expiries = [];
     private long _ticks;
     private volatile StuckTxn[] _stuck = [];
 
-    /// <summary>The oldest first. From any thread.</summary>
+    /// <summary>The transactions that are still unresolved after twice the timeout, oldest first. Any thread may read the list.</summary>
     public IReadOnlyList<StuckTxn> Stuck => _stuck;
 
     public bool HasWork => _jobs.Count > 0;
 
+    private long TimeoutMicros => host.Router.Options.LeaderlessMicros;
+
     public void OnTick(long now)
     {
         _ticks++;
-        long patience = host.Router.Options.LeaderlessMicros;
         foreach (RaftGroup group in host.Worker.Groups)
         {
             if (!group.IsSettledLeader || host.Worker.MachineOf(group.Group) is not KvStateMachine { IsSequenced: true } shard) continue;
-            ulong own = shard.Members.Range.Start;
-            foreach (OpenPart part in shard.Unfinished.Parts)
-                if (Note(now, (shard.Group, part.Id, false), part.Home) is { IsRunning: false } job && now - job.Since >= patience + (1_000L * part.PatienceMillis))
-                    Run(job, ResolveAsync(part, own));
-            foreach (KeptDecision kept in shard.Unfinished.Decisions)
-                if (Note(now, (shard.Group, kept.Id, true), null) is { IsRunning: false } job && now - job.Since >= patience) Run(job, TxnPlan.CommitAsync(host.BackgroundCalls(), kept, own));
-            if (shard.Unfinished.DueLeases.Count > 0)
-                (CollectionsMarshal.GetValueRefOrAddDefault(_due, shard.Group, out _) ??= new LeaseExpiry(host, shared, shard.Group)).EndSome();
+            ResolveOverdue(now, shard);
+            if (shard.Unfinished.DueLeases.Count > 0) ExpiryOf(shard.Group).StartRevokes();
         }
 
         foreach (var (key, job) in _jobs)
-            if (job.SeenAt != _ticks) _jobs.Remove(key);
-        if (_jobs.Count > 0 || _stuck.Length > 0) _stuck = [.. _jobs.Where(one => now - one.Value.Since >= 2 * patience).OrderBy(static one => one.Value.Since).Select(Describe)];
-
-        StuckTxn Describe(KeyValuePair<(GroupId Shard, TxnId Id, bool IsDecision), Job> one) => new(
-            one.Key.Shard, one.Key.Id, (now - one.Value.Since) / 1000, one.Value.Home is { } home ? new GroupId(host.Router.Map.Current.ByHash(home).Id) : default);
+            if (job.LastSeenTick != _ticks) _jobs.Remove(key);
+        if (_jobs.Count > 0 || _stuck.Length > 0) PublishStuck(now);
     }
 
-    private static void Run(Job job, Pending<bool> step)
+    private void ResolveOverdue(long now, KvStateMachine shard)
     {
-        job.IsRunning = !step.IsCompleted;
-        step.OnCompleted(() => job.IsRunning = false);
+        ulong shardHash = shard.Members.Range.Start;
+        foreach (OpenPart part in shard.Unfinished.Parts)
+        {
+            Job job = Track(now, new JobKey(shard.Group, part.Id, IsDecision: false), part.Home);
+            if (job.IsDue(now, TimeoutMicros + (1_000L * part.PatienceMillis))) job.Run(ResolveAsync(part, shardHash));
+        }
+
+        foreach (KeptDecision kept in shard.Unfinished.Decisions)
+        {
+            Job job = Track(now, new JobKey(shard.Group, kept.Id, IsDecision: true), homeHash: null);
+            if (job.IsDue(now, TimeoutMicros)) job.Run(TxnPlan.CommitAsync(host.BackgroundCalls(), kept, shardHash));
+        }
     }
 
-    private Job Note(long now, (GroupId, TxnId, bool) key, ulong? home)
+    private void PublishStuck(long now)
     {
-        if (!_jobs.TryGetValue(key, out Job? job)) _jobs[key] = job = new Job(now, home);
-        job.SeenAt = _ticks;
+        var overdue = _jobs.Where(job => now - job.Value.FirstSeenAt >= 2 * TimeoutMicros).OrderBy(static job => job.Value.FirstSeenAt);
+        _stuck = [.. overdue.Select(job => Describe(job.Key, job.Value))];
+
+        StuckTxn Describe(JobKey key, Job job)
+        {
+            GroupId home = job.HomeHash is { } hash ? new GroupId(host.Router.Map.Current.ByHash(hash).Id) : default;
+            return new StuckTxn(key.Shard, key.Id, (now - job.FirstSeenAt) / 1000, home);
+        }
+    }
+
+    private LeaseExpiry ExpiryOf(GroupId shard)
+    {
+        if (!_expiries.TryGetValue(shard, out LeaseExpiry? expiry)) _expiries[shard] = expiry = new LeaseExpiry(host, coordinator, shard);
+        return expiry;
+    }
+
+    private Job Track(long now, JobKey key, ulong? homeHash)
+    {
+        if (!_jobs.TryGetValue(key, out Job? job)) _jobs[key] = job = new Job(now, homeHash);
+        job.LastSeenTick = _ticks;
         return job;
     }
 
-    private async Pending<bool> ResolveAsync(OpenPart part, ulong own)
+    /// <summary>Asks the home shard for the outcome of a prepared transaction, and commits or aborts it in the participant.</summary>
+    private async Pending<bool> ResolveAsync(OpenPart part, ulong participantHash)
     {
-        PlanCalls calls = host.BackgroundCalls();
-        KvResponse outcome = await calls.Send(new Resolution(ResolutionKind.Outcome, part.Id, part.Home).ToRequest(), part.Home);
+        KvResponse outcome = await Send(new Resolution(ResolutionKind.Outcome, part.Id, part.Home));
 #if MUTANTS
         if (Mutants.On(Mutant.PartAbortsAlone)) outcome = new KvResponse();
 #endif
         if (outcome.Error is not null) return false;
         ResolutionKind kind = outcome.Decision is null ? ResolutionKind.Abort : ResolutionKind.Commit;
-        return (await host.BackgroundCalls().Send(new Resolution(kind, part.Id, own, outcome.Decision).ToRequest(), own)).Error is null;
+        KvResponse resolved = await Send(new Resolution(kind, part.Id, participantHash, outcome.Decision));
+        return resolved.Error is null;
     }
 
-    private sealed class Job(long since, ulong? home)
+    private Pending<KvResponse> Send(Resolution resolution) => host.BackgroundCalls().Send(resolution.ToRequest(), resolution.Hash);
+
+    private readonly record struct JobKey(GroupId Shard, TxnId Id, bool IsDecision);
+
+    /// <summary>Tracks one unresolved transaction in one shard, and allows only one attempt at a time to resolve it.</summary>
+    private sealed class Job(long firstSeenAt, ulong? homeHash)
     {
-        public long Since => since;
+        private bool _isRunning;
 
-        /// <summary>Null for a decision.</summary>
-        public ulong? Home => home;
+        public long FirstSeenAt => firstSeenAt;
 
-        public long SeenAt { get; set; }
+        /// <summary>A hash that routes to the transaction's home shard, or null if the job's own shard is the home shard.</summary>
+        public ulong? HomeHash => homeHash;
 
-        public bool IsRunning { get; set; }
+        public long LastSeenTick { get; set; }
+
+        public bool IsDue(long now, long timeoutMicros) => !_isRunning && now - firstSeenAt >= timeoutMicros;
+
+        public void Run(Pending<bool> attempt)
+        {
+            _isRunning = !attempt.IsCompleted;
+            attempt.OnCompleted(() => _isRunning = false);
+        }
     }
 }

@@ -3,54 +3,73 @@ using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
 
-/// <summary>The numbers are on the wire.</summary>
+/// <summary>Lists the causes of a <see cref="Conflict"/>. The numeric values are sent between nodes and must not change.</summary>
 public enum ConflictKind : byte
 {
-    /// <summary>The entry's number was not above the shard's revision.</summary>
+    /// <summary>The shard had already reached the revision that was reserved for the write. A retry reserves a new revision.</summary>
     Late,
 
-    /// <summary>A transaction over shards holds some of its keys, or an older one waits for them.</summary>
+    /// <summary>A cross-shard transaction has locked some of the request's keys, or an older write is waiting for them.</summary>
     Locked,
 
-    /// <summary>The leader's node gets no answer from the sequencer.</summary>
+    /// <summary>The shard's leader could not reserve a revision, because the sequencer did not answer.</summary>
     NoSequencer,
 
-    /// <summary>Some of its keys, or the lock of its fence, are in other shards.</summary>
+    /// <summary>Some of the request's keys, or the lock that its fence names, belong to other shards.</summary>
     Spans,
 
-    /// <summary>It attaches a key to a lease of another shard, and has no valid ticket.</summary>
+    /// <summary>
+    /// The request attaches a key to a lease in another shard, but has no valid <see cref="LeaseTicket"/> to prove that the lease exists.
+    /// </summary>
     NoTicket,
 
-    /// <summary>The request ends or grants a lease, and needs more shards for that than have voted.</summary>
+    /// <summary>The request revokes or grants a lease, and must involve more shards than have voted so far.</summary>
     Spread,
 
-    /// <summary>The home has told a part that transactions up to this id are aborted.</summary>
+    /// <summary>
+    /// The home shard cannot commit the transaction. After a participant timed out, the home shard aborted all undecided transactions up to
+    /// <see cref="Conflict.Holder"/>.
+    /// </summary>
     Aborted,
 
-    /// <summary>A compaction has passed the frame that a transaction is read at.</summary>
+    /// <summary>The transaction's read revision was compacted while the transaction was being read.</summary>
     Compacted,
 }
 
-/// <summary>Why a shard has done nothing with a request that the node can still bring about. It is definite, and never recorded.</summary>
-/// <param name="Holder">With <see cref="ConflictKind.Locked"/>: the oldest transaction in the way. With Aborted: the home's floor.</param>
-/// <param name="Spread">With <see cref="ConflictKind.Spread"/>: the lease's.</param>
+/// <summary>
+/// Explains why a shard refused a request that may still succeed through a retry or a cross-shard plan. The refused attempt certainly had
+/// no effect, and the refusal is not stored under the request's idempotency key.
+/// </summary>
+/// <param name="Holder">
+/// The oldest blocking transaction for <see cref="ConflictKind.Locked"/>, or the highest aborted transaction id for
+/// <see cref="ConflictKind.Aborted"/>.
+/// </param>
+/// <param name="Spread">
+/// The hash ranges whose shards must take part, as a <see cref="LeaseSpread"/> bitmap. Only <see cref="ConflictKind.Spread"/> sets it.
+/// </param>
 /// <remarks><code>kind u8 | holder | spread u64</code></remarks>
 public sealed record Conflict(ConflictKind Kind, TxnId Holder = default, ulong Spread = 0)
 {
-    /// <summary>What a client is told if its deadline passes, or if its node does not make calls over shards.</summary>
+    /// <summary>
+    /// The error that the client gets if the conflict lasts until the deadline, or if its node cannot run cross-shard calls.
+    /// </summary>
     public (ErrorCode Error, string Detail) Refusal => Kind switch
     {
         ConflictKind.Late => (ErrorCode.Deadline, "its revision was overtaken each time that it was tried"),
         ConflictKind.Locked => (ErrorCode.Deadline, "a transaction over several shards holds its keys"),
-        ConflictKind.NoSequencer => (ErrorCode.NoLeader, "the controller's leader, which gives out revisions, does not answer; nothing was appended"),
-        ConflictKind.Spans => (ErrorCode.SpansShards, "its keys, or the lock of its fence, are in several shards: give them the same {tag}"),
-        ConflictKind.NoTicket => (ErrorCode.LeaseElsewhere, "no lease of this id has the key's tag: grant it with the {tag} that its keys have"),
+        ConflictKind.NoSequencer =>
+            (ErrorCode.NoLeader, "the controller's leader, which gives out revisions, does not answer; nothing was appended"),
+        ConflictKind.Spans =>
+            (ErrorCode.SpansShards, "its keys, or the lock of its fence, are in several shards: give them the same {tag}"),
+        ConflictKind.NoTicket =>
+            (ErrorCode.LeaseElsewhere, "no lease of this id has the key's tag: grant it with the {tag} that its keys have"),
         ConflictKind.Spread => (ErrorCode.Deadline, "the lease needs further shards, and no time was left to ask them"),
         ConflictKind.Compacted => (ErrorCode.Deadline, "a compaction has overtaken the read"),
         _ => (ErrorCode.Deadline, "the transaction took so long between its shards that it was aborted"),
     };
 
-    public KvResponse ToResponse(string node, Raft.GroupId group) => KvResponse.Fail(Refusal.Error, Refusal.Detail, node, group) with { Conflict = this };
+    public KvResponse ToResponse(string node, Raft.GroupId group) =>
+        KvResponse.Fail(Refusal.Error, Refusal.Detail, node, group) with { Conflict = this };
 
     public void Write(ByteWriter writer)
     {

@@ -2,8 +2,11 @@ using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
 
-/// <summary>That a transaction over shards has taken effect.</summary>
-/// <param name="Path">Whether the comparisons held, for the transaction and each nested one that was reached.</param>
+/// <summary>Records that the home shard has committed a cross-shard transaction, at which revision and with which branches.</summary>
+/// <param name="Path">
+/// The branches that the transaction took. The list has one entry for the transaction and one for each nested transaction that ran, in
+/// execution order. An entry is true if the comparisons held.
+/// </param>
 /// <remarks><code>revision u64 | list of u8</code></remarks>
 public sealed record TxnDecision(ulong Revision, List<bool> Path)
 {
@@ -16,24 +19,29 @@ public sealed record TxnDecision(ulong Revision, List<bool> Path)
     public static TxnDecision Read(ref ByteReader reader) => new(reader.U64(), reader.List(Compounds.Flag));
 }
 
-/// <summary>The numbers are in log entries.</summary>
+/// <summary>
+/// Lists the steps that resolve a cross-shard transaction. The numeric values are stored in log entries and must not change.
+/// </summary>
 public enum ResolutionKind : byte
 {
-    /// <summary>To a part: write, and unlock. It cannot be refused.</summary>
+    /// <summary>Tells a participant to apply its prepared writes and release its locks. The participant cannot refuse.</summary>
     Commit,
 
-    /// <summary>To a part: unlock.</summary>
+    /// <summary>Tells a participant to discard its prepared writes and release its locks.</summary>
     Abort,
 
-    /// <summary>To the home: answer with the decision. Without one, never make one.</summary>
+    /// <summary>Asks the home shard for its decision. If it has not committed the transaction, it promises never to do so.</summary>
     Outcome,
 
-    /// <summary>To the home: every part has the decision.</summary>
+    /// <summary>Tells the home shard to delete its decision, because every participant has committed.</summary>
     Forget,
 }
 
-/// <summary>The value of a <see cref="KvOperation.Resolve"/>. Each kind may come twice, or late.</summary>
-/// <param name="Hash">The shard must own it.</param>
+/// <summary>
+/// Describes one step in resolving a cross-shard transaction, as the payload of a <see cref="KvOperation.Resolve"/> request. Shards
+/// tolerate steps that arrive twice or late.
+/// </summary>
+/// <param name="Hash">A hash that selects the target shard. A shard that does not own the hash refuses the request.</param>
 /// <remarks><code>kind u8 | id | hash u64 | decision (optional; only a commit has one)</code></remarks>
 public sealed record Resolution(ResolutionKind Kind, TxnId Id, ulong Hash, TxnDecision? Decision = null)
 {
@@ -47,12 +55,14 @@ public sealed record Resolution(ResolutionKind Kind, TxnId Id, ulong Hash, TxnDe
         return new KvRequest(KvOperation.Resolve, default, writer.WrittenMemory);
     }
 
-    /// <summary>Throws <see cref="MalformedException"/>.</summary>
+    /// <summary>Parses an encoded resolution, and throws <see cref="MalformedException"/> if it is invalid.</summary>
     public static Resolution Decode(ReadOnlyMemory<byte> bytes)
     {
         ByteReader reader = new(bytes);
         Resolution read = new(reader.OneOf<ResolutionKind>(), TxnId.Read(ref reader), reader.U64(), reader.Optional(TxnDecision.Read));
         reader.ExpectEnd();
-        return read.Kind == ResolutionKind.Commit == read.Decision is not null ? read : throw new MalformedException($"{read.Kind} and its decision");
+        bool isCommit = read.Kind == ResolutionKind.Commit;
+        bool hasDecision = read.Decision is not null;
+        return isCommit == hasDecision ? read : throw new MalformedException($"{read.Kind} and its decision");
     }
 }

@@ -1,9 +1,9 @@
 namespace RaftKv.Kv;
 
-/// <summary>Runs the calls that need several shards, in a cluster with one sequence. On the STEP thread.</summary>
+/// <summary>Runs the calls that need several shards. The router uses it on the STEP thread when the shards share one sequence.</summary>
 internal interface ICrossShardCalls
 {
-    /// <summary>True: it will complete the call, by its deadline.</summary>
-    /// <param name="conflict">That a shard has answered the call with. The call is taken then.</param>
+    /// <summary>Takes over the call and returns true if it needs several shards. A taken call is completed by its deadline.</summary>
+    /// <param name="conflict">The conflict by which a shard has reported that it cannot run the call alone, or null if none has.</param>
     bool TryTake(long now, KvCall call, Conflict? conflict = null);
 }

@@ -1,0 +1,140 @@
+using RaftKv.Contracts;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Sends the requests of one cross-shard plan through the router, each with the plan's deadline. The results of reads count against the
+/// node's memory budget until this object is disposed.
+/// </summary>
+/// <param name="client">The client's call that the plan serves, or null for background work.</param>
+internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? client = null) : IDisposable
+{
+    private const long InitialBackoffMicros = 1_000;
+    private const long MaxBackoffMicros = 32_000;
+
+    private long _heldBytes;
+    private long _backoffMicros = InitialBackoffMicros;
+    private bool _isDisposed;
+
+    public PlanHost Host => host;
+
+    public ShardMap Map => host.Router.Map.Current;
+
+    public KnownWatermarks Watermarks => host.Router.Sequence.Watermarks;
+
+    public long DeadlineMicros => deadlineMicros;
+
+    /// <inheritdoc cref="KvCall.Horizon"/>
+    public ulong Horizon { get; set; }
+
+    /// <summary>
+    /// Whether the plan's write has committed. Later requests no longer carry the client's auth revision, so that a change of permissions
+    /// cannot withhold the answer to a write that has taken effect.
+    /// </summary>
+    public bool HasCommitted { get; set; }
+
+    /// <summary>Whether the plan must stop retrying, because its deadline has passed or its client has cancelled the call.</summary>
+    public bool MustStop => host.Now >= deadlineMicros || client is { IsCompleted: true };
+
+    /// <summary>Sends a request to whichever shard owns the hash. After a split, the router redirects the request.</summary>
+    public Pending<KvResponse> Send(KvRequest request, ulong hash) => Send(request, hash, plannedVersion: 0, readRevision: 0);
+
+    /// <summary>Sends a request to exactly this shard. After a split, the request fails with <see cref="ErrorCode.WrongShard"/>.</summary>
+    /// <param name="readRevision">
+    /// The revision to read at, or zero for none. It must not exceed <see cref="KnownWatermarks.Newest"/>.
+    /// </param>
+    public Pending<KvResponse> Send(KvRequest request, ShardDescription shard, ulong readRevision = 0) =>
+        Send(request, shard.Range.Start, shard.Epoch.Version, readRevision);
+
+    /// <summary>
+    /// Reads from several shards in parallel, and returns their answers in request order. Returns null if a shard has split, in which case
+    /// the plan must divide its work again. Any other error throws a <see cref="PlanFailedException"/>.
+    /// </summary>
+    public async Pending<KvResponse[]?> ReadShardsAsync(IEnumerable<(KvRequest Request, ShardDescription Shard)> reads, ulong readRevision)
+    {
+        KvResponse[] answers = await Pending.WhenAll(reads.Select(read => Send(read.Request, read.Shard, readRevision)));
+        KvResponse? failed = Array.Find(answers, static answer => answer.Error is not null && !answer.IsMisrouted);
+        if (failed is not null) throw new PlanFailedException(failed);
+        if (Array.Find(answers, static answer => answer.IsMisrouted) is not { } misrouted) return answers;
+        return MustStop ? throw new PlanFailedException(misrouted) : null;
+    }
+
+    /// <summary>
+    /// Returns the newest revision that this node knows, waiting until that is at least <paramref name="minimum"/>. Without a minimum it
+    /// always asks the sequencer, so that a read at the returned revision is linearizable.
+    /// </summary>
+    public async Pending<ulong> NewestRevisionAsync(ulong minimum = 0)
+    {
+        if (minimum != 0 && minimum <= Watermarks.Newest) return Watermarks.Newest;
+        KvResponse answer = await Send(KvRequest.OfNumber(KvOperation.NewestRevision, minimum), hash: 0);
+        return answer.Error is null ? answer.Revision : throw new PlanFailedException(answer);
+    }
+
+    /// <summary>Waits before a retry, with exponential backoff. Returns false if the plan must stop instead of retrying.</summary>
+    public Pending<bool> BackOffAsync()
+    {
+        Pending<bool> mayRetry = new();
+        host.Schedule(Math.Min(deadlineMicros, host.Now + _backoffMicros), () => mayRetry.Complete(!MustStop));
+        _backoffMicros = Math.Min(2 * _backoffMicros, MaxBackoffMicros);
+        return mayRetry;
+    }
+
+    public PlanFailedException Failure(ErrorCode error, string detail, ulong revision = 0) =>
+        new(KvResponse.Fail(error, detail, host.Router.NodeName) with { Revision = revision });
+
+    /// <summary>Fails the plan if the revision is in the future, or dates from before the shards shared one revision sequence.</summary>
+    public void ThrowIfUnreadable(ulong revision, ulong newest)
+    {
+        if (revision > newest) throw Failure(ErrorCode.BadRevision, $"revision {revision} is above {newest}, the newest one", newest);
+        if (Watermarks.Since is { } since && revision < since)
+            throw Failure(ErrorCode.RevisionCompacted, ShardAnswers.Compacted(revision, since), newest);
+    }
+
+    public void Dispose()
+    {
+        host.HeldBytes -= _heldBytes;
+        _heldBytes = 0;
+        _isDisposed = true;
+        if (host.OversizedPlan == this) host.OversizedPlan = null;
+    }
+
+    private Pending<KvResponse> Send(KvRequest request, ulong hash, ulong plannedVersion, ulong readRevision)
+    {
+        Pending<KvResponse> answer = new();
+        new InternalCall(host.Worker, request, hash, deadlineMicros, OnAnswer)
+        {
+            PlannedVersion = plannedVersion,
+            ReadRevision = readRevision,
+            Horizon = Horizon,
+            IsExact = readRevision != 0,
+            AuthRevision = request.Operation == KvOperation.Resolve || HasCommitted ? null : client?.AuthRevision,
+            EndsWithoutLeader = client is { EndsWithoutLeader: true },
+        }.Post();
+        return answer;
+
+        void OnAnswer(long now, KvResponse response)
+        {
+            host.Now = now;
+            answer.Complete(request.IsWrite || _isDisposed ? response : Hold(response));
+        }
+    }
+
+    /// <summary>Charges a read result to the node's memory budget. If the result does not fit, an error is returned in its place.</summary>
+    private KvResponse Hold(KvResponse read)
+    {
+        long bytes = read.ValueBytes;
+        long needed = host.HeldBytes + bytes;
+        long limit = host.Limits.MaxUntakenAnswerBytes;
+        if (needed > limit) host.OversizedPlan ??= this;
+        if (host.OversizedPlan == this) limit = Math.Max(limit, Limits.Default.MaxUntakenAnswerBytes);
+        if (needed > limit)
+        {
+            string detail = $"calls over shards hold {host.HeldBytes} bytes of answers, the limit is {limit}";
+            return Failure(ErrorCode.Overloaded, detail).Answer.Over(limit, needed);
+        }
+
+        host.HeldBytes += bytes;
+        _heldBytes += bytes;
+        return read;
+    }
+}
