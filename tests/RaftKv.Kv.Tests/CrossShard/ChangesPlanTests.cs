@@ -1,0 +1,92 @@
+using System.Text;
+using RaftKv.Contracts;
+using static RaftKv.Kv.Tests.CrossShard.PlanRig;
+
+namespace RaftKv.Kv.Tests.CrossShard;
+
+public sealed class ChangesPlanTests
+{
+    private readonly PlanRig _rig = new(Limits.Default with { MaxWatchRevisionBytes = 250 });
+    private readonly Dictionary<ulong, ShardStanding> _standings = [];
+
+    [Fact]
+    public void Events_are_merged_up_to_the_slowest_shard_and_sorted_by_key_only_where_shards_share_a_revision()
+    {
+        Pending<KvResponse> plan = Start();
+        SentCall[] reads = _rig.ExpectAll(KvOperation.Changes, 1, 2);
+        Answer(reads[0], Chunk(next: 51, (21, "y"), (21, "x"), (22, "b"), (30, "late")));
+        Answer(reads[1], Chunk(next: 30, (20, "z"), (22, "a")));
+        Assert.Equal(("z y x a b", 30UL, 0U), ChangesOf(plan));
+    }
+
+    [Theory]
+    [InlineData(0, 19)]
+    [InlineData(49, 19)]
+    [InlineData(50, 20)]
+    public void A_shard_is_skipped_only_if_its_last_answer_proves_that_it_has_no_events(ulong settled, ulong lastWritten)
+    {
+        Start();
+        SentCall[] reads = _rig.ExpectAll(KvOperation.Changes, 1, 2);
+        Answer(reads[0], Chunk(next: 51) with { Standing = new(Settled: 50, LastWritten: 19) });
+        Answer(reads[1], Chunk(next: 51) with { Standing = new(settled, lastWritten) });
+        Start();
+        _rig.Expect(KvOperation.Changes, 2);
+    }
+
+    [Fact]
+    public void A_revision_that_needs_several_answers_is_read_to_its_end()
+    {
+        Pending<KvResponse> plan = Start();
+        SentCall[] reads = _rig.ExpectAll(KvOperation.Changes, 1, 2);
+        Answer(reads[0], Chunk(next: 20, (20, "a")) with { NextItem = 1 });
+        Answer(reads[1], Chunk(next: 51));
+        SentCall rest = _rig.Expect(KvOperation.Changes, 1);
+        Assert.Equal(1U, ChangesRequest.Decode(rest.Request.Value).Item);
+        Answer(rest, Chunk(next: 21, (20, "b")));
+        Assert.Equal(("a b", 21UL, 0U), ChangesOf(plan));
+    }
+
+    [Fact]
+    public void A_revision_above_the_size_limit_is_returned_as_incomplete()
+    {
+        Pending<KvResponse> plan = Start();
+        SentCall[] reads = _rig.ExpectAll(KvOperation.Changes, 1, 2);
+        Answer(reads[0], Chunk(next: 20, (20, "a"), (20, "b"), (20, "c")) with { NextItem = 3 });
+        Answer(reads[1], Chunk(next: 51));
+        Assert.Equal(("a b c", 20UL, 1U), ChangesOf(plan));
+    }
+
+    [Fact]
+    public void After_a_split_the_new_shard_is_read_too()
+    {
+        Start();
+        SentCall[] reads = _rig.ExpectAll(KvOperation.Changes, 1, 2);
+        _rig.SplitShard2();
+        Answer(reads[0], Chunk(next: 51, (20, "a")));
+        reads[1].Fail(ErrorCode.WrongShard);
+        _rig.ExpectAll(KvOperation.Changes, 1, 2, 3);
+    }
+
+    private static ChangesChunk Chunk(ulong next, params (ulong Revision, string Key)[] puts)
+    {
+        var events = puts.Select(put => new WatchEvent(put.Revision, IsDelete: false, Encoding.UTF8.GetBytes(put.Key), default, 0));
+        return new ChangesChunk(HashRange.Full, Since, 50, next, 0, [.. events]) { Standing = new(50, 50) };
+    }
+
+    private static void Answer(SentCall read, ChangesChunk chunk) => read.Answer(new KvResponse { Changes = chunk });
+
+    private static (string Keys, ulong Next, uint NextItem) ChangesOf(Pending<KvResponse> plan)
+    {
+        ChangesChunk chunk = ChangesChunk.Of(ResultOf(plan).Merged());
+        return (string.Join(' ', chunk.Events.Select(change => Encoding.UTF8.GetString(change.Key.Span))), chunk.Next, chunk.NextItem);
+    }
+
+    /// <summary>Starts a plan that reads the events of revisions 20 to 50.</summary>
+    private Pending<KvResponse> Start()
+    {
+        ChangesRequest request = new(HashRange.Full, EtcdRange.OfPrefix(default), 20, Limits.Mebi);
+        Pending<KvResponse> plan = new ChangesPlan(_rig.NewCalls(), request, _standings).RunAsync();
+        _rig.AnswerNewest(50);
+        return plan;
+    }
+}

@@ -1,0 +1,67 @@
+using RaftKv.Kv.Tests.StateMachine;
+using static RaftKv.Kv.Tests.CrossShard.PlanRig;
+
+namespace RaftKv.Kv.Tests.CrossShard;
+
+public sealed class KeyQueuesTests
+{
+    private readonly PlanRig _rig = new();
+
+    [Fact]
+    public void Writers_of_one_key_take_turns_in_arrival_order_and_do_not_delay_other_keys()
+    {
+        Queued first = Enqueue("a");
+        Queued second = Enqueue("a");
+        Queued third = Enqueue("a");
+        Assert.True(ResultOf(Enqueue("b").Turn));
+        Assert.False(second.Turn.IsCompleted);
+        Finish(first);
+        Assert.True(ResultOf(second.Turn));
+        Assert.False(third.Turn.IsCompleted);
+        Finish(second);
+        Assert.True(ResultOf(third.Turn));
+    }
+
+    [Fact]
+    public void Readers_wait_for_a_writer_but_not_for_each_other()
+    {
+        Queued writer = Enqueue("a");
+        Queued[] readers = [Enqueue("a", KeyUse.Read), Enqueue("a", KeyUse.Read)];
+        Assert.All(readers, reader => Assert.False(reader.Turn.IsCompleted));
+        Finish(writer);
+        Assert.All(readers, reader => Assert.True(ResultOf(reader.Turn)));
+    }
+
+    [Fact]
+    public void A_waiter_gives_up_before_its_deadline_without_letting_its_successor_start_early()
+    {
+        Queued running = Enqueue("a");
+        Queued hurried = Enqueue("a", deadlineMicros: 1_000_000);
+        Queued successor = Enqueue("a");
+        _rig.Advance(749_999);
+        Assert.False(hurried.Turn.IsCompleted);
+        _rig.Advance(1);
+        Assert.False(ResultOf(hurried.Turn));
+        Finish(hurried);
+        Assert.False(successor.Turn.IsCompleted);
+        Finish(running);
+        Assert.True(ResultOf(successor.Turn));
+    }
+
+    private Queued Enqueue(string key, KeyUse use = KeyUse.Put, long deadlineMicros = TimeoutMicros)
+    {
+        Pending<bool> finished = new();
+        UsedRange used = new(new EtcdRange(Entries.Bytes(key), null), use);
+        Pending<bool> turn = _rig.Coordinator.Queues.AwaitTurnAsync([used], deadlineMicros, finished);
+        _rig.Advance(0);
+        return new Queued(turn, finished);
+    }
+
+    private void Finish(Queued transaction)
+    {
+        transaction.Finished.Complete(true);
+        _rig.Advance(0);
+    }
+
+    private sealed record Queued(Pending<bool> Turn, Pending<bool> Finished);
+}

@@ -1,0 +1,67 @@
+using RaftKv.Contracts;
+using RaftKv.Kv.Tests.StateMachine;
+using static RaftKv.Kv.Tests.CrossShard.PlanRig;
+
+namespace RaftKv.Kv.Tests.CrossShard;
+
+public sealed class TicketCacheTests
+{
+    private const long LeaseInShard1 = 7;
+    private const ulong Owner = 100;
+
+    private readonly PlanRig _rig = new();
+
+    [Fact]
+    public void A_key_in_the_shard_of_its_lease_needs_no_ticket() => Assert.Empty(ResultOf(Get(KeyIn(1))));
+
+    [Fact]
+    public void A_ticket_is_reused_until_a_shard_refuses_it()
+    {
+        Get(KeyIn(2));
+        Admit(revision: 20);
+        Assert.Equal(20UL, Assert.Single(ResultOf(Get(KeyIn(2)))).Number);
+        var refreshed = Get(KeyIn(2), mustRefresh: true);
+        Admit(revision: 30);
+        Assert.Equal(30UL, Assert.Single(ResultOf(refreshed)).Number);
+    }
+
+    [Fact]
+    public void A_key_outside_the_hash_ranges_of_the_cached_ticket_needs_a_new_one()
+    {
+        Get(KeyIn(2));
+        Admit(revision: 20);
+        Get(KeyIn(3));
+        _rig.Expect(KvOperation.Admit, 1);
+    }
+
+    [Fact]
+    public void Another_user_cannot_use_the_owners_cached_ticket()
+    {
+        Get(KeyIn(2));
+        Admit(revision: 20);
+        var tickets = Get(KeyIn(2), user: Owner + 1);
+        Admit(revision: 30);
+        Assert.Equal(ErrorCode.PermissionDenied, Assert.Throws<PlanFailedException>(() => ResultOf(tickets)).Answer.Error);
+    }
+
+    [Fact]
+    public void An_unknown_admit_is_reported_as_a_write_that_was_not_applied()
+    {
+        var tickets = Get(KeyIn(2));
+        _rig.Expect(KvOperation.Admit, 1).Fail(ErrorCode.OutcomeUnknown);
+        Assert.Equal(ErrorCode.Deadline, Assert.Throws<PlanFailedException>(() => ResultOf(tickets)).Answer.Error);
+    }
+
+    private Pending<List<LeaseTicket>> Get(string key, bool mustRefresh = false, ulong user = Owner)
+    {
+        UsedRange put = new(new EtcdRange(Entries.Bytes(key), null), KeyUse.Put, LeaseInShard1);
+        return _rig.Coordinator.Tickets.GetAsync(_rig.NewCalls(), [put], mustRefresh, user);
+    }
+
+    private void Admit(ulong revision)
+    {
+        SentCall admit = _rig.Expect(KvOperation.Admit, 1);
+        LeaseAnswer lease = new([new(LeaseInShard1, 1, 1, Owner)], []) { Spread = LeaseTicket.Decode(admit.Request.Value).Spread };
+        admit.Answer(new KvResponse { Revision = revision, Value = lease.Encode() });
+    }
+}
