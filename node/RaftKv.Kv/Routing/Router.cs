@@ -199,6 +199,7 @@ public sealed class Router : IRouter
     internal void Post(Action<long> action) => _worker.PostCompletion(action);
 
     /// <summary>Retries a write whose local attempt will never be applied, unless a later attempt has been forwarded since.</summary>
+    /// <remarks>If the superseded attempt is an earlier one, abandoning it has already made the outcome unknown for good.</remarks>
     internal void OnSuperseded(long now, KvCall call)
     {
         if (call.State != CallState.Forwarded) RetryNotApplied(now, call);
@@ -211,7 +212,7 @@ public sealed class Router : IRouter
         if (call.IsCrossShard && response.Error is not null) return;
 
         // A serializable read may have used an old read revision, which does not prove that the requested revision is in the future.
-        if (call.PrefersReadRevision && response.IsFutureRevision) call.DropReadRevision();
+        if (Map.HasOneSequence && call.PrefersReadRevision && response.IsFutureRevision) call.DropReadRevision();
 
         bool hasTime = now < call.DeadlineMicros;
         if (hasTime && response.Conflict is { } conflict) OnConflict(now, call, response, conflict);
