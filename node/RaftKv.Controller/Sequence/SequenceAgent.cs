@@ -5,15 +5,18 @@ using RaftKv.MultiRaft.Wire;
 namespace RaftKv.Controller;
 
 /// <summary>
-/// Runs on every node, and carries messages between its router and the sequencer. It also hosts the sequencer while this node leads the
-/// controller, and makes the shards that this node leads adopt the sequence. Only STEP uses it.
+/// Runs on every node, and carries messages between the node's router and the sequencer. It hosts the sequencer while this node leads the
+/// controller. When the cluster switches from per-shard revision counters to the sequencer, it switches the shards that this node leads.
+/// Only STEP uses it.
 /// </summary>
 internal sealed class SequenceAgent(
     AgentOptions options, GroupWorker worker, SequenceRouting routing, ControlLinks links, Func<ClusterState> state) : ISequencerLink
 {
     private SequencerLeader? _leader;
 
-    /// <summary>The node that sent the last answer. It is the best guess if no local replica knows the controller's leader.</summary>
+    /// <summary>
+    /// The node that last answered as the sequencer. Requests go there if no local replica knows the controller's leader.
+    /// </summary>
     private NodeId? _answerer;
     private long _adoptAt;
     private long _transferAt;
@@ -67,8 +70,8 @@ internal sealed class SequenceAgent(
     }
 
     /// <summary>
-    /// Proposes the adoption in each shard that this node leads. Once a shard has applied it, this reports the shard's revision to the
-    /// controller, which starts the shared sequence above all reported revisions.
+    /// Proposes, in each shard that this node leads, the log entry that switches the shard from its own revision counter to the sequencer.
+    /// For shards that have switched, it reports their revision to the controller, so that the sequencer can start above all of them.
     /// </summary>
     private void Adopt(long now)
     {
@@ -90,8 +93,8 @@ internal sealed class SequenceAgent(
     }
 
     /// <summary>
-    /// Transfers this node's leaderships away if it seems to be cut off from the sequencer. If a quorum of the controller is alive, a
-    /// sequencer should exist, and the shards may accept writes again on a node that reaches it.
+    /// Transfers the leadership of this node's shards to other nodes if this node seems to be cut off from the sequencer. It does so only
+    /// while a quorum of the controller is alive, because a sequencer should then exist that another node may be able to reach.
     /// </summary>
     private void TransferIfCutOff(long now)
     {

@@ -6,22 +6,32 @@ namespace RaftKv.Controller;
 /// Gives out revisions during one term of the controller's leader, and records the watermark of each hash range. It does no I/O.
 /// </summary>
 /// <remarks>
-/// The invariant is base ≤ every watermark ≤ newest ≤ the durable bound. No earlier sequencer has given out a revision above the base.
+/// The controller's log stores an upper bound on the revisions that may be given out. Each sequencer starts at the stored bound (its base),
+/// so it never repeats an earlier sequencer's revision. The invariant is base ≤ every watermark ≤ newest revision ≤ stored bound.
 /// </remarks>
-/// <param name="bound">The durable bound, read after the leader has applied an entry of its own term. It becomes the base.</param>
-/// <param name="since">The first revision that all shards share: see <see cref="ClusterState.Since"/>.</param>
+/// <param name="bound">
+/// The highest revision that earlier sequencers were allowed to give out. Read it only after the leader has applied an entry of its own
+/// term.
+/// </param>
+/// <param name="since">The revision since which all shards use the sequencer, or null if some shard still counts its own.</param>
 public sealed class Sequencer(ulong bound, ulong? since)
 {
     /// <summary>The watermarks are ordered by revision, so building an update visits only those that have changed.</summary>
     private readonly LinkedList<Watermark> _watermarks = [];
     private readonly Dictionary<HashRange, LinkedListNode<Watermark>> _byHashes = [];
 
-    /// <summary>The base and the newest revision. Both are at least 1, because an empty cluster is at revision 1, as in etcd.</summary>
+    /// <summary>
+    /// The revision at which this sequencer started, and the newest one that it has given out. Both are at least 1, because an empty
+    /// cluster is at revision 1, as in etcd.
+    /// </summary>
     public SequencerPosition Position { get; private set; } = new(Math.Max(1, bound), Math.Max(1, bound));
 
     public ulong? Since => since;
 
-    /// <summary>Returns the bound that must be durable before this request may be answered.</summary>
+    /// <summary>
+    /// Returns the highest revision that answering this request would give out, or zero if it asks for none. The controller must first
+    /// commit a revision limit at least this high, so that a later sequencer cannot give out the same revisions.
+    /// </summary>
     public ulong BoundFor(RevisionRequest request)
     {
         ulong last = request.Reservations.Count == 0 ? 0 : Position.Newest;
@@ -46,7 +56,7 @@ public sealed class Sequencer(ulong bound, ulong? since)
         return new RevisionAnswer(request.Id, firsts, UpdateAfter(request.Known));
     }
 
-    /// <summary>Tells whether a node at the given position needs an update.</summary>
+    /// <summary>Tells whether the sequencer has advanced beyond what a node knows, so that the node needs a watermark update.</summary>
     public bool IsAfter(SequencerPosition known) => (Position.Base, Position.Newest).CompareTo((known.Base, known.Newest)) > 0;
 
     public WatermarkUpdate UpdateAfter(SequencerPosition known)

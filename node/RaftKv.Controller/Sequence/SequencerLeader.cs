@@ -6,12 +6,14 @@ namespace RaftKv.Controller;
 
 /// <summary>
 /// Runs the <see cref="Sequencer"/> on the controller's leader for one term. It answers a request only after a quorum has confirmed the
-/// leadership, as for a read index, and only if the durable bound covers the revisions. It runs on STEP and is on the hot path.
+/// leadership, as in ReadIndex. It gives out revisions only up to a limit (the bound) that is committed in the controller's log, so that
+/// the next leader can start above them. It runs on STEP and is on the hot path.
 /// </summary>
 internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, ControlLinks links)
 {
     /// <summary>
-    /// The minimum number of revisions by which one log entry raises the bound. A new leader skips those that are still unused.
+    /// The sequencer reserves revisions in blocks, each with one entry in the controller's log. This is the minimum size of a block. A new
+    /// leader skips the revisions that its predecessor left unused.
     /// </summary>
     private const ulong MinReserve = 100_000;
 
@@ -43,7 +45,10 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
 
     public void OnAwaitUpdate(NodeId from, SequencerPosition known) => _awaiting[from] = known;
 
-    /// <summary>Answers the confirmed requests that the bound covers, and sends updates to the nodes that wait for one.</summary>
+    /// <summary>
+    /// Answers each request for which a quorum has confirmed this leader, provided that the controller's log has reserved enough revisions.
+    /// It then sends watermark updates to the nodes that wait for one.
+    /// </summary>
     public void Advance(long now)
     {
         if ((_confirmed.Count == 0 && _awaiting.Count == 0) || group is not { IsSettledLeader: true } || group.Term != Term) return;
@@ -51,7 +56,8 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
         if (machine.State.Reopening?.Stage == ReopeningStage.Planned) return;
         var (bound, since) = machine.Sequence;
 
-        // Once all shards have adopted the sequence, the sequencer restarts above the revisions that they had counted on their own.
+        // When the last shard has switched from its own revision counter to the sequencer, `since` changes. The sequencer then restarts
+        // above all revisions that the shards had counted on their own.
         if (_sequencer is null || _sequencer.Since != since) _sequencer = new Sequencer(BaseOf(bound), since);
         for (; _confirmed.TryPeek(out var next); _confirmed.Dequeue())
         {
@@ -78,7 +84,8 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
         bound;
 
     /// <summary>
-    /// Raises the durable bound when half of the reserve is used. The new reserve lasts about one second at the current rate of writes.
+    /// Reserves the next block of revisions in the controller's log once half of the current block is used. The new block is sized to last
+    /// about one second at the current rate of writes.
     /// </summary>
     private void Reserve(long now, ulong needed, ulong bound)
     {

@@ -20,7 +20,8 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dicti
         ulong readRevision = await calls.NewestRevisionAsync(request.Waits ? request.Revision : 0);
         ulong oldest = calls.Watermarks.Since ?? 0;
 
-        // If the request names no revision, or one from before the shared sequence, the shards report only their oldest and newest ones.
+        // Events can be merged only from the revision at which all shards began to use the sequencer. If the request starts earlier or
+        // names no revision, the plan reads no events, and reports only the oldest and newest available revisions.
         bool readsEvents = request.Revision >= Math.Max(1, oldest);
         ulong first = readsEvents ? request.Revision : 0;
         ulong next = readsEvents ? Math.Max(first, readRevision + 1) : 0;
@@ -48,7 +49,8 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dicti
         foreach (ChangesChunk chunk in chunks)
             merged = merged with { Oldest = Math.Max(merged.Oldest, chunk.Oldest), Next = Math.Min(merged.Next, chunk.Next) };
 
-        // A revision above the size limit is returned incomplete. The watch hub needs its events to see that it exceeds the limit.
+        // If the events of one revision exceed the size limit, only some of them have been read. They are returned anyway, so that the code
+        // that delivers watch events can detect that the limit is exceeded.
         bool isTooLarge = Array.Exists(chunks, chunk => chunk.Next == merged.Next && chunk.NextItem > 0);
         var byRevision = chunks
             .SelectMany(static (chunk, shard) => chunk.Events.Select(change => (Change: change, Shard: shard)))
@@ -80,8 +82,8 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dicti
     }
 
     /// <summary>
-    /// Reads one shard's events, starting at revision <paramref name="first"/>. It repeats the request until that revision is complete or
-    /// exceeds the size limit. Returns null if the shard has split.
+    /// Reads one shard's events, starting at revision <paramref name="first"/>. It keeps reading until it has all events of that revision
+    /// or they exceed the size limit. Returns null if the shard has split since the plan chose it.
     /// </summary>
     private async Pending<ChangesChunk?> ReadAsync(ShardDescription shard, ulong readRevision, ulong first, uint maxBytes)
     {

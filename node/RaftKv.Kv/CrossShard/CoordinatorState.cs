@@ -9,7 +9,11 @@ internal sealed class CoordinatorState(PlanHost host)
 
     public TicketCache Tickets { get; } = new();
 
-    /// <summary>The shards that <see cref="GrantPlan"/> need not search, because all their leases can be found through their ids.</summary>
+    /// <summary>
+    /// The shards that <see cref="GrantPlan"/> can skip when it checks whether a lease id is taken. A lease is normally registered in the
+    /// shard that its id hashes to, but old or restored leases may not be. These shards have reported that they hold no unregistered
+    /// leases.
+    /// </summary>
     public HashSet<ulong> ShardsWithoutUnreservedIds { get; } = [];
 
     public KeyQueues Queues { get; } = new(host);

@@ -8,8 +8,8 @@ namespace RaftKv.Kv;
 /// which is an async method that sends ordinary calls through the <see cref="Router"/> and combines their answers.
 /// </summary>
 /// <remarks>
-/// The shards must share one revision sequence. Plans run on the STEP thread and use no clock, I/O or randomness, so that the simulator can
-/// run them deterministically.
+/// All shards must take their revisions from the sequencer. Plans run on the STEP thread and use no clock, I/O or randomness, so that the
+/// simulator can run them deterministically.
 /// </remarks>
 public sealed class CrossShardCalls : ICrossShardCalls
 {
@@ -63,8 +63,9 @@ public sealed class CrossShardCalls : ICrossShardCalls
     private static long BytesOf(KvCall call) => (2L * call.Request.Length) + (2 * Limits.Kibi);
 
     /// <summary>
-    /// Tells whether the request is known to need several shards. A revoke never is, because only the lease's home shard knows where its
-    /// keys are. That shard answers with <see cref="ConflictKind.Spread"/> if it needs others.
+    /// Tells whether the request alone shows that it needs several shards. It returns false for a lease revoke, because only the shard that
+    /// stores the lease knows where the attached keys are. That shard answers with <see cref="ConflictKind.Spread"/> if other shards are
+    /// needed.
     /// </summary>
     private static bool SpansShards(in KvRequest request, ShardMap map) => request.Operation switch
     {
@@ -78,7 +79,10 @@ public sealed class CrossShardCalls : ICrossShardCalls
         _ => false,
     };
 
-    /// <summary>Tells whether the request's keys, their leases and the lock of its fence belong to more than one shard.</summary>
+    /// <summary>
+    /// Tells whether the request involves more than one shard, counting its keys, their leases, and the lock whose fencing token it
+    /// carries.
+    /// </summary>
     private static bool KeysSpanShards(in KvRequest request, ShardMap map)
     {
         Footprint footprint = Footprint.Of(request);
@@ -250,7 +254,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
         ulong newest = await calls.NewestRevisionAsync();
         calls.ThrowIfUnreadable(KvRequest.NumberOf(KvRequest.Decode(encoded)), newest);
 
-        // A shard that splits off meanwhile may miss the entry, so the loop repeats until the number of shards is stable.
+        // A shard that a split creates meanwhile may miss the compaction, so the loop repeats until the number of shards is stable.
         List<KvResponse> answers = [];
         ShardMap map;
         do

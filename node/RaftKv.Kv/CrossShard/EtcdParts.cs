@@ -38,7 +38,9 @@ internal static class EtcdParts
     /// </summary>
     public static byte[] PartOf(TxnRequest txn, HashRange owned) => Project(txn, owned).ToByteArray();
 
-    /// <summary>Returns the operations that run when the transaction takes the branches of this <see cref="TxnDecision.Path"/>.</summary>
+    /// <summary>
+    /// Returns the operations that the transaction runs, given whether it and each nested transaction takes its success branch.
+    /// </summary>
     public static IEnumerable<RequestOp> OperationsOn(TxnRequest txn, List<bool> path)
     {
         int step = 0;

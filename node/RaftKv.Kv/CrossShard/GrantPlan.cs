@@ -4,10 +4,10 @@ namespace RaftKv.Kv;
 
 /// <summary>Grants a lease whose id a client has chosen, unless any shard has a lease with that id.</summary>
 /// <remarks>
-/// Every lease id maps to one shard, which arbitrates between concurrent grants. If a hash tag places the lease in another shard, the grant
-/// is a transaction that also reserves the id in the id's shard. A lease lacks this reservation if it was restored from a backup, or
-/// granted before feature level 3 or before the shards shared a sequence. No new leases of that kind can appear, so the plan can search for
-/// them without locks.
+/// Every lease id hashes to one shard, which arbitrates between concurrent grants. If the client uses a hash tag to store the lease in
+/// another shard, the grant is a transaction that also reserves the id in the shard that it hashes to. A lease lacks this reservation if it
+/// was restored from a backup, or granted before feature level 3 or before the shards used the sequencer. The plan searches the shards for
+/// such leases, and needs no locks because no new ones can appear.
 /// </remarks>
 internal sealed class GrantPlan(PlanCalls calls, CoordinatorState coordinator, KvRequest grant)
 {
@@ -17,15 +17,16 @@ internal sealed class GrantPlan(PlanCalls calls, CoordinatorState coordinator, K
     {
         if (await SearchAsync() is { } refusal) return refusal;
 
-        // The plan tries a plain grant first, because only the lease's home shard knows whether its feature level requires a reservation.
+        // The plan first sends the grant to the lease's home shard alone. Only that shard knows whether its replicas are recent enough to
+        // require that the id is also reserved in another shard. If so, it refuses, and the grant becomes a transaction.
         KvResponse answer = await calls.Send(grant, _lease.Home);
         if (answer.Conflict is not { Kind: ConflictKind.Spread, Spread: var spread } || calls.MustStop) return answer;
         return await new TxnPlan(calls, coordinator, grant.Encode(), _lease.Home) { Spread = spread }.RunAsync();
     }
 
     /// <summary>
-    /// Searches the shards for a lease that uses the id without a reservation. Returns the error for the client, or null if the grant may
-    /// proceed.
+    /// Searches the shards for an old or restored lease with the requested id, which the shard that the id hashes to may not know about.
+    /// Returns the error for the client, or null if the grant may proceed.
     /// </summary>
     private async Pending<KvResponse?> SearchAsync()
     {
@@ -42,7 +43,8 @@ internal sealed class GrantPlan(PlanCalls calls, CoordinatorState coordinator, K
             bool isTaken = LeaseAnswer.Decode(found.Value).Leases.Count > 0;
             if (isTaken) return KvResponse.Fail(ErrorCode.LeaseExists, "", found.Node, found.Group);
 
-            // Unlike "not found", an empty list means that the shard has no lease with an unreserved id at all.
+            // An empty list means that each lease in this shard is also known to the shard that its id hashes to. Duplicate ids are
+            // detected there, so later grants need not search this shard.
             coordinator.ShardsWithoutUnreservedIds.Add(found.Group.Value);
         }
 

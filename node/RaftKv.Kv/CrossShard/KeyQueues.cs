@@ -15,8 +15,8 @@ internal sealed class KeyQueues(PlanHost host)
     private readonly Dictionary<ulong, Pending<bool>> _tails = [];
 
     /// <summary>
-    /// Queues a transaction, and returns true when its turn comes. Returns false if it is still waiting shortly before its deadline.
-    /// Without that margin, every transaction in a long queue would lock its keys only to time out.
+    /// Queues a transaction, and returns true when its turn comes. Returns false if it is still waiting shortly before its deadline. Giving
+    /// up early keeps the transactions in a long queue from locking their keys when they have no time left to commit.
     /// </summary>
     /// <param name="finished">The signal that releases the next transaction. The caller must complete it whatever the result.</param>
     public Pending<bool> AwaitTurnAsync(UsedRange[] uses, long deadlineMicros, Pending<bool> finished)

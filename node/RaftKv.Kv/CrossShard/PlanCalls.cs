@@ -28,18 +28,23 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
     public ulong Horizon { get; set; }
 
     /// <summary>
-    /// Whether the plan's write has committed. Later requests no longer carry the client's auth revision, so that a change of permissions
-    /// cannot withhold the answer to a write that has taken effect.
+    /// Whether the plan's write has committed. The plan's later requests are then no longer tied to the version of the permissions that the
+    /// client was checked against, so that a change of permissions cannot withhold the answer to a write that has taken effect.
     /// </summary>
     public bool HasCommitted { get; set; }
 
     /// <summary>Whether the plan must stop retrying, because its deadline has passed or its client has cancelled the call.</summary>
     public bool MustStop => host.Now >= deadlineMicros || client is { IsCompleted: true };
 
-    /// <summary>Sends a request to whichever shard owns the hash. After a split, the router redirects the request.</summary>
+    /// <summary>
+    /// Sends a request to whichever shard owns the hash. If that shard splits meanwhile, the router redirects the request.
+    /// </summary>
     public Pending<KvResponse> Send(KvRequest request, ulong hash) => Send(request, hash, plannedVersion: 0, readRevision: 0);
 
-    /// <summary>Sends a request to exactly this shard. After a split, the request fails with <see cref="ErrorCode.WrongShard"/>.</summary>
+    /// <summary>
+    /// Sends a request to exactly this shard. If the shard has split since the caller looked it up, the request fails with
+    /// <see cref="ErrorCode.WrongShard"/>.
+    /// </summary>
     /// <param name="readRevision">
     /// The revision to read at, or zero for none. It must not exceed <see cref="KnownWatermarks.Newest"/>.
     /// </param>
@@ -82,7 +87,7 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
     public PlanFailedException Failure(ErrorCode error, string detail, ulong revision = 0) =>
         new(KvResponse.Fail(error, detail, host.Router.NodeName) with { Revision = revision });
 
-    /// <summary>Fails the plan if the revision is in the future, or dates from before the shards shared one revision sequence.</summary>
+    /// <summary>Fails the plan if the revision is in the future, or dates from when each shard still counted its own revisions.</summary>
     public void ThrowIfUnreadable(ulong revision, ulong newest)
     {
         if (revision > newest) throw Failure(ErrorCode.BadRevision, $"revision {revision} is above {newest}, the newest one", newest);

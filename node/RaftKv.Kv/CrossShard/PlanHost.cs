@@ -24,8 +24,8 @@ internal sealed class PlanHost(Router router, GroupWorker worker, Limits limits)
     public long HeldBytes { get; set; }
 
     /// <summary>
-    /// The one plan that may currently exceed a lowered <see cref="Limits.MaxUntakenAnswerBytes"/>, up to the default limit. Without this
-    /// exception, a watcher on a node with little memory could never receive a large revision.
+    /// The one plan that may currently exceed the node's memory budget for read results (<see cref="Limits.MaxUntakenAnswerBytes"/>), up to
+    /// that budget's default size. Otherwise a watcher on a node with a small budget could never receive a revision with many large events.
     /// </summary>
     public PlanCalls? OversizedPlan { get; set; }
 

@@ -40,7 +40,8 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
                 page = await (request.CountOnly ? CountAsync(shards) : ReadRowsAsync(shards));
             }
 
-            // A node's header revisions must never go backwards. Raising this one is safe, because the request fixes the rows' revision.
+            // A node's header revisions must never go backwards, so a stale read at an explicit revision reports the newest revision that
+            // this node has seen. This does not affect the rows, which are read at the requested revision.
             Router router = calls.Host.Router;
             ulong header = isStaleAtRevision ? Math.Max(newest, router.Sequence.Serializable.NewestSeen) : newest;
             KvResponse answer = new() { Node = router.NodeName, Term = _firstAnswer.Term, Revision = header, Value = page.Encode() };
@@ -70,8 +71,9 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
         pages.Select(static page => page.Chunk.Next).Aggregate(static (highest, next) => Compare(next, highest) > 0 ? next : highest);
 
     /// <summary>
-    /// Counts the keys of one page, or returns null after a split. Each shard stops after a bounded amount of work. A count cannot be
-    /// trimmed like a list of rows, so the shards that stopped early continue up to the key that the farthest shard has reached.
+    /// Counts the keys of one page across all shards. Each shard stops after a bounded amount of work, but all counts must end at the same
+    /// key, so the shards that stopped early continue up to where the farthest one stopped. Returns null if a shard has split meanwhile;
+    /// the caller then retries with the new shards.
     /// </summary>
     private async Pending<EtcdPiece?> CountAsync(ShardDescription[] shards)
     {
@@ -95,10 +97,14 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
         }
     }
 
-    /// <summary>Reads the rows of one page by asking each shard for its share of them. Returns null after a split.</summary>
+    /// <summary>
+    /// Reads one page of the range by fetching some rows from every shard and merging them in key order. Returns null if a shard has split
+    /// meanwhile; the caller then retries with the new shards.
+    /// </summary>
     private async Pending<EtcdPiece?> ReadRowsAsync(ShardDescription[] shards)
     {
-        // Hashing distributes keys randomly, so the mean share plus three standard deviations is almost always enough to fill the page.
+        // Hashing distributes keys randomly, so asking each shard for the mean number of rows per shard plus three standard deviations
+        // almost always fills the page.
         double mean = (double)request.MaxRows / shards.Length;
         KvListRequest share = request with
         {

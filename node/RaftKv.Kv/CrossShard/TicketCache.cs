@@ -14,13 +14,16 @@ internal sealed class TicketCache
     private readonly Dictionary<long, (LeaseTicket Ticket, ulong Owner)> _byLease = [];
 
     /// <summary>
-    /// Tells whether the put's lease id maps to a different shard from its key. The put then needs a ticket, unless the lease was granted
-    /// with the key's hash tag and is therefore stored with the key.
+    /// Tells whether the put's lease id and its key hash to different shards. The key's shard then needs a ticket as proof that the lease
+    /// exists, unless the lease was granted with the key's hash tag and is therefore stored in that same shard.
     /// </summary>
     public static bool HasRemoteLease(in UsedRange put, ShardMap map) =>
         put.Lease != 0 && map.ByHash(LeaseName.Of(put.Lease).Home).Id != map.ByKey(put.Keys.Start.Span).Id;
 
-    /// <summary>Returns the tickets that these puts need, and fetches the missing ones from their leases' home shards.</summary>
+    /// <summary>
+    /// Returns a ticket (proof that a lease exists) for each lease that these puts use from another shard. Tickets that are not cached are
+    /// fetched from the shards that store the leases.
+    /// </summary>
     /// <param name="mustRefresh">Whether to fetch every ticket again, because a shard has reported one as missing or outdated.</param>
     /// <param name="user">
     /// The user who must be allowed to use the leases. Checking a cached owner is safe: if the lease's id has been reused since, the shard
@@ -39,7 +42,8 @@ internal sealed class TicketCache
 #endif
             bool isUsable = isCached && (cached.Ticket.Spread & spread) == spread && !LeaseState.Excludes(cached.Owner, user);
 
-            // Keys with a hash tag are first tried without a ticket, because their lease may be stored with that tag.
+            // A lease that was granted with the same hash tag as its keys is stored in their shard, which then needs no proof (ticket) that
+            // the lease exists. Tagged keys are therefore tried without a ticket first.
             bool mayBeLocal = !isCached && lease.All(static put => KeyHash.IsTagged(put.Keys.Start.Span));
             if (isUsable && !mustRefresh) tickets.Add(cached.Ticket);
             else if (mustRefresh || !mayBeLocal) fetches.Add(FetchAsync(calls, lease.Key, spread, user));
@@ -50,8 +54,8 @@ internal sealed class TicketCache
     }
 
     /// <summary>
-    /// Fetches a ticket from the lease's home shard. A missing lease is not an error yet, because its put may be in a branch that does not
-    /// run. The returned ticket then says that the lease was not found.
+    /// Asks the shard that stores a lease for a ticket, which proves to other shards that the lease exists. If the lease does not exist,
+    /// the ticket says so. That is not an error yet, because the put may be in a transaction branch that does not run.
     /// </summary>
     private async Pending<LeaseTicket> FetchAsync(PlanCalls calls, long leaseId, ulong spread, ulong user)
     {

@@ -4,8 +4,9 @@ using RaftKv.Contracts.Etcd;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// Coordinates the two-phase commit of one cross-shard write: a transaction, a lease grant or revoke, or a write whose lease or fence is in
-/// another shard. The participants lock their keys and vote (Prepare), the home shard decides (Finish), and the participants then commit.
+/// Coordinates the two-phase commit of one cross-shard write: a transaction, a lease grant or revoke, or a write whose lease or fencing
+/// lock is in another shard. The participants lock their keys and vote (Prepare), the home shard decides (Finish), and the participants
+/// then commit.
 /// </summary>
 /// <remarks>
 /// The coordinator aborts only if the home shard has certainly not committed. If a Finish gets no answer, the participants learn its
@@ -39,7 +40,10 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     /// <summary>Whether the write revokes an expired lease. The home shard then checks that the lease really has expired.</summary>
     public bool IsExpiry { get; init; }
 
-    /// <summary>Whether the next attempt must bypass the <see cref="TicketCache"/>, because a shard lacked a valid lease ticket.</summary>
+    /// <summary>
+    /// Whether the next attempt must fetch new proofs (tickets) that its leases exist, instead of using cached ones, because a shard has
+    /// reported a ticket as missing or outdated.
+    /// </summary>
     public bool NeedsFreshTickets { get; set; }
 
     /// <summary>
@@ -49,7 +53,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
 
     /// <summary>
     /// Converts the failure of a preparatory step, such as a Prepare, into the client's answer. An unknown outcome becomes a deadline
-    /// error, because the client's write cannot take effect without a Finish.
+    /// error, because the write cannot have taken effect before the home shard was asked to commit it.
     /// </summary>
     public static KvResponse AsNotApplied(KvResponse failure)
     {
@@ -106,8 +110,8 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     }
 
     /// <summary>
-    /// Ranks a failed Prepare; the plan acts on the lowest rank. Final errors come first, then conflicts that require a different attempt,
-    /// and then lock conflicts, which only require waiting.
+    /// Ranks a participant's refusal to prepare. If several refuse, the plan handles the refusal with the lowest rank. Final errors come
+    /// first, then conflicts that require a changed request, and then lock conflicts, which only require waiting.
     /// </summary>
     private static int RankOf(KvResponse refusal) => refusal switch
     {
@@ -131,8 +135,8 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
 
             if (answer.Error == ErrorCode.BadRevision && !division.HomeHasAllKeys && ReadsRevisionIn(reachedRevision, answer.Revision))
             {
-                // A participant voted that a requested revision is in the future, but the cluster has reached that revision since.
-                // The votes of the next attempt will accept it.
+                // A participant rejected a read because its revision was in the future, but the cluster has reached that revision since.
+                // The plan therefore retries instead of returning the error.
                 reachedRevision = answer.Revision;
                 if (!await AwaitResolvedAsync()) return AsNotApplied(answer with { Error = ErrorCode.OutcomeUnknown });
             }
@@ -156,8 +160,8 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         Spread |= failure.Conflict?.Spread ?? 0;
         if (failure.Conflict is not { Kind: ConflictKind.Aborted, Holder: var floor }) return;
 
-        // A participant has timed out, so the home shard now refuses all ids up to the floor. The next attempt needs a higher id.
-        // It will probably be just as slow, so it also asks its participants for a longer timeout.
+        // A participant timed out waiting for a decision, so the home shard has promised never to commit a transaction id up to `floor`.
+        // The retry needs a higher id. It will probably be just as slow, so it also asks its participants to wait longer.
         coordinator.OnRevisionSeen(floor.Number + 1);
         _id = coordinator.NewId(calls.Watermarks.Position.Newest);
         long extraMicros = Math.Clamp(calls.DeadlineMicros - calls.Host.Now, 0, 2 * attemptMicros);
@@ -236,7 +240,10 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
             _resolving = ResolveAsync(background, participants.Select(shard => new Resolution(ResolutionKind.Abort, _id, shard)));
     }
 
-    /// <summary>Sends a Prepare or a Finish, and retries it as long as only younger transactions hold the locks that it needs.</summary>
+    /// <summary>
+    /// Sends one step of the two-phase commit to a shard. If a younger transaction holds a lock that the step needs, the step waits and
+    /// retries. It never waits for an older transaction, which prevents deadlocks.
+    /// </summary>
     private async Pending<KvResponse> SendAsync(KvRequest step, ShardDescription shard)
     {
         while (true)
@@ -261,7 +268,10 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         };
     }
 
-    /// <summary>Returns one shard's share of the request. A participant that only checks the fence gets an empty transaction.</summary>
+    /// <summary>
+    /// Returns the part of the request that one shard runs. A shard that takes part only to check the request's fencing token gets an empty
+    /// transaction.
+    /// </summary>
     private KvRequest RequestFor(Division division, ShardDescription shard)
     {
         if (division.HomeHasAllKeys) return _request.Operation is KvOperation.Revoke or KvOperation.Grant ? _request : s_emptyTxn;
@@ -318,6 +328,9 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     }
 
     /// <summary>Names the shards of one attempt: the home shard, which decides, and the participants, which prepare and vote.</summary>
-    /// <param name="HomeHasAllKeys">Whether the home shard runs the whole request. Participants then serve only a lease or fence.</param>
+    /// <param name="HomeHasAllKeys">
+    /// Whether the home shard runs the whole request. Other shards then take part only to grant or revoke a lease, or to check a fencing
+    /// token.
+    /// </param>
     private sealed record Division(ShardDescription Home, ShardDescription[] Participants, bool HomeHasAllKeys);
 }

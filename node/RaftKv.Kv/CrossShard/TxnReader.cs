@@ -17,7 +17,9 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
     /// </summary>
     private KvResponse _header = new() { Node = calls.Host.Router.NodeName };
 
-    /// <summary>Encodes one shard's part of an HTTP transaction. The part keeps all keys, but only the values of the shard's own.</summary>
+    /// <summary>
+    /// Encodes one shard's part of an HTTP transaction. The part lists every key, but omits the values for keys of other shards.
+    /// </summary>
     public static byte[] PartOf(KvTxn txn, HashRange owned)
     {
         var compares = txn.Compare.Select(compare => IsOwned(compare.Key) ? compare : compare with { Value = default });
@@ -29,7 +31,9 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
             [.. branch.Select(operation => IsOwned(operation.Key) ? operation : operation with { Value = default })];
     }
 
-    /// <summary>Fails the plan as "compacted" if the transaction reads a revision from before the shards shared one sequence.</summary>
+    /// <summary>
+    /// Fails the plan as "compacted" if the transaction reads a revision from when each shard still counted its own revisions.
+    /// </summary>
     public void ThrowIfBeforeSequence(TxnRequest txn)
     {
         foreach (RequestOp operation in EtcdTxn.Operations(txn))
@@ -51,7 +55,10 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
         return await ReadResultsAsync(txn, tally.Path, readRevision);
     }
 
-    /// <summary>Runs a read-only HTTP transaction. It evaluates everything but the values first, and then fetches those.</summary>
+    /// <summary>
+    /// Runs a read-only HTTP transaction. It first evaluates the comparisons and reads the keys' metadata, and then fetches the values for
+    /// the chosen branch.
+    /// </summary>
     public async Pending<KvResponse> ReadAsync(KvTxn txn)
     {
         ulong readRevision = await calls.NewestRevisionAsync();
@@ -64,7 +71,7 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
     }
 
     /// <summary>Computes the response of an etcd transaction by evaluating its operations on the state at the read revision.</summary>
-    /// <param name="path">The branches that the transaction takes: see <see cref="TxnDecision.Path"/>.</param>
+    /// <param name="path">Whether the comparisons held, for the transaction and each nested one that runs, in execution order.</param>
     public async Pending<KvResponse> ReadResultsAsync(TxnRequest txn, List<bool> path, ulong readRevision)
     {
         RequestOp[] reads = [.. EtcdParts.OperationsOn(txn, path).Where(static operation => operation.RequestPut is not { PrevKv: false })];
@@ -82,8 +89,8 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
     }
 
     /// <summary>
-    /// Fills in the values for the gets of an HTTP transaction. In <paramref name="answer"/>, each item that lacks its value has the error
-    /// "compacted". The item keeps that error if its value really has been compacted.
+    /// Fills in the values for the gets of an HTTP transaction. In <paramref name="answer"/>, the error "compacted" serves as a placeholder
+    /// for each value that is still to be fetched. The error remains only if that value really has been compacted.
     /// </summary>
     public async Pending<KvResponse> WithValuesAsync(KvTxn txn, KvResponse answer, ulong readRevision)
     {

@@ -10,7 +10,10 @@ namespace RaftKv.Kv;
 /// </summary>
 public sealed record KvResponse
 {
-    /// <summary>The pair is kept on the heap because few responses have one, and every request allocates a response.</summary>
+    /// <summary>
+    /// Stores <see cref="Exceeded"/>. Few responses exceed a limit, so a reference instead of an inline pair keeps all other responses
+    /// smaller.
+    /// </summary>
     private readonly Tuple<long, long>? _exceeded;
 
     /// <summary>The reason why the request failed, or null if it succeeded.</summary>
@@ -63,7 +66,10 @@ public sealed record KvResponse
     /// <summary>Whether the leader relied on its leader lease to serve the read, instead of confirming it with a quorum.</summary>
     public bool IsByLease { get; init; }
 
-    /// <summary>Whether a shard that uses the sequencer served the read although the request had no read revision.</summary>
+    /// <summary>
+    /// Whether the read was served without a read revision by a shard that uses the sequencer. The router checks this to decide whether the
+    /// read must be repeated with a read revision to be linearizable.
+    /// </summary>
     /// <remarks>The property is settable so that serving a get does not have to copy the response.</remarks>
     internal bool LacksReadRevision { get; set; }
 
@@ -82,7 +88,9 @@ public sealed record KvResponse
     /// </summary>
     public int? UnfitBytes { get; init; }
 
-    /// <summary>The events for a watch. They are encoded only for another node, so local watchers get them without a copy.</summary>
+    /// <summary>
+    /// The events for a watch. They are serialized only if the response goes to another node, so local watchers get them without a copy.
+    /// </summary>
     internal ChangesChunk? Changes { get; init; }
 
     /// <summary>The leader that the answering node knows of, if it knows one. It accompanies a <c>no-leader</c> error.</summary>
@@ -108,7 +116,10 @@ public sealed record KvResponse
     /// </summary>
     public TxnDecision? Decision { get; init; }
 
-    /// <summary>The deferred work that <see cref="Merged"/> runs. Until then, the items are the answers of the single shards.</summary>
+    /// <summary>
+    /// The function that combines several shards' answers into the client's response, or null if there is nothing to combine.
+    /// <see cref="Merged"/> calls it later, so that the work does not run on STEP.
+    /// </summary>
     internal Func<KvResponse>? Merge { get; init; }
 
     /// <summary>The total size of the values in this response and its items.</summary>
@@ -156,8 +167,8 @@ public sealed record KvResponse
 
     /// <summary>Converts this response into one that a node of release 1.0 understands.</summary>
     /// <remarks>
-    /// That release has another code for an idempotency key from the future. It would also show an empty value where a replayed
-    /// transaction's value has been compacted, so such a replay becomes an error.
+    /// Release 1.0 uses a different error code for an idempotency key whose timestamp is in the future. It also cannot report that a value
+    /// in a retried transaction's stored result has been compacted. It would show an empty value, so it gets an error instead.
     /// </remarks>
     public KvResponse ForFirstRelease()
     {
@@ -177,8 +188,8 @@ public sealed record KvResponse
     public KvResponse Merged() => Merge?.Invoke() ?? this;
 
     /// <summary>
-    /// Turns a conflict that calls for a cross-shard plan into a deadline error. Use it when no time is left to run that plan; the original
-    /// error would wrongly tell the client that its request is invalid.
+    /// If a shard refused the request only because other shards are needed too, returns a deadline error instead. Use it when no time is
+    /// left to involve those shards; the original error would wrongly tell the client that its request is invalid.
     /// </summary>
     internal KvResponse OutOfTime()
     {

@@ -80,7 +80,10 @@ internal static class KvResponseCodec
         return response with { Items = ImmutableCollectionsMarshal.AsImmutableArray(items) };
     }
 
-    /// <summary>Finishes decoding a response. Only the request's operation tells whether a value of eight bytes is a size.</summary>
+    /// <summary>
+    /// Finishes decoding a response once its request's operation is known. In the answer to a GetMany, an eight-byte value field holds
+    /// <see cref="KvResponse.UnfitBytes"/> instead of data.
+    /// </summary>
     public static KvResponse AsAnswerTo(this KvResponse decoded, KvOperation operation) =>
         operation == KvOperation.GetMany && decoded.Value.Length == UnfitLength
             ? decoded with { UnfitBytes = int.CreateSaturating(ReadInt64LittleEndian(decoded.Value.Span)), Value = default }

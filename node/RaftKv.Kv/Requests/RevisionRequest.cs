@@ -21,12 +21,12 @@ public readonly record struct SequencerPosition(ulong Base, ulong Newest)
 public readonly record struct Watermark(HashRange Hashes, ulong Revision);
 
 /// <summary>
-/// The sequencer's position, with the watermarks that the receiving node lacks. A hash range that has never had a reservation from this
-/// sequencer has the base as its watermark.
+/// Tells a node the sequencer's newest revision and the watermarks that the node lacks. If this sequencer has reserved no revision for a
+/// hash range, that range's watermark is the revision at which the sequencer started.
 /// </summary>
 /// <param name="Since">
-/// The first revision that all shards share. It is null while some shard still counts its own revisions, and the watermarks must not be
-/// used until then.
+/// The revision since which all shards use the sequencer. It is null while some shard still counts its own revisions, in which case the
+/// watermarks must not be used.
 /// </param>
 /// <remarks><code>position | since (optional u64) | list of (hash start u64 | hash end u64 | revision u64) | after u64</code></remarks>
 /// <param name="After">Watermarks up to this revision are omitted, because the receiving node has reported that it has them.</param>
@@ -54,7 +54,9 @@ public readonly record struct RevisionReservation(HashRange Hashes, ulong Revisi
 
 /// <summary>A node's request to the sequencer on behalf of all its waiting writes and reads.</summary>
 /// <param name="Id">The id of the request, which stays the same when the request is resent.</param>
-/// <param name="Known">The position up to which the node already has the watermarks.</param>
+/// <param name="Known">
+/// The sequencer's position in the last update that the node applied. The answer omits watermarks that have not changed since.
+/// </param>
 /// <remarks><code>id u64 | position | list of (hash start u64 | hash end u64 | revision u64 | count u32)</code></remarks>
 public sealed record RevisionRequest(ulong Id, SequencerPosition Known, IReadOnlyList<RevisionReservation> Reservations)
 {

@@ -4,7 +4,7 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// One attempt to run a request on a local replica. The host reports to this object how the proposal, read or leadership transfer has
+/// One attempt to run a request on a local replica. The Raft layer tells this object how the proposal, read or leadership transfer has
 /// ended, and the subclass delivers the answer.
 /// </summary>
 /// <remarks>STEP sets the properties before it starts the request. APPLY then reads them and produces the answer.</remarks>
@@ -18,7 +18,10 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
     /// <summary>The watermark that the replica must reach before it serves the read, if the read has a read revision.</summary>
     public ReadBarrier? Barrier { get; set; }
 
-    /// <summary>Whether the write may hold one of the <see cref="LockClaims"/>, which it must release once it is applied.</summary>
+    /// <summary>
+    /// Whether the write may have claimed the next turn on keys that it found locked (see <see cref="LockClaims"/>). The claim must be
+    /// released once the write is applied.
+    /// </summary>
     public bool MayHaveClaim { get; set; }
 
     /// <summary>Whether the call still waits for this attempt, and has not started a later one. Only STEP may read this.</summary>
@@ -38,7 +41,9 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
     /// <summary>The log position of the write, once it has been appended.</summary>
     public Proposal Proposal { get; set; }
 
-    /// <summary>The lease slots that <see cref="TableBudget"/> has reserved for this write. Disposing releases them.</summary>
+    /// <summary>
+    /// The share of the node's lease limit that is reserved for the leases that this write grants. Disposing releases it.
+    /// </summary>
     public IDisposable? PendingLeases { get; set; }
 
     /// <summary>The node that forwarded the request, or the default id for a call of this node.</summary>
@@ -101,7 +106,8 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
         ShardAnswers answers = AnswersOf(group, term);
         bool isSequenced = state.Meta.IsSequenced || Barrier is not null;
 
-        // The routing node has missed a split. It must learn of it first, because the read may now need more shards or a read revision.
+        // The shard has split, but the node that routed this read does not know yet. That node must route the read again, because it may
+        // now need more shards or a read revision.
         if (isSequenced && state.Meta.Epoch.Version > KnownVersion && read.Operation != KvOperation.Reach) return answers.AfterSplit(state);
         if (read.Operation == KvOperation.Changes && TryAwaitChange(state, group, term, ChangesRequest.Decode(read.Value))) return null;
         if (!isSequenced) return answers.Serve(state, read, AgeMicros, TimeMillis);
@@ -133,6 +139,9 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
         return true;
     }
 
-    /// <summary>The closure is made in a method of its own, so that reads that do not wait do not allocate it.</summary>
+    /// <summary>
+    /// Creates the callback that resumes a waiting read. This is a separate method so that reads that never wait do not allocate the
+    /// closure.
+    /// </summary>
     private Action ServeLater(KvStateMachine state, GroupId group, Term term) => () => Serve(state, group, term, isByLease: false);
 }

@@ -1,7 +1,12 @@
 namespace RaftKv.Kv;
 
-/// <summary>An attempt for a call of this node. A final answer completes the call directly, and any other goes to the router.</summary>
-/// <param name="acknowledged">The record of the shard's newest acknowledged write. It is null unless the call is a write.</param>
+/// <summary>
+/// An attempt to run one of this node's own calls on a local replica. A final answer completes the call directly, and an answer that may
+/// require a retry goes to the router.
+/// </summary>
+/// <param name="acknowledged">
+/// Where a write records its log index, so that later stale reads on this node see the write. It is null for other calls.
+/// </param>
 internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite? acknowledged) : Attempt(router, call.Request)
 {
     private readonly int _number = call.Attempts;
@@ -36,7 +41,8 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
     {
         acknowledged?.OnAppliedHere(response.Index);
 
-        // STEP may be starting another attempt of a repeatable write right now, so only STEP can tell whether an error is definite.
+        // A write's error may be reported as "not applied" only if no other attempt can apply it. STEP may be starting a retry right now,
+        // so possible errors of a retryable write are passed to STEP to decide.
         bool needsCertainty = call.IsWrite && call.IsRepeatable && (response.Error is not null || !response.Items.IsEmpty);
         if (needsCertainty || AsksForRetry(response) || Router.Sequence.MustRereadAtRevision(call, response)) PostToRouter(response);
         else call.TryComplete(response);

@@ -31,8 +31,8 @@ internal sealed class LocalCalls(Router router, GroupWorker worker, RequestRunne
     }
 
     /// <summary>
-    /// Tells whether the local replica is still working on the attempt, in which case a retry would only add load. This holds for any call
-    /// at a leader that has not lost it, and for a stale read that is merely queued for APPLY.
+    /// Tells whether the local replica is still working on the call, in which case a retry would only add load. This is assumed if the
+    /// replica is the leader and still tracks the request, or if the call is a stale read that is merely queued for APPLY.
     /// </summary>
     public bool IsInProgress(KvCall call)
     {
@@ -65,7 +65,8 @@ internal sealed class LocalCalls(Router router, GroupWorker worker, RequestRunne
         if (!isEligible || !worker.TryRead(now, call.Group, attempt)) return false;
         call.Read.HasTriedFollower = true;
 
-        // The follower may fall behind or be removed without knowing it, so most of the time is saved for a retry at the leader.
+        // The follower may fall behind or be removed without knowing it. It therefore gets at most a quarter of the remaining time, which
+        // leaves the rest for a retry at the leader.
         call.Timer.ShortenTo((call.DeadlineMicros - now) / 4);
         return true;
     }

@@ -19,14 +19,15 @@ public sealed class Router : IRouter
     public const string NotReopened = "the cluster has not reopened yet after a restore or a recovery";
 
     /// <summary>
-    /// The number of retries that a call may make without a pause. After a shard has moved, a node without a replica needs two: it asks the
-    /// old leader, then any member, then the new leader. A pause before each would use up a short deadline.
+    /// The number of retries that a call may make without a pause. After a shard has moved, a node without a replica of it needs two
+    /// retries to find the leader: it tries the old leader, then any member, then the leader that this member names. Pausing in between
+    /// could use up a short deadline.
     /// </summary>
     private const int MaxImmediateRetries = 2;
 
     /// <summary>
-    /// A leadership transfer takes only a few round trips, but a node without a replica is not told when it ends. Such a node polls at this
-    /// interval during a call's first <see cref="YoungCallMicros"/>, and once per tick after that.
+    /// The delay before the router retries a call that met a short-lived obstacle: a locked key, or a leader change in a shard that has no
+    /// replica on this node. In the second case, a call older than <see cref="YoungCallMicros"/> waits for the next tick instead.
     /// </summary>
     private const long ShortPauseMicros = 10_000;
     private const long YoungCallMicros = 100_000;
@@ -74,10 +75,16 @@ public sealed class Router : IRouter
 
     public LoadMeter Load { get; }
 
-    /// <summary>Refuses new calls while this node is being removed. A write in flight at the removal would get no answer.</summary>
+    /// <summary>
+    /// Whether new calls are refused because this node is being removed from the cluster. A write that was still in flight when the removal
+    /// completed would get no answer.
+    /// </summary>
     public bool IsClosed { get; set; }
 
-    /// <summary>Holds back client calls and expiry after a restore or recovery, until all shards have bumped their revision.</summary>
+    /// <summary>
+    /// Whether the shards are still bumping their revisions after a restore or recovery. Client calls and key expiry wait until all shards
+    /// have done so.
+    /// </summary>
     public bool IsReopening { get; set; }
 
     /// <summary>The version of the permissions that this node checks its clients against.</summary>
@@ -97,7 +104,7 @@ public sealed class Router : IRouter
 
     internal KeyClock KeyClock { get; }
 
-    /// <summary>A scratch buffer in which the APPLY thread collects the rows of an <see cref="EtcdPiece"/>.</summary>
+    /// <summary>A scratch buffer in which the APPLY thread collects the rows for one page of an etcd range response.</summary>
     internal ByteWriter EtcdRows { get; } = new();
 
     public void OnPosted(long now, object work)
@@ -177,7 +184,8 @@ public sealed class Router : IRouter
 
     public bool TakesDeadlineCommand(GroupId group, ulong timeMillis)
     {
-        // The CORRUPT alarm freezes the cluster for a final snapshot, so not even an expiry may use another revision.
+        // Keys must not expire during the revision bump after a restore, or while the CORRUPT alarm freezes the cluster for a final
+        // snapshot. Returning true keeps the caller from proposing the expiry itself.
         if (IsReopening || Alarms.Corrupt) return true;
         if (_worker.MachineOf(group) is not KvStateMachine shard || !shard.EndsKeysAt(timeMillis)) return false;
         Sequence.Gate.AddExpiry(group);
@@ -199,7 +207,10 @@ public sealed class Router : IRouter
     internal void Post(Action<long> action) => _worker.PostCompletion(action);
 
     /// <summary>Retries a write whose local attempt will never be applied, unless a later attempt has been forwarded since.</summary>
-    /// <remarks>If the superseded attempt is an earlier one, abandoning it has already made the outcome unknown for good.</remarks>
+    /// <remarks>
+    /// The report may concern an earlier attempt than the current one. This cannot cause a false "not applied" error, because the call's
+    /// outcome was permanently marked as unknown when that attempt was abandoned.
+    /// </remarks>
     internal void OnSuperseded(long now, KvCall call)
     {
         if (call.State != CallState.Forwarded) RetryNotApplied(now, call);
@@ -208,10 +219,11 @@ public sealed class Router : IRouter
     /// <summary>Completes the call with a shard's answer, unless the answer calls for another attempt.</summary>
     internal void OnAnswer(long now, KvCall call, KvResponse response)
     {
-        // This error comes from an attempt before the plan took over, so it says nothing about the plan's outcome.
+        // A cross-shard plan has taken over the call and will complete it, so a late error from an earlier attempt is ignored.
         if (call.IsCrossShard && response.Error is not null) return;
 
-        // A serializable read may have used an old read revision, which does not prove that the requested revision is in the future.
+        // A serializable read may have run at an outdated read revision, so its "future revision" error may be wrong. Dropping that read
+        // revision makes the code below repeat the read with a current one.
         if (Map.HasOneSequence && call.PrefersReadRevision && response.IsFutureRevision) call.DropReadRevision();
 
         bool hasTime = now < call.DeadlineMicros;
@@ -370,7 +382,10 @@ public sealed class Router : IRouter
         else call.TryComplete(response);
     }
 
-    /// <summary>Retries after a conflict that will pass by itself. Any other conflict is for a cross-shard plan to handle.</summary>
+    /// <summary>
+    /// Handles an attempt that was refused for a reason that the node can overcome. If the cause is temporary, such as a locked key, the
+    /// router retries the call. If the request turns out to need other shards, a cross-shard plan takes it over.
+    /// </summary>
     private void OnConflict(long now, KvCall call, KvResponse response, Conflict conflict)
     {
         call.OnConflict(response);

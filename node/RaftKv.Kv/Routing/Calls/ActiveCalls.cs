@@ -32,8 +32,8 @@ internal sealed class ActiveCalls(RouterOptions options, Action<KvCall> onRemove
     }
 
     /// <summary>
-    /// Sweeps if the list has doubled since the last sweep. Sweeping only at ticks would keep thousands of completed calls alive, and the
-    /// garbage collector would have to copy them.
+    /// Removes the completed calls if the list has doubled since they were last removed. Doing so only at ticks would keep thousands of
+    /// completed calls alive, and the garbage collector would have to copy them.
     /// </summary>
     public void SweepIfGrown()
     {

@@ -30,7 +30,9 @@ internal sealed class CallDeadlines(
         return new Conflict(ConflictKind.NoSequencer).ToResponse(options.NodeName, call.Group);
     }
 
-    /// <summary>Tells whether the leader or sequencer that the call needs has been missing for longer than an election explains.</summary>
+    /// <summary>
+    /// Tells whether the leader or sequencer that the call needs has been missing for longer than an election should take.
+    /// </summary>
     private bool IsUnavailable(long now, KvCall call)
     {
         long waited = now - call.AdmittedAt;
@@ -39,7 +41,7 @@ internal sealed class CallDeadlines(
             return waited >= options.UnavailableMicros;
         if (leaderless.MicrosOf(now, call.Group) is { } micros) return micros >= options.UnavailableMicros;
 
-        // Without a local replica, this node knows only what other nodes have answered.
+        // This node has no replica that can tell whether the shard has a leader, so it relies on the answers to forwarded calls.
         return waited >= options.UnavailableMicros && !leaders.HasLeader(call.Group) && !forwarder.AwaitsLiveNode(now, call);
     }
 }

@@ -18,7 +18,9 @@ internal enum CallState : byte
     /// <summary>The call is a read that waits for the sequencer to supply its read revision.</summary>
     WaitingForRevision,
 
-    /// <summary>A shard has answered with a newer epoch, usually after a split. The call waits until this node's map catches up.</summary>
+    /// <summary>
+    /// A shard's answer has shown that this node's shard map is out of date, usually because of a split. The call waits for a newer map.
+    /// </summary>
     WaitingForMap,
 
     /// <summary>A replica on this node is running the current attempt.</summary>
@@ -36,10 +38,11 @@ internal static class CallTransitions
 {
     public static bool CanBecome(this CallState from, CallState to) => from switch
     {
-        // Only a shard's answer can show that the map is out of date.
+        // A call waits for a newer shard map only after a shard has answered it, so it cannot get there directly from Routing.
         Routing => to is not WaitingForMap,
 
-        // A call in WaitingForLeader can still get an answer: see KvCall.OnReadDropped.
+        // WaitingForLeader allows the same transitions as Local and Forwarded, because an attempt that was sent before the call began to
+        // wait may still be answered.
         Local or Forwarded or WaitingForLeader => to is Routing or WaitingForLeader or WaitingForMap or CrossShard,
         WaitingForMap => to is Routing or WaitingForMap or CrossShard,
         WaitingForRevision => to is Routing,

@@ -8,7 +8,8 @@ namespace RaftKv.Kv;
 /// one or more attempts. The first final answer completes the call.
 /// </summary>
 /// <remarks>
-/// Any thread may complete a call, but only STEP changes its <see cref="State"/>. This class is on the hot path, so its parts are structs.
+/// Any thread may complete a call, but only STEP changes its <see cref="State"/>. Every request allocates a call, so its helper objects are
+/// structs to avoid further allocations.
 /// </remarks>
 public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, long deadlineMicros)
 {
@@ -57,7 +58,10 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>Whether any replica may serve the call from whatever state it has.</summary>
     public bool IsStaleRead => Consistency == KvConsistency.Stale && !HasReadRevision;
 
-    /// <summary>Whether the call reads at a cluster revision. A follower may serve it, so the answer's log index can be old.</summary>
+    /// <summary>
+    /// Whether the call has been given a read revision. A follower may serve such a read, so the log index in the answer can be behind the
+    /// leader's.
+    /// </summary>
     public bool HasReadRevision => ReadRevision != 0;
 
     public bool IsCrossShard => State == CallState.CrossShard;
@@ -65,8 +69,8 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     public bool IsCompleted => Volatile.Read(ref _isCompleted) != 0;
 
     /// <summary>
-    /// The shard version that this call was planned for. After a split the call fails with <see cref="ErrorCode.WrongShard"/>. Zero routes
-    /// by hash at any version.
+    /// The version that the target shard had when a cross-shard plan created this call. If the shard has split since, the call fails with
+    /// <see cref="ErrorCode.WrongShard"/>. Zero turns this check off.
     /// </summary>
     internal ulong PlannedVersion { get; init; }
 
@@ -74,8 +78,8 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     internal ulong ReadRevision { get => _read.Revision; init => _read.Revision = value; }
 
     /// <summary>
-    /// A newer revision that the replica must reach before it serves a read of the past. Otherwise a lagging replica could serve a revision
-    /// whose compaction has already been acknowledged.
+    /// The cluster's newest revision when a linearizable range read began, or zero for other calls. The replica must catch up to it even if
+    /// the client asked for an older revision. Otherwise the replica could miss an acknowledged compaction and return compacted data.
     /// </summary>
     internal ulong Horizon { get; init; }
 
@@ -113,21 +117,29 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>The latest answer that reported a <see cref="Conflict"/>. It explains the failure if the deadline passes.</summary>
     internal KvResponse? LastConflict { get; private set; }
 
-    /// <summary>The answer that the router examines again at each tick while the call is <see cref="CallState.WaitingForMap"/>.</summary>
+    /// <summary>
+    /// The answer that showed this node's shard map to be out of date. The router handles it again at each tick until the map has caught
+    /// up.
+    /// </summary>
     internal KvResponse? DeferredAnswer { get; private set; }
 
     internal OperationInfo Info => OperationInfo.Of(Operation);
 
-    /// <summary>Whether the read must get a read revision from the sequencer when the shards share one sequence.</summary>
+    /// <summary>
+    /// Whether the read needs a read revision from the sequencer if the cluster has several shards with shared revisions.
+    /// </summary>
     /// <remarks>
-    /// Raft's read index is not enough there. The read could miss a write that has its revision but is not committed yet, although another
+    /// Raft's ReadIndex covers only one shard. The read could miss a write that has its revision but is not committed yet, although another
     /// shard has already acknowledged a later revision. Gets and lists of the HTTP API are exempt, because they promise order only per key.
     /// </remarks>
     internal bool NeedsReadRevision => _read.IsRevisionRequired || (Consistency == KvConsistency.Linearizable
         && (Operation is KvOperation.ReadTxn or KvOperation.EtcdRead or KvOperation.EtcdList or KvOperation.Changes
             || (Operation == KvOperation.Get && NeedsClusterRevision)));
 
-    /// <summary>Whether the read uses a read revision only if it gets one in time: see <see cref="SerializableReads"/>.</summary>
+    /// <summary>
+    /// Whether this is a serializable etcd read that should get a read revision, so that its header revision does not go backwards. If that
+    /// takes too long, the read proceeds without one.
+    /// </summary>
     internal bool PrefersReadRevision => NeedsClusterRevision && Consistency == KvConsistency.Stale
         && _read is { HasDroppedRevision: false, IsRevisionRequired: false }
         && Operation is KvOperation.Get or KvOperation.EtcdRead or KvOperation.EtcdList;
@@ -138,7 +150,9 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// </summary>
     internal bool SeesOwnWrites => IsStaleRead && Operation is not (KvOperation.Changes or KvOperation.List);
 
-    /// <summary>Whether the replica holds the request until a key changes. A late answer then does not mean that it has failed.</summary>
+    /// <summary>
+    /// Whether the replica holds the request until a key changes. A long silence is then normal, and the router does not retry the call.
+    /// </summary>
     internal bool IsLongPoll => IsStaleRead && Operation == KvOperation.Changes;
 
     /// <inheritdoc cref="IsRepeatable"/>
@@ -175,7 +189,9 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
         if (IsWrite || IsTransfer) _certainty.OnSent();
     }
 
-    /// <summary>Records a conflict, which proves that the current attempt had no effect.</summary>
+    /// <summary>
+    /// Records that the shard refused the current attempt for a temporary reason, such as a locked key, and applied nothing.
+    /// </summary>
     internal void OnConflict(KvResponse answer)
     {
         _certainty.OnNotApplied();
@@ -184,8 +200,8 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     }
 
     /// <summary>
-    /// Schedules a retry because the local replica has dropped the read. The dropped attempt may be an earlier one. In that case the
-    /// current attempt stays in flight and can still complete the call.
+    /// Schedules a retry because the local replica has given up on the read, for example after a leader change. If a later attempt is
+    /// already in flight, that attempt can still complete the call.
     /// </summary>
     internal void OnReadDropped()
     {
@@ -198,7 +214,10 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
         DeferredAnswer = answer;
     }
 
-    /// <summary>Turns a serializable read into a plain stale read. The caller must route it afterwards.</summary>
+    /// <summary>
+    /// Lets a serializable read proceed without a read revision, so that a replica can serve it from whatever state it has. The caller must
+    /// route the call afterwards.
+    /// </summary>
     internal void DropReadRevision()
     {
         _read.DropRevision();

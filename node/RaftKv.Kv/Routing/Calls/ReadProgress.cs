@@ -14,7 +14,9 @@ internal struct ReadProgress
     /// <summary>Whether another node has answered from a state older than <see cref="MinIndex"/>.</summary>
     public bool WasAnsweredTooOld { get; set; }
 
-    /// <summary>Whether the local follower has had its one attempt. The next attempt then goes to another node.</summary>
+    /// <summary>
+    /// Whether the read has been tried on this node's follower replica. It is tried there once; a retry goes to another node.
+    /// </summary>
     public bool HasTriedFollower { get; set; }
 
     /// <summary>
@@ -23,13 +25,19 @@ internal struct ReadProgress
     /// </summary>
     public bool HasWaitedInReplica { get; set; }
 
-    /// <summary>Whether an answer has shown that the read must be repeated at a read revision.</summary>
+    /// <summary>
+    /// Whether the read must be retried with a read revision from the sequencer, for example because it asked for a revision that its shard
+    /// has not reached.
+    /// </summary>
     public bool IsRevisionRequired { get; private set; }
 
-    /// <summary>Whether the sequencer has answered. Its answer has no revision while some shard has yet to adopt the sequence.</summary>
+    /// <summary>
+    /// Whether the sequencer has answered this read's request for a read revision. <see cref="Revision"/> can still be zero afterwards, if
+    /// some shard has not yet switched from its own revision counter to the sequencer.
+    /// </summary>
     public bool HasSequencerAnswered { get; private set; }
 
-    /// <summary>Whether a serializable read has given up on its optional read revision.</summary>
+    /// <summary>Whether a serializable read proceeds without a read revision, usually because waiting would take too long.</summary>
     public bool HasDroppedRevision { get; private set; }
 
     public void RequireRevision()

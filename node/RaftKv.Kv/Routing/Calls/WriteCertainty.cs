@@ -1,8 +1,8 @@
 namespace RaftKv.Kv;
 
 /// <summary>
-/// Tracks whether a write or a leadership transfer may have taken effect. A failed call may report "not applied" only if it cannot have;
-/// otherwise the call must report an unknown outcome.
+/// Tracks whether a write or a leadership transfer may have taken effect. If it may have, a failed call must report an unknown outcome
+/// instead of "not applied".
 /// </summary>
 internal struct WriteCertainty
 {
@@ -28,6 +28,9 @@ internal struct WriteCertainty
     /// <summary>Records that a cross-shard plan has retried the write after an attempt with an unknown outcome.</summary>
     public void OnUnknown() => _hasUnknownAttempt = true;
 
-    /// <summary>Turns the answer to one attempt into the answer to the whole call.</summary>
+    /// <summary>
+    /// Returns the answer for the client. If an earlier attempt may have been applied, an error that describes only the last attempt is
+    /// replaced by an unknown outcome.
+    /// </summary>
     public readonly KvResponse Qualify(KvResponse answer) => _hasUnknownAttempt ? answer.AfterUnknown() : answer;
 }

@@ -4,14 +4,14 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>A request that a router sends to another node, usually the shard's leader.</summary>
-/// <param name="OriginBoot">The sender's boot id.</param>
+/// <param name="OriginBoot">The sender's boot id, a random number that changes whenever its process restarts.</param>
 /// <param name="AddresseeBoot">The receiver's boot id. A receiver that has restarted since ignores the request.</param>
 /// <param name="Number">
 /// The sequence number of the request at its origin, starting at 1. The receiver's <see cref="ReplayWindow"/> accepts it only once.
 /// </param>
 /// <param name="Hops">The number of times that the request has been forwarded, including this time.</param>
 /// <param name="RemainingMicros">The time left until the request's deadline.</param>
-/// <param name="EpochVersion">The shard's version in the origin's map.</param>
+/// <param name="EpochVersion">The shard's version in the sender's shard map, which reveals whether the sender has missed a split.</param>
 /// <param name="Request">An encoded <see cref="KvRequest"/>.</param>
 /// <remarks>
 /// <code>
@@ -26,7 +26,7 @@ internal readonly record struct ForwardFrame(
     public const byte Format = 1;
     private const byte MaxHops = 3;
 
-    /// <summary>The size of the format byte, both boot ids and the number.</summary>
+    /// <summary>The size of the frame's first fields: the format byte, both boot ids and the request's sequence number.</summary>
     private const int HeadBytes = 25;
 
     /// <inheritdoc cref="KvCall.AuthRevision"/>

@@ -26,8 +26,9 @@ internal sealed class ForwardedAttempt(
     public bool IsAnswered => _isAnswered;
 
     /// <summary>
-    /// Whether to keep the answer if the link does not accept it. Set this only for attempts in <see cref="OpenForwards"/>, which limits
-    /// their memory. Other attempts must drop the answer, because APPLY references all attempts until its turn ends.
+    /// Whether to keep the answer for resending if the peer connection cannot take it. Set this only for attempts in
+    /// <see cref="OpenForwards"/>, which limits the memory of kept answers. Any other attempt would hold that memory without a limit until
+    /// APPLY has finished its current batch of work.
     /// </summary>
     public required bool KeepsUnsent { get; init; }
 
@@ -42,11 +43,11 @@ internal sealed class ForwardedAttempt(
 
     public override void OnDropped() => RefuseAsNoLeader("leadership was lost before the read was confirmed", leader: default);
 
-    /// <summary>Tells the origin that this attempt will never be applied, so that it can safely try another node.</summary>
+    /// <summary>Tells the forwarding node that this attempt will never be applied, so that it can safely try another node.</summary>
     public void RefuseAsNoLeader(string why, NodeId leader) =>
         Complete(KvResponse.Fail(ErrorCode.NoLeader, why, Router.NodeName) with { LeaderHint = leader });
 
-    /// <summary>Offers the unsent answer to the link again. Only STEP may call this.</summary>
+    /// <summary>Retries sending an answer that the peer connection could not take earlier. Only STEP may call this.</summary>
     public bool TrySendAgain()
     {
         Complete(_unsent!);

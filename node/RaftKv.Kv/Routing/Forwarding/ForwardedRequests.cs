@@ -7,8 +7,8 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// Receives the requests that other nodes forward, and runs each at most once on a local replica. A request is never forwarded a second
-/// time. If this node cannot serve it, the origin gets a leader hint instead.
+/// Receives the requests that other nodes forward, and runs each at most once on a local replica. If this node cannot serve a request, it
+/// does not forward it again, but tells the sending node (the origin) which leader it knows.
 /// </summary>
 /// <remarks>The router owns this class and uses it on STEP. <see cref="Forwarder"/> is the sending side.</remarks>
 internal sealed class ForwardedRequests(
@@ -17,13 +17,16 @@ internal sealed class ForwardedRequests(
     /// <summary>The longest time for which an unsent answer is kept, whatever the deadline of its request.</summary>
     private const long MaxKeepMicros = 600_000_000;
 
-    /// <summary>The time for which an unsent reply to an inquiry is kept. An inquiry has no deadline of its own.</summary>
+    /// <summary>
+    /// How long this node keeps trying to send its reply when a peer asks what has happened to a forwarded request. Unlike the request,
+    /// such an inquiry carries no deadline.
+    /// </summary>
     private const long ReplyKeepMicros = 10_000_000;
 
     private readonly OpenForwards _open = new();
     private readonly Dictionary<NodeId, (ulong BootId, ReplayWindow Window)> _origins = [];
 
-    /// <summary>Whether some request still needs ticks, to resend its answer or to expire.</summary>
+    /// <summary>Whether any forwarded request is still tracked, so that ticks are needed to resend its answer or to expire it.</summary>
     public bool HasOpen => !_open.IsEmpty;
 
     private string NodeName => router.NodeName;
@@ -70,8 +73,9 @@ internal sealed class ForwardedRequests(
     }
 
     /// <summary>
-    /// Tells the origin what has happened to a request that it is still waiting for. If the request has not arrived, its number is used up
-    /// now, so it can never run and the origin may resend it. If it has arrived but no answer will follow, the outcome is unknown.
+    /// Answers a peer that asks what has happened to a request that it forwarded here. If the request has not arrived, this node marks its
+    /// sequence number as used, so that a late copy cannot run and the peer may safely retry. If the request has arrived but no answer will
+    /// follow, this node reports an unknown outcome.
     /// </summary>
     public void OnInquiry(long now, NodeId from, in InquiryFrame inquiry)
     {
@@ -113,7 +117,8 @@ internal sealed class ForwardedRequests(
             case RunStatus.Refused:
                 break;
             case RunStatus.NotHere:
-                // The hint comes only from the local replica. Passing on other nodes' hints could make a stale one circulate.
+                // The refusal names only the leader that the local replica knows. If nodes passed on each other's guesses, a stale guess
+                // could circulate among them.
                 attempt.RefuseAsNoLeader($"node {NodeName} does not lead shard {group.Value}", worker.LeaderNodeOf(group) ?? default);
                 break;
             case RunStatus.HandingOver:
@@ -129,8 +134,8 @@ internal sealed class ForwardedRequests(
         addresseeBoot == router.Options.BootId && originBoot == links.BootIdOf(from);
 
     /// <summary>
-    /// Tells whether the origin can still expect an answer. It cannot if the write is in the log of a former leader that has been cut off
-    /// from its shard for several seconds.
+    /// Tells whether the node that forwarded a request can still expect an answer. For example, no answer is coming if this node appended
+    /// the write as leader but has since been cut off from the shard's other replicas for several seconds.
     /// </summary>
     private bool WillAnswer(long now, ForwardedAttempt open)
     {

@@ -13,7 +13,10 @@ namespace RaftKv.Kv;
 /// <remarks>The router owns this class and uses it only on STEP. It is on the hot path.</remarks>
 internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeerLinks links, LeaderSearch leaders, RequestRunner runner)
 {
-    /// <summary>This limit keeps thousands of waiting calls from flooding a slow leader with inquiries.</summary>
+    /// <summary>
+    /// Limits how often per tick this node asks a peer what has happened to a forwarded request, so that thousands of waiting calls do not
+    /// flood a slow leader.
+    /// </summary>
     private const int MaxInquiriesPerTick = 256;
 
     /// <summary>The attempts that await an answer, by <see cref="KvCall.ForwardNumber"/>. A call has at most one.</summary>
@@ -79,8 +82,10 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
         call.ForwardNumber = 0;
     }
 
-    /// <summary>Drops the leader hint that a timed-out attempt followed, so that the next call tries another node.</summary>
-    /// <remarks>Each attempt drops the hint only once, because another call may have confirmed that leader since.</remarks>
+    /// <summary>
+    /// Forgets the shard's cached leader after an attempt sent to that node has timed out, so that the next call tries another node.
+    /// </summary>
+    /// <remarks>This happens only once per attempt, because another call may have confirmed that leader since.</remarks>
     public void ForgetHint(KvCall call)
     {
         if (call.IsLongPoll || !_inFlight.TryGetValue(call.ForwardNumber, out InFlight sent) || sent.HasDroppedHint) return;
@@ -89,8 +94,9 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
     }
 
     /// <summary>
-    /// Handles the timeout of a forwarded call that is not safe to repeat. If the target is gone, the outcome is unknown. Otherwise the
-    /// request or its answer may have been lost with a connection, so this node asks the target.
+    /// Handles the timeout of a forwarded call that is not safe to repeat. If the target node is gone, the call fails with an unknown
+    /// outcome. Otherwise this node asks the target whether the request arrived, because a broken connection may have lost it or its
+    /// answer.
     /// </summary>
     public void InquireOrGiveUp(long now, KvCall call)
     {

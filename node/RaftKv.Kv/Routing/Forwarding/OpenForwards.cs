@@ -4,14 +4,15 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// Tracks the forwarded requests that their origin cannot safely repeat, until their answers have been sent. Two nodes use one connection
-/// for each direction, so a request can arrive before the connection back is up. Its answer then waits here.
+/// Tracks the requests that peers have forwarded here and cannot safely retry, until their answers have been sent. Two nodes use one
+/// connection for each direction, so a request can arrive before the return connection is up. Its answer then waits here.
 /// </summary>
 /// <remarks><see cref="ForwardedRequests"/> owns this class and uses it only on STEP. It is on the hot path.</remarks>
 internal sealed class OpenForwards
 {
     /// <summary>
-    /// The maximum memory for unsent answers and their requests. Further answers are dropped, and their origins report an unknown outcome.
+    /// The maximum memory for unsent answers and their requests. Further answers are dropped, and the nodes that wait for them report an
+    /// unknown outcome.
     /// </summary>
     private const long MaxUnsentBytes = 64 * Limits.Mebi;
 

@@ -34,25 +34,25 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
 
     /// <summary>Returns the node to forward the call to and its boot id, or null if the call should wait.</summary>
     /// <param name="hasWaitedLong">
-    /// Whether to stop relying on the local replica and the map. A replica that knows no leader for a long time may have been removed
-    /// without being told.
+    /// Whether the call has waited so long that any node is worth trying. The shard map may be out of date, and a local replica that still
+    /// knows no leader may have been removed without being told.
     /// </param>
     public (NodeId Node, ulong BootId)? NodeToAsk(KvCall call, bool hasWaitedLong)
     {
-        // Watches and range scans start with a linearizable read. The hint names the node that has just answered it, which is therefore
-        // healthy.
+        // Watches and range scans start with a linearizable read and continue with stale reads. Those stale reads go to the cached leader,
+        // which has just answered the first read and is therefore healthy.
         bool followsRead = call is { Attempts: 1, Operation: KvOperation.Changes or KvOperation.EtcdList };
         NodeId? last = followsRead || call.Read.WasAnsweredTooOld ? HintOf(call.Group) : null;
         NodeId? node = call.IsStaleRead ? last ?? AnyOtherNode(call.Group, hasWaitedLong) : LeaderNodeOf(call.Group, hasWaitedLong);
 
-        // A read with a read revision needs no leader, because another follower may have reached its watermark.
+        // No leader is known, but a read with a read revision can be served by any follower that has reached the shard's watermark.
         if (node is null && call.HasReadRevision) node = AnyOtherNode(call.Group, hasWaitedLong);
         if (node is not { } asked || _unreachable.Contains(asked)) return null;
         ulong boot = links.BootIdOf(asked);
         return boot == 0 ? null : (asked, boot);
     }
 
-    /// <summary>Tells whether the local replica or a hint names a leader of the group.</summary>
+    /// <summary>Tells whether this node knows a leader of the group, either from its own replica or from another node's answer.</summary>
     public bool HasLeader(GroupId group) => worker.LeaderNodeOf(group) is not null || _hints.ContainsKey(group);
 
     public void OnTick() => _unreachable.Clear();
@@ -64,15 +64,15 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
         Forget(group, node);
     }
 
-    /// <summary>Drops the hint if it names this node, which has lost the leadership or stopped answering.</summary>
+    /// <summary>Forgets the group's cached leader if it is the given node, which has lost the leadership or stopped answering.</summary>
     public void Forget(GroupId group, NodeId node)
     {
         if (HintOf(group) == node) _hints.Remove(group);
     }
 
     /// <summary>
-    /// Drops the hints that name a node without a replica of the shard. Such a node may be removed next, and a write sent to it would then
-    /// have an unknown outcome.
+    /// Forgets each cached leader that no longer has a replica of its shard. Such a node may soon be removed from the cluster, and a write
+    /// sent to it would then have an unknown outcome.
     /// </summary>
     public void ForgetFormerMembers()
     {
@@ -80,14 +80,19 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
             if (map.Current.ById(group.Value)?.ReplicaOn(hint.Value) is null) _hints.Remove(group);
     }
 
-    /// <summary>Stores the leader that another node has named. The default id means that it knows none, and clears the hint.</summary>
+    /// <summary>
+    /// Caches the leader that a peer has named. The default id means that the peer knows no leader, and clears the entry.
+    /// </summary>
     public void OnHint(GroupId group, NodeId leader)
     {
         if (leader != default) _hints[group] = leader;
         else _hints.Remove(group);
     }
 
-    /// <summary>Updates the hint from an answer to a forwarded call. Only a leader can serve most calls, so its answer is proof.</summary>
+    /// <summary>
+    /// Caches the answering node as the shard's leader, if it has served a call that only a leader can serve. The answer to a leadership
+    /// transfer clears the cached leader instead.
+    /// </summary>
     public void OnAnswered(KvCall call, NodeId from, KvResponse answer)
     {
         ErrorCode? error = answer.Error;
@@ -113,7 +118,7 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
         ShardDescription? shard = hasWaitedLong || !map.HasController ? null : map.Current.ById(group.Value);
         NodeId[] members = [.. links.Nodes.Where(node => shard?.ReplicaOn(node.Value) is not null).Order()];
 
-        // The map names no other member if the shard's only replica has just left this node.
+        // If the shard's only replica has just left this node, the map lists no other member yet, so all nodes are candidates.
         NodeId[] others = members.Length > 0 ? members : [.. links.Nodes.Order()];
         for (int i = 0; i < others.Length; i++)
         {

@@ -7,7 +7,10 @@ namespace RaftKv.Kv;
 /// <remarks>The router owns this class and updates it on STEP.</remarks>
 internal sealed class LeaderlessShards(GroupWorker worker, long graceMicros)
 {
-    /// <summary>The grace period is this many times longer until the node has seen its first leader.</summary>
+    /// <summary>
+    /// A node reports that it has no leader only after a grace period. At startup, until the node has seen its first leader, that period is
+    /// multiplied by this factor.
+    /// </summary>
     private const int StartupGraceFactor = 25;
 
     private Dictionary<GroupId, long> _since = [];
@@ -17,7 +20,7 @@ internal sealed class LeaderlessShards(GroupWorker worker, long graceMicros)
     private long? _allSince;
 
     /// <summary>
-    /// Whether all local replicas have been without a leader for longer than a grace period, which covers a leadership transfer. It is
+    /// Whether all local replicas have been without a leader for a grace period, which is long enough to ignore leadership transfers. It is
     /// false on a node without replicas. Any thread may read it.
     /// </summary>
     /// <remarks>The grace period is longer at startup, because clients reconnect as soon as the port is open.</remarks>
@@ -52,7 +55,10 @@ internal sealed class LeaderlessShards(GroupWorker worker, long graceMicros)
         _areAll = now - _allSince >= graceMicros * (_hasKnownLeader ? 1 : StartupGraceFactor);
     }
 
-    /// <summary>A hibernating leader sends no heartbeats, so it does not step down when its followers are gone.</summary>
+    /// <summary>
+    /// Tells whether the group is hibernating (idle, with Raft heartbeats paused) while too few of its voters are alive for a quorum.
+    /// Without heartbeats its leader does not step down, so the group only appears to have a working leader.
+    /// </summary>
     private bool HibernatesWithoutQuorum(long now, RaftGroup replica)
     {
         if (!replica.IsAsleep) return false;

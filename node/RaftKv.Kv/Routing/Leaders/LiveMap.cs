@@ -18,8 +18,8 @@ public sealed class LiveMap(ShardMap initial)
     public ShardMap Current => _current;
 
     /// <summary>
-    /// The first revision from which all shards share one sequence, or null if they do not. Set it before calling <see cref="Update"/>, so
-    /// that no thread sees the new shards without it.
+    /// The revision since which all shards take their revisions from the sequencer, or null if they do not. Set it before calling
+    /// <see cref="Update"/>, so that a thread that sees the new map also sees this value.
     /// </summary>
     public ulong? Since
     {
@@ -30,10 +30,10 @@ public sealed class LiveMap(ShardMap initial)
     /// <summary>Whether all shards take their revisions from the sequencer.</summary>
     public bool IsAdopted => Since is not null;
 
-    /// <summary>Whether there are several shards that share one sequence, so that cross-shard calls are possible.</summary>
+    /// <summary>Whether there are several shards and all take their revisions from the sequencer, as cross-shard calls require.</summary>
     public bool HasOneSequence => _current.Shards.Length > 1 && IsAdopted;
 
-    /// <summary>The newest cluster revision that this node has heard of, or zero if the shards share no sequence.</summary>
+    /// <summary>The newest cluster revision that this node has heard of, or zero if each shard counts its own revisions.</summary>
     public ulong NewestRevision { get => Volatile.Read(ref _newestRevision); internal set => Volatile.Write(ref _newestRevision, value); }
 
     /// <summary>Whether a controller keeps this map up to date. Otherwise it is the static map of release 1.0.</summary>
@@ -48,8 +48,8 @@ public sealed class LiveMap(ShardMap initial)
     }
 
     /// <summary>
-    /// Advances the map to a shard version that a replica has reported, by applying the planned split. Returns false if the node needs a
-    /// newer map from the controller first.
+    /// Brings the map up to the version that a shard has reported, by applying the split that the controller has planned for that shard.
+    /// Returns false if this is not enough, and the node must wait for a newer map from the controller.
     /// </summary>
     public bool TryReach(GroupId group, ulong version)
     {

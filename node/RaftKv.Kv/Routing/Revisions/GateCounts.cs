@@ -4,7 +4,8 @@ namespace RaftKv.Kv;
 public sealed class GateCounts
 {
     /// <summary>
-    /// A stalled gate keeps reporting <see cref="WaitedMicros"/> for this long after it last sent its request, so that a scrape sees it.
+    /// How long <see cref="WaitedMicros"/> is still reported after the node has stopped resending an unanswered request to the sequencer.
+    /// This gives a metrics scrape time to see the outage.
     /// </summary>
     internal const long ShownMicros = 30_000_000;
 
@@ -14,9 +15,11 @@ public sealed class GateCounts
     /// <summary>The number of writes that have been given revisions.</summary>
     public long Writes { get; internal set; }
 
-    /// <summary>The number of empty writes that were queued only to reach a watermark.</summary>
+    /// <summary>
+    /// The number of empty writes queued to unblock reads that waited for a revision that was reserved but never written.
+    /// </summary>
     public long Fills { get; internal set; }
 
-    /// <summary>The time for which the request in flight had been waiting at the last tick.</summary>
+    /// <summary>How long this node had been waiting for the sequencer's answer at the last tick.</summary>
     public long WaitedMicros { get; internal set; }
 }

@@ -13,7 +13,8 @@ namespace RaftKv.Kv;
 internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
 {
     /// <summary>
-    /// The watermark of each shard in <see cref="_indexedBy"/>. A shard without an entry has the sequencer's base as its watermark.
+    /// The watermarks by shard id, for the shard map in <see cref="_indexedBy"/>. For a shard without an entry, the watermark is the
+    /// revision at which the current sequencer started.
     /// </summary>
     private readonly Dictionary<ulong, ulong> _watermarks = [];
     private ShardMap _indexedBy = map.Current;
@@ -27,7 +28,7 @@ internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
     /// <inheritdoc cref="WatermarkUpdate.Since"/>
     public ulong? Since { get; private set; }
 
-    /// <summary>The newest cluster revision that this node has heard of, or zero if the shards do not share a sequence yet.</summary>
+    /// <summary>The newest cluster revision that this node has heard of, or zero while any shard still counts its own revisions.</summary>
     public ulong Newest => Since is null ? 0 : Position.Newest;
 
     public ulong WatermarkOf(ShardDescription shard)
@@ -41,8 +42,8 @@ internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
     {
         if (update.Position.Base < Position.Base) return [];
 
-        // An update omits the watermarks that this node had reported to know. If the node has restarted since, it has lost those, and must
-        // ignore the update.
+        // The sequencer omits the watermarks that this node said it already had. If the node has restarted since then, it has lost those
+        // watermarks and must ignore the incomplete update.
         bool hasGap = update.After > (update.Position.Base == Position.Base ? Position.Newest : 0);
 #if MUTANTS
         hasGap &= !Mutants.On(Mutant.FrameOfEarlierLifeTaken);
@@ -51,7 +52,7 @@ internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
         FollowSplits();
         if (update.Position.Base > Position.Base)
         {
-            // A new sequencer has started above everything that the previous one gave out.
+            // A new sequencer has taken over. It starts above all revisions of the previous one, so the old watermarks are obsolete.
             _watermarks.Clear();
             Position = update.Position;
             Since = null;

@@ -28,11 +28,15 @@ internal sealed class RevisionGate(
     private long _firstSentAt;
     private long _lastSentAt;
 
-    /// <summary>Whether a call has arrived since the request was last sent. A stalled gate stops resending when nobody needs it.</summary>
+    /// <summary>
+    /// Whether a call has arrived since this node last sent a request to the sequencer. Once the sequencer's answer is overdue, the request
+    /// is resent only while calls need it.
+    /// </summary>
     private bool _hasDemand;
 
     /// <summary>
-    /// Whether the request in flight is overdue. A stalled gate refuses writes, so their callers learn that they were not applied.
+    /// Whether the sequencer's answer is overdue. Writes are then refused instead of queued, so that their callers know for certain that
+    /// nothing was applied.
     /// </summary>
     public bool IsStalled { get; private set; }
 
@@ -40,10 +44,12 @@ internal sealed class RevisionGate(
 
     public GateCounts Counts { get; } = new();
 
-    /// <summary>Returns how long the request in flight has been waiting for the sequencer, or zero if there is none.</summary>
+    /// <summary>Returns how long this node has been waiting for the sequencer's answer, or zero if it awaits none.</summary>
     public long WaitedMicros(long now) => _inFlight is null ? 0 : now - _firstSentAt;
 
-    /// <summary>Queues a write that needs <paramref name="count"/> revisions. Returns false if the gate is stalled.</summary>
+    /// <summary>
+    /// Queues a write that needs <paramref name="count"/> revisions. Returns false instead if the sequencer has stopped answering.
+    /// </summary>
     public bool TryAdd(GroupId group, Attempt attempt, ReadOnlyMemory<byte> request, byte level, uint count)
     {
         _hasDemand = true;
@@ -62,7 +68,8 @@ internal sealed class RevisionGate(
     }
 
     /// <summary>
-    /// Ensures that the shard reaches a watermark that a read is waiting for. If no write will get it there, the gate appends an empty one.
+    /// Ensures that the shard reaches a watermark that a read is waiting for. The write for which that revision was reserved may have been
+    /// lost, so the gate appends an empty write if no other write will advance the shard.
     /// </summary>
     public void Require(RaftGroup leader, ulong watermark)
     {
@@ -84,7 +91,7 @@ internal sealed class RevisionGate(
         _waitingReads.Add(read);
     }
 
-    /// <summary>Sends one request for all waiting calls, unless a request is already in flight.</summary>
+    /// <summary>Sends the sequencer one request for all waiting calls, unless the previous request is still unanswered.</summary>
     public void OnTurn(long now)
     {
         if (_inFlight is not null || (_waitingShards.Count == 0 && _waitingReads.Count == 0)) return;
@@ -118,13 +125,16 @@ internal sealed class RevisionGate(
         if (isNeeded && now - _lastSentAt >= options.RetryMicros / 10) Resend(now);
     }
 
-    /// <summary>Sends the request in flight again, if there is one.</summary>
+    /// <summary>Resends the unanswered request to the sequencer, if there is one.</summary>
     public void Resend(long now)
     {
         if (_inFlight is not null) Send(now, _inFlight, isRepeated: true);
     }
 
-    /// <summary>Appends the writes and resumes the reads of the answered request. The caller must first apply its watermarks.</summary>
+    /// <summary>
+    /// Handles the sequencer's answer: appends the waiting writes with their new revisions, and resumes the waiting reads. The caller must
+    /// first pass the answer's watermarks to <see cref="KnownWatermarks"/>.
+    /// </summary>
     public void OnAnswer(long now, RevisionAnswer answer)
     {
         if (answer.Id != _inFlight?.Id || answer.FirstRevisions.Count != _requestedShards.Count) return;
@@ -152,8 +162,8 @@ internal sealed class RevisionGate(
     }
 
     /// <summary>
-    /// Adds the shard's waiting writes to the next request. Returns false if they must keep waiting: a new leader knows its hash range and
-    /// revision only after it has applied an entry of its own term.
+    /// Adds the shard's waiting writes to the next request to the sequencer. Returns false if they must keep waiting, because a new leader
+    /// knows its shard's hash range and revision only after it has applied an entry of its own term.
     /// </summary>
     private bool TryReserveFor(ShardQueue shard, List<RevisionReservation> reservations)
     {
@@ -249,10 +259,10 @@ internal sealed class RevisionGate(
     {
         public GroupId Group => group;
 
-        /// <summary>The writes that will go into the next request.</summary>
+        /// <summary>The writes for which this node has not yet asked the sequencer for revisions.</summary>
         public List<WaitingWrite> Waiting { get; set; } = [];
 
-        /// <summary>The writes that the request in flight reserves revisions for.</summary>
+        /// <summary>The writes for which this node has asked the sequencer for revisions, and is waiting for the answer.</summary>
         public List<WaitingWrite> Requested { get; set; } = [];
 
         public bool IsWaiting { get; set; }

@@ -31,7 +31,7 @@ public sealed class SequenceRouting
 
     public ISequencerLink Link { set => Watermarks.Link = value; }
 
-    /// <summary>The gate's counters for metrics. Any thread may read them.</summary>
+    /// <summary>The metrics of this node's requests to the sequencer. Any thread may read them.</summary>
     public GateCounts Counts => Gate.Counts;
 
     /// <summary>Whether calls on this node currently need the sequencer.</summary>
@@ -91,12 +91,13 @@ public sealed class SequenceRouting
     }
 
     /// <summary>
-    /// Takes a call that must not go to its shard now, and returns true. The call is then handed to a cross-shard plan, waits for a read
-    /// revision, or is complete.
+    /// Returns true if the router must not send the call to its shard now. In that case this method has handed the call to a cross-shard
+    /// plan, made it wait for a read revision, or completed it.
     /// </summary>
     internal bool TryIntercept(long now, KvCall call)
     {
-        // A shard can report that it uses the sequencer before this node's map says so.
+        // According to this node's map, reads need no read revision. The map may be out of date, though, so a read still waits for one if
+        // its shard's answer has shown that the shard uses the sequencer.
         if (!_map.HasOneSequence) return call.Read is { IsRevisionRequired: true, HasSequencerAnswered: false } && TryAwaitRevision(call);
         if (call is not InternalCall && CrossShard!.TryTake(now, call)) return true;
         if (TryAwaitRevision(call) || Serializable.TryAwaitRevision(now, call)) return true;
@@ -115,7 +116,10 @@ public sealed class SequenceRouting
         return new ReadBarrier(watermark, call.ReadRevision, call.IsExact);
     }
 
-    /// <summary>Tells whether a read's answer cannot be trusted without a read revision. Any thread may call this.</summary>
+    /// <summary>
+    /// Tells whether a read's answer must be discarded, and the read repeated with a read revision from the sequencer. Any thread may call
+    /// this.
+    /// </summary>
     internal bool MustRereadAtRevision(KvCall call, KvResponse response)
     {
         if (call.IsWrite) return false;
@@ -126,7 +130,8 @@ public sealed class SequenceRouting
         if (Mutants.On(Mutant.ReadMissesAdoption)) return false;
 #endif
 
-        // The shard has adopted the sequence, but this node did not know that when it routed the read.
+        // The shard may have switched from its own revision counter to the sequencer without this node knowing. The read was then sent
+        // without the read revision that makes it linearizable, and must be repeated with one.
         return response.LacksReadRevision && _map.Current.Shards.Length > 1 && call is not InternalCall
             && call is { NeedsReadRevision: true, Read.HasSequencerAnswered: false, Operation: not KvOperation.Changes };
     }
@@ -151,7 +156,7 @@ public sealed class SequenceRouting
 
     private void OnReadRevision(long now, KvCall call)
     {
-        // A serializable read may have gone ahead without the revision.
+        // The call may no longer be waiting, because a serializable read proceeds without a read revision if the sequencer is slow.
         if (call.State != CallState.WaitingForRevision) return;
         call.Read.OnSequencerAnswered(Newest);
         call.Become(CallState.Routing);

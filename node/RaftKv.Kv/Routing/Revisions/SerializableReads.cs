@@ -4,8 +4,9 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// Keeps the header revisions of etcd's serializable reads from going backwards on several shards. Such a read gets a read revision that is
-/// at least as new as every revision that this node has seen. While nothing is written, this needs no other node.
+/// Keeps the header revision of etcd's serializable reads from going backwards when successive reads go to different shards. Each read gets
+/// a read revision that is at least as new as every revision that this node has seen. The sequencer is asked only if this node's watermarks
+/// may be out of date.
 /// </summary>
 /// <remarks>
 /// A serializable read must answer without a quorum, so the read revision is optional. If the sequencer or the shard's leader does not
@@ -14,7 +15,10 @@ namespace RaftKv.Kv;
 internal sealed class SerializableReads(
     RouterOptions options, GroupWorker worker, LiveMap map, SequenceRouting sequence, LeaderlessShards leaderless)
 {
-    /// <summary>After a read of a shard has timed out, later reads of that shard skip the wait until the stored time.</summary>
+    /// <summary>
+    /// For each shard where a serializable read has timed out, the time until which further reads do not wait for the sequencer or for the
+    /// replica to catch up.
+    /// </summary>
     private readonly Dictionary<GroupId, long> _unavailableUntil = [];
     private ulong _seen;
     private bool _hasScannedThisTurn;
@@ -30,7 +34,10 @@ internal sealed class SerializableReads(
         }
     }
 
-    /// <summary>The timeout allows one retry, because even in a healthy cluster a read can reach a replica that is being removed.</summary>
+    /// <summary>
+    /// How long a serializable read may wait before it settles for a replica's current state. The time allows for one retry, because even
+    /// in a healthy cluster a read can reach a replica that is being removed.
+    /// </summary>
     private long TimeoutMicros => 2 * options.RetryMicros;
 
     public void OnTurn() => _hasScannedThisTurn = false;
@@ -55,7 +62,7 @@ internal sealed class SerializableReads(
             if (mayWait && sequence.WaitedMicros(now) < TimeoutMicros) call.Become(CallState.WaitingForRevision);
             else call.DropReadRevision();
 
-            // The sequencer is asked even if this read does not wait. Otherwise the node would not notice when it answers again.
+            // The sequencer is asked even if this read does not wait for it, so that the node notices when the sequencer has recovered.
             sequence.Gate.AddRead(call);
             return call.State == CallState.WaitingForRevision;
         }
@@ -78,7 +85,10 @@ internal sealed class SerializableReads(
         return true;
     }
 
-    /// <summary>A node that lacks a replica of some shard does not see all writes, so it trusts its watermarks only briefly.</summary>
+    /// <summary>
+    /// Tells whether this node's watermarks are recent enough to use without asking the sequencer. A node that lacks a replica of some
+    /// shard does not see all writes, so it trusts them only briefly after the sequencer's last answer.
+    /// </summary>
     private bool AreWatermarksCurrent(long now) =>
         sequence.Newest >= Math.Max(1, NewestSeen) && (_hasAllShards || now - sequence.AnsweredAt < options.RetryMicros / 5);
 

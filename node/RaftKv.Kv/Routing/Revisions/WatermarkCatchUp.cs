@@ -10,7 +10,9 @@ namespace RaftKv.Kv;
 /// </remarks>
 internal sealed class WatermarkCatchUp(GroupWorker worker, long timeoutMicros)
 {
-    /// <summary>The highest watermark that reads need, for each shard that has a request in flight.</summary>
+    /// <summary>
+    /// The highest watermark that local reads wait for, for each shard whose leader has yet to answer a catch-up request.
+    /// </summary>
     private readonly Dictionary<GroupId, ulong> _wanted = [];
 
     public void CatchUp(long now, KvStateMachine follower, ulong watermark)
