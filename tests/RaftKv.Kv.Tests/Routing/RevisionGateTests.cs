@@ -1,4 +1,3 @@
-using RaftKv.Contracts;
 using RaftKv.MultiRaft;
 using RaftKv.Raft;
 
