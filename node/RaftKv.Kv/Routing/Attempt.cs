@@ -12,15 +12,18 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
 {
     private ReadPoint _point;
 
-    /// <summary>The shard's version in the map of the node that routed the request.</summary>
+    /// <summary>
+    /// The shard's version according to the node that routed the request. Each split increments the version, so a replica with a higher one
+    /// can tell that the routing node has missed a split.
+    /// </summary>
     public required ulong KnownVersion { get; init; }
 
     /// <summary>The watermark that the replica must reach before it serves the read, if the read has a read revision.</summary>
     public ReadBarrier? Barrier { get; set; }
 
     /// <summary>
-    /// Whether the write may have claimed the next turn on keys that it found locked (see <see cref="LockClaims"/>). The claim must be
-    /// released once the write is applied.
+    /// Whether this write may hold a claim in <see cref="LockClaims"/>. A write that finds its keys locked claims them, so that newer
+    /// transactions cannot keep locking them before it retries. The claim must be released once the write is applied.
     /// </summary>
     public bool MayHaveClaim { get; set; }
 
@@ -32,7 +35,10 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
     /// <inheritdoc cref="KvResponse.AgeMicros"/>
     public long? AgeMicros { get; set; }
 
-    /// <summary>The shard's current time at its leader. A read of a lease needs it to compute the remaining time to live.</summary>
+    /// <summary>
+    /// The leader's reading of shard time, the replicated clock by which a shard's keys and leases expire. A read of a lease needs it to
+    /// compute the remaining time to live.
+    /// </summary>
     public ulong TimeMillis { get; set; }
 
     /// <summary>The log index that the replica must apply before it serves a stale read.</summary>
@@ -42,7 +48,8 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
     public Proposal Proposal { get; set; }
 
     /// <summary>
-    /// The share of the node's lease limit that is reserved for the leases that this write grants. Disposing releases it.
+    /// A reservation that counts this write's new leases against the node's lease limit until the write is applied, so that a burst of
+    /// grants cannot exceed the limit. Disposing releases the reservation.
     /// </summary>
     public IDisposable? PendingLeases { get; set; }
 
@@ -87,7 +94,10 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
 
     protected abstract void OnRefused(KvResponse refusal);
 
-    /// <summary>Notifies the subclass that the read has to wait inside the state machine.</summary>
+    /// <summary>
+    /// Notifies the subclass that the read must wait, because the replica has not reached the required revision or an unfinished
+    /// cross-shard transaction has locked its keys.
+    /// </summary>
     protected virtual void OnWaiting()
     {
     }
@@ -98,16 +108,16 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
         Router.Post(now => Router.Sequence.Claims.Set(now, group, claimant, wanted));
 
     /// <summary>
-    /// Serves the read, or returns null if it must wait for a change, a watermark or a cross-shard transaction. In that case the state
-    /// machine calls <see cref="Serve"/> again later.
+    /// Serves the read, or returns null if it must wait: for a watched key to change, for the replica to catch up, or for a cross-shard
+    /// transaction to finish. In that case the state machine calls <see cref="Serve"/> again later.
     /// </summary>
     private KvResponse? ServeOrWait(KvStateMachine state, GroupId group, Term term, in KvRequest read)
     {
         ShardAnswers answers = AnswersOf(group, term);
         bool isSequenced = state.Meta.IsSequenced || Barrier is not null;
 
-        // The shard has split, but the node that routed this read does not know yet. That node must route the read again, because it may
-        // now need more shards or a read revision.
+        // The shard has split, but the node that routed this read does not know yet, so that node must route it again. The keys may now be
+        // in several shards. After a cluster's first split, the read may also need a read revision from the sequencer.
         if (isSequenced && state.Meta.Epoch.Version > KnownVersion && read.Operation != KvOperation.Reach) return answers.AfterSplit(state);
         if (read.Operation == KvOperation.Changes && TryAwaitChange(state, group, term, ChangesRequest.Decode(read.Value))) return null;
         if (!isSequenced) return answers.Serve(state, read, AgeMicros, TimeMillis);

@@ -41,8 +41,8 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
     {
         acknowledged?.OnAppliedHere(response.Index);
 
-        // A write's error may be reported as "not applied" only if no other attempt can apply it. STEP may be starting a retry right now,
-        // so possible errors of a retryable write are passed to STEP to decide.
+        // The client may be told that a write was not applied only if no other attempt can still apply it. Only STEP knows that, because it
+        // starts the retries. STEP therefore handles any error of a retryable write, and any batch answer, whose items may hold errors.
         bool needsCertainty = call.IsWrite && call.IsRepeatable && (response.Error is not null || !response.Items.IsEmpty);
         if (needsCertainty || AsksForRetry(response) || Router.Sequence.MustRereadAtRevision(call, response)) PostToRouter(response);
         else call.TryComplete(response);

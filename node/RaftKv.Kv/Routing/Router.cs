@@ -26,8 +26,8 @@ public sealed class Router : IRouter
     private const int MaxImmediateRetries = 2;
 
     /// <summary>
-    /// The delay before the router retries a call that met a short-lived obstacle: a locked key, or a leader change in a shard that has no
-    /// replica on this node. In the second case, a call older than <see cref="YoungCallMicros"/> waits for the next tick instead.
+    /// The delay before the router retries a call that found a key locked. A node without a replica of a shard also polls for that shard's
+    /// new leader at this interval. Once the call is older than <see cref="YoungCallMicros"/>, that polling slows to every tick.
     /// </summary>
     private const long ShortPauseMicros = 10_000;
     private const long YoungCallMicros = 100_000;
@@ -82,15 +82,18 @@ public sealed class Router : IRouter
     public bool IsClosed { get; set; }
 
     /// <summary>
-    /// Whether the shards are still bumping their revisions after a restore or recovery. Client calls and key expiry wait until all shards
-    /// have done so.
+    /// Whether the cluster is still reopening after a restore or recovery, which means that each shard jumps to a revision higher than any
+    /// that clients have seen. Client calls and key expiry wait until all shards have done so.
     /// </summary>
     public bool IsReopening { get; set; }
 
     /// <summary>The version of the permissions that this node checks its clients against.</summary>
     public ulong AuthRevision { get; set; }
 
-    /// <summary>A forwarded request is refused if it was checked against permissions older than this version.</summary>
+    /// <summary>
+    /// The oldest version of the RBAC permissions that a peer may have used to authorize a request that it forwards here. Older versions
+    /// are refused, so that a peer that has missed a change cannot keep honouring revoked permissions.
+    /// </summary>
     public ulong MinAuthRevision { get; set; }
 
     public RaisedAlarms Alarms { get; set; }
@@ -184,8 +187,8 @@ public sealed class Router : IRouter
 
     public bool TakesDeadlineCommand(GroupId group, ulong timeMillis)
     {
-        // Keys must not expire during the revision bump after a restore, or while the CORRUPT alarm freezes the cluster for a final
-        // snapshot. Returning true keeps the caller from proposing the expiry itself.
+        // Keys must not expire while the shards bump their revisions after a restore. Nor may they expire under the CORRUPT alarm, which
+        // operators raise to stop all changes before a migration. Returning true keeps the caller from proposing the expiry itself.
         if (IsReopening || Alarms.Corrupt) return true;
         if (_worker.MachineOf(group) is not KvStateMachine shard || !shard.EndsKeysAt(timeMillis)) return false;
         Sequence.Gate.AddExpiry(group);
@@ -208,8 +211,8 @@ public sealed class Router : IRouter
 
     /// <summary>Retries a write whose local attempt will never be applied, unless a later attempt has been forwarded since.</summary>
     /// <remarks>
-    /// The report may concern an earlier attempt than the current one. This cannot cause a false "not applied" error, because the call's
-    /// outcome was permanently marked as unknown when that attempt was abandoned.
+    /// The discarded attempt may be an earlier one, while the current attempt can still be applied. The client is still never wrongly told
+    /// "not applied", because the router permanently marked the call's outcome as unknown when it gave up on the earlier attempt.
     /// </remarks>
     internal void OnSuperseded(long now, KvCall call)
     {
@@ -222,8 +225,8 @@ public sealed class Router : IRouter
         // A cross-shard plan has taken over the call and will complete it, so a late error from an earlier attempt is ignored.
         if (call.IsCrossShard && response.Error is not null) return;
 
-        // A serializable read may have run at an outdated read revision, so its "future revision" error may be wrong. Dropping that read
-        // revision makes the code below repeat the read with a current one.
+        // A serializable read may get its read revision from this node's cache, which can lag behind the cluster. The shard may then reject
+        // an existing revision as a "future revision". Dropping the read revision makes the code below retry with one from the sequencer.
         if (Map.HasOneSequence && call.PrefersReadRevision && response.IsFutureRevision) call.DropReadRevision();
 
         bool hasTime = now < call.DeadlineMicros;
@@ -365,8 +368,9 @@ public sealed class Router : IRouter
     }
 
     /// <summary>
-    /// Handles an answer from a shard that has split. Once the map shows the split, the call is retried if that can help. Otherwise the
-    /// caller gets the answer and divides its keys among the new shards itself.
+    /// Handles an answer that a shard no longer owns a key because it has split. The call first waits until this node's map shows the
+    /// split. A request that was refused as a whole is then retried if the new map may route it differently. Otherwise the caller gets the
+    /// answer, and must divide its keys among the new shards itself.
     /// </summary>
     private void OnMisrouted(long now, KvCall call, KvResponse response)
     {

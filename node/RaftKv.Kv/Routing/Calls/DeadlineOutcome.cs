@@ -20,7 +20,10 @@ internal enum CallKind
 /// <param name="HasLeader">Whether this node knows a leader of the call's shard.</param>
 internal readonly record struct ExpiredCall(CallKind Kind, bool MayBeApplied, bool IsReopening, KvResponse? Conflict, bool HasLeader);
 
-/// <summary>Chooses the error for a call that has run out of time. An unknown outcome takes precedence over every other cause.</summary>
+/// <summary>
+/// Chooses the error for a call that has run out of time. If the call may have taken effect, the error always says that its outcome is
+/// unknown, whatever caused the delay.
+/// </summary>
 internal static class DeadlineOutcome
 {
     public static KvResponse Of(in ExpiredCall call, string node, GroupId group)

@@ -69,8 +69,8 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     public bool IsCompleted => Volatile.Read(ref _isCompleted) != 0;
 
     /// <summary>
-    /// The version that the target shard had when a cross-shard plan created this call. If the shard has split since, the call fails with
-    /// <see cref="ErrorCode.WrongShard"/>. Zero turns this check off.
+    /// The version that the target shard had when a cross-shard plan created this call. Each split increments the version, and the call
+    /// fails with <see cref="ErrorCode.WrongShard"/> if it has changed. Zero turns this check off.
     /// </summary>
     internal ulong PlannedVersion { get; init; }
 
@@ -105,7 +105,10 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>The shard of the current attempt.</summary>
     internal GroupId Group { get; private set; }
 
-    /// <summary>The shard's version in this node's map when the current attempt started.</summary>
+    /// <summary>
+    /// The shard's version in this node's shard map when the current attempt started. Each split increments the version, so an answer with
+    /// a higher one shows that the attempt was routed by an outdated map.
+    /// </summary>
     internal ulong RoutedVersion { get; private set; }
 
     /// <summary>The log position of the current attempt, if the local replica has appended it.</summary>
@@ -126,11 +129,13 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     internal OperationInfo Info => OperationInfo.Of(Operation);
 
     /// <summary>
-    /// Whether the read needs a read revision from the sequencer if the cluster has several shards with shared revisions.
+    /// Whether the read must get a read revision before it runs. This matters only if the cluster has several shards that take their
+    /// revisions from the sequencer.
     /// </summary>
     /// <remarks>
-    /// Raft's ReadIndex covers only one shard. The read could miss a write that has its revision but is not committed yet, although another
-    /// shard has already acknowledged a later revision. Gets and lists of the HTTP API are exempt, because they promise order only per key.
+    /// Raft's ReadIndex is not enough, because it covers only one shard. For example, another shard may have acknowledged revision 11 while
+    /// revision 10 is still uncommitted in this one, and the read would miss revision 10. Gets and lists of the HTTP API are exempt,
+    /// because they promise order only per key.
     /// </remarks>
     internal bool NeedsReadRevision => _read.IsRevisionRequired || (Consistency == KvConsistency.Linearizable
         && (Operation is KvOperation.ReadTxn or KvOperation.EtcdRead or KvOperation.EtcdList or KvOperation.Changes
@@ -146,7 +151,7 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
 
     /// <summary>
     /// Whether this stale read must see the writes that this node has acknowledged. Watches are exempt because they track revisions
-    /// themselves. Lists are exempt because they must work on the last surviving node.
+    /// themselves. Lists are exempt because they must work even when all other nodes are down and the local replica cannot catch up.
     /// </summary>
     internal bool SeesOwnWrites => IsStaleRead && Operation is not (KvOperation.Changes or KvOperation.List);
 

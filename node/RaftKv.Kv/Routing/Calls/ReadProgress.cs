@@ -11,7 +11,10 @@ internal struct ReadProgress
     /// <summary>The log index that a stale read must see, because this node has acknowledged a write at that index.</summary>
     public LogIndex MinIndex { get; set; }
 
-    /// <summary>Whether another node has answered from a state older than <see cref="MinIndex"/>.</summary>
+    /// <summary>
+    /// Whether another node has answered this stale read from a replica that had not yet applied <see cref="MinIndex"/>. The router
+    /// discards such an answer, and prefers the shard's leader for the retry.
+    /// </summary>
     public bool WasAnsweredTooOld { get; set; }
 
     /// <summary>
@@ -20,8 +23,8 @@ internal struct ReadProgress
     public bool HasTriedFollower { get; set; }
 
     /// <summary>
-    /// Whether the read has had to wait inside the local state machine. A state machine loses its waiting reads when it is replaced, so
-    /// such a read must be retried after a timeout. The APPLY thread sets this flag.
+    /// Whether the read has had to wait for the local replica to catch up or for a cross-shard transaction to finish. A replica forgets
+    /// such waiting reads when it installs a snapshot, so the read must be retried after a timeout. The APPLY thread sets this flag.
     /// </summary>
     public bool HasWaitedInReplica { get; set; }
 

@@ -11,7 +11,9 @@ namespace RaftKv.Kv;
 /// </param>
 /// <param name="Hops">The number of times that the request has been forwarded, including this time.</param>
 /// <param name="RemainingMicros">The time left until the request's deadline.</param>
-/// <param name="EpochVersion">The shard's version in the sender's shard map, which reveals whether the sender has missed a split.</param>
+/// <param name="EpochVersion">
+/// The shard's version in the sender's shard map. Each split increments the version, so the receiver can tell if the sender has missed one.
+/// </param>
 /// <param name="Request">An encoded <see cref="KvRequest"/>.</param>
 /// <remarks>
 /// <code>
@@ -26,7 +28,10 @@ internal readonly record struct ForwardFrame(
     public const byte Format = 1;
     private const byte MaxHops = 3;
 
-    /// <summary>The size of the frame's first fields: the format byte, both boot ids and the request's sequence number.</summary>
+    /// <summary>
+    /// The size of the frame's first fields: the format byte, the ids of the sending and receiving processes (their boot ids), and the
+    /// request's sequence number.
+    /// </summary>
     private const int HeadBytes = 25;
 
     /// <inheritdoc cref="KvCall.AuthRevision"/>
@@ -59,7 +64,8 @@ internal readonly record struct ForwardFrame(
     }
 
     /// <summary>
-    /// Reads just enough of an unchecked frame to address an answer to it. Returns null if the frame is too short or has another format.
+    /// Reads only the two fields that an answer must echo, without validating the rest of the frame. Returns null if the frame is too short
+    /// or has an unknown format byte.
     /// </summary>
     public static (ulong OriginBoot, ulong Number)? TryReadSender(ReadOnlyMemory<byte> body)
     {
@@ -89,8 +95,8 @@ internal readonly record struct ForwardFrame(
 }
 
 /// <summary>
-/// Asks a node what has happened to the <see cref="ForwardFrame"/> with the same boot ids and number. The node does not reply if it is
-/// still working on that request.
+/// Asks a node what has happened to a forwarded request that it has not answered. The fields repeat those of the request's
+/// <see cref="ForwardFrame"/>. The node does not reply if it is still working on that request.
 /// </summary>
 /// <remarks>
 /// <code>
@@ -116,7 +122,10 @@ internal readonly record struct InquiryFrame(ulong OriginBoot, ulong AddresseeBo
     }
 }
 
-/// <summary>The answer to the <see cref="ForwardFrame"/> with the same origin boot id and number.</summary>
+/// <summary>
+/// The answer to a forwarded request. It echoes two fields of the request's <see cref="ForwardFrame"/>, so that the forwarding node can
+/// find the waiting call.
+/// </summary>
 /// <remarks>
 /// <code>
 /// format u8 (1) | origin boot u64 | number u64 | response (<see cref="KvResponseCodec"/>)

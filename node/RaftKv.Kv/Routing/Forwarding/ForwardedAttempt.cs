@@ -26,9 +26,9 @@ internal sealed class ForwardedAttempt(
     public bool IsAnswered => _isAnswered;
 
     /// <summary>
-    /// Whether to keep the answer for resending if the peer connection cannot take it. Set this only for attempts in
-    /// <see cref="OpenForwards"/>, which limits the memory of kept answers. Any other attempt would hold that memory without a limit until
-    /// APPLY has finished its current batch of work.
+    /// Whether to keep the answer for resending if the peer connection cannot take it. Set this only for attempts that
+    /// <see cref="OpenForwards"/> tracks, because only that class resends kept answers and limits their memory. Untracked answers would
+    /// pile up until APPLY has finished its current batch of work.
     /// </summary>
     public required bool KeepsUnsent { get; init; }
 

@@ -85,7 +85,10 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
     /// <summary>
     /// Forgets the shard's cached leader after an attempt sent to that node has timed out, so that the next call tries another node.
     /// </summary>
-    /// <remarks>This happens only once per attempt, because another call may have confirmed that leader since.</remarks>
+    /// <remarks>
+    /// An attempt can time out repeatedly, but only its first timeout clears the cache. If the same leader is cached again afterwards,
+    /// another call has confirmed it.
+    /// </remarks>
     public void ForgetHint(KvCall call)
     {
         if (call.IsLongPoll || !_inFlight.TryGetValue(call.ForwardNumber, out InFlight sent) || sent.HasDroppedHint) return;
@@ -156,6 +159,8 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
     private void Fail(KvCall call, ErrorCode error, string detail) =>
         call.TryComplete(KvResponse.Fail(error, detail, options.NodeName, call.Group));
 
-    /// <param name="BootId">The boot id that the target had when the request was sent.</param>
+    /// <param name="BootId">
+    /// The random id of the target node's process when the request was sent. A different id later means that the node has restarted.
+    /// </param>
     private readonly record struct InFlight(KvCall Call, NodeId Node, ulong BootId, long InquiredAt = 0, bool HasDroppedHint = false);
 }

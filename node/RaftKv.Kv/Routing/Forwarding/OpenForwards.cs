@@ -11,8 +11,8 @@ namespace RaftKv.Kv;
 internal sealed class OpenForwards
 {
     /// <summary>
-    /// The maximum memory for unsent answers and their requests. Further answers are dropped, and the nodes that wait for them report an
-    /// unknown outcome.
+    /// The maximum memory for answers that could not yet be sent back to the forwarding nodes, including their requests. Further answers
+    /// are dropped, and the nodes that wait for them report an unknown outcome to their clients.
     /// </summary>
     private const long MaxUnsentBytes = 64 * Limits.Mebi;
 

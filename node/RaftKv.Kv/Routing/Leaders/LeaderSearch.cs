@@ -32,7 +32,10 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
     /// </summary>
     public NodeId? KnownLeaderOf(GroupId group) => HasReplica(group) ? worker.LeaderNodeOf(group) : null;
 
-    /// <summary>Returns the node to forward the call to and its boot id, or null if the call should wait.</summary>
+    /// <summary>
+    /// Returns the node to forward the call to, or null if the call should wait. The boot id identifies the current run of that node's
+    /// process.
+    /// </summary>
     /// <param name="hasWaitedLong">
     /// Whether the call has waited so long that any node is worth trying. The shard map may be out of date, and a local replica that still
     /// knows no leader may have been removed without being told.

@@ -8,8 +8,8 @@ namespace RaftKv.Kv;
 internal sealed class LeaderlessShards(GroupWorker worker, long graceMicros)
 {
     /// <summary>
-    /// A node reports that it has no leader only after a grace period. At startup, until the node has seen its first leader, that period is
-    /// multiplied by this factor.
+    /// A node reports that it has no leader only after all its replicas have lacked one for a grace period. At startup, that period is
+    /// multiplied by this factor until the node sees a leader, to leave time for connecting to peers and for the first election.
     /// </summary>
     private const int StartupGraceFactor = 25;
 
@@ -23,7 +23,10 @@ internal sealed class LeaderlessShards(GroupWorker worker, long graceMicros)
     /// Whether all local replicas have been without a leader for a grace period, which is long enough to ignore leadership transfers. It is
     /// false on a node without replicas. Any thread may read it.
     /// </summary>
-    /// <remarks>The grace period is longer at startup, because clients reconnect as soon as the port is open.</remarks>
+    /// <remarks>
+    /// The grace period is longer at startup, because clients reconnect as soon as the port is open, before the replicas have had time to
+    /// find their leaders.
+    /// </remarks>
     public bool AreAll => _areAll;
 
     /// <summary>Returns how long the shard has had no leader: zero if it has one, and null if no local replica can tell.</summary>

@@ -4,8 +4,9 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// The shard map that a node routes by. It is the controller's map, plus the planned splits that shards are known to have applied, so
-/// requests find a new shard even while the controller is down. STEP updates the map, and any thread may read it.
+/// The shard map that a node routes by. The map comes from the controller. When a shard reports that it has completed a split, the node
+/// updates its own copy at once, so requests find the new shard even while the controller is down. STEP updates the map, and any thread may
+/// read it.
 /// </summary>
 public sealed class LiveMap(ShardMap initial)
 {
@@ -30,7 +31,10 @@ public sealed class LiveMap(ShardMap initial)
     /// <summary>Whether all shards take their revisions from the sequencer.</summary>
     public bool IsAdopted => Since is not null;
 
-    /// <summary>Whether there are several shards and all take their revisions from the sequencer, as cross-shard calls require.</summary>
+    /// <summary>
+    /// Whether the cluster has several shards that all take their revisions from the sequencer. Cross-shard plans run only if this is true,
+    /// because they need revisions that are comparable between shards.
+    /// </summary>
     public bool HasOneSequence => _current.Shards.Length > 1 && IsAdopted;
 
     /// <summary>The newest cluster revision that this node has heard of, or zero if each shard counts its own revisions.</summary>
@@ -48,8 +52,9 @@ public sealed class LiveMap(ShardMap initial)
     }
 
     /// <summary>
-    /// Brings the map up to the version that a shard has reported, by applying the split that the controller has planned for that shard.
-    /// Returns false if this is not enough, and the node must wait for a newer map from the controller.
+    /// Updates the map after a shard has reported its version, a number that each split increments. If the map is behind, this method
+    /// applies the split that the controller has planned for that shard. Returns false if the map is still behind, in which case the node
+    /// must wait for a newer one from the controller.
     /// </summary>
     public bool TryReach(GroupId group, ulong version)
     {

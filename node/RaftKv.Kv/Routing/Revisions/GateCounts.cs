@@ -4,8 +4,8 @@ namespace RaftKv.Kv;
 public sealed class GateCounts
 {
     /// <summary>
-    /// How long <see cref="WaitedMicros"/> is still reported after the node has stopped resending an unanswered request to the sequencer.
-    /// This gives a metrics scrape time to see the outage.
+    /// How long <see cref="WaitedMicros"/> keeps reporting an unanswered request to the sequencer after the request was last sent. A node
+    /// stops resending once no call needs the answer, and this delay gives a metrics scrape time to see the outage.
     /// </summary>
     internal const long ShownMicros = 30_000_000;
 
@@ -16,7 +16,8 @@ public sealed class GateCounts
     public long Writes { get; internal set; }
 
     /// <summary>
-    /// The number of empty writes queued to unblock reads that waited for a revision that was reserved but never written.
+    /// The number of no-op writes that this node has queued as a leader. If a write is lost after its revision was reserved, reads would
+    /// wait for that revision forever, so the leader appends a no-op to move the shard past it.
     /// </summary>
     public long Fills { get; internal set; }
 

@@ -10,8 +10,9 @@ public interface ISequencerLink
     void Ask(RevisionRequest request, bool isRepeated);
 
     /// <summary>
-    /// Asks the sequencer to send one watermark update as soon as it has moved past <paramref name="known"/>. The sequencer does not
-    /// confirm its leadership first, so the update cannot serve a linearizable read.
+    /// Asks the sequencer to send its watermarks once, as soon as it has assigned a revision newer than the one in
+    /// <paramref name="known"/>. The sequencer does not first confirm that it is still the leader, so the update may be stale and must not
+    /// be used for a linearizable read.
     /// </summary>
     void AwaitUpdate(SequencerPosition known, bool isRepeated);
 }

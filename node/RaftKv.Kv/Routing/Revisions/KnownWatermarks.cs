@@ -6,9 +6,9 @@ namespace RaftKv.Kv;
 /// Holds this node's copy of the sequencer's watermarks, and the calls that wait for a future revision. Only STEP uses it.
 /// </summary>
 /// <remarks>
-/// Watermarks belong to hash ranges rather than shards, so they stay valid across splits. A replica that has applied a revision has also
-/// applied every split that was committed before that revision was reserved. If it has reached the watermark of a range and still owns that
-/// range, it therefore has all of the range's writes.
+/// The sequencer tracks watermarks by hash range, so they stay valid when a shard splits. A read cannot miss a write that went to the new
+/// shard: that write's revision was reserved after the split, so a replica of the old shard applies the split before it reaches the
+/// watermark. The replica then knows that it no longer owns the range.
 /// </remarks>
 internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
 {
@@ -42,8 +42,8 @@ internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
     {
         if (update.Position.Base < Position.Base) return [];
 
-        // The sequencer omits the watermarks that this node said it already had. If the node has restarted since then, it has lost those
-        // watermarks and must ignore the incomplete update.
+        // An update contains only the watermarks that changed after the revision that this node last reported to the sequencer. If the node
+        // has restarted since that report, it has lost the earlier watermarks and must ignore the incomplete update.
         bool hasGap = update.After > (update.Position.Base == Position.Base ? Position.Newest : 0);
 #if MUTANTS
         hasGap &= !Mutants.On(Mutant.FrameOfEarlierLifeTaken);

@@ -29,8 +29,8 @@ internal sealed class RevisionGate(
     private long _lastSentAt;
 
     /// <summary>
-    /// Whether a call has arrived since this node last sent a request to the sequencer. Once the sequencer's answer is overdue, the request
-    /// is resent only while calls need it.
+    /// Whether a call has arrived since this node last sent a request to the sequencer. During a sequencer outage, an idle node stops
+    /// resending its request, and this flag makes it start again.
     /// </summary>
     private bool _hasDemand;
 
@@ -249,7 +249,10 @@ internal sealed class RevisionGate(
         writes.Clear();
     }
 
-    /// <param name="Attempt">The attempt to notify. It is null for the empty writes and expiries that the leader adds itself.</param>
+    /// <param name="Attempt">
+    /// The attempt to notify of the write's outcome. It is null if the leader has created the write itself, either to delete expired keys
+    /// or as a no-op that advances the shard's revision.
+    /// </param>
     private readonly record struct WaitingWrite(Attempt? Attempt, ReadOnlyMemory<byte> Request, byte Level, uint Count)
     {
         public bool IsExpiry => Attempt is null && Count == KvStateMachine.ExpiryRevisions;

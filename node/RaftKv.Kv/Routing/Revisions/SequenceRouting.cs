@@ -73,7 +73,10 @@ public sealed class SequenceRouting
         foreach (KvCall call in Watermarks.Apply(update)) OnReadRevision(now, call);
     }
 
-    /// <summary>Makes the local leader refuse new cross-shard transactions until the given time, so that its shard can split.</summary>
+    /// <summary>
+    /// Makes the shard's leader on this node refuse new cross-shard transactions until the given time. A shard can split only while it has
+    /// no unfinished transactions, so this lets the running ones drain.
+    /// </summary>
     public void Close(GroupId shard, long untilMicros) => Claims.Close(shard, untilMicros);
 
     internal void OnTick(long now)
@@ -96,8 +99,9 @@ public sealed class SequenceRouting
     /// </summary>
     internal bool TryIntercept(long now, KvCall call)
     {
-        // According to this node's map, reads need no read revision. The map may be out of date, though, so a read still waits for one if
-        // its shard's answer has shown that the shard uses the sequencer.
+        // This node's map shows a single shard, or shards that count their own revisions, so reads normally skip the sequencer. The map may
+        // be out of date, though. If the answer to an earlier attempt showed that the shard uses the sequencer, the read waits for a read
+        // revision.
         if (!_map.HasOneSequence) return call.Read is { IsRevisionRequired: true, HasSequencerAnswered: false } && TryAwaitRevision(call);
         if (call is not InternalCall && CrossShard!.TryTake(now, call)) return true;
         if (TryAwaitRevision(call) || Serializable.TryAwaitRevision(now, call)) return true;

@@ -79,15 +79,17 @@ internal sealed class SerializableReads(
         long waited = now - call.AdmittedAt;
         if (waited < Math.Min(TimeoutMicros, (call.DeadlineMicros - call.AdmittedAt) / 2)) return false;
 
-        // Only the full timeout marks the shard as unavailable. One client's short deadline must not affect other clients.
+        // After a read has waited for all of TimeoutMicros, later serializable reads of this shard skip the wait for a while. A read that
+        // gave up sooner because of its client's short deadline does not trigger this, because the shard may be healthy.
         if (waited >= TimeoutMicros) _unavailableUntil[call.Group] = now + (2 * TimeoutMicros);
         call.DropReadRevision();
         return true;
     }
 
     /// <summary>
-    /// Tells whether this node's watermarks are recent enough to use without asking the sequencer. A node that lacks a replica of some
-    /// shard does not see all writes, so it trusts them only briefly after the sequencer's last answer.
+    /// Tells whether this node's cached watermarks are recent enough to use without asking the sequencer. They are outdated once the node
+    /// has seen a newer revision. A node that lacks a replica of some shard cannot see all new revisions, so it trusts the cache only
+    /// briefly after the sequencer's last answer.
     /// </summary>
     private bool AreWatermarksCurrent(long now) =>
         sequence.Newest >= Math.Max(1, NewestSeen) && (_hasAllShards || now - sequence.AnsweredAt < options.RetryMicros / 5);

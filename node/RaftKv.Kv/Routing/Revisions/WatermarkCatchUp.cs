@@ -5,8 +5,9 @@ namespace RaftKv.Kv;
 
 /// <summary>Asks a shard's leader to bring the local follower up to the watermark that its reads are waiting for.</summary>
 /// <remarks>
-/// Without this, the follower would learn of the commit only with the next append or heartbeat. It could even wait forever, because a
-/// reserved revision may never be appended. All reads of a shard share one request. Only STEP uses this class.
+/// Without this request, the follower would learn the leader's commit index only with the next append or heartbeat. It could even wait
+/// forever, if the write for which the watermark was reserved has been lost. All waiting reads of a shard share one request. Only STEP uses
+/// this class.
 /// </remarks>
 internal sealed class WatermarkCatchUp(GroupWorker worker, long timeoutMicros)
 {
