@@ -93,8 +93,9 @@ internal sealed class SequenceAgent(
     }
 
     /// <summary>
-    /// Transfers the leadership of this node's shards to other nodes if this node seems to be cut off from the sequencer. It does so only
-    /// while a quorum of the controller is alive, because a sequencer should then exist that another node may be able to reach.
+    /// Transfers the leadership of this node's shards to other nodes when the sequencer has stopped answering this node, because a leader
+    /// cannot write without revisions. The transfer helps only if another node can reach a sequencer, so it is skipped unless a quorum of
+    /// the controller is alive.
     /// </summary>
     private void TransferIfCutOff(long now)
     {

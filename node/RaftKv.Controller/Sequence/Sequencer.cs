@@ -11,12 +11,15 @@ namespace RaftKv.Controller;
 /// </remarks>
 /// <param name="bound">
 /// The highest revision that earlier sequencers were allowed to give out. Read it only after the leader has applied an entry of its own
-/// term.
+/// term, because until then the leader may not have applied its predecessor's last increase.
 /// </param>
 /// <param name="since">The revision since which all shards use the sequencer, or null if some shard still counts its own.</param>
 public sealed class Sequencer(ulong bound, ulong? since)
 {
-    /// <summary>The watermarks are ordered by revision, so building an update visits only those that have changed.</summary>
+    /// <summary>
+    /// The watermark of each hash range, in ascending order of revision. To find the watermarks that a node has not seen yet, the sequencer
+    /// walks back from the end and stops at the newest revision that the node knows.
+    /// </summary>
     private readonly LinkedList<Watermark> _watermarks = [];
     private readonly Dictionary<HashRange, LinkedListNode<Watermark>> _byHashes = [];
 

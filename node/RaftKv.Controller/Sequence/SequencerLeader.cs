@@ -46,8 +46,9 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
     public void OnAwaitUpdate(NodeId from, SequencerPosition known) => _awaiting[from] = known;
 
     /// <summary>
-    /// Answers each request for which a quorum has confirmed this leader, provided that the controller's log has reserved enough revisions.
-    /// It then sends watermark updates to the nodes that wait for one.
+    /// Answers the nodes' waiting requests for revisions. A request waits until a quorum has confirmed that this node is still the leader,
+    /// and until the revisions that it needs are reserved in the controller's log. The method then sends the changed watermarks to the
+    /// nodes that have asked for them.
     /// </summary>
     public void Advance(long now)
     {
@@ -56,8 +57,8 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
         if (machine.State.Reopening?.Stage == ReopeningStage.Planned) return;
         var (bound, since) = machine.Sequence;
 
-        // When the last shard has switched from its own revision counter to the sequencer, `since` changes. The sequencer then restarts
-        // above all revisions that the shards had counted on their own.
+        // `since` is the revision from which all shards use the sequencer. It is set when the last shard stops counting its own revisions.
+        // The sequencer must then restart above all revisions that the shards have counted on their own.
         if (_sequencer is null || _sequencer.Since != since) _sequencer = new Sequencer(BaseOf(bound), since);
         for (; _confirmed.TryPeek(out var next); _confirmed.Dequeue())
         {

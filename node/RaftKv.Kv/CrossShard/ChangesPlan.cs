@@ -7,7 +7,10 @@ namespace RaftKv.Kv;
 /// Fetches the next events for a cross-shard watch. It reads the changes of all shards up to one read revision, and merges them into the
 /// <see cref="ChangesChunk"/> that a single shard with all keys would return.
 /// </summary>
-/// <param name="standings">The progress that each shard last reported, by shard id. All plans of a node use it to skip idle shards.</param>
+/// <param name="standings">
+/// The current revision and the last write that each shard has reported, by shard id. The plans of a node share this cache to skip shards
+/// that have no new events.
+/// </param>
 internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dictionary<ulong, ShardStanding> standings)
 {
     private const uint MinBytesPerShard = 16 * Limits.Kibi;
@@ -20,8 +23,9 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dicti
         ulong readRevision = await calls.NewestRevisionAsync(request.Waits ? request.Revision : 0);
         ulong oldest = calls.Watermarks.Since ?? 0;
 
-        // Events can be merged only from the revision at which all shards began to use the sequencer. If the request starts earlier or
-        // names no revision, the plan reads no events, and reports only the oldest and newest available revisions.
+        // Before all shards used the sequencer, each counted its own revisions, so events from that time cannot be put in one order. If the
+        // request starts that early or names no revision, the plan reads no events, and reports only the oldest and newest available
+        // revisions.
         bool readsEvents = request.Revision >= Math.Max(1, oldest);
         ulong first = readsEvents ? request.Revision : 0;
         ulong next = readsEvents ? Math.Max(first, readRevision + 1) : 0;
@@ -49,8 +53,8 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dicti
         foreach (ChangesChunk chunk in chunks)
             merged = merged with { Oldest = Math.Max(merged.Oldest, chunk.Oldest), Next = Math.Min(merged.Next, chunk.Next) };
 
-        // If the events of one revision exceed the size limit, only some of them have been read. They are returned anyway, so that the code
-        // that delivers watch events can detect that the limit is exceeded.
+        // A shard's events for one revision are incomplete if that revision exceeds the size limit for watches. The plan returns them
+        // anyway, marked as incomplete, so that the caller can add up their size and report that the revision is too large.
         bool isTooLarge = Array.Exists(chunks, chunk => chunk.Next == merged.Next && chunk.NextItem > 0);
         var byRevision = chunks
             .SelectMany(static (chunk, shard) => chunk.Events.Select(change => (Change: change, Shard: shard)))
@@ -68,8 +72,9 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dicti
     }
 
     /// <summary>
-    /// Tells whether the shard's last answer proves that it has no events for this request. The shard's watermark alone is no proof,
-    /// because a participant commits a cross-shard transaction without raising its watermark.
+    /// Tells whether the plan can skip a shard because it has no events to deliver. This requires an earlier answer from the shard that is
+    /// still up to date, and that shows no write at or after the requested revision. A watermark below that revision is not enough, because
+    /// a participant applies the writes of a cross-shard transaction without raising its watermark.
     /// </summary>
     private bool IsUnchanged(ShardDescription shard, ulong readRevision)
     {

@@ -19,11 +19,15 @@ internal sealed class CoordinatorState(PlanHost host)
     public KeyQueues Queues { get; } = new(host);
 
     /// <summary>
-    /// Records the newest revision seen, for new transaction ids. Without this, a node that leads no shard would learn no revisions, and
-    /// its transactions would always look oldest.
+    /// Records a revision from a shard's answer. New transaction ids start with the newest known revision, and lower ids have priority in
+    /// lock conflicts. Without this method, a node that leads no shard would learn no revisions, and its transactions would always have
+    /// priority.
     /// </summary>
     public void OnRevisionSeen(ulong revision) => _newestSeen = Math.Max(_newestSeen, revision);
 
-    /// <summary>Creates a unique transaction id. It starts with the newest known revision, so that ids sort roughly by age.</summary>
+    /// <summary>
+    /// Creates a unique transaction id. The id starts with the newest known revision, so that ids sort roughly by age. Age matters because
+    /// the older transaction has priority in a lock conflict.
+    /// </summary>
     public TxnId NewId(ulong newestRevision) => new(Math.Max(_newestSeen, newestRevision), host.Router.Options.BootId, ++_counter, 0);
 }

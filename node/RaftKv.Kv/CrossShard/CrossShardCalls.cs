@@ -19,8 +19,8 @@ public sealed class CrossShardCalls : ICrossShardCalls
     private readonly Dictionary<ulong, ShardStanding> _standings = [];
 
     /// <summary>
-    /// The estimated memory of all running plans. The router's own limit is not enough, because it stops counting a call when the client
-    /// cancels, although the plan may still be waiting.
+    /// The estimated memory of all running plans. New plans are refused if they would push it over the limit. The router also limits the
+    /// memory of calls, but stops counting a call when its client cancels, although the call's plan may still be running.
     /// </summary>
     private long _runningBytes;
 
@@ -93,7 +93,8 @@ public sealed class CrossShardCalls : ICrossShardCalls
             ulong shard = map.ByHash(hash).Id;
             firstShard ??= shard;
 
-            // A batch is not atomic. If a split has moved some of its keys, the shard refuses just those items, and no plan is needed.
+            // Keys in two shards require a plan, except in a batch without a fencing token. Batches are not atomic, and the caller has
+            // already divided them by shard. If a split has moved some keys since, the shard refuses just those items.
             if (shard != firstShard) return request.Operation != KvOperation.Batch || request.Fence is not null;
         }
 
@@ -158,8 +159,8 @@ public sealed class CrossShardCalls : ICrossShardCalls
     }
 
     /// <summary>
-    /// Labels each result of an HTTP transaction with the shard that owns its key. Results from outside the home shard get no term or log
-    /// index, because the answer's position refers to the home shard's log.
+    /// Labels each result of an HTTP transaction with the shard that owns its key. The answer's Raft term and log index are those of the
+    /// home shard, so they are cleared in the results from other shards.
     /// </summary>
     private KvResponse WithItemShards(KvResponse answer, KvTxn txn)
     {

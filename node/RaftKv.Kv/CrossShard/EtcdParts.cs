@@ -8,8 +8,9 @@ namespace RaftKv.Kv;
 internal static class EtcdParts
 {
     /// <summary>
-    /// Returns the keys and ranges that the transaction must lock. A read of the current state of a cross-shard range needs no lock,
-    /// because it is served after the commit, at the revision just before the transaction's.
+    /// Returns the keys and ranges that the transaction must lock. These are all that it uses, except for range reads that span shards and
+    /// name no revision. The plan runs those after the commit, as historical reads at the revision just before the transaction's, so
+    /// concurrent writes cannot affect them.
     /// </summary>
     public static IEnumerable<EtcdRange> KeysToLock(TxnRequest txn)
     {
@@ -23,7 +24,8 @@ internal static class EtcdParts
     public static EtcdRange KeysOf(RequestOp operation) => EtcdTxn.UseOf(operation).Keys;
 
     /// <summary>
-    /// Returns the shards that may own keys in these ranges. Shards selected by a single key or a hash tag come first, in request order.
+    /// Returns the shards that may own keys in these ranges. A range whose keys all have the same hash, such as a single key, needs only
+    /// one shard; these shards come first, in request order. Any other range needs every shard.
     /// </summary>
     public static ShardDescription[] ShardsOf(IEnumerable<EtcdRange> ranges, ShardMap map)
     {

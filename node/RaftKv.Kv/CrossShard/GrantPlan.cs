@@ -4,10 +4,10 @@ namespace RaftKv.Kv;
 
 /// <summary>Grants a lease whose id a client has chosen, unless any shard has a lease with that id.</summary>
 /// <remarks>
-/// Every lease id hashes to one shard, which arbitrates between concurrent grants. If the client uses a hash tag to store the lease in
-/// another shard, the grant is a transaction that also reserves the id in the shard that it hashes to. A lease lacks this reservation if it
-/// was restored from a backup, or granted before feature level 3 or before the shards used the sequencer. The plan searches the shards for
-/// such leases, and needs no locks because no new ones can appear.
+/// Every lease id hashes to one shard, which rejects duplicates of that id. If the client asks to store the lease in another shard, next to
+/// its keys, the grant is a transaction that also reserves the id in the first shard. A lease lacks this reservation if it was restored
+/// from a backup, or granted before the cluster used the sequencer or was upgraded to support reservations (feature level 3). The plan
+/// searches the shards for such leases. The search needs no locks, because no new ones can appear.
 /// </remarks>
 internal sealed class GrantPlan(PlanCalls calls, CoordinatorState coordinator, KvRequest grant)
 {
@@ -17,16 +17,18 @@ internal sealed class GrantPlan(PlanCalls calls, CoordinatorState coordinator, K
     {
         if (await SearchAsync() is { } refusal) return refusal;
 
-        // The plan first sends the grant to the lease's home shard alone. Only that shard knows whether its replicas are recent enough to
-        // require that the id is also reserved in another shard. If so, it refuses, and the grant becomes a transaction.
+        // To keep lease ids unique, a lease that is stored outside the shard that its id hashes to must reserve its id there. Only the
+        // storing shard knows whether it has been upgraded to this rule, so the plan first sends the grant to that shard alone. If a
+        // reservation is needed, the shard refuses, and the plan repeats the grant as a transaction across both shards.
         KvResponse answer = await calls.Send(grant, _lease.Home);
         if (answer.Conflict is not { Kind: ConflictKind.Spread, Spread: var spread } || calls.MustStop) return answer;
         return await new TxnPlan(calls, coordinator, grant.Encode(), _lease.Home) { Spread = spread }.RunAsync();
     }
 
     /// <summary>
-    /// Searches the shards for an old or restored lease with the requested id, which the shard that the id hashes to may not know about.
-    /// Returns the error for the client, or null if the grant may proceed.
+    /// Searches the shards for an existing lease with the requested id. The shard that an id hashes to normally detects duplicates, but may
+    /// not know about a lease that was, for example, restored from a backup into another shard. Returns the error for the client, or null
+    /// if the grant may proceed.
     /// </summary>
     private async Pending<KvResponse?> SearchAsync()
     {
@@ -43,8 +45,8 @@ internal sealed class GrantPlan(PlanCalls calls, CoordinatorState coordinator, K
             bool isTaken = LeaseAnswer.Decode(found.Value).Leases.Count > 0;
             if (isTaken) return KvResponse.Fail(ErrorCode.LeaseExists, "", found.Node, found.Group);
 
-            // An empty list means that each lease in this shard is also known to the shard that its id hashes to. Duplicate ids are
-            // detected there, so later grants need not search this shard.
+            // A shard answers with an empty list of leases, instead of "lease not found", if each of its leases is also registered in the
+            // shard that the lease's id hashes to. Duplicate ids are detected there, so later grants need not search this shard.
             coordinator.ShardsWithoutUnreservedIds.Add(found.Group.Value);
         }
 

@@ -10,7 +10,8 @@ namespace RaftKv.Kv;
 internal sealed class KeyQueues(PlanHost host)
 {
     /// <summary>
-    /// The tail of each key's queue, by the hash of the whole key. A tail completes when all queued writers of the key have finished.
+    /// Maps a hash of each key to a signal from the last transaction that has queued to write that key. The signal completes when that
+    /// transaction and all before it have finished, so the next transaction waits only for this signal.
     /// </summary>
     private readonly Dictionary<ulong, Pending<bool>> _tails = [];
 
@@ -42,7 +43,8 @@ internal sealed class KeyQueues(PlanHost host)
         foreach (ulong key in written) _tails[key] = released;
         foreach (Pending<bool> predecessor in predecessors) await predecessor;
 
-        // Resuming from a timer unwinds the stack. A long queue of timed-out transactions would otherwise drain in one deep recursion.
+        // A finishing transaction resumes its successor synchronously, so a long queue of timed-out transactions would finish in one deep
+        // recursion. Waiting for a timer with no delay lets the stack unwind between them.
         if (predecessors.Length > 0) await host.TimeoutAt(host.Now);
         turn.Complete(true);
         await finished;

@@ -31,7 +31,10 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
         }
     }
 
-    /// <summary>Revokes one lease in a cross-shard transaction, and then starts the next revokes without waiting for a tick.</summary>
+    /// <summary>
+    /// Revokes one expired lease in a cross-shard transaction. It then starts revoking further expired leases at once, instead of waiting
+    /// for the next periodic check.
+    /// </summary>
     private async Pending<bool> RevokeAsync(LeaseTicket due)
     {
         byte[] revoke = new LeaseRequest([due.Lease]).As(KvOperation.Revoke).Encode();

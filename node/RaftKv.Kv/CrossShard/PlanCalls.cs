@@ -28,8 +28,9 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
     public ulong Horizon { get; set; }
 
     /// <summary>
-    /// Whether the plan's write has committed. The plan's later requests are then no longer tied to the version of the permissions that the
-    /// client was checked against, so that a change of permissions cannot withhold the answer to a write that has taken effect.
+    /// Whether the plan's write has committed. Until then, other nodes may refuse the plan's requests if permissions have changed since the
+    /// client was authorized. Later requests ignore such a change, so that the client still gets the result of a write that has taken
+    /// effect.
     /// </summary>
     public bool HasCommitted { get; set; }
 
@@ -87,7 +88,10 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
     public PlanFailedException Failure(ErrorCode error, string detail, ulong revision = 0) =>
         new(KvResponse.Fail(error, detail, host.Router.NodeName) with { Revision = revision });
 
-    /// <summary>Fails the plan if the revision is in the future, or dates from when each shard still counted its own revisions.</summary>
+    /// <summary>
+    /// Fails the plan if the revision is in the future, or dates from before all shards used the sequencer. Each shard counted its own
+    /// revisions then, so such a revision does not identify one state of the whole cluster.
+    /// </summary>
     public void ThrowIfUnreadable(ulong revision, ulong newest)
     {
         if (revision > newest) throw Failure(ErrorCode.BadRevision, $"revision {revision} is above {newest}, the newest one", newest);

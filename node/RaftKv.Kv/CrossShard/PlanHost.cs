@@ -24,8 +24,9 @@ internal sealed class PlanHost(Router router, GroupWorker worker, Limits limits)
     public long HeldBytes { get; set; }
 
     /// <summary>
-    /// The one plan that may currently exceed the node's memory budget for read results (<see cref="Limits.MaxUntakenAnswerBytes"/>), up to
-    /// that budget's default size. Otherwise a watcher on a node with a small budget could never receive a revision with many large events.
+    /// The one plan that may currently exceed the node's memory budget for read results (<see cref="Limits.MaxUntakenAnswerBytes"/>). If
+    /// the node's budget is smaller than the default, this plan may use the default instead. A watch needs all events of a revision at
+    /// once, so it could otherwise never get past a revision that is larger than the budget.
     /// </summary>
     public PlanCalls? OversizedPlan { get; set; }
 
@@ -38,8 +39,8 @@ internal sealed class PlanHost(Router router, GroupWorker worker, Limits limits)
     public PlanCalls BackgroundCalls() => new(this, Now + (2 * router.Options.LeaderlessMicros));
 
     /// <summary>
-    /// Returns a result that becomes false at the given time, unless the caller completes it first. After an early completion the timer
-    /// stays queued, but no longer keeps the plan in memory.
+    /// Starts a timer, and returns a <see cref="Pending{T}"/> that completes with false at the given time. The caller can end the wait
+    /// early by completing it with true. The timer then stays queued, but no longer keeps the waiting plan in memory.
     /// </summary>
     public Pending<bool> TimeoutAt(long micros)
     {

@@ -17,8 +17,8 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
     private ulong _readRevision;
 
     /// <param name="isStale">
-    /// Whether the read need not be linearizable, as with the later pages of a range. Such a read skips the round trip to the sequencer if
-    /// it names a revision that this node already knows.
+    /// Whether the read need not be linearizable. For example, the later pages of a range just reuse the first page's revision. Such a read
+    /// skips the round trip to the sequencer if it names a revision that this node already knows.
     /// </param>
     public async Pending<KvResponse> RunAsync(bool isStale)
     {
@@ -71,9 +71,9 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
         pages.Select(static page => page.Chunk.Next).Aggregate(static (highest, next) => Compare(next, highest) > 0 ? next : highest);
 
     /// <summary>
-    /// Counts the keys of one page across all shards. Each shard stops after a bounded amount of work, but all counts must end at the same
-    /// key, so the shards that stopped early continue up to where the farthest one stopped. Returns null if a shard has split meanwhile;
-    /// the caller then retries with the new shards.
+    /// Counts keys across all shards, and returns the count with the key at which the next request must resume. Each shard stops after a
+    /// bounded amount of work. Because there is only one resume key, the shards that stopped early then continue up to where the farthest
+    /// one stopped. Returns null if a shard has split meanwhile; the caller then retries with the new shards.
     /// </summary>
     private async Pending<EtcdPiece?> CountAsync(ShardDescription[] shards)
     {
@@ -116,8 +116,9 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
         EtcdPiece merged = Merge(pages);
         if (merged.Chunk is not { Count: 0, Next: { } next }) return merged;
 
-        // The page is empty because the next row exceeds a shard's share of bytes, or because a shard has scanned only deleted keys.
-        // No shard has a row before the key where that shard stopped, so the plan reads that key alone to make progress.
+        // The merged page is empty because one shard stopped at the key `next` without returning a row: either that row exceeded the
+        // shard's share of the page's bytes, or the shard scanned only deleted keys. To make progress, the plan reads that key alone. This
+        // skips nothing, because no shard has a row before it.
         ShardDescription slowest = shards[Array.FindIndex(pages, page => Compare(page.Chunk.Next, next) == 0)];
         byte[] afterNext = [.. next.Span, 0];
         if (await ReadPagesAsync([(request with { Start = next, End = afterNext }, slowest)]) is not [var single]) return null;

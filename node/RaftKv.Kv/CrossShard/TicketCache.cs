@@ -15,7 +15,7 @@ internal sealed class TicketCache
 
     /// <summary>
     /// Tells whether the put's lease id and its key hash to different shards. The key's shard then needs a ticket as proof that the lease
-    /// exists, unless the lease was granted with the key's hash tag and is therefore stored in that same shard.
+    /// exists, unless the client that granted the lease chose to store it in the key's shard.
     /// </summary>
     public static bool HasRemoteLease(in UsedRange put, ShardMap map) =>
         put.Lease != 0 && map.ByHash(LeaseName.Of(put.Lease).Home).Id != map.ByKey(put.Keys.Start.Span).Id;
@@ -26,8 +26,8 @@ internal sealed class TicketCache
     /// </summary>
     /// <param name="mustRefresh">Whether to fetch every ticket again, because a shard has reported one as missing or outdated.</param>
     /// <param name="user">
-    /// The user who must be allowed to use the leases. Checking a cached owner is safe: if the lease's id has been reused since, the shard
-    /// refuses the cached ticket.
+    /// The user who sends the puts. A lease that another user owns is refused. The owner is cached with the ticket, which is safe: if the
+    /// id now belongs to a different lease, the key's shard refuses the cached ticket.
     /// </param>
     public async Pending<List<LeaseTicket>> GetAsync(PlanCalls calls, IEnumerable<UsedRange> puts, bool mustRefresh, ulong user)
     {
@@ -42,8 +42,8 @@ internal sealed class TicketCache
 #endif
             bool isUsable = isCached && (cached.Ticket.Spread & spread) == spread && !LeaseState.Excludes(cached.Owner, user);
 
-            // A lease that was granted with the same hash tag as its keys is stored in their shard, which then needs no proof (ticket) that
-            // the lease exists. Tagged keys are therefore tried without a ticket first.
+            // Keys and leases with the same hash tag, such as {a} in the key {a}/b, are stored in the same shard. That shard needs no proof
+            // (ticket) that one of its own leases exists. Puts of tagged keys are therefore tried without a ticket first.
             bool mayBeLocal = !isCached && lease.All(static put => KeyHash.IsTagged(put.Keys.Start.Span));
             if (isUsable && !mustRefresh) tickets.Add(cached.Ticket);
             else if (mustRefresh || !mayBeLocal) fetches.Add(FetchAsync(calls, lease.Key, spread, user));

@@ -33,7 +33,8 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     private Pending<bool>? _resolving;
 
     /// <summary>
-    /// The hash ranges that a lease grant or revoke must cover, as a <see cref="LeaseSpread"/> bitmap. Their shards become participants.
+    /// The hash ranges whose shards must take part in a lease revoke or grant, as a <see cref="LeaseSpread"/> bitmap. A revoke needs every
+    /// shard that may hold keys of the lease. A grant needs the shard that the lease id hashes to, which keeps the id unique.
     /// </summary>
     public ulong Spread { get; set; }
 
@@ -47,7 +48,8 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     public bool NeedsFreshTickets { get; set; }
 
     /// <summary>
-    /// Whether an attempt with an idempotency key had an unknown outcome. A failed retry then does not prove that nothing was applied.
+    /// Whether an attempt had an unknown outcome and could be retried because the request has an idempotency key. That attempt may have
+    /// applied the write, even if all later attempts fail.
     /// </summary>
     public bool HasUnknownAttempt { get; private set; }
 
@@ -110,8 +112,9 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     }
 
     /// <summary>
-    /// Ranks a participant's refusal to prepare. If several refuse, the plan handles the refusal with the lowest rank. Final errors come
-    /// first, then conflicts that require a changed request, and then lock conflicts, which only require waiting.
+    /// Ranks a participant's refusal to prepare. If several refuse, the plan handles the refusal with the lowest rank. Errors for the
+    /// client come first. Next come refusals that the next attempt must adapt to, such as a shard split. Lock conflicts come last, because
+    /// they only require waiting.
     /// </summary>
     private static int RankOf(KvResponse refusal) => refusal switch
     {
@@ -135,8 +138,8 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
 
             if (answer.Error == ErrorCode.BadRevision && !division.HomeHasAllKeys && ReadsRevisionIn(reachedRevision, answer.Revision))
             {
-                // A participant rejected a read because its revision was in the future, but the cluster has reached that revision since.
-                // The plan therefore retries instead of returning the error.
+                // The transaction contains a read at an explicit revision, which a participant rejected as a future revision. The cluster
+                // has reached that revision since, so the plan retries instead of returning the error.
                 reachedRevision = answer.Revision;
                 if (!await AwaitResolvedAsync()) return AsNotApplied(answer with { Error = ErrorCode.OutcomeUnknown });
             }
@@ -160,8 +163,9 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         Spread |= failure.Conflict?.Spread ?? 0;
         if (failure.Conflict is not { Kind: ConflictKind.Aborted, Holder: var floor }) return;
 
-        // A participant timed out waiting for a decision, so the home shard has promised never to commit a transaction id up to `floor`.
-        // The retry needs a higher id. It will probably be just as slow, so it also asks its participants to wait longer.
+        // The attempt was aborted because a participant timed out waiting for the decision. The home shard records such an abort by
+        // refusing all transaction ids up to `floor`, so the retry needs a higher id. The retry will probably be just as slow, so it also
+        // asks its participants to wait longer.
         coordinator.OnRevisionSeen(floor.Number + 1);
         _id = coordinator.NewId(calls.Watermarks.Position.Newest);
         long extraMicros = Math.Clamp(calls.DeadlineMicros - calls.Host.Now, 0, 2 * attemptMicros);
@@ -200,8 +204,9 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     }
 
     /// <summary>
-    /// Chooses the shard that decides the write. Most requests must use the shard that they were routed to, because it stores their
-    /// idempotency record or lease. An etcd transaction can use any of its shards, and prefers one that it writes to.
+    /// Chooses the home shard, which decides whether the write commits. An etcd transaction can use any of its shards, and prefers one that
+    /// it writes to. Any other request must use the shard that the router chose for it, because that shard stores the request's lease or
+    /// the record that detects a retry of the request.
     /// </summary>
     private ShardDescription ChooseHome(ShardMap map, ShardDescription[] locked)
     {
@@ -296,8 +301,9 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     }
 
     /// <summary>
-    /// Reads the values that a committed transaction returns, because votes carry no values. A failure of this read is reported as an
-    /// unknown outcome, since any other error would tell the client that nothing was applied.
+    /// Reads the values that a committed transaction returns to its client, because the shards do not return them during the two-phase
+    /// commit. A failure of this read is reported as an unknown outcome, since any other error would tell the client that nothing was
+    /// applied.
     /// </summary>
     private async Pending<KvResponse> ReadResultsAsync(KvResponse decided)
     {

@@ -13,7 +13,8 @@ namespace RaftKv.Kv;
 internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
 {
     /// <summary>
-    /// The template for the client's answer. It takes its term, shard id and epoch from one of the shards that were read.
+    /// The header fields of the client's answer. An answer can describe only one shard, so its Raft term, shard id and epoch (the version
+    /// of the shard's configuration) are taken from one of the shards that were read.
     /// </summary>
     private KvResponse _header = new() { Node = calls.Host.Router.NodeName };
 
@@ -32,7 +33,8 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
     }
 
     /// <summary>
-    /// Fails the plan as "compacted" if the transaction reads a revision from when each shard still counted its own revisions.
+    /// Fails the plan with a "compacted" error if the transaction reads at a revision from before all shards used the sequencer. Each shard
+    /// counted its own revisions then, so such a revision does not identify one state of the whole cluster.
     /// </summary>
     public void ThrowIfBeforeSequence(TxnRequest txn)
     {
@@ -89,8 +91,9 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
     }
 
     /// <summary>
-    /// Fills in the values for the gets of an HTTP transaction. In <paramref name="answer"/>, the error "compacted" serves as a placeholder
-    /// for each value that is still to be fetched. The error remains only if that value really has been compacted.
+    /// Fetches the values for the gets of an HTTP transaction. In <paramref name="answer"/>, a get that found a key has only the key's
+    /// metadata, and a "compacted" error as a placeholder for the value. This method replaces each placeholder with the value, unless that
+    /// value really has been compacted.
     /// </summary>
     public async Pending<KvResponse> WithValuesAsync(KvTxn txn, KvResponse answer, ulong readRevision)
     {
@@ -133,7 +136,10 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
     }
 
     /// <summary>Asks each shard that may own some of the keys to evaluate its part of the transaction, and retries after a split.</summary>
-    /// <param name="path">The branches whose results the shards return. If it is null, each shard returns a <see cref="Vote"/>.</param>
+    /// <param name="path">
+    /// Whether the transaction and each nested one takes its success branch. The shards return the results of the chosen branches. Pass
+    /// null if the branches are not known yet; each shard then reports in a <see cref="Vote"/> whether its comparisons hold.
+    /// </param>
     private async Pending<KvResponse[]> EvaluateAsync(
         IEnumerable<EtcdRange> keys, Func<HashRange, KvRequest> partOf, List<bool>? path, ulong readRevision)
     {

@@ -16,11 +16,14 @@ public readonly record struct StuckTxn(GroupId Shard, TxnId Id, long Millis, Gro
 }
 
 /// <summary>
-/// Resolves the cross-shard transactions that a failed or slow coordinator has left in the shards that this node leads. After a timeout,
-/// a participant asks the home shard for the outcome, and a home shard resends its commits. The resolver also runs
-/// <see cref="LeaseExpiry"/>.
+/// Finishes cross-shard transactions whose coordinating node has failed or is slow, in the shards that this node leads. After a timeout, a
+/// participant asks the home shard whether to commit or abort, and a home shard resends its commit decision to the participants. The
+/// resolver also runs <see cref="LeaseExpiry"/>.
 /// </summary>
-/// <remarks>Every step is idempotent, so the coordinator may still be running. Only the STEP thread may use this class.</remarks>
+/// <remarks>
+/// Every step is idempotent, so it does no harm if the coordinating node is still working on the same transaction. Only the STEP thread may
+/// use this class.
+/// </remarks>
 internal sealed class TxnResolver(PlanHost host, CoordinatorState coordinator)
 {
     private readonly Dictionary<JobKey, Job> _jobs = [];
@@ -28,7 +31,10 @@ internal sealed class TxnResolver(PlanHost host, CoordinatorState coordinator)
     private long _ticks;
     private volatile StuckTxn[] _stuck = [];
 
-    /// <summary>The transactions that are still unresolved after twice the timeout, oldest first. Any thread may read the list.</summary>
+    /// <summary>
+    /// The transactions that seem stuck, oldest first. The resolver normally steps in after <see cref="TimeoutMicros"/>, and lists a
+    /// transaction here once it has been unresolved for twice that long. Any thread may read the list.
+    /// </summary>
     public IReadOnlyList<StuckTxn> Stuck => _stuck;
 
     public bool HasWork => _jobs.Count > 0;

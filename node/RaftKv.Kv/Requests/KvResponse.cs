@@ -11,8 +11,8 @@ namespace RaftKv.Kv;
 public sealed record KvResponse
 {
     /// <summary>
-    /// Stores <see cref="Exceeded"/>. Few responses exceed a limit, so a reference instead of an inline pair keeps all other responses
-    /// smaller.
+    /// The backing field of <see cref="Exceeded"/>. It is null in almost every response, and a null reference takes less space than a
+    /// nullable struct of two numbers would.
     /// </summary>
     private readonly Tuple<long, long>? _exceeded;
 
@@ -67,8 +67,9 @@ public sealed record KvResponse
     public bool IsByLease { get; init; }
 
     /// <summary>
-    /// Whether the read was served without a read revision by a shard that uses the sequencer. The router checks this to decide whether the
-    /// read must be repeated with a read revision to be linearizable.
+    /// Whether a shard that uses the sequencer served this read without a read revision. A router that does not yet know that the shard
+    /// uses the sequencer omits the read revision even from reads that need one to be linearizable. This flag tells the router to repeat
+    /// such a read with one.
     /// </summary>
     /// <remarks>The property is settable so that serving a get does not have to copy the response.</remarks>
     internal bool LacksReadRevision { get; set; }
@@ -133,7 +134,10 @@ public sealed record KvResponse
         }
     }
 
-    /// <summary>Whether this error leaves open the possibility that an earlier attempt of the same write was applied.</summary>
+    /// <summary>
+    /// Whether this error shows only that the latest attempt of a write was not applied, as when a node is overloaded. An earlier attempt
+    /// whose answer was lost may still have been applied.
+    /// </summary>
     public bool IsOfThisAttemptOnly => Error == ErrorCode.IdempotencyWindowPassed
         || (Error is { Outcome: ErrorOutcome.NotApplied } && Error != ErrorCode.PreconditionFailed
             && Error != ErrorCode.IdempotencyKeyReused);
@@ -167,8 +171,9 @@ public sealed record KvResponse
 
     /// <summary>Converts this response into one that a node of release 1.0 understands.</summary>
     /// <remarks>
-    /// Release 1.0 uses a different error code for an idempotency key whose timestamp is in the future. It also cannot report that a value
-    /// in a retried transaction's stored result has been compacted. It would show an empty value, so it gets an error instead.
+    /// Release 1.0 uses a different error code for an idempotency key whose timestamp is in the future. Also, a retried transaction gets
+    /// the stored result of its first attempt, whose values may have been compacted since. A 1.0 node would show such a value as empty, so
+    /// this method returns <c>outcome-unknown</c> instead.
     /// </remarks>
     public KvResponse ForFirstRelease()
     {

@@ -64,7 +64,10 @@ internal static class KvResponseCodec
         foreach (KvResponse item in response.Items) item.Write(writer);
     }
 
-    /// <summary>Decodes a response. Pass the result to <see cref="AsAnswerTo"/> once its request is known.</summary>
+    /// <summary>
+    /// Decodes a response. The meaning of its value field depends on the request's operation, which is not encoded, so pass the result to
+    /// <see cref="AsAnswerTo"/> to finish decoding.
+    /// </summary>
     /// <exception cref="MalformedException">The bytes are not a response.</exception>
     public static KvResponse Read(ref ByteReader reader)
     {
@@ -81,8 +84,8 @@ internal static class KvResponseCodec
     }
 
     /// <summary>
-    /// Finishes decoding a response once its request's operation is known. In the answer to a GetMany, an eight-byte value field holds
-    /// <see cref="KvResponse.UnfitBytes"/> instead of data.
+    /// Finishes decoding a response once its request's operation is known. If the first value of a GetMany is too large to return, the
+    /// sender puts that value's size in the value field. This method moves the size to <see cref="KvResponse.UnfitBytes"/>.
     /// </summary>
     public static KvResponse AsAnswerTo(this KvResponse decoded, KvOperation operation) =>
         operation == KvOperation.GetMany && decoded.Value.Length == UnfitLength
