@@ -116,9 +116,8 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
         EtcdPiece merged = Merge(pages);
         if (merged.Chunk is not { Count: 0, Next: { } next }) return merged;
 
-        // The merged page is empty because one shard stopped at the key `next` without returning a row: either that row exceeded the
-        // shard's share of the page's bytes, or the shard scanned only deleted keys. To make progress, the plan reads that key alone. This
-        // skips nothing, because no shard has a row before it.
+        // A merge can go only as far as every shard has scanned. Here one shard stopped at the key `next` before any shard had produced a
+        // row, so the page is empty. That happens at a very large value, or after many deleted keys. Reading `next` alone makes progress.
         ShardDescription slowest = shards[Array.FindIndex(pages, page => Compare(page.Chunk.Next, next) == 0)];
         byte[] afterNext = [.. next.Span, 0];
         if (await ReadPagesAsync([(request with { Start = next, End = afterNext }, slowest)]) is not [var single]) return null;

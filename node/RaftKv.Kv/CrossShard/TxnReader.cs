@@ -121,8 +121,9 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
     private static long BytesOfRow(KeyValue row) => row.Key.Length + row.Value.Length;
 
     /// <summary>
-    /// Fetches the value of one get at the given revision. If that revision has been compacted, the key's current value is used instead,
-    /// provided that the key has not been modified since.
+    /// Adds the value to the result of one get. Shards report only a key's metadata during a transaction, so this reads the value at
+    /// <paramref name="revision"/>. If that revision has been compacted, it reads the current value, and uses it if the mod revision is
+    /// still the same.
     /// </summary>
     private async Pending<KvResponse> WithValueAsync(KvResponse item, ReadOnlyMemory<byte> key, ulong revision)
     {

@@ -4,8 +4,8 @@ namespace RaftKv.Kv;
 
 /// <summary>Describes a cross-shard transaction that has stayed unresolved for too long in a shard that this node leads.</summary>
 /// <param name="WaitsFor">
-/// The home shard whose decision is awaited. The default value means that <paramref name="Shard"/> is itself the home shard, and that a
-/// participant has not yet confirmed the commit.
+/// The home shard, if <paramref name="Shard"/> is a participant that waits for the decision. The id is zero if <paramref name="Shard"/> is
+/// the home shard, and waits for its participants to confirm the commit.
 /// </param>
 public readonly record struct StuckTxn(GroupId Shard, TxnId Id, long Millis, GroupId WaitsFor)
 {

@@ -187,8 +187,8 @@ public sealed class Router : IRouter
 
     public bool TakesDeadlineCommand(GroupId group, ulong timeMillis)
     {
-        // Keys must not expire while the shards bump their revisions after a restore. Nor may they expire under the CORRUPT alarm, which
-        // operators raise to stop all changes before a migration. Returning true keeps the caller from proposing the expiry itself.
+        // No key may expire until a restored cluster has reopened to clients, or while the CORRUPT alarm freezes the cluster. In those
+        // cases the router takes over the expiry, and then drops it.
         if (IsReopening || Alarms.Corrupt) return true;
         if (_worker.MachineOf(group) is not KvStateMachine shard || !shard.EndsKeysAt(timeMillis)) return false;
         Sequence.Gate.AddExpiry(group);
