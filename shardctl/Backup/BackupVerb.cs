@@ -18,7 +18,7 @@ internal static class BackupVerb
     private static readonly Argument<string> s_place =
         new Argument<string>("DEST")
         {
-            Description = "The backup location: a file ending in .rkb, a directory, or s3://BUCKET/PREFIX.",
+            Description = "The backup location: a directory, s3://BUCKET/PREFIX, or (except for 'run') a file ending in .rkb.",
         }.AsPath();
 
     private static readonly Option<long?> s_rate = Amount(
