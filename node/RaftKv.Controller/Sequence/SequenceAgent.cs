@@ -5,9 +5,8 @@ using RaftKv.MultiRaft.Wire;
 namespace RaftKv.Controller;
 
 /// <summary>
-/// Runs on every node, and carries messages between the node's router and the sequencer. It hosts the sequencer while this node leads the
-/// controller. When the cluster switches from per-shard revision counters to the sequencer, it switches the shards that this node leads.
-/// Only STEP uses it.
+/// Carries messages between this node's router and the sequencer, and hosts the sequencer while this node leads the controller. The agent
+/// also migrates shards from their own revision counters to the sequencer. Every node has one agent, which runs on STEP.
 /// </summary>
 internal sealed class SequenceAgent(
     AgentOptions options, GroupWorker worker, SequenceRouting routing, ControlLinks links, Func<ClusterState> state) : ISequencerLink
@@ -70,8 +69,9 @@ internal sealed class SequenceAgent(
     }
 
     /// <summary>
-    /// Proposes, in each shard that this node leads, the log entry that switches the shard from its own revision counter to the sequencer.
-    /// For shards that have switched, it reports their revision to the controller, so that the sequencer can start above all of them.
+    /// Makes each shard that this node leads adopt the sequencer, which means taking revisions from it instead of counting its own. The
+    /// method first proposes the change in the shard's log. A later call reports the shard's revision to the controller, so that the
+    /// sequencer can start above that revision.
     /// </summary>
     private void Adopt(long now)
     {
@@ -93,9 +93,8 @@ internal sealed class SequenceAgent(
     }
 
     /// <summary>
-    /// Transfers the leadership of this node's shards to other nodes when the sequencer has stopped answering this node, because a leader
-    /// cannot write without revisions. The transfer helps only if another node can reach a sequencer, so it is skipped unless a quorum of
-    /// the controller is alive.
+    /// A node that is cut off from the sequencer cannot get revisions for writes, so this method transfers its shard leaderships to other
+    /// nodes. The method does nothing if the controller has lost its quorum, because no other node could get revisions either.
     /// </summary>
     private void TransferIfCutOff(long now)
     {

@@ -2,18 +2,18 @@ using RaftKv.Kv;
 
 namespace RaftKv.Controller;
 
-/// <summary>
-/// Gives out revisions during one term of the controller's leader, and records the watermark of each hash range. It does no I/O.
-/// </summary>
+/// <summary>Gives out revisions during one term of the controller's leader, and records each shard's watermark. It does no I/O.</summary>
 /// <remarks>
-/// The controller's log stores an upper bound on the revisions that may be given out. Each sequencer starts at the stored bound (its base),
-/// so it never repeats an earlier sequencer's revision. The invariant is base ≤ every watermark ≤ newest revision ≤ stored bound.
+/// The controller's log stores the bound, which is the highest revision that may be given out. A new sequencer starts at that bound, so it
+/// never repeats an earlier sequencer's revision. The invariant is starting revision ≤ every watermark ≤ newest revision ≤ bound.
 /// </remarks>
 /// <param name="bound">
-/// The highest revision that earlier sequencers were allowed to give out. Read it only after the leader has applied an entry of its own
-/// term, because until then the leader may not have applied its predecessor's last increase.
+/// The bound stored in the controller's log. A new leader must apply an entry of its own term before reading the bound, because it could
+/// otherwise read an outdated one.
 /// </param>
-/// <param name="since">The revision since which all shards use the sequencer, or null if some shard still counts its own.</param>
+/// <param name="since">
+/// The revision at which the cluster switched from per-shard revision counters to the sequencer, or null if it has not switched.
+/// </param>
 public sealed class Sequencer(ulong bound, ulong? since)
 {
     /// <summary>
@@ -32,8 +32,8 @@ public sealed class Sequencer(ulong bound, ulong? since)
     public ulong? Since => since;
 
     /// <summary>
-    /// Returns the highest revision that answering this request would give out, or zero if it asks for none. The controller must first
-    /// commit a revision limit at least this high, so that a later sequencer cannot give out the same revisions.
+    /// Returns the highest revision that answering this request would give out, or zero if it asks for none. The controller's log stores an
+    /// upper bound on the revisions that may be given out. The request must wait until that bound is at least the returned revision.
     /// </summary>
     public ulong BoundFor(RevisionRequest request)
     {

@@ -5,15 +5,15 @@ using RaftKv.MultiRaft.Ports;
 namespace RaftKv.Controller;
 
 /// <summary>
-/// Runs the <see cref="Sequencer"/> on the controller's leader for one term. It answers a request only after a quorum has confirmed the
-/// leadership, as in ReadIndex. It gives out revisions only up to a limit (the bound) that is committed in the controller's log, so that
-/// the next leader can start above them. It runs on STEP and is on the hot path.
+/// Runs the <see cref="Sequencer"/> on the controller's leader for one term. Before it answers a node's request for revisions, it confirms
+/// its leadership with a quorum, as in ReadIndex. It gives out only revisions that it has reserved in the controller's log, so the next
+/// leader cannot reuse them. It runs on STEP and is on the hot path.
 /// </summary>
 internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, ControlLinks links)
 {
     /// <summary>
-    /// The sequencer reserves revisions in blocks, each with one entry in the controller's log. This is the minimum size of a block. A new
-    /// leader skips the revisions that its predecessor left unused.
+    /// The sequencer must reserve revisions in the controller's log before it gives them out. It reserves at least this many at a time, so
+    /// that it rarely has to write a log entry.
     /// </summary>
     private const ulong MinReserve = 100_000;
 
@@ -57,8 +57,8 @@ internal sealed class SequencerLeader(GroupWorker worker, RaftGroup group, Contr
         if (machine.State.Reopening?.Stage == ReopeningStage.Planned) return;
         var (bound, since) = machine.Sequence;
 
-        // `since` is the revision from which all shards use the sequencer. It is set when the last shard stops counting its own revisions.
-        // The sequencer must then restart above all revisions that the shards have counted on their own.
+        // `since` changes when the cluster finishes switching from per-shard revision counters to the sequencer. A new sequencer is created
+        // at that point, so that it starts above every revision that those counters reached.
         if (_sequencer is null || _sequencer.Since != since) _sequencer = new Sequencer(BaseOf(bound), since);
         for (; _confirmed.TryPeek(out var next); _confirmed.Dequeue())
         {

@@ -67,9 +67,9 @@ public sealed record KvResponse
     public bool IsByLease { get; init; }
 
     /// <summary>
-    /// Whether a shard that uses the sequencer served this read without a read revision. A router that does not yet know that the shard
-    /// uses the sequencer omits the read revision even from reads that need one to be linearizable. This flag tells the router to repeat
-    /// such a read with one.
+    /// Whether this read arrived without a read revision at a shard that takes its revisions from the sequencer. The router may have
+    /// wrongly assumed that the shard still counts its own revisions. If the read needs a read revision to be linearizable, the router
+    /// repeats it with one.
     /// </summary>
     /// <remarks>The property is settable so that serving a get does not have to copy the response.</remarks>
     internal bool LacksReadRevision { get; set; }
@@ -109,11 +109,14 @@ public sealed record KvResponse
     /// <summary>The result of each item of a batch or transaction, in request order. It is empty if the whole request failed.</summary>
     public ImmutableArray<KvResponse> Items { get; init; } = [];
 
-    /// <summary>The cause of an error that the router or a cross-shard plan can overcome by trying again.</summary>
+    /// <summary>
+    /// The reason for a retryable failure, such as a key that another transaction has locked. It is null if there was no conflict.
+    /// </summary>
     public Conflict? Conflict { get; init; }
 
     /// <summary>
-    /// The commit decision of a cross-shard transaction, as its home shard reports it. Null means that it did not commit.
+    /// The home shard's record that a cross-shard transaction has committed. In the answer to a request for the transaction's outcome, null
+    /// means that the transaction is aborted.
     /// </summary>
     public TxnDecision? Decision { get; init; }
 
@@ -155,12 +158,12 @@ public sealed record KvResponse
     public KvResponse Over(long limit, long actual) => this with { Exceeded = (limit, actual) };
 
     /// <summary>
-    /// Adjusts the answer to a retried write whose earlier attempt has an unknown outcome. An error that describes only the last attempt
-    /// becomes <c>outcome-unknown</c>.
+    /// Corrects the answer to a write that this node has retried without knowing whether an earlier attempt was applied. An error that says
+    /// only that the retry was not applied becomes <c>outcome-unknown</c>.
     /// </summary>
     /// <remarks>
-    /// In particular, <c>idempotency-window-passed</c> must not reach the client. The client does not know of the earlier attempt, so it
-    /// would blame its clock and resend the write with a new idempotency key. The write could then be applied twice.
+    /// For example, <c>idempotency-window-passed</c> says that the write's idempotency key is too old. A client that got this error would
+    /// resend the write with a new key, so the write could be applied twice.
     /// </remarks>
     public KvResponse AfterUnknown()
     {
@@ -169,11 +172,10 @@ public sealed record KvResponse
         return this with { Error = ErrorCode.OutcomeUnknown, Detail = detail, Value = default, Exceeded = null };
     }
 
-    /// <summary>Converts this response into one that a node of release 1.0 understands.</summary>
+    /// <summary>Removes or replaces the fields and error codes that a node of release 1.0 does not understand.</summary>
     /// <remarks>
-    /// Release 1.0 uses a different error code for an idempotency key whose timestamp is in the future. Also, a retried transaction gets
-    /// the stored result of its first attempt, whose values may have been compacted since. A 1.0 node would show such a value as empty, so
-    /// this method returns <c>outcome-unknown</c> instead.
+    /// A retry of an applied transaction returns the original result, but compaction may have removed values from that result. A 1.0 node
+    /// would show the missing values as empty, so it gets <c>outcome-unknown</c> instead.
     /// </remarks>
     public KvResponse ForFirstRelease()
     {
@@ -193,8 +195,8 @@ public sealed record KvResponse
     public KvResponse Merged() => Merge?.Invoke() ?? this;
 
     /// <summary>
-    /// If a shard refused the request only because other shards are needed too, returns a deadline error instead. Use it when no time is
-    /// left to involve those shards; the original error would wrongly tell the client that its request is invalid.
+    /// A shard rejects a request that also involves other shards, and the router normally retries it as a cross-shard plan. Call this
+    /// method when no time is left for that retry. It turns the rejection into a deadline error, and leaves other responses unchanged.
     /// </summary>
     internal KvResponse OutOfTime()
     {

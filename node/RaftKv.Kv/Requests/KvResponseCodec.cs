@@ -14,11 +14,12 @@ namespace RaftKv.Kv;
 /// | value (block) | leader hint u64 | age µs i64 (-1 = unknown, or not stale) | succeeded u8
 /// | lease i64 (flag 8) | conflict (flag 16) | decision (flag 32) | item count u32 | item…
 /// </code>
-/// An item is a response without items. The format of release 1.0 has no spare fields, so three members travel in the fields of others:
+/// A field marked "flag N" is present only if the bit with value N is set in the flags byte. Each item (one result of a batch or
+/// transaction) has this same layout. To keep the layout compatible with release 1.0, three properties reuse other fields:
 /// <list type="bullet">
 /// <item><see cref="KvResponse.ShardRevision"/> replaces the previous revision when flag 4 is set.</item>
-/// <item><see cref="KvResponse.Exceeded"/> is the value of an error, as two i64.</item>
-/// <item><see cref="KvResponse.UnfitBytes"/> is the value of a GetMany, as one i64.</item>
+/// <item><see cref="KvResponse.Exceeded"/> is stored in the value field of an error response, as two i64.</item>
+/// <item><see cref="KvResponse.UnfitBytes"/> is stored in the value field of a GetMany response, as one i64.</item>
 /// </list>
 /// </remarks>
 internal static class KvResponseCodec
@@ -130,7 +131,8 @@ internal static class KvResponseCodec
         byte flags;
         KvResponse response = new()
         {
-            // An unfamiliar error code comes from a newer release. This node cannot tell whether such a write was applied.
+            // A peer on a newer release may send an error code that this node does not know. This node then cannot tell whether the request
+            // was applied, so it reports an unknown outcome.
             Error = code.Length == 0 ? null : ErrorCode.Find(code) ?? ErrorCode.OutcomeUnknown,
             Detail = reader.Text(),
             Node = reader.Text(),

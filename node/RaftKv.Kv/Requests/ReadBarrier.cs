@@ -3,8 +3,8 @@ using RaftKv.MultiRaft.Wire;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// Lets any replica serve a read at the cluster revision <paramref name="At"/>, once it has applied its shard's writes up to
-/// <paramref name="Watermark"/>.
+/// The condition that a replica must meet to serve a read at the read revision <paramref name="At"/>. The replica must have applied its
+/// shard's writes up to <paramref name="Watermark"/>.
 /// </summary>
 /// <param name="Watermark">The shard has no writes between this revision and <paramref name="At"/>.</param>
 /// <param name="IsExact">Whether the read must show exactly the state at <paramref name="At"/>, and not a later one.</param>
@@ -21,7 +21,10 @@ public readonly record struct ReadBarrier(ulong Watermark, ulong At, bool IsExac
         return new KvRequest(KvOperation.ReadAt, default, writer.WrittenMemory).Encode();
     }
 
-    /// <summary>Separates a forwarded read from its barrier. Throws <see cref="MalformedException"/> if either is invalid.</summary>
+    /// <summary>
+    /// Decodes a forwarded read into the original request and its barrier, which names the revision that the replica must reach first.
+    /// Throws <see cref="MalformedException"/> if either is invalid.
+    /// </summary>
     public static (ReadBarrier Barrier, ReadOnlyMemory<byte> Request) Unwrap(ReadOnlyMemory<byte> value)
     {
         ByteReader reader = new(value);

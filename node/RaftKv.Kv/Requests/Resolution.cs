@@ -20,7 +20,8 @@ public sealed record TxnDecision(ulong Revision, List<bool> Path)
 }
 
 /// <summary>
-/// Lists the steps that resolve a cross-shard transaction. The numeric values are stored in log entries and must not change.
+/// Lists the messages that finish a cross-shard transaction's two-phase commit after the prepare phase. The numeric values are stored in
+/// log entries and must not change.
 /// </summary>
 public enum ResolutionKind : byte
 {
@@ -30,7 +31,9 @@ public enum ResolutionKind : byte
     /// <summary>Tells a participant to discard its prepared writes and release its locks.</summary>
     Abort,
 
-    /// <summary>Asks the home shard for its decision. If it has not committed the transaction, it promises never to do so.</summary>
+    /// <summary>
+    /// Asks the home shard whether the transaction has committed. If it has not, the home shard aborts it, so the answer is final.
+    /// </summary>
     Outcome,
 
     /// <summary>Tells the home shard to delete its decision, because every participant has committed.</summary>
@@ -38,10 +41,10 @@ public enum ResolutionKind : byte
 }
 
 /// <summary>
-/// Describes one step in resolving a cross-shard transaction, as the payload of a <see cref="KvOperation.Resolve"/> request. Shards
-/// tolerate steps that arrive twice or late.
+/// A message that finishes a cross-shard transaction's two-phase commit, for example by telling a shard to commit or abort. It is the
+/// payload of a <see cref="KvOperation.Resolve"/> request. Shards tolerate messages that arrive twice or late.
 /// </summary>
-/// <param name="Hash">A hash that selects the target shard. A shard that does not own the hash refuses the request.</param>
+/// <param name="Hash">A key hash in the target shard's range. The request is routed by this hash, and any other shard refuses it.</param>
 /// <remarks><code>kind u8 | id | hash u64 | decision (optional; only a commit has one)</code></remarks>
 public sealed record Resolution(ResolutionKind Kind, TxnId Id, ulong Hash, TxnDecision? Decision = null)
 {

@@ -3,7 +3,9 @@ using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
 
-/// <summary>Identifies a sequencer, and says which revision it has given out last.</summary>
+/// <summary>
+/// Identifies a sequencer and the newest revision that it has given out. Each new leader of the controller starts a new sequencer.
+/// </summary>
 /// <param name="Base">The revision at which this sequencer started. Each sequencer that gives out revisions has a different base.</param>
 /// <remarks><code>base u64 | newest u64</code></remarks>
 public readonly record struct SequencerPosition(ulong Base, ulong Newest)
@@ -17,16 +19,18 @@ public readonly record struct SequencerPosition(ulong Base, ulong Newest)
     public static SequencerPosition Read(ref ByteReader reader) => new(reader.U64(), reader.U64());
 }
 
-/// <summary>The last revision that the sequencer has reserved for a hash range.</summary>
+/// <summary>
+/// The last revision that the sequencer has reserved for writes to one shard. The shard is identified by its range of key hashes.
+/// </summary>
 public readonly record struct Watermark(HashRange Hashes, ulong Revision);
 
 /// <summary>
-/// Tells a node the sequencer's newest revision and the watermarks that the node lacks. If this sequencer has reserved no revision for a
-/// hash range, that range's watermark is the revision at which the sequencer started.
+/// A message that tells a node the sequencer's newest revision and the shard watermarks that have changed. Every shard's watermark is
+/// initially the revision at which the sequencer started, and is not sent until it changes.
 /// </summary>
 /// <param name="Since">
-/// The revision since which all shards use the sequencer. It is null while some shard still counts its own revisions, in which case the
-/// watermarks must not be used.
+/// The revision at which the cluster switched from per-shard revision counters to the sequencer. It is null until all shards have switched,
+/// and until then the node must not use the watermarks.
 /// </param>
 /// <remarks><code>position | since (optional u64) | list of (hash start u64 | hash end u64 | revision u64) | after u64</code></remarks>
 /// <param name="After">Watermarks up to this revision are omitted, because the receiving node has reported that it has them.</param>
@@ -52,10 +56,11 @@ public sealed record WatermarkUpdate(SequencerPosition Position, ulong? Since, I
 /// </summary>
 public readonly record struct RevisionReservation(HashRange Hashes, ulong Revision, uint Count);
 
-/// <summary>A node's request to the sequencer on behalf of all its waiting writes and reads.</summary>
+/// <summary>Asks the sequencer for the revisions that a node's waiting writes and reads need, all in one message.</summary>
 /// <param name="Id">The id of the request, which stays the same when the request is resent.</param>
 /// <param name="Known">
-/// The sequencer's position in the last update that the node applied. The answer omits watermarks that have not changed since.
+/// The sequencer's newest revision as far as the node knows. The answer omits watermarks up to this revision, because the node already has
+/// them.
 /// </param>
 /// <remarks><code>id u64 | position | list of (hash start u64 | hash end u64 | revision u64 | count u32)</code></remarks>
 public sealed record RevisionRequest(ulong Id, SequencerPosition Known, IReadOnlyList<RevisionReservation> Reservations)

@@ -37,13 +37,13 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
     /// process.
     /// </summary>
     /// <param name="hasWaitedLong">
-    /// Whether the call has waited so long that any node is worth trying. The shard map may be out of date, and a local replica that still
-    /// knows no leader may have been removed without being told.
+    /// Whether the call has waited so long that this node's list of the shard's replicas may be out of date. If so, and no leader is known,
+    /// any node of the cluster may be chosen.
     /// </param>
     public (NodeId Node, ulong BootId)? NodeToAsk(KvCall call, bool hasWaitedLong)
     {
-        // Watches and range scans start with a linearizable read and continue with stale reads. Those stale reads go to the cached leader,
-        // which has just answered the first read and is therefore healthy.
+        // A watch or range scan fetches its data in several reads. Only the first is linearizable, and the rest are stale reads that any
+        // replica may serve. Those prefer the cached leader, because it has just answered the first read and is likely to be up.
         bool followsRead = call is { Attempts: 1, Operation: KvOperation.Changes or KvOperation.EtcdList };
         NodeId? last = followsRead || call.Read.WasAnsweredTooOld ? HintOf(call.Group) : null;
         NodeId? node = call.IsStaleRead ? last ?? AnyOtherNode(call.Group, hasWaitedLong) : LeaderNodeOf(call.Group, hasWaitedLong);
@@ -74,8 +74,8 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
     }
 
     /// <summary>
-    /// Forgets each cached leader that no longer has a replica of its shard. Such a node may soon be removed from the cluster, and a write
-    /// sent to it would then have an unknown outcome.
+    /// Forgets each cached leader that no longer has a replica of its shard. Such a node may be about to leave the cluster. If it left
+    /// without answering a forwarded write, this node could not tell whether the write was applied.
     /// </summary>
     public void ForgetFormerMembers()
     {
@@ -84,7 +84,8 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
     }
 
     /// <summary>
-    /// Caches the leader that a peer has named. The default id means that the peer knows no leader, and clears the entry.
+    /// Caches the node that a peer has reported as the group's leader. A node id of zero means that the peer knows no leader, and clears
+    /// the cached leader.
     /// </summary>
     public void OnHint(GroupId group, NodeId leader)
     {
@@ -113,15 +114,16 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
     }
 
     /// <summary>
-    /// Picks the next node in rotation among the shard's members. After a long wait it picks among all nodes, because the map may be out of
-    /// date and all replicas may have moved.
+    /// Picks a node to forward a call to, round-robin among the nodes with a replica of the shard. If the call has already waited a long
+    /// time, the replicas may have moved, so all other nodes are candidates.
     /// </summary>
     private NodeId? AnyOtherNode(GroupId group, bool hasWaitedLong)
     {
         ShardDescription? shard = hasWaitedLong || !map.HasController ? null : map.Current.ById(group.Value);
         NodeId[] members = [.. links.Nodes.Where(node => shard?.ReplicaOn(node.Value) is not null).Order()];
 
-        // If the shard's only replica has just left this node, the map lists no other member yet, so all nodes are candidates.
+        // The shard map may list no replica on another node, for example if the shard's only replica has just moved away from this node and
+        // the map is out of date. All other nodes are then candidates.
         NodeId[] others = members.Length > 0 ? members : [.. links.Nodes.Order()];
         for (int i = 0; i < others.Length; i++)
         {

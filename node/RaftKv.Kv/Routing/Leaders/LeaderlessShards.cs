@@ -20,8 +20,8 @@ internal sealed class LeaderlessShards(GroupWorker worker, long graceMicros)
     private long? _allSince;
 
     /// <summary>
-    /// Whether all local replicas have been without a leader for a grace period, which is long enough to ignore leadership transfers. It is
-    /// false on a node without replicas. Any thread may read it.
+    /// Whether all of this node's shard replicas have been leaderless for a grace period. The grace period keeps a brief leadership
+    /// transfer from counting as an outage. The value is false on a node without replicas. Any thread may read it.
     /// </summary>
     /// <remarks>
     /// The grace period is longer at startup, because clients reconnect as soon as the port is open, before the replicas have had time to
@@ -29,7 +29,10 @@ internal sealed class LeaderlessShards(GroupWorker worker, long graceMicros)
     /// </remarks>
     public bool AreAll => _areAll;
 
-    /// <summary>Returns how long the shard has had no leader: zero if it has one, and null if no local replica can tell.</summary>
+    /// <summary>
+    /// Returns how long the shard has had no leader, or zero if it has one. Returns null if this node's replica of the shard is missing, is
+    /// being removed or has not received its data yet.
+    /// </summary>
     public long? MicrosOf(long now, GroupId group) => CanTell(worker.Find(group)) ? now - _since.GetValueOrDefault(group, now) : null;
 
     public void OnLeaderKnown(GroupId group)

@@ -19,8 +19,8 @@ public sealed class LiveMap(ShardMap initial)
     public ShardMap Current => _current;
 
     /// <summary>
-    /// The revision since which all shards take their revisions from the sequencer, or null if they do not. Set it before calling
-    /// <see cref="Update"/>, so that a thread that sees the new map also sees this value.
+    /// The revision at which the cluster switched from per-shard revision counters to the sequencer, or null if it has not switched. Set
+    /// this property before calling <see cref="Update"/>, so that a thread that sees the new shard map also sees the new value.
     /// </summary>
     public ulong? Since
     {
@@ -28,7 +28,9 @@ public sealed class LiveMap(ShardMap initial)
         set => Volatile.Write(ref _since, value ?? ulong.MaxValue);
     }
 
-    /// <summary>Whether all shards take their revisions from the sequencer.</summary>
+    /// <summary>
+    /// Whether all shards have adopted the sequencer, which means that they take revisions from it instead of counting their own.
+    /// </summary>
     public bool IsAdopted => Since is not null;
 
     /// <summary>
@@ -40,11 +42,16 @@ public sealed class LiveMap(ShardMap initial)
     /// <summary>The newest cluster revision that this node has heard of, or zero if each shard counts its own revisions.</summary>
     public ulong NewestRevision { get => Volatile.Read(ref _newestRevision); internal set => Volatile.Write(ref _newestRevision, value); }
 
-    /// <summary>Whether a controller keeps this map up to date. Otherwise it is the static map of release 1.0.</summary>
+    /// <summary>
+    /// Whether this node has received a shard map from the controller. Release 1.0 had no controller, so its shard map never changed.
+    /// </summary>
     internal bool HasController => _planned is not null;
 
-    /// <summary>Installs the controller's map, and keeps the splits that this node already knows to be done.</summary>
-    /// <param name="planned">The splits that the controller has ordered but not yet seen completed, by the shard that splits.</param>
+    /// <summary>
+    /// Replaces this node's shard map with the controller's. This node can learn of a completed split before the controller does, and such
+    /// a split stays in the map.
+    /// </summary>
+    /// <param name="planned">The splits that the controller considers in progress. The key is the shard that is being split.</param>
     public void Update(IEnumerable<ShardDescription> shards, IReadOnlyDictionary<GroupId, ShardSplit> planned)
     {
         _planned = planned;
@@ -52,9 +59,9 @@ public sealed class LiveMap(ShardMap initial)
     }
 
     /// <summary>
-    /// Updates the map after a shard has reported its version, a number that each split increments. If the map is behind, this method
-    /// applies the split that the controller has planned for that shard. Returns false if the map is still behind, in which case the node
-    /// must wait for a newer one from the controller.
+    /// Tries to bring the map up to the version that a shard has reported. Each split increments a shard's version, so a higher version
+    /// than the map's means that the shard has split. The controller announces splits in advance, which lets this method apply the split to
+    /// the map. Returns false if the map still lacks the reported version.
     /// </summary>
     public bool TryReach(GroupId group, ulong version)
     {
