@@ -5,14 +5,16 @@ namespace RaftKv.Kv;
 
 /// <summary>A request that a router sends to another node, usually the shard's leader.</summary>
 /// <param name="OriginBoot">The sender's boot id, a random number that changes whenever its process restarts.</param>
-/// <param name="AddresseeBoot">The receiver's boot id. A receiver that has restarted since ignores the request.</param>
+/// <param name="AddresseeBoot">
+/// The receiver's boot id, as the sender knows it. If the receiver has restarted and has a new id, it ignores the request.
+/// </param>
 /// <param name="Number">
-/// The sequence number of the request at its origin, starting at 1. The receiver's <see cref="ReplayWindow"/> accepts it only once.
+/// The sender numbers its forwarded requests, starting at 1. The receiver accepts each number only once, which filters out duplicates.
 /// </param>
 /// <param name="Hops">The number of times that the request has been forwarded, including this time.</param>
 /// <param name="RemainingMicros">The time left until the request's deadline.</param>
 /// <param name="EpochVersion">
-/// The shard's version in the sender's shard map. Each split increments the version, so the receiver can tell if the sender has missed one.
+/// The shard's version in the sender's shard map. Each split increments the version, so the receiver can detect an outdated map.
 /// </param>
 /// <param name="Request">An encoded <see cref="KvRequest"/>.</param>
 /// <remarks>
@@ -51,7 +53,10 @@ internal readonly record struct ForwardFrame(
         return frame;
     }
 
-    /// <summary>Decodes the body after its format byte. Throws <see cref="MalformedException"/> if it is invalid.</summary>
+    /// <summary>
+    /// Decodes this message from a received frame. The reader must be positioned after the format byte. Throws
+    /// <see cref="MalformedException"/> if the frame is invalid.
+    /// </summary>
     public static ForwardFrame Read(ref ByteReader reader)
     {
         ForwardFrame frame = new(
@@ -64,8 +69,8 @@ internal readonly record struct ForwardFrame(
     }
 
     /// <summary>
-    /// Reads only the two fields that an answer must echo, without validating the rest of the frame. Returns null if the frame is too short
-    /// or has an unknown format byte.
+    /// Reads the sender's boot id (the id of its process) and the request's sequence number, which are enough to address an answer. The
+    /// rest of the frame is not validated. Returns null if the frame is too short or has an unknown format byte.
     /// </summary>
     public static (ulong OriginBoot, ulong Number)? TryReadSender(ReadOnlyMemory<byte> body)
     {
@@ -113,7 +118,10 @@ internal readonly record struct InquiryFrame(ulong OriginBoot, ulong AddresseeBo
         return frame;
     }
 
-    /// <summary>Decodes the body after its format byte. Throws <see cref="MalformedException"/> if it is invalid.</summary>
+    /// <summary>
+    /// Decodes this message from a received frame. The reader must be positioned after the format byte. Throws
+    /// <see cref="MalformedException"/> if the frame is invalid.
+    /// </summary>
     public static InquiryFrame Read(ref ByteReader reader)
     {
         InquiryFrame frame = new(reader.U64(), reader.U64(), reader.U64());
@@ -142,7 +150,10 @@ internal readonly record struct AnswerFrame(ulong OriginBoot, ulong Number, KvRe
         return frame;
     }
 
-    /// <summary>Decodes the body after its format byte. Throws <see cref="MalformedException"/> if it is invalid.</summary>
+    /// <summary>
+    /// Decodes this message from a received frame. The reader must be positioned after the format byte. Throws
+    /// <see cref="MalformedException"/> if the frame is invalid.
+    /// </summary>
     public static AnswerFrame Read(ref ByteReader reader)
     {
         AnswerFrame frame = new(reader.U64(), reader.U64(), KvResponseCodec.Read(ref reader));

@@ -10,7 +10,10 @@ internal sealed class ForwardedAttempt(
     Router router, IPeerLinks links, NodeId origin, ulong originBoot, ulong number, ReadOnlyMemory<byte> request)
     : Attempt(router, request)
 {
-    /// <summary>The approximate memory that an attempt and its answer use, not counting the request and the values.</summary>
+    /// <summary>
+    /// The approximate fixed memory cost of an attempt and its answer. It excludes the encoded request and the values of any keys that the
+    /// answer returns.
+    /// </summary>
     private const int OverheadBytes = 512;
 
     private KvResponse? _unsent;
@@ -26,9 +29,8 @@ internal sealed class ForwardedAttempt(
     public bool IsAnswered => _isAnswered;
 
     /// <summary>
-    /// Whether to keep the answer for resending if the peer connection cannot take it. Set this only for attempts that
-    /// <see cref="OpenForwards"/> tracks, because only that class resends kept answers and limits their memory. Untracked answers would
-    /// pile up until APPLY has finished its current batch of work.
+    /// Whether to keep the answer for resending if the connection to the forwarding node is down or full. Set this only for attempts that
+    /// <see cref="OpenForwards"/> tracks, because only that class resends kept answers and limits their memory.
     /// </summary>
     public required bool KeepsUnsent { get; init; }
 
@@ -43,7 +45,10 @@ internal sealed class ForwardedAttempt(
 
     public override void OnDropped() => RefuseAsNoLeader("leadership was lost before the read was confirmed", leader: default);
 
-    /// <summary>Tells the forwarding node that this attempt will never be applied, so that it can safely try another node.</summary>
+    /// <summary>
+    /// Answers the forwarding node with a "no leader" error. This error guarantees that the attempt will never be applied, so the
+    /// forwarding node can safely retry the request.
+    /// </summary>
     public void RefuseAsNoLeader(string why, NodeId leader) =>
         Complete(KvResponse.Fail(ErrorCode.NoLeader, why, Router.NodeName) with { LeaderHint = leader });
 

@@ -26,7 +26,10 @@ internal sealed class ForwardedRequests(
     private readonly OpenForwards _open = new();
     private readonly Dictionary<NodeId, (ulong BootId, ReplayWindow Window)> _origins = [];
 
-    /// <summary>Whether any forwarded request is still tracked, so that ticks are needed to resend its answer or to expire it.</summary>
+    /// <summary>
+    /// Whether any forwarded request is open, which means that this node is tracking it until its answer has been sent. Open requests need
+    /// timer ticks, which resend answers and enforce deadlines.
+    /// </summary>
     public bool HasOpen => !_open.IsEmpty;
 
     private string NodeName => router.NodeName;
@@ -73,9 +76,9 @@ internal sealed class ForwardedRequests(
     }
 
     /// <summary>
-    /// Answers a peer that asks what has happened to a request that it forwarded here. If the request has not arrived, this node marks its
-    /// sequence number as used, so that a late copy cannot run and the peer may safely retry. If the request has arrived but no answer will
-    /// follow, this node reports an unknown outcome.
+    /// Answers a peer that asks about a request that it forwarded to this node. If the request has not arrived, this node blocks it from
+    /// running later and tells the peer to retry. If the request has arrived but its answer is lost, this node reports an unknown outcome.
+    /// If the request is still in progress, this node does not reply.
     /// </summary>
     public void OnInquiry(long now, NodeId from, in InquiryFrame inquiry)
     {
@@ -97,8 +100,8 @@ internal sealed class ForwardedRequests(
     }
 
     /// <summary>
-    /// Builds the answer to a request that did not fit into STEP's inbox, or returns null if the frame is unreadable. Any thread may call
-    /// this.
+    /// Builds the "overloaded" answer for a forwarded request that is rejected because the STEP thread's queue is full. Returns null if the
+    /// request's header cannot be decoded. Any thread may call this.
     /// </summary>
     public byte[]? RefusalOf(ReadOnlyMemory<byte> body)
     {
@@ -117,8 +120,8 @@ internal sealed class ForwardedRequests(
             case RunStatus.Refused:
                 break;
             case RunStatus.NotHere:
-                // The refusal names only the leader that the local replica knows. If nodes passed on each other's guesses, a stale guess
-                // could circulate among them.
+                // The refusal tells the sender which node to try next, but only if this node's own replica of the shard knows the leader. A
+                // leader hint cached from another node is never passed on, because a stale hint could then circulate among the nodes.
                 attempt.RefuseAsNoLeader($"node {NodeName} does not lead shard {group.Value}", worker.LeaderNodeOf(group) ?? default);
                 break;
             case RunStatus.HandingOver:
@@ -129,7 +132,10 @@ internal sealed class ForwardedRequests(
         }
     }
 
-    /// <summary>Tells whether neither node has restarted since the frame was sent. After a restart nobody awaits its answer.</summary>
+    /// <summary>
+    /// Tells whether a received frame is still valid. A node gets a new boot id at every restart, and the frame must carry the current boot
+    /// ids of both its sender and this node.
+    /// </summary>
     private bool IsCurrent(NodeId from, ulong originBoot, ulong addresseeBoot) =>
         addresseeBoot == router.Options.BootId && originBoot == links.BootIdOf(from);
 

@@ -83,11 +83,12 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
     }
 
     /// <summary>
-    /// Forgets the shard's cached leader after an attempt sent to that node has timed out, so that the next call tries another node.
+    /// This node caches a hint about which node leads each shard. When a call forwarded to that node times out, this method removes the
+    /// hint, so that the next call tries another node.
     /// </summary>
     /// <remarks>
-    /// An attempt can time out repeatedly, but only its first timeout clears the cache. If the same leader is cached again afterwards,
-    /// another call has confirmed it.
+    /// The router can call this repeatedly while an attempt is overdue. Each attempt removes the hint only once, because another call may
+    /// have reached the leader and restored the hint in the meantime.
     /// </remarks>
     public void ForgetHint(KvCall call)
     {
@@ -97,9 +98,9 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
     }
 
     /// <summary>
-    /// Handles the timeout of a forwarded call that is not safe to repeat. If the target node is gone, the call fails with an unknown
-    /// outcome. Otherwise this node asks the target whether the request arrived, because a broken connection may have lost it or its
-    /// answer.
+    /// Handles the timeout of a forwarded call that cannot simply be retried because it is not idempotent. Normally this node asks the
+    /// target node whether the request arrived. If the target has restarted, lost leadership or stopped sending heartbeats, the call
+    /// instead fails with an unknown outcome.
     /// </summary>
     public void InquireOrGiveUp(long now, KvCall call)
     {
@@ -112,7 +113,10 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
         else Fail(call, ErrorCode.OutcomeUnknown, OfWrite);
     }
 
-    /// <summary>Rewrites the request if the node runs an older release. Returns an error if that release cannot serve it.</summary>
+    /// <summary>
+    /// If the target node runs an older RaftKv release, rewrites the request into a form that the target understands. Returns an error if
+    /// that release cannot serve the request, and null otherwise.
+    /// </summary>
     private KvResponse? AdaptToReleaseOf(NodeId node, KvCall call, ref ReadOnlyMemory<byte> request)
     {
         if (call.Info.ForOlderNode is { } rewrite && links.ProtocolOf(node) < Hello.BudgetProtocol) request = rewrite(request);
@@ -120,7 +124,10 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
         return runner.AdaptToFirstRelease(ref request, call.Group, "the node that leads the shard");
     }
 
-    /// <summary>Handles a frame that the link has not accepted. The frame will never arrive, so the attempt had no effect.</summary>
+    /// <summary>
+    /// Handles a call that could not be forwarded because the connection to the target node is full or down. Nothing was sent, so the
+    /// attempt had no effect.
+    /// </summary>
     private void OnNotSent(KvCall call, NodeId node, SendStatus status)
     {
         if (status == SendStatus.Full)

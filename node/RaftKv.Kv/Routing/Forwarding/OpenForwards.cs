@@ -4,10 +4,13 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// Tracks the requests that peers have forwarded here and cannot safely retry, until their answers have been sent. Two nodes use one
-/// connection for each direction, so a request can arrive before the return connection is up. Its answer then waits here.
+/// Tracks requests that peers have forwarded to this node, and resends their answers if the first send fails. Only requests that are not
+/// idempotent are tracked, because a peer can simply retry the others.
 /// </summary>
-/// <remarks><see cref="ForwardedRequests"/> owns this class and uses it only on STEP. It is on the hot path.</remarks>
+/// <remarks>
+/// Two nodes use a separate connection for each direction, so a request can arrive before the connection for its answer is up.
+/// <see cref="ForwardedRequests"/> owns this class and uses it only on STEP. It is on the hot path.
+/// </remarks>
 internal sealed class OpenForwards
 {
     /// <summary>

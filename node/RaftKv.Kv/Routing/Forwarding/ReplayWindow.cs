@@ -3,8 +3,8 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// A sliding window over the numbers of one peer's forwarded requests. It accepts each number at most once, and none that has fallen out of
-/// the window, so a duplicated or delayed frame is never appended twice.
+/// Detects duplicates among the requests that one peer forwards to this node, so that no request runs twice. The peer numbers its requests
+/// in increasing order, and this class remembers which of the most recent numbers it has accepted. It rejects all older numbers.
 /// </summary>
 internal sealed class ReplayWindow
 {
@@ -12,7 +12,10 @@ internal sealed class ReplayWindow
     private readonly ulong[] _taken = new ulong[Width / 64];
     private ulong _highest;
 
-    /// <summary>Accepts a number, which must be at least 1. Returns false if it was accepted before or is too old to tell.</summary>
+    /// <summary>
+    /// Records a forwarded request's sequence number, which must be at least 1. Returns false if the number is a duplicate, or is too old
+    /// to check because the window covers only the latest <see cref="Width"/> numbers.
+    /// </summary>
     public bool TryTake(ulong number)
     {
         Invariant.Holds(number > 0);

@@ -4,8 +4,8 @@ namespace RaftKv.Kv;
 public sealed class GateCounts
 {
     /// <summary>
-    /// How long <see cref="WaitedMicros"/> keeps reporting an unanswered request to the sequencer after the request was last sent. A node
-    /// stops resending once no call needs the answer, and this delay gives a metrics scrape time to see the outage.
+    /// During a sequencer outage, a node stops resending its request once no call needs the answer. The <see cref="WaitedMicros"/> metric
+    /// keeps showing the wait for this long after the last send, so that a metrics scrape can still see the outage.
     /// </summary>
     internal const long ShownMicros = 30_000_000;
 
@@ -16,8 +16,8 @@ public sealed class GateCounts
     public long Writes { get; internal set; }
 
     /// <summary>
-    /// The number of no-op writes that this node has queued as a leader. If a write is lost after its revision was reserved, reads would
-    /// wait for that revision forever, so the leader appends a no-op to move the shard past it.
+    /// The number of fills that this node has queued as a shard's leader. A fill is a no-op write that advances the shard's revision. It
+    /// unblocks reads that wait for a revision that was reserved but never written, for example because the previous leader crashed.
     /// </summary>
     public long Fills { get; internal set; }
 

@@ -6,9 +6,9 @@ namespace RaftKv.Kv;
 /// Holds this node's copy of the sequencer's watermarks, and the calls that wait for a future revision. Only STEP uses it.
 /// </summary>
 /// <remarks>
-/// The sequencer tracks watermarks by hash range, so they stay valid when a shard splits. A read cannot miss a write that went to the new
-/// shard: that write's revision was reserved after the split, so a replica of the old shard applies the split before it reaches the
-/// watermark. The replica then knows that it no longer owns the range.
+/// Watermarks belong to hash ranges, so they are safe to use even if this node has not heard of a shard split. A write to the new shard
+/// also raises the watermark that this node holds for the old shard. To reach that watermark, a replica of the old shard must first apply
+/// the split. The replica then rejects reads of the moved keys instead of returning stale values.
 /// </remarks>
 internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
 {
@@ -28,7 +28,10 @@ internal sealed class KnownWatermarks(LiveMap map, long repeatMicros)
     /// <inheritdoc cref="WatermarkUpdate.Since"/>
     public ulong? Since { get; private set; }
 
-    /// <summary>The newest cluster revision that this node has heard of, or zero while any shard still counts its own revisions.</summary>
+    /// <summary>
+    /// The newest cluster-wide revision that the sequencer has reported to this node. It is zero until the sequencer reports that it
+    /// assigns the revisions of all shards.
+    /// </summary>
     public ulong Newest => Since is null ? 0 : Position.Newest;
 
     public ulong WatermarkOf(ShardDescription shard)

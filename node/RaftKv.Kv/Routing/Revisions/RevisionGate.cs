@@ -10,8 +10,8 @@ namespace RaftKv.Kv;
 /// for a read revision. The gate keeps at most one request in flight, and appends the writes when its answer arrives.
 /// </summary>
 /// <remarks>
-/// An answer serves only the calls that were already waiting when its request was first sent. A call that starts after another has ended
-/// therefore never gets an older revision. Only STEP uses the gate. It is on the hot path.
+/// A call that arrives while a request is in flight waits for the next request. Otherwise the call could get a revision that the sequencer
+/// chose before the call began, which would break linearizability. Only STEP uses the gate. It is on the hot path.
 /// </remarks>
 internal sealed class RevisionGate(
     RouterOptions options, GroupWorker worker, KnownWatermarks watermarks, Action<long, KvCall> onReadRevision)
@@ -57,7 +57,10 @@ internal sealed class RevisionGate(
         return !IsStalled;
     }
 
-    /// <summary>Queues the entry that deletes a shard's expired keys, unless one is already queued.</summary>
+    /// <summary>
+    /// Queues a write that deletes the shard's expired keys, unless one is already queued. Like any other write, it waits here for
+    /// revisions from the sequencer.
+    /// </summary>
     public void AddExpiry(GroupId group)
     {
         _hasDemand = true;
@@ -68,8 +71,9 @@ internal sealed class RevisionGate(
     }
 
     /// <summary>
-    /// Ensures that the shard reaches a watermark that a read is waiting for. The write for which that revision was reserved may have been
-    /// lost, so the gate appends an empty write if no other write will advance the shard.
+    /// Ensures that the shard reaches a watermark that a read is waiting for. A reserved revision may never be written, for example if the
+    /// shard's previous leader crashed. If no pending write will take the shard to the watermark, this node appends a no-op write that
+    /// does.
     /// </summary>
     public void Require(RaftGroup leader, ulong watermark)
     {
@@ -162,8 +166,9 @@ internal sealed class RevisionGate(
     }
 
     /// <summary>
-    /// Adds the shard's waiting writes to the next request to the sequencer. Returns false if they must keep waiting, because a new leader
-    /// knows its shard's hash range and revision only after it has applied an entry of its own term.
+    /// Adds the shard's waiting writes to the next request to the sequencer. That request must state the shard's current hash range and
+    /// revision. Returns false if this node does not know them yet, because it has just become the shard's leader and has not applied an
+    /// entry of its own term.
     /// </summary>
     private bool TryReserveFor(ShardQueue shard, List<RevisionReservation> reservations)
     {

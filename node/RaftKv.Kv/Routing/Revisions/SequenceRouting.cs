@@ -34,7 +34,7 @@ public sealed class SequenceRouting
     /// <summary>The metrics of this node's requests to the sequencer. Any thread may read them.</summary>
     public GateCounts Counts => Gate.Counts;
 
-    /// <summary>Whether calls on this node currently need the sequencer.</summary>
+    /// <summary>Whether calls on this node are trying to get revisions from the sequencer.</summary>
     public bool IsNeeded => Gate.HasCalls;
 
     /// <inheritdoc cref="KnownWatermarks.Newest"/>
@@ -99,9 +99,8 @@ public sealed class SequenceRouting
     /// </summary>
     internal bool TryIntercept(long now, KvCall call)
     {
-        // This node's map shows a single shard, or shards that count their own revisions, so reads normally skip the sequencer. The map may
-        // be out of date, though. If the answer to an earlier attempt showed that the shard uses the sequencer, the read waits for a read
-        // revision.
+        // According to this node's shard map, the cluster does not use the sequencer, so reads normally need no read revision. However, the
+        // map may be outdated. If a shard has already answered that this read needs a read revision, the read waits for one.
         if (!_map.HasOneSequence) return call.Read is { IsRevisionRequired: true, HasSequencerAnswered: false } && TryAwaitRevision(call);
         if (call is not InternalCall && CrossShard!.TryTake(now, call)) return true;
         if (TryAwaitRevision(call) || Serializable.TryAwaitRevision(now, call)) return true;
@@ -121,21 +120,22 @@ public sealed class SequenceRouting
     }
 
     /// <summary>
-    /// Tells whether a read's answer must be discarded, and the read repeated with a read revision from the sequencer. Any thread may call
-    /// this.
+    /// Some reads are sent to a shard without asking the sequencer first. Returns true if the shard's response shows that the read did need
+    /// a read revision from the sequencer, and must be repeated with one. Any thread may call this.
     /// </summary>
     internal bool MustRereadAtRevision(KvCall call, KvResponse response)
     {
         if (call.IsWrite) return false;
 
-        // The shard has not reached the requested revision. Only the sequencer knows whether the cluster has.
+        // The client asked for a revision that this shard has not reached. The revision may still be valid, because another shard may have
+        // written it. The read is therefore repeated after asking the sequencer for the cluster's newest revision.
         if (_map.HasOneSequence && response.IsFutureRevision) return true;
 #if MUTANTS
         if (Mutants.On(Mutant.ReadMissesAdoption)) return false;
 #endif
 
-        // The shard may have switched from its own revision counter to the sequencer without this node knowing. The read was then sent
-        // without the read revision that makes it linearizable, and must be repeated with one.
+        // Once a cluster starts to use the sequencer, linearizable etcd reads need a read revision. If this node had not yet learned of
+        // that change, it sent the read without a read revision, and must repeat the read with one.
         return response.LacksReadRevision && _map.Current.Shards.Length > 1 && call is not InternalCall
             && call is { NeedsReadRevision: true, Read.HasSequencerAnswered: false, Operation: not KvOperation.Changes };
     }

@@ -4,13 +4,13 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// Keeps the header revision of etcd's serializable reads from going backwards when successive reads go to different shards. Each read gets
-/// a read revision that is at least as new as every revision that this node has seen. The sequencer is asked only if this node's watermarks
-/// may be out of date.
+/// Chooses read revisions for serializable reads of the etcd API. Each shard's last write has a different revision, so a client that reads
+/// from two shards could see the revision in the response header go backwards. To prevent this, each read gets a read revision that is at
+/// least as new as any revision that this node has seen.
 /// </summary>
 /// <remarks>
-/// A serializable read must answer without a quorum, so the read revision is optional. If the sequencer or the shard's leader does not
-/// answer, the replica serves its current state and reports its own revision. Only STEP uses this class.
+/// A serializable read must succeed even without a quorum. If the sequencer or the shard's leader does not answer, the replica therefore
+/// serves its current state without a read revision. Only STEP uses this class.
 /// </remarks>
 internal sealed class SerializableReads(
     RouterOptions options, GroupWorker worker, LiveMap map, SequenceRouting sequence, LeaderlessShards leaderless)
@@ -24,7 +24,9 @@ internal sealed class SerializableReads(
     private bool _hasScannedThisTurn;
     private bool _hasAllShards;
 
-    /// <summary>The newest revision that a local replica has applied, or that another node has answered with.</summary>
+    /// <summary>
+    /// The newest revision that a local replica has applied, or that this node has seen in the answer to a request that it forwarded.
+    /// </summary>
     public ulong NewestSeen
     {
         get
@@ -35,8 +37,8 @@ internal sealed class SerializableReads(
     }
 
     /// <summary>
-    /// How long a serializable read may wait before it settles for a replica's current state. The time allows for one retry, because even
-    /// in a healthy cluster a read can reach a replica that is being removed.
+    /// How long a serializable read may wait for the sequencer to answer and for a replica to catch up. After this time, the read is served
+    /// from the replica's current state. The timeout leaves room for one retry, which even a healthy cluster can need while replicas move.
     /// </summary>
     private long TimeoutMicros => 2 * options.RetryMicros;
 
@@ -48,7 +50,10 @@ internal sealed class SerializableReads(
         foreach (KvResponse item in forwarded.Items) OnAnswer(item);
     }
 
-    /// <summary>Gives a serializable read its read revision if possible. Returns true if the read must wait for the sequencer.</summary>
+    /// <summary>
+    /// Gives a serializable read the newest revision that this node has cached from the sequencer. If the cache is outdated, this method
+    /// asks the sequencer instead. Returns true if the read must wait for the sequencer's answer.
+    /// </summary>
     public bool TryAwaitRevision(long now, KvCall call)
     {
 #if MUTANTS
@@ -62,7 +67,8 @@ internal sealed class SerializableReads(
             if (mayWait && sequence.WaitedMicros(now) < TimeoutMicros) call.Become(CallState.WaitingForRevision);
             else call.DropReadRevision();
 
-            // The sequencer is asked even if this read does not wait for it, so that the node notices when the sequencer has recovered.
+            // During a sequencer outage, serializable reads proceed without waiting for a read revision. They still trigger a request to
+            // the sequencer, so that this node notices when the outage ends.
             sequence.Gate.AddRead(call);
             return call.State == CallState.WaitingForRevision;
         }
@@ -72,24 +78,27 @@ internal sealed class SerializableReads(
         return false;
     }
 
-    /// <summary>Drops the read revision of a read that has waited too long. Returns true if the caller must route it again.</summary>
+    /// <summary>
+    /// Checks whether a serializable read has waited too long for the sequencer or for a replica to catch up. If so, this method removes
+    /// the read's read revision and returns true. The caller must then route the read again, to be served from a replica's current state.
+    /// </summary>
     public bool TryGiveUp(long now, KvCall call)
     {
         if (!call.PrefersReadRevision || !(call.State == CallState.WaitingForRevision || call.HasReadRevision)) return false;
         long waited = now - call.AdmittedAt;
         if (waited < Math.Min(TimeoutMicros, (call.DeadlineMicros - call.AdmittedAt) / 2)) return false;
 
-        // After a read has waited for all of TimeoutMicros, later serializable reads of this shard skip the wait for a while. A read that
-        // gave up sooner because of its client's short deadline does not trigger this, because the shard may be healthy.
+        // If the read used up the full timeout, the sequencer or the shard's leader is probably unavailable, so later serializable reads of
+        // this shard do not wait for them for a while. A wait that the client's deadline cut short is no evidence of an outage.
         if (waited >= TimeoutMicros) _unavailableUntil[call.Group] = now + (2 * TimeoutMicros);
         call.DropReadRevision();
         return true;
     }
 
     /// <summary>
-    /// Tells whether this node's cached watermarks are recent enough to use without asking the sequencer. They are outdated once the node
-    /// has seen a newer revision. A node that lacks a replica of some shard cannot see all new revisions, so it trusts the cache only
-    /// briefly after the sequencer's last answer.
+    /// Tells whether this node can use its cached watermarks without asking the sequencer. The cache is outdated once the node sees a
+    /// revision above the last one that the sequencer reported. A node can miss writes to shards that it does not host, so unless it hosts
+    /// every shard, the cache also expires after a short time.
     /// </summary>
     private bool AreWatermarksCurrent(long now) =>
         sequence.Newest >= Math.Max(1, NewestSeen) && (_hasAllShards || now - sequence.AnsweredAt < options.RetryMicros / 5);

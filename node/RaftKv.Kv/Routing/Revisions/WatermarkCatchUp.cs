@@ -3,16 +3,19 @@ using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
-/// <summary>Asks a shard's leader to bring the local follower up to the watermark that its reads are waiting for.</summary>
+/// <summary>
+/// Speeds up reads that wait for a follower on this node to reach its shard's watermark. This class asks the shard's leader for its commit
+/// index, which the follower would otherwise learn only from the next append or heartbeat.
+/// </summary>
 /// <remarks>
-/// Without this request, the follower would learn the leader's commit index only with the next append or heartbeat. It could even wait
-/// forever, if the write for which the watermark was reserved has been lost. All waiting reads of a shard share one request. Only STEP uses
-/// this class.
+/// If the watermark's revision was reserved but never written, the request also makes the leader append a no-op write, so that the reads do
+/// not wait forever. All waiting reads of a shard share one request. Only STEP uses this class.
 /// </remarks>
 internal sealed class WatermarkCatchUp(GroupWorker worker, long timeoutMicros)
 {
     /// <summary>
-    /// The highest watermark that local reads wait for, for each shard whose leader has yet to answer a catch-up request.
+    /// For each shard, the highest watermark that reads are waiting for the local follower to reach. A shard has an entry only while this
+    /// node's request for the leader's commit index is in flight.
     /// </summary>
     private readonly Dictionary<GroupId, ulong> _wanted = [];
 
