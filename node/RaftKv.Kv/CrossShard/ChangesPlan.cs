@@ -8,8 +8,8 @@ namespace RaftKv.Kv;
 /// <see cref="ChangesChunk"/> that a single shard with all keys would return.
 /// </summary>
 /// <param name="standings">
-/// The current revision and the last write that each shard has reported, by shard id. The plans of a node share this cache to skip shards
-/// that have no new events.
+/// A cache of two revisions from each shard's last answer, by shard id: the revision that the shard had reached, and the revision of its
+/// last write. The plans of a node share this cache to skip shards that have no new events.
 /// </param>
 internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dictionary<ulong, ShardStanding> standings)
 {
@@ -23,9 +23,9 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dicti
         ulong readRevision = await calls.NewestRevisionAsync(request.Waits ? request.Revision : 0);
         ulong oldest = calls.Watermarks.Since ?? 0;
 
-        // Before all shards used the sequencer, each counted its own revisions, so events from that time cannot be put in one order. If the
-        // request starts that early or names no revision, the plan reads no events, and reports only the oldest and newest available
-        // revisions.
+        // `oldest` is the revision at which the shards switched from separate revision counters to the sequencer. Earlier events cannot be
+        // ordered across shards. A request for an earlier revision, or for revision zero, gets no events and only learns which revisions
+        // are available.
         bool readsEvents = request.Revision >= Math.Max(1, oldest);
         ulong first = readsEvents ? request.Revision : 0;
         ulong next = readsEvents ? Math.Max(first, readRevision + 1) : 0;
@@ -53,8 +53,9 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dicti
         foreach (ChangesChunk chunk in chunks)
             merged = merged with { Oldest = Math.Max(merged.Oldest, chunk.Oldest), Next = Math.Min(merged.Next, chunk.Next) };
 
-        // A shard's events for one revision are incomplete if that revision exceeds the size limit for watches. The plan returns them
-        // anyway, marked as incomplete, so that the caller can add up their size and report that the revision is too large.
+        // A watch limits the total size of one revision's events. When a revision exceeds the limit, the plan stops reading partway through
+        // it, which leaves NextItem above zero. The events read so far are still returned, so that the watch can measure them and report
+        // that the revision is too large.
         bool isTooLarge = Array.Exists(chunks, chunk => chunk.Next == merged.Next && chunk.NextItem > 0);
         var byRevision = chunks
             .SelectMany(static (chunk, shard) => chunk.Events.Select(change => (Change: change, Shard: shard)))
@@ -72,23 +73,25 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dicti
     }
 
     /// <summary>
-    /// Tells whether the plan can skip a shard because it has no events to deliver. This requires an earlier answer from the shard that is
-    /// still up to date, and that shows no write at or after the requested revision. A watermark below that revision is not enough, because
-    /// a participant applies the writes of a cross-shard transaction without raising its watermark.
+    /// Tells whether the shard has no events at or after the watch's requested revision, judging by the shard's last answer. That answer is
+    /// trusted only if the shard had already caught up to the read revision or to its current watermark.
     /// </summary>
     private bool IsUnchanged(ShardDescription shard, ulong readRevision)
     {
 #if MUTANTS
         if (Mutants.On(Mutant.WatchSkipsShardByItsMark) && calls.Watermarks.WatermarkOf(shard) < request.Revision) return true;
 #endif
+        // A low watermark alone does not prove that the shard has no new events. A participant in a cross-shard transaction applies the
+        // transaction's writes without raising its own watermark.
         if (!standings.TryGetValue(shard.Id, out ShardStanding last)) return false;
         bool isUpToDate = last.Settled >= Math.Min(readRevision, calls.Watermarks.WatermarkOf(shard));
         return isUpToDate && last.LastWritten < request.Revision;
     }
 
     /// <summary>
-    /// Reads one shard's events, starting at revision <paramref name="first"/>. It keeps reading until it has all events of that revision
-    /// or they exceed the size limit. Returns null if the shard has split since the plan chose it.
+    /// Reads one shard's events, starting at revision <paramref name="first"/>. The events of that revision may need several requests. The
+    /// method continues until it has them all, or until they exceed <see cref="Limits.MaxWatchRevisionBytes"/>. Returns null if the shard
+    /// has split meanwhile.
     /// </summary>
     private async Pending<ChangesChunk?> ReadAsync(ShardDescription shard, ulong readRevision, ulong first, uint maxBytes)
     {

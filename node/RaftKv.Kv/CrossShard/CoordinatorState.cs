@@ -10,18 +10,17 @@ internal sealed class CoordinatorState(PlanHost host)
     public TicketCache Tickets { get; } = new();
 
     /// <summary>
-    /// The shards that <see cref="GrantPlan"/> can skip when it checks whether a lease id is taken. A lease is normally registered in the
-    /// shard that its id hashes to, but old or restored leases may not be. These shards have reported that they hold no unregistered
-    /// leases.
+    /// The shards that <see cref="GrantPlan"/> can skip when it searches for a duplicate lease id. A lease normally reserves its id in the
+    /// shard that the id hashes to, so only leases without a reservation have to be searched for. Each shard in this set has reported that
+    /// it stores no such lease.
     /// </summary>
     public HashSet<ulong> ShardsWithoutUnreservedIds { get; } = [];
 
     public KeyQueues Queues { get; } = new(host);
 
     /// <summary>
-    /// Records a revision from a shard's answer. New transaction ids start with the newest known revision, and lower ids have priority in
-    /// lock conflicts. Without this method, a node that leads no shard would learn no revisions, and its transactions would always have
-    /// priority.
+    /// Remembers the highest revision that any shard's answer has carried. New transaction ids start with this revision, and the lower id
+    /// wins a lock conflict. A node that did not keep the revision current would create low ids, and unfairly win every conflict.
     /// </summary>
     public void OnRevisionSeen(ulong revision) => _newestSeen = Math.Max(_newestSeen, revision);
 

@@ -19,8 +19,8 @@ public sealed class CrossShardCalls : ICrossShardCalls
     private readonly Dictionary<ulong, ShardStanding> _standings = [];
 
     /// <summary>
-    /// The estimated memory of all running plans. New plans are refused if they would push it over the limit. The router also limits the
-    /// memory of calls, but stops counting a call when its client cancels, although the call's plan may still be running.
+    /// The estimated memory use of all running plans. A new plan is refused if the total would exceed the router's <c>MaxCallBytes</c>
+    /// option. Plans are counted separately from calls, because a plan can keep running after its client has cancelled the call.
     /// </summary>
     private long _runningBytes;
 
@@ -35,7 +35,10 @@ public sealed class CrossShardCalls : ICrossShardCalls
     /// <inheritdoc cref="TxnResolver.Stuck"/>
     public IReadOnlyList<StuckTxn> Stuck => _resolver.Stuck;
 
-    /// <summary>Whether a shard that this node leads has an unresolved transaction, so that <see cref="OnTick"/> has work to do.</summary>
+    /// <summary>
+    /// Whether <see cref="OnTick"/> may need to send calls to finish a cross-shard transaction. This is true while a shard that this node
+    /// leads is waiting for a commit decision, or for participants to confirm one.
+    /// </summary>
     public bool HasCalls => _resolver.HasWork;
 
     public void OnWoken(long now) => _host.OnWoken(now);
@@ -63,9 +66,9 @@ public sealed class CrossShardCalls : ICrossShardCalls
     private static long BytesOf(KvCall call) => (2L * call.Request.Length) + (2 * Limits.Kibi);
 
     /// <summary>
-    /// Tells whether the request alone shows that it needs several shards. It returns false for a lease revoke, because only the shard that
-    /// stores the lease knows where the attached keys are. That shard answers with <see cref="ConflictKind.Spread"/> if other shards are
-    /// needed.
+    /// Tells whether a request is known to need several shards before any shard has been asked. The result is false for a lease revoke,
+    /// because only the lease's home shard knows where the attached keys are. If some are in other shards, the home shard refuses the
+    /// revoke, and a cross-shard plan takes over then.
     /// </summary>
     private static bool SpansShards(in KvRequest request, ShardMap map) => request.Operation switch
     {
@@ -93,8 +96,9 @@ public sealed class CrossShardCalls : ICrossShardCalls
             ulong shard = map.ByHash(hash).Id;
             firstShard ??= shard;
 
-            // Keys in two shards require a plan, except in a batch without a fencing token. Batches are not atomic, and the caller has
-            // already divided them by shard. If a split has moved some keys since, the shard refuses just those items.
+            // Keys in two shards normally require a cross-shard plan. A batch does not, because it is not atomic: a shard can apply the
+            // items that it owns and refuse the rest. A batch with a fencing token still needs a plan, because the lock that issued the
+            // token may be in another shard.
             if (shard != firstShard) return request.Operation != KvOperation.Batch || request.Fence is not null;
         }
 
@@ -228,7 +232,10 @@ public sealed class CrossShardCalls : ICrossShardCalls
         }
     }
 
-    /// <summary>Answers with a lease and its collected keys. It reads the lease again, because the lease may have ended since.</summary>
+    /// <summary>
+    /// Builds the response to a lease read from the attached keys that were collected from the shards. It reads the lease a second time,
+    /// because the lease may have expired or been revoked while the keys were being collected.
+    /// </summary>
     private static async Pending<KvResponse> CompleteLeaseAsync(
         PlanCalls calls, KvRequest request, ulong homeHash, List<ReadOnlyMemory<byte>> keys)
     {

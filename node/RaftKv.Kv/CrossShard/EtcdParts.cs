@@ -8,9 +8,9 @@ namespace RaftKv.Kv;
 internal static class EtcdParts
 {
     /// <summary>
-    /// Returns the keys and ranges that the transaction must lock. These are all that it uses, except for range reads that span shards and
-    /// name no revision. The plan runs those after the commit, as historical reads at the revision just before the transaction's, so
-    /// concurrent writes cannot affect them.
+    /// Returns the keys and ranges that the transaction must lock. Every comparison and operation needs a lock, except for a cross-shard
+    /// range read of the current state. Such a read runs after the commit, at the revision just before the transaction's own, so concurrent
+    /// writes cannot change its result.
     /// </summary>
     public static IEnumerable<EtcdRange> KeysToLock(TxnRequest txn)
     {
@@ -24,8 +24,8 @@ internal static class EtcdParts
     public static EtcdRange KeysOf(RequestOp operation) => EtcdTxn.UseOf(operation).Keys;
 
     /// <summary>
-    /// Returns the shards that may own keys in these ranges. A range whose keys all have the same hash, such as a single key, needs only
-    /// one shard; these shards come first, in request order. Any other range needs every shard.
+    /// Returns the shards that may own keys in these ranges, without duplicates. If all keys of a range have the same hash, as with a
+    /// single key, the range adds one shard to the result. Any other range adds every shard, because keys are distributed by hash.
     /// </summary>
     public static ShardDescription[] ShardsOf(IEnumerable<EtcdRange> ranges, ShardMap map)
     {

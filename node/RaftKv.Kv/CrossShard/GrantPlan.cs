@@ -4,10 +4,10 @@ namespace RaftKv.Kv;
 
 /// <summary>Grants a lease whose id a client has chosen, unless any shard has a lease with that id.</summary>
 /// <remarks>
-/// Every lease id hashes to one shard, which rejects duplicates of that id. If the client asks to store the lease in another shard, next to
-/// its keys, the grant is a transaction that also reserves the id in the first shard. A lease lacks this reservation if it was restored
-/// from a backup, or granted before the cluster used the sequencer or was upgraded to support reservations (feature level 3). The plan
-/// searches the shards for such leases. The search needs no locks, because no new ones can appear.
+/// A lease may be stored in any shard, but it reserves its id in the shard that the id hashes to. The reservation makes a second grant of
+/// that id fail. Some leases have no reservation: those restored from a backup, and those granted before the cluster supported reservations
+/// (which require the sequencer and feature level 3). The plan therefore first searches the shards for the id. The search needs no locks,
+/// because every new lease has a reservation.
 /// </remarks>
 internal sealed class GrantPlan(PlanCalls calls, CoordinatorState coordinator, KvRequest grant)
 {
@@ -17,18 +17,17 @@ internal sealed class GrantPlan(PlanCalls calls, CoordinatorState coordinator, K
     {
         if (await SearchAsync() is { } refusal) return refusal;
 
-        // To keep lease ids unique, a lease that is stored outside the shard that its id hashes to must reserve its id there. Only the
-        // storing shard knows whether it has been upgraded to this rule, so the plan first sends the grant to that shard alone. If a
-        // reservation is needed, the shard refuses, and the plan repeats the grant as a transaction across both shards.
+        // The plan first sends the grant only to the shard that will store the lease. If the lease id hashes to a second shard, the id may
+        // have to be reserved in that second shard to prevent duplicates. The storing shard decides this, because older clusters do not
+        // support reservations. It asks for one with a Spread conflict, and the plan repeats the grant as a two-shard transaction.
         KvResponse answer = await calls.Send(grant, _lease.Home);
         if (answer.Conflict is not { Kind: ConflictKind.Spread, Spread: var spread } || calls.MustStop) return answer;
         return await new TxnPlan(calls, coordinator, grant.Encode(), _lease.Home) { Spread = spread }.RunAsync();
     }
 
     /// <summary>
-    /// Searches the shards for an existing lease with the requested id. The shard that an id hashes to normally detects duplicates, but may
-    /// not know about a lease that was, for example, restored from a backup into another shard. Returns the error for the client, or null
-    /// if the grant may proceed.
+    /// Searches the shards for an existing lease with the requested id. Returns an error for the client if the id is taken or the search
+    /// fails, and null if the grant may proceed.
     /// </summary>
     private async Pending<KvResponse?> SearchAsync()
     {
@@ -45,8 +44,8 @@ internal sealed class GrantPlan(PlanCalls calls, CoordinatorState coordinator, K
             bool isTaken = LeaseAnswer.Decode(found.Value).Leases.Count > 0;
             if (isTaken) return KvResponse.Fail(ErrorCode.LeaseExists, "", found.Node, found.Group);
 
-            // A shard answers with an empty list of leases, instead of "lease not found", if each of its leases is also registered in the
-            // shard that the lease's id hashes to. Duplicate ids are detected there, so later grants need not search this shard.
+            // The search is only needed for leases that have not reserved their ids against duplicates, such as leases restored from a
+            // backup. An empty list, unlike "lease not found", means that this shard stores no such lease. Later grants can skip the shard.
             coordinator.ShardsWithoutUnreservedIds.Add(found.Group.Value);
         }
 

@@ -28,9 +28,8 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
     public ulong Horizon { get; set; }
 
     /// <summary>
-    /// Whether the plan's write has committed. Until then, other nodes may refuse the plan's requests if permissions have changed since the
-    /// client was authorized. Later requests ignore such a change, so that the client still gets the result of a write that has taken
-    /// effect.
+    /// Whether the plan's write has committed. Other nodes may normally refuse a plan's requests if permissions changed after the client
+    /// was authorized. Requests sent after the commit skip this check, so that the plan can still read the write's results for the client.
     /// </summary>
     public bool HasCommitted { get; set; }
 
@@ -47,7 +46,8 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
     /// <see cref="ErrorCode.WrongShard"/>.
     /// </summary>
     /// <param name="readRevision">
-    /// The revision to read at, or zero for none. It must not exceed <see cref="KnownWatermarks.Newest"/>.
+    /// The read revision at which the shard must serve a read, or zero to send an ordinary request. It must not exceed the newest revision
+    /// that this node knows (<see cref="KnownWatermarks.Newest"/>).
     /// </param>
     public Pending<KvResponse> Send(KvRequest request, ShardDescription shard, ulong readRevision = 0) =>
         Send(request, shard.Range.Start, shard.Epoch.Version, readRevision);
@@ -89,8 +89,9 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
         new(KvResponse.Fail(error, detail, host.Router.NodeName) with { Revision = revision });
 
     /// <summary>
-    /// Fails the plan if the revision is in the future, or dates from before all shards used the sequencer. Each shard counted its own
-    /// revisions then, so such a revision does not identify one state of the whole cluster.
+    /// Fails the plan if the revision is in the future or too old for a cross-shard read. A cluster may have started with a separate
+    /// revision counter in each shard, and switched to the sequencer later. Revisions from before that switch are too old, because they do
+    /// not identify one state of the whole cluster.
     /// </summary>
     public void ThrowIfUnreadable(ulong revision, ulong newest)
     {

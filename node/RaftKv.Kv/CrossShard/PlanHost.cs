@@ -24,9 +24,9 @@ internal sealed class PlanHost(Router router, GroupWorker worker, Limits limits)
     public long HeldBytes { get; set; }
 
     /// <summary>
-    /// The one plan that may currently exceed the node's memory budget for read results (<see cref="Limits.MaxUntakenAnswerBytes"/>). If
-    /// the node's budget is smaller than the default, this plan may use the default instead. A watch needs all events of a revision at
-    /// once, so it could otherwise never get past a revision that is larger than the budget.
+    /// The one plan that may currently exceed the node's memory budget for read results, or null. A watch must hold all events of a
+    /// revision at once, so a small budget could block it forever. This plan's limit is therefore raised to at least 256 MiB, the default
+    /// of <see cref="Limits.MaxUntakenAnswerBytes"/>.
     /// </summary>
     public PlanCalls? OversizedPlan { get; set; }
 

@@ -17,8 +17,8 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
     private ulong _readRevision;
 
     /// <param name="isStale">
-    /// Whether the read need not be linearizable. For example, the later pages of a range just reuse the first page's revision. Such a read
-    /// skips the round trip to the sequencer if it names a revision that this node already knows.
+    /// Whether the caller accepts a stale read instead of a linearizable one. A stale read skips the round trip to the sequencer if it asks
+    /// for a specific revision, and this node already knows that the cluster has reached that revision.
     /// </param>
     public async Pending<KvResponse> RunAsync(bool isStale)
     {
@@ -40,8 +40,9 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
                 page = await (request.CountOnly ? CountAsync(shards) : ReadRowsAsync(shards));
             }
 
-            // A node's header revisions must never go backwards, so a stale read at an explicit revision reports the newest revision that
-            // this node has seen. This does not affect the rows, which are read at the requested revision.
+            // The revisions in a node's response headers must never go backwards. A stale read at an explicit revision may have skipped the
+            // sequencer, so `newest` may be lower than an earlier response's revision. The header therefore uses the highest revision that
+            // this node has seen.
             Router router = calls.Host.Router;
             ulong header = isStaleAtRevision ? Math.Max(newest, router.Sequence.Serializable.NewestSeen) : newest;
             KvResponse answer = new() { Node = router.NodeName, Term = _firstAnswer.Term, Revision = header, Value = page.Encode() };
@@ -71,9 +72,9 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
         pages.Select(static page => page.Chunk.Next).Aggregate(static (highest, next) => Compare(next, highest) > 0 ? next : highest);
 
     /// <summary>
-    /// Counts keys across all shards, and returns the count with the key at which the next request must resume. Each shard stops after a
-    /// bounded amount of work. Because there is only one resume key, the shards that stopped early then continue up to where the farthest
-    /// one stopped. Returns null if a shard has split meanwhile; the caller then retries with the new shards.
+    /// Counts the keys in one page of the range, and returns the count with the key at which the next page starts. Each shard limits how
+    /// much it scans per request, so the shards may stop at different keys. The page ends at the highest of those keys, and the other
+    /// shards are asked to count up to it. Returns null if a shard has split meanwhile.
     /// </summary>
     private async Pending<EtcdPiece?> CountAsync(ShardDescription[] shards)
     {
@@ -116,8 +117,9 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
         EtcdPiece merged = Merge(pages);
         if (merged.Chunk is not { Count: 0, Next: { } next }) return merged;
 
-        // A merge can go only as far as every shard has scanned. Here one shard stopped at the key `next` before any shard had produced a
-        // row, so the page is empty. That happens at a very large value, or after many deleted keys. Reading `next` alone makes progress.
+        // The merged page is empty: one shard stopped scanning at the key `next`, and no shard has a row before that key. A shard stops
+        // early if a value exceeds its byte limit, or if it has scanned many deleted keys. To avoid stopping at `next` forever, the plan
+        // reads that one key separately.
         ShardDescription slowest = shards[Array.FindIndex(pages, page => Compare(page.Chunk.Next, next) == 0)];
         byte[] afterNext = [.. next.Span, 0];
         if (await ReadPagesAsync([(request with { Start = next, End = afterNext }, slowest)]) is not [var single]) return null;
@@ -127,8 +129,8 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
     }
 
     /// <summary>
-    /// Merges the shards' rows in key order. The result ends no later than the lowest key at which any shard stopped, because rows of that
-    /// shard could be missing from there on.
+    /// Merges one page of rows from each shard in key order. Each shard's page may end at a different key. The merge goes no further than
+    /// the lowest of those keys, because a shard may have rows beyond its page that have not been read yet.
     /// </summary>
     private EtcdPiece Merge(EtcdPiece[] pages)
     {

@@ -14,8 +14,8 @@ internal sealed class TicketCache
     private readonly Dictionary<long, (LeaseTicket Ticket, ulong Owner)> _byLease = [];
 
     /// <summary>
-    /// Tells whether the put's lease id and its key hash to different shards. The key's shard then needs a ticket as proof that the lease
-    /// exists, unless the client that granted the lease chose to store it in the key's shard.
+    /// Tells whether a put's lease id and its key hash to different shards. By default, a lease is stored in the shard that its id hashes
+    /// to. A true result therefore means that the key's shard probably cannot check on its own that the lease exists.
     /// </summary>
     public static bool HasRemoteLease(in UsedRange put, ShardMap map) =>
         put.Lease != 0 && map.ByHash(LeaseName.Of(put.Lease).Home).Id != map.ByKey(put.Keys.Start.Span).Id;
@@ -26,8 +26,7 @@ internal sealed class TicketCache
     /// </summary>
     /// <param name="mustRefresh">Whether to fetch every ticket again, because a shard has reported one as missing or outdated.</param>
     /// <param name="user">
-    /// The user who sends the puts. A lease that another user owns is refused. The owner is cached with the ticket, which is safe: if the
-    /// id now belongs to a different lease, the key's shard refuses the cached ticket.
+    /// The user who sends the puts. The plan fails with "permission denied" if another user owns one of the leases.
     /// </param>
     public async Pending<List<LeaseTicket>> GetAsync(PlanCalls calls, IEnumerable<UsedRange> puts, bool mustRefresh, ulong user)
     {
@@ -40,10 +39,13 @@ internal sealed class TicketCache
 #if MUTANTS
             if (Mutants.On(Mutant.TicketOfOtherHashesTaken) && !mustRefresh && isCached) spread = 0;
 #endif
+            // The cached owner is outdated if the lease has ended and its id has been granted again. That is safe, because the key's shard
+            // then refuses the cached ticket, and the plan fetches a new one.
             bool isUsable = isCached && (cached.Ticket.Spread & spread) == spread && !LeaseState.Excludes(cached.Owner, user);
 
-            // Keys and leases with the same hash tag, such as {a} in the key {a}/b, are stored in the same shard. That shard needs no proof
-            // (ticket) that one of its own leases exists. Puts of tagged keys are therefore tried without a ticket first.
+            // A client can store a lease in the same shard as its keys by granting it with the keys' hash tag, such as {a} for the key
+            // {a}/b. A shard needs no proof (ticket) that one of its own leases exists. If all keys have a tag, the client may have done
+            // this, so the first attempt goes without a ticket.
             bool mayBeLocal = !isCached && lease.All(static put => KeyHash.IsTagged(put.Keys.Start.Span));
             if (isUsable && !mustRefresh) tickets.Add(cached.Ticket);
             else if (mustRefresh || !mayBeLocal) fetches.Add(FetchAsync(calls, lease.Key, spread, user));
@@ -55,7 +57,8 @@ internal sealed class TicketCache
 
     /// <summary>
     /// Asks the shard that stores a lease for a ticket, which proves to other shards that the lease exists. If the lease does not exist,
-    /// the ticket says so. That is not an error yet, because the put may be in a transaction branch that does not run.
+    /// the method returns a ticket that says so instead of failing. The transaction may still succeed, because it may use the lease only in
+    /// a branch that does not run.
     /// </summary>
     private async Pending<LeaseTicket> FetchAsync(PlanCalls calls, long leaseId, ulong spread, ulong user)
     {

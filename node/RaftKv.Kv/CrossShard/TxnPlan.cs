@@ -4,16 +4,18 @@ using RaftKv.Contracts.Etcd;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// Coordinates the two-phase commit of one cross-shard write: a transaction, a lease grant or revoke, or a write whose lease or fencing
-/// lock is in another shard. The participants lock their keys and vote (Prepare), the home shard decides (Finish), and the participants
-/// then commit.
+/// Coordinates the two-phase commit of one write that involves several shards. First, a Prepare request makes each participant lock its
+/// keys and vote. Next, a Finish request carries the votes to the home shard, which decides whether the write commits. Finally, the plan
+/// sends the decision to the participants.
 /// </summary>
 /// <remarks>
-/// The coordinator aborts only if the home shard has certainly not committed. If a Finish gets no answer, the participants learn its
-/// outcome through <see cref="TxnResolver"/>. Lock conflicts follow the wait-die rule: an older transaction waits, and a younger one
-/// releases its locks and retries. docs/internals/transactions.md describes the protocol.
+/// If the home shard does not answer, it may still have committed, so the plan must not abort. The participants then learn the decision
+/// through <see cref="TxnResolver"/>. docs/internals/transactions.md describes the protocol.
 /// </remarks>
-/// <param name="hash">The hash that the request was routed by. It selects the home shard, except for etcd transactions.</param>
+/// <param name="hash">
+/// The hash that the request was routed by. The shard that owns this hash becomes the home shard. An etcd transaction instead chooses its
+/// home shard from its keys.
+/// </param>
 internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byte[] encoded, ulong hash)
 {
     private static readonly KvRequest s_emptyTxn = new(KvOperation.EtcdTxn, default);
@@ -48,14 +50,14 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     public bool NeedsFreshTickets { get; set; }
 
     /// <summary>
-    /// Whether an attempt had an unknown outcome and could be retried because the request has an idempotency key. That attempt may have
-    /// applied the write, even if all later attempts fail.
+    /// Whether any attempt at a write with an idempotency key has ended with an unknown outcome. The plan retries such a write. Even if
+    /// every retry fails, the client must be told that the write may have been applied.
     /// </summary>
     public bool HasUnknownAttempt { get; private set; }
 
     /// <summary>
-    /// Converts the failure of a preparatory step, such as a Prepare, into the client's answer. An unknown outcome becomes a deadline
-    /// error, because the write cannot have taken effect before the home shard was asked to commit it.
+    /// Builds the client's answer for a step that failed before the home shard was asked to commit. The write cannot have taken effect at
+    /// that point. An "outcome unknown" error is therefore replaced with a deadline error, which tells the client that nothing was applied.
     /// </summary>
     public static KvResponse AsNotApplied(KvResponse failure)
     {
@@ -65,8 +67,9 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     }
 
     /// <summary>
-    /// Sends a commit decision to its participants. When all have confirmed it, the home shard is told to forget the decision. Otherwise
-    /// the method returns false, and the <see cref="TxnResolver"/> of the home shard's leader retries later.
+    /// Tells the participants that a transaction has committed, and returns whether all of them confirmed it. The home shard stores the
+    /// commit decision so that <see cref="TxnResolver"/> can resend it. Once all participants have confirmed, this method asks the home
+    /// shard to delete the stored decision.
     /// </summary>
     public static async Pending<bool> CommitAsync(PlanCalls calls, KeptDecision kept, ulong homeHash)
     {
@@ -138,8 +141,8 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
 
             if (answer.Error == ErrorCode.BadRevision && !division.HomeHasAllKeys && ReadsRevisionIn(reachedRevision, answer.Revision))
             {
-                // The transaction contains a read at an explicit revision, which a participant rejected as a future revision. The cluster
-                // has reached that revision since, so the plan retries instead of returning the error.
+                // The transaction reads at an explicit revision, which a shard rejected as being in the future. However, the revision in
+                // the error response shows that the cluster has already reached the requested one, so a retry can succeed.
                 reachedRevision = answer.Revision;
                 if (!await AwaitResolvedAsync()) return AsNotApplied(answer with { Error = ErrorCode.OutcomeUnknown });
             }
@@ -163,9 +166,9 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         Spread |= failure.Conflict?.Spread ?? 0;
         if (failure.Conflict is not { Kind: ConflictKind.Aborted, Holder: var floor }) return;
 
-        // The attempt was aborted because a participant timed out waiting for the decision. The home shard records such an abort by
-        // refusing all transaction ids up to `floor`, so the retry needs a higher id. The retry will probably be just as slow, so it also
-        // asks its participants to wait longer.
+        // A participant timed out waiting for the commit decision, so the home shard aborted the attempt and now refuses all transaction
+        // ids up to `floor`. An id starts with the highest revision seen, so raising that revision gives the retry an acceptable id. The
+        // retry also asks the participants to wait longer, because it will probably be just as slow.
         coordinator.OnRevisionSeen(floor.Number + 1);
         _id = coordinator.NewId(calls.Watermarks.Position.Newest);
         long extraMicros = Math.Clamp(calls.DeadlineMicros - calls.Host.Now, 0, 2 * attemptMicros);
@@ -204,9 +207,9 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     }
 
     /// <summary>
-    /// Chooses the home shard, which decides whether the write commits. An etcd transaction can use any of its shards, and prefers one that
-    /// it writes to. Any other request must use the shard that the router chose for it, because that shard stores the request's lease or
-    /// the record that detects a retry of the request.
+    /// Chooses the home shard, which decides whether the write commits. For an etcd transaction, the method prefers a shard that the
+    /// transaction writes to. Any other request keeps the shard that it was routed to, because the decision may need data stored there: the
+    /// lease to revoke, for example, or the result saved under the request's idempotency key.
     /// </summary>
     private ShardDescription ChooseHome(ShardMap map, ShardDescription[] locked)
     {
@@ -228,7 +231,8 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     }
 
     /// <summary>
-    /// Sends a commit or an abort to every participant that may have prepared. It sends neither if the outcome is unknown.
+    /// Starts sending a commit or an abort to every participant that may have prepared. If the home shard's decision is unknown, nothing is
+    /// sent. The participants then time out and ask the home shard for the decision.
     /// </summary>
     private void StartResolving(Division division, KvResponse[] votes, KvResponse outcome)
     {
@@ -246,8 +250,9 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     }
 
     /// <summary>
-    /// Sends one step of the two-phase commit to a shard. If a younger transaction holds a lock that the step needs, the step waits and
-    /// retries. It never waits for an older transaction, which prevents deadlocks.
+    /// Sends one step of the two-phase commit to a shard. If a younger transaction holds a lock that the step needs, the method waits and
+    /// resends the step. If an older transaction holds the lock, the method returns the conflict at once. This rule (wait-die) prevents
+    /// deadlocks.
     /// </summary>
     private async Pending<KvResponse> SendAsync(KvRequest step, ShardDescription shard)
     {

@@ -19,7 +19,8 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
     private KvResponse _header = new() { Node = calls.Host.Router.NodeName };
 
     /// <summary>
-    /// Encodes one shard's part of an HTTP transaction. The part lists every key, but omits the values for keys of other shards.
+    /// Encodes one shard's part of an HTTP transaction. The part keeps every comparison and operation, so that each has the same position
+    /// in all parts. Values for other shards' keys are left out, because this shard does not need them.
     /// </summary>
     public static byte[] PartOf(KvTxn txn, HashRange owned)
     {
@@ -33,8 +34,8 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
     }
 
     /// <summary>
-    /// Fails the plan with a "compacted" error if the transaction reads at a revision from before all shards used the sequencer. Each shard
-    /// counted its own revisions then, so such a revision does not identify one state of the whole cluster.
+    /// Fails the plan with a "compacted" error if the transaction reads at a revision that predates the sequencer. A cluster may have
+    /// started with a separate revision counter in each shard. A revision from that time does not identify one state of the whole cluster.
     /// </summary>
     public void ThrowIfBeforeSequence(TxnRequest txn)
     {
@@ -91,9 +92,9 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
     }
 
     /// <summary>
-    /// Fetches the values for the gets of an HTTP transaction. In <paramref name="answer"/>, a get that found a key has only the key's
-    /// metadata, and a "compacted" error as a placeholder for the value. This method replaces each placeholder with the value, unless that
-    /// value really has been compacted.
+    /// Fetches the values for the gets of an HTTP transaction, because the shards return only key metadata while they evaluate it. In
+    /// <paramref name="answer"/>, each get that found a key starts out with a "compacted" error. The error is replaced with the value, and
+    /// remains only if compaction has removed that value.
     /// </summary>
     public async Pending<KvResponse> WithValuesAsync(KvTxn txn, KvResponse answer, ulong readRevision)
     {
@@ -121,9 +122,9 @@ internal sealed class TxnReader(PlanCalls calls, ReadOnlyMemory<byte> request)
     private static long BytesOfRow(KeyValue row) => row.Key.Length + row.Value.Length;
 
     /// <summary>
-    /// Adds the value to the result of one get. Shards report only a key's metadata during a transaction, so this reads the value at
-    /// <paramref name="revision"/>. If that revision has been compacted, it reads the current value, and uses it if the mod revision is
-    /// still the same.
+    /// Adds the value to the result of one get, which so far holds only the key's metadata. The value is read at
+    /// <paramref name="revision"/>. If that revision has been compacted, the current value is used instead, provided that the key has not
+    /// been modified since the get ran.
     /// </summary>
     private async Pending<KvResponse> WithValueAsync(KvResponse item, ReadOnlyMemory<byte> key, ulong revision)
     {

@@ -4,8 +4,8 @@ namespace RaftKv.Kv;
 
 /// <summary>Describes a cross-shard transaction that has stayed unresolved for too long in a shard that this node leads.</summary>
 /// <param name="WaitsFor">
-/// The home shard, if <paramref name="Shard"/> is a participant that waits for the decision. The id is zero if <paramref name="Shard"/> is
-/// the home shard, and waits for its participants to confirm the commit.
+/// The id of the home shard whose commit decision <paramref name="Shard"/> is waiting for. Zero means that <paramref name="Shard"/> is the
+/// home shard, and is waiting for its participants to confirm the commit.
 /// </param>
 public readonly record struct StuckTxn(GroupId Shard, TxnId Id, long Millis, GroupId WaitsFor)
 {
@@ -121,7 +121,10 @@ internal sealed class TxnResolver(PlanHost host, CoordinatorState coordinator)
 
         public long FirstSeenAt => firstSeenAt;
 
-        /// <summary>A hash that routes to the transaction's home shard, or null if the job's own shard is the home shard.</summary>
+        /// <summary>
+        /// A key hash that the transaction's home shard owns, which a participant uses to ask that shard for the commit decision. It is
+        /// null if this object tracks the transaction in the home shard rather than in a participant.
+        /// </summary>
         public ulong? HomeHash => homeHash;
 
         public long LastSeenTick { get; set; }
