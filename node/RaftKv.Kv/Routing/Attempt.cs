@@ -22,8 +22,9 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
     public ReadBarrier? Barrier { get; set; }
 
     /// <summary>
-    /// Whether this write may hold a claim in <see cref="LockClaims"/>. A write that finds its keys locked claims them, so that newer
-    /// transactions cannot keep locking them before it retries. The claim must be released once the write is applied.
+    /// Whether an earlier attempt of this write may have left a claim in <see cref="LockClaims"/>, which must be released once the write is
+    /// applied. A write claims its keys when it finds them locked by a cross-shard transaction. The claim stops newer transactions from
+    /// locking those keys before the write is retried.
     /// </summary>
     public bool MayHaveClaim { get; set; }
 
@@ -53,7 +54,7 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
     /// </summary>
     public IDisposable? PendingLeases { get; set; }
 
-    /// <summary>The node that forwarded the request, or the default id for a call of this node.</summary>
+    /// <summary>The ID of the node that forwarded the request, or zero if the request was not forwarded.</summary>
     public virtual NodeId Origin => default;
 
     protected Router Router { get; } = router;
@@ -67,7 +68,7 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
         OnRefused(refusal);
     }
 
-    /// <summary>Records that the <see cref="RevisionGate"/> has got a revision for the write and appended it.</summary>
+    /// <summary>Records the log position of a write that <see cref="RevisionGate"/> has appended to the Raft log.</summary>
     public virtual void OnAppended(Proposal proposal) => Proposal = proposal;
 
     public void OnApplied(GroupId group, LogIndex index, Term term, object? result)
@@ -116,8 +117,8 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
         ShardAnswers answers = AnswersOf(group, term);
         bool isSequenced = state.Meta.IsSequenced || Barrier is not null;
 
-        // The shard has split, but the node that routed this read does not know yet, so that node must route it again. The keys may now be
-        // in several shards. After a cluster's first split, the read may also need a read revision from the sequencer.
+        // The node that routed this read does not know yet that the shard has split. The requested keys may now be in other shards, so that
+        // node must route the read again with a newer shard map.
         if (isSequenced && state.Meta.Epoch.Version > KnownVersion && read.Operation != KvOperation.Reach) return answers.AfterSplit(state);
         if (read.Operation == KvOperation.Changes && TryAwaitChange(state, group, term, ChangesRequest.Decode(read.Value))) return null;
         if (!isSequenced) return answers.Serve(state, read, AgeMicros, TimeMillis);

@@ -41,8 +41,9 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
     {
         acknowledged?.OnAppliedHere(response.Index);
 
-        // The client may be told that a write was not applied only if no other attempt can still apply it. Only STEP knows that, because it
-        // starts the retries. STEP therefore handles any error of a retryable write, and any batch answer, whose items may hold errors.
+        // A repeatable write can have several attempts in flight, so an error from one attempt does not prove that the write failed. Only
+        // STEP knows about the other attempts, so the error goes to the router on STEP instead of straight to the client. The answer to a
+        // batch goes there too, because its items may contain errors.
         bool needsCertainty = call.IsWrite && call.IsRepeatable && (response.Error is not null || !response.Items.IsEmpty);
         if (needsCertainty || AsksForRetry(response) || Router.Sequence.MustRereadAtRevision(call, response)) PostToRouter(response);
         else call.TryComplete(response);

@@ -31,8 +31,8 @@ internal sealed class LocalCalls(Router router, GroupWorker worker, RequestRunne
     }
 
     /// <summary>
-    /// Tells whether the local replica is still working on the call, in which case a retry would only add load. This is assumed if the
-    /// replica is the leader and still tracks the request, or if the call is a stale read that is merely queued for APPLY.
+    /// Tells whether the local replica can still be expected to answer a call whose attempt has timed out. For example, a stale read may
+    /// just be waiting in the APPLY thread's queue. The router does not retry such a call, because a retry would only add load.
     /// </summary>
     public bool IsInProgress(KvCall call)
     {
@@ -41,8 +41,8 @@ internal sealed class LocalCalls(Router router, GroupWorker worker, RequestRunne
     }
 
     /// <summary>
-    /// Decides whether the local replica serves a read that has a read revision. A follower gets one attempt with a short timeout. After
-    /// that the read goes to the leader too, and the first answer wins.
+    /// Returns true if the local replica should try a read that has a read revision. A leader always tries. A follower may be lagging, so
+    /// it gets only one attempt, with a short timeout. If that attempt times out, the router also sends the read to the leader.
     /// </summary>
     private bool TryClaimReplica(KvCall call)
     {
@@ -65,8 +65,8 @@ internal sealed class LocalCalls(Router router, GroupWorker worker, RequestRunne
         if (!isEligible || !worker.TryRead(now, call.Group, attempt)) return false;
         call.Read.HasTriedFollower = true;
 
-        // The follower may fall behind or be removed without knowing it. It therefore gets at most a quarter of the remaining time, which
-        // leaves the rest for a retry at the leader.
+        // This node's follower may never serve the read, because it can fall behind or be removed from the shard without knowing it. The
+        // attempt therefore gets at most a quarter of the time until the call's deadline, which leaves time for a retry at the leader.
         call.Timer.ShortenTo((call.DeadlineMicros - now) / 4);
         return true;
     }

@@ -11,8 +11,9 @@ namespace RaftKv.Kv;
 /// a final answer or its deadline passes.
 /// </summary>
 /// <remarks>
-/// A <see cref="KvCall.IsRepeatable">repeatable</see> call is retried whenever an attempt times out. Any other write is retried only with
-/// proof that it was not applied. Only the STEP thread may use the router, unless a member says otherwise. It is on the hot path.
+/// When an attempt times out, the router retries the call if it is safe to run twice, as a read is. A write that is not safe to run twice
+/// is retried only with proof that it was not applied. The router is on the hot path. Only the STEP thread may use it, unless a member says
+/// otherwise.
 /// </remarks>
 public sealed class Router : IRouter
 {
@@ -26,8 +27,8 @@ public sealed class Router : IRouter
     private const int MaxImmediateRetries = 2;
 
     /// <summary>
-    /// The delay before the router retries a call that found a key locked. A node without a replica of a shard also polls for that shard's
-    /// new leader at this interval. Once the call is older than <see cref="YoungCallMicros"/>, that polling slows to every tick.
+    /// The delay before the router retries a call whose key was locked by a cross-shard transaction. The same delay applies while a call
+    /// younger than <see cref="YoungCallMicros"/> searches for the leader of a shard that has no replica on this node.
     /// </summary>
     private const long ShortPauseMicros = 10_000;
     private const long YoungCallMicros = 100_000;
@@ -82,8 +83,8 @@ public sealed class Router : IRouter
     public bool IsClosed { get; set; }
 
     /// <summary>
-    /// Whether the cluster is still reopening after a restore or recovery, which means that each shard jumps to a revision higher than any
-    /// that clients have seen. Client calls and key expiry wait until all shards have done so.
+    /// Whether the cluster has not yet reopened to clients after a restore or disaster recovery. Clients may have seen revisions that the
+    /// restored data lacks, so every shard must first raise its revision above those. Until then, client calls wait and no keys expire.
     /// </summary>
     public bool IsReopening { get; set; }
 
@@ -187,8 +188,8 @@ public sealed class Router : IRouter
 
     public bool TakesDeadlineCommand(GroupId group, ulong timeMillis)
     {
-        // No key may expire until a restored cluster has reopened to clients, or while the CORRUPT alarm freezes the cluster. In those
-        // cases the router takes over the expiry, and then drops it.
+        // Keys must not expire before a restored cluster accepts clients again, or while the CORRUPT alarm is raised. Returning true stops
+        // the Raft layer from proposing the log entry that would expire them.
         if (IsReopening || Alarms.Corrupt) return true;
         if (_worker.MachineOf(group) is not KvStateMachine shard || !shard.EndsKeysAt(timeMillis)) return false;
         Sequence.Gate.AddExpiry(group);
@@ -209,10 +210,13 @@ public sealed class Router : IRouter
     /// <summary>Queues an action for the STEP thread. Any thread may call this.</summary>
     internal void Post(Action<long> action) => _worker.PostCompletion(action);
 
-    /// <summary>Retries a write whose local attempt will never be applied, unless a later attempt has been forwarded since.</summary>
+    /// <summary>
+    /// Retries a write whose local attempt will never be applied, for example because a new leader has overwritten its log entry. If the
+    /// router has already forwarded a retry to another node, this method does nothing.
+    /// </summary>
     /// <remarks>
-    /// The discarded attempt may be an earlier one, while the current attempt can still be applied. The client is still never wrongly told
-    /// "not applied", because the router permanently marked the call's outcome as unknown when it gave up on the earlier attempt.
+    /// This method marks the current attempt as not applied, even if the superseded attempt was an earlier one. That cannot mislead the
+    /// client: when the router gave up on the earlier attempt, it permanently recorded that the write may have been applied.
     /// </remarks>
     internal void OnSuperseded(long now, KvCall call)
     {
@@ -225,8 +229,9 @@ public sealed class Router : IRouter
         // A cross-shard plan has taken over the call and will complete it, so a late error from an earlier attempt is ignored.
         if (call.IsCrossShard && response.Error is not null) return;
 
-        // A serializable read may get its read revision from this node's cache, which can lag behind the cluster. The shard may then reject
-        // an existing revision as a "future revision". Dropping the read revision makes the code below retry with one from the sequencer.
+        // A serializable read may use a cached read revision, which can be out of date. If the client asked for a later revision, the shard
+        // rejects it as a "future revision" even though it may exist. Discard the cached read revision, so that the code below asks the
+        // sequencer for a current one and retries.
         if (Map.HasOneSequence && call.PrefersReadRevision && response.IsFutureRevision) call.DropReadRevision();
 
         bool hasTime = now < call.DeadlineMicros;
@@ -280,8 +285,8 @@ public sealed class Router : IRouter
     }
 
     /// <summary>
-    /// Retries a call that waits for a leader. A write past its deadline is not sent, because the leader would ignore it and its outcome
-    /// would become unknown for nothing.
+    /// Retries a call that waits for a leader, unless its deadline has passed. The leader would ignore a write sent that late. Without an
+    /// answer, this node would then have to tell the client "outcome unknown" instead of "not applied".
     /// </summary>
     private void Resume(long now, KvCall call)
     {
@@ -352,8 +357,8 @@ public sealed class Router : IRouter
     }
 
     /// <summary>
-    /// Handles a peer's answer that it does not lead the shard. The retry normally waits for the next tick, because two nodes that name
-    /// each other as leader would otherwise be asked in a tight loop.
+    /// Handles a peer's answer that it does not lead the shard of a forwarded call. The call normally waits for the next timer tick before
+    /// it is retried. Without that pause, it could bounce in a tight loop between two nodes that name each other as leader.
     /// </summary>
     private void OnNotLeader(long now, KvCall call, NodeId from, NodeId hint)
     {
@@ -368,9 +373,9 @@ public sealed class Router : IRouter
     }
 
     /// <summary>
-    /// Handles an answer that a shard no longer owns a key because it has split. The call first waits until this node's map shows the
-    /// split. A request that was refused as a whole is then retried if the new map may route it differently. Otherwise the caller gets the
-    /// answer, and must divide its keys among the new shards itself.
+    /// Handles a shard's answer that it has split and no longer owns a requested key. The call first waits until this node's shard map
+    /// shows the split. It is then retried if the new map may route it differently. A batch in which only individual items were refused is
+    /// not retried here, so the code that sent the batch must resend those items.
     /// </summary>
     private void OnMisrouted(long now, KvCall call, KvResponse response)
     {

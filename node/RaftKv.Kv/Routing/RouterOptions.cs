@@ -16,8 +16,8 @@ public sealed record RouterOptions(string NodeName, ulong BootId)
     public long MaxLeases { get; init; } = Limits.Default.MaxLeasesPerNode;
 
     /// <summary>
-    /// The initial timeout of an attempt. When it passes, the router retries a call that is safe to repeat. For any other forwarded
-    /// write, it asks the leader what has happened to the request.
+    /// The timeout of an attempt, before any backoff. When it expires, the router retries the call if it is safe to run twice. If a
+    /// forwarded write is not safe to run twice, the router instead asks the node that received the write what happened to it.
     /// </summary>
     public long RetryMicros { get; init; } = 500_000;
 

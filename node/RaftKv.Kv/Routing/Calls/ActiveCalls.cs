@@ -3,7 +3,10 @@ using RaftKv.Contracts;
 namespace RaftKv.Kv;
 
 /// <summary>Holds the admitted calls in order of arrival, and limits their number and total size.</summary>
-/// <remarks>Other threads complete calls too, so a completed call stays here until the next sweep. Only STEP uses this class.</remarks>
+/// <remarks>
+/// Only STEP may use this class, so another thread that completes a call cannot remove it. Completed calls stay here until STEP calls
+/// <see cref="Sweep"/>.
+/// </remarks>
 internal sealed class ActiveCalls(RouterOptions options, Action<KvCall> onRemoved)
 {
     private const int MinSweepCount = 128;
@@ -32,8 +35,8 @@ internal sealed class ActiveCalls(RouterOptions options, Action<KvCall> onRemove
     }
 
     /// <summary>
-    /// Removes the completed calls if the list has doubled since they were last removed. Doing so only at ticks would keep thousands of
-    /// completed calls alive, and the garbage collector would have to copy them.
+    /// Removes the completed calls if the number of stored calls has doubled since the last sweep. The router also sweeps on a timer, but a
+    /// busy node completes thousands of calls between two timer ticks. Keeping them all in memory would slow down garbage collection.
     /// </summary>
     public void SweepIfGrown()
     {

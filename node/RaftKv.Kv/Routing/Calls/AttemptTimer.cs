@@ -4,8 +4,9 @@ namespace RaftKv.Kv;
 
 /// <summary>Decides when the current attempt of a call has timed out.</summary>
 /// <remarks>
-/// A node that does not answer may only be slow, and every retry adds to its load. Each timeout therefore doubles the time that the same
-/// node gets next, up to eight times the initial timeout. Other nodes get the initial timeout. The default node id means the local replica.
+/// A node that does not answer may only be slow, and every retry adds to its load. Each timeout therefore doubles the timeout of the next
+/// attempt on the same node, up to eight times the initial value. An attempt on a different node gets the initial value. For an attempt on
+/// the local replica, callers pass zero as the node ID.
 /// </remarks>
 internal struct AttemptTimer
 {

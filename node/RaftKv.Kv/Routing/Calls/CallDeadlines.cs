@@ -41,7 +41,8 @@ internal sealed class CallDeadlines(
             return waited >= options.UnavailableMicros;
         if (leaderless.MicrosOf(now, call.Group) is { } micros) return micros >= options.UnavailableMicros;
 
-        // This node has no replica that can tell whether the shard has a leader, so it relies on the answers to forwarded calls.
+        // This node has no replica that can tell whether the shard has a leader. After a long wait, it treats the shard as unavailable,
+        // unless a peer has named a leader or a live peer may still answer the call.
         return waited >= options.UnavailableMicros && !leaders.HasLeader(call.Group) && !forwarder.AwaitsLiveNode(now, call);
     }
 }

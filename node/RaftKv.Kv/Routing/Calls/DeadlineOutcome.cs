@@ -13,7 +13,9 @@ internal enum CallKind
 
 /// <summary>The facts that decide which error a call gets when its time is up.</summary>
 /// <param name="MayBeApplied">Whether any attempt of the call may have taken effect.</param>
-/// <param name="IsReopening">Whether the cluster has not yet reopened to clients after a restore or recovery.</param>
+/// <param name="IsReopening">
+/// Whether the call was held back because the cluster does not accept clients yet after a restore or disaster recovery.
+/// </param>
 /// <param name="Conflict">The last retryable error that delayed the call, such as a locked key, or null if there was none.</param>
 /// <param name="HasLeader">Whether this node knows a leader of the call's shard.</param>
 internal readonly record struct ExpiredCall(CallKind Kind, bool MayBeApplied, bool IsReopening, KvResponse? Conflict, bool HasLeader);

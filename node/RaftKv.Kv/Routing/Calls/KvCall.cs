@@ -59,8 +59,8 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     public bool IsStaleRead => Consistency == KvConsistency.Stale && !HasReadRevision;
 
     /// <summary>
-    /// Whether the call has been given a read revision. A follower may serve such a read, so the log index in the answer can be behind the
-    /// leader's.
+    /// Whether the call has been given a read revision. Any replica that has caught up may serve such a read, so the answer does not
+    /// necessarily come from the shard's leader.
     /// </summary>
     public bool HasReadRevision => ReadRevision != 0;
 
@@ -78,8 +78,9 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     internal ulong ReadRevision { get => _read.Revision; init => _read.Revision = value; }
 
     /// <summary>
-    /// The cluster's newest revision when a linearizable range read began, or zero for other calls. The replica must catch up to it even if
-    /// the client asked for an older revision. Otherwise the replica could miss an acknowledged compaction and return compacted data.
+    /// The cluster's newest revision when a linearizable range read began, or zero for other calls. A historical read must fail if its
+    /// revision has been compacted, but a lagging replica may not have applied the compaction yet. The replica must therefore catch up to
+    /// this horizon even if the client asked for an older revision.
     /// </summary>
     internal ulong Horizon { get; init; }
 
@@ -117,12 +118,15 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>The number under which the <see cref="Forwarder"/> tracks the current attempt, or zero if no answer is awaited.</summary>
     internal ulong ForwardNumber { get; set; }
 
-    /// <summary>The latest answer that reported a <see cref="Conflict"/>. It explains the failure if the deadline passes.</summary>
+    /// <summary>
+    /// The latest retryable error that the call received, such as a locked key. If the call's deadline passes, this error tells the client
+    /// what caused the delay.
+    /// </summary>
     internal KvResponse? LastConflict { get; private set; }
 
     /// <summary>
-    /// The answer that showed this node's shard map to be out of date. The router handles it again at each tick until the map has caught
-    /// up.
+    /// A shard's answer that the router cannot act on yet, because this node's shard map is out of date. The router re-examines the answer
+    /// at each timer tick until the map has caught up.
     /// </summary>
     internal KvResponse? DeferredAnswer { get; private set; }
 
@@ -133,17 +137,18 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// revisions from the sequencer.
     /// </summary>
     /// <remarks>
-    /// Raft's ReadIndex is not enough, because it covers only one shard. For example, another shard may have acknowledged revision 11 while
-    /// revision 10 is still uncommitted in this one, and the read would miss revision 10. Gets and lists of the HTTP API are exempt,
-    /// because they promise order only per key.
+    /// A read that reports revision 11 must include every write up to revision 11. Raft's ReadIndex cannot ensure that, because revision 10
+    /// may still be uncommitted in this shard after another shard has committed 11. Gets and lists of the HTTP API need no read revision,
+    /// because they guarantee order only per key.
     /// </remarks>
     internal bool NeedsReadRevision => _read.IsRevisionRequired || (Consistency == KvConsistency.Linearizable
         && (Operation is KvOperation.ReadTxn or KvOperation.EtcdRead or KvOperation.EtcdList or KvOperation.Changes
             || (Operation == KvOperation.Get && NeedsClusterRevision)));
 
     /// <summary>
-    /// Whether this is a serializable etcd read that should get a read revision, so that its header revision does not go backwards. If that
-    /// takes too long, the read proceeds without one.
+    /// Whether this is a serializable etcd read that should try to get a read revision. Shards are at different revisions, so a client that
+    /// reads from two shards could otherwise see the revision in the response header decrease. The read proceeds without a read revision if
+    /// the sequencer or the replica is too slow.
     /// </summary>
     internal bool PrefersReadRevision => NeedsClusterRevision && Consistency == KvConsistency.Stale
         && _read is { HasDroppedRevision: false, IsRevisionRequired: false }
@@ -156,7 +161,8 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     internal bool SeesOwnWrites => IsStaleRead && Operation is not (KvOperation.Changes or KvOperation.List);
 
     /// <summary>
-    /// Whether the replica holds the request until a key changes. A long silence is then normal, and the router does not retry the call.
+    /// Whether the call polls a replica for a watch's next events. The replica holds such a request until a key changes, so a long wait is
+    /// normal and does not make the router retry the call.
     /// </summary>
     internal bool IsLongPoll => IsStaleRead && Operation == KvOperation.Changes;
 
@@ -187,7 +193,10 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
         DeferredAnswer = null;
     }
 
-    /// <summary>Records that the local replica or a peer link has accepted the current attempt, which may now take effect.</summary>
+    /// <summary>
+    /// Records that the current attempt has started on the local replica or has been sent to another node. From now on, a write may take
+    /// effect even if no answer arrives.
+    /// </summary>
     internal void OnSent(Proposal proposal = default)
     {
         Proposal = proposal;
@@ -205,8 +214,7 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     }
 
     /// <summary>
-    /// Schedules a retry because the local replica has given up on the read, for example after a leader change. If a later attempt is
-    /// already in flight, that attempt can still complete the call.
+    /// Schedules a retry because the local replica has dropped the read without answering it, for example after a leader change.
     /// </summary>
     internal void OnReadDropped()
     {

@@ -2,7 +2,7 @@ using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
-/// <summary>Remembers what a read has tried and learned, so that its next attempt goes to a better replica or revision.</summary>
+/// <summary>The state that a read keeps between attempts, such as its read revision and whether it has tried the local follower.</summary>
 internal struct ReadProgress
 {
     /// <summary>The cluster revision at which the read is served, or zero if it has none.</summary>
@@ -23,24 +23,28 @@ internal struct ReadProgress
     public bool HasTriedFollower { get; set; }
 
     /// <summary>
-    /// Whether the read has had to wait for the local replica to catch up or for a cross-shard transaction to finish. A replica forgets
-    /// such waiting reads when it installs a snapshot, so the read must be retried after a timeout. The APPLY thread sets this flag.
+    /// Whether the read has had to wait for the local replica to catch up or for a cross-shard transaction to finish. A replica silently
+    /// discards waiting reads when it installs a snapshot. APPLY therefore sets this flag, which tells the router to retry the read when
+    /// the attempt times out.
     /// </summary>
     public bool HasWaitedInReplica { get; set; }
 
     /// <summary>
-    /// Whether the read must be retried with a read revision from the sequencer, for example because it asked for a revision that its shard
-    /// has not reached.
+    /// Whether the read must be retried with a read revision from the sequencer. For example, the client may have asked for a revision that
+    /// the shard has not reached. The shard alone cannot tell whether that revision exists, because another shard may have written it.
     /// </summary>
     public bool IsRevisionRequired { get; private set; }
 
     /// <summary>
-    /// Whether the sequencer has answered this read's request for a read revision. <see cref="Revision"/> can still be zero afterwards, if
-    /// some shard has not yet switched from its own revision counter to the sequencer.
+    /// Whether the sequencer has answered this read's request for a read revision. <see cref="Revision"/> can still be zero afterwards,
+    /// because the sequencer has no read revision to give while a cluster is switching from per-shard to cluster-wide revisions.
     /// </summary>
     public bool HasSequencerAnswered { get; private set; }
 
-    /// <summary>Whether a serializable read proceeds without a read revision, usually because waiting would take too long.</summary>
+    /// <summary>
+    /// Whether a serializable read has given up on using a read revision, usually because the sequencer or a lagging replica would delay it
+    /// too long. A replica may then serve the read from whatever state it has.
+    /// </summary>
     public bool HasDroppedRevision { get; private set; }
 
     public void RequireRevision()

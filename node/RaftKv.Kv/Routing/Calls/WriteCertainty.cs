@@ -25,7 +25,10 @@ internal struct WriteCertainty
         _isInFlight = false;
     }
 
-    /// <summary>Records that a cross-shard plan has retried the write after an attempt with an unknown outcome.</summary>
+    /// <summary>
+    /// Records that a cross-shard plan made an attempt at the write and never learned its outcome. From now on, the write counts as
+    /// possibly applied, even if a later attempt fails.
+    /// </summary>
     public void OnUnknown() => _hasUnknownAttempt = true;
 
     /// <summary>
