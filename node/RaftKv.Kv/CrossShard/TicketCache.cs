@@ -39,8 +39,8 @@ internal sealed class TicketCache
 #if MUTANTS
             if (Mutants.On(Mutant.TicketOfOtherHashesTaken) && !mustRefresh && isCached) spread = 0;
 #endif
-            // The cached owner is outdated if the lease has ended and its id has been granted again. That is safe, because the key's shard
-            // then refuses the cached ticket, and the plan fetches a new one.
+            // A cached ticket is usable if it covers the hashes of these keys, and if this user may use the lease. The lease may have ended
+            // since the ticket was cached. In that case the key's shard rejects the put, and the plan fetches a new ticket.
             bool isUsable = isCached && (cached.Ticket.Spread & spread) == spread && !LeaseState.Excludes(cached.Owner, user);
 
             // A client can store a lease in the same shard as its keys by granting it with the keys' hash tag, such as {a} for the key

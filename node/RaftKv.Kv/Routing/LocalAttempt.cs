@@ -53,7 +53,8 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
 
     private void PostToRouter(KvResponse response) => Router.Post(now =>
     {
-        // An answer that asks for a retry is obsolete once a later attempt has started.
+        // The router gets every answer of the current attempt. From an earlier attempt it gets only a final answer, because the call has
+        // already been retried.
         if (call.Attempts == _number || !AsksForRetry(response)) Router.OnAnswer(now, call, response);
     });
 }

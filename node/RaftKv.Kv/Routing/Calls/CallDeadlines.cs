@@ -41,8 +41,8 @@ internal sealed class CallDeadlines(
             return waited >= options.UnavailableMicros;
         if (leaderless.MicrosOf(now, call.Group) is { } micros) return micros >= options.UnavailableMicros;
 
-        // This node has no replica that can tell whether the shard has a leader. After a long wait, it treats the shard as unavailable,
-        // unless a peer has named a leader or a live peer may still answer the call.
+        // This node has no replica of the shard, so it relies on its peers. The call keeps waiting if a peer has reported who leads. It
+        // also keeps waiting if it was forwarded to a node that is still alive.
         return waited >= options.UnavailableMicros && !leaders.HasLeader(call.Group) && !forwarder.AwaitsLiveNode(now, call);
     }
 }

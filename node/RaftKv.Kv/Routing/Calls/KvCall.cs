@@ -216,6 +216,7 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// <summary>
     /// Schedules a retry because the local replica has dropped the read without answering it, for example after a leader change.
     /// </summary>
+    /// <remarks>If the dropped attempt is an earlier one, the current attempt stays in flight and can still complete the call.</remarks>
     internal void OnReadDropped()
     {
         if (State is CallState.Local or CallState.Forwarded) Become(CallState.WaitingForLeader);

@@ -14,8 +14,8 @@ namespace RaftKv.Kv;
 internal sealed class WatermarkCatchUp(GroupWorker worker, long timeoutMicros)
 {
     /// <summary>
-    /// For each shard, the highest watermark that reads are waiting for the local follower to reach. A shard has an entry only while this
-    /// node's request for the leader's commit index is in flight.
+    /// The shards whose leader is currently being asked for its commit index. The value is the highest watermark that any waiting read
+    /// needs.
     /// </summary>
     private readonly Dictionary<GroupId, ulong> _wanted = [];
 
