@@ -41,6 +41,10 @@ public sealed partial class PrometheusTests : IAsyncDisposable
         string instance = secure.Endpoints[2].Address;
         List<string> empty = [.. Texts(rules, "query").SelectMany(ValuesOf), .. QueriesOf("cluster.json", instance), .. QueriesOf("node.json", instance)];
         Assert.InRange(empty.Count, 90, int.MaxValue);
+
+        // Only a shard's leader measures the stages of a write, and with two shards on three nodes the queried node may lead none.
+        Shardctl.Ended moved = await secure.RunAsAsync("root", "shard", "transfer-leader", "1", cluster.Nodes[2].Name);
+        Assert.True(moved.ExitCode == 0, moved.Out + moved.Error);
         await Wait.UntilAsync(
             "every query has data",
             async () =>
