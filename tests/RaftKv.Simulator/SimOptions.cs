@@ -172,6 +172,7 @@ internal sealed partial record SimOptions
     /// <param name="theme">The theme instead of a drawn one: to look for something rare where it is less so.</param>
     public static SimOptions Draw(ulong seed, long durationMicros, SimTheme? theme = null)
     {
+        if (theme == SimTheme.Crowds) return DrawCrowd(seed);
         if (theme == SimTheme.Backups) return WithBackups(seed, durationMicros);
         if (theme == SimTheme.Disasters) return DrawDisaster(seed);
         SplitMix random = new SplitMix(seed).Fork(1);
@@ -262,6 +263,7 @@ internal sealed partial record SimOptions
         $"network {NetworkBaseMicros}+{NetworkSpreadMicros} µs, drop {DropChance}, duplicate {DuplicateChance}, replay {ReplayChance}, corrupt {CorruptChance} ppm; " +
         $"sync {SyncMicros} µs, slow {SlowDiskChance} ppm, apply {ApplyMicros} µs; append {MaxAppendBytes} B, cache {MaxCachedBytes} B, uncommitted {MaxUncommittedBytes} B, segment {SegmentBytes} B × {LogBudgetSegments}, log {SnapshotEntries} entries and {CatchUpEntries}, chunk {SnapshotChunkBytes} B; " +
         (Watches is null ? "" : $"watches, leases and locks with {Watches}; ") +
+        (Overload == Overload.None ? "" : $"overload by {Overload}, {EntryMicros} µs an entry; ") +
         (HasUsers ? "users; " : "") +
         (HasRelease12 ? "upgraded from 1.2; " : "") +
         (HasSmallNode ? "one small node; " : "") +

@@ -11,6 +11,7 @@ internal sealed class SimPumps(World world, SimNode node, SplitMix random)
 {
     private readonly bool[] _isScheduled = new bool[4];
     private long _pausedUntil;
+    private long _applyBusyUntil;
     private long _tickScheduledFor;
     private long _snapshotsScheduledFor;
 
@@ -63,6 +64,7 @@ internal sealed class SimPumps(World world, SimNode node, SplitMix random)
     {
         Pump.Step => 1 + random.Below(100),
         Pump.Persist => node.Storage.DrawWriteMicros(),
+        Pump.Apply => Math.Max(_applyBusyUntil - world.Now, 1 + random.Below(2 * world.Options.ApplyMicros)),
         _ => 1 + random.Below(2 * world.Options.ApplyMicros),
     };
 
@@ -113,7 +115,7 @@ internal sealed class SimPumps(World world, SimNode node, SplitMix random)
                 if (Host.LogWriter.HasWork) Schedule(Pump.Persist);
                 break;
             case Pump.Apply:
-                Host.Applier.RunOnce();
+                Apply();
                 world.AfterApply(node);
                 if (node.Protocol < Hello.NewestProtocol) CheckFeatureLevels();
                 if (Host.Applier.HasWork) Schedule(Pump.Apply);
@@ -126,6 +128,15 @@ internal sealed class SimPumps(World world, SimNode node, SplitMix random)
         }
 
         world.Note((ulong)pump + 1, (ulong)node.Index);
+    }
+
+    /// <summary>Runs a turn of APPLY. The next turn waits until the entries of this one have been paid for, so that work queues up.</summary>
+    private void Apply()
+    {
+        var before = world.Options.EntryMicros == 0 ? [] : Host.Machines.Select(static machine => (machine, machine.Applied)).ToArray();
+        Host.Applier.RunOnce();
+        long entries = before.Sum(static one => (long)(one.machine.Applied.Value - one.Applied.Value));
+        _applyBusyUntil = world.Now + (entries * world.Options.EntryMicros);
     }
 
     private void CheckFeatureLevels()

@@ -53,6 +53,44 @@ internal sealed partial record SimOptions
         return world with { HasBackups = true, EtcdClients = 3, Watches = world.Watches ?? DrawWatches(random), IsUpgraded = false };
     }
 
+    public Overload Overload { get; private init; }
+
+    /// <summary>The time for which each entry occupies APPLY. If it is zero, a turn takes the same time for any amount of work.</summary>
+    public long EntryMicros { get; private init; }
+
+    /// <summary>The overload follows a fixed schedule, so the world has a fixed length. One world in four also has faults.</summary>
+    private static SimOptions DrawCrowd(ulong seed)
+    {
+        SplitMix random = new SplitMix(seed).Fork(62);
+        SimOptions world = Draw(seed, 30_000_000, SimTheme.Coordinators);
+        bool hasFaults = seed % 4 == 0;
+        int nodes = Pick(random, 3, 3, 5);
+        return world with
+        {
+            Overload = Overload.Transactions + (int)(seed % 3),
+            EntryMicros = Pick(random, 700, 1_000) * nodes / 3,
+            Nodes = nodes,
+            Spares = 0,
+            Shards = 8,
+            Replicas = 3,
+            Settings = new ClusterSettings(3) { Revisions = null },
+            CommandMicros = hasFaults ? 3_000_000 : long.MaxValue / 4,
+            FaultWeights = hasFaults ? world.FaultWeights : Only(),
+            FaultIntervalMicros = 3_000_000,
+            HasRelease12 = hasFaults && world.HasRelease12,
+            HasSmallNode = false,
+            IsUntagged = true,
+            ThinkMicros = 600_000,
+            MaxPaddingBytes = 0,
+            MaxAppendBytes = 262_144,
+            MaxCachedBytes = 100_000,
+            SegmentBytes = 4_194_304,
+            SnapshotEntries = 100_000,
+            SnapshotChunkBytes = 500_000,
+            FlushChance = 0,
+        };
+    }
+
     /// <summary>See <see cref="DifferenceOracle"/>.</summary>
     public bool PlantsDifferences { get; private init; }
 
