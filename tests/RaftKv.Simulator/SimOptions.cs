@@ -267,6 +267,7 @@ internal sealed partial record SimOptions
         (HasUsers ? "users; " : "") +
         (HasRelease12 ? "upgraded from 1.2; " : "") +
         (HasSmallNode ? "one small node; " : "") +
+        (HasSmallWindow ? "small windows; " : "") +
         (HasBackups ? "backups; " : "") +
         (HasSequence ? $"one sequence{(FirstScope is null ? " later" : "")}{(IsUntagged ? ", no tags" : "")}; " : "") +
         (Settings is null ? "" : $"a controller with {Settings}, {Spares} spares, {Zones} zones, rounds of {RoundMillis} ms; ") +

@@ -446,6 +446,24 @@ public enum Mutant
     /// <summary>A node aborts the parts although its Finish may be in a log.</summary>
     AbortInDoubt,
 
+    /// <summary>Every cross-shard transaction starts at once, however many are in flight.</summary>
+    TransactionsStartUnadmitted,
+
+    /// <summary>The admission window ignores the signs of congestion.</summary>
+    WindowNeverShrinks,
+
+    /// <summary>The steps that wait for a dead shard keep their places in the admission window.</summary>
+    DeadShardFillsWindow,
+
+    /// <summary>A transaction that has been cancelled, or has too little time left, still starts when its turn comes.</summary>
+    LateTransactionStarts,
+
+    /// <summary>The revokes of expired leases wait behind all transactions of clients.</summary>
+    ExpiryQueuesBehindClients,
+
+    /// <summary>Background work that has timed out starts again with the same timeout.</summary>
+    RetryHasSameTimeout,
+
     /// <summary>The home forgets a decision that some part has not confirmed.</summary>
     DecisionForgottenEarly,
 

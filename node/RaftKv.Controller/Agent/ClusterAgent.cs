@@ -71,6 +71,9 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     /// <summary>Transactions that shards led here have held for long, the oldest first. From any thread.</summary>
     public IReadOnlyList<StuckTxn> Stuck => _crossShard.Stuck;
 
+    /// <inheritdoc cref="CrossShardCalls.Window"/>
+    public (int Size, int Waiting) Window => _crossShard.Window;
+
     public ulong MapNumber => _state.Number;
 
     /// <inheritdoc/>

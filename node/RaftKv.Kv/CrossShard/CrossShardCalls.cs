@@ -37,15 +37,19 @@ public sealed class CrossShardCalls : ICrossShardCalls
 
     /// <summary>
     /// Whether <see cref="OnTick"/> may need to send calls to finish a cross-shard transaction. This is true while a shard that this node
-    /// leads is waiting for a commit decision, or for participants to confirm one.
+    /// leads is waiting for a commit decision, or for participants to confirm one, and while transactions wait to start.
     /// </summary>
-    public bool HasCalls => _resolver.HasWork;
+    public bool HasCalls => _resolver.HasWork || _host.Window.Waiting > 0;
+
+    /// <summary>The size of the admission window in steps, and the number of transactions that wait for it. Any thread may read them.</summary>
+    public (int Size, int Waiting) Window => (_host.Window.Size, _host.Window.Waiting);
 
     public void OnWoken(long now) => _host.OnWoken(now);
 
     public void OnTick(long now)
     {
         _host.Now = now;
+        _host.Window.OnTick();
         if (_host.Router.Map.IsAdopted) _resolver.OnTick(now);
     }
 

@@ -18,6 +18,8 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
 
     public PlanHost Host => host;
 
+    public KvCall? Client => client;
+
     public ShardMap Map => host.Router.Map.Current;
 
     public KnownWatermarks Watermarks => host.Router.Sequence.Watermarks;
@@ -51,6 +53,10 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
     /// </param>
     public Pending<KvResponse> Send(KvRequest request, ShardDescription shard, ulong readRevision = 0) =>
         Send(request, shard.Range.Start, shard.Epoch.Version, readRevision);
+
+    /// <summary>Sends a commit, an abort or another <see cref="Resolution"/>, which takes a place in the admission window.</summary>
+    public Pending<KvResponse> Send(Resolution resolution) =>
+        host.Window.Track(Map.ByHash(resolution.Hash).Id, Send(resolution.ToRequest(), resolution.Hash));
 
     /// <summary>
     /// Reads from several shards in parallel, and returns their answers in request order. Returns null if a shard has split, in which case

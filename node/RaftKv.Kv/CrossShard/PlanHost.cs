@@ -4,18 +4,30 @@ using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv;
 
-/// <summary>Provides the clock, the timers and the memory budget that all cross-shard plans of a node share.</summary>
+/// <summary>Provides the clock, timers, admission window and memory budget that all cross-shard plans of a node share.</summary>
 /// <remarks>Only the STEP thread may use this class.</remarks>
-internal sealed class PlanHost(Router router, GroupWorker worker, Limits limits)
+internal sealed class PlanHost
 {
+    private const int MaxTimeoutDoublings = 4;
+
     private readonly PriorityQueue<Action, (long At, long Order)> _timers = new();
     private long _order;
 
-    public Router Router => router;
+    public PlanHost(Router router, GroupWorker worker, Limits limits)
+    {
+        Router = router;
+        Worker = worker;
+        Limits = limits;
+        Window = new AdmissionWindow(this);
+    }
 
-    public GroupWorker Worker => worker;
+    public Router Router { get; }
 
-    public Limits Limits => limits;
+    public GroupWorker Worker { get; }
+
+    public Limits Limits { get; }
+
+    public AdmissionWindow Window { get; }
 
     /// <summary>The monotonic time of the current event, in microseconds. It must be set before a plan is started or resumed.</summary>
     public long Now { get; set; }
@@ -36,7 +48,16 @@ internal sealed class PlanHost(Router router, GroupWorker worker, Limits limits)
     public ByteWriter MergedRows { get; } = new();
 
     /// <summary>Creates a sender with its own deadline, for work that no client waits for, such as sending commits and aborts.</summary>
-    public PlanCalls BackgroundCalls() => new(this, Now + (2 * router.Options.LeaderlessMicros));
+    /// <param name="timeouts">
+    /// How often the same work has timed out before. Each time doubles the timeout, so that slow work is not restarted forever.
+    /// </param>
+    public PlanCalls BackgroundCalls(int timeouts = 0)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.RetryHasSameTimeout)) timeouts = 0;
+#endif
+        return new(this, Now + ((2 * Router.Options.LeaderlessMicros) << Math.Min(timeouts, MaxTimeoutDoublings)));
+    }
 
     /// <summary>
     /// Starts a timer, and returns a <see cref="Pending{T}"/> that completes with false at the given time. The caller can end the wait
@@ -52,13 +73,13 @@ internal sealed class PlanHost(Router router, GroupWorker worker, Limits limits)
     public void Schedule(long atMicros, Action action)
     {
         _timers.Enqueue(action, (atMicros, _order++));
-        worker.WakeAt(atMicros);
+        Worker.WakeAt(atMicros);
     }
 
     public void OnWoken(long now)
     {
         Now = now;
         while (_timers.TryPeek(out _, out var due) && due.At <= now) _timers.Dequeue().Invoke();
-        if (_timers.TryPeek(out _, out var next)) worker.WakeAt(next.At);
+        if (_timers.TryPeek(out _, out var next)) Worker.WakeAt(next.At);
     }
 }

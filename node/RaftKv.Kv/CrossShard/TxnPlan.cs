@@ -28,6 +28,9 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     private TxnId _id;
     private uint _extraTimeoutMillis;
 
+    /// <summary>The duration of the last attempt that a participant has aborted for being too slow.</summary>
+    private long _abortedAfterMicros;
+
     /// <summary>Whether a shard has made the current attempt fail, so that waiting for locks in other shards is pointless.</summary>
     private bool _hasAttemptFailed;
 
@@ -40,7 +43,10 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     /// </summary>
     public ulong Spread { get; set; }
 
-    /// <summary>Whether the write revokes an expired lease. The home shard then checks that the lease really has expired.</summary>
+    /// <summary>
+    /// Whether the write revokes an expired lease. The home shard then checks that the lease really has expired. The admission window must
+    /// have admitted such a write already.
+    /// </summary>
     public bool IsExpiry { get; init; }
 
     /// <summary>
@@ -78,7 +84,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
 #if MUTANTS
         isConfirmed |= Mutants.On(Mutant.DecisionForgottenEarly);
 #endif
-        if (isConfirmed) _ = calls.Send(new Resolution(ResolutionKind.Forget, kept.Id, homeHash).ToRequest(), homeHash);
+        if (isConfirmed) _ = calls.Send(new Resolution(ResolutionKind.Forget, kept.Id, homeHash));
         return isConfirmed;
     }
 
@@ -110,7 +116,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
 
     private static async Pending<bool> ResolveAsync(PlanCalls calls, IEnumerable<Resolution> resolutions)
     {
-        KvResponse[] answers = await Pending.WhenAll(resolutions.Select(resolution => calls.Send(resolution.ToRequest(), resolution.Hash)));
+        KvResponse[] answers = await Pending.WhenAll(resolutions.Select(calls.Send));
         return Array.TrueForAll(answers, static answer => answer.Error is null);
     }
 
@@ -129,11 +135,19 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     private async Pending<KvResponse> RunAttemptsAsync()
     {
         ulong reachedRevision = 0;
+        bool isAdmitted = IsExpiry;
         while (true)
         {
             _tickets = await coordinator.Tickets.GetAsync(calls, _uses, NeedsFreshTickets, _request.User);
             Division division = Divide(calls.Map);
             if (_etcdTxn is not null && !division.HomeHasAllKeys) new TxnReader(calls, encoded).ThrowIfBeforeSequence(_etcdTxn);
+            if (!isAdmitted && division.Participants.Length > 0)
+            {
+                // Only the first two-phase commit waits for the window. A retry belongs to work that has begun.
+                if (await calls.Host.Window.EnterAsync([division.Home, .. division.Participants], calls.Client) is { } refusal) return refusal;
+                isAdmitted = true;
+            }
+
             long startedAt = calls.Host.Now;
             KvResponse answer = await AttemptAsync(division);
             coordinator.OnRevisionSeen(answer.Revision);
@@ -171,8 +185,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         // retry also asks the participants to wait longer, because it will probably be just as slow.
         coordinator.OnRevisionSeen(floor.Number + 1);
         _id = coordinator.NewId(calls.Watermarks.Position.Newest);
-        long extraMicros = Math.Clamp(calls.DeadlineMicros - calls.Host.Now, 0, 2 * attemptMicros);
-        _extraTimeoutMillis = (uint)(extraMicros / 1_000);
+        _abortedAfterMicros = attemptMicros;
     }
 
     /// <summary>
@@ -222,12 +235,23 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     private async Pending<KvResponse> AttemptAsync(Division division)
     {
         _hasAttemptFailed = false;
-        var prepares = division.Participants.Select(shard => SendAsync(PartFor(division, shard).As(KvOperation.Prepare), shard));
+        _extraTimeoutMillis = (uint)(ExtraTimeoutMicros() / 1_000);
+        var prepares = division.Participants.Select(shard => SendAsync(division, PartFor(division, shard).As(KvOperation.Prepare), shard));
         KvResponse[] votes = await Pending.WhenAll(prepares);
         KvResponse? refusal = votes.Where(static vote => vote.Error is not null).MinBy(RankOf);
-        KvResponse answer = refusal is not null ? AsNotApplied(refusal) : await SendAsync(FinishFor(division, votes), division.Home);
+        KvResponse answer = refusal is null ? await SendAsync(division, FinishFor(division, votes), division.Home) : AsNotApplied(refusal);
         if (votes.Length > 0) StartResolving(division, votes, answer);
         return answer;
+    }
+
+    /// <summary>
+    /// Returns how much longer than usual the participants should wait for this attempt before they abort it. It needs more time if steps
+    /// are slow in general, for example on slow disks, or if an earlier attempt was too slow.
+    /// </summary>
+    private long ExtraTimeoutMicros()
+    {
+        long expectedMicros = Math.Max(calls.Host.Window.StepMicros, _abortedAfterMicros);
+        return Math.Clamp(calls.DeadlineMicros - calls.Host.Now, 0, 2 * expectedMicros);
     }
 
     /// <summary>
@@ -254,11 +278,13 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     /// resends the step. If an older transaction holds the lock, the method returns the conflict at once. This rule (wait-die) prevents
     /// deadlocks.
     /// </summary>
-    private async Pending<KvResponse> SendAsync(KvRequest step, ShardDescription shard)
+    private async Pending<KvResponse> SendAsync(Division division, KvRequest step, ShardDescription shard)
     {
         while (true)
         {
-            KvResponse answer = await calls.Send(step, shard);
+            // A write without participants is one entry in one shard. Like a plain put, it takes no place in the window.
+            Pending<KvResponse> sent = calls.Send(step, shard);
+            KvResponse answer = await (division.Participants.Length > 0 ? calls.Host.Window.Track(shard.Id, sent) : sent);
             bool mayWait = answer.Conflict is { Kind: ConflictKind.Locked, Holder: var holder } && _id.IsOlderThan(holder);
             _hasAttemptFailed |= answer.Error is not null && !mayWait;
             if (!mayWait || _hasAttemptFailed || !await calls.BackOffAsync()) return answer;

@@ -62,13 +62,13 @@ internal sealed class TxnResolver(PlanHost host, CoordinatorState coordinator)
         foreach (OpenPart part in shard.Unfinished.Parts)
         {
             Job job = Track(now, new JobKey(shard.Group, part.Id, IsDecision: false), part.Home);
-            if (job.IsDue(now, TimeoutMicros + (1_000L * part.PatienceMillis))) job.Run(ResolveAsync(part, shardHash));
+            if (job.IsDue(now, TimeoutMicros + (1_000L * part.PatienceMillis))) job.Run(ResolveAsync(part, shardHash, job.Failures));
         }
 
         foreach (KeptDecision kept in shard.Unfinished.Decisions)
         {
             Job job = Track(now, new JobKey(shard.Group, kept.Id, IsDecision: true), homeHash: null);
-            if (job.IsDue(now, TimeoutMicros)) job.Run(TxnPlan.CommitAsync(host.BackgroundCalls(), kept, shardHash));
+            if (job.IsDue(now, TimeoutMicros)) job.Run(TxnPlan.CommitAsync(host.BackgroundCalls(job.Failures), kept, shardHash));
         }
     }
 
@@ -98,19 +98,17 @@ internal sealed class TxnResolver(PlanHost host, CoordinatorState coordinator)
     }
 
     /// <summary>Asks the home shard for the outcome of a prepared transaction, and commits or aborts it in the participant.</summary>
-    private async Pending<bool> ResolveAsync(OpenPart part, ulong participantHash)
+    private async Pending<bool> ResolveAsync(OpenPart part, ulong participantHash, int failures)
     {
-        KvResponse outcome = await Send(new Resolution(ResolutionKind.Outcome, part.Id, part.Home));
+        KvResponse outcome = await host.BackgroundCalls(failures).Send(new Resolution(ResolutionKind.Outcome, part.Id, part.Home));
 #if MUTANTS
         if (Mutants.On(Mutant.PartAbortsAlone)) outcome = new KvResponse();
 #endif
         if (outcome.Error is not null) return false;
         ResolutionKind kind = outcome.Decision is null ? ResolutionKind.Abort : ResolutionKind.Commit;
-        KvResponse resolved = await Send(new Resolution(kind, part.Id, participantHash, outcome.Decision));
+        KvResponse resolved = await host.BackgroundCalls(failures).Send(new Resolution(kind, part.Id, participantHash, outcome.Decision));
         return resolved.Error is null;
     }
-
-    private Pending<KvResponse> Send(Resolution resolution) => host.BackgroundCalls().Send(resolution.ToRequest(), resolution.Hash);
 
     private readonly record struct JobKey(GroupId Shard, TxnId Id, bool IsDecision);
 
@@ -129,12 +127,19 @@ internal sealed class TxnResolver(PlanHost host, CoordinatorState coordinator)
 
         public long LastSeenTick { get; set; }
 
+        /// <summary>The number of attempts that have failed. Each one gives the next attempt more time.</summary>
+        public int Failures { get; private set; }
+
         public bool IsDue(long now, long timeoutMicros) => !_isRunning && now - firstSeenAt >= timeoutMicros;
 
         public void Run(Pending<bool> attempt)
         {
             _isRunning = !attempt.IsCompleted;
-            attempt.OnCompleted(() => _isRunning = false);
+            attempt.OnCompleted(() =>
+            {
+                _isRunning = false;
+                if (!attempt.GetResult()) Failures++;
+            });
         }
     }
 }

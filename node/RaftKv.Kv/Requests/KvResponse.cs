@@ -74,6 +74,12 @@ public sealed record KvResponse
     /// <remarks>The property is settable so that serving a get does not have to copy the response.</remarks>
     internal bool LacksReadRevision { get; set; }
 
+    /// <summary>
+    /// Whether work was queuing up on the node that answered this step of a cross-shard transaction. The coordinating node then starts
+    /// fewer transactions at a time.
+    /// </summary>
+    internal bool IsCongested { get; init; }
+
     /// <summary>The remaining time to live of the key that a get found. Zero means that the key does not expire.</summary>
     public ulong TtlMillis { get; init; }
 

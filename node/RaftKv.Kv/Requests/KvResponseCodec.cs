@@ -37,6 +37,9 @@ internal static class KvResponseCodec
     private const byte DecisionFlag = 32;
     private const byte NoReadRevisionFlag = 64;
 
+    /// <summary>Release 1.2 ignores this flag.</summary>
+    private const byte CongestedFlag = 128;
+
     public static void Write(this KvResponse response, ByteWriter writer)
     {
         writer.Text(response.Error?.Code ?? "");
@@ -100,7 +103,8 @@ internal static class KvResponseCodec
         | (response.Lease != 0 ? KeyLeaseFlag : 0)
         | (response.Conflict is not null ? ConflictFlag : 0)
         | (response.Decision is not null ? DecisionFlag : 0)
-        | (response.LacksReadRevision ? NoReadRevisionFlag : 0));
+        | (response.LacksReadRevision ? NoReadRevisionFlag : 0)
+        | (response.IsCongested ? CongestedFlag : 0));
 
     private static void WriteValue(KvResponse response, ByteWriter writer)
     {
@@ -148,6 +152,7 @@ internal static class KvResponseCodec
             IsReplay = ((flags = reader.U8()) & ReplayFlag) != 0,
             IsByLease = (flags & LeaderLeaseFlag) != 0,
             LacksReadRevision = (flags & NoReadRevisionFlag) != 0,
+            IsCongested = (flags & CongestedFlag) != 0,
             TtlMillis = reader.U64(),
             Value = reader.Block(),
             LeaderHint = new NodeId(reader.U64()),

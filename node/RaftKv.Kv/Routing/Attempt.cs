@@ -28,6 +28,9 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
     /// </summary>
     public bool MayHaveClaim { get; set; }
 
+    /// <summary>Whether the request is a step of a cross-shard transaction, whose answer must say if this node is congested.</summary>
+    public bool IsTxnStep { get; set; }
+
     /// <summary>Whether the call still waits for this attempt, and has not started a later one. Only STEP may read this.</summary>
     public virtual bool IsCurrent => true;
 
@@ -76,7 +79,8 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
         PendingLeases?.Dispose();
         LockSet? wanted = (result as Conflicted)?.Wanted;
         if (wanted is not null || (MayHaveClaim && result is not Conflicted)) PostClaim(group, LockClaims.ClaimantOf(request), wanted);
-        Complete(AnswersOf(group, term).Describe(index, result));
+        KvResponse response = AnswersOf(group, term).Describe(index, result);
+        Complete(IsTxnStep && Router.Probe.IsCongested ? response with { IsCongested = true } : response);
     }
 
     public void OnEnded(GroupId group, TransferResult result) => Complete(AnswersOf(group, result.Term).Describe(result));

@@ -52,11 +52,12 @@ public sealed class Router : IRouter
         Load = new LoadMeter(options.BootId);
         KeyClock = new KeyClock(options.NodeName, options.WallClock, options.MaxKeyAheadMillis);
         Tables = new TableBudget(options, worker);
+        Probe = new ApplyProbe(options, worker);
         _worker = worker;
         _leaders = new LeaderSearch(worker, links, Map);
         _leaderless = new LeaderlessShards(worker, graceMicros: options.LeaderlessMicros / 5);
         Sequence = new SequenceRouting(options, worker, Map, _leaderless, Route);
-        _runner = new RequestRunner(options.NodeName, worker, KeyClock, Sequence.Gate, Sequence.Claims, Sequence.CatchUp, Tables);
+        _runner = new RequestRunner(options.NodeName, worker, KeyClock, Sequence, Tables, Probe);
         _ownWrites = new OwnWrites(worker, _leaders);
         _local = new LocalCalls(this, worker, _runner, _leaders, _ownWrites);
         _forwarder = new Forwarder(options, worker, links, _leaders, _runner);
@@ -107,6 +108,8 @@ public sealed class Router : IRouter
     internal RouterOptions Options { get; }
 
     internal KeyClock KeyClock { get; }
+
+    internal ApplyProbe Probe { get; }
 
     /// <summary>A scratch buffer in which the APPLY thread collects the rows for one page of an etcd range response.</summary>
     internal ByteWriter EtcdRows { get; } = new();
@@ -160,6 +163,7 @@ public sealed class Router : IRouter
         _fromPeers.OnTick(now);
         Sequence.OnTick(now);
         _forwarder.OnTick();
+        Probe.OnTick(now);
         foreach (KvCall call in _active)
         {
             if (call.IsCompleted || call.IsCrossShard) continue;

@@ -12,6 +12,9 @@ public sealed record RouterOptions(string NodeName, ulong BootId)
     /// <summary>The maximum total size of the requests in flight. A request stays in memory until its call completes.</summary>
     public long MaxCallBytes { get; init; } = 256 * Limits.Mebi;
 
+    /// <summary>The largest size of the admission window: the number of steps of cross-shard transactions that may be in flight.</summary>
+    public int MaxWindowSteps { get; init; } = 2_048;
+
     /// <inheritdoc cref="Limits.MaxLeasesPerNode"/>
     public long MaxLeases { get; init; } = Limits.Default.MaxLeasesPerNode;
 

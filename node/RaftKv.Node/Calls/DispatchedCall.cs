@@ -20,6 +20,8 @@ internal abstract class DispatchedCall(byte[] request, KvOperation operation, ul
     /// <summary>Of the client. A read may be a late step of a long list, which a change of other rights must not end.</summary>
     public Standing? Standing { get; init => (field, AuthRevision) = (value, IsWrite ? value?.State.Number : null); }
 
+    public override ulong UserId => Standing?.Grants?.User.Id ?? 0;
+
     /// <summary>What the answer has taken of the share.</summary>
     public long CountedBytes { get; private set; }
 

@@ -22,6 +22,9 @@ internal sealed class ControllerClient(ClusterAgent agent, GroupWorker worker)
     /// <inheritdoc cref="ClusterAgent.Stuck"/>
     public IReadOnlyList<Kv.StuckTxn> Stuck => agent.Stuck;
 
+    /// <inheritdoc cref="ClusterAgent.Window"/>
+    public (int Size, int Waiting) Window => agent.Window;
+
     /// <summary>Hands over a state that was fetched from another node. An older one changes nothing.</summary>
     public void Offer(ClusterState state) => worker.PostCompletion(state);
 

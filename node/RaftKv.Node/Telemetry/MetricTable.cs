@@ -196,6 +196,12 @@ internal static class MetricTable
         "raftkv.transactions.stuck", "{transaction}",
         "Cross-shard transactions unresolved for over two seconds, in shards led by this node",
         "A stuck transaction locks its keys and delays watches on the shard. `shardctl status` shows what it is waiting for.");
+    public static readonly MetricName TransactionWindow = Gauge(
+        "raftkv.transactions.window", "{step}", "How many steps of cross-shard transactions this node allows in flight",
+        "It shrinks, down to 64, while work queues up on the shards' leaders.");
+    public static readonly MetricName WaitingTransactions = Gauge(
+        "raftkv.transactions.waiting", "{transaction}", "Cross-shard transactions that wait for this node to start them",
+        "If it stays above 0, the cluster is overloaded, many leases are expiring, or a shard does not answer.");
 
     public static readonly MetricName ClusterNodes = Gauge(
         "raftkv.cluster.nodes", "{node}", "Members by health: up, suspect or down", "If any member is not up, check `shardctl node list`.",
@@ -347,7 +353,9 @@ internal static class MetricTable
         new("Stores and disk", [StoreSize, StoreLive, StoreMemory, DiskFree, DiskFloor, DiskFull, DiskStalled, ReplicasStopped]),
         new("Shards and their leaders", [Groups, LeaderChanges, RoleChanges]),
         new("The cluster, as each node sees it", [ControllerMajority, Frozen, OtherReleases]),
-        new("Sequencer and transactions", [SequenceQuestions, SequenceEntries, SequenceFills, SequenceWait, StuckTransactions]),
+        new(
+            "Sequencer and transactions",
+            [SequenceQuestions, SequenceEntries, SequenceFills, SequenceWait, StuckTransactions, TransactionWindow, WaitingTransactions]),
         new(
             "The cluster, on the controller's leader only",
             [ClusterNodes, ClusterShards, ClusterLeaderless, ClusterMissingVoters, ClusterDegraded, ClusterReplicas, ClusterOperations, ClusterLag, ClusterAlarms,

@@ -122,6 +122,8 @@ internal sealed class NodeMetrics : IDisposable
         Gauge(MetricTable.EtcdHasLeader, () => controller.Vitals.KnowsLeaders ? 1 : 0);
         Gauge(MetricTable.OtherReleases, peersOfOtherRelease);
         Gauge(MetricTable.StuckTransactions, () => controller.Stuck.Count);
+        Gauge(MetricTable.TransactionWindow, () => controller.Window.Size);
+        Gauge(MetricTable.WaitingTransactions, () => controller.Window.Waiting);
         new ClusterMetrics(controller).AddTo(_meter);
     }
 

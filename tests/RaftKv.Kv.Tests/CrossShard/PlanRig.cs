@@ -22,7 +22,7 @@ internal sealed class PlanRig : IRouter
     private readonly List<InternalCall> _sent = [];
     private readonly CrossShardCalls _crossShard;
 
-    public PlanRig(Limits? limits = null, long maxCallBytes = Limits.Mebi)
+    public PlanRig(Limits? limits = null, long maxCallBytes = Limits.Mebi, int maxWindowSteps = 2_048)
     {
         limits ??= Limits.Default;
         ShardMap map = ShardMap.Initial(["n2", "n3"], 2, 1);
@@ -37,7 +37,12 @@ internal sealed class PlanRig : IRouter
         host.Connect(this);
 
         // This router never sees a call. Plans only read its options, map and watermarks.
-        RouterOptions options = new("n1", BootId: 1) { WallClock = TimeProvider.System, MaxCallBytes = maxCallBytes };
+        RouterOptions options = new("n1", BootId: 1)
+        {
+            WallClock = TimeProvider.System,
+            MaxCallBytes = maxCallBytes,
+            MaxWindowSteps = maxWindowSteps,
+        };
         Router router = new(options, map, host.Worker, links);
         Host = new PlanHost(router, host.Worker, limits);
         Coordinator = new CoordinatorState(Host);

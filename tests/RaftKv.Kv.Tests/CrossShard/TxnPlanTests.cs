@@ -154,6 +154,19 @@ public sealed class TxnPlanTests
     }
 
     [Fact]
+    public void Participants_wait_longer_for_a_transaction_when_steps_have_been_slow()
+    {
+        PutIn(1, 2);
+        SentCall prepare = _rig.Expect(KvOperation.Prepare, 2);
+        Assert.Equal(0U, prepare.Part.PatienceMillis);
+        _rig.Advance(1_600_000);
+        prepare.VoteYes();
+        _rig.Expect(KvOperation.Finish, 1).Fail(ErrorCode.OutcomeUnknown);
+        PutIn(1, 2);
+        Assert.Equal(800U, _rig.Expect(KvOperation.Prepare, 2).Part.PatienceMillis);
+    }
+
+    [Fact]
     public void The_next_transaction_on_a_key_starts_when_the_participants_have_released_their_locks()
     {
         PutIn(1, 2);

@@ -1,5 +1,5 @@
 using RaftKv.Contracts;
-using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Kv.Tests.Routing;
 
@@ -47,26 +47,36 @@ public sealed class CrossShardTests
     [InlineData(true)]
     public void A_part_whose_coordinator_has_gone_ends_as_its_home_says(bool isCommitted)
     {
-        RouterNode node = new(ShardMap.Initial(["n1", "n2"], 2, 1));
-        CrossShardCalls crossShard = new(node.Router, node.Host.Worker, Limits.Default);
-        node.Knows(RouterNode.N2);
-        node.After(2 * RouterNode.NeverMicros);
-        node.Router.Map.Since = 0;
-        KvRequest txn = new(KvOperation.Txn, default, new KvTxn([], [new KvRequest(KvOperation.Put, node.KeyIn(1))], []).Encode());
-        TxnPart part = new(new TxnId(5, 1, 1, 0), 1, txn.Encode()) { Home = ulong.MaxValue };
-        node.Host.Worker.Propose(node.Now, node.Group.Group, FeatureLevel.WithBudget, KvRequest.AdoptCommand, null);
-        node.Host.Worker.Propose(node.Now, node.Group.Group, FeatureLevel.WithBudget, part.As(KvOperation.Prepare).Encode(), null, 10);
-        for (int look = 0; look < 2; look++)
-        {
-            node.After(1_000_000);
-            crossShard.OnTick(node.Now);
-        }
-
-        node.Settle();
+        SequencedNode node = new();
+        node.Prepare(new TxnId(5, 1, 1, 0), node.Put());
+        node.Pass(1_100_000);
         SentForward asked = Assert.Single(node.TakeForwards());
-        node.Answered(asked.To, asked.Number, new KvResponse { Decision = isCommitted ? new TxnDecision(20, [true]) : null });
-        var shard = (KvStateMachine)node.Host.Worker.MachineOf(node.Group.Group)!;
-        Assert.Equal((false, isCommitted), (shard.Unfinished.HasTransactions, shard.Get(node.KeyIn(1)).Value is not null));
+        node.Answered(asked.To, asked.Number, new KvResponse { Decision = isCommitted ? new TxnDecision(200, [true]) : null });
+        Assert.Equal((false, isCommitted), (node.Shard.Unfinished.HasTransactions, node.Shard.Get(node.KeyIn(1)).Value is not null));
+    }
+
+    [Fact]
+    public void A_participant_that_has_asked_its_home_in_vain_waits_longer_the_next_time()
+    {
+        SequencedNode node = new();
+        node.Prepare(new TxnId(5, 1, 1, 0), node.Put());
+        node.Pass(3_500_000);
+        Assert.InRange(node.TakeForwards()[^1].RemainingMicros, 3_000_000UL, 4_000_000UL);
+    }
+
+    [Fact]
+    public void A_leader_flags_its_answers_to_steps_only_while_work_waits_long_for_apply()
+    {
+        SequencedNode node = new();
+        KvRequest abort = new Resolution(ResolutionKind.Abort, new TxnId(5, 1, 1, 0), Hash: 0).ToRequest();
+        node.Host.Worker.OnFrame(RouterNode.N2, FrameKind.Forward, RouterNode.ForwardBody(1, abort));
+        node.Step();
+        node.After(150_000);
+        Assert.True(Assert.Single(node.TakeAnswers()).Response.IsCongested);
+
+        node.Tick();
+        node.Forwarded(2, abort);
+        Assert.False(Assert.Single(node.TakeAnswers()).Response.IsCongested);
     }
 
     private static ReadBarrier BarrierOf(SentForward sent) => ReadBarrier.Unwrap(KvRequest.Decode(sent.Request).Value).Barrier;

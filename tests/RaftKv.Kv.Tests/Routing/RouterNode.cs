@@ -10,7 +10,7 @@ namespace RaftKv.Kv.Tests.Routing;
 /// Node n1 with the production host, state machines and router over a log, stores and links in memory. A test runs the pumps
 /// and plays clients and the other nodes. Elections only happen when a test says so.
 /// </summary>
-internal sealed class RouterNode
+internal class RouterNode
 {
     public const ulong BootId = 0xB001;
     public const long TickMicros = 50_000;
@@ -269,6 +269,10 @@ internal sealed class RouterNode
 internal sealed class TestCall(KvRequest request, long deadlineMicros) : KvCall(request.Encode(), request.Operation, KeyHash.Of(request.Key.Span), deadlineMicros)
 {
     public KvResponse? Response { get; private set; }
+
+    public ulong User { get; init; }
+
+    public override ulong UserId => User;
 
     /// <summary>The response of a call that must have ended.</summary>
     public KvResponse Ended => Response ?? throw new InvalidOperationException("the call is still under way");

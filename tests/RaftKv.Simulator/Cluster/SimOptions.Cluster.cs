@@ -40,6 +40,9 @@ internal sealed partial record SimOptions
     /// <summary>The first node has memory for only a few leases.</summary>
     public bool HasSmallNode { get; private init; }
 
+    /// <summary>The nodes' admission windows are so small that even a few clients have to wait for them.</summary>
+    public bool HasSmallWindow { get; private init; }
+
     /// <summary>See <see cref="RightsOracle"/>.</summary>
     public bool HasUsers { get; private init; }
 
@@ -79,6 +82,7 @@ internal sealed partial record SimOptions
             FaultIntervalMicros = 3_000_000,
             HasRelease12 = hasFaults && world.HasRelease12,
             HasSmallNode = false,
+            HasSmallWindow = false,
             IsUntagged = true,
             ThinkMicros = 600_000,
             MaxPaddingBytes = 0,
@@ -178,7 +182,15 @@ internal sealed partial record SimOptions
 
         // An old node is simulated by the protocol of its links, so a replica without peers would not know that it is old.
         if (!world.IsCalm)
-            world = world with { HasRelease12 = random.Chance(250_000) && Replicas > 1, HasSmallNode = random.Chance(150_000) };
+        {
+            world = world with
+            {
+                HasRelease12 = random.Chance(250_000) && Replicas > 1,
+                HasSmallNode = random.Chance(150_000),
+                HasSmallWindow = random.Chance(250_000),
+            };
+        }
+
         return theme is SimTheme.CrossShard or SimTheme.CalmSequence ? world : world.Swift() with
         {
             IsCalm = false,

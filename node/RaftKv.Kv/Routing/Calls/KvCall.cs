@@ -51,6 +51,9 @@ public abstract class KvCall(byte[] request, KvOperation operation, ulong hash, 
     /// </summary>
     public ulong? AuthRevision { get; set; }
 
+    /// <summary>The id of the user who makes the call, or zero if there is none. Users take turns when calls have to wait.</summary>
+    public virtual ulong UserId => 0;
+
     public bool IsWrite => Info.IsWrite;
 
     public bool IsTransfer => Operation == KvOperation.Transfer;

@@ -1,0 +1,170 @@
+using RaftKv.Contracts;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Limits the work of the two-phase commits that this node has started, so that overload makes transactions wait before they lock anything,
+/// instead of timing out halfway. Every step of a two-phase commit takes a place in the window, but only a new transaction waits for a free
+/// one. Finishing therefore goes before starting.
+/// </summary>
+/// <remarks>
+/// The node's own transactions, which end expired leases, take turns with those of clients, so each side gets at least every second place.
+/// Among clients, users take turns. Only the STEP thread may use this class, unless a member says otherwise.
+/// </remarks>
+internal sealed class AdmissionWindow(PlanHost host)
+{
+    /// <summary>
+    /// The number of steps up to which clients' transactions are still sent to a silent shard. Further transactions that need the shard
+    /// wait until it answers.
+    /// </summary>
+    private const int MaxStuckSteps = 16;
+
+    private readonly WindowSize _size = new(host.Router.Options.MaxWindowSteps);
+    private readonly StepsInFlight _inFlight = new(silenceMicros: host.Router.Options.RetryMicros);
+    private readonly FairQueue<Waiter> _clients = new();
+    private readonly Queue<Waiter> _background = [];
+    private List<Waiter> _awaitingSilentShards = [];
+    private bool _isBackgroundsTurn;
+
+    /// <summary>The current size of the window, in steps. Any thread may read it.</summary>
+    public int Size => _size.Steps;
+
+    /// <summary>The number of transactions that wait to start. Any thread may read it.</summary>
+    public int Waiting => _clients.Count + _background.Count + _awaitingSilentShards.Count;
+
+    /// <summary>A moving average of the time that a successful step takes.</summary>
+    public long StepMicros { get; private set; }
+
+    private bool IsFull =>
+#if MUTANTS
+        !Mutants.On(Mutant.TransactionsStartUnadmitted) &&
+#endif
+        _inFlight.Count >= _size.Steps;
+
+    /// <summary>Waits until a transaction may start. The result is null then, or else an error that says that nothing was applied.</summary>
+    /// <remarks>
+    /// A client's transaction gives up when three quarters of its time have passed, so that those that start have time to finish. The
+    /// node's own transactions wait without a time limit, but are refused if a silent shard still owes an answer.
+    /// </remarks>
+    /// <param name="client">The client's call, or null for the node's own work.</param>
+    public Pending<KvResponse?> EnterAsync(ShardDescription[] shards, KvCall? client)
+    {
+        Waiter waiter = new(shards, client, host.Now);
+        if (IsFull || _clients.Count + _background.Count > 0) Enqueue(waiter);
+        else Start(waiter);
+        return waiter.Refusal;
+    }
+
+    /// <summary>Counts a step that has just been sent to the shard until it ends, and passes its answer on.</summary>
+    public Pending<KvResponse> Track(ulong shard, Pending<KvResponse> step)
+    {
+        Pending<KvResponse> tracked = new();
+        long sentAt = host.Now;
+        long round = _size.Round;
+        _inFlight.OnSent(sentAt, shard);
+        step.OnCompleted(() =>
+        {
+            KvResponse answer = step.GetResult();
+            bool isAnswered = IsFromShard(answer);
+            _inFlight.OnEnded(host.Now, shard, isAnswered);
+            _size.OnAnswer(round, answer.IsCongested || !isAnswered);
+            if (answer.Error is null) StepMicros += (host.Now - sentAt - StepMicros) / 4;
+
+            // The transaction sends its next steps first, so that they take the free place.
+            tracked.Complete(answer);
+            StartWaiting();
+        });
+        return tracked;
+    }
+
+    public void OnTick()
+    {
+        _inFlight.OnTick(host.Now);
+        if (Waiting == 0) return;
+        List<Waiter> awaitingSilentShards = _awaitingSilentShards;
+        _awaitingSilentShards = [];
+        foreach (Waiter waiter in awaitingSilentShards)
+        {
+            bool isUnavailable = waiter.Client!.EndsWithoutLeader && host.Now - waiter.Since >= host.Router.Options.UnavailableMicros;
+            if (SilentShardOf(waiter) is not { } silent) Enqueue(waiter);
+            else if (isUnavailable || HasGivenUp(waiter)) waiter.Refusal.Complete(Silent(silent));
+            else _awaitingSilentShards.Add(waiter);
+        }
+
+        foreach (Waiter waiter in _clients.TakeAll(HasGivenUp)) waiter.Refusal.Complete(Overloaded(waiter));
+        StartWaiting();
+    }
+
+    /// <summary>Tells a shard's answer from the error that the router makes up when none has come.</summary>
+    private static bool IsFromShard(KvResponse answer) => answer.Conflict is not null
+        || (answer.Error != ErrorCode.OutcomeUnknown && answer.Error != ErrorCode.Deadline && answer.Error != ErrorCode.NoLeader);
+
+    private void Enqueue(Waiter waiter)
+    {
+        _size.OnFull();
+#if MUTANTS
+        if (Mutants.On(Mutant.ExpiryQueuesBehindClients))
+        {
+            _clients.Enqueue(0, waiter);
+            return;
+        }
+#endif
+        if (waiter.Client is null) _background.Enqueue(waiter);
+        else _clients.Enqueue(waiter.Client.UserId, waiter);
+    }
+
+    private void StartWaiting()
+    {
+        while (!IsFull && TakeNext() is { } waiter)
+        {
+            if (HasGivenUp(waiter)) waiter.Refusal.Complete(Overloaded(waiter));
+            else Start(waiter);
+        }
+
+        if (_clients.Count + _background.Count > 0) _size.OnFull();
+    }
+
+    private Waiter? TakeNext()
+    {
+        bool takesBackground = _background.Count > 0 && (_isBackgroundsTurn || _clients.Count == 0);
+        _isBackgroundsTurn = !takesBackground;
+        if (takesBackground) return _background.Dequeue();
+        return _clients.TryDequeue(out Waiter? waiter) ? waiter : null;
+    }
+
+    private void Start(Waiter waiter)
+    {
+        if (SilentShardOf(waiter) is not { } silent) waiter.Refusal.Complete(null);
+        else if (waiter.Client is null) waiter.Refusal.Complete(Silent(silent));
+        else _awaitingSilentShards.Add(waiter);
+    }
+
+    private ShardDescription? SilentShardOf(Waiter waiter)
+    {
+        int allowed = waiter.Client is null ? 1 : MaxStuckSteps;
+        return Array.Find(waiter.Shards, shard => _inFlight.StuckAt(shard.Id) >= allowed);
+    }
+
+    private bool HasGivenUp(Waiter waiter) =>
+#if MUTANTS
+        !Mutants.On(Mutant.LateTransactionStarts) &&
+#endif
+        waiter.Client is { } client
+        && (client.IsCompleted || host.Now >= client.DeadlineMicros - ((client.DeadlineMicros - waiter.Since) / 4));
+
+    private KvResponse Overloaded(Waiter waiter)
+    {
+        string detail = $"the transaction has waited {(host.Now - waiter.Since) / 1_000} ms for other cross-shard transactions, "
+            + $"and {Waiting} more are waiting; nothing was applied";
+        return KvResponse.Fail(ErrorCode.Overloaded, detail, host.Router.NodeName);
+    }
+
+    private KvResponse Silent(ShardDescription shard) => KvResponse.Fail(
+        ErrorCode.NoLeader, $"shard {shard.Id} does not answer; nothing was appended", host.Router.NodeName, new GroupId(shard.Id));
+
+    private sealed record Waiter(ShardDescription[] Shards, KvCall? Client, long Since)
+    {
+        public Pending<KvResponse?> Refusal { get; } = new();
+    }
+}

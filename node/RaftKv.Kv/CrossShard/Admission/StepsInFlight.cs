@@ -1,0 +1,58 @@
+using System.Runtime.InteropServices;
+
+namespace RaftKv.Kv;
+
+/// <summary>Counts the steps that this node has sent to each shard and that have not ended, and notices shards that do not answer.</summary>
+/// <param name="silenceMicros">A shard is silent once it has had steps in flight for this long without answering any.</param>
+internal sealed class StepsInFlight(long silenceMicros)
+{
+    private readonly Dictionary<ulong, ShardSteps> _byShard = [];
+
+    /// <summary>The steps of all shards that are not silent. Otherwise one dead shard would fill the window for all the others.</summary>
+    public int Count { get; private set; }
+
+    /// <summary>Returns the number of steps that wait for a silent shard, or zero if the shard is not silent.</summary>
+    public int StuckAt(ulong shard) => _byShard.GetValueOrDefault(shard) is { IsSilent: true } steps ? steps.Count : 0;
+
+    public void OnSent(long now, ulong shard)
+    {
+        ShardSteps steps = CollectionsMarshal.GetValueRefOrAddDefault(_byShard, shard, out _) ??= new ShardSteps();
+        if (steps.Count++ == 0) steps.WaitingSince = now;
+        if (!steps.IsSilent) Count++;
+    }
+
+    /// <param name="isAnswered">Whether the shard has answered. A step that has timed out does not end the shard's silence.</param>
+    public void OnEnded(long now, ulong shard, bool isAnswered)
+    {
+        ShardSteps steps = _byShard[shard];
+        steps.Count--;
+        if (!steps.IsSilent) Count--;
+        if (!isAnswered) return;
+        if (steps.IsSilent) Count += steps.Count;
+        steps.IsSilent = false;
+        steps.WaitingSince = now;
+    }
+
+    public void OnTick(long now)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.DeadShardFillsWindow)) return;
+#endif
+        if (Count == 0) return;
+        foreach (ShardSteps steps in _byShard.Values)
+        {
+            if (steps.IsSilent || steps.Count == 0 || now - steps.WaitingSince < silenceMicros) continue;
+            steps.IsSilent = true;
+            Count -= steps.Count;
+        }
+    }
+
+    private sealed class ShardSteps
+    {
+        public int Count { get; set; }
+
+        public long WaitingSince { get; set; }
+
+        public bool IsSilent { get; set; }
+    }
+}

@@ -1,0 +1,47 @@
+using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Notices when work queues up on this node. It sends an empty read from STEP to APPLY and back, which waits in the queues of both threads
+/// but not for any disk or network. Leaders pass the result to the coordinators of cross-shard transactions (<see cref="WindowSize"/>).
+/// </summary>
+/// <remarks>At most one probe is in flight, and none is sent while the node runs no steps of transactions. The router owns it.</remarks>
+internal sealed class ApplyProbe(RouterOptions options, GroupWorker worker) : IReadOwner
+{
+    private readonly long _congestedMicros = options.RetryMicros / 5;
+    private long _sentAt;
+    private bool _isInFlight;
+    private volatile bool _isCongested;
+
+    /// <summary>Whether the latest probe has taken too long. Any thread may read it.</summary>
+    public bool IsCongested => _isCongested;
+
+    bool IReadOwner.IsWanted => true;
+
+    /// <summary>Sends a probe through a local replica, unless one is in flight or has just been sent.</summary>
+    public void OnStep(long now, GroupId group)
+    {
+        if (_isInFlight || now - _sentAt < _congestedMicros / 10) return;
+        _isInFlight = true;
+        _sentAt = now;
+        worker.ReadAsleep(now, group, this);
+    }
+
+    public void OnTick(long now)
+    {
+        if (_isInFlight && now - _sentAt >= _congestedMicros) _isCongested = true;
+    }
+
+    void IReadOwner.Serve(IStateMachine machine, GroupId group, Term term, bool isByLease) => worker.PostCompletion((Action<long>)OnBack);
+
+    void IReadOwner.OnDropped() => _isInFlight = false;
+
+    private void OnBack(long now)
+    {
+        _isInFlight = false;
+        _isCongested = now - _sentAt >= _congestedMicros;
+    }
+}

@@ -1,0 +1,151 @@
+using RaftKv.Contracts;
+using RaftKv.Kv.Tests.Routing;
+using RaftKv.Kv.Tests.StateMachine;
+using static RaftKv.Kv.Tests.CrossShard.PlanRig;
+
+namespace RaftKv.Kv.Tests.CrossShard;
+
+/// <summary>Tests a window that starts with 32 places. Each transaction that starts sends one step, which the test answers.</summary>
+public sealed class AdmissionWindowTests
+{
+    private const int InitialSize = 32;
+
+    private readonly PlanRig _rig = new(maxWindowSteps: 8 * InitialSize);
+    private readonly Queue<Pending<KvResponse>> _steps = [];
+    private readonly List<string> _started = [];
+
+    private AdmissionWindow Window => _rig.Host.Window;
+
+    [Fact]
+    public void A_transaction_prepares_nothing_until_the_steps_of_the_earlier_one_have_ended()
+    {
+        PlanRig rig = new(maxWindowSteps: 1);
+        TestCall first = rig.Offer(Txn("a"));
+        rig.Offer(Txn("b"));
+        rig.Expect(KvOperation.Prepare, 1).VoteYes();
+        rig.Expect(KvOperation.Finish, 2).Decide(revision: 50);
+        Assert.Null(first.Ended.Error);
+        rig.Expect(ResolutionKind.Commit, 1).Succeed();
+        rig.Expect(ResolutionKind.Forget, 2).Succeed();
+        rig.Expect(KvOperation.Prepare, 1);
+
+        // A tag of each shard gives the two transactions different keys in the same two shards.
+        static KvRequest Txn(string name)
+        {
+            KvRequest PutIn(ulong shard) => new(KvOperation.Put, Entries.Bytes($"{{{KeyIn(shard)}}}{name}"));
+            return new KvRequest(KvOperation.Txn, default, new KvTxn([], [PutIn(1), PutIn(2)], []).Encode());
+        }
+    }
+
+    [Fact]
+    public void Expiry_gets_every_second_place_and_users_share_the_rest()
+    {
+        Fill();
+        for (int i = 0; i < 4; i++) Enter("greedy", Client(user: 1));
+        Enter("modest", Client(user: 2));
+        for (int i = 0; i < 4; i++) Enter("expiry", client: null);
+        Answer(7);
+        Assert.Equal(["greedy", "expiry", "modest", "expiry", "greedy", "expiry", "greedy"], _started);
+    }
+
+    [Fact]
+    public void A_waiting_transaction_that_is_cancelled_or_short_of_time_never_starts()
+    {
+        Fill();
+        TestCall cancelled = Client();
+        Enter("cancelled", cancelled);
+        Pending<KvResponse?> hurried = Enter("hurried", Client(timeoutMicros: 400_000));
+        Enter("patient", Client());
+        cancelled.TryComplete(KvResponse.Fail(ErrorCode.Deadline, "cancelled"));
+        Tick(299_999);
+        Assert.False(hurried.IsCompleted);
+        Tick(1);
+        Answer(3);
+        Assert.Equal(["patient"], _started);
+        Assert.Equal(ErrorCode.Overloaded, ResultOf(hurried)!.Error);
+    }
+
+    [Fact]
+    public void The_window_shrinks_while_leaders_are_congested_and_grows_when_they_are_only_slow()
+    {
+        for (int i = 0; i < 2_000; i++) Enter("crowd", Client());
+        Answer(200, isCongested: true);
+        Assert.Equal((InitialSize / 4, InitialSize / 4), (Window.Size, _steps.Count));
+        _rig.Advance(400_000);
+        Answer(1_000);
+        Assert.Equal((8 * InitialSize, 8 * InitialSize), (Window.Size, _steps.Count));
+    }
+
+    [Fact]
+    public void A_window_that_nobody_waits_for_does_not_grow()
+    {
+        for (int i = 0; i < 200; i++)
+        {
+            Enter("alone", Client());
+            Answer(1);
+        }
+
+        Assert.Equal(InitialSize, Window.Size);
+    }
+
+    [Fact]
+    public void A_silent_shard_holds_up_only_the_transactions_that_need_it()
+    {
+        Fill();
+        Enter("needs it", Client());
+        Pending<KvResponse?> hurried = Enter("needs it soon", Client(timeoutMicros: 1_000_000));
+        Pending<KvResponse?> expiry = Enter("expiry", client: null);
+        Enter("elsewhere", Client(), shard: 2);
+        Tick(500_000);
+        Assert.Equal(["elsewhere"], _started);
+        Assert.Equal(ErrorCode.NoLeader, ResultOf(expiry)!.Error);
+
+        // A step that times out is no sign of life.
+        _steps.Dequeue().Complete(KvResponse.Fail(ErrorCode.OutcomeUnknown, "no answer"));
+        Tick(250_000);
+        Assert.Equal(["elsewhere"], _started);
+        Assert.Equal(ErrorCode.NoLeader, ResultOf(hurried)!.Error);
+
+        Answer(1);
+        Tick(0);
+        Assert.Equal(["elsewhere", "needs it"], _started);
+    }
+
+    private void Fill()
+    {
+        for (int i = 0; i < InitialSize; i++) Enter("filler", Client());
+        Assert.Equal(InitialSize, _started.Count);
+        _started.Clear();
+    }
+
+    private TestCall Client(ulong user = 0, long timeoutMicros = TimeoutMicros) =>
+        new(new KvRequest(KvOperation.Put, Entries.Bytes("k")), _rig.Host.Now + timeoutMicros) { User = user };
+
+    private Pending<KvResponse?> Enter(string name, KvCall? client, ulong shard = 1)
+    {
+        Pending<KvResponse?> refusal = Window.EnterAsync([_rig.Host.Router.Map.Current.ById(shard)!], client);
+        _ = StartAsync();
+        return refusal;
+
+        async Pending<bool> StartAsync()
+        {
+            if (await refusal is not null) return false;
+            Pending<KvResponse> step = new();
+            _started.Add(name);
+            _steps.Enqueue(step);
+            await Window.Track(shard, step);
+            return true;
+        }
+    }
+
+    private void Answer(int steps, bool isCongested = false)
+    {
+        for (int i = 0; i < steps; i++) _steps.Dequeue().Complete(new KvResponse { IsCongested = isCongested });
+    }
+
+    private void Tick(long afterMicros)
+    {
+        _rig.Advance(afterMicros);
+        Window.OnTick();
+    }
+}
