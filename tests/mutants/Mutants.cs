@@ -464,6 +464,18 @@ public enum Mutant
     /// <summary>Background work that has timed out starts again with the same timeout.</summary>
     RetryHasSameTimeout,
 
+    /// <summary>A write of single keys is not compared with the parts that have locked ranges.</summary>
+    LockIndexMissesRanges,
+
+    /// <summary>Keys whose lease or ttl is due can still be locked by new transactions.</summary>
+    DueKeysAdmitLocks,
+
+    /// <summary>A write that has met a lock is appended again at each retry.</summary>
+    LockedWriteAppendedAgain,
+
+    /// <summary>A transaction releases its locks whenever it meets the claim of a waiting put.</summary>
+    ClaimOfPutAbortsTransactions,
+
     /// <summary>The home forgets a decision that some part has not confirmed.</summary>
     DecisionForgottenEarly,
 

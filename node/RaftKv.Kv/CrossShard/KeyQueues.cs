@@ -4,7 +4,8 @@ namespace RaftKv.Kv;
 
 /// <summary>
 /// Makes each cross-shard transaction wait for the earlier ones on this node that write one of its keys. A shard then sees at most one
-/// writer of a key from each node, however many clients contend for that key.
+/// writer of a key from each node, however many clients contend for that key. A range has a queue too, which only
+/// transactions on exactly the same range join.
 /// </summary>
 /// <remarks>The queues only reduce retries; the shards' locks provide isolation. Only the STEP thread may use this class.</remarks>
 internal sealed class KeyQueues(PlanHost host)
@@ -22,9 +23,7 @@ internal sealed class KeyQueues(PlanHost host)
     /// <param name="finished">The signal that releases the next transaction. The caller must complete it whatever the result.</param>
     public Pending<bool> AwaitTurnAsync(UsedRange[] uses, long deadlineMicros, Pending<bool> finished)
     {
-        ILookup<ulong, KeyUse> keys = uses
-            .Where(static used => used.Keys.IsOneKey)
-            .ToLookup(static used => XxHash64.Hash(used.Keys.Start.Span), static used => used.Use);
+        ILookup<ulong, KeyUse> keys = uses.ToLookup(static used => HashOf(used.Keys), static used => used.Use);
         Pending<bool>[] predecessors = [.. keys.Select(key => _tails.GetValueOrDefault(key.Key)).OfType<Pending<bool>>().Distinct()];
         ulong[] written = [.. keys.Where(static key => key.Any(static use => (use & KeyUse.Write) != 0)).Select(static key => key.Key)];
         long marginMicros = Math.Min((deadlineMicros - host.Now) / 4, host.Router.Options.RetryMicros);
@@ -32,6 +31,9 @@ internal sealed class KeyQueues(PlanHost host)
         _ = HoldPlaceAsync(predecessors, turn, finished, written);
         return turn;
     }
+
+    private static ulong HashOf(EtcdRange keys) =>
+        XxHash64.Hash(keys.Start.Span) + (keys.End is { } end ? 3 * XxHash64.Hash(end.Span) : 0);
 
     /// <summary>
     /// Holds a transaction's place in the queues until it and its predecessors have finished. A transaction that times out keeps its place;

@@ -10,6 +10,12 @@ public readonly record struct TxnId(ulong Number, ulong BootId, ulong Counter, u
 {
     public const int Bytes = 32;
 
+    /// <summary>An id that is older than that of any transaction.</summary>
+    public static TxnId Oldest => default;
+
+    /// <summary>An id that is younger than that of any transaction.</summary>
+    public static TxnId Youngest => new(ulong.MaxValue, 0, 0, 0);
+
     public int CompareTo(TxnId other) => (Number, BootId, Counter, Retries).CompareTo((other.Number, other.BootId, other.Counter, other.Retries));
 
     public bool IsOlderThan(TxnId other) => CompareTo(other) < 0;

@@ -36,6 +36,9 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
 
     public abstract bool IsWanted { get; }
 
+    /// <summary>The time at which the call fails, on this node's clock.</summary>
+    public abstract long DeadlineMicros { get; }
+
     /// <inheritdoc cref="KvResponse.AgeMicros"/>
     public long? AgeMicros { get; set; }
 
@@ -77,8 +80,8 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
     public void OnApplied(GroupId group, LogIndex index, Term term, object? result)
     {
         PendingLeases?.Dispose();
-        LockSet? wanted = (result as Conflicted)?.Wanted;
-        if (wanted is not null || (MayHaveClaim && result is not Conflicted)) PostClaim(group, LockClaims.ClaimantOf(request), wanted);
+        if (result is Conflicted { Conflict.Kind: ConflictKind.Locked } locked) AddClaim(group, locked);
+        else if (MayHaveClaim && result is not Conflicted) RemoveClaim(group);
         KvResponse response = AnswersOf(group, term).Describe(index, result);
         Complete(IsTxnStep && Router.Probe.IsCongested ? response with { IsCongested = true } : response);
     }
@@ -109,8 +112,17 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
 
     private ShardAnswers AnswersOf(GroupId group, Term term) => new(Router, request, group, term);
 
-    private void PostClaim(GroupId group, TxnId claimant, LockSet? wanted) =>
-        Router.Post(now => Router.Sequence.Claims.Set(now, group, claimant, wanted));
+    private void AddClaim(GroupId group, Conflicted locked)
+    {
+        TxnId claimant = LockClaims.ClaimantOf(request);
+        Router.Post(now => Router.Sequence.Claims.Add(now, group, claimant, locked.Conflict.Holder, locked.Wanted));
+    }
+
+    private void RemoveClaim(GroupId group)
+    {
+        TxnId claimant = LockClaims.ClaimantOf(request);
+        Router.Post(_ => Router.Sequence.Claims.Remove(group, claimant));
+    }
 
     /// <summary>
     /// Serves the read, or returns null if it must wait: for a watched key to change, for the replica to catch up, or for a cross-shard

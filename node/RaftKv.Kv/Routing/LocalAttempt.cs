@@ -15,6 +15,8 @@ internal sealed class LocalAttempt(Router router, KvCall call, AcknowledgedWrite
 
     public override bool IsWanted => !call.IsCompleted;
 
+    public override long DeadlineMicros => call.DeadlineMicros;
+
     public override void OnAppended(Proposal proposal)
     {
         base.OnAppended(proposal);

@@ -4,21 +4,26 @@ using RaftKv.Raft;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// The writes that a leader here has refused as locked, and that will come again. No younger transaction may lock what they wait for, or
-/// they could wait for ever. Only fairness depends on this, so it is not replicated. Owned by STEP.
+/// Remembers the writes that a leader on this node has refused as locked, and that will be retried. The leader does not append such a write
+/// again while the transaction in its way still holds its locks. It also lets no younger transaction lock the keys that the write waits
+/// for, or the write could wait forever.
 /// </summary>
-/// <param name="lifeMicros">A claim that is not renewed for so long is forgotten.</param>
+/// <remarks>Only fairness and cost depend on the claims, so they are not replicated. Only the STEP thread may use this class.</remarks>
+/// <param name="lifeMicros">A claim is forgotten if its write does not come back within this time.</param>
 internal sealed class LockClaims(long lifeMicros)
 {
-    /// <summary>For each shard. Each Prepare looks at them all.</summary>
-    private const int MaxClaims = 64;
+    /// <summary>Each Prepare is compared with at most this many of its shard's claims, oldest first.</summary>
+    private const int MaxComparedClaims = 64;
 
-    private readonly Dictionary<GroupId, List<(TxnId Claimant, LockSet Wanted, long At)>> _byShard = [];
+    private readonly Dictionary<GroupId, SortedDictionary<TxnId, Claim>> _byShard = [];
 
     /// <summary>Shards that are about to split take no new transactions until then.</summary>
     private readonly Dictionary<GroupId, long> _closedUntil = [];
 
-    /// <summary>A write in one shard holds no locks, and counts as older than any transaction. Its bytes name it.</summary>
+    /// <summary>
+    /// Returns the id under which a write claims its keys. A write in one shard holds no locks, so it counts as older than any transaction.
+    /// A hash of its bytes tells it from other writes.
+    /// </summary>
     public static TxnId ClaimantOf(ReadOnlyMemory<byte> encoded) =>
         KvRequest.Decode(encoded) is { Operation: KvOperation.Prepare or KvOperation.Finish } step
             ? TxnPart.Decode(step.Value).Id with { Retries = 0 }
@@ -28,33 +33,83 @@ internal sealed class LockClaims(long lifeMicros)
 
     public void Close(GroupId group, long untilMicros) => _closedUntil[group] = untilMicros;
 
-    /// <param name="wanted">Null: the write has got through.</param>
-    public void Set(long now, GroupId group, TxnId claimant, LockSet? wanted)
+    /// <summary>Records that the shard has refused a write because of the holder's locks.</summary>
+    /// <param name="wanted">The locks that the write needs. A compaction waits for a transaction too, but claims no keys.</param>
+    public void Add(long now, GroupId group, TxnId claimant, TxnId holder, LockSet? wanted)
     {
         if (!_byShard.TryGetValue(group, out var claims)) _byShard[group] = claims = [];
-        claims.RemoveAll(claim => claim.Claimant == claimant);
-        if (wanted is not null) claims.Add((claimant, wanted, now));
-        if (claims.Count > MaxClaims) claims.Remove(claims.MaxBy(static claim => claim.Claimant));
-        if (claims.Count == 0) _byShard.Remove(group);
+        claims[claimant] = new Claim(holder, wanted) { RenewedAt = now };
     }
 
-    /// <summary>The older claim that a Prepare or Finish must give way to; null if it may be proposed.</summary>
-    public TxnId? OlderThan(long now, GroupId group, HashRange owned, in KvRequest step)
+    public void Remove(GroupId group, TxnId claimant)
     {
-        if (_closedUntil.GetValueOrDefault(group) > now)
-            return step.Operation == KvOperation.Prepare || TxnPart.Decode(step.Value).Votes.Count > 0 ? default(TxnId) : null;
-        if (step.Operation != KvOperation.Prepare || !_byShard.TryGetValue(group, out var claims)) return null;
+        if (_byShard.TryGetValue(group, out var claims) && claims.Remove(claimant) && claims.Count == 0) _byShard.Remove(group);
+    }
+
+    /// <summary>Returns the transaction that has made the shard refuse this write before, if it still holds its locks.</summary>
+    /// <param name="waitsUntil">The time until which the write may stay at the leader. Its claim is renewed from then on.</param>
+    public TxnId? HolderOf(KvStateMachine shard, ReadOnlyMemory<byte> encoded, long waitsUntil)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.LockedWriteAppendedAgain)) return null;
+#endif
+        if (_byShard.GetValueOrDefault(shard.Group)?.GetValueOrDefault(ClaimantOf(encoded)) is not { } claim) return null;
+        if (!shard.Unfinished.HasPart(claim.Holder)) return null;
+        claim.RenewedAt = waitsUntil;
+        return claim.Holder;
+    }
+
+    /// <summary>
+    /// Returns null if a Prepare or Finish may be proposed. Otherwise the step must be refused as locked by the returned id. Its transaction
+    /// then waits if it is older than that id, and releases its locks if it is younger.
+    /// </summary>
+    public TxnId? BlockerOf(long now, KvStateMachine shard, in KvRequest step)
+    {
+        bool isPrepare = step.Operation == KvOperation.Prepare;
+        if (_closedUntil.GetValueOrDefault(shard.Group) > now)
+            return isPrepare || TxnPart.Decode(step.Value).Votes.Count > 0 ? TxnId.Oldest : null;
+        IReadOnlyList<LockSet> expiries = shard.PostponedExpiries;
+#if MUTANTS
+        if (Mutants.On(Mutant.DueKeysAdmitLocks)) expiries = [];
+#endif
+        if (!isPrepare || (expiries.Count == 0 && !HasAny(shard.Group))) return null;
+
+        // A Prepare that is repeated has its locks already, and others may be waiting for just those.
         TxnPart part = TxnPart.Decode(step.Value);
-        LockSet wanted = new(ParsedWrite.Of(part), owned);
-        return claims.Where(claim => claim.Claimant.IsOlderThan(part.Id with { Retries = 0 }) && claim.Wanted.CollidesWith(wanted))
-            .Min(static claim => (TxnId?)claim.Claimant);
+        if (shard.Unfinished.HasPart(part.Id)) return null;
+        LockSet wanted = new(ParsedWrite.Of(part), shard.Members.Range);
+        if (expiries.Any(wanted.CollidesWith)) return TxnId.Oldest;
+        return _byShard.GetValueOrDefault(shard.Group)?.Take(MaxComparedClaims)
+            .Where(claim => claim.Key.IsOlderThan(part.Id with { Retries = 0 }) && claim.Value.Wanted?.CollidesWith(wanted) == true)
+            .Min(claim => (TxnId?)RankOf(shard, claim.Key, claim.Value));
     }
 
     public void OnTick(long now)
     {
         foreach (var (group, claims) in _byShard)
-            if (claims.RemoveAll(claim => now - claim.At >= lifeMicros) > 0 && claims.Count == 0) _byShard.Remove(group);
+        {
+            foreach (var (claimant, _) in claims.Where(claim => now - claim.Value.RenewedAt >= lifeMicros).ToList()) Remove(group, claimant);
+        }
+
         foreach (var (group, until) in _closedUntil)
             if (until <= now) _closedUntil.Remove(group);
+    }
+
+    /// <summary>
+    /// Returns the id that decides whether a transaction may wait behind a claim. A write in one shard holds no locks, so waiting for it can
+    /// deadlock only through the transaction that the write itself waits for. Once that has ended, any transaction may wait.
+    /// </summary>
+    private static TxnId RankOf(KvStateMachine shard, TxnId claimant, Claim claim)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.ClaimOfPutAbortsTransactions)) return claimant;
+#endif
+        if (claimant.Number != 0) return claimant;
+        return shard.Unfinished.HasPart(claim.Holder) ? claim.Holder : TxnId.Youngest;
+    }
+
+    private sealed record Claim(TxnId Holder, LockSet? Wanted)
+    {
+        public long RenewedAt { get; set; }
     }
 }

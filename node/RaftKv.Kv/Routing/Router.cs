@@ -103,7 +103,7 @@ public sealed class Router : IRouter
     /// <inheritdoc cref="LeaderlessShards.AreAll"/>
     public bool HasNoLeader => _leaderless.AreAll;
 
-    public bool HasCalls => !_active.IsEmpty || _fromPeers.HasOpen || Sequence.Gate.HasCalls;
+    public bool HasCalls => !_active.IsEmpty || _fromPeers.HasOpen || Sequence.Gate.HasCalls || !Sequence.Waits.IsEmpty;
 
     internal RouterOptions Options { get; }
 

@@ -48,10 +48,23 @@ public sealed class KeyQueuesTests
         Assert.True(ResultOf(successor.Turn));
     }
 
-    private Queued Enqueue(string key, KeyUse use = KeyUse.Put, long deadlineMicros = TimeoutMicros)
+    [Fact]
+    public void Deletes_of_the_same_range_take_turns()
+    {
+        UsedRange prefix = new(EtcdRange.OfPrefix(Entries.Bytes("a")), KeyUse.Delete);
+        Queued first = Enqueue(prefix);
+        Queued second = Enqueue(prefix);
+        Assert.False(second.Turn.IsCompleted);
+        Finish(first);
+        Assert.True(ResultOf(second.Turn));
+    }
+
+    private Queued Enqueue(string key, KeyUse use = KeyUse.Put, long deadlineMicros = TimeoutMicros) =>
+        Enqueue(new UsedRange(new EtcdRange(Entries.Bytes(key), null), use), deadlineMicros);
+
+    private Queued Enqueue(UsedRange used, long deadlineMicros = TimeoutMicros)
     {
         Pending<bool> finished = new();
-        UsedRange used = new(new EtcdRange(Entries.Bytes(key), null), use);
         Pending<bool> turn = _rig.Coordinator.Queues.AwaitTurnAsync([used], deadlineMicros, finished);
         _rig.Advance(0);
         return new Queued(turn, finished);

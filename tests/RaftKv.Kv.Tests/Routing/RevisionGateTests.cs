@@ -216,6 +216,8 @@ public sealed class RevisionGateTests : ISequencerLink
 
         public override bool IsWanted => !IsAbandoned;
 
+        public override long DeadlineMicros => long.MaxValue;
+
         public override void OnSuperseded() => IsSuperseded = true;
 
         public override void OnDropped() => Assert.Fail("Only reads are dropped.");

@@ -55,6 +55,15 @@ public sealed class SequencedShardTests : IDisposable
     }
 
     [Fact]
+    public void A_part_that_deletes_a_range_locks_the_keys_in_it_until_it_ends()
+    {
+        Prepare(EtcdTxn.Of(new RequestOp { RequestDeleteRange = new() { Key = Etcd.Text("k"), RangeEnd = Etcd.Text("l") } }), number: 10);
+        Assert.Equal(ConflictKind.Locked, KindOf(Put(s_own[0], 11)));
+        Settle(ResolutionKind.Abort);
+        Assert.IsType<KvApplied>(Put(s_own[0], 12));
+    }
+
+    [Fact]
     public void A_prepare_that_comes_again_after_the_commit_writes_nothing_twice()
     {
         TxnRequest txn = EtcdTxn.Of(Etcd.Put(s_own[0]));

@@ -68,6 +68,9 @@ internal sealed partial record SimOptions
         SimOptions world = Draw(seed, 30_000_000, SimTheme.Coordinators);
         bool hasFaults = seed % 4 == 0;
         int nodes = Pick(random, 3, 3, 5);
+
+        // A healthy connection keeps its frames in order. Otherwise "the answer is lost" could overtake the answer and fail a call.
+        if (!hasFaults) world = world with { NetworkSpreadMicros = 1, DuplicateChance = 0, ReplayChance = 0 };
         return world with
         {
             Overload = Overload.Transactions + (int)(seed % 3),

@@ -7,7 +7,7 @@ namespace RaftKv.Kv;
 
 /// <summary>An attempt for a request that another node has forwarded. The answer goes back to that node over the peer link.</summary>
 internal sealed class ForwardedAttempt(
-    Router router, IPeerLinks links, NodeId origin, ulong originBoot, ulong number, ReadOnlyMemory<byte> request)
+    Router router, IPeerLinks links, NodeId origin, ulong originBoot, ulong number, ReadOnlyMemory<byte> request, long deadlineMicros)
     : Attempt(router, request)
 {
     /// <summary>
@@ -24,6 +24,8 @@ internal sealed class ForwardedAttempt(
     public override NodeId Origin => origin;
 
     public override bool IsWanted => true;
+
+    public override long DeadlineMicros => deadlineMicros;
 
     /// <summary>Whether the answer has been produced. It may not have been sent yet.</summary>
     public bool IsAnswered => _isAnswered;

@@ -64,13 +64,14 @@ internal sealed class ForwardedRequests(
         isKept &= !Mutants.On(Mutant.LostAnswerAwaited);
         hasOldPermissions &= !Mutants.On(Mutant.ForwardOfOldRightsTaken);
 #endif
-        ForwardedAttempt attempt = new(router, links, from, frame.OriginBoot, frame.Number, encoded)
+        long deadlineMicros = now + (long)Math.Min(frame.RemainingMicros, MaxKeepMicros);
+        ForwardedAttempt attempt = new(router, links, from, frame.OriginBoot, frame.Number, encoded, deadlineMicros)
         {
             KnownVersion = frame.EpochVersion,
             Barrier = barrier,
             KeepsUnsent = isKept,
         };
-        if (isKept) _open.Add(now, attempt, now + (long)Math.Min(frame.RemainingMicros, MaxKeepMicros));
+        if (isKept) _open.Add(now, attempt);
         if (!hasOldPermissions) Run(now, frame.Group, request, encoded, attempt);
         else attempt.Refuse(Fail(ErrorCode.RightsChanged, $"node {NodeName} has newer rights than the request was checked against"));
     }
@@ -84,12 +85,12 @@ internal sealed class ForwardedRequests(
     {
         if (!IsCurrent(from, inquiry.OriginBoot, inquiry.AddresseeBoot)) return;
         if (_open.Find(inquiry.OriginBoot, inquiry.Number) is { } open && WillAnswer(now, open)) return;
-        ForwardedAttempt reply = new(router, links, from, inquiry.OriginBoot, inquiry.Number, request: default)
+        ForwardedAttempt reply = new(router, links, from, inquiry.OriginBoot, inquiry.Number, request: default, now + ReplyKeepMicros)
         {
             KnownVersion = 0,
             KeepsUnsent = true,
         };
-        _open.Add(now, reply, now + ReplyKeepMicros);
+        _open.Add(now, reply);
         bool hasArrived = !WindowOf(from, inquiry.OriginBoot).TryTake(inquiry.Number);
 #if MUTANTS
         hasArrived &= !Mutants.On(Mutant.LostAnswerTakenForLostRequest);

@@ -21,18 +21,18 @@ internal sealed class OpenForwards
 
     private const int MinSweepCount = 128;
 
-    private readonly Dictionary<(ulong OriginBoot, ulong Number), (ForwardedAttempt Attempt, long Deadline)> _open = [];
+    private readonly Dictionary<(ulong OriginBoot, ulong Number), ForwardedAttempt> _open = [];
     private readonly HashSet<NodeId> _unreachable = [];
     private int _sweepAtCount = MinSweepCount;
 
     public bool IsEmpty => _open.Count == 0;
 
-    public ForwardedAttempt? Find(ulong originBoot, ulong number) => _open.GetValueOrDefault((originBoot, number)).Attempt;
+    public ForwardedAttempt? Find(ulong originBoot, ulong number) => _open.GetValueOrDefault((originBoot, number));
 
-    public void Add(long now, ForwardedAttempt attempt, long deadline)
+    public void Add(long now, ForwardedAttempt attempt)
     {
         if (_open.Count >= _sweepAtCount) Sweep(now);
-        _open[attempt.Id] = (attempt, deadline);
+        _open[attempt.Id] = attempt;
     }
 
     /// <summary>Retries the unsent answers, and removes the requests that are answered or past their deadline.</summary>
@@ -40,8 +40,9 @@ internal sealed class OpenForwards
     {
         long unsentBytes = 0;
         _unreachable.Clear();
-        foreach (var (id, (attempt, deadline)) in _open)
+        foreach (var (id, attempt) in _open)
         {
+            long deadline = attempt.DeadlineMicros;
             if (!attempt.IsAnswered && now < deadline) continue;
             if (attempt.UnsentBytes > 0 && !_unreachable.Contains(attempt.Origin) && !attempt.TrySendAgain())
                 _unreachable.Add(attempt.Origin);

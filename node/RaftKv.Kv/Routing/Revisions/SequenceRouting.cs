@@ -26,6 +26,7 @@ public sealed class SequenceRouting
         Gate = new RevisionGate(options, worker, Watermarks, OnReadRevision);
         CatchUp = new WatermarkCatchUp(worker, options.RetryMicros);
         Claims = new LockClaims(lifeMicros: options.RetryMicros / 2);
+        Waits = new LockWaits(options, worker);
         Serializable = new SerializableReads(options, worker, map, this, leaderless);
     }
 
@@ -47,6 +48,8 @@ public sealed class SequenceRouting
     internal WatermarkCatchUp CatchUp { get; }
 
     internal LockClaims Claims { get; }
+
+    internal LockWaits Waits { get; }
 
     internal SerializableReads Serializable { get; }
 
@@ -88,6 +91,7 @@ public sealed class SequenceRouting
 
     internal void OnTurn(long now)
     {
+        Waits.OnTurn(now);
         Gate.OnTurn(now);
         Watermarks.OnTurn(now);
         Serializable.OnTurn();

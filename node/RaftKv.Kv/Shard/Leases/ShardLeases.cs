@@ -176,6 +176,9 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
 
     public List<long> TakeDue() => _table.TakeDue();
 
+    /// <summary>Returns the deadline of a lease or of a guest row, or null if there is no such row.</summary>
+    public ulong? DeadlineOf(long id) => _table.Find(id)?.DeadlineMillis;
+
     /// <summary>
     /// The row of this lease, at home or as a guest. Null if there is none, or if the id is that of a lease with another home.
     /// </summary>

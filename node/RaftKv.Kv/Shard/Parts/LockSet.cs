@@ -35,17 +35,28 @@ internal sealed class LockSet
             if (used.Lease != 0) (_sharedLeases ??= []).Add(used.Lease);
         }
 
+        Hashes = all.TrueForAll(static keys => keys.IsOneKey) ? HashesOf(all) : null;
         (_written, _all) = (KeyRanges.Of(written), KeyRanges.Of(all));
 #if MUTANTS
         if (Mutants.On(Mutant.ComparedKeysNotLocked)) _all = _written;
 #endif
     }
 
+    /// <summary>The distinct hashes of the keys and leases, for the <see cref="LockIndex"/>. It is null if a range is locked.</summary>
+    public ulong[]? Hashes { get; }
+
     public bool Writes(in EtcdRange keys) => _written?.Overlaps(keys) == true;
 
-    public bool Has(ReadOnlySpan<byte> key) => _all?.Contains(key) == true;
-
     public bool CollidesWith(LockSet other) => Excludes(other) || other.Excludes(this);
+
+    private ulong[] HashesOf(List<EtcdRange> keys)
+    {
+        HashSet<ulong> hashes = [];
+        foreach (EtcdRange key in keys) hashes.Add(XxHash64.Hash(key.Start.Span));
+        foreach (long lease in _sharedLeases ?? []) hashes.Add((ulong)lease);
+        if (_ownLease != 0) hashes.Add((ulong)_ownLease);
+        return [.. hashes];
+    }
 
     private bool Excludes(LockSet other)
     {

@@ -4,9 +4,15 @@ using RaftKv.MultiRaft.Wire;
 namespace RaftKv.Kv;
 
 /// <summary>A shard's part of a transaction that is not decided, or whose decision has not come.</summary>
-/// <param name="Number">Of its Prepare. The transaction's revision is above it.</param>
-internal sealed record PreparedPart(ulong Number, TxnPart Part, LockSet Locks)
+internal sealed class PreparedPart(ulong number, TxnPart part, LockSet locks)
 {
+    /// <summary>The revision that was reserved for the Prepare. The transaction's revision is above it.</summary>
+    public ulong Number => number;
+
+    public TxnPart Part => part;
+
+    public LockSet Locks => locks;
+
     /// <summary>Only where somebody has waited for it. A slow Prepare is sent again, and must not look at its keys again.</summary>
     public ReadOnlyMemory<byte>? Vote { get; set; }
 }
@@ -15,12 +21,14 @@ internal sealed record PreparedPart(ulong Number, TxnPart Part, LockSet Locks)
 /// <remarks><code>part row: number u64 | <see cref="TxnPart"/></code></remarks>
 internal sealed class Parts
 {
-    // Each write and read of the shard looks at all parts.
+    // Reads and writes of ranges look at all parts.
     private const int MaxParts = 1_000;
     private const long MaxBytes = 64 * Limits.Mebi;
 
     /// <summary>By number.</summary>
     private readonly List<PreparedPart> _all = [];
+    private readonly Dictionary<TxnId, PreparedPart> _byId = [];
+    private readonly LockIndex _locks = new();
     private readonly ShardBatch _shard;
     private readonly ShardLeases _leases;
     private readonly ByteWriter _key = new();
@@ -31,7 +39,7 @@ internal sealed class Parts
         (_shard, _leases) = (shard, leases);
         foreach (var (_, row) in shard.RowsOf(RowLayout.PartTag)) _all.Add(RowLayout.Parse($"{shard.Group}: a part", () => Read(row)));
         _all.Sort(static (one, other) => one.Number.CompareTo(other.Number));
-        _bytes = _all.Sum(static prepared => (long)prepared.Part.Request.Length);
+        _all.ForEach(Index);
         OnChanged();
     }
 
@@ -47,7 +55,7 @@ internal sealed class Parts
 
     public bool IsFull => _all.Count >= MaxParts || _bytes >= MaxBytes;
 
-    public PreparedPart? Find(TxnId id) => _all.Find(prepared => prepared.Part.Id == id);
+    public PreparedPart? Find(TxnId id) => _byId.GetValueOrDefault(id);
 
     /// <summary>No rows of earlier entries may be held if the request ends a lease.</summary>
     public LockSet LocksOf(ParsedWrite write) => new(write, _shard.Meta.Range, _leases.KeysOf);
@@ -56,12 +64,10 @@ internal sealed class Parts
     public TxnId? HolderOf(LockSet wanted, TxnId asker = default)
     {
         TxnId? oldest = null;
-        foreach (PreparedPart prepared in _all)
+        foreach (PreparedPart prepared in wanted.Hashes is { } hashes ? _locks.CandidatesFor(hashes) : _all)
             if (prepared.Locks.CollidesWith(wanted) && prepared.Part.Id is var id && id != asker && oldest?.CompareTo(id) is not < 0) oldest = id;
         return oldest;
     }
-
-    public bool Holds(byte[] key) => _all.Exists(prepared => prepared.Locks.Has(key));
 
     /// <summary>The reserved revision of the first part that may change what this read finds; null if none may.</summary>
     public ulong? FirstInTheWayOf(in KvRequest read)
@@ -90,16 +96,25 @@ internal sealed class Parts
         row.Raw(encoded);
         _shard.Rows.Put(RowLayout.TxnKey(_key, RowLayout.PartTag, prepared.Part.Id), row.Written);
         _all.Add(prepared);
-        _bytes += prepared.Part.Request.Length;
+        Index(prepared);
         OnChanged();
     }
 
     public void Remove(PreparedPart prepared)
     {
         _shard.Rows.Delete(RowLayout.TxnKey(_key, RowLayout.PartTag, prepared.Part.Id));
-        _all.RemoveAt(_all.FindIndex(one => ReferenceEquals(one, prepared)));
+        _all.Remove(prepared);
+        _byId.Remove(prepared.Part.Id);
+        _locks.Remove(prepared);
         _bytes -= prepared.Part.Request.Length;
         OnChanged();
+    }
+
+    private void Index(PreparedPart prepared)
+    {
+        _byId.Add(prepared.Part.Id, prepared);
+        _locks.Add(prepared);
+        _bytes += prepared.Part.Request.Length;
     }
 
     private void OnChanged() => (_shard.Held, Changes) = (IsEmpty ? ulong.MaxValue : _all[0].Number, Changes + 1);

@@ -10,8 +10,13 @@ public readonly record struct OpenPart(TxnId Id, ulong Home, uint PatienceMillis
 /// <param name="DueLeases">With their spreads.</param>
 public sealed record Unfinished(IReadOnlyList<OpenPart> Parts, IReadOnlyList<KeptDecision> Decisions, IReadOnlyList<LeaseTicket> DueLeases)
 {
+    private HashSet<TxnId>? _partIds;
+
     public static Unfinished Nothing { get; } = new([], [], []);
 
     /// <summary>A shard does not split while it has some.</summary>
     public bool HasTransactions => Parts.Count + Decisions.Count > 0;
+
+    /// <summary>Tells whether the transaction holds locks in the shard. Only the STEP thread may call this.</summary>
+    internal bool HasPart(TxnId id) => Parts.Count > 0 && (_partIds ??= [.. Parts.Select(static part => part.Id)]).Contains(id);
 }

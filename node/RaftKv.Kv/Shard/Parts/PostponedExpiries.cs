@@ -1,0 +1,62 @@
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Remembers the leases and ttls that an Expire entry has found due, but could not end because a transaction had locked their keys. The
+/// leader admits no new lock on those keys (<see cref="LockClaims"/>). Otherwise shared locks could overlap forever, and a lock's holder
+/// could keep an expired lease alive by writing under it.
+/// </summary>
+/// <remarks>
+/// No entry's effect depends on this list, so it is not stored. After a restart, the next Expire rebuilds it. Only the APPLY thread may use
+/// this class, unless a member says otherwise.
+/// </remarks>
+internal sealed class PostponedExpiries(ShardLeases leases, Parts parts)
+{
+    private readonly Dictionary<long, (ulong? DeadlineMillis, LockSet Locks)> _leases = [];
+    private readonly List<LockSet> _keys = [];
+    private volatile LockSet[] _published = [];
+    private bool _hasChanged;
+
+    /// <summary>The locks that the postponed expiries need, as of the last batch. Any thread may read them.</summary>
+    public IReadOnlyList<LockSet> Wanted => _published;
+
+    /// <summary>Returns true if a transaction keeps this due lease from ending now.</summary>
+    public bool TryPostponeLease(long id)
+    {
+        if (BlockedLocksOf(new LeaseRequest([LeaseName.Of(id)]).As(KvOperation.Revoke)) is not { } locks) return false;
+        _leases[id] = (leases.DeadlineOf(id), locks);
+        _hasChanged = true;
+        return true;
+    }
+
+    /// <summary>Returns true if a transaction keeps this due key from expiring now.</summary>
+    public bool TryPostponeKey(byte[] key)
+    {
+        if (BlockedLocksOf(new KvRequest(KvOperation.Delete, key)) is not { } locks) return false;
+        _keys.Add(locks);
+        _hasChanged = true;
+        return true;
+    }
+
+    /// <summary>Forgets the postponed keys. Call this when an Expire is about to look at all due keys again.</summary>
+    public void ForgetKeys()
+    {
+        _hasChanged |= _keys.Count > 0;
+        _keys.Clear();
+    }
+
+    /// <summary>Forgets the leases that have ended or have been renewed, and shows the rest to other threads.</summary>
+    public void Publish()
+    {
+        foreach (var (id, postponed) in _leases)
+            if (leases.DeadlineOf(id) != postponed.DeadlineMillis) _hasChanged |= _leases.Remove(id);
+        if (_hasChanged) _published = [.. _leases.Values.Select(static lease => lease.Locks), .. _keys];
+        _hasChanged = false;
+    }
+
+    private LockSet? BlockedLocksOf(KvRequest end)
+    {
+        if (parts.IsEmpty) return null;
+        LockSet locks = parts.LocksOf(new ParsedWrite(end));
+        return parts.HolderOf(locks) is null ? null : locks;
+    }
+}
