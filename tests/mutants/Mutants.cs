@@ -308,6 +308,9 @@ public enum Mutant
     /// <summary>Of a revision that takes several reads only the first is made.</summary>
     WatchLosesRestOfRevision,
 
+    /// <summary>The feed of all shards must read all pieces of a revision before the deadline of its first request.</summary>
+    RevisionReadWithinOneDeadline,
+
     /// <summary>A new watcher catches up from recent events that were read for other keys.</summary>
     WatchTrustsNarrowMemory,
 

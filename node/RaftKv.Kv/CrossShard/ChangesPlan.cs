@@ -32,6 +32,7 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dicti
         ChangesChunk?[] chunks;
         do
         {
+            _firstRevisionBytes = 0;
             ShardDescription[] shards = [.. calls.Map.Shards.Where(shard => !readsEvents || !IsUnchanged(shard, readRevision))];
             uint evenShare = request.MaxBytes / (uint)Math.Max(1, shards.Length);
             uint maxBytes = Math.Min(request.MaxBytes, Math.Max(MinBytesPerShard, evenShare));
@@ -99,7 +100,8 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dicti
         ChangesRequest next = request with { Hashes = shard.Range, Revision = first, MaxBytes = maxBytes, Item = 0, Waits = false };
         while (true)
         {
-            if (await calls.ReadShardsAsync([(next.ToRequest(), shard)], readRevision) is not [var answer]) return null;
+            var read = next.Item == 0 ? SendAsync(next, shard, readRevision) : ContinueAsync(next, shard, readRevision);
+            if (await read is not [var answer]) return null;
             ChangesChunk chunk = ChangesChunk.Of(answer, isExact: true);
             standings[shard.Id] = chunk.Standing!.Value;
             _term = answer.Term;
@@ -111,4 +113,31 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dicti
             next = next with { Item = chunk.NextItem, MaxBytes = request.MaxBytes };
         }
     }
+
+    /// <summary>
+    /// Reads the next piece of a large revision. Each piece has its own deadline, so that a slow node finishes the revision too. A piece
+    /// that times out is requested once more, because the failure of the plan would discard all earlier pieces.
+    /// </summary>
+    private async Pending<KvResponse[]?> ContinueAsync(ChangesRequest piece, ShardDescription shard, ulong readRevision)
+    {
+        for (bool isRetry = false; ; isRetry = true)
+        {
+#if MUTANTS
+            if (!Mutants.On(Mutant.RevisionReadWithinOneDeadline))
+#endif
+            calls.ExtendDeadline(3 * calls.Host.Router.Options.LeaderlessMicros);
+            if (calls.MustStop) throw calls.Failure(ErrorCode.Deadline, "the request for changes has ended");
+            try
+            {
+                return await SendAsync(piece, shard, readRevision);
+            }
+            catch (PlanFailedException failed) when (!isRetry && ChangesRequest.HasTimedOut(failed.Answer))
+            {
+                continue;
+            }
+        }
+    }
+
+    private Pending<KvResponse[]?> SendAsync(ChangesRequest piece, ShardDescription shard, ulong readRevision) =>
+        calls.ReadShardsAsync([(piece.ToRequest(), shard)], readRevision);
 }

@@ -91,6 +91,9 @@ internal sealed class PlanCalls(PlanHost host, long deadlineMicros, KvCall? clie
         return mayRetry;
     }
 
+    /// <summary>Gives a plan that is making progress at least this much more time. Requests in flight keep their deadlines.</summary>
+    public void ExtendDeadline(long micros) => deadlineMicros = Math.Max(deadlineMicros, host.Now + micros);
+
     public PlanFailedException Failure(ErrorCode error, string detail, ulong revision = 0) =>
         new(KvResponse.Fail(error, detail, host.Router.NodeName) with { Revision = revision });
 

@@ -78,7 +78,10 @@ public sealed class WatchHub(WatchOptions options, LiveMap map, ShardRead read, 
 
     internal void Forget(ShardFeed feed) => _feeds.Remove(feed.Shard);
 
-    /// <summary>Reads the next changes, and asks again while the last revision is not whole.</summary>
+    /// <summary>
+    /// Reads the next changes, and asks again while the last revision is not whole. Each piece of a revision has its own deadline. A later
+    /// piece that times out is requested once more, linearizably, because a failure would discard all earlier pieces.
+    /// </summary>
     /// <param name="onDone">Gets the chunk with revision-compacted too; and with batch-too-large, where its Next is that revision.</param>
     internal void ReadRevisions(ChangesRequest request, Action<ErrorCode?, ChangesChunk?> onDone)
     {
@@ -86,17 +89,18 @@ public sealed class WatchHub(WatchOptions options, LiveMap map, ShardRead read, 
         (long bytes, bool hadOneSequence) = (0, map.HasOneSequence);
         Ask(request);
 
-        void Ask(ChangesRequest asked) =>
+        void Ask(ChangesRequest asked, bool mayRetry = false) =>
             read(asked.ToRequest(), asked.Hashes.Start, asked.Waits ? options.QuietMicros : options.ConfirmMicros, answer =>
             {
                 // The items of a revision are counted in one shard. All shards together answer with whole revisions.
                 bool hasSplit = asked.Item > 0 && asked.Hashes.IsFull && map.HasOneSequence != hadOneSequence;
-                if (answer.Error is not null) onDone(answer.Error, null);
+                if (mayRetry && ChangesRequest.HasTimedOut(answer)) Ask(asked with { Waits = false });
+                else if (answer.Error is not null) onDone(answer.Error, null);
                 else if (hasSplit) ReadRevisions(request, onDone);
-                else Take(ChangesChunk.Of(answer));
+                else Take(asked, ChangesChunk.Of(answer));
             });
 
-        void Take(ChangesChunk chunk)
+        void Take(ChangesRequest asked, ChangesChunk chunk)
         {
             events.AddRange(chunk.Events);
 #if MUTANTS
@@ -116,7 +120,7 @@ public sealed class WatchHub(WatchOptions options, LiveMap map, ShardRead read, 
             {
                 bytes += chunk.Events.Sum(change => change.Bytes);
                 if (bytes > options.MaxRevisionBytes) onDone(ErrorCode.BatchTooLarge, chunk);
-                else Ask(request with { Item = chunk.NextItem });
+                else Ask(asked with { Item = chunk.NextItem }, mayRetry: true);
             }
         }
     }

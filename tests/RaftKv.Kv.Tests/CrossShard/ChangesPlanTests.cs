@@ -47,6 +47,58 @@ public sealed class ChangesPlanTests
     }
 
     [Fact]
+    public void A_revision_is_read_to_its_end_however_long_its_pieces_take_together()
+    {
+        (Pending<KvResponse> plan, SentCall piece) = StartLargeRevision();
+        for (uint item = 2; item < 10; item++)
+        {
+            _rig.Advance(2_000_000);
+            Assert.True(_rig.Host.Now < piece.Call.DeadlineMicros);
+            Answer(piece, Chunk(next: 20) with { NextItem = item });
+            piece = _rig.Expect(KvOperation.Changes, 1);
+        }
+
+        Answer(piece, Chunk(next: 21, (20, "b")));
+        Assert.Equal(("a b", 21UL, 0U), ChangesOf(plan));
+    }
+
+    [Theory]
+    [InlineData(true)]
+    [InlineData(false)]
+    public void A_piece_that_times_out_is_requested_once_more(bool isAnswered)
+    {
+        (Pending<KvResponse> plan, SentCall piece) = StartLargeRevision();
+        _rig.Advance(TimeoutMicros);
+        piece.Fail(ErrorCode.Deadline);
+        piece = _rig.Expect(KvOperation.Changes, 1);
+        Assert.Equal(1U, ChangesRequest.Decode(piece.Request.Value).Item);
+        if (isAnswered)
+        {
+            Answer(piece, Chunk(next: 21, (20, "b")));
+            Assert.Equal(("a b", 21UL, 0U), ChangesOf(plan));
+        }
+        else
+        {
+            piece.Fail(ErrorCode.Deadline);
+            Assert.Throws<PlanFailedException>(() => ResultOf(plan));
+        }
+    }
+
+    [Fact]
+    public void Pieces_that_are_read_again_after_a_split_count_only_once_against_the_size_limit()
+    {
+        (Pending<KvResponse> plan, SentCall piece) = StartLargeRevision();
+        _rig.SplitShard2();
+        piece.Fail(ErrorCode.WrongShard);
+        SentCall[] reads = _rig.ExpectAll(KvOperation.Changes, 1, 2, 3);
+        Answer(reads[0], Chunk(next: 20, (20, "a"), (20, "b")) with { NextItem = 2 });
+        Answer(reads[1], Chunk(next: 51));
+        Answer(reads[2], Chunk(next: 51));
+        Answer(_rig.Expect(KvOperation.Changes, 1), Chunk(next: 21));
+        Assert.Equal(("a b", 21UL, 0U), ChangesOf(plan));
+    }
+
+    [Fact]
     public void A_revision_above_the_size_limit_is_returned_as_incomplete()
     {
         Pending<KvResponse> plan = Start();
@@ -79,6 +131,16 @@ public sealed class ChangesPlanTests
     {
         ChangesChunk chunk = ChangesChunk.Of(ResultOf(plan).Merged());
         return (string.Join(' ', chunk.Events.Select(change => Encoding.UTF8.GetString(change.Key.Span))), chunk.Next, chunk.NextItem);
+    }
+
+    /// <summary>Starts a plan that has read the first event of revision 20, and returns its request for the rest.</summary>
+    private (Pending<KvResponse> Plan, SentCall Piece) StartLargeRevision()
+    {
+        Pending<KvResponse> plan = Start();
+        SentCall[] reads = _rig.ExpectAll(KvOperation.Changes, 1, 2);
+        Answer(reads[0], Chunk(next: 20, (20, "a")) with { NextItem = 1 });
+        Answer(reads[1], Chunk(next: 51));
+        return (plan, _rig.Expect(KvOperation.Changes, 1));
     }
 
     /// <summary>Starts a plan that reads the events of revisions 20 to 50.</summary>

@@ -276,6 +276,20 @@ public sealed class WatchHubTests : IDisposable
         Assert.Equal(6, Assert.Single(Drain(stream)).Events.Count);
     }
 
+    [Fact]
+    public void A_piece_of_a_revision_that_times_out_does_not_discard_the_earlier_pieces()
+    {
+        WatchStream stream = Watch(s_all);
+        Assert.Empty(Drain(stream));
+        _shard.Run([.. Enumerable.Range(0, 12).Select(key => Etcd.Put($"k{key}", new string('v', 150)))]);
+        Assert.True(TryAnswer());
+        Action<KvResponse> onAnswer = Assert.Single(_reads).OnAnswer;
+        _reads.Clear();
+        onAnswer(KvResponse.Fail(ErrorCode.Deadline, ""));
+        Assert.True(Assert.Single(_reads).Request is { Item: > 0, Waits: false });
+        Assert.Equal(12, Assert.Single(Drain(stream)).Events.Count);
+    }
+
     private static WatchQuery One(string key) => new(new EtcdRange(Entries.Bytes(key), null));
 
     private static string KeyOf(WatchEvent change) => Encoding.ASCII.GetString(change.Key.Span);
