@@ -431,6 +431,9 @@ public enum Mutant
     /// <summary>The feed of all shards does not ask one whose mark is below its own position.</summary>
     WatchSkipsShardByItsMark,
 
+    /// <summary>Replicas do not learn where the feed of all shards stands, and keep no changes for it.</summary>
+    FeedOfAllShardsHasNoReserve,
+
     /// <summary>A part does not lock the keys that it only reads, such as that of a fence.</summary>
     ComparedKeysNotLocked,
 

@@ -20,6 +20,7 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dicti
 
     public async Pending<KvResponse> RunAsync()
     {
+        if (request.Waits) ReportPosition();
         ulong readRevision = await calls.NewestRevisionAsync(request.Waits ? request.Revision : 0);
         ulong oldest = calls.Watermarks.Since ?? 0;
 
@@ -34,9 +35,7 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dicti
         {
             _firstRevisionBytes = 0;
             ShardDescription[] shards = [.. calls.Map.Shards.Where(shard => !readsEvents || !IsUnchanged(shard, readRevision))];
-            uint evenShare = request.MaxBytes / (uint)Math.Max(1, shards.Length);
-            uint maxBytes = Math.Min(request.MaxBytes, Math.Max(MinBytesPerShard, evenShare));
-            chunks = await Pending.WhenAll(shards.Select(shard => ReadAsync(shard, readRevision, first, maxBytes)));
+            chunks = await Pending.WhenAll(shards.Select(shard => ReadAsync(shard, readRevision, first, BytesPerShard(shards.Length))));
         }
         while (chunks.Contains(null));
 
@@ -73,6 +72,23 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dicti
         return isTooLarge ? merged with { NextItem = 1 } : merged;
     }
 
+    private uint BytesPerShard(int shards) =>
+        Math.Min(request.MaxBytes, Math.Max(MinBytesPerShard, request.MaxBytes / (uint)Math.Max(1, shards)));
+
+    /// <summary>
+    /// Tells every local replica where the feed stands, so that it keeps the feed's next changes through a sweep. The requests to the
+    /// shards cannot do that, because the plan skips unchanged shards and sends nothing while it waits for a revision.
+    /// </summary>
+    private void ReportPosition()
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.FeedOfAllShardsHasNoReserve)) return;
+#endif
+        ChangesRequest position = request with { MaxBytes = BytesPerShard(calls.Map.Shards.Length) };
+        foreach (ShardDescription shard in calls.Map.Shards)
+            (calls.Host.Worker.MachineOf(new GroupId(shard.Id)) as KvStateMachine)?.FeedReserve.OnWaiting(position);
+    }
+
     /// <summary>
     /// Tells whether the shard has no events at or after the watch's requested revision, judging by the shard's last answer. That answer is
     /// trusted only if the shard had already caught up to the read revision or to its current watermark.
@@ -105,12 +121,19 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dicti
             ChangesChunk chunk = ChangesChunk.Of(answer, isExact: true);
             standings[shard.Id] = chunk.Standing!.Value;
             _term = answer.Term;
+            if (chunk.Next == 0 && first != 0 && request.Waits && next is { Waits: false, Item: 0 })
+            {
+                // The changes are swept, but the leader may have answered for a local replica that lags and has kept them for this feed.
+                next = next with { Waits = true };
+                continue;
+            }
+
             events.AddRange(chunk.Events);
             if (chunk.NextItem == 0 || chunk.Next > first) return chunk with { Events = events, NextItem = 0 };
 
             _firstRevisionBytes += chunk.Events.Sum(static change => (long)change.Bytes);
             if (_firstRevisionBytes > calls.Host.Limits.MaxWatchRevisionBytes) return chunk with { Events = events };
-            next = next with { Item = chunk.NextItem, MaxBytes = request.MaxBytes };
+            next = next with { Item = chunk.NextItem, MaxBytes = request.MaxBytes, Waits = false };
         }
     }
 

@@ -27,7 +27,10 @@ public sealed record ChangesRequest(HashRange Hashes, EtcdRange Keys, ulong Revi
     /// <summary>Not null: events of other keys may be left out. A node before protocol 4 is asked without this, and sends them.</summary>
     public KeyRanges? Only { get; init; }
 
-    /// <summary>A replica that has not reached the revision keeps the request until it has. It may also forget it.</summary>
+    /// <summary>
+    /// A replica that has not reached the revision keeps the request until it has. It may also forget it. A request with a read revision
+    /// waits only for its barrier, and this flag keeps it at the local replica.
+    /// </summary>
     public bool Waits { get; init; }
 
     /// <summary>Asks where the shard of these keys stands.</summary>

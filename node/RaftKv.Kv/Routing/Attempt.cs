@@ -159,7 +159,7 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
 
     private bool TryAwaitChange(KvStateMachine state, GroupId group, Term term, ChangesRequest changes)
     {
-        bool mayWait = changes.Waits && ShardAnswers.OwnsAll(state, changes);
+        bool mayWait = changes.Waits && Barrier is null && ShardAnswers.OwnsAll(state, changes);
         if (mayWait && Origin == default) state.FeedReserve.OnWaiting(changes);
         if (!mayWait || changes.Revision <= state.Meta.Revision) return false;
         if (IsWanted) state.AwaitChange(Origin, changes.Hashes, ServeLater(state, group, term));

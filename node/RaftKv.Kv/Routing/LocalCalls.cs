@@ -43,10 +43,12 @@ internal sealed class LocalCalls(Router router, GroupWorker worker, RequestRunne
     /// <summary>
     /// Returns true if the local replica should try a read that has a read revision. A leader always tries. A follower may be lagging, so
     /// it gets only one attempt, with a short timeout. If that attempt times out, the router also sends the read to the leader.
+    /// A request for the changes in the local <see cref="FeedReserve"/> stays with the follower, because no other replica has them.
     /// </summary>
     private bool TryClaimReplica(KvCall call)
     {
         if (worker.Find(call.Group) is { Role: Role.Leader }) return true;
+        if (call is { Operation: KvOperation.Changes, Consistency: KvConsistency.Stale } && leaders.HasReplica(call.Group)) return true;
         if (call.Read.HasTriedFollower || !leaders.HasReplica(call.Group) || worker.IsDiskStalled) return false;
         call.Read.HasTriedFollower = true;
         call.Timer.ShortenTo(_retryMicros / 10);

@@ -89,6 +89,25 @@ public sealed class HistoryRuleTests : IDisposable
         Assert.Equal(0UL, Changes(2).Next);
     }
 
+    [Fact]
+    public void A_replica_keeps_changes_for_both_feeds_and_after_a_split_answers_only_with_its_own_keys()
+    {
+        HashRange lower = new(0, 1UL << 63);
+        string[] keys = [.. Enumerable.Range(0, 10).Select(key => $"k{key}")];
+        ChangesRequest ofShard = Asked(1) with { Hashes = lower, WantsPrevious = true };
+        _shard.Machine.FeedReserve.OnWaiting(Asked(1));
+        _shard.Machine.FeedReserve.OnWaiting(ofShard);
+        foreach (string key in keys) _shard.Put(key);
+        _shard.Apply<EtcdApplied>(KvRequest.CompactTo(10));
+        _shard.ExpireAfter(2_000);
+        _shard.Apply(new ShardSplit(Meta.Epoch, lower.End, new GroupId(2)).ToCommand());
+
+        int own = keys.Count(key => lower.Contains(KeyHash.Of(Entries.Bytes(key))));
+        Assert.Equal((10UL, lower), (Meta.SweptRevision, Meta.Range));
+        Assert.Equal(own, _shard.Machine.Changes(ofShard).Events.Count);
+        Assert.Equal(own, _shard.Machine.Changes(Asked(1) with { Hashes = lower }).Events.Count);
+    }
+
     private static ChangesRequest Asked(ulong from) => new(HashRange.Full, EtcdRange.OfPrefix(default), from, Limits.Mebi);
 
     private ChangesChunk Changes(ulong from) => _shard.Machine.Changes(Asked(from));

@@ -20,7 +20,8 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
     [ThreadStatic]
     private static ByteWriter? t_event;
 
-    public FeedReserve Reserve => field ??= new FeedReserve(ReadChanges);
+    /// <summary>Any thread may read this.</summary>
+    public FeedReserve Reserve => field ?? Interlocked.CompareExchange(ref field, new FeedReserve(ReadChanges), null) ?? field;
 
     /// <summary>The field <c>type</c> of an encoded <see cref="Event"/>, with the value DELETE.</summary>
     private static ReadOnlySpan<byte> DeleteType => [0x08, 0x01];

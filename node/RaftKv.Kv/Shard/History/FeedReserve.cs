@@ -3,53 +3,87 @@ using RaftKv.Contracts;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// Keeps the changes that this node's feed has yet to read when a sweep is about to delete them. A replica that was paused applies writes,
-/// their compaction and its sweep at once, and the feed's watchers have missed nothing. Owned by APPLY.
+/// Keeps the changes that this node's feeds have yet to read when a sweep is about to delete them. A replica that was paused applies
+/// writes, their compaction and its sweep at once, and the feeds' watchers have missed nothing.
 /// </summary>
+/// <remarks>Two feeds may read a shard: its own, and the feed of all shards. Owned by APPLY, unless a member says otherwise.</remarks>
 /// <param name="read">Reads the change index.</param>
 internal sealed class FeedReserve(Func<ChangesRequest, ChangesChunk> read)
 {
-    /// <summary>A feed that is further behind than so many reads, or than <see cref="MaxBytes"/>, does not keep up.</summary>
+    /// <summary>A feed that is further behind than this many reads does not keep up.</summary>
     private const int MaxReads = 8;
+
+    /// <summary>Both feeds share this limit. Each gets at least one read.</summary>
     private const int MaxBytes = 2 * Limits.Mebi;
 
-    /// <summary>The feed's last request that waits. It has everything before that revision.</summary>
-    private ChangesRequest? _position;
+    private readonly Feed _ofShard = new();
+    private readonly Feed _ofAllShards = new();
 
-    /// <summary>Whole revisions, from that of the request up to the chunk's next.</summary>
-    private (ChangesRequest Asked, ChangesChunk Chunk)? _kept;
-
-    public void OnWaiting(ChangesRequest asked)
-    {
-        _position = asked;
-        if (asked.Revision >= _kept?.Chunk.Next) _kept = null;
-    }
+    /// <summary>Records that a feed has every change before the revision of this request. Any thread may call this.</summary>
+    public void OnWaiting(ChangesRequest asked) => (asked.Hashes.IsFull ? _ofAllShards : _ofShard).MoveTo(asked);
 
     /// <summary>The changes before <paramref name="compacted"/> may go now. The store holds everything written.</summary>
     public void BeforeSweep(ulong compacted)
     {
-        if (_position is not { } asked || asked.Revision > compacted) return;
-        _position = null;
-        ChangesChunk all = read(asked = asked with { Item = 0 });
-        if (all.Next == 0) return;
-        for (int reads = 1; reads < MaxReads && all.NextItem == 0 && all.Next <= compacted && all.Events.Sum(one => one.Bytes) < MaxBytes; reads++)
-        {
-            ChangesChunk more = read(asked with { Revision = all.Next });
-            all = more with { Events = [.. all.Events, .. more.Events] };
-        }
-
-        _kept = (asked, all with { Events = all.Events.FindAll(change => change.Revision < all.Next), NextItem = 0 });
+        Keep(_ofShard, compacted, MaxBytes - _ofAllShards.Bytes);
+        Keep(_ofAllShards, compacted, MaxBytes - _ofShard.Bytes);
     }
 
     /// <summary>The answer to a request for changes that are gone; null if they were not kept.</summary>
     /// <param name="refusal">Says where the shard stands now.</param>
-    public ChangesChunk? Find(ChangesRequest asked, ChangesChunk refusal)
+    public ChangesChunk? Find(ChangesRequest asked, ChangesChunk refusal) =>
+        _ofShard.Kept?.Answer(asked, refusal) ?? _ofAllShards.Kept?.Answer(asked, refusal);
+
+    private static int BytesOf(ChangesChunk chunk) => chunk.Events.Sum(static change => change.Bytes);
+
+    private void Keep(Feed feed, ulong compacted, int maxBytes)
     {
-        if (_kept is not var (first, chunk) || asked.Revision < first.Revision || asked.Revision >= chunk.Next || asked.Item != 0) return null;
-        bool hasSameKeys = asked.Hashes == first.Hashes && asked.Keys is { End: { } end } && end.Span.SequenceEqual(first.Keys.End.GetValueOrDefault().Span)
-            && asked.Keys.Start.Span.SequenceEqual(first.Keys.Start.Span);
-        if (!hasSameKeys || (asked.WantsPrevious, asked.WantsTtl) != (first.WantsPrevious, first.WantsTtl)
-            || !KeyRanges.AreEqual(asked.Only, first.Only)) return null;
-        return refusal with { Next = chunk.Next, Events = chunk.Events.FindAll(change => change.Revision >= asked.Revision) };
+        if (feed.TakePosition(compacted) is not { } asked) return;
+        ChangesChunk all = read(asked with { Item = 0 });
+        if (all.Next == 0) return;
+        for (int reads = 1; reads < MaxReads && all.NextItem == 0 && all.Next <= compacted && BytesOf(all) < maxBytes; reads++)
+        {
+            ChangesChunk more = read(asked with { Revision = all.Next, Item = 0 });
+            all = more with { Events = [.. all.Events, .. more.Events] };
+        }
+
+        feed.Kept = new KeptChanges(asked, all with { Events = all.Events.FindAll(change => change.Revision < all.Next) });
+    }
+
+    /// <summary>Where one feed stands, and what is kept for it. Thread-safe.</summary>
+    private sealed class Feed
+    {
+        private ChangesRequest? _position;
+        private KeptChanges? _kept;
+
+        public KeptChanges? Kept { get => Volatile.Read(ref _kept); set => Volatile.Write(ref _kept, value); }
+
+        public int Bytes => Kept is { } kept ? BytesOf(kept.Chunk) : 0;
+
+        public void MoveTo(ChangesRequest position)
+        {
+            Volatile.Write(ref _position, position);
+            if (Kept is { } kept && position.Revision >= kept.Chunk.Next) Interlocked.CompareExchange(ref _kept, null, kept);
+        }
+
+        /// <summary>Returns the feed's last request that waits, if the feed still needs changes up to this revision.</summary>
+        public ChangesRequest? TakePosition(ulong compacted) =>
+            Volatile.Read(ref _position)?.Revision <= compacted ? Interlocked.Exchange(ref _position, null) : null;
+    }
+
+    /// <summary>Whole revisions, from that of the request up to the chunk's next.</summary>
+    private sealed record KeptChanges(ChangesRequest First, ChangesChunk Chunk)
+    {
+        public ChangesChunk? Answer(ChangesRequest asked, ChangesChunk refusal)
+        {
+            if (asked.Revision < First.Revision || asked.Revision >= Chunk.Next || asked.Item != 0) return null;
+            bool hasSameKeys = First.Keys.Contains(asked.Keys) && asked.Keys.Contains(First.Keys)
+                && KeyRanges.AreEqual(asked.Only, First.Only);
+            if (!hasSameKeys || (asked.WantsPrevious, asked.WantsTtl) != (First.WantsPrevious, First.WantsTtl)) return null;
+
+            // The shard may have split since. The feed of all shards gets the events of the other half from there.
+            bool IsWanted(WatchEvent change) => change.Revision >= asked.Revision && refusal.Shard.Contains(KeyHash.Of(change.Key.Span));
+            return refusal with { Next = Chunk.Next, Events = Chunk.Events.FindAll(IsWanted) };
+        }
     }
 }
