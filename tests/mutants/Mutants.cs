@@ -428,6 +428,15 @@ public enum Mutant
     /// <summary>Changes are read beyond a transaction that is not decided.</summary>
     WatchPassesUndecidedPart,
 
+    /// <summary>A stuck transaction part holds up the watchers of keys that it does not write.</summary>
+    StuckPartHoldsWholeFeed,
+
+    /// <summary>A watcher follows its feed although the feed leaves out some of its keys.</summary>
+    WatcherOfLockedKeyGoesOn,
+
+    /// <summary>After a stuck part has ended, its watchers catch up from recent events that were read without its keys.</summary>
+    ReleasedWatcherTrustsRecentEvents,
+
     /// <summary>The feed of all shards does not ask one whose mark is below its own position.</summary>
     WatchSkipsShardByItsMark,
 

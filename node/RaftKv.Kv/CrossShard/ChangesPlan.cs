@@ -39,7 +39,10 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dicti
         }
         while (chunks.Contains(null));
 
-        ChangesChunk empty = new(HashRange.Full, oldest, readRevision, next, 0, []);
+        ChangesChunk empty = new(HashRange.Full, oldest, readRevision, next, 0, [])
+        {
+            Locked = KeyRanges.Union(chunks.Select(static chunk => chunk!.Locked), ChangesChunk.MaxLockedBytes),
+        };
         KvResponse answer = new() { Node = calls.Host.Router.NodeName, Term = _term, Revision = readRevision };
         return answer with { Merge = () => answer with { Changes = Merge(empty, chunks!) } };
     }
@@ -102,7 +105,7 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dicti
         // transaction's writes without raising its own watermark.
         if (!standings.TryGetValue(shard.Id, out ShardStanding last)) return false;
         bool isUpToDate = last.Settled >= Math.Min(readRevision, calls.Watermarks.WatermarkOf(shard));
-        return isUpToDate && last.LastWritten < request.Revision;
+        return isUpToDate && (last.LastWritten < request.Revision || request.AsksForLocks);
     }
 
     /// <summary>

@@ -93,7 +93,8 @@ public readonly struct Footprint
         KvOperation.EtcdTxn or KvOperation.EtcdRead => Of(EtcdTxn.Decode(request.Value)),
         KvOperation.List or KvOperation.EtcdList when KvListRequest.Decode(request.Value) is var list =>
             Of(new EtcdRange(list.Start, list.End), KeyUse.Read),
-        KvOperation.Changes when ChangesRequest.Decode(request.Value) is { Revision: > 0 } changes => Of(changes.Keys, KeyUse.Read),
+        KvOperation.Changes when ChangesRequest.Decode(request.Value) is { Revision: > 0, AsksForLocks: false } changes =>
+            new Footprint([.. (changes.Only?.Ranges ?? [changes.Keys]).Select(static keys => new UsedRange(keys, KeyUse.Read))]),
         KvOperation.Grant or KvOperation.Revoke or KvOperation.Renew or KvOperation.ReadLease or KvOperation.ListLeases =>
             new Footprint { Leases = LeaseRequest.Decode(request).Leases },
         KvOperation.Prepare or KvOperation.Finish or KvOperation.Evaluate => WithoutFence(KvRequest.Decode(TxnPart.Decode(request.Value).Request)),

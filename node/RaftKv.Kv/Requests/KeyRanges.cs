@@ -10,6 +10,8 @@ public sealed class KeyRanges
 
     private KeyRanges(List<EtcdRange> ranges) => _ranges = ranges;
 
+    public IReadOnlyList<EtcdRange> Ranges => _ranges;
+
     /// <summary>One range that has all the keys.</summary>
     public EtcdRange Hull => _ranges.Aggregate(Join);
 
@@ -28,6 +30,10 @@ public sealed class KeyRanges
             apart = [.. apart.Chunk(2).Select(static pair => Join(pair[0], pair[^1]))];
         return new KeyRanges(apart);
     }
+
+    /// <summary>Has all keys of the sets, and others if that saves bytes as in <see cref="Covering"/>. Null if all sets are null.</summary>
+    public static KeyRanges? Union(IEnumerable<KeyRanges?> sets, int maxBytes) =>
+        Of([.. sets.SelectMany(static set => set?._ranges ?? [])]) is { } all ? Covering(all._ranges, maxBytes) : null;
 
     /// <summary>Null if there are no bytes. Throws <see cref="MalformedException"/>.</summary>
     public static KeyRanges? Decode(ReadOnlyMemory<byte> bytes)
@@ -81,6 +87,14 @@ public sealed class KeyRanges
         return false;
     }
 
+    /// <summary>The keys that are not in the other ranges. If none remain, it has only the empty key, which no client can write.</summary>
+    public KeyRanges Except(KeyRanges other)
+    {
+        List<EtcdRange> kept = [];
+        foreach (EtcdRange range in _ranges) other.AddUncovered(range, kept);
+        return Of(kept) ?? new KeyRanges([default]);
+    }
+
     /// <summary>The position of the last range that starts at or before the key; 0 if none does.</summary>
     private int LastFrom(ReadOnlySpan<byte> key)
     {
@@ -94,13 +108,37 @@ public sealed class KeyRanges
         return last;
     }
 
+    /// <summary>Adds the pieces of the range that lie outside these ranges.</summary>
+    private void AddUncovered(EtcdRange rest, List<EtcdRange> pieces)
+    {
+        for (int i = LastFrom(rest.Start.Span); i < _ranges.Count; i++)
+        {
+            EtcdRange cover = _ranges[i];
+            if (cover.Start.Span.SequenceCompareTo(rest.Start.Span) > 0)
+            {
+                if (!rest.Contains(cover.Start.Span)) break;
+                pieces.Add(new EtcdRange(rest.Start, cover.Start));
+            }
+            else if (!cover.Contains(rest.Start.Span))
+            {
+                continue;
+            }
+
+            ReadOnlyMemory<byte> end = EndOf(cover);
+            if (end.IsEmpty || !rest.Contains(end.Span)) return;
+            rest = rest with { Start = end };
+        }
+
+        pieces.Add(rest);
+    }
+
+    private static ReadOnlyMemory<byte> EndOf(EtcdRange range) => range.End ?? (byte[])[.. range.Start.Span, 0];
+
     /// <summary>From the start of the first range to the later of both ends.</summary>
     private static EtcdRange Join(EtcdRange first, EtcdRange second)
     {
         (ReadOnlyMemory<byte> one, ReadOnlyMemory<byte> other) = (EndOf(first), EndOf(second));
         bool isFirstLater = one.IsEmpty || (!other.IsEmpty && one.Span.SequenceCompareTo(other.Span) > 0);
         return new EtcdRange(first.Start, isFirstLater ? one : other);
-
-        static ReadOnlyMemory<byte> EndOf(EtcdRange range) => range.End ?? (byte[])[.. range.Start.Span, 0];
     }
 }

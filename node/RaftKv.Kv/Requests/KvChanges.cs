@@ -33,6 +33,15 @@ public sealed record ChangesRequest(HashRange Hashes, EtcdRange Keys, ulong Revi
     /// </summary>
     public bool Waits { get; init; }
 
+    /// <summary>Whether this request was made by <see cref="Locks"/>.</summary>
+    public bool AsksForLocks => this is { Keys: { IsOneKey: true, Start.IsEmpty: true }, Revision: > 0, MaxBytes: 0 };
+
+    /// <summary>
+    /// Asks for the keys that undecided transaction parts may write, if they were prepared before the revision. The request has the form
+    /// of one for the changes of the empty key, so a node of release 1.2 can serve it, and names no keys.
+    /// </summary>
+    public static ChangesRequest Locks(HashRange hashes, ulong before) => new(hashes, default, before, 0);
+
     /// <summary>Asks where the shard of these keys stands.</summary>
     public static ChangesRequest Head(in EtcdRange keys) => new(keys.Hashes, default, 0, 0);
 
@@ -103,15 +112,26 @@ public sealed record WatchEvent(ulong Revision, bool IsDelete, ReadOnlyMemory<by
 /// at an exact read revision: settled u64 | last written u64
 /// hash start u64 | hash end u64 | oldest u64 | newest u64 | next u64 | next item u32 | event…
 /// event: revision u64 | is delete u8 | key (block) | encoded (block) | previous at u32
+/// if next is the largest u64, the locked <see cref="KeyRanges"/> take the place of the events
 /// </code>
 /// </remarks>
 public sealed record ChangesChunk(HashRange Shard, ulong Oldest, ulong Newest, ulong Next, uint NextItem, List<WatchEvent> Events)
 {
+    /// <summary>The <see cref="Next"/> of a shard's answer to <see cref="ChangesRequest.Locks"/>.</summary>
+    internal const ulong NextOfLocks = ulong.MaxValue;
+
+    /// <summary>The largest encoded size of <see cref="Locked"/>. Beyond it the ranges also cover keys between the locked ones.</summary>
+    internal const int MaxLockedBytes = 64 * Limits.Kibi;
+
+    /// <summary>The keys that <see cref="ChangesRequest.Locks"/> has asked for, or null if there are none.</summary>
+    internal KeyRanges? Locked { get; init; }
+
     /// <summary>Only in the answer to a request at an exact <see cref="ReadBarrier"/>.</summary>
     internal ShardStanding? Standing { get; init; }
 
     /// <summary>Of its encoding.</summary>
-    public int Bytes => (Standing is null ? 44 : 60) + Events.Sum(static change => 21 + change.Key.Length + change.Encoded.Length);
+    public int Bytes => (Standing is null ? 44 : 60) + (Locked?.Encode().Length ?? 0)
+        + Events.Sum(static change => 21 + change.Key.Length + change.Encoded.Length);
 
     /// <summary>The chunk of an answer, whether it is from this node or from another. Throws <see cref="MalformedException"/>.</summary>
     /// <param name="isExact">It was asked for at an exact read revision.</param>
@@ -121,6 +141,7 @@ public sealed record ChangesChunk(HashRange Shard, ulong Oldest, ulong Newest, u
         ByteReader reader = new(answer.Value);
         ShardStanding? standing = isExact ? new(reader.U64(), reader.U64()) : null;
         ChangesChunk chunk = new(KvListRequest.ReadRange(ref reader), reader.U64(), reader.U64(), reader.U64(), reader.U32(), []) { Standing = standing };
+        if (chunk.Next == NextOfLocks) return chunk with { Locked = KeyRanges.Decode(reader.Rest) };
         while (reader.Remaining > 0) chunk.Events.Add(new(reader.U64(), reader.U8() != 0, reader.Block(), reader.Block(), (int)reader.U32()));
         return chunk;
     }
@@ -135,6 +156,7 @@ public sealed record ChangesChunk(HashRange Shard, ulong Oldest, ulong Newest, u
 
         foreach (ulong number in (ReadOnlySpan<ulong>)[Shard.Start, Shard.End, Oldest, Newest, Next]) writer.U64(number);
         writer.U32(NextItem);
+        if (Locked is not null) writer.Raw(Locked.Encode().Span);
         foreach (WatchEvent change in Events)
         {
             writer.U64(change.Revision);

@@ -31,7 +31,8 @@ internal sealed class HistoryReader(WatchHub hub, ShardFeed feed)
     /// </summary>
     public void Add(Watcher watcher)
     {
-        if (_places.ContainsKey(watcher)) return;
+        // A read for a blocked watcher would wait for the stuck part, and hold up the others. The feed wakes it when the part ends.
+        if (_places.ContainsKey(watcher) || feed.Blocks(watcher)) return;
         bool gathers = !watcher.HasReadHistory && feed.Recent.CompleteFrom - watcher.Next > hub.Options.NearRevisions;
         _places.Add(watcher, new Place(watcher) { Turn = _turns++, IsGathering = gathers });
         if (gathers) Gather();
@@ -76,7 +77,7 @@ internal sealed class HistoryReader(WatchHub hub, ShardFeed feed)
         KeyRanges keys = KeyRanges.Covering(members.Select(static place => place.Watcher.Query.Keys), MaxRangesBytes);
         ChangesRequest request = new(feed.Shard, keys.Hull, from, (uint)hub.Options.ChunkBytes)
         {
-            Only = keys,
+            Only = feed.WithoutLocked(keys),
             WantsPrevious = members.Any(static place => place.Watcher.Query.WantsPrevious),
         };
         HistoryBudget budget = first.Watcher.Budget;

@@ -7,7 +7,9 @@ namespace RaftKv.Kv;
 /// for the next revision. When nothing comes, a linearizable read follows: so a replica that is cut off or far behind makes a watch late,
 /// and never makes it look alive.
 /// </summary>
-/// <remarks>Invariant: every watcher that is not behind was offered all its events below <see cref="Next"/>.</remarks>
+/// <remarks>
+/// Invariant: every watcher that is not behind was offered all its events below <see cref="Next"/>. A blocked watcher is always behind.
+/// </remarks>
 internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
 {
     /// <summary>A round over all shards takes longer than a read of one. With one chunk for all, the feed would fall behind busy writers.</summary>
@@ -17,6 +19,12 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
     private readonly HashSet<Watcher> _awaitingProgress = [];
     private readonly WatchedKeys _keys = new();
     private bool _readsPrevious;
+
+    /// <summary>The keys that stuck transaction parts may write. The feed leaves them out, so that it can pass the parts.</summary>
+    private KeyRanges? _locked;
+
+    /// <summary>The watched keys without the locked ones. Null: all keys of their hull.</summary>
+    private KeyRanges? _only;
 
     /// <summary>Only the answer to the last read counts.</summary>
     private long _reads;
@@ -36,6 +44,10 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
     /// <summary>The last linearizable read found no leader.</summary>
     public bool IsCutOff { get; private set; }
 
+    public bool HasWatchers => !_watchers.IsEmpty;
+
+    private StuckPartMonitor StuckParts => field ??= new StuckPartMonitor(hub, this);
+
     public void Add(Watcher watcher)
     {
         _watchers.Add(watcher);
@@ -47,7 +59,7 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
 #endif
         Recent.CompleteFrom = Next;
         _readsPrevious |= watcher.Query.WantsPrevious;
-        Read(waits: !IsCutOff);
+        ReadOtherKeys();
     }
 
     public void Remove(Watcher watcher)
@@ -74,14 +86,60 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
         if (_isWaiting) Read(waits: false);
     }
 
+    /// <summary>
+    /// Tells whether the feed leaves out some of the watcher's keys. Such a watcher stays where it is, and later reads from the store.
+    /// </summary>
+    public bool Blocks(Watcher watcher) =>
+#if MUTANTS
+        !Raft.Mutants.On(Raft.Mutant.WatcherOfLockedKeyGoesOn) &&
+#endif
+        _locked?.Overlaps(watcher.Query.Keys) == true;
+
+    public bool ReadsAny(KeyRanges keys) => _only?.Overlaps(keys) ?? keys.Overlaps(_keys.Hull);
+
+    public KeyRanges WithoutLocked(KeyRanges keys) => _locked is null ? keys : keys.Except(_locked);
+
+    /// <summary>From now on the feed reads none of these keys, and blocks their watchers. It releases all other watchers.</summary>
+    public void LeaveOut(KeyRanges? locked)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.StuckPartHoldsWholeFeed)) return;
+#endif
+        if (KeyRanges.AreEqual(locked, _locked)) return;
+        foreach (Watcher watcher in _watchers.ToArray().Where(watcher => Blocks(watcher) || locked?.Overlaps(watcher.Query.Keys) == true))
+        {
+            History.Remove(watcher);
+            watcher.FallBehind();
+        }
+
+        // The recent events lack the keys that were left out until now.
+#if MUTANTS
+        if (!Raft.Mutants.On(Raft.Mutant.ReleasedWatcherTrustsRecentEvents))
+#endif
+        if (_locked is not null) Recent.CompleteFrom = Next;
+        _locked = locked;
+        ReadOtherKeys();
+    }
+
+    /// <summary>Replaces the read in flight, because the keys to read have changed.</summary>
+    private void ReadOtherKeys()
+    {
+        _only = _locked is null ? _keys.Only : WithoutLocked(_keys.Only ?? KeyRanges.Of([_keys.Hull])!);
+        Read(waits: !IsCutOff);
+    }
+
     private void Read(bool waits)
     {
         (long number, _isWaiting) = (++_reads, waits);
+        bool isAnswered = false;
         int chunks = shard.IsFull ? Math.Min(hub.Map.Current.Shards.Length, MaxChunksOfAllShards) : 1;
         ChangesRequest request = new(shard, _keys.Hull, Next, (uint)(chunks * hub.Options.ChunkBytes));
-        hub.ReadRevisions(request with { Only = _keys.Only, WantsPrevious = _readsPrevious, Waits = waits }, (error, chunk) =>
+        if (!waits) StuckParts.OnReadBegun(() => number == _reads && !isAnswered);
+        hub.ReadRevisions(request with { Only = _only, WantsPrevious = _readsPrevious, Waits = waits }, (error, chunk) =>
         {
             if (number != _reads) return;
+            isAnswered = true;
+            if (chunk is not null || !waits) StuckParts.OnReadEnded();
             if (chunk is not null) OnChunk(error, chunk, waits);
             else OnFailure(error!, number, waits);
         });

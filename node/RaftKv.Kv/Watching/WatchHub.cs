@@ -78,6 +78,12 @@ public sealed class WatchHub(WatchOptions options, LiveMap map, ShardRead read, 
 
     internal void Forget(ShardFeed feed) => _feeds.Remove(feed.Shard);
 
+    /// <summary>Asks for the <see cref="ChangesChunk.Locked"/> keys of the parts that were prepared before the revision.</summary>
+    /// <param name="onDone">Gets null if the read fails.</param>
+    internal void ReadLocks(HashRange hashes, ulong before, Action<ChangesChunk?> onDone) =>
+        read(ChangesRequest.Locks(hashes, before).ToRequest(), hashes.Start, options.ConfirmMicros, answer =>
+            onDone(answer.Error is null ? ChangesChunk.Of(answer) : null));
+
     /// <summary>
     /// Reads the next changes, and asks again while the last revision is not whole. Each piece of a revision has its own deadline. A later
     /// piece that times out is requested once more, linearizably, because a failure would discard all earlier pieces.

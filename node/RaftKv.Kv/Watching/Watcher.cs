@@ -56,7 +56,7 @@ internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, Sha
     public bool HasMore => IsBehind || _queue is { Count: > 0 };
 
     /// <summary>Its next events are not in memory.</summary>
-    public bool NeedsStore => IsBehind && _held is null && _next < Feed.Recent.CompleteFrom;
+    public bool NeedsStore => IsBehind && _held is null && (_next < Feed.Recent.CompleteFrom || Feed.Blocks(this));
 
     public void Wake() => stream.Wake(this);
 

@@ -47,6 +47,16 @@ internal sealed class ChangeReader(ShardBatch shard, VersionStore versions)
         return chunk.Next == 0 ? Reserve.Find(asked, chunk) ?? chunk : chunk;
     }
 
+    /// <summary>Answers <see cref="ChangesRequest.Locks"/>.</summary>
+    public ChangesChunk ReadLocks(ChangesRequest asked, IEnumerable<PreparedPart> parts)
+    {
+        var written = parts.Where(part => part.Number < asked.Revision).Select(static part => part.Locks.Written);
+        return new ChangesChunk(shard.Meta.Range, shard.Meta.CompactRevision, shard.Now, ChangesChunk.NextOfLocks, 0, [])
+        {
+            Locked = KeyRanges.Union(written, ChangesChunk.MaxLockedBytes),
+        };
+    }
+
     private ChangesChunk ReadChanges(ChangesRequest asked)
     {
         using IOrderedCursor cursor = shard.OpenCursor(RowLayout.ChangeTag);

@@ -45,6 +45,8 @@ internal sealed class LockSet
     /// <summary>The distinct hashes of the keys and leases, for the <see cref="LockIndex"/>. It is null if a range is locked.</summary>
     public ulong[]? Hashes { get; }
 
+    public KeyRanges? Written => _written;
+
     public bool Writes(in EtcdRange keys) => _written?.Overlaps(keys) == true;
 
     public bool CollidesWith(LockSet other) => Excludes(other) || other.Excludes(this);

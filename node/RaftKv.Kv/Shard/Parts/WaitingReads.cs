@@ -14,12 +14,17 @@ internal struct ReadPoint
     /// <summary>The revision to show as the newest. Null: the read must wait for <paramref name="wait"/>.</summary>
     /// <param name="version">Of the epoch that the asking node knows.</param>
     /// <param name="held">The reserved revision of the first part in its way.</param>
-    public ulong? TryFix(in ShardMeta meta, ReadBarrier? barrier, ulong version, ulong? held, out ReadWait wait)
+    public ulong? TryFix(in ShardMeta meta, in KvRequest read, ReadBarrier? barrier, ulong version, ulong? held, out ReadWait wait)
     {
         wait = new ReadWait(barrier?.Watermark ?? 0, barrier is null ? 0 : version, Part: null);
         if (!wait.IsReached(meta)) return null;
         ulong newest = barrier is { IsExact: true, At: var exact } ? exact : Math.Max(meta.Revision, barrier?.At ?? 0);
         if (held is null) return newest;
+
+        // The feed of one shard first gets the changes up to the part. No compaction passes the part, so a watcher that stands there keeps
+        // its history however long it waits. The feed of all shards would only discard what the other shards have sent beyond the part.
+        bool readsOwnChanges = read.Operation == KvOperation.Changes && barrier is not { IsExact: true };
+        if (readsOwnChanges && ChangesRequest.Decode(read.Value).Revision <= held) return Math.Min(newest, held.Value);
         wait = wait with { Part = held };
         if (barrier is null && _pinned is null && held <= (_begunAt ??= meta.Revision)) return null;
         if (_pinned is null || _pinned < meta.CompactRevision) _pinned = newest;

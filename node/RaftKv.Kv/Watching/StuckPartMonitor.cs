@@ -1,0 +1,65 @@
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Finds the undecided transaction parts that hold up a feed, tells the feed to leave their keys out, and tells it again when they end.
+/// </summary>
+/// <remarks>
+/// What this class finds is only a hint. A shard never reads past a part that may write a requested key, and the feed serves no watcher
+/// whose keys it leaves out. A wrong or outdated hint can therefore delay an event, but cannot lose or reorder one.
+/// </remarks>
+internal sealed class StuckPartMonitor(WatchHub hub, ShardFeed feed)
+{
+    /// <summary>A part counts as stuck when it has held up a read for this many of the hub's pauses. Polls are as far apart.</summary>
+    private const int Pauses = 5;
+
+    /// <summary>Only the answer to the last poll counts.</summary>
+    private long _polls;
+
+    /// <summary>Whether stuck parts have restarted the feed's read. No further check follows, so a slow read can finish.</summary>
+    private bool _hasRestarted;
+
+    /// <summary>The feed has begun a linearizable read.</summary>
+    public void OnReadBegun(Func<bool> isUnanswered)
+    {
+        if (_hasRestarted || !hub.Map.HasOneSequence) return;
+
+        // After one pause the sequencer has answered the read, so the node knows a revision after every part that the read waits for.
+        After(1, isUnanswered, () =>
+        {
+            ulong before = hub.Map.NewestRevision + 1;
+            After(Pauses - 1, isUnanswered, () => Check(before, isUnanswered));
+        });
+    }
+
+    public void OnReadEnded() => _hasRestarted = false;
+
+    private void Check(ulong before, Func<bool> isUnanswered) => hub.ReadLocks(feed.Shard, before, answer =>
+    {
+        if (answer?.Locked is not { } locked || !isUnanswered() || !feed.ReadsAny(locked)) return;
+
+        // Younger parts are left out too. They may be stuck for the same reason, and would hold up the next read.
+        _hasRestarted = true;
+        Poll(answer.Newest + 1);
+    });
+
+    /// <summary>Follows the parts that were prepared before the revision, until all have ended. Later parts do not prolong that.</summary>
+    private void Poll(ulong before)
+    {
+        long number = ++_polls;
+        hub.ReadLocks(feed.Shard, before, answer =>
+        {
+            if (!IsWanted()) return;
+            if (answer is not null) feed.LeaveOut(answer.Locked);
+            if (answer is not { Locked: null }) After(Pauses, IsWanted, () => Poll(before));
+        });
+
+        bool IsWanted() => number == _polls && feed.HasWatchers;
+    }
+
+    private void After(int pauses, Func<bool> isWanted, Action then) => hub.Later(() =>
+    {
+        if (!isWanted()) return;
+        if (pauses > 1) After(pauses - 1, isWanted, then);
+        else then();
+    });
+}
