@@ -491,6 +491,9 @@ public enum Mutant
     /// <summary>A transaction releases its locks whenever it meets the claim of a waiting put.</summary>
     ClaimOfPutAbortsTransactions,
 
+    /// <summary>Participants are prepared although the home shard has not answered since a step timed out.</summary>
+    PreparedForDeadHome,
+
     /// <summary>The home forgets a decision that some part has not confirmed.</summary>
     DecisionForgottenEarly,
 

@@ -144,7 +144,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
             if (!isAdmitted && division.Participants.Length > 0)
             {
                 // Only the first two-phase commit waits for the window. A retry belongs to work that has begun.
-                if (await calls.Host.Window.EnterAsync([division.Home, .. division.Participants], calls.Client) is { } refusal) return refusal;
+                if (await AdmitAsync(division) is { } refusal) return refusal;
                 isAdmitted = true;
             }
 
@@ -172,6 +172,23 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
 
             _id = _id with { Retries = _id.Retries + 1 };
         }
+    }
+
+    /// <summary>Waits until the two-phase commit may start, and returns an error for the client if it may not.</summary>
+    /// <remarks>
+    /// A Finish that gets no answer leaves the participants' keys locked until the home shard is back. If a step for that shard has timed
+    /// out, the shard must therefore first answer a request that changes nothing: it is asked to forget a decision that it cannot have.
+    /// </remarks>
+    private async Pending<KvResponse?> AdmitAsync(Division division)
+    {
+        AdmissionWindow window = calls.Host.Window;
+        if (await window.EnterAsync([division.Home, .. division.Participants], calls.Client) is { } refusal) return refusal;
+#if MUTANTS
+        if (Mutants.On(Mutant.PreparedForDeadHome)) return null;
+#endif
+        if (!window.HasTimedOut(division.Home.Id)) return null;
+        KvResponse answer = await calls.Send(new Resolution(ResolutionKind.Forget, _id, division.Home.Range.Start));
+        return answer.Error is null ? null : AsNotApplied(answer);
     }
 
     private void AdjustNextAttempt(KvResponse failure, long attemptMicros)

@@ -68,6 +68,20 @@ public sealed class TxnPlanTests
     }
 
     [Fact]
+    public void Nothing_is_prepared_until_a_home_shard_that_has_timed_out_answers_again()
+    {
+        PutIn(1, 2);
+        VoteAndExpectFinish().Fail(ErrorCode.OutcomeUnknown);
+        Pending<KvResponse> whileDead = PutIn(1, 2);
+        _rig.Expect(ResolutionKind.Forget, 1).Fail(ErrorCode.OutcomeUnknown);
+        Assert.Equal(ErrorCode.Deadline, ResultOf(whileDead).Error);
+
+        PutIn(1, 2);
+        _rig.Expect(ResolutionKind.Forget, 1).Succeed();
+        _rig.Expect(KvOperation.Prepare, 2);
+    }
+
+    [Fact]
     public void An_unknown_prepare_is_aborted_and_the_write_is_reported_as_not_applied()
     {
         Pending<KvResponse> plan = PutIn(1, 2);
@@ -161,7 +175,8 @@ public sealed class TxnPlanTests
         Assert.Equal(0U, prepare.Part.PatienceMillis);
         _rig.Advance(1_600_000);
         prepare.VoteYes();
-        _rig.Expect(KvOperation.Finish, 1).Fail(ErrorCode.OutcomeUnknown);
+        _rig.Expect(KvOperation.Finish, 1).Fail(ErrorCode.Overloaded);
+        _rig.Expect(ResolutionKind.Abort, 2).Fail(ErrorCode.Overloaded);
         PutIn(1, 2);
         Assert.Equal(800U, _rig.Expect(KvOperation.Prepare, 2).Part.PatienceMillis);
     }

@@ -56,6 +56,9 @@ internal sealed class AdmissionWindow(PlanHost host)
         return waiter.Refusal;
     }
 
+    /// <inheritdoc cref="StepsInFlight.HasTimedOut"/>
+    public bool HasTimedOut(ulong shard) => _inFlight.HasTimedOut(shard);
+
     /// <summary>Counts a step that has just been sent to the shard until it ends, and passes its answer on.</summary>
     public Pending<KvResponse> Track(ulong shard, Pending<KvResponse> step)
     {

@@ -14,6 +14,9 @@ internal sealed class StepsInFlight(long silenceMicros)
     /// <summary>Returns the number of steps that wait for a silent shard, or zero if the shard is not silent.</summary>
     public int StuckAt(ulong shard) => _byShard.GetValueOrDefault(shard) is { IsSilent: true } steps ? steps.Count : 0;
 
+    /// <summary>Tells whether a step for the shard has ended without an answer since the shard last answered.</summary>
+    public bool HasTimedOut(ulong shard) => _byShard.GetValueOrDefault(shard) is { HasTimedOut: true };
+
     public void OnSent(long now, ulong shard)
     {
         ShardSteps steps = CollectionsMarshal.GetValueRefOrAddDefault(_byShard, shard, out _) ??= new ShardSteps();
@@ -27,6 +30,7 @@ internal sealed class StepsInFlight(long silenceMicros)
         ShardSteps steps = _byShard[shard];
         steps.Count--;
         if (!steps.IsSilent) Count--;
+        steps.HasTimedOut = !isAnswered;
         if (!isAnswered) return;
         if (steps.IsSilent) Count += steps.Count;
         steps.IsSilent = false;
@@ -54,5 +58,7 @@ internal sealed class StepsInFlight(long silenceMicros)
         public long WaitingSince { get; set; }
 
         public bool IsSilent { get; set; }
+
+        public bool HasTimedOut { get; set; }
     }
 }
