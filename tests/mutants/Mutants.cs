@@ -485,6 +485,9 @@ public enum Mutant
     /// <summary>Keys whose lease or ttl is due can still be locked by new transactions.</summary>
     DueKeysAdmitLocks,
 
+    /// <summary>A key whose expiry was postponed admits no new lock even after it has been overwritten.</summary>
+    OverwrittenKeyStaysDue,
+
     /// <summary>A write that has met a lock is appended again at each retry.</summary>
     LockedWriteAppendedAgain,
 

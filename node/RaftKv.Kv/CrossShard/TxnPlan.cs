@@ -146,6 +146,9 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
                 // Only the first two-phase commit waits for the window. A retry belongs to work that has begun.
                 if (await AdmitAsync(division) is { } refusal) return refusal;
                 isAdmitted = true;
+
+                // Its age counts from here. Otherwise all waiting transactions would outrank the revoke of a lease that has just expired.
+                _id = _id with { Number = coordinator.NewId(calls.Watermarks.Position.Newest).Number };
             }
 
             long startedAt = calls.Host.Now;

@@ -111,6 +111,16 @@ public sealed class AdmissionWindowTests
         Assert.Equal(["elsewhere", "needs it"], _started);
     }
 
+    [Fact]
+    public void A_shard_that_is_as_slow_as_usual_does_not_count_as_silent()
+    {
+        for (int i = 0; i < 8; i++) Enter("slow", Client());
+        _rig.Advance(900_000);
+        Answer(7);
+        Tick(900_000);
+        Assert.Null(ResultOf(Enter("expiry", client: null)));
+    }
+
     private void Fill()
     {
         for (int i = 0; i < InitialSize; i++) Enter("filler", Client());

@@ -64,6 +64,21 @@ public sealed class SequencedShardTests : IDisposable
     }
 
     [Fact]
+    public void A_due_key_that_its_locks_holder_overwrites_is_no_longer_kept_from_new_locks()
+    {
+        _shard.Apply(new KvRequest(KvOperation.Put, Entries.Bytes(s_own[0]), TtlMillis: 100).Encode(), 5);
+        Prepare(EtcdTxn.Of(Etcd.Put(s_own[0])), number: 10);
+        _shard.Now += 200;
+        _shard.Apply(KvRequest.ExpireCommand, 20);
+        Assert.Single(_shard.Machine.PostponedExpiries);
+
+        // An Expire without revisions does not look at keys, but finds that no other Expire is needed.
+        Settle(ResolutionKind.Commit, new TxnDecision(2_000, [true]));
+        _shard.Apply(KvRequest.ExpireCommand);
+        Assert.Empty(_shard.Machine.PostponedExpiries);
+    }
+
+    [Fact]
     public void A_prepare_that_comes_again_after_the_commit_writes_nothing_twice()
     {
         TxnRequest txn = EtcdTxn.Of(Etcd.Put(s_own[0]));

@@ -26,7 +26,7 @@ internal enum Overload
 internal sealed class OverloadOracle(World world, SplitMix random)
 {
     private const long Second = 1_000_000;
-    private const int KeysPerTransaction = 16;
+    private const int ManyKeys = 16;
 
     public void Start() => At(3, world.Options.Overload switch
     {
@@ -42,7 +42,7 @@ internal sealed class OverloadOracle(World world, SplitMix random)
 
     private void SendTransactions()
     {
-        Crowd crowd = new Crowd(world, random, () => Routed(Puts("crowd/", KeysPerTransaction))).Add(24);
+        Crowd crowd = new Crowd(world, random, () => Routed(Puts("crowd/", ManyKeys))).Add(24);
         Measure(crowd, from: 4, to: 7, peak =>
         {
             crowd.Add(400);
@@ -61,7 +61,7 @@ internal sealed class OverloadOracle(World world, SplitMix random)
         Queue<LeaseName> ungranted = new(leases);
         Queue<LeaseName> empty = new(leases);
         new Crowd(world, random, () => ungranted.TryDequeue(out LeaseName lease) ? Grant(lease, seconds: 12) : null).Add(100);
-        Crowd filling = new(world, random, () => empty.TryDequeue(out var lease) ? Routed(Puts("leased/", KeysPerTransaction, lease.Id)) : null);
+        Crowd filling = new(world, random, () => empty.TryDequeue(out var lease) ? Routed(Puts("leased/", ManyKeys, lease.Id)) : null);
         At(5, () => filling.Add(16));
         At(14, () =>
         {
@@ -80,9 +80,9 @@ internal sealed class OverloadOracle(World world, SplitMix random)
     {
         byte[] holder = Encoding.ASCII.GetBytes("{holder}key");
         ulong hash = KeyHash.Of(holder);
-        LeaseName lease = LeaseName.Make(hash, (ulong)world.TakeValue());
+        LeaseName lease = LeaseName.Make(random.Chance(500_000) ? hash : ~hash, (ulong)world.TakeValue());
         KvRequest put = new(KvOperation.Put, holder);
-        put = random.Chance(500_000) ? put with { Lease = lease.Id } : put with { TtlMillis = 3_000 };
+        put = random.Chance(660_000) ? put with { Lease = lease.Id } : put with { TtlMillis = 3_000 };
         Queue<(KvRequest, ulong)> setUp = new([Grant(lease, seconds: 3), (put, hash)]);
         Crowd leader = new Crowd(world, random, () => setUp.TryDequeue(out var request) ? request : null).Add(1);
 

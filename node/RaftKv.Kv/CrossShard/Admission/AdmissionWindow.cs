@@ -21,7 +21,7 @@ internal sealed class AdmissionWindow(PlanHost host)
     private const int MaxStuckSteps = 16;
 
     private readonly WindowSize _size = new(host.Router.Options.MaxWindowSteps);
-    private readonly StepsInFlight _inFlight = new(silenceMicros: host.Router.Options.RetryMicros);
+    private readonly StepsInFlight _inFlight = new();
     private readonly FairQueue<Waiter> _clients = new();
     private readonly Queue<Waiter> _background = [];
     private List<Waiter> _awaitingSilentShards = [];
@@ -44,8 +44,8 @@ internal sealed class AdmissionWindow(PlanHost host)
 
     /// <summary>Waits until a transaction may start. The result is null then, or else an error that says that nothing was applied.</summary>
     /// <remarks>
-    /// A client's transaction gives up when three quarters of its time have passed, so that those that start have time to finish. The
-    /// node's own transactions wait without a time limit, but are refused if a silent shard still owes an answer.
+    /// A client's transaction gives up when three quarters of its remaining time have passed, so that those that start have time to
+    /// finish. The node's own transactions wait without a time limit, but are refused if a silent shard still owes an answer.
     /// </remarks>
     /// <param name="client">The client's call, or null for the node's own work.</param>
     public Pending<KvResponse?> EnterAsync(ShardDescription[] shards, KvCall? client)
@@ -83,13 +83,15 @@ internal sealed class AdmissionWindow(PlanHost host)
 
     public void OnTick()
     {
-        _inFlight.OnTick(host.Now);
+        // On slow disks, a healthy shard answers only once for each sync.
+        RouterOptions options = host.Router.Options;
+        _inFlight.OnTick(host.Now, silenceMicros: Math.Max(options.RetryMicros, Math.Min(2 * StepMicros, options.UnavailableMicros)));
         if (Waiting == 0) return;
         List<Waiter> awaitingSilentShards = _awaitingSilentShards;
         _awaitingSilentShards = [];
         foreach (Waiter waiter in awaitingSilentShards)
         {
-            bool isUnavailable = waiter.Client!.EndsWithoutLeader && host.Now - waiter.Since >= host.Router.Options.UnavailableMicros;
+            bool isUnavailable = waiter.Client!.EndsWithoutLeader && host.Now - waiter.SilentSince >= options.UnavailableMicros;
             if (SilentShardOf(waiter) is not { } silent) Enqueue(waiter);
             else if (isUnavailable || HasGivenUp(waiter)) waiter.Refusal.Complete(Silent(silent));
             else _awaitingSilentShards.Add(waiter);
@@ -140,7 +142,7 @@ internal sealed class AdmissionWindow(PlanHost host)
     {
         if (SilentShardOf(waiter) is not { } silent) waiter.Refusal.Complete(null);
         else if (waiter.Client is null) waiter.Refusal.Complete(Silent(silent));
-        else _awaitingSilentShards.Add(waiter);
+        else _awaitingSilentShards.Add(waiter with { SilentSince = host.Now });
     }
 
     private ShardDescription? SilentShardOf(Waiter waiter)
@@ -169,5 +171,8 @@ internal sealed class AdmissionWindow(PlanHost host)
     private sealed record Waiter(ShardDescription[] Shards, KvCall? Client, long Since)
     {
         public Pending<KvResponse?> Refusal { get; } = new();
+
+        /// <summary>The time at which the transaction began to wait for a silent shard.</summary>
+        public long SilentSince { get; init; }
     }
 }

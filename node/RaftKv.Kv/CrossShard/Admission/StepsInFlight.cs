@@ -3,8 +3,7 @@ using System.Runtime.InteropServices;
 namespace RaftKv.Kv;
 
 /// <summary>Counts the steps that this node has sent to each shard and that have not ended, and notices shards that do not answer.</summary>
-/// <param name="silenceMicros">A shard is silent once it has had steps in flight for this long without answering any.</param>
-internal sealed class StepsInFlight(long silenceMicros)
+internal sealed class StepsInFlight
 {
     private readonly Dictionary<ulong, ShardSteps> _byShard = [];
 
@@ -37,7 +36,8 @@ internal sealed class StepsInFlight(long silenceMicros)
         steps.WaitingSince = now;
     }
 
-    public void OnTick(long now)
+    /// <param name="silenceMicros">A shard is silent once it has had steps in flight for this long without answering any.</param>
+    public void OnTick(long now, long silenceMicros)
     {
 #if MUTANTS
         if (Raft.Mutants.On(Raft.Mutant.DeadShardFillsWindow)) return;

@@ -9,7 +9,7 @@ namespace RaftKv.Kv;
 /// No entry's effect depends on this list, so it is not stored. After a restart, the next Expire rebuilds it. Only the APPLY thread may use
 /// this class, unless a member says otherwise.
 /// </remarks>
-internal sealed class PostponedExpiries(ShardLeases leases, Parts parts)
+internal sealed class PostponedExpiries(ShardBatch shard, ShardLeases leases, TtlIndex ttls, Parts parts)
 {
     private readonly Dictionary<long, (ulong? DeadlineMillis, LockSet Locks)> _leases = [];
     private readonly List<LockSet> _keys = [];
@@ -44,9 +44,14 @@ internal sealed class PostponedExpiries(ShardLeases leases, Parts parts)
         _keys.Clear();
     }
 
-    /// <summary>Forgets the leases that have ended or have been renewed, and shows the rest to other threads.</summary>
+    /// <summary>Forgets what is no longer due, because no further Expire may come to do that, and shows the rest to other threads.</summary>
     public void Publish()
     {
+        bool hasDueKey = ttls.Deadlines.NextMillis <= shard.Meta.ShardTimeMillis;
+#if MUTANTS
+        hasDueKey |= Raft.Mutants.On(Raft.Mutant.OverwrittenKeyStaysDue);
+#endif
+        if (!hasDueKey) ForgetKeys();
         foreach (var (id, postponed) in _leases)
             if (leases.DeadlineOf(id) != postponed.DeadlineMillis) _hasChanged |= _leases.Remove(id);
         if (_hasChanged) _published = [.. _leases.Values.Select(static lease => lease.Locks), .. _keys];
