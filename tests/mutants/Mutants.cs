@@ -596,6 +596,9 @@ public enum Mutant
     /// <summary>A leader admits leases whatever memory the nodes have.</summary>
     LeasesOutgrowMemory,
 
+    /// <summary>The queue of a log that nobody reads keeps every line.</summary>
+    UnreadLogGrows,
+
     /// <summary>A serializable read names the revision of its own shard.</summary>
     SerializableReadNamesShardRevision,
 

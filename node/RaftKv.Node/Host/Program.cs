@@ -36,6 +36,7 @@ internal static class Program
         // A deliberate fault in a real process. The harness must find it: see tests/mutants.
         if (Environment.GetEnvironmentVariable("RAFTKV_MUTANT") is { } name) Mutants.Active = Enum.Parse<Mutant>(name);
 #endif
+        AppDomain.CurrentDomain.UnhandledException += static (_, _) => FatalError.FlushLog();
         try
         {
             if (arguments is [OptionSources.CheckReady, .. var others]) return await ReadyCheck.RunAsync(others);
@@ -43,6 +44,7 @@ internal static class Program
         }
         catch (OperationCanceledException)
         {
+            FatalError.FlushLog();
             return Stopped; // A signal came while the start waited.
         }
         catch (Exception exception) when (exception is OptionException or RocksDbUnavailableException)
@@ -66,13 +68,21 @@ internal static class Program
     private static async Task<int> RunAsync(NodeOptions options)
     {
         using CancellationTokenSource stop = new();
-        using Timer deadline = new(_ => Libc.ExitNow(Stopped)); // Every acknowledged write is in the raft log already.
+        using Timer deadline = new(static _ => ExitUnfinished());
         using PosixSignalRegistration terminate = OnSignal(PosixSignal.SIGTERM, stop, deadline, options.StopDelay);
         using PosixSignalRegistration interrupt = OnSignal(PosixSignal.SIGINT, stop, deadline, options.StopDelay);
 
         ProgramFiles.OpenAll();
         while (await ServeAsync(options, () => deadline.Change(StopTimeout, Timeout.InfiniteTimeSpan), stop.Token)) continue;
+        FatalError.FlushLog();
         return Stopped;
+    }
+
+    /// <summary>Ends a stop that takes too long. Every acknowledged write is in the raft log already.</summary>
+    private static void ExitUnfinished()
+    {
+        LogQueue.StandardOutput.Flush(timeoutMillis: 200); // Container runtimes kill the process a second after the stop's deadline.
+        Libc.ExitNow(Stopped);
     }
 
     /// <summary>Runs a node until <paramref name="stop"/>, or until it is removed from its cluster. True: a recovery wants it started again.</summary>
@@ -132,7 +142,7 @@ internal static class Program
 
     private static int Complain(string why, int exitCode)
     {
-        Console.Error.WriteLine($"raftkv-node: {why.ReplaceLineEndings(" ")}");
+        FatalError.Report($"raftkv-node: {why.ReplaceLineEndings(" ")}");
         return exitCode;
     }
 }

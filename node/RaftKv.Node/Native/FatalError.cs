@@ -33,6 +33,18 @@ internal static class FatalError
     /// <summary>Ends the process with one line, as a refused start does. Does not return.</summary>
     public static void Refuse(string why) => End($"raftkv-node: {why}", RefusedExitCode);
 
+    /// <summary>Waits until the log's queued lines are written. If nobody reads the log, it gives up after a second.</summary>
+    public static void FlushLog() => LogQueue.StandardOutput.Flush(WriteTimeoutMillis);
+
+    /// <summary>Writes a line to standard error, after the log's queued lines. An output that nobody reads costs a second.</summary>
+    public static void Report(string line)
+    {
+        FlushLog();
+        Thread writer = new(() => Console.Error.WriteLine(line)) { IsBackground = true };
+        writer.Start();
+        writer.Join(WriteTimeoutMillis);
+    }
+
     private static void Guard(string name, Action loop)
     {
         try
@@ -48,10 +60,7 @@ internal static class FatalError
     private static void End(string line, int exitCode)
     {
         if (Interlocked.Exchange(ref s_ending, 1) != 0) Thread.Sleep(Timeout.Infinite); // Another thread has written its reason, and is ending the process.
-        // If nobody reads our stderr, writing to it may block. That must not keep a failed node alive.
-        Thread writer = new(() => Console.Error.WriteLine(line)) { IsBackground = true };
-        writer.Start();
-        writer.Join(WriteTimeoutMillis);
+        Report(line);
         Libc.ExitNow(exitCode);
     }
 

@@ -11,8 +11,8 @@ internal struct ResourceLimit
 }
 
 /// <summary>
-/// The functions of libc that the process needs: a lock on its directory, its limit of open files, its allocator, and an exit
-/// without any clean-up.
+/// The functions of libc that the process needs: a lock on its directory, its limit of open files, its allocator, its standard
+/// output, and an exit without any clean-up.
 /// </summary>
 internal static partial class Libc
 {
@@ -49,6 +49,27 @@ internal static partial class Libc
 
     [LibraryImport("libc", EntryPoint = "mallopt")]
     public static partial int SetAllocatorOption(int option, int value);
+
+    public const int StandardOutput = 1;
+
+    private const int Interrupted = 4; // EINTR
+
+    /// <summary>Blocks until all bytes are written, even on a non-blocking descriptor. Returns false if the write fails.</summary>
+    public static bool TryWriteAll(int descriptor, ReadOnlySpan<byte> bytes)
+    {
+        while (!bytes.IsEmpty)
+        {
+            nint written = Write(descriptor, bytes, bytes.Length);
+            if (written >= 0) bytes = bytes[(int)written..];
+            else if (Marshal.GetLastPInvokeError() is WouldBlock or Interrupted) Thread.Sleep(10);
+            else return false;
+        }
+
+        return true;
+    }
+
+    [LibraryImport("libc", EntryPoint = "write", SetLastError = true)]
+    private static partial nint Write(int descriptor, ReadOnlySpan<byte> bytes, nint count);
 
     /// <summary>Ends the process at once: no finally block, no finalizer, no flush, no other thread's next step.</summary>
     [LibraryImport("libc", EntryPoint = "_exit")]

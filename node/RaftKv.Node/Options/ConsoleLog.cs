@@ -3,6 +3,7 @@ using System.Globalization;
 using System.Text;
 using System.Text.Encodings.Web;
 using System.Text.Json;
+using RaftKv.Node.Native;
 
 namespace RaftKv.Node.Options;
 
@@ -20,14 +21,10 @@ internal enum LogFormat
 /// {"time":"2026-01-02T03:04:05.678Z","level":"info","logger":"RaftKv.Node.…","message":"Shard 3: …","shard":3,"term":7,"index":120}
 /// </code>
 /// </summary>
-/// <remarks>
-/// The thread that logs writes the line at once, so a process that ends by _exit has written everything it logged. Hot paths log nothing at
-/// information.
-/// </remarks>
+/// <remarks>Logging never blocks, because a <see cref="LogQueue"/> writes the lines. Hot paths log nothing at information.</remarks>
 internal sealed class ConsoleLog : ILoggerProvider
 {
     private static readonly JsonWriterOptions s_json = new() { Encoder = JavaScriptEncoder.UnsafeRelaxedJsonEscaping };
-    private readonly Lock _lock = new();
     private readonly LogSwitch _switch;
     private readonly LogFormat _format;
 
@@ -35,6 +32,7 @@ internal sealed class ConsoleLog : ILoggerProvider
     {
         _switch = levels;
         _format = format;
+        LogQueue.StandardOutput.DescribeGap = DescribeGap;
     }
 
     public static ILoggerFactory Create(LogSwitch levels, LogFormat format) => LoggerFactory.Create(logging => logging
@@ -115,10 +113,17 @@ internal sealed class ConsoleLog : ILoggerProvider
         _ => "crit",
     };
 
-    private void Write(string line)
+    private string DescribeGap(long count)
     {
-        lock (_lock) Console.Out.WriteLine(line);
+        string message = $"{count} log lines were dropped here, because standard output did not take them";
+        return Line(LogLevel.Warning, "RaftKv.Node.Log", message, exception: null, [new("Dropped", count)]);
     }
+
+    private string Line(
+        LogLevel level, string logger, string message, Exception? exception, IReadOnlyList<KeyValuePair<string, object?>>? fields) =>
+        _format == LogFormat.Json
+            ? Json(DateTime.UtcNow, level, logger, message, exception, fields)
+            : Text(DateTime.UtcNow, level, logger, message, exception);
 
     private sealed class Category(ConsoleLog log, string name) : ILogger
     {
@@ -132,9 +137,8 @@ internal sealed class ConsoleLog : ILoggerProvider
             if (!IsEnabled(logLevel)) return;
             string message = formatter(state, exception);
             log._switch.Recent.Add(DateTime.UtcNow, logLevel, name, message, exception);
-            log.Write(log._format == LogFormat.Json
-                ? Json(DateTime.UtcNow, logLevel, name, message, exception, state as IReadOnlyList<KeyValuePair<string, object?>>)
-                : Text(DateTime.UtcNow, logLevel, name, message, exception));
+            var fields = state as IReadOnlyList<KeyValuePair<string, object?>>;
+            LogQueue.StandardOutput.Add(log.Line(logLevel, name, message, exception, fields));
         }
     }
 }

@@ -26,6 +26,11 @@ internal sealed class AuditLog : IAsyncDisposable
     /// <summary>Strangers can cause refusals. They must neither fill the disk at once, nor crowd out other lines.</summary>
     private const int MaxRefusalsPerSecond = 200;
 
+    /// <summary>
+    /// The file may be a pipe that nobody reads, or lie on a hung disk. That must not keep a recovery from restarting the node.
+    /// </summary>
+    private static readonly TimeSpan s_closeTimeout = TimeSpan.FromSeconds(10);
+
     private readonly string _path;
     private readonly Channel<AuditEvent> _waiting = Channel.CreateBounded<AuditEvent>(MaxWaiting);
     private readonly Rate _refusals = new();
@@ -71,7 +76,7 @@ internal sealed class AuditLog : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         _waiting.Writer.TryComplete();
-        await _writing;
+        await Task.WhenAny(_writing, Task.Delay(s_closeTimeout)).Unwrap();
     }
 
     private static void Write(Utf8JsonWriter json, AuditEvent line)

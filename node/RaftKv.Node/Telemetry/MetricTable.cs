@@ -150,6 +150,9 @@ internal static class MetricTable
         "raftkv.apply.stalled", "", "1 if the apply thread has spent over 5 s on a single entry or read, otherwise 0",
         "A stalled node cannot apply writes or serve reads. The log and /readyz show the shard and index. "
         + "If the disk is healthy, report a bug.");
+    public static readonly MetricName LogLinesDropped = Counter(
+        "raftkv.logging.dropped", "{line}", "Log lines dropped because standard output did not take them",
+        "An increase means that the log collector hangs or is too slow for the log level, or that its disk is full.");
     public static readonly MetricName FramesDropped = Counter(
         "raftkv.pump.frames.dropped", "{frame}", "Frames from peers that were dropped because they were invalid or a queue was full",
         "Steady growth means that the node cannot keep up with its peers.");
@@ -361,7 +364,7 @@ internal static class MetricTable
             [ClusterNodes, ClusterShards, ClusterLeaderless, ClusterMissingVoters, ClusterDegraded, ClusterReplicas, ClusterOperations, ClusterLag, ClusterAlarms,
                 ClusterMismatched]),
         new("Backups", [BackupAge]),
-        new("Queues", [QueueLength, QueueSize, ApplyStalled, FramesDropped]),
+        new("Queues", [QueueLength, QueueSize, ApplyStalled, FramesDropped, LogLinesDropped]),
         new("Snapshots", [SnapshotsSent, SnapshotsInstalled, SnapshotsFailed, SnapshotsWaiting]),
         new("Peer connections", TransportMetricTable.All),
         new(

@@ -97,6 +97,7 @@ internal sealed class NodeMetrics : IDisposable
         Gauges(MetricTable.QueueLength, () => queues.Select(queue => new Measurement<long>(queue.Depth().Items, Tag("raftkv.pump", queue.Name))));
         Gauges(MetricTable.QueueSize, () => queues.Select(queue => new Measurement<long>(queue.Depth().Bytes, Tag("raftkv.pump", queue.Name))));
         Counter(MetricTable.FramesDropped, () => host.Worker.DroppedFrames);
+        Counter(MetricTable.LogLinesDropped, static () => Native.LogQueue.StandardOutput.Dropped);
 
         Gauges(MetricTable.Groups, () => GroupsOf(pumps.Groups));
         Counter(MetricTable.SnapshotsSent, () => host.Snapshots.Sent);

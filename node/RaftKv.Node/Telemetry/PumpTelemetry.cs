@@ -6,10 +6,7 @@ using RaftKv.Raft;
 
 namespace RaftKv.Node.Telemetry;
 
-/// <summary>
-/// Makes metrics and log lines of what the pumps report. Another thread writes the lines: a terminal that does not read must not delay
-/// STEP.
-/// </summary>
+/// <summary>Makes metrics and log lines of what the pumps report. Another thread formats the lines, so that STEP does not wait.</summary>
 /// <remarks>The last lines may be missing when the process ends by _exit.</remarks>
 internal sealed partial class PumpTelemetry : IPumpObserver, IAsyncDisposable
 {
