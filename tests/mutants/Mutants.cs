@@ -575,6 +575,18 @@ public enum Mutant
     /// <summary>A watcher goes on when its user has lost the right to read.</summary>
     WatcherOutlivesItsRight,
 
+    /// <summary>A login that nobody waits for stays in the queue, and is hashed.</summary>
+    AbandonedLoginIsHashed,
+
+    /// <summary>All queued logins of one address are hashed before another address gets a turn.</summary>
+    AddressKeepsHashTurn,
+
+    /// <summary>A stale password counts as a new guess each time, and shuts out the right one.</summary>
+    SamePasswordCountsAgain,
+
+    /// <summary>A guess that the full queue rejects is not counted, although the cache shows that it is wrong.</summary>
+    FullHashQueueGivesFreeGuesses,
+
     /// <summary>A user can attach a key to another's lease, and revoke it.</summary>
     LeaseOwnerIgnored,
 

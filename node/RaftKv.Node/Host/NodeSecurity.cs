@@ -22,7 +22,7 @@ internal sealed class NodeSecurity : IAsyncDisposable
         ControllerClient controller, PeerPorts peerPorts, GroupWorker worker, ILogger logger)
     {
         (AccessClient cluster, Audit audit) = (new(agent, worker), new(auditLog));
-        _passwords = new Passwords(options.Allowed.HasFlag(Insecure.EmptyPasswords));
+        _passwords = new Passwords(new HashQueue(), options.Allowed.HasFlag(Insecure.EmptyPasswords));
         Access = new Access(agent.Copy, options.Allowed.HasFlag(Insecure.Anonymous), audit);
         IssuerClient issuer = new(options.OidcAuthorityFile, options.OidcTokenFile);
         IssuerKeys issuerKeys = new(issuer, TimeSpan.FromMicroseconds(options.ScaledMicros(IssuerPauseMillis)), Access.Changes.Tell);
@@ -59,7 +59,6 @@ internal sealed class NodeSecurity : IAsyncDisposable
     public async ValueTask DisposeAsync()
     {
         await _keeper.DisposeAsync();
-        _passwords.Dispose();
         Users.Dispose();
     }
 }

@@ -1,40 +1,54 @@
 namespace RaftKv.Node.Security;
 
 /// <summary>
-/// Counts the failed logins of each name at each address, and slows down further ones. No account is ever locked, or anybody could lock
-/// root out. Times are µs. Not thread-safe.
+/// Counts the different passwords that were tried for each name at each address, and slows down further ones. A password that is tried
+/// again reveals nothing new, so it counts only once. No account is ever locked, or anybody could lock root out. Times are µs. Not
+/// thread-safe.
 /// </summary>
-/// <remarks>
-/// Each entry has cost a hash within the last minute, or is of a user who has logged in. One thread hashes, so invented names make some
-/// hundreds at most.
-/// </remarks>
-internal sealed class LoginThrottle
+/// <param name="capacity">Bounds the entries, because an abandoned login makes one without costing a hash.</param>
+internal sealed class LoginThrottle(int capacity = 16_384)
 {
     private const int FreeFailures = 5;
     private const int AlarmingFailures = 10;
     private const int MaxAlarms = 10;
+    private const int MaxPasswords = 8;
     private const long PauseMicros = 1_000_000;
     private const long MinuteMicros = 60_000_000;
 
     private readonly Dictionary<(string Address, string Name), Attempts> _attempts = [];
+    private readonly Dictionary<string, int> _namesByAddress = [];
 
-    /// <summary>False: it must wait. Ask this before anything tells whether the password is right.</summary>
-    public bool TryBegin(long now, string address, string name)
-    {
-        if (!_attempts.TryGetValue((address, name), out Attempts? attempts) || attempts.Count < FreeFailures) return true;
-        if (now < attempts.NextAt) return false;
-        attempts.NextAt = now + PauseMicros;
-        return true;
-    }
+    /// <summary>Tells whether the login must be rejected for now. Ask this before anything tells whether the password is right.</summary>
+    public bool IsPaused(long now, string address, string name) =>
+        _attempts.GetValueOrDefault((address, name)) is { Count: >= FreeFailures } attempts && now < attempts.NextAt;
+
+    /// <summary>An address may add a name only while it has fewer entries than are free, so a few addresses cannot take them all.</summary>
+    public bool HasRoom(string address, string name) =>
+        _attempts.ContainsKey((address, name)) || _namesByAddress.GetValueOrDefault(address) < capacity - _attempts.Count;
+
+    /// <summary>Tells whether a hash has proved the password wrong for this name and address.</summary>
+    public bool IsKnownWrong(string address, string name, string digest) =>
+        _attempts.GetValueOrDefault((address, name))?.IsWrongByDigest.GetValueOrDefault(digest) == true;
 
     /// <summary>
     /// Counts an attempt as soon as it is queued for hashing, so that parallel guesses gain nothing. An attempt that the full queue has
     /// rejected counts too, if the rejection reveals that the password is wrong.
     /// </summary>
-    public void OnTried(long now, string address, string name)
+    public void OnTried(long now, string address, string name, string digest)
     {
         Attempts attempts = AttemptsOf(address, name);
+        bool isNew = attempts.IsWrongByDigest.TryAdd(digest, false);
+#if MUTANTS
+        isNew |= Raft.Mutants.On(Raft.Mutant.SamePasswordCountsAgain);
+#endif
+        if (!isNew) return;
+        if (attempts.IsWrongByDigest.Count > MaxPasswords) attempts.IsWrongByDigest.RemoveAt(0);
         (attempts.Count, attempts.NextAt) = (attempts.Count + 1, now + PauseMicros);
+    }
+
+    public void OnHashedWrong(string address, string name, string digest)
+    {
+        if (_attempts.GetValueOrDefault((address, name))?.IsWrongByDigest is { } tried && tried.ContainsKey(digest)) tried[digest] = true;
     }
 
     /// <summary>Only a password that has proved wrong counts for an alarm.</summary>
@@ -45,10 +59,12 @@ internal sealed class LoginThrottle
         if (times.Count > AlarmingFailures) times.Dequeue();
     }
 
-    /// <param name="wasHashed">Without hashing only a pause ends. Otherwise each login of a program would clear the count of a guesser beside it.</param>
-    public void OnSucceeded(string address, string name, bool wasHashed)
+    /// <param name="wasQueued">
+    /// A cached password only ends a pause. Otherwise each login of a program would clear the count of a guesser beside it.
+    /// </param>
+    public void OnSucceeded(string address, string name, bool wasQueued)
     {
-        if (wasHashed || _attempts.GetValueOrDefault((address, name))?.Count >= FreeFailures) _attempts.Remove((address, name));
+        if (wasQueued || _attempts.GetValueOrDefault((address, name))?.Count >= FreeFailures) Forget(address, name);
     }
 
     /// <summary>Forgets what is older than a minute, and returns the alarms.</summary>
@@ -59,7 +75,7 @@ internal sealed class LoginThrottle
         foreach (var ((address, name), attempts) in _attempts)
         {
             int recent = attempts.FailedAt.Count(at => now - at < MinuteMicros);
-            if (recent == 0 && now - attempts.NextAt >= MinuteMicros) _attempts.Remove((address, name));
+            if (recent == 0 && now - attempts.NextAt >= MinuteMicros) Forget(address, name);
             Count($"from {address}", recent);
             if (isUser(name)) Count($"of the user '{name}'", recent);
         }
@@ -73,8 +89,17 @@ internal sealed class LoginThrottle
         void Count(string who, int more) => counts[who] = counts.GetValueOrDefault(who) + more;
     }
 
-    private Attempts AttemptsOf(string address, string name) =>
-        _attempts.GetValueOrDefault((address, name)) ?? (_attempts[(address, name)] = new Attempts());
+    private Attempts AttemptsOf(string address, string name)
+    {
+        if (_attempts.TryGetValue((address, name), out Attempts? known)) return known;
+        _namesByAddress[address] = _namesByAddress.GetValueOrDefault(address) + 1;
+        return _attempts[(address, name)] = new Attempts();
+    }
+
+    private void Forget(string address, string name)
+    {
+        if (_attempts.Remove((address, name)) && --_namesByAddress[address] == 0) _namesByAddress.Remove(address);
+    }
 
     private sealed class Attempts
     {
@@ -82,6 +107,9 @@ internal sealed class LoginThrottle
         public int Count { get; set; }
 
         public long NextAt { get; set; }
+
+        /// <summary>The last passwords that were counted, oldest first. A value is true once a hash has proved it wrong.</summary>
+        public OrderedDictionary<string, bool> IsWrongByDigest { get; } = [];
 
         /// <summary>Of the last ones.</summary>
         public Queue<long> FailedAt { get; } = [];

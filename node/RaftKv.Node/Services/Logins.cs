@@ -3,6 +3,7 @@ using System.Text.Unicode;
 using RaftKv.Contracts;
 using RaftKv.Controller;
 using RaftKv.Node.Calls;
+using RaftKv.Node.Native;
 using RaftKv.Node.Security;
 
 namespace RaftKv.Node.Services;
@@ -12,23 +13,31 @@ internal sealed class Logins(Access access, Passwords passwords, Tokens tokens, 
 {
     private const string Basic = "Basic ", Bearer = "Bearer ";
 
+    /// <summary>Anybody can make a login wait, and its request stays in memory meanwhile.</summary>
+    private const int MaxRequestBytes = 8 * Limits.Kibi;
+
     public TimeSpan TokenLife => tokens.Life;
 
-    /// <summary>Returns a token.</summary>
-    public async Task<string> LoginAsync(Caller caller, string name, string password)
+    /// <summary>Returns a token. etcd's clients do not retry a login, so one without a deadline waits as long as allowed.</summary>
+    public async Task<string> LoginAsync(Caller caller, string name, string password, long requestBytes)
     {
+        if (requestBytes > MaxRequestBytes)
+            throw new ApiException(ErrorCode.BadArgument, $"the login request has {requestBytes} bytes, the limit is {MaxRequestBytes}");
+        long deadline = Math.Min(caller.Expiry, BootClock.DeadlineIn(Limits.Default.MaxDeadlineMillis));
         await access.AwaitCurrentAsync(caller.Gone);
         AccessState state = access.State;
         if (!state.Settings.IsEnabled) throw new ApiException(ErrorCode.ChangeRefused, "authentication is off") { Refusal = AccessRefusal.NotEnabled };
         if (caller.Identity.Origin?.Certificate?.Refusal is { } refusal) throw new ApiException(ErrorCode.Unauthenticated, refusal);
         ExpectKey(state);
-        return tokens.Make(await UserOfAsync(caller.Identity, state, name, password, caller.Gone), state.Settings.TokenKey);
+        return tokens.Make(await UserOfAsync(caller.Identity, state, name, password, deadline, caller.Gone), state.Settings.TokenKey);
     }
 
     /// <param name="unverified">The request, as far as it is known without the header.</param>
     /// <param name="header">Basic and a password, Bearer and a token, or a token alone.</param>
     /// <param name="known">The connection's last credential.</param>
-    public async ValueTask<Credential> VerifyAsync(Identity unverified, string header, Credential? known, bool isEtcd, CancellationToken gone)
+    /// <param name="timeoutMillis">How long a password may wait for its turn to be hashed.</param>
+    public async ValueTask<Credential> VerifyAsync(
+        Identity unverified, string header, Credential? known, bool isEtcd, int timeoutMillis, CancellationToken gone)
     {
         AccessState state = access.State;
         if (!state.Settings.IsEnabled) return Credential.Ignored;
@@ -37,7 +46,7 @@ internal sealed class Logins(Access access, Passwords passwords, Tokens tokens, 
         if (header.StartsWith(Basic, StringComparison.OrdinalIgnoreCase))
         {
             var (name, password) = ReadBasic(header[Basic.Length..].Trim());
-            UserRecord user = await UserOfAsync(unverified, state, name, password, gone);
+            UserRecord user = await UserOfAsync(unverified, state, name, password, BootClock.DeadlineIn(timeoutMillis), gone);
             return new Credential(CredentialKind.Password) { Text = text, User = (user.Id, user.Generation) };
         }
 
@@ -70,32 +79,31 @@ internal sealed class Logins(Access access, Passwords passwords, Tokens tokens, 
             : throw new ApiException(ErrorCode.Unauthenticated, "Basic must be followed by the base64 of NAME:PASSWORD") { Refusal = AccessRefusal.BadToken };
     }
 
-    private async Task<UserRecord> UserOfAsync(Identity identity, AccessState state, string name, string password, CancellationToken gone)
+    private async Task<UserRecord> UserOfAsync(
+        Identity identity, AccessState state, string name, string password, long deadline, CancellationToken gone)
     {
         UserRecord? user = state.Users.GetValueOrDefault(name);
-        Task<bool> check;
-        try
-        {
-            check = passwords.IsRightAsync(name, user, password, identity.Address);
-        }
-        catch (AccessRefusedException refused)
-        {
-            audit.OnLogin(identity, user, refused.Error);
-            throw ApiException.Of(refused);
-        }
 
         // A guesser that does not wait for its answer is in the log too.
-        if (await AuditAsync().WaitAsync(gone)) return user!;
+        if (await CheckAndAuditAsync().WaitAsync(gone)) return user!;
         throw new ApiException(ErrorCode.Unauthenticated, "the name or the password is wrong")
         {
             Refusal = user is { PasswordHash: "" } ? AccessRefusal.NoPassword : AccessRefusal.WrongPassword,
         };
 
-        async Task<bool> AuditAsync()
+        async Task<bool> CheckAndAuditAsync()
         {
-            bool isRight = await check;
-            audit.OnLogin(identity, user, isRight ? null : ErrorCode.Unauthenticated);
-            return isRight;
+            try
+            {
+                bool isRight = await passwords.IsRightAsync(name, user, password, identity.Address, deadline, gone);
+                audit.OnLogin(identity, user, isRight ? null : ErrorCode.Unauthenticated);
+                return isRight;
+            }
+            catch (AccessRefusedException refused)
+            {
+                audit.OnLogin(identity, user, refused.Error);
+                throw ApiException.Of(refused);
+            }
         }
     }
 }

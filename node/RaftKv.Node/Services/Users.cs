@@ -200,10 +200,17 @@ internal sealed class Users(
         return Decide(access.State, read);
     }
 
-    private Task<string> HashAsync(Caller caller, string? password)
+    private async Task<string> HashAsync(Caller caller, string? password)
     {
         access.Demand(caller, AccessAction.Administer);
-        return password is null ? Task.FromResult("") : Decide(access.State, _ => passwords.HashAsync(password, caller.Identity.Address));
+        try
+        {
+            return password is null ? "" : await passwords.HashAsync(password, caller.Deadline, caller.Gone);
+        }
+        catch (AccessRefusedException refused)
+        {
+            throw ApiException.Of(refused);
+        }
     }
 
     private async Task<AccessChanged> ChangeAsync(Caller caller, string what, Func<AccessRules, AccessChange?> decide)

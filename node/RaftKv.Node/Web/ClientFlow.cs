@@ -75,6 +75,9 @@ internal static class ClientFlow
         if (bytes > DispatchedCall.SmallBytes) http.Features.Set(new KeptDocument(2L * bytes));
     }
 
+    /// <summary>Returns the size of the request's JSON document, or 0 if it has none or a small one.</summary>
+    public static long DocumentBytes(this HttpContext http) => (http.Features.Get<KeptDocument>()?.Bytes ?? 0) / 2;
+
     /// <summary>Waits while the client lags. Throws <see cref="OperationCanceledException"/> if it was too slow.</summary>
     public static ValueTask<FlushResult> FlushAsync(this HttpContext http, CancellationToken cancel)
     {

@@ -140,6 +140,15 @@ public sealed class AuditTests(GuardedNode node) : IClassFixture<GuardedNode>
         RawHttp2.Exchange Guess(int i) => guesser.Open("GET /v1/whoami", null, Session.Basic("guessed", $"wrong-{i}"));
     }
 
+    [Theory]
+    [InlineData("POST /v1/login")]
+    [InlineData("POST /v3/auth/authenticate")]
+    public void A_large_login_request_is_not_kept_waiting(string line)
+    {
+        string padded = $"{{'name':'pat',{new string(' ', 8_192)}'password':'{Password}'}}";
+        Assert.Equal(400, node.As(null).Ask(line, padded).Status);
+    }
+
     private static string Shown(JsonElement line) => string.Join('|',
         from name in (string[])["user", "credential", "call", "keys", "result", "detail"]
         select line.TryGetProperty(name, out JsonElement member) ? $"{member}" : "");

@@ -10,17 +10,18 @@ public sealed class PasswordTests
     private const long Second = 1_000_000;
 
     private static readonly string s_hash = BCrypt.Net.BCrypt.HashPassword("right", 4);
+    private static readonly UserRecord s_alice = new(1, "alice") { PasswordHash = s_hash };
 
     [Theory]
     [InlineData(0)]
     [InlineData(3)]
     public async Task An_empty_password_and_one_of_zero_bytes_pass_only_as_an_exception(int length)
     {
-        using Passwords strict = new(), lenient = new(allowsEmpty: true);
+        Passwords strict = new(new HashQueue()), lenient = new(new HashQueue(), allowsEmpty: true);
         UserRecord root = new(1, "root") { PasswordHash = BCrypt.Net.BCrypt.HashPassword("", 4) };
         string password = new('\0', length);
-        Assert.True(await lenient.IsRightAsync(root.Name, root, lenient.CheckNew(password)!, Address));
-        await Assert.ThrowsAsync<AccessRefusedException>(() => strict.IsRightAsync(root.Name, root, password, Address));
+        Assert.True(await LoginAsync(lenient, root, lenient.CheckNew(password)!));
+        await Assert.ThrowsAsync<AccessRefusedException>(() => LoginAsync(strict, root, password));
         Assert.Throws<AccessRefusedException>(() => strict.CheckNew(password));
     }
 
@@ -37,69 +38,116 @@ public sealed class PasswordTests
     }
 
     [Fact]
+    public async Task A_crowd_of_users_at_one_address_waits_and_logs_in()
+    {
+        HashQueue queue = new();
+        Passwords passwords = new(queue);
+        TaskCompletionSource resume = await HashQueueTests.BlockAsync(queue);
+        Task<bool>[] logins = [.. Enumerable.Range(1, 48).Select(id => LoginAsync(passwords, UserOf(id), "right"))];
+        resume.SetResult();
+        Assert.DoesNotContain(false, await Task.WhenAll(logins));
+    }
+
+    [Fact]
     public async Task A_login_that_finds_the_queue_full_has_not_failed_and_other_addresses_find_a_place()
     {
-        using Passwords passwords = new();
-        List<Task<bool>> admitted = [];
-        foreach (string address in (string[])[Address, "192.0.2.2"])
-        {
-            for (int refusals = 0; refusals < 10;)
-            {
-                Exception? refusal = Record.Exception(() => admitted.Add(Login(address)));
-                if (refusal is not null) Assert.EndsWith("passwords wait to be hashed", refusal.Message, StringComparison.Ordinal);
-                refusals = refusal is null ? 0 : refusals + 1;
-            }
-        }
+        HashQueue queue = new(capacity: 4);
+        Passwords passwords = new(queue);
+        TaskCompletionSource resume = await HashQueueTests.BlockAsync(queue);
+        List<Task<bool>> admitted = [LoginAsync(passwords, UserOf(2), "right"), LoginAsync(passwords, UserOf(3), "right")];
+        for (int refusals = 0; refusals < 10; refusals++)
+            Assert.EndsWith("passwords wait to be hashed", await RefusalOfAsync(passwords, $"wrong-{refusals}"), StringComparison.Ordinal);
 
-        admitted.Add(Login("192.0.2.3"));
+        admitted.Add(LoginAsync(passwords, UserOf(4), "right", "192.0.2.2"));
         Assert.Empty(passwords.Look(AccessState.Empty));
+        resume.SetResult();
         Assert.DoesNotContain(false, await Task.WhenAll(admitted));
-
-        Task<bool> Login(string address)
-        {
-            UserRecord user = new((ulong)admitted.Count + 1, $"user-{admitted.Count}") { PasswordHash = s_hash };
-            return passwords.IsRightAsync(user.Name, user, "right", address);
-        }
     }
 
     [Fact]
     public async Task A_full_queue_gives_no_free_guesses_at_a_remembered_password()
     {
-        using Passwords passwords = new();
-        UserRecord alice = new(1, "alice") { PasswordHash = s_hash };
-        Assert.True(await passwords.IsRightAsync(alice.Name, alice, "right", Address));
-        List<string?> refusals = [];
-        for (int guess = 0, junk = 0; guess < 6; guess++)
-        {
-            while (RefusalOf($"junk-{junk++}", null, "x") is null) continue;
-            refusals.Add(RefusalOf(alice.Name, alice, $"guess-{guess}"));
-        }
+        HashQueue queue = new(capacity: 2);
+        Passwords passwords = new(queue);
+        Assert.True(await LoginAsync(passwords, s_alice, "right"));
+        TaskCompletionSource resume = await HashQueueTests.BlockAsync(queue);
+        Task<bool> queued = LoginAsync(passwords, UserOf(2), "right");
+        for (int guess = 0; guess < 5; guess++) await RefusalOfAsync(passwords, $"guess-{guess}");
+        string refusal = await RefusalOfAsync(passwords, "guess-5");
+        resume.SetResult();
+        Assert.StartsWith("too many logins", refusal, StringComparison.Ordinal);
+        Assert.True(await queued);
+    }
 
-        Assert.Contains(refusals, refusal => refusal?.StartsWith("too many logins", StringComparison.Ordinal) == true);
+    [Fact]
+    public async Task Abandoned_guesses_count_and_a_pause_hides_which_passwords_were_tried()
+    {
+        Passwords passwords = new(new HashQueue());
+        Assert.False(await LoginAsync(passwords, s_alice, "mistyped"));
+        for (int guess = 0; guess < 4; guess++) await RefusalOfAsync(passwords, $"guess-{guess}", new CancellationToken(canceled: true));
+        foreach (string password in (string[])["mistyped", "guess-0", "right"])
+            Assert.StartsWith("too many logins", await RefusalOfAsync(passwords, password), StringComparison.Ordinal);
+    }
 
-        string? RefusalOf(string name, UserRecord? user, string password) =>
-            Record.Exception(() => { _ = passwords.IsRightAsync(name, user, password, Address); })?.Message;
+    [Fact]
+    public async Task A_stale_password_is_hashed_once_and_shuts_nobody_out()
+    {
+        Passwords passwords = new(new HashQueue());
+        Assert.False(await LoginAsync(passwords, s_alice, "old"));
+
+        // A cancelled login is never hashed, so these results show that the password is known to be wrong.
+        for (int retry = 0; retry < 20; retry++) Assert.False(await LoginAsync(passwords, s_alice, "old", gone: new(canceled: true)));
+        Assert.Single(passwords.Look(AccessState.Empty));
+        Assert.True(await LoginAsync(passwords, s_alice with { PasswordHash = BCrypt.Net.BCrypt.HashPassword("old", 4) }, "old"));
+        Assert.True(await LoginAsync(passwords, s_alice, "right"));
     }
 
     [Fact]
     public void Failures_slow_down_only_their_name_at_their_address_and_are_forgotten_after_a_minute()
     {
         LoginThrottle throttle = new();
-        foreach (string name in Enumerable.Range(0, 100).Select(i => $"junk-{i}").Concat(Enumerable.Repeat("pat", 5))) Fail(name);
-        Assert.False(throttle.TryBegin(Second - 1, Address, "pat"));
-        Assert.True(throttle.TryBegin(0, Address, "sam"));
-        Assert.True(throttle.TryBegin(0, "192.0.2.2", "pat"));
-        Assert.Equal((true, false), (throttle.TryBegin(Second, Address, "pat"), throttle.TryBegin(Second, Address, "pat")));
+        int guesses = 0;
+        foreach (string name in Enumerable.Range(0, 100).Select(i => $"junk-{i}").Concat(Enumerable.Repeat("pat", 5))) Fail(0, name);
+        Assert.False(TryBegin(Second - 1, Address, "pat"));
+        Assert.True(TryBegin(0, Address, "sam"));
+        Assert.True(TryBegin(0, "192.0.2.2", "pat"));
+        Assert.Equal((true, false), (TryBegin(Second, Address, "pat"), TryBegin(Second, Address, "pat")));
         Assert.Equal($"10 or more logins from {Address} have failed within a minute", Assert.Single(throttle.Look(Second, name => name == "pat")).Text);
 
         Assert.Empty(throttle.Look(62 * Second, name => name == "pat"));
-        Assert.Equal((true, true), (throttle.TryBegin(62 * Second, Address, "pat"), throttle.TryBegin(62 * Second, Address, "pat")));
+        Assert.Equal((true, true), (TryBegin(62 * Second, Address, "pat"), TryBegin(62 * Second, Address, "pat")));
 
-        void Fail(string name)
+        void Fail(long now, string name)
         {
-            Assert.True(throttle.TryBegin(0, Address, name));
-            throttle.OnTried(0, Address, name);
-            throttle.OnFailed(0, Address, name);
+            Assert.True(TryBegin(now, Address, name));
+            throttle.OnFailed(now, Address, name);
+        }
+
+        bool TryBegin(long now, string address, string name)
+        {
+            if (throttle.IsPaused(now, address, name)) return false;
+            throttle.OnTried(now, address, name, $"guess-{guesses++}");
+            return true;
         }
     }
+
+    [Fact]
+    public void Invented_names_fill_only_the_share_of_their_address_for_a_minute()
+    {
+        LoginThrottle throttle = new(capacity: 8);
+        for (int name = 0; name < 4; name++) throttle.OnTried(0, Address, $"junk-{name}", "");
+        Assert.False(throttle.HasRoom(Address, "pat"));
+        Assert.True(throttle.HasRoom("192.0.2.2", "pat"));
+        throttle.Look(62 * Second, _ => false);
+        Assert.True(throttle.HasRoom(Address, "pat"));
+    }
+
+    private static UserRecord UserOf(int id) => new((ulong)id, $"user-{id}") { PasswordHash = s_hash };
+
+    private static Task<bool> LoginAsync(
+        Passwords passwords, UserRecord user, string password, string address = Address, CancellationToken gone = default) =>
+        passwords.IsRightAsync(user.Name, user, password, address, HashQueueTests.Deadline, gone);
+
+    private static async Task<string> RefusalOfAsync(Passwords passwords, string password, CancellationToken gone = default) =>
+        (await Assert.ThrowsAsync<AccessRefusedException>(() => LoginAsync(passwords, s_alice, password, gone: gone))).Message;
 }

@@ -1,0 +1,128 @@
+using RaftKv.Contracts;
+using RaftKv.Controller;
+using RaftKv.Node.Native;
+
+namespace RaftKv.Node.Security;
+
+/// <summary>
+/// Runs password hashes one at a time. Client addresses take turns, and the hashes of one address run in the order of their arrival. A hash
+/// that nobody waits for any more never runs. Any thread may call it.
+/// </summary>
+/// <param name="capacity">The default gives one address about as many slots as can be hashed within the longest deadline.</param>
+internal sealed class HashQueue(int capacity = 2_048)
+{
+    private readonly Lock _lock = new();
+
+    /// <summary>The queued jobs of each address. The first address has the next turn, and no list is empty.</summary>
+    private readonly OrderedDictionary<string, List<Job>> _turns = [];
+    private int _count;
+    private Job? _running;
+    private bool _hasThread;
+
+    /// <summary>An address gets a slot only while it holds fewer slots than are free, so a few addresses cannot take them all.</summary>
+    public bool HasRoom(string address)
+    {
+        lock (_lock) return (_turns.GetValueOrDefault(address)?.Count ?? 0) < capacity - _count;
+    }
+
+    /// <summary>
+    /// Returns the result of the work. Throws <see cref="AccessRefusedException"/> if the queue is full, or if the deadline passes or the
+    /// caller leaves before the work has begun. Work that has begun is awaited to its end.
+    /// </summary>
+    /// <param name="id">Callers of one address that give the same id share one run.</param>
+    /// <param name="deadline">The time of <see cref="BootClock"/> until which the work may wait for its turn.</param>
+    public async Task<T> RunAsync<T>(string address, string id, Func<T> work, long deadline, CancellationToken gone)
+        where T : notnull
+    {
+        TimeSpan timeout = TimeSpan.FromMicroseconds(deadline - BootClock.NowMicros);
+        if (gone.IsCancellationRequested || timeout <= TimeSpan.Zero) throw Refusal();
+        Job job = Join(new Job(address, id, () => work()));
+        Task done = job.Done.Task;
+        await done.WaitAsync(timeout, gone).ConfigureAwait(ConfigureAwaitOptions.SuppressThrowing);
+        return TryLeave(job) ? throw Refusal() : (T)await job.Done.Task;
+    }
+
+    private AccessRefusedException Refusal() => new(ErrorCode.RateLimited, AccessRefusal.Other, $"{_count} passwords wait to be hashed");
+
+    /// <summary>Queues the job and returns it, or returns an equal job that is already queued or running.</summary>
+    private Job Join(Job job)
+    {
+        lock (_lock)
+        {
+            if (!HasRoom(job.Address)) throw Refusal();
+            if (_running?.Address == job.Address && _running.Id == job.Id) return _running;
+            if (!_turns.TryGetValue(job.Address, out List<Job>? jobs)) _turns.Add(job.Address, jobs = []);
+            if (jobs.Find(queued => queued.Id == job.Id) is { } same)
+            {
+                same.Waiters++;
+                return same;
+            }
+
+            jobs.Add(job);
+            _count++;
+            if (!_hasThread) FatalError.GuardedThread("PASSWORDS", Run).Start();
+            _hasThread = true;
+            return job;
+        }
+    }
+
+    /// <summary>Returns false if the job has begun. The last waiter that leaves takes the job out of the queue.</summary>
+    private bool TryLeave(Job job)
+    {
+        lock (_lock)
+        {
+            if (job.HasBegun) return false;
+#if MUTANTS
+            if (Raft.Mutants.On(Raft.Mutant.AbandonedLoginIsHashed)) return true;
+#endif
+            if (--job.Waiters == 0) Remove(job);
+            return true;
+        }
+    }
+
+    private void Remove(Job job)
+    {
+        List<Job> jobs = _turns[job.Address];
+        jobs.Remove(job);
+        _count--;
+        if (jobs.Count == 0) _turns.Remove(job.Address);
+    }
+
+    private void Run()
+    {
+        while (TakeNext() is { } job) job.Done.SetResult(job.Work());
+    }
+
+    /// <summary>Returns null if the queue is empty. The thread must then end.</summary>
+    private Job? TakeNext()
+    {
+        lock (_lock)
+        {
+            _hasThread = _count > 0;
+            if (!_hasThread) return _running = null;
+            _running = _turns.GetAt(0).Value[0];
+            _running.HasBegun = true;
+            Remove(_running);
+#if MUTANTS
+            if (Raft.Mutants.On(Raft.Mutant.AddressKeepsHashTurn)) return _running;
+#endif
+            if (_turns.Remove(_running.Address, out List<Job>? rest)) _turns.Add(_running.Address, rest);
+            return _running;
+        }
+    }
+
+    private sealed class Job(string address, string id, Func<object> work)
+    {
+        public string Address => address;
+
+        public string Id => id;
+
+        public Func<object> Work => work;
+
+        public TaskCompletionSource<object> Done { get; } = new(TaskCreationOptions.RunContinuationsAsynchronously);
+
+        public int Waiters { get; set; } = 1;
+
+        public bool HasBegun { get; set; }
+    }
+}
