@@ -323,6 +323,18 @@ public enum Mutant
     /// <summary>A watcher goes on with a shared read of the history that began after its next revision.</summary>
     WatchJoinsReadAheadOfIt,
 
+    /// <summary>Every stream takes a large revision, however much the others hold.</summary>
+    StalledWatchersUnbounded,
+
+    /// <summary>History that was read for stalled streams is never dropped.</summary>
+    HeldHistoryUnbounded,
+
+    /// <summary>A watcher that has waited for memory resumes after the events that did not fit.</summary>
+    ParkedWatcherSkipsNote,
+
+    /// <summary>A watcher that has gone back during a read of the history continues after that read.</summary>
+    WatcherThatWentBackKeepsRead,
+
     /// <summary>Progress is told before the events that it covers.</summary>
     ProgressOvertakesEvents,
 

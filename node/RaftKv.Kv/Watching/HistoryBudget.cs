@@ -7,18 +7,22 @@ internal sealed record HistoryChunk(EventsByKey Events, ulong Next);
 /// Bounds the history that waits for one stream's client to two chunks, however many watchers and shards the stream has: one that was read
 /// for its sake, and one that was read for others.
 /// </summary>
-internal sealed class HistoryBudget
+internal sealed class HistoryBudget(HeldHistory all)
 {
     private readonly HashSet<HistoryReader> _waiting = [];
-    private HistoryChunk? _last;
-    private int _holders;
+
+    /// <summary>How many watchers of the stream hold each chunk.</summary>
+    private readonly Dictionary<HistoryChunk, int> _holders = [];
     private bool _isReading;
 
+    /// <summary>The node has dropped a chunk that the stream did not take. Nothing is read for it until it takes notes again.</summary>
+    private bool _isStalled;
+
     /// <summary>A read may begin for the stream's sake.</summary>
-    public bool IsFree => _holders == 0 && !_isReading;
+    public bool IsFree => _holders.Count == 0 && !_isReading && !_isStalled;
 
     /// <summary>Whether a watcher of the stream may hold a chunk that was read for others.</summary>
-    public bool Admits(HistoryChunk chunk) => _holders == 0 || ReferenceEquals(_last, chunk);
+    public bool Admits(HistoryChunk chunk) => !_isStalled && (_holders.Count == 0 || _holders.ContainsKey(chunk));
 
     public void ResumeWhenFree(HistoryReader reader) => _waiting.Add(reader);
 
@@ -30,12 +34,24 @@ internal sealed class HistoryBudget
         ResumeIfFree();
     }
 
-    /// <summary>One more watcher holds the chunk.</summary>
-    public void OnHeld(HistoryChunk chunk) => (_last, _holders) = (chunk, _holders + 1);
-
-    public void OnReleased()
+    public void OnHeld(HistoryChunk chunk, Watcher watcher)
     {
-        if (--_holders == 0) _last = null;
+        _holders[chunk] = _holders.GetValueOrDefault(chunk) + 1;
+        all.Add(chunk, watcher);
+    }
+
+    public void OnReleased(HistoryChunk chunk, Watcher watcher)
+    {
+        if (--_holders[chunk] == 0) _holders.Remove(chunk);
+        all.Remove(chunk, watcher);
+        ResumeIfFree();
+    }
+
+    public void OnStalled() => _isStalled = true;
+
+    public void OnTaking()
+    {
+        _isStalled = false;
         ResumeIfFree();
     }
 

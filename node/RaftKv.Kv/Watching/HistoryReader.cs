@@ -87,6 +87,10 @@ internal sealed class HistoryReader(WatchHub hub, ShardFeed feed)
         hub.ReadRevisions(request, (error, chunk) =>
         {
             Place[] waiting = Array.FindAll(members, place => place.Watcher is { IsEnded: false, NeedsStore: true } && place.Watcher.Feed == feed);
+#if MUTANTS
+            if (!Raft.Mutants.On(Raft.Mutant.WatcherThatWentBackKeepsRead))
+#endif
+            waiting = Array.FindAll(waiting, place => HasReached(place.Watcher, from));
             if (error is null) Deliver(waiting, new HistoryChunk(new EventsByKey(chunk!.Events), chunk.Next), budget);
             else if (chunk is not null) Refuse(waiting.Where(place => place.Watcher.Next == from), error, chunk, isShared: members.Length > 1);
             budget.OnReadEnded();
@@ -96,12 +100,15 @@ internal sealed class HistoryReader(WatchHub hub, ShardFeed feed)
     }
 
     /// <summary>A watcher that still holds its last chunk joins too: its client will mostly have taken that before the answer comes.</summary>
-    private static bool Joins(Place place, ulong from)
+    private static bool Joins(Place place, ulong from) => !place.ReadsAlone && HasReached(place.Watcher, from);
+
+    /// <summary>Ask this again when the answer comes, because a watcher goes back when the node has no memory for its events.</summary>
+    private static bool HasReached(Watcher watcher, ulong from)
     {
 #if MUTANTS
-        if (Raft.Mutants.On(Raft.Mutant.WatchJoinsReadAheadOfIt)) return !place.ReadsAlone;
+        if (Raft.Mutants.On(Raft.Mutant.WatchJoinsReadAheadOfIt)) return true;
 #endif
-        return !place.ReadsAlone && place.Watcher.ReadUpTo >= from;
+        return watcher.ReadUpTo >= from;
     }
 
     /// <param name="reserved">Of the stream for whose sake the chunk was read.</param>

@@ -11,6 +11,9 @@ public sealed record WatchOptions
     /// <summary>Recent events of all shards, in equal shares.</summary>
     public long RecentBytes { get; init; } = 16 * Limits.Mebi;
 
+    /// <summary>Events that all streams have taken and not sent. History that they have not taken gets a quarter of this on top.</summary>
+    public long UnsentBytes { get; init; } = Limits.Default.MaxUntakenAnswerBytes / 2;
+
     /// <summary>One watcher's queue.</summary>
     public int QueueBytes { get; init; } = Limits.Mebi;
 
@@ -47,6 +50,13 @@ public sealed class WatchHub(WatchOptions options, LiveMap map, ShardRead read, 
 
     /// <summary>What the events in memory take.</summary>
     public long RecentBytes => _feeds.Values.Sum(feed => feed.Recent.Bytes);
+
+    /// <summary>The memory of the events that wait for clients.</summary>
+    public long UnsentBytes => Unsent.Bytes + Held.Bytes;
+
+    internal UnsentEvents Unsent { get; } = new(options.UnsentBytes, then => later(then));
+
+    internal HeldHistory Held { get; } = new(options.UnsentBytes / 4);
 
     internal WatchOptions Options => options;
 

@@ -4,10 +4,12 @@ namespace RaftKv.Kv;
 
 /// <summary>
 /// The watchers of one connection to a client. Its owner takes notes when the client has room for them, and only then is more read for it.
-/// So a client that does not read costs a few chunks, and a queue of numbers for each watcher.
+/// So a client that does not read costs a few chunks, and a queue of numbers for each watcher. <see cref="UnsentEvents"/> and
+/// <see cref="HeldHistory"/> bound the chunks of all streams together.
 /// </summary>
 /// <param name="onReady">Says that <see cref="Take"/> should be called. It must not call into the hub.</param>
-public sealed class WatchStream(WatchHub hub, Action onReady)
+/// <param name="copies">How many private copies of a large note the owner makes to send it.</param>
+public sealed class WatchStream(WatchHub hub, Action onReady, int copies = 0)
 {
     private readonly Dictionary<long, Watcher> _watchers = [];
     private readonly Queue<Watcher> _ready = [];
@@ -22,7 +24,10 @@ public sealed class WatchStream(WatchHub hub, Action onReady)
 
     internal WatchOptions Options => hub.Options;
 
-    internal HistoryBudget Budget { get; } = new();
+    internal HistoryBudget Budget { get; } = new(hub.Held);
+
+    /// <summary>Counts the notes that were taken last. The owner tells it how their sending goes.</summary>
+    public SendBudget Sending { get; } = new(hub.Unsent, largeBytes: 2L * hub.Options.ChunkBytes, copies);
 
     public int Count => _watchers.Count;
 
@@ -64,6 +69,7 @@ public sealed class WatchStream(WatchHub hub, Action onReady)
     {
         foreach (Watcher watcher in _watchers.Values.ToArray()) End(watcher);
         _notes.Clear();
+        Sending.OnSent();
     }
 
     /// <summary>Tells the watchers that want it how far they have come, unless their shard is cut off.</summary>
@@ -84,9 +90,11 @@ public sealed class WatchStream(WatchHub hub, Action onReady)
         Signal();
     }
 
-    /// <summary>The next notes, about a chunk of them; perhaps none.</summary>
+    /// <summary>The next notes, about a chunk of them; perhaps none. The previous ones must have been sent.</summary>
     public List<WatchNote> Take()
     {
+        Sending.OnSent();
+        Budget.OnTaking();
         long budget = Options.ChunkBytes;
         for (int turns = _ready.Count; turns > 0 && budget > 0; turns--) Serve(_ready.Dequeue(), ref budget);
         if (_progressAt is { } revision) TryTellAll(revision);
@@ -123,6 +131,7 @@ public sealed class WatchStream(WatchHub hub, Action onReady)
     {
         if (watcher.IsEnded) return;
         if (watcher.Take(ref budget) is { } events) _notes.Add(events);
+        if (watcher.IsParked) return;
         if (watcher.ProgressAt is { } owed) TryTell(watcher, owed);
         watcher.IsBusy = watcher.HasMore && !watcher.NeedsStore;
         if (watcher.IsBusy) _ready.Enqueue(watcher);
@@ -186,6 +195,7 @@ public sealed class WatchStream(WatchHub hub, Action onReady)
         watcher.IsEnded = true;
         watcher.Feed.Remove(watcher);
         watcher.Release();
+        hub.Unsent.Forget(watcher);
         _watchers.Remove(watcher.Id);
         hub.Watchers--;
     }

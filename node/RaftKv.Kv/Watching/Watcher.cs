@@ -39,6 +39,9 @@ internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, Sha
     /// <summary>It waits in the queue of its stream.</summary>
     public bool IsBusy { get; set; }
 
+    /// <summary>Its next note waits for memory in <see cref="UnsentEvents"/>. It stays busy meanwhile, so nothing else wakes it.</summary>
+    public bool IsParked { get; private set; }
+
     /// <summary>It owes a note of progress, as soon as it has reached this revision.</summary>
     public ulong? ProgressAt { get; set; }
 
@@ -110,16 +113,29 @@ internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, Sha
     public void Hold(HistoryChunk chunk)
     {
         _held = chunk;
-        Budget.OnHeld(chunk);
+        Budget.OnHeld(chunk, this);
         Wake();
     }
 
     /// <summary>Lets go of the chunk that it holds, if any.</summary>
     public void Release()
     {
-        if (_held is null) return;
+        if (_held is not { } chunk) return;
         _held = null;
-        Budget.OnReleased();
+        Budget.OnReleased(chunk, this);
+    }
+
+    /// <summary>Gives up a chunk that its stream has not taken. The watcher keeps its place, and reads those events again.</summary>
+    public void DropHistory()
+    {
+        Budget.OnStalled();
+        Release();
+    }
+
+    public void Unpark()
+    {
+        (IsParked, IsBusy) = (false, false);
+        Wake();
     }
 
     private List<WatchEvent> TakeHeld(HistoryChunk chunk, ref long budget)
@@ -175,9 +191,25 @@ internal sealed class Watcher(long id, WatchQuery query, WatchStream stream, Sha
         return isTaken;
     }
 
+    /// <summary>Goes back to the first revision that its stream could not take, and keeps no events while it waits.</summary>
+    private void Park(ulong revision)
+    {
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.ParkedWatcherSkipsNote)) revision = Next;
+#endif
+        (_next, IsBehind, IsParked, _queue, _queuedBytes) = (revision, true, true, null, 0);
+        Feed.History.Remove(this);
+    }
+
     private WatchNote? NoteOf(List<WatchEvent> events)
     {
         if (events.Count == 0) return null;
+        if (!stream.Sending.TryTake(this, events))
+        {
+            Park(events[0].Revision);
+            return null;
+        }
+
         AfterLastEvent = events[^1].Revision + 1;
         return new WatchNote(id, events[^1].Revision, events) { WantsPrevious = query.WantsPrevious };
     }

@@ -12,6 +12,9 @@ internal abstract class EtcdAnswers(HttpResponse response) : IAnswerWriter
 {
     public bool HasStarted => response.HasStarted;
 
+    /// <summary>The memory that a large message takes while it waits for the client, as a multiple of its encoded fields.</summary>
+    public virtual int Copies => 0;
+
     protected HttpResponse Response => response;
 
     /// <summary>Call this before the first <see cref="Write"/>. An error before it is the whole answer.</summary>

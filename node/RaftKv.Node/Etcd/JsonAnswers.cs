@@ -14,8 +14,11 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
 
     private static readonly JsonFormatter s_formatter = new(JsonFormatter.Settings.Default.WithPreserveProtoFieldNames(true));
 
-    private readonly Queue<byte[]> _lines = [];
+    private readonly Queue<ReadOnlyMemory<byte>> _lines = [];
     private long _lineBytes;
+
+    /// <summary>A line in base64 is a third larger than its message, and Kestrel copies the whole line into its buffers.</summary>
+    public override int Copies => 3;
 
     public override Task StartAsync()
     {
@@ -31,12 +34,22 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
 
     public override Task WriteWholeAsync(IMessage message, IReadOnlyList<ReadOnlyMemory<byte>> moreFields, CancellationToken gone)
     {
-        ArrayBufferWriter<byte> fields = new();
+        ArrayBufferWriter<byte> fields = new(1 + moreFields.Sum(static piece => piece.Length));
         foreach (ReadOnlyMemory<byte> piece in moreFields) fields.Write(piece.Span);
         message.MergeFrom(fields.WrittenSpan);
-        string json = s_formatter.Format(message);
-        if (!Response.HasStarted) return ApiResponse.WriteBytesAsync(Response.HttpContext, Encoding.UTF8.GetBytes(json), ContentType);
-        WriteLine("result", json);
+        if (!Response.HasStarted)
+            return ApiResponse.WriteBytesAsync(Response.HttpContext, Encoding.UTF8.GetBytes(s_formatter.Format(message)), ContentType);
+
+        // The line is formatted straight into bytes. As a string, it would take several times its size.
+        using MemoryStream line = new(capacity: fields.WrittenCount / 2 * 3);
+        using (StreamWriter text = new(line, leaveOpen: true))
+        {
+            text.Write("{\"result\":");
+            s_formatter.Format(message, text);
+            text.Write("}\n");
+        }
+
+        Enqueue(line.GetBuffer().AsMemory(0, (int)line.Length));
         return SendLinesAsync(gone);
     }
 
@@ -73,21 +86,22 @@ internal sealed class JsonAnswers(HttpResponse response) : EtcdAnswers(response)
         await base.FlushAsync(gone);
     }
 
-    public void WriteLine(string member, string json)
-    {
-        byte[] line = Encoding.UTF8.GetBytes($"{{\"{member}\":{json}}}\n");
-        _lines.Enqueue(line);
-        _lineBytes += line.Length;
-    }
+    public void WriteLine(string member, string json) => Enqueue(Encoding.UTF8.GetBytes($"{{\"{member}\":{json}}}\n"));
 
     /// <summary>Sends each line as one HTTP chunk, because etcd3gw parses every chunk as a message. Call this at the end too.</summary>
     public async Task SendLinesAsync(CancellationToken gone)
     {
-        while (_lines.TryDequeue(out byte[]? line))
+        while (_lines.TryDequeue(out ReadOnlyMemory<byte> line))
         {
             _lineBytes -= line.Length;
             await Response.HttpContext.SendChunkAsync(line, _lineBytes, gone);
         }
+    }
+
+    private void Enqueue(ReadOnlyMemory<byte> line)
+    {
+        _lines.Enqueue(line);
+        _lineBytes += line.Length;
     }
 
     private void WriteText(string text) => Response.BodyWriter.Write(Encoding.UTF8.GetBytes(text));

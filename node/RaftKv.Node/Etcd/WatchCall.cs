@@ -24,7 +24,7 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
     [ThreadStatic]
     private static ByteWriter? t_events;
 
-    private readonly Subscription _subscription = watches.Subscribe(call.Caller);
+    private readonly Subscription _subscription = watches.Subscribe(call.Caller, answers.Copies);
     private readonly HashSet<long> _fragmenting = [];
 
     /// <summary>Held from a change of the subscription until its answer is sent. So no event overtakes "created" or "canceled".</summary>
@@ -101,8 +101,7 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
             await answers.StartAsync();
             answer?.Invoke();
             _owesNotes = true;
-            foreach (WatchNote note in answer is null ? _subscription.Take() : [])
-                if (!TrySendSmall(note)) await SendLargeAsync(note, _writing.Token);
+            if (answer is null) await _subscription.AwaitSentAsync(call.Http, SendNotesAsync());
             _owesNotes = false;
             await answers.FlushAsync(_writing.Token);
         }
@@ -110,6 +109,12 @@ internal sealed class WatchCall(EtcdHeaders headers, Watches watches, EtcdAnswer
         {
             _turn.Release();
         }
+    }
+
+    private async ValueTask SendNotesAsync()
+    {
+        foreach (WatchNote note in _subscription.Take())
+            if (!TrySendSmall(note)) await SendLargeAsync(note, _writing.Token);
     }
 
     /// <summary>The watches that follow in the same shard are created with it: their requests had arrived before the shard was asked.</summary>

@@ -160,7 +160,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         _recoveries = new Recoveries(survivor, view, access, loggers.CreateLogger<Recoveries>());
         ClientBudgets clients = new(limits, _resources);
         _metrics.Watch(controller, () => view.PeersOfOtherRelease);
-        _metrics.Watch(() => watches.Count, () => watches.HistoryReads);
+        _metrics.Watch(() => watches.Count, () => watches.HistoryReads, () => watches.UnsentBytes);
         _metrics.Watch(clients);
         _metrics.WatchLeases(() => router.Tables.LeaseRows, limits.MaxLeasesPerNode);
         _metrics.WatchBackups(() => _monitoring.Backup.AgeMillis / 1000);
@@ -339,6 +339,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     {
         ConfirmMicros = Math.Max(new WatchOptions().ConfirmMicros, 6 * options.ScaledMicros(options.ElectionTimeoutMillis)),
         RecentBytes = options.Resources.Scaled(new WatchOptions().RecentBytes, floor: 4 * Limits.Mebi),
+        UnsentBytes = options.Limits.MaxUntakenAnswerBytes / 2,
     };
 
     internal static RouterOptions RouterOptionsOf(NodeOptions options, DiskIdentity identity, ulong bootId) => new(identity.Name, bootId)

@@ -31,30 +31,26 @@ internal sealed class WatchEndpoint(Watches watches, Limits limits, string nodeN
         stream.Begin("created", start - 1);
         stream.Body.Json.WriteNumber("revision", head.Newest);
         stream.End();
-        await SendAsync(subscription, stream, start - 1, http.RequestAborted);
+        await SendAsync(http, subscription, stream, start - 1);
     }
 
-    private async Task SendAsync(Subscription subscription, EventStream stream, ulong sent, CancellationToken gone)
+    private async Task SendAsync(HttpContext http, Subscription subscription, EventStream stream, ulong sent)
     {
+        (CancellationToken gone, bool hasEnded) = (http.RequestAborted, false);
         using CancellationTokenSource end = CancellationTokenSource.CreateLinkedTokenSource(gone, stopping);
         try
         {
-            while (true)
+            while (!hasEnded)
             {
                 await stream.FlushAsync(end.Token);
 
                 // A note that is taken counts as sent when the node stops, so all waiting comes before that.
                 await subscription.WaitAsync(end.Token);
                 await stream.Share.WhenAvailableAsync(end.Token);
-                foreach (WatchNote note in subscription.Take())
-                {
-                    await WriteAsync(stream, note);
-                    sent = note.Revision;
-                    if (note.End is not null) return;
-                }
+                await subscription.AwaitSentAsync(http, SendNotesAsync());
             }
         }
-        catch (OperationCanceledException) when (!gone.IsCancellationRequested)
+        catch (OperationCanceledException) when (stopping.IsCancellationRequested && !gone.IsCancellationRequested)
         {
             if (subscription.With(static watch => watch.LastProgress()) is [{ } progress]) sent = progress.Revision;
             stream.Cancel(sent, ErrorCode.ShuttingDown, $"node {nodeName} is stopping: go on at another", sent + 1);
@@ -62,6 +58,16 @@ internal sealed class WatchEndpoint(Watches watches, Limits limits, string nodeN
         catch (ApiException problem)
         {
             stream.Cancel(sent, problem.Error, problem.Message, sent + 1);
+        }
+
+        async ValueTask SendNotesAsync()
+        {
+            foreach (WatchNote note in subscription.Take())
+            {
+                await WriteAsync(stream, note);
+                (sent, hasEnded) = (note.Revision, note.End is not null);
+                if (hasEnded) return;
+            }
         }
     }
 

@@ -21,10 +21,10 @@ internal sealed class Subscription : IDisposable
     private Grants? _grants;
     private (ulong User, int Watchers) _counted;
 
-    public Subscription(WatchHub hub, Lock hubLock, WatcherCounts counts, Access access, Caller caller)
+    public Subscription(WatchHub hub, Lock hubLock, WatcherCounts counts, Access access, Caller caller, int copies)
     {
         (_lock, _counts, _access, _caller) = (hubLock, counts, access, caller);
-        _stream = new WatchStream(hub, Wake);
+        _stream = new WatchStream(hub, Wake, copies);
         _listening = access.Changes.Listen(caller.Identity, Wake);
     }
 
@@ -53,13 +53,21 @@ internal sealed class Subscription : IDisposable
         return stream.Take();
     });
 
-    /// <summary>At least one note.</summary>
+    /// <summary>Gives back the memory of the notes that were taken last. Call this when they are sent.</summary>
+    public void OnSent()
+    {
+        if (_stream.Sending.IsCounted) With(static stream => stream.Sending.OnSent());
+    }
+
+    /// <summary>Returns at least one note, for a watch of the node's own. Its notes do not count as unsent.</summary>
     public async ValueTask<List<WatchNote>> NextAsync(CancellationToken cancellation)
     {
         while (true)
         {
             await WaitAsync(cancellation);
-            if (Take() is { Count: > 0 } notes) return notes;
+            List<WatchNote> notes = Take();
+            OnSent();
+            if (notes.Count > 0) return notes;
         }
     }
 

@@ -28,7 +28,10 @@ internal sealed class Watches
 
     public long HistoryReads => _hub.HistoryReads;
 
-    public Subscription Subscribe(Caller caller) => new(_hub, _lock, _counts, _access, caller);
+    public long UnsentBytes => _hub.UnsentBytes;
+
+    /// <param name="copies">How many private copies of a large note the caller makes to send it.</param>
+    public Subscription Subscribe(Caller caller, int copies = 0) => new(_hub, _lock, _counts, _access, caller, copies);
 
     /// <summary>
     /// Counts one watcher against the user's limit while the node watches on the user's behalf. Returns null while authentication is off.

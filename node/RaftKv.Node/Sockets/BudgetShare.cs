@@ -11,6 +11,9 @@ internal sealed class BudgetShare(ClientBudget budget)
 
     public long Held => Interlocked.Read(ref _held);
 
+    /// <summary>All bytes that the socket has moved so far.</summary>
+    public long Moved => Volatile.Read(ref _moved);
+
     /// <summary>For how many sweeps in a row the connection was slow. Only the sweep uses it.</summary>
     internal int SlowSeconds { get; set; }
 

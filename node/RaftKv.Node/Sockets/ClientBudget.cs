@@ -55,12 +55,15 @@ internal sealed class ClientBudget(long limit, bool sweepsItself = true)
             {
                 wait.OnSecond();
                 bool isOverdue = wait.IdleSeconds > MaxIdleSeconds || Math.Min(wait.Seconds, share.SlowSeconds) > patience;
-                if (isOverdue && wait.TryEnd()) Interlocked.Increment(ref _ended);
+                if (isOverdue && wait.TryEnd()) OnEnded();
             }
         }
 
         return true;
     }
+
+    /// <summary>Counts a request that was aborted because its client was too slow.</summary>
+    public void OnEnded() => Interlocked.Increment(ref _ended);
 
     internal void Add(long amount) => Interlocked.Add(ref _used, amount);
 

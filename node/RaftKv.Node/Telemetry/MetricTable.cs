@@ -47,6 +47,9 @@ internal static class MetricTable
     public static readonly MetricName WatchHistoryReads = Counter(
         "raftkv.watch.history.reads", "{read}", "Store reads for watchers whose events were not in memory",
         "Steady growth means that watchers cannot keep up with the writes, or keep reconnecting.");
+    public static readonly MetricName WatchUnsent = Gauge(
+        "raftkv.watch.unsent", "By", "Memory held by watch events that wait for clients",
+        "Near half of `maxUntakenAnswerBytes`, large revisions wait and stalled watches are aborted. Look for clients that do not read.");
 
     public static readonly MetricName Leases = Gauge(
         "raftkv.leases", "{lease}", "Leases in this node's memory, counted once per shard that holds the lease or one of its keys",
@@ -348,7 +351,10 @@ internal static class MetricTable
 
     public static IReadOnlyList<MetricSection> Sections { get; } =
     [
-        new("Requests", [Requests, DirectRequests, Connections, ConnectionsRefused, OpenStreams, UntakenBytes, SlowClients, Watchers, WatchHistoryReads]),
+        new(
+            "Requests",
+            [Requests, DirectRequests, Connections, ConnectionsRefused, OpenStreams, UntakenBytes, SlowClients, Watchers, WatchHistoryReads,
+                WatchUnsent]),
         new("Leases", [Leases, LeaseLimit]),
         new("Security", [SecurityAlarms, CertificateExpiry, FailedHandshakes, PlainConnections, PlainAllowed]),
         new("Writes, stage by stage", [Write, Persist, Commit, Apply, Reply]),

@@ -166,10 +166,11 @@ internal sealed class NodeMetrics : IDisposable
         Gauge(MetricTable.LeaseLimit, () => limit);
     }
 
-    public void Watch(Func<long> watchers, Func<long> historyReads)
+    public void Watch(Func<long> watchers, Func<long> historyReads, Func<long> unsentBytes)
     {
         Gauge(MetricTable.Watchers, watchers);
         Counter(MetricTable.WatchHistoryReads, historyReads);
+        Gauge(MetricTable.WatchUnsent, unsentBytes);
     }
 
     /// <param name="status">499 when the client went away before the answer.</param>

@@ -100,7 +100,8 @@ internal static class ClientFlow
 
     /// <summary>Writes and flushes one HTTP/1.1 chunk. Kestrel would divide and join buffered writes by the size of its buffers.</summary>
     /// <param name="queuedBytes">What the caller holds to send afterwards. It counts while the client lags.</param>
-    public static ValueTask<FlushResult> SendChunkAsync(this HttpContext http, byte[] chunk, long queuedBytes, CancellationToken cancel) =>
+    public static ValueTask<FlushResult> SendChunkAsync(
+        this HttpContext http, ReadOnlyMemory<byte> chunk, long queuedBytes, CancellationToken cancel) =>
         Counted(http, http.Response.BodyWriter.WriteAsync(chunk, cancel), chunk.Length + queuedBytes);
 
     /// <summary>
