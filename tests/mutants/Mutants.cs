@@ -383,6 +383,9 @@ public enum Mutant
     /// <summary>A lease takes keys that its end cannot delete within the budget of an entry.</summary>
     LeaseOutgrowsBudget,
 
+    /// <summary>An untagged grant may draw a shard that has lost its majority.</summary>
+    GrantGoesToDeadShard,
+
     /// <summary>Expiry and sweep take their full number of rows, however long these are.</summary>
     SweepOutsideBudget,
 

@@ -148,7 +148,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
             identity, bootId, controller, addresses, clientUrl, node.Own.PeerAddress, _host, router, _links, node.LogDisk, node.Log, _space, access, limits,
             new SecurityView(ports.Tls, alarms));
         (Keys keys, Transactions transactions, Lists lists) = (new(dispatcher, access, router.Map), new(dispatcher, access, shards), new(dispatcher, access, shards));
-        (Leases leases, Renewals renewals) = (new(dispatcher, access, shards), new(dispatcher, access, router.Map));
+        Leases leases = new(dispatcher, access, shards, new LeaseHomes(_host.Worker, router.Map));
+        Renewals renewals = new(dispatcher, access, router.Map);
         Watches watches = new(dispatcher, access, shards, router.Map, WatchOptionsOf(options));
         _locks = new Locks(transactions, watches, leases, access, shards, limits, name, stopping);
         _monitoring = new NodeMonitoring(view, controller, _links, _metrics.Traffic, directory, access, _logger);

@@ -3,13 +3,12 @@ using RaftKv.Contracts.Admin;
 using RaftKv.Controller;
 using RaftKv.Kv;
 using RaftKv.Node.Calls;
-using RaftKv.Node.Cluster;
 using RaftKv.Node.Native;
 
 namespace RaftKv.Node.Services;
 
 /// <summary>What both APIs do with leases, apart from <see cref="Renewals"/>. Every method throws <see cref="ApiException"/>.</summary>
-internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardResolver shards)
+internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardResolver shards, LeaseHomes homes)
 {
     /// <summary>As in etcd. A shorter lease could not outlive an election.</summary>
     public const long MinTtlSeconds = 2;
@@ -29,7 +28,9 @@ internal sealed class Leases(RequestDispatcher dispatcher, Access access, ShardR
         ttlSeconds = Math.Max(ttlSeconds, MinTtlSeconds);
         while (true)
         {
-            LeaseName name = id == 0 ? LeaseName.Make(tagHash ?? NodeBoot.RandomId(), (ulong)Random.Shared.Next()) : LeaseName.Of(id, tagHash);
+            LeaseName name = id == 0
+                ? LeaseName.Make(tagHash ?? await homes.DrawAsync(), (ulong)Random.Shared.Next())
+                : LeaseName.Of(id, tagHash);
             LeaseRequest asked = new([name], (ulong)ttlSeconds * 1000) { ChecksAllHomes = id != 0 };
             KvRequest grant = asked.As(KvOperation.Grant) with { User = owner };
             KvResponse answer = await dispatcher.CallAsync(grant.Encode(), grant.Operation, name.Home, deadline);
