@@ -602,6 +602,9 @@ public enum Mutant
     /// <summary>A guess that the full queue rejects is not counted, although the cache shows that it is wrong.</summary>
     FullHashQueueGivesFreeGuesses,
 
+    /// <summary>Every attempt to make the key for tokens gets the same short timeout.</summary>
+    RetryKeepsItsTimeout,
+
     /// <summary>A user can attach a key to another's lease, and revoke it.</summary>
     LeaseOwnerIgnored,
 

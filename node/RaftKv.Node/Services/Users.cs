@@ -114,22 +114,16 @@ internal sealed class Users(
         ChangeAsync(caller, "rotate the key of the tokens", rules => rules.RotateKey(Tokens.NewKey(), tls.AllowsPlainPeers));
 
     /// <summary>A restore or a recovery leaves no key for tokens. Every node tries to make one, and the first change counts.</summary>
-    public async Task MakeMissingKeyAsync(CancellationToken stopping)
+    public Task MakeMissingKeyAsync(CancellationToken stopping)
     {
-        const int TryMillis = 1_000, PauseMillis = 100;
-        while (!stopping.IsCancellationRequested && access.State.Settings.LacksKey)
+        return GrowingTimeouts.RetryWhileAsync(() => !stopping.IsCancellationRequested && access.State.Settings.LacksKey, timeoutMillis =>
         {
-            try
-            {
-                long deadline = BootClock.DeadlineIn(TryMillis);
-                await CommitAsync(
-                    Caller.OfNode(deadline), rules => access.State.Settings.LacksKey ? rules.RotateKey(Tokens.NewKey(), tls.AllowsPlainPeers) : null, deadline);
-            }
-            catch (ApiException)
-            {
-                await Task.Delay(PauseMillis, CancellationToken.None);
-            }
-        }
+            long deadline = BootClock.DeadlineIn(timeoutMillis);
+            return CommitAsync(Caller.OfNode(deadline), MakeKey, deadline);
+        });
+
+        AccessChange? MakeKey(AccessRules rules) =>
+            access.State.Settings.LacksKey ? rules.RotateKey(Tokens.NewKey(), tls.AllowsPlainPeers) : null;
     }
 
     public Task<AccessChanged> SetMaxAgeAsync(Caller caller, long millis) =>
