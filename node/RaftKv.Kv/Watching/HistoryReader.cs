@@ -90,7 +90,7 @@ internal sealed class HistoryReader(WatchHub hub, ShardFeed feed)
 #if MUTANTS
             if (!Raft.Mutants.On(Raft.Mutant.WatcherThatWentBackKeepsRead))
 #endif
-            waiting = Array.FindAll(waiting, place => HasReached(place.Watcher, from));
+            waiting = Array.FindAll(waiting, place => !place.Watcher.IsParked && HasReached(place.Watcher, from));
             if (error is null) Deliver(waiting, new HistoryChunk(new EventsByKey(chunk!.Events), chunk.Next), budget);
             else if (chunk is not null) Refuse(waiting.Where(place => place.Watcher.Next == from), error, chunk, isShared: members.Length > 1);
             budget.OnReadEnded();

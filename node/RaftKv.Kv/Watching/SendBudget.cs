@@ -8,8 +8,11 @@ public sealed class SendBudget
     /// <summary>A stream keeps lists of the events that it sends, even if it shares their bytes.</summary>
     private const int ListBytesPerEvent = 80;
 
-    /// <summary>A client is slow if it would need longer than this for its notes.</summary>
+    /// <summary>A client is slow if it would need longer than this for its notes, and also reads below the minimum rate.</summary>
     private const int DrainSeconds = 30;
+
+    /// <summary>Without this floor, two clients that need long for one large revision would get each other aborted forever.</summary>
+    private const long MinBytesPerSecond = 256 * Contracts.Limits.Kibi;
     private const int MaxSlowSeconds = 2;
 
     private readonly UnsentEvents _all;
@@ -43,8 +46,9 @@ public sealed class SendBudget
     public bool OnSecond(long movedBytes)
     {
         _seconds++;
-        _slowSeconds = movedBytes * DrainSeconds < _takenBytes ? _slowSeconds + 1 : 0;
-        return (_slowSeconds >= MaxSlowSeconds || _seconds > DrainSeconds) && _all.IsShort(_takenBytes + _privateBytes);
+        long allowedSeconds = Math.Max(DrainSeconds, _takenBytes / MinBytesPerSecond);
+        _slowSeconds = movedBytes * allowedSeconds < _takenBytes ? _slowSeconds + 1 : 0;
+        return (_slowSeconds >= MaxSlowSeconds || _seconds > allowedSeconds) && _all.IsShort(_takenBytes + _privateBytes);
     }
 
     /// <summary>The stream no longer refers to the notes that it has taken.</summary>

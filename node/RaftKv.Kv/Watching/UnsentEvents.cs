@@ -19,7 +19,8 @@ internal sealed class UnsentEvents(long limit, Action<Action> later)
     public long Bytes { get; private set; }
 
     /// <summary>Tells whether others need the memory of a stream that holds this many bytes.</summary>
-    public bool IsShort(long ownBytes) => Bytes - ownBytes > limit || _parked.Values.Any(parked => !HasRoom(parked.Bytes));
+    public bool IsShort(long ownBytes) =>
+        Bytes - (_overdraft?.Bytes ?? 0) - ownBytes > limit || _parked.Values.Any(parked => !HasRoom(parked.Bytes));
 
     /// <summary>Counts the events of a large note, or parks the watcher and returns false.</summary>
     /// <param name="privateBytes">The memory that the stream needs for the note besides the events.</param>

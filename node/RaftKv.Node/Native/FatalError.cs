@@ -3,8 +3,8 @@ using RaftKv.RaftLog;
 namespace RaftKv.Node.Native;
 
 /// <summary>
-/// Ends a process that must not go on, because its disk failed or its state is impossible. It writes one line and exits before anything
-/// more can be acknowledged.
+/// Ends a process that must not go on, because its disk failed or its state is impossible. It writes one line and exits. The calling
+/// thread never returns, so it acknowledges nothing more.
 /// </summary>
 internal static class FatalError
 {

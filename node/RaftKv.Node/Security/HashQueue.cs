@@ -15,14 +15,23 @@ internal sealed class HashQueue(int capacity = 2_048)
 
     /// <summary>The queued jobs of each address. The first address has the next turn, and no list is empty.</summary>
     private readonly OrderedDictionary<string, List<Job>> _turns = [];
+
+    /// <summary>The number of callers that wait at each address. Callers that share a job each keep their request in memory.</summary>
+    private readonly Dictionary<string, int> _callers = [];
+    private int _allCallers;
     private int _count;
     private Job? _running;
     private bool _hasThread;
 
     /// <summary>An address gets a slot only while it holds fewer slots than are free, so a few addresses cannot take them all.</summary>
+    /// <remarks>The same rule bounds the waiting callers, of which there may be twice as many.</remarks>
     public bool HasRoom(string address)
     {
-        lock (_lock) return (_turns.GetValueOrDefault(address)?.Count ?? 0) < capacity - _count;
+        lock (_lock)
+        {
+            int jobs = _turns.GetValueOrDefault(address)?.Count ?? 0;
+            return jobs < capacity - _count && _callers.GetValueOrDefault(address) < (2 * capacity) - _allCallers;
+        }
     }
 
     /// <summary>
@@ -50,6 +59,8 @@ internal sealed class HashQueue(int capacity = 2_048)
         lock (_lock)
         {
             if (!HasRoom(job.Address)) throw Refusal();
+            _callers[job.Address] = _callers.GetValueOrDefault(job.Address) + 1;
+            _allCallers++;
             if (_running?.Address == job.Address && _running.Id == job.Id) return _running;
             if (!_turns.TryGetValue(job.Address, out List<Job>? jobs)) _turns.Add(job.Address, jobs = []);
             if (jobs.Find(queued => queued.Id == job.Id) is { } same)
@@ -71,6 +82,8 @@ internal sealed class HashQueue(int capacity = 2_048)
     {
         lock (_lock)
         {
+            if (--_callers[job.Address] == 0) _callers.Remove(job.Address);
+            _allCallers--;
             if (job.HasBegun) return false;
 #if MUTANTS
             if (Raft.Mutants.On(Raft.Mutant.AbandonedLoginIsHashed)) return true;

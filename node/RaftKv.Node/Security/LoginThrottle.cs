@@ -37,6 +37,7 @@ internal sealed class LoginThrottle(int capacity = 16_384)
     public void OnTried(long now, string address, string name, string digest)
     {
         Attempts attempts = AttemptsOf(address, name);
+        attempts.TriedAt = now;
         bool isNew = attempts.IsWrongByDigest.TryAdd(digest, false);
 #if MUTANTS
         isNew |= Raft.Mutants.On(Raft.Mutant.SamePasswordCountsAgain);
@@ -75,7 +76,7 @@ internal sealed class LoginThrottle(int capacity = 16_384)
         foreach (var ((address, name), attempts) in _attempts)
         {
             int recent = attempts.FailedAt.Count(at => now - at < MinuteMicros);
-            if (recent == 0 && now - attempts.NextAt >= MinuteMicros) Forget(address, name);
+            if (recent == 0 && now - attempts.TriedAt >= PauseMicros + MinuteMicros) Forget(address, name);
             Count($"from {address}", recent);
             if (isUser(name)) Count($"of the user '{name}'", recent);
         }
@@ -107,6 +108,9 @@ internal sealed class LoginThrottle(int capacity = 16_384)
         public int Count { get; set; }
 
         public long NextAt { get; set; }
+
+        /// <summary>The time of the last attempt. A repeated password keeps the entry of any name alive, so that reveals no user.</summary>
+        public long TriedAt { get; set; }
 
         /// <summary>The last passwords that were counted, oldest first. A value is true once a hash has proved it wrong.</summary>
         public OrderedDictionary<string, bool> IsWrongByDigest { get; } = [];

@@ -55,6 +55,29 @@ public sealed class WatchMemoryTests : IDisposable
         Assert.True(waiting.Sending.OnSecond(Limit));
     }
 
+    [Fact]
+    public void A_stream_that_reads_a_large_revision_steadily_is_not_aborted()
+    {
+        _shard.Put("a", valueBytes: 3 * Limit);
+        WatchStream steady = Watch(1);
+        byte[] large = new byte[24 * Limits.Mebi];
+        Assert.True(steady.Sending.TryTake(watcher: null!, [new WatchEvent(1, IsDelete: false, default, large, large.Length)]));
+        Assert.Empty(TakeOnce(Watch(1)));
+        for (int second = 0; second < 80; second++) Assert.False(steady.Sending.OnSecond(movedBytes: 310 * Limits.Kibi));
+    }
+
+    [Fact]
+    public void The_overdraft_of_one_stream_gets_no_other_stream_aborted()
+    {
+        _shard.Put("a", valueBytes: 3 * Limit);
+        Assert.Single(TakeOnce(Watch(1)));
+        WatchStream pausing = Watch(2);
+        _shard.Put("a");
+        Assert.Single(TakeOnce(pausing));
+        pausing.Sending.OnBlocked();
+        for (int second = 0; second < 5; second++) Assert.False(pausing.Sending.OnSecond(movedBytes: 0));
+    }
+
     [Theory]
     [InlineData(0, 40)]
     [InlineData(3, 2)]

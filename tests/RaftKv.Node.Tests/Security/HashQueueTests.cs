@@ -24,6 +24,17 @@ public sealed class HashQueueTests
     }
 
     [Fact]
+    public async Task Callers_that_share_a_hash_are_bounded_too()
+    {
+        TaskCompletionSource resume = await BlockAsync(_queue);
+        Task<string>[] admitted = [.. Enumerable.Range(0, 6).Select(_ => Run("a", "same"))];
+        await Assert.ThrowsAsync<AccessRefusedException>(() => Run("a", "same"));
+        resume.SetResult();
+        await Task.WhenAll(admitted);
+        Assert.Equal("same", await Run("a", "same"));
+    }
+
+    [Fact]
     public async Task Work_that_nobody_waits_for_never_runs()
     {
         TaskCompletionSource resume = await BlockAsync(_queue);

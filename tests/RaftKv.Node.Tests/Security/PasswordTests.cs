@@ -132,6 +132,17 @@ public sealed class PasswordTests
     }
 
     [Fact]
+    public void A_repeated_guess_keeps_the_count_of_a_name_even_if_it_was_never_found_wrong()
+    {
+        LoginThrottle throttle = new();
+        for (int guess = 0; guess < 4; guess++) throttle.OnTried(0, Address, "nobody", $"guess-{guess}");
+        throttle.OnTried(50 * Second, Address, "nobody", "guess-0");
+        throttle.Look(70 * Second, _ => false);
+        throttle.OnTried(70 * Second, Address, "nobody", "guess-4");
+        Assert.True(throttle.IsPaused(70 * Second, Address, "nobody"));
+    }
+
+    [Fact]
     public void Invented_names_fill_only_the_share_of_their_address_for_a_minute()
     {
         LoginThrottle throttle = new(capacity: 8);
