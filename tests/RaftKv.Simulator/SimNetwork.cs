@@ -18,6 +18,7 @@ internal sealed class SimNetwork(World world, SplitMix random)
     private readonly long[,] _upAt = new long[world.Options.Nodes, world.Options.Nodes];
     private readonly List<(SimNode From, SimNode To, byte[] Frame)> _old = [];
     private readonly int[] _disksLost = new int[world.Options.Nodes];
+    private readonly long[,] _extraMicros = new long[world.Options.Nodes, world.Options.Nodes];
     private bool[,] _cut = new bool[0, 0];
 
     public long Delivered { get; private set; }
@@ -31,7 +32,18 @@ internal sealed class SimNetwork(World world, SplitMix random)
         for (int i = 0; i < draws; i++) random.Next();
     }
 
-    public void Heal() => _cut = new bool[world.Nodes.Count, world.Nodes.Count];
+    public void Heal()
+    {
+        _cut = new bool[world.Nodes.Count, world.Nodes.Count];
+        Array.Clear(_extraMicros);
+    }
+
+    /// <summary>Delays every frame between two nodes, in both directions, until the network heals.</summary>
+    public void Delay(SimNode one, SimNode other, long micros)
+    {
+        _extraMicros[one.Index, other.Index] = micros;
+        _extraMicros[other.Index, one.Index] = micros;
+    }
 
     /// <summary>The node has another disk. A connection is made between two disks, so nothing from or for the old one arrives.</summary>
     public void ForgetFramesOf(SimNode node)
@@ -115,9 +127,9 @@ internal sealed class SimNetwork(World world, SplitMix random)
     private void Transmit(SimNode from, SimNode to, byte[] frame)
     {
         SimOptions options = world.Options;
-        long delay = options.NetworkBaseMicros + random.Below(options.NetworkSpreadMicros);
+        long delay = options.NetworkBaseMicros + random.Below(options.NetworkSpreadMicros) + _extraMicros[from.Index, to.Index];
         // One in a thousand is late by up to two seconds.
-        if (!world.IsQuiet && !options.IsCalm && random.Chance(1_000)) delay += random.Below(2_000_000);
+        if (!world.IsQuiet && options is { IsCalm: false, GrayFault: null } && random.Chance(1_000)) delay += random.Below(2_000_000);
         int disksLost = _disksLost[from.Index] + _disksLost[to.Index];
         world.After(delay, () =>
         {

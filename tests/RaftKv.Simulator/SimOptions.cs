@@ -173,6 +173,7 @@ internal sealed partial record SimOptions
     public static SimOptions Draw(ulong seed, long durationMicros, SimTheme? theme = null)
     {
         if (theme == SimTheme.Crowds) return DrawCrowd(seed);
+        if (theme == SimTheme.GrayFailures) return DrawGrayFailure(seed, durationMicros);
         if (theme == SimTheme.Backups) return WithBackups(seed, durationMicros);
         if (theme == SimTheme.Disasters) return DrawDisaster(seed);
         SplitMix random = new SplitMix(seed).Fork(1);
@@ -265,6 +266,7 @@ internal sealed partial record SimOptions
         (Watches is null ? "" : $"watches, leases and locks with {Watches}; ") +
         (Overload == Overload.None ? "" : $"overload by {Overload}, {EntryMicros} µs an entry; ") +
         (HasUsers ? "users; " : "") +
+        (GrayFault is null ? "" : $"{GrayFault} stays; ") +
         (HasRelease12 ? "upgraded from 1.2; " : "") +
         (HasSmallNode ? "one small node; " : "") +
         (HasSmallWindow ? "small windows; " : "") +

@@ -38,7 +38,10 @@ internal sealed class SimStorage
     /// <summary>The place where the log was corrupted. It is kept until a start has shown whether the corruption matters.</summary>
     public (string Name, long Offset)? LogCorruption { get; private set; }
 
-    public bool IsSlow => _world.Now < _slowUntil || _nextWriteHangMicros != 0;
+    /// <summary>Every write of the log takes this much longer.</summary>
+    public long ExtraWriteMicros { get; set; }
+
+    public bool IsSlow => _world.Now < _slowUntil || _nextWriteHangMicros != 0 || ExtraWriteMicros != 0;
 
     [MemberNotNull(nameof(Log), nameof(Meta), nameof(Stores))]
     public void ReplaceWithEmpty()
@@ -75,7 +78,7 @@ internal sealed class SimStorage
     /// <summary>Draws the duration of the next log write, which uses up a pending hang.</summary>
     public long DrawWriteMicros()
     {
-        long micros = 1 + _nextWriteHangMicros + _random.Below(2 * _world.Options.SyncMicros);
+        long micros = 1 + ExtraWriteMicros + _nextWriteHangMicros + _random.Below(2 * _world.Options.SyncMicros);
         _nextWriteHangMicros = 0;
         if (_world.Now < _slowUntil || _random.Chance(_world.Options.SlowDiskChance)) micros += _random.Below(400_000);
         return micros;

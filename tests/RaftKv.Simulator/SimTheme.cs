@@ -79,6 +79,9 @@ internal enum SimTheme
     /// <summary>Only asked for: as <see cref="CrossShard"/>, while nodes restart, and come back on older copies of their disks.</summary>
     OldDisks,
 
+    /// <summary>Only asked for: shards share one sequence, and one <see cref="GrayFault"/> stays while calls must succeed.</summary>
+    GrayFailures,
+
     /// <summary>Only asked for: a short world with a controller, which then loses nodes for good. See <see cref="Disaster"/>.</summary>
     Disasters,
 

@@ -13,9 +13,12 @@ public sealed class SimShardStores(SplitMix? random = null, int flushChance = 0,
     /// <inheritdoc/>
     public long RoomBytes { get; set; } = long.MaxValue;
 
+    /// <summary>Whether flushes hang, so that every store asks its node to take no more writes.</summary>
+    public bool IsFull { get; set; }
+
     public IOrderedStore Create(GroupId group, ulong generation)
     {
-        SimStore store = new(random, flushChance, group.IsController ? null : onWritten);
+        SimStore store = new(random, flushChance, group.IsController ? null : onWritten) { Owner = this };
         if (!_stores.TryAdd((group.Value, generation), store)) throw new StoreFailedException($"{group}/{generation}: exists");
         return store;
     }
@@ -108,6 +111,10 @@ public sealed class SimStore(SplitMix? random = null, int flushChance = 0, Actio
     public bool IsRotten { get; set; }
 
     public bool IsSetAside { get; set; }
+
+    public SimShardStores? Owner { get; init; }
+
+    public bool IsFull => Owner is { IsFull: true };
 
     /// <summary>It is being filled with a snapshot's files, and not a store yet.</summary>
     public bool IsStaged { get; set; }

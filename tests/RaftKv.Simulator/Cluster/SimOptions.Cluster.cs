@@ -98,6 +98,34 @@ internal sealed partial record SimOptions
         };
     }
 
+    /// <summary>The one fault of a world of <see cref="SimTheme.GrayFailures"/>. It is null in all other worlds.</summary>
+    public GrayFault? GrayFault { get; private init; }
+
+    /// <summary>Nothing else goes wrong, and no administrator or repair moves a replica away from the fault.</summary>
+    private static SimOptions DrawGrayFailure(ulong seed, long durationMicros)
+    {
+        SplitMix random = new SplitMix(seed).Fork(62);
+        GrayFault[] faults = Enum.GetValues<GrayFault>();
+        SimOptions world = Draw(seed, durationMicros, SimTheme.CalmSequence);
+        return world with
+        {
+            GrayFault = faults[seed % (ulong)faults.Length],
+            IsCalm = false,
+            Nodes = Pick(random, 3, 5),
+            Spares = 0,
+            Shards = Pick(random, 4, 8),
+            Replicas = 3,
+            Settings = new ClusterSettings(3) { DownAfterMillis = 3_600_000, Revisions = null },
+            CommandMicros = 1_000_000_000_000,
+            ThinkMicros = 300_000,
+            MaxPaddingBytes = 0,
+            MaxAppendBytes = 262_144,
+            SnapshotEntries = 100_000,
+            LogBudgetSegments = 1_000,
+            StaleClockChance = 0,
+        };
+    }
+
     /// <summary>See <see cref="DifferenceOracle"/>.</summary>
     public bool PlantsDifferences { get; private init; }
 

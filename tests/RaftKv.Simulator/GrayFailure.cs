@@ -1,0 +1,103 @@
+using RaftKv.Raft;
+
+namespace RaftKv.Simulator;
+
+/// <summary>A fault that leaves every process running. The seeds of <see cref="SimTheme.GrayFailures"/> take these in turn.</summary>
+internal enum GrayFault
+{
+    CutLink,
+    CutLinkOneWay,
+    SlowLink,
+    SlowNetwork,
+    SlowDisk,
+    HungFlush,
+    FlappingNode,
+    AllDisksSlow,
+
+    /// <summary>One node also restarts, so its shards must elect leaders on the slow disks.</summary>
+    AllDisksSlowAndRestart,
+}
+
+/// <summary>Injects one gray fault a few seconds into a run, and keeps it until the run's load ends.</summary>
+internal sealed class GrayFailure(World world, GrayFault fault, SplitMix random)
+{
+    private const long FreezeMicros = 2_000_000;
+    private const long FreezePeriodMicros = 5_000_000;
+
+    public GrayFault Fault => fault;
+
+    public long BeginsAt { get; } = 3_000_000 + random.Below(1_000_000);
+
+    /// <summary>The node whose own clients may suffer. It is null if the fault is in a link, or affects all nodes alike.</summary>
+    public SimNode? SickNode { get; private set; }
+
+    public bool SlowsAllNodes => fault is GrayFault.AllDisksSlow or GrayFault.AllDisksSlowAndRestart;
+
+    public void Start() => world.After(BeginsAt, Begin);
+
+    private void Begin()
+    {
+        // The fault hits the sequencer in half of the worlds.
+        SimNode node = (random.Chance(500_000) ? world.LeaderOf(GroupId.Controller) : null) ?? world.AnyNode(random);
+        SimNode peer = world.Nodes[(node.Index + 1 + (int)random.Below(world.Nodes.Count - 1)) % world.Nodes.Count];
+        world.Trace(() => $"gray failure: {fault} at {node.Name}, with the peer {peer.Name}");
+        if (fault is GrayFault.SlowNetwork or GrayFault.SlowDisk or GrayFault.HungFlush or GrayFault.FlappingNode) SickNode = node;
+        Inject(node, peer);
+        world.After(world.Options.DurationMicros - world.Now, End);
+    }
+
+    private void Inject(SimNode node, SimNode peer)
+    {
+        long delayMicros = 100_000 + random.Below(200_000);
+        switch (fault)
+        {
+            case GrayFault.CutLink or GrayFault.CutLinkOneWay:
+                world.Network.Cut(node.Index, peer.Index);
+                if (fault == GrayFault.CutLink) world.Network.Cut(peer.Index, node.Index);
+                break;
+            case GrayFault.SlowLink:
+                world.Network.Delay(node, peer, delayMicros);
+                break;
+            case GrayFault.SlowNetwork:
+                foreach (SimNode other in world.Nodes) world.Network.Delay(node, other, delayMicros);
+                break;
+            case GrayFault.SlowDisk:
+                node.Storage.ExtraWriteMicros = 200_000 + random.Below(700_000);
+                break;
+            case GrayFault.HungFlush:
+                node.Storage.Stores.IsFull = true;
+                break;
+            case GrayFault.FlappingNode:
+                Freeze(node);
+                break;
+            default:
+                SlowDownAllDisks(restarted: fault == GrayFault.AllDisksSlowAndRestart ? node : null);
+                break;
+        }
+    }
+
+    private void SlowDownAllDisks(SimNode? restarted)
+    {
+        long micros = 600_000 + random.Below(300_000);
+        foreach (SimNode node in world.Nodes) node.Storage.ExtraWriteMicros = micros;
+        restarted?.Crash(cutPower: false);
+        restarted?.Start();
+    }
+
+    private void Freeze(SimNode node)
+    {
+        if (world.IsQuiet) return;
+        node.Pumps.PauseFor(FreezeMicros);
+        world.After(FreezePeriodMicros, () => Freeze(node));
+    }
+
+    private void End()
+    {
+        world.Network.Heal();
+        foreach (SimNode node in world.Nodes)
+        {
+            node.Storage.ExtraWriteMicros = 0;
+            node.Storage.Stores.IsFull = false;
+        }
+    }
+}

@@ -1,0 +1,51 @@
+using System.Text;
+using RaftKv.Contracts;
+using RaftKv.Kv;
+using RaftKv.Raft;
+
+namespace RaftKv.Simulator;
+
+/// <summary>
+/// Demands progress while a gray fault stays. It puts, gets and lists keys at every healthy node. Once the cluster has had ten seconds to
+/// cope, none of these calls may fail, and none may be slow unless all nodes are.
+/// </summary>
+internal sealed class GrayFailureOracle(World world, GrayFailure failure, SplitMix random)
+{
+    private const long GraceMicros = 10_000_000;
+    private const long TimeoutMicros = 5_000_000;
+
+    /// <summary>This is less than one round trip over a slow link, one write to a slow disk, or one election.</summary>
+    private const long SlowMicros = 190_000;
+    private const int Keys = 32;
+
+    private static readonly KvRequest s_list = new(
+        KvOperation.EtcdList, default,
+        new KvListRequest(HashRange.Full, "gray/"u8.ToArray(), "gray0"u8.ToArray(), 0, 1, 0, CountOnly: true).Encode());
+
+    public void Start() => world.After(random.Below(400_000), () =>
+    {
+        if (world.IsQuiet) return;
+        foreach (SimNode node in world.Nodes.Where(node => node != failure.SickNode))
+        {
+            byte[] key = Encoding.ASCII.GetBytes($"gray/{random.Below(Keys)}");
+            Call(node, new KvRequest(KvOperation.Put, key, new byte[8]), KeyHash.Of(key));
+            Call(node, new KvRequest(KvOperation.Get, key), KeyHash.Of(key));
+            Call(node, s_list, hash: 0);
+        }
+
+        Start();
+    });
+
+    private void Call(SimNode node, KvRequest request, ulong hash)
+    {
+        long begunAt = world.Now;
+        SimCall.Send(world, node, request.Encode(), hash, TimeoutMicros, response =>
+        {
+            if (begunAt < failure.BeginsAt + GraceMicros || world.IsQuiet) return;
+            long micros = world.Now - begunAt;
+            string call = $"{failure.Fault}: the {request.Operation} at {node.Name} from {begunAt} µs";
+            Invariant.Holds(response.Error is null, $"{call} ends in {response.Error?.Code}: {response.Detail}");
+            Invariant.Holds(failure.SlowsAllNodes || micros < SlowMicros, $"{call} takes {micros / 1000} ms");
+        });
+    }
+}
