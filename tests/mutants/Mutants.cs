@@ -404,6 +404,9 @@ public enum Mutant
     /// <summary>A leader whose disk is below its floor does not hand over.</summary>
     FullLeaderStays,
 
+    /// <summary>An election times out before voters with slow disks can answer.</summary>
+    ElectionIgnoresSlowDisks,
+
     /// <summary>A shard applies numbers at or below its revision.</summary>
     LateNumberAccepted,
 

@@ -94,6 +94,7 @@ public sealed class DurabilityTests
     {
         Replica candidate = Held(Replica.Alone());
         candidate.Campaign();
+        candidate.Receive(Some.Heartbeat(3, 1, 1)); // This ends the first candidacy, which does not time out before its term is durable.
         candidate.Campaign();
         Assert.Equal(2UL, candidate.Term);
         candidate.Receive(Some.VoteResponse(2, 1, 2));
