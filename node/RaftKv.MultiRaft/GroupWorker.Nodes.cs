@@ -1,4 +1,6 @@
+using RaftKv.MultiRaft.Health;
 using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
 namespace RaftKv.MultiRaft;
@@ -24,32 +26,63 @@ public sealed partial class GroupWorker
     /// <summary>Whether another node has said that its disk is below its floor. On the STEP thread.</summary>
     public bool IsDiskFull(NodeId node) => _nodes.IsFull(node);
 
-    /// <summary>Whether this node's disk is below its floor: see <see cref="FullDiskHandOver"/>. On the STEP thread.</summary>
+    /// <summary>How this node compares with its peers. On the STEP thread.</summary>
+    public HealthVerdict Health => _health.Verdict;
+
+    /// <inheritdoc cref="HealthModel.IsImpaired"/>
+    public bool IsImpaired(NodeId peer) => _health.IsImpaired(peer);
+
+    /// <inheritdoc cref="HealthModel.TakesOverQuickly"/>
+    public bool TakesOverQuickly(NodeId peer) => _health.TakesOverQuickly(peer);
+
+    /// <summary>Whether this node's log is stalled while the logs of its peers work.</summary>
+    private bool YieldsToPeers => Health.PresentCause == HealthCause.LogStalled;
+
+    /// <summary>Whether this node's disk is below its floor: see <see cref="Evacuation"/>. On the STEP thread.</summary>
     public void SetDiskFull(long now, bool isFull)
     {
-        if (isFull != _fullDisk.IsFull) _nextNodeHeartbeat = now;
-        _fullDisk.IsFull = isFull;
+        if (isFull != _evacuation.IsDiskFull) _nextNodeHeartbeat = now;
+        _evacuation.IsDiskFull = isFull;
     }
 
-    /// <summary>Tells the other nodes that this one is alive, notices who is not any more, and whether the own disk and APPLY work.</summary>
+    /// <summary>Judges this node's health, tells the other nodes that it is alive, and notices who is not any more.</summary>
     private void WatchNodes(long now)
     {
-        if (_applier.Watch.Tick(now)) _options.Observer.OnApplyStalled(ApplyStall);
-        if (_fullDisk.IsFull) _fullDisk.Tick(now, _replicas.Values, Touch);
-        if (_disk.Tick(now, _logWriter.WritingSince))
-        {
-            _nextNodeHeartbeat = now;
-            _options.Observer.OnDiskStalled(_disk.IsStalled);
-            foreach (HostedReplica replica in _replicas.Values)
-            {
-                replica.Group.SetStalled(now, _disk.IsStalled);
-                Touch(replica);
-            }
-        }
-
+        WatchHealth(now);
         if (_options.Lives is { } lives) WatchLives(now, lives);
         if (now >= _nextNodeHeartbeat) SendNodeHeartbeats(now);
         foreach (NodeId gone in _nodes.Tick(now)) OnNodeGone(now, gone);
+    }
+
+    private void WatchHealth(long now)
+    {
+        if (_applier.Watch.Tick(now)) _options.Observer.OnApplyStalled(ApplyStall);
+        if (_disk.Tick(now, _logWriter.WritingSince, _logWriter.Syncs)) _options.Observer.OnDiskStalled(_disk.IsStalled);
+        bool isStoreFull = false;
+        foreach (HostedReplica replica in _replicas.Values) isStoreFull |= replica.Machine.IsFull;
+        LocalSigns signs = _disk.Signs with { IsStoreFull = isStoreFull, ApplyBusyMicros = _applier.Watch.BusyMicros(now) };
+        bool hasChanged = _health.Tick(now, signs);
+        if (hasChanged)
+        {
+            _nextNodeHeartbeat = now;
+            _options.Observer.OnHealthChanged(Health);
+        }
+
+        if (Health.IsDegraded || _evacuation.IsDiskFull) _evacuation.Tick(now, _replicas.Values, Touch);
+        if (hasChanged || YieldsToPeers) RestrainCampaigns(now);
+    }
+
+    /// <summary>A stalled log keeps followers from campaigning. A leader that has found no better successor goes on leading.</summary>
+    private void RestrainCampaigns(long now)
+    {
+        foreach (HostedReplica replica in _replicas.Values)
+        {
+            bool mayStay = replica.Group.Role == Role.Leader;
+#if MUTANTS
+            mayStay &= !Mutants.On(Mutant.LeaderStepsDownWithoutSuccessor);
+#endif
+            replica.Group.SetStalled(now, !_mayVote || (YieldsToPeers && !mayStay));
+        }
     }
 
     private void WatchLives(long now, NodeLives lives)
@@ -68,25 +101,30 @@ public sealed partial class GroupWorker
     {
         bool mayVote = _options.Lives!.MayVote(now, _mayVote ? [] : _nodes.Nodes.Where(node => _cluster?.HasRemoved(node) != true));
         if (mayVote && _mayVote) return true;
-        foreach (HostedReplica replica in _replicas.Values) replica.Group.SetStalled(now, _disk.IsStalled || !mayVote);
-        return _mayVote = mayVote;
+        _mayVote = mayVote;
+        RestrainCampaigns(now);
+        return mayVote;
     }
 
     private void SendNodeHeartbeats(long now)
     {
         _nextNodeHeartbeat = now + (_isQuiet ? _options.QuietHeartbeatMicros : _options.HeartbeatIntervalMicros);
-        NodeCondition condition = (_disk.IsStalled ? NodeCondition.DiskStalled : 0) | (_isLeaving ? NodeCondition.Leaving : 0)
-            | (_fullDisk.IsFull ? NodeCondition.DiskFull : 0);
+        NodeCondition condition = (YieldsToPeers ? NodeCondition.DiskStalled : 0) | (_isLeaving ? NodeCondition.Leaving : 0)
+            | (_evacuation.IsDiskFull ? NodeCondition.DiskFull : 0);
         foreach (NodeId node in _nodes.Nodes)
         {
             if (_cluster?.HasRemoved(node) == true)
             {
                 _options.Lives?.OnRemoved(node);
+                _health.Forget(node);
                 continue;
             }
 
+            ushort protocol = _links.ProtocolOf(node);
+            _health.Watch(now, node, mayBeSilent: protocol is > 0 and < Hello.ControllerProtocol);
             byte[] heartbeat = _nodes.HeartbeatTo(
-                now, node, _options.BootId, condition, _stoppedVersion, _cluster?.MapNumber ?? 0, _options.Lives?.Position ?? default);
+                now, node, _options.BootId, condition, _stoppedVersion, _cluster?.MapNumber ?? 0, _options.Lives?.Position ?? default,
+                protocol >= Hello.UniqueLeasesProtocol ? _health.ReportTo(node) : null);
             if (_links.Send(node, heartbeat) != SendStatus.Queued) _options.Observer.OnHeartbeatNotSent(node);
         }
     }
@@ -94,6 +132,7 @@ public sealed partial class GroupWorker
     private void OnNodeHeartbeat(long now, NodeId from, byte[] body)
     {
         NodeNews news = _nodes.OnHeartbeat(now, from, body);
+        _health.OnHeartbeat(now, from, news.Health, news.RoundTripMicros, news.HasRestarted);
         if (news.RoundTripMicros is { } micros) _options.Observer.OnRoundTrip(from, micros);
         if (news.IsGone) OnNodeGone(now, from);
         if (news.HasLostUs) OnNodeHasLostUs(now, from);

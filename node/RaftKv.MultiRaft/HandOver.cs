@@ -1,3 +1,4 @@
+using RaftKv.MultiRaft.Health;
 using RaftKv.Raft;
 
 namespace RaftKv.MultiRaft;
@@ -8,7 +9,7 @@ namespace RaftKv.MultiRaft;
 /// still comes in for these can then be forwarded. Pure; owned by STEP.
 /// </summary>
 /// <param name="deadline">Then it is done in any case, in µs.</param>
-internal sealed class HandOver(long deadline, Action onDone)
+internal sealed class HandOver(Successors successors, long deadline, Action onDone)
 {
     private readonly SortedSet<(GroupId Group, ReplicaId Target)> _tried = [];
     private readonly SortedSet<GroupId> _given = [];
@@ -30,8 +31,7 @@ internal sealed class HandOver(long deadline, Action onDone)
         if (group.Role != Role.Leader) return !_given.Contains(group.Group) || !group.Leader.IsNone;
         if (group.TransferTarget.IsNone)
         {
-            ReplicaId target = group.BestTransferTarget(voter => IsOpen(voter) && !nodes.IsFull(replica.NodeOf(voter)!.Value));
-            if (target.IsNone) target = group.BestTransferTarget(IsOpen); // A leader with a full disk is better than none.
+            ReplicaId target = successors.Best(now, replica, IsOpen);
             // Whoever has not answered a new leader yet is none, but may be soon.
             if (target.IsNone) return !group.Configuration.Members.Any(member => member.Replica != group.Replica && group.Configuration.IsVoter(member.Replica) && IsOpen(member.Replica));
             if (!group.TryTransfer(now, target)) return true;

@@ -1,3 +1,4 @@
+using RaftKv.MultiRaft.Health;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
@@ -11,13 +12,21 @@ namespace RaftKv.MultiRaft;
 /// <param name="RoundTripMicros">How long this node's last heartbeat and this one were on their way together; null if unknown.</param>
 /// <param name="Position">Of its raft log.</param>
 internal readonly record struct NodeNews(
-    bool IsGone, bool HasLostUs, bool HasStoppedReplica, ulong MapNumber = 0, long? RoundTripMicros = null, DiskPosition Position = default);
+    bool IsGone, bool HasLostUs, bool HasStoppedReplica, ulong MapNumber = 0, long? RoundTripMicros = null, DiskPosition Position = default)
+{
+    public bool HasRestarted { get; init; }
+
+    /// <summary>This is null if the node runs release 1.2 or older.</summary>
+    public HealthReport? Health { get; init; }
+}
 
 /// <summary>What a node says of its condition in its heartbeats. The numbers are on the wire; a node ignores those it does not know.</summary>
 [Flags]
 internal enum NodeCondition : byte
 {
     Well = 0,
+
+    /// <summary>Its log is stalled while the logs of its peers work, so it gives up what it leads.</summary>
     DiskStalled = 1,
 
     /// <summary>It is about to stop.</summary>
@@ -40,6 +49,7 @@ internal enum NodeCondition : byte
 /// frame NodeHeartbeat: boot id u64 | condition u8 | how many of its replicas have stopped since it started u64
 ///                    | how often it has taken the addressee for gone u32 | number of its newest map u64 (absent: 0)
 ///                    | the sender's clock in µs u64 | echo u64 (both absent: 0) | position of its raft log (absent: none)
+///                    | health report (only to a node of protocol 5)
 /// </code>
 /// The echo is the clock in the addressee's last heartbeat, plus the time since that arrived. So the addressee's clock at the echo's
 /// arrival is ahead of it by one round trip.
@@ -53,19 +63,19 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
 
     public byte[] HeartbeatTo(
         long now, NodeId node, ulong bootId, NodeCondition condition, ulong stoppedVersion = 0, ulong mapNumber = 0,
-        DiskPosition position = default)
+        DiskPosition position = default, HealthReport? health = null)
     {
         Peer peer = _peers[node];
         peer.FirstSentAt = Math.Min(peer.FirstSentAt, now);
-        long echo = peer.Clock == 0 ? 0 : peer.Clock + (now - peer.HeardAt);
-        return Heartbeat(bootId, condition, peer.Losses, stoppedVersion, mapNumber, now, echo, position);
+        long echo = peer.Clock == 0 ? 0 : peer.Clock + (now - peer.ClockHeardAt);
+        return Heartbeat(bootId, condition, peer.Losses, stoppedVersion, mapNumber, now, echo, position, health);
     }
 
     public static byte[] Heartbeat(
         ulong bootId, NodeCondition condition, uint losses, ulong stoppedVersion = 0, ulong mapNumber = 0, long clock = 0, long echo = 0,
-        DiskPosition position = default)
+        DiskPosition position = default, HealthReport? health = null)
     {
-        ByteWriter writer = new(96);
+        ByteWriter writer = new(144);
         PeerFrame.Begin(writer, FrameKind.NodeHeartbeat);
         writer.U64(bootId);
         writer.U8((byte)condition);
@@ -76,7 +86,8 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
         {
             writer.U64((ulong)clock);
             writer.U64((ulong)echo);
-            if (position != default) position.Write(writer);
+            if (position != default || health is not null) position.Write(writer);
+            health?.Write(writer);
         }
 
         PeerFrame.Finish(writer);
@@ -107,6 +118,8 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
         uint losses = reader.Remaining >= 4 ? reader.U32() : 0;
         ulong mapNumber = reader.Remaining >= 8 ? reader.U64() : 0;
         (long clock, long echo) = reader.Remaining >= 16 ? ((long)reader.U64(), (long)reader.U64()) : default;
+        DiskPosition position = DiskPosition.Read(ref reader);
+        HealthReport? health = reader.Remaining >= HealthReport.Bytes ? HealthReport.Read(ref reader) : null;
         if (!_peers.TryGetValue(node, out Peer? peer)) return default;
         bool isReborn = peer.BootId != 0 && peer.BootId != bootId;
         bool isGone = isReborn || (isStalled && !peer.IsStalled);
@@ -115,10 +128,22 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
         if (isGone) peer.Losses++;
         peer.StoppedVersion = stoppedVersion;
         (peer.HeardAt, peer.BootId, peer.IsStalled, peer.IsLeaving, peer.SilentTicks, peer.LossesOfUs, peer.GoneAt) = (now, bootId, isStalled, condition.HasFlag(NodeCondition.Leaving), 0, losses, long.MaxValue);
-        (peer.IsFull, peer.Clock) = (condition.HasFlag(NodeCondition.DiskFull), clock);
+        peer.IsFull = condition.HasFlag(NodeCondition.DiskFull);
+
+        // A heartbeat that a newer one has overtaken would make the link look slow at both its ends.
+        bool isNewest = isReborn || clock >= peer.Clock;
+#if MUTANTS
+        isNewest |= Mutants.On(Mutant.LateHeartbeatCountsAsDelay);
+#endif
+        if (isNewest) (peer.Clock, peer.ClockHeardAt) = (clock, now);
+
         // An echo from before the first heartbeat of this life is of another clock.
-        long? roundTrip = echo != 0 && echo >= peer.FirstSentAt && echo <= now ? now - echo : null;
-        return new NodeNews(isGone, hasLostUs, hasStoppedReplica, mapNumber, roundTrip, DiskPosition.Read(ref reader));
+        long? roundTrip = isNewest && echo != 0 && echo >= peer.FirstSentAt && echo <= now ? now - echo : null;
+        return new NodeNews(isGone, hasLostUs, hasStoppedReplica, mapNumber, roundTrip, position)
+        {
+            HasRestarted = isReborn,
+            Health = health,
+        };
     }
 
     /// <summary>
@@ -175,6 +200,8 @@ internal sealed class NodeWatch(long timeoutMicros, ulong seed)
 
         /// <summary>Its clock in its last heartbeat; 0 if it did not say.</summary>
         public long Clock { get; set; }
+
+        public long ClockHeardAt { get; set; }
 
         public long FirstSentAt { get; set; } = long.MaxValue;
 

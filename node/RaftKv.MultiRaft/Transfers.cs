@@ -1,3 +1,4 @@
+using RaftKv.MultiRaft.Health;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
 
@@ -5,7 +6,7 @@ namespace RaftKv.MultiRaft;
 
 /// <summary>Leaderships that somebody asked to have handed over, until it is known how that ended. Pure; owned by STEP.</summary>
 /// <param name="patienceMicros">After so long one ends, whatever is known; above the time after which the group itself gives up.</param>
-internal sealed class Transfers(long patienceMicros)
+internal sealed class Transfers(Successors successors, long patienceMicros)
 {
     private readonly List<Transfer> _running = [];
 
@@ -16,7 +17,7 @@ internal sealed class Transfers(long patienceMicros)
     public void Begin(long now, HostedReplica replica, NodeId to, Predicate<NodeId> mayLead, Predicate<NodeId> isFull, ITransferOwner owner)
     {
         RaftGroup group = replica.Group;
-        ReplicaId target = to == default ? Best(replica, mayLead, isFull) : VoterOn(group, to);
+        ReplicaId target = to == default ? successors.Best(now, replica, static _ => true) : VoterOn(group, to);
         Transfer transfer = new(replica, target, group.Term, now + patienceMicros, owner);
         if (target.IsNone) End(transfer, TransferOutcome.NoTarget);
         else if (target == group.Replica) End(transfer, TransferOutcome.Done);
@@ -36,13 +37,6 @@ internal sealed class Transfers(long patienceMicros)
             End(_running[i], outcome);
             _running.RemoveAt(i--);
         }
-    }
-
-    /// <summary>The voter that takes over soonest. One with a full disk only if there is no other.</summary>
-    private static ReplicaId Best(HostedReplica replica, Predicate<NodeId> mayLead, Predicate<NodeId> isFull)
-    {
-        ReplicaId best = replica.Group.BestTransferTarget(voter => replica.NodeOf(voter) is { } node && mayLead(node) && !isFull(node));
-        return best.IsNone ? replica.Group.BestTransferTarget(voter => replica.NodeOf(voter) is { } node && mayLead(node)) : best;
     }
 
     private static TransferOutcome? OutcomeOf(long now, Transfer transfer)

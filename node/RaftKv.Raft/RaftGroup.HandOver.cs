@@ -1,6 +1,6 @@
 namespace RaftKv.Raft;
 
-/// <content>A leader hands over to a named replica (thesis §3.10), or gives up because this node's disk stands still.</content>
+/// <content>A leader hands over to a named replica (thesis §3.10), or resigns in favour of one.</content>
 public sealed partial class RaftGroup
 {
     private ReplicaId _transferTo;
@@ -51,17 +51,29 @@ public sealed partial class RaftGroup
     }
 
     /// <summary>
-    /// This node's disk stands still, or works again. While it stands still this replica does not campaign. A leader tells a voter that has
-    /// every committed entry to take over, and gives up.
+    /// Tells a voter to campaign, and steps down without waiting for it to acknowledge the newest entries. Returns false, and goes on
+    /// leading, unless that voter is known to have every committed entry.
+    /// </summary>
+    public bool TryResign(long now, ReplicaId successor, RoleChangeReason reason)
+    {
+        AdvanceTo(now);
+        if (!Configuration.IsVoter(successor) || FindProgress(successor) is not { } progress || progress.Match < Commit) return false;
+        Wake(now);
+        SendTimeoutNow(successor);
+        BecomeFollower(Term, ReplicaId.None, reason);
+        return true;
+    }
+
+    /// <summary>
+    /// While a replica is stalled, it neither campaigns nor leads. A leader steps down even without a successor, so a host stalls a leader
+    /// only if it must not use its disk at all. For mere slowness there is <see cref="TryResign"/>.
     /// </summary>
     public void SetStalled(long now, bool isStalled)
     {
         AdvanceTo(now);
         _isStalled = isStalled;
-        if (!isStalled || Role != Role.Leader) return;
+        if (!isStalled || Role != Role.Leader || TryResign(now, BestTransferTarget(), RoleChangeReason.DiskStalled)) return;
         Wake(now);
-        ReplicaId successor = BestTransferTarget();
-        if (!successor.IsNone && FindProgress(successor)!.Match >= Commit) SendTimeoutNow(successor);
         BecomeFollower(Term, ReplicaId.None, RoleChangeReason.DiskStalled);
     }
 

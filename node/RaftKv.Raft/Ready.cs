@@ -22,6 +22,7 @@ public enum RoleChangeReason : byte
     VoteGranted,
     HandedOver,
     DiskStalled,
+    Degraded,
     NoLongerVoter,
     LeaderNodeGone,
     ConnectionLost,

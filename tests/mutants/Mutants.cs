@@ -404,6 +404,39 @@ public enum Mutant
     /// <summary>A leader whose disk is below its floor does not hand over.</summary>
     FullLeaderStays,
 
+    /// <summary>A node that is worse than its peers keeps its leaders.</summary>
+    DegradedLeaderStays,
+
+    /// <summary>A degraded node hands over its shards, but keeps the sequencer.</summary>
+    DegradedSequencerStays,
+
+    /// <summary>A leader whose log is stalled steps down, although no better voter can take over.</summary>
+    LeaderStepsDownWithoutSuccessor,
+
+    /// <summary>A node judges its health without regard to how its peers are doing.</summary>
+    HealthIsAbsolute,
+
+    /// <summary>A node counts as degraded as soon as one measure is worse than those of its peers.</summary>
+    SpikeDegradesNode,
+
+    /// <summary>A link that has always been long counts as slow.</summary>
+    DistanceCountsAsDelay,
+
+    /// <summary>A heartbeat that arrives after a newer one is used to measure round trips.</summary>
+    LateHeartbeatCountsAsDelay,
+
+    /// <summary>A cut link degrades neither of its ends.</summary>
+    CutLinkIsIgnored,
+
+    /// <summary>A node that relapses gets leaders back as soon as after its first fault.</summary>
+    ProbationDoesNotGrow,
+
+    /// <summary>The balance gives leaders to a node that is degraded or recovering.</summary>
+    BalanceIgnoresHealth,
+
+    /// <summary>A node without a replica goes on sending a shard's calls to a degraded node that once led it.</summary>
+    DegradedLeaderStaysCached,
+
     /// <summary>An election times out before voters with slow disks can answer.</summary>
     ElectionIgnoresSlowDisks,
 

@@ -64,7 +64,7 @@ public sealed record StoppedReplicaStatus(ulong Shard, string ReplicaId, string 
 
 /// <summary>The disk of a node's data directory.</summary>
 /// <param name="TakesPuts">False below the floor.</param>
-/// <param name="IsStalled">A write of the raft log takes so long that the node leads nothing.</param>
+/// <param name="IsStalled">A write of the raft log is taking longer than the stall timeout.</param>
 public sealed record DiskStatus(long FreeBytes, long FloorBytes, bool TakesPuts, bool IsStalled = false);
 
 /// <summary>What a node knows of its cluster without asking the controller.</summary>

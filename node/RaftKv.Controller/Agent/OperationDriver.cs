@@ -16,9 +16,11 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
     /// <summary>See <see cref="ShardReport.WaitsFor"/>.</summary>
     public string WaitsFor(GroupId shard) => _runs.GetValueOrDefault(shard)?.WaitsFor ?? "";
 
+    /// <summary>The scheduler's hints are not worth a slow election. Only an operator or a drain moves the controller's leader.</summary>
     public void MoveLeader(long now, GroupId shard, Term term, NodeId to)
     {
-        if (worker.Find(shard)?.Term == term) worker.TryTransfer(now, shard, to, Nobody.Instance);
+        bool isWorthwhile = shard.IsController || worker.TakesOverQuickly(to);
+        if (isWorthwhile && worker.Find(shard)?.Term == term) worker.TryTransfer(now, shard, to, Nobody.Instance);
     }
 
     public void OnTick(long now, ClusterState state)

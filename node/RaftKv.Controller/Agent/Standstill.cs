@@ -33,7 +33,8 @@ internal sealed class Standstill(Pace pace)
 
     public void End() => _since = null;
 
-    private static bool IsIdle(NodeReport report) => report is { Loads: [], Missed: [], Damaged: [], Deep: null, WithoutRoom: [], RoomBytes: > 0 };
+    private static bool IsIdle(NodeReport report) =>
+        report is { Loads: [], Missed: [], Damaged: [], Deep: null, WithoutRoom: [], RoomBytes: > 0, Health.IsHealthy: true };
 
     private static bool IsSame(ShardReport one, ShardReport other) =>
         (one.Id, one.Term, one.Epoch, one.Bytes, one.LiveBytes) == (other.Id, other.Term, other.Epoch, other.Bytes, other.LiveBytes)

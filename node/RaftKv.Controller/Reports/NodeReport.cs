@@ -1,4 +1,5 @@
 using RaftKv.Kv;
+using RaftKv.MultiRaft.Health;
 
 namespace RaftKv.Controller;
 
@@ -13,6 +14,9 @@ public sealed record NodeReport(NodeFacts Facts, long RoomBytes)
 
     /// <summary>It is ready to be removed: it takes no calls of clients, and has none under way.</summary>
     public bool HasClosed { get; init; }
+
+    /// <summary>How it compares with its peers. Nodes report this from cluster version 4 on.</summary>
+    public HealthVerdict Health { get; init; }
 
     public IReadOnlyList<ShardReport> Led { get; init; } = [];
 

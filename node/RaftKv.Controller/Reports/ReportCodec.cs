@@ -1,4 +1,5 @@
 using RaftKv.Kv;
+using RaftKv.MultiRaft.Health;
 using RaftKv.MultiRaft.Wire;
 
 namespace RaftKv.Controller;
@@ -10,10 +11,12 @@ namespace RaftKv.Controller;
 ///         | list of (shard u64 | term u64 | led ms u64 | hot ms u64)
 /// report: facts | room u64 | sequence u64 | boot id u64 | flags u8 | shards led (list) | loads (list) | nodes missed (list of u64)
 ///         | list of (shard u64 | replica u64 | damaged ms u64) | shards without room (list of u64)
+///         | only with flag 8: health verdict
 ///         | only with flag 2: list of (shard u64 | transaction id | ms u64 | shard u64)
 ///         | only with flag 4: list of (shard u64 | replica u64 | index u64 | hash u64 | is old u8) | deep, optional
 /// deep:   id u64 | replica u64 | index u64 | bytes u64 | expected bytes u64 | hash (optional u64)
-/// flags:  1 closed; 4 has checks, from cluster version 3 on; 2 has stuck transactions, which only a cluster with one sequence can have
+/// flags:  1 closed; 4 has checks, from cluster version 3 on; 2 has stuck transactions, which only a cluster with one sequence can have;
+///         8 is not healthy, from cluster version 4 on
 /// shard:  id u64 | term u64 | epoch | configuration | bytes u64 | live bytes u64 | middle hash u64 | list of (node u64 | lag u64) | text
 /// load:   shard u64 | reads u64 | writes u64 | list of (hash u64 | key (block) | reads u64 | writes u64)
 /// </code>
@@ -23,6 +26,7 @@ internal static class ReportCodec
     private const byte ClosedFlag = 1;
     private const byte StuckFlag = 2;
     private const byte ChecksFlag = 4;
+    private const byte HealthFlag = 8;
 
     public static void Write(ByteWriter writer, Census census)
     {
@@ -49,12 +53,14 @@ internal static class ReportCodec
         StateCodec.Write(writer, report.Facts);
         Numbers(writer, (ulong)report.RoomBytes, report.Sequence, report.BootId);
         bool hasChecks = report.Checks.Count > 0 || report.Deep is not null;
-        writer.U8((byte)((report.HasClosed ? ClosedFlag : 0) | (report.Stuck.Count > 0 ? StuckFlag : 0) | (hasChecks ? ChecksFlag : 0)));
+        int flags = (report.HasClosed ? ClosedFlag : 0) | (report.Stuck.Count > 0 ? StuckFlag : 0) | (hasChecks ? ChecksFlag : 0);
+        writer.U8((byte)(flags | (report.Health.IsHealthy ? 0 : HealthFlag)));
         writer.List(report.Led, Write);
         writer.List(report.Loads, Write);
         writer.List(report.Missed, static (to, node) => to.U64(node.Value));
         writer.List(report.Damaged, static (to, damaged) => Numbers(to, damaged.Shard.Value, damaged.Replica.Value, (ulong)damaged.Millis));
         writer.List(report.WithoutRoom, static (to, shard) => to.U64(shard.Value));
+        if (!report.Health.IsHealthy) report.Health.Write(writer);
         if (report.Stuck.Count > 0) writer.List(report.Stuck, Write);
         if (!hasChecks) return;
 
@@ -82,6 +88,7 @@ internal static class ReportCodec
             Missed = reader.List(Fields.Node),
             Damaged = reader.List(static (ref from) => new DamagedReplica(from.Group(), new ReplicaId(from.U64()), from.I64())),
             WithoutRoom = reader.List(Fields.Group),
+            Health = (flags & HealthFlag) == 0 ? default : HealthVerdict.Read(ref reader),
             Stuck = (flags & StuckFlag) == 0 ? [] : reader.List(static (ref from) => new StuckTxn(from.Group(), TxnId.Read(ref from), from.I64(), from.Group())),
             Checks = (flags & ChecksFlag) == 0 ? [] : reader.List(ReadCheck),
             Deep = (flags & ChecksFlag) == 0 ? null : reader.Optional(ReadDeep),

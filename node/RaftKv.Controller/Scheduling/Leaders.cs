@@ -1,3 +1,5 @@
+using RaftKv.MultiRaft.Health;
+
 namespace RaftKv.Controller;
 
 /// <summary>Moves leaderships: off nodes that are being emptied, to the highest priority, by load, and then by count.</summary>
@@ -54,7 +56,12 @@ internal static class Leaders
     {
         if (!shard.IsHealthyOn(voter)) return "its replica is not healthy";
         if (voter.IsLeaving) return $"it is {Phrases.Leaving(voter.Status)}";
-        return voter.Status.Report!.RoomBytes <= 0 ? "its disk has no room" : null;
+        HealthVerdict health = voter.Status.Report!.Health;
+#if MUTANTS
+        if (Mutants.On(Mutant.BalanceIgnoresHealth)) health = default;
+#endif
+        if (!health.IsHealthy) return health.IsRecovering ? "it was degraded a short time ago" : "it is degraded";
+        return voter.Status.Report.RoomBytes <= 0 ? "its disk has no room" : null;
     }
 
     /// <summary>A difference of so few requests a second is not worth a hand-over: 500 with the default settings.</summary>

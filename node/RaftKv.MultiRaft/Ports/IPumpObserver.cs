@@ -1,3 +1,4 @@
+using RaftKv.MultiRaft.Health;
 using RaftKv.Raft;
 
 namespace RaftKv.MultiRaft.Ports;
@@ -46,6 +47,11 @@ public interface IPumpObserver
 
     /// <summary>STEP: APPLY stands still, or no longer does: null.</summary>
     void OnApplyStalled(ApplyStall? stall)
+    {
+    }
+
+    /// <summary>STEP: this node has come to another verdict on its health.</summary>
+    void OnHealthChanged(HealthVerdict verdict)
     {
     }
 

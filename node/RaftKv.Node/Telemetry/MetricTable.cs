@@ -126,7 +126,7 @@ internal static class MetricTable
         "If this is 1, free up space immediately. The node transfers leadership of its shards, and rejects puts for those that no other "
         + "node can take.");
     public static readonly MetricName DiskStalled = Gauge(
-        "raftkv.disk.stalled", "", "1 if the node has given up leadership because a Raft log write is taking too long, otherwise 0",
+        "raftkv.disk.stalled", "", "1 if a Raft log write is taking longer than `--disk-stall-timeout`, otherwise 0",
         "If this is 1, the disk is hanging. Replace it, or find out what else is using it.");
     public static readonly MetricName ReplicasStopped = Gauge(
         "raftkv.replicas.stopped", "{replica}", "Replicas on this node that are stopped because of a corrupt store and not yet replaced",

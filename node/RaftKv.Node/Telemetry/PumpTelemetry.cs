@@ -141,7 +141,7 @@ internal sealed partial class PumpTelemetry : IPumpObserver, IAsyncDisposable
     [LoggerMessage(2, LogLevel.Debug, "Shard {Shard}: replica {Leader} leads in term {Term}, last index here {Index}")]
     private partial void LeaderKnown(ulong shard, ulong term, ulong index, ulong leader);
 
-    [LoggerMessage(3, LogLevel.Warning, "The raft log's disk stands still: this node gives up its leaderships until a write ends")]
+    [LoggerMessage(3, LogLevel.Warning, "The raft log's disk stands still: a write has not ended in time")]
     private partial void DiskStalled();
 
     [LoggerMessage(4, LogLevel.Warning, "The raft log's disk works again")]

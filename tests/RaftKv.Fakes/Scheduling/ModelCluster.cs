@@ -72,7 +72,13 @@ public sealed class ModelCluster(int replicas, ulong seed)
             ModelNode node = Nodes[record.Id];
             long? silent = NowMillis - node.SilentSince;
             NodeHealth health = silent is null ? NodeHealth.Up : silent < downAfter ? NodeHealth.Suspect : NodeHealth.Down;
-            NodeReport report = new(node.Facts, node.RoomBytes) { Missed = missed, Damaged = node.Damaged, HasClosed = true };
+            NodeReport report = new(node.Facts, node.RoomBytes)
+            {
+                Missed = missed,
+                Damaged = node.Damaged,
+                HasClosed = true,
+                Health = node.Health,
+            };
             view.Nodes.Add(record.Id, new NodeStatus(record, health, silent ?? 0, report));
         }
 

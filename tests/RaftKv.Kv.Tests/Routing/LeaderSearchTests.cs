@@ -1,4 +1,5 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft.Health;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv.Tests.Routing;
@@ -47,6 +48,20 @@ public sealed class LeaderSearchTests
         MoveShard2To("n3");
         _node.Put(shard: 2);
         Assert.Equal(RouterNode.N3, Assert.Single(_node.TakeForwards()).To);
+    }
+
+    [Fact]
+    public void A_degraded_node_is_forgotten_as_the_leader_and_another_member_is_asked()
+    {
+        MoveShard2To("n2");
+        _node.Put(shard: 2);
+        _node.Answered(RouterNode.N2, Assert.Single(_node.TakeForwards()).Number, new KvResponse { Node = "n2" });
+        MoveShard2To("n2", "n3");
+        _node.HearFromN2(HealthCause.SlowNetwork);
+        _node.Tick();
+        _node.Put(shard: 2);
+        _node.Put(shard: 2);
+        Assert.Equal([RouterNode.N3, RouterNode.N3], _node.TakeForwards().Select(forward => forward.To));
     }
 
     [Fact]

@@ -1,5 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Health;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
@@ -119,6 +120,10 @@ internal class RouterNode
 
     /// <summary>n2 says that it is alive, in its first life, with nothing else to tell.</summary>
     public void HearFromN2() => Deliver(N2, FrameKind.NodeHeartbeat, [.. BitConverter.GetBytes(BootOf(N2)), .. new byte[1 + 8 + 4]]);
+
+    /// <summary>n2 sends a heartbeat in which everything is zero but the cause in its health report.</summary>
+    public void HearFromN2(HealthCause cause) =>
+        Deliver(N2, FrameKind.NodeHeartbeat, [.. BitConverter.GetBytes(BootOf(N2)), .. new byte[61], (byte)cause, .. new byte[42]]);
 
     public void Step() => Host.Worker.RunOnce(Now);
 

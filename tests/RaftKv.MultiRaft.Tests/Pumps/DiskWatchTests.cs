@@ -5,8 +5,8 @@ using RaftKv.Raft;
 namespace RaftKv.MultiRaft.Tests.Pumps;
 
 /// <summary>
-/// One write of the log that is unfinished after 600 ms at two ticks in a row makes a node give up what it leads, and ends
-/// the process after 20 s.
+/// One write of the log that is unfinished after 600 ms at two ticks in a row makes a node give up what it leads, if the logs of
+/// its peers work. It ends the process after 20 s.
 /// </summary>
 public sealed class DiskWatchTests
 {
@@ -45,6 +45,24 @@ public sealed class DiskWatchTests
     public void Many_writes_one_after_the_other_are_no_stalled_disk()
     {
         for (long now = 50_000; now < 10_000_000; now += 50_000) Assert.False(_disk.Tick(now, writingSince: now - 599_999));
+    }
+
+    [Fact]
+    public void Most_recent_writes_must_be_slow_to_be_typical_and_an_idle_log_forgets_them()
+    {
+        long[] typical = new long[3];
+        for (int write = 0; write < 3; write++)
+        {
+            long begunAt = 1 + (write * 1_000_000);
+            _disk.Tick(begunAt + 400_000, writingSince: begunAt, syncs: write);
+            _disk.Tick(begunAt + 450_000, writingSince: 0, syncs: write + 1);
+            Assert.Equal(400_000, _disk.Signs.SlowestWriteMicros);
+            typical[write] = _disk.Signs.TypicalWriteMicros;
+        }
+
+        Assert.Equal([0, 0, 400_000], typical);
+        _disk.Tick(13_000_000, writingSince: 0, syncs: 3);
+        Assert.Equal(default, _disk.Signs);
     }
 
     [Fact]
@@ -90,6 +108,7 @@ public sealed class DiskWatchTests
         for (int i = 0; i < 100; i++)
         {
             follower.After(Options.TickMicros);
+            HearNode2(follower);
             follower.Step();
         }
 
@@ -140,12 +159,17 @@ public sealed class DiskWatchTests
         for (int i = 0; i < 3; i++)
         {
             if (host.Group.Role == Role.Follower && host.Group.Leader == new ReplicaId(2)) host.Arrive(Some.Message(MessageKind.Heartbeat, 2, 1, 6));
+            HearNode2(host);
             host.Step();
             host.After(Options.TickMicros);
         }
 
         Assert.True(host.Worker.IsDiskStalled);
     }
+
+    /// <summary>Its heartbeat is that of release 1.2, which has no health report.</summary>
+    private static void HearNode2(HostFixture host) => host.Worker.OnFrame(
+        Some.Node(2), FrameKind.NodeHeartbeat, NodeWatch.Heartbeat(bootId: 7, NodeCondition.Well, losses: 0)[PeerFrame.HeaderBytes..]);
 
     /// <summary>What the node said last of itself: 1 is a stalled disk.</summary>
     private static int Flags(HostFixture host, int node) => host.Links.LastHeartbeat[Some.Node(node)][8];

@@ -177,6 +177,20 @@ public sealed class NodeWatchTests
     }
 
     [Fact]
+    public void An_overtaken_heartbeat_lengthens_no_round_trip_at_either_end()
+    {
+        NodeId own = Some.Node(1);
+        NodeWatch other = new(Timeout, seed: 2);
+        other.Add(own);
+        other.OnHeartbeat(1_000, own, _watch.HeartbeatTo(_now, Peer, 1, NodeCondition.Well)[PeerFrame.HeaderBytes..]);
+        byte[] older = other.HeartbeatTo(1_000, own, 7, NodeCondition.Well)[PeerFrame.HeaderBytes..];
+        _watch.OnHeartbeat(_now + 100_000, Peer, other.HeartbeatTo(101_000, own, 7, NodeCondition.Well)[PeerFrame.HeaderBytes..]);
+        Assert.Null(_watch.OnHeartbeat(_now + 300_000, Peer, older).RoundTripMicros);
+        byte[] next = _watch.HeartbeatTo(_now + 300_000, Peer, 1, NodeCondition.Well)[PeerFrame.HeaderBytes..];
+        Assert.Equal(0, other.OnHeartbeat(301_000, own, next).RoundTripMicros);
+    }
+
+    [Fact]
     public void A_round_trip_is_the_time_on_the_way_whatever_the_other_clock_says()
     {
         NodeId own = Some.Node(1);

@@ -58,7 +58,16 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
     /// <summary>Tells whether this node knows a leader of the group, either from its own replica or from another node's answer.</summary>
     public bool HasLeader(GroupId group) => worker.LeaderNodeOf(group) is not null || _hints.ContainsKey(group);
 
-    public void OnTick() => _unreachable.Clear();
+    /// <summary>Forgets the cached leaders on impaired nodes. Leaders leave such a node, and calls to it may be slow or lost.</summary>
+    public void OnTick()
+    {
+        _unreachable.Clear();
+#if MUTANTS
+        if (Mutants.On(Mutant.DegradedLeaderStaysCached)) return;
+#endif
+        foreach ((GroupId group, NodeId hint) in _hints)
+            if (worker.IsImpaired(hint)) _hints.Remove(group);
+    }
 
     /// <summary>Skips an unreachable node until the next tick. Another node may have become the leader by then.</summary>
     public void OnUnreachable(GroupId group, NodeId node)
@@ -115,7 +124,7 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
 
     /// <summary>
     /// Picks a node to forward a call to, round-robin among the nodes with a replica of the shard. If the call has already waited a long
-    /// time, the replicas may have moved, so all other nodes are candidates.
+    /// time, the replicas may have moved, so all other nodes are candidates. Until then, impaired nodes are avoided.
     /// </summary>
     private NodeId? AnyOtherNode(GroupId group, bool hasWaitedLong)
     {
@@ -125,6 +134,7 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
         // The shard map may list no replica on another node, for example if the shard's only replica has just moved away from this node and
         // the map is out of date. All other nodes are then candidates.
         NodeId[] others = members.Length > 0 ? members : [.. links.Nodes.Order()];
+        if (!hasWaitedLong && Array.FindAll(others, node => !worker.IsImpaired(node)) is { Length: > 0 } sound) others = sound;
         for (int i = 0; i < others.Length; i++)
         {
             NodeId node = others[(int)(_nextProbe++ % (uint)others.Length)];

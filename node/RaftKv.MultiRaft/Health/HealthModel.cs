@@ -1,0 +1,223 @@
+using RaftKv.Raft;
+
+namespace RaftKv.MultiRaft.Health;
+
+/// <summary>What a node measures of its own log, stores and APPLY thread at one tick. Times are in µs.</summary>
+/// <param name="TypicalWriteMicros">How long writes of the log usually take.</param>
+/// <param name="SlowestWriteMicros">The longest of the last few writes, the one in flight included.</param>
+/// <param name="StalledWriteMicros">The age of the write in flight if it counts as stalled, and otherwise zero.</param>
+/// <param name="ApplyBusyMicros">How long APPLY has been working on one entry or read.</param>
+internal readonly record struct LocalSigns(
+    long TypicalWriteMicros = 0, long SlowestWriteMicros = 0, long StalledWriteMicros = 0, bool IsStoreFull = false,
+    long ApplyBusyMicros = 0);
+
+/// <summary>
+/// Judges this node's health relative to its peers, and knows the peers' verdicts from their heartbeats. The node is degraded when it has
+/// been clearly worse than half of the peers that it hears for two seconds. docs/internals/health.md has the rules.
+/// </summary>
+/// <remarks>
+/// A node compares its typical measures with the worst recent ones of its peers, so noise and load that all share degrade nobody. Verdicts
+/// only choose where leaders go. Raft stays safe whatever they say. Pure; owned by STEP.
+/// </remarks>
+internal sealed class HealthModel
+{
+    /// <summary>A time is clearly worse than another if it is more than this many times as long.</summary>
+    private const int Factor = 4;
+
+    private readonly SortedDictionary<NodeId, LinkHealth> _links = [];
+    private readonly Outages _outages;
+    private readonly Probation _probation;
+
+    /// <summary>All times of the model are multiples of this: the election timeout, but at least its default.</summary>
+    private readonly long _unitMicros;
+
+    /// <summary>By cause: the time for which this node has been worse than its peers, less the time for which it has not.</summary>
+    private readonly long[] _evidenceMicros = new long[HealthMeasures.Causes.Length + 1];
+    private readonly bool[] _isPresent = new bool[HealthMeasures.Causes.Length + 1];
+    private HealthMeasures _own;
+    private HealthMeasures _reported;
+    private long _storeFullMicros;
+    private long _now;
+
+    public HealthModel(long electionTimeoutMicros)
+    {
+        _unitMicros = Math.Max(500_000, electionTimeoutMicros);
+        _outages = new Outages(SilenceMicros, memoryMicros: 240 * _unitMicros);
+        _probation = new Probation(firstMicros: 20 * _unitMicros);
+    }
+
+    public HealthVerdict Verdict { get; private set; }
+
+    private long SilenceMicros => 2 * _unitMicros;
+
+    /// <param name="mayBeSilent">See <see cref="LinkHealth.MayBeSilent"/>.</param>
+    public void Watch(long now, NodeId peer, bool mayBeSilent = false)
+    {
+        if (!_links.TryGetValue(peer, out LinkHealth? link)) _links[peer] = link = new LinkHealth(now, SilenceMicros);
+        link.MayBeSilent = mayBeSilent;
+    }
+
+    public void Forget(NodeId peer) => _links.Remove(peer);
+
+    public void OnHeartbeat(long now, NodeId peer, HealthReport? report, long? roundTripMicros, bool hasRestarted = false)
+    {
+        if (!_links.TryGetValue(peer, out LinkHealth? link)) return;
+        _outages.OnHeartbeat(now, hasRestarted);
+        link.OnHeartbeat(now, report, roundTripMicros);
+    }
+
+    public HealthReport ReportTo(NodeId peer) => new(Verdict, _links[peer].IsSilent(_now), _reported);
+
+    /// <summary>Returns the verdict that the peer last reported. A peer that reports none counts as healthy.</summary>
+    public HealthVerdict VerdictOf(NodeId peer) => _links.GetValueOrDefault(peer)?.Report?.Verdict ?? default;
+
+    /// <summary>Whether the peer has said that it is degraded, or has reported before and cannot be reached now.</summary>
+    public bool IsImpaired(NodeId peer) =>
+        _links.GetValueOrDefault(peer) is { Report: { } report } link && (report.Verdict.IsDegraded || link.IsCut(_now));
+
+    /// <summary>Whether the peer is healthy, and its log is fast enough for an election that clients hardly notice.</summary>
+    public bool TakesOverQuickly(NodeId peer) => _links.GetValueOrDefault(peer)?.Report is not { } report
+        || (report.Verdict.IsHealthy && report.Measures.Of(HealthCause.SlowLog) < _unitMicros);
+
+    /// <summary>
+    /// Whether this node is degraded, and the peer is clearly better in that respect. The peer may be degraded only by a milder cause, so
+    /// no leader moves in a circle.
+    /// </summary>
+    public bool IsBetter(NodeId peer) =>
+        Verdict.IsDegraded && VerdictOf(peer).PresentCause < Verdict.Cause && _links.TryGetValue(peer, out LinkHealth? link)
+        && MeasureOf(link, Verdict.Cause) is { } theirs && IsClearlyWorse(Verdict.Cause, theirs);
+
+    /// <summary>Returns whether <see cref="Verdict"/> has changed.</summary>
+    public bool Tick(long now, in LocalSigns signs)
+    {
+        // A late tick counts for little, because the whole process may have been paused.
+        long elapsed = Math.Clamp(now - _now, 0, _unitMicros / 2);
+        _now = now;
+        MeasureSelf(signs, elapsed);
+        MeasureLinks();
+        HealthCause gravest = HealthCause.None;
+        foreach (HealthCause cause in HealthMeasures.Causes)
+            if (IsPresent(cause, elapsed)) gravest = cause;
+
+        HealthVerdict before = Verdict;
+        if (gravest == HealthCause.None)
+        {
+            Verdict = _probation.Lasts(now) ? before with { IsRecovering = true } : default;
+        }
+        else
+        {
+            _probation.OnDegraded(now);
+            Verdict = new HealthVerdict(gravest, IsRecovering: false, PeerToBlame(gravest) ?? before.Peer);
+        }
+
+        return Verdict != before;
+    }
+
+    private void MeasureSelf(in LocalSigns signs, long elapsed)
+    {
+        _storeFullMicros = signs.IsStoreFull ? _storeFullMicros + elapsed : 0;
+        Measure(HealthCause.Outages, _outages.RepeatedMicros(_now));
+        Measure(HealthCause.SlowLog, signs.TypicalWriteMicros, signs.SlowestWriteMicros);
+        Measure(HealthCause.LogStalled, signs.StalledWriteMicros, signs.SlowestWriteMicros);
+        Measure(HealthCause.StoreStalled, _storeFullMicros);
+        Measure(HealthCause.ApplyStalled, signs.ApplyBusyMicros);
+    }
+
+    /// <summary>A peer that is down or slow gives all other nodes the same bad link, so it makes none of them worse.</summary>
+    private void MeasureLinks()
+    {
+        int cut = 0;
+        (long Least, long Most)? fastest = null;
+        (long Least, long Most) slowest = default;
+        foreach (LinkHealth link in _links.Values)
+        {
+            if (link.IsCut(_now)) cut++;
+            if (!link.IsHeard(_now)) continue;
+            (long least, long most) = (link.Delays.Least, link.Delays.Most);
+            fastest = (Math.Min(least, fastest?.Least ?? least), Math.Min(most, fastest?.Most ?? most));
+            slowest = (Math.Max(least, slowest.Least), Math.Max(most, slowest.Most));
+        }
+
+        Measure(HealthCause.CutLink, cut);
+        Measure(HealthCause.SlowNetwork, fastest?.Least ?? 0, fastest?.Most ?? 0);
+        Measure(HealthCause.SlowLink, slowest.Least, slowest.Most);
+    }
+
+    private void Measure(HealthCause cause, long typical, long? worst = null)
+    {
+        _own.Set(cause, typical);
+        _reported.Set(cause, worst ?? typical);
+    }
+
+    /// <summary>A cause begins and ends after two seconds of evidence. Only a stalled log counts at once.</summary>
+    private bool IsPresent(HealthCause cause, long elapsed)
+    {
+        bool isWorse = IsWorseThanPeers(cause);
+        if (cause == HealthCause.LogStalled) return isWorse;
+        long enough = 4 * _unitMicros;
+#if MUTANTS
+        if (Mutants.On(Mutant.SpikeDegradesNode)) return isWorse;
+#endif
+        ref long evidence = ref _evidenceMicros[(int)cause];
+        evidence = Math.Clamp(evidence + (isWorse ? elapsed : -elapsed), 0, enough);
+        if (evidence == 0 || evidence == enough) _isPresent[(int)cause] = evidence == enough;
+        return _isPresent[(int)cause];
+    }
+
+    private bool IsWorseThanPeers(HealthCause cause)
+    {
+        if (_own.Of(cause) < FloorOf(cause)) return false;
+        int compared = 0;
+        int better = 0;
+        foreach (LinkHealth link in _links.Values)
+        {
+            if (MeasureOf(link, cause) is not { } theirs) continue;
+            compared++;
+            if (IsClearlyWorse(cause, theirs)) better++;
+        }
+
+        return better > 0 && 2 * better >= compared;
+    }
+
+    private bool IsClearlyWorse(HealthCause cause, long theirs)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.HealthIsAbsolute)) theirs = 0;
+#endif
+        return _own.Of(cause) > (cause == HealthCause.CutLink ? theirs : Factor * theirs);
+    }
+
+    /// <summary>Below its floor a measure is harmless, however good the peers are.</summary>
+    private long FloorOf(HealthCause cause) => cause switch
+    {
+#if MUTANTS
+        HealthCause.CutLink when Mutants.On(Mutant.CutLinkIsIgnored) => long.MaxValue,
+#endif
+        HealthCause.SlowLink or HealthCause.SlowNetwork or HealthCause.SlowLog => _unitMicros / 5,
+        HealthCause.StoreStalled or HealthCause.ApplyStalled => 6 * _unitMicros,
+        _ => 1,
+    };
+
+    /// <summary>Returns the peer's measure, or null if this node cannot compare itself with that peer.</summary>
+    private long? MeasureOf(LinkHealth link, HealthCause cause)
+    {
+        if (!link.IsHeard(_now)) return null;
+
+        // An older release reports no measures. It must still be able to take over from a node whose log hangs.
+        if (link.Report is not { } report) return cause == HealthCause.LogStalled ? 0 : null;
+
+        // The peer at the other end of a slow link is no better, even if it has restarted and takes the delay for distance.
+        return Math.Max(report.Measures.Of(cause), cause == HealthCause.SlowLink ? link.Delays.Most : 0);
+    }
+
+    /// <summary>Of several cut links, the newest is blamed: the others probably lead to nodes that are down. Null: it has healed.</summary>
+    private NodeId? PeerToBlame(HealthCause cause) => cause switch
+    {
+        HealthCause.CutLink => Worst(link => link.IsCut(_now), static link => link.HeardAt),
+        HealthCause.SlowLink => Worst(link => link.IsHeard(_now) && link.Delays.Least >= FloorOf(cause), static link => link.Delays.Least),
+        _ => default(NodeId),
+    };
+
+    private NodeId? Worst(Func<LinkHealth, bool> isBad, Func<LinkHealth, long> order) =>
+        _links.Where(pair => isBad(pair.Value)).OrderBy(pair => order(pair.Value)).Select(static pair => (NodeId?)pair.Key).LastOrDefault();
+}

@@ -1,0 +1,42 @@
+using System.Runtime.CompilerServices;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.MultiRaft.Health;
+
+/// <summary>The end of a heartbeat between nodes of protocol 5: the sender's verdict, and the measures that peers compare with.</summary>
+/// <remarks><code>verdict | misses the addressee u8 | a u32 for each cause, in the order of their numbers</code></remarks>
+/// <param name="MissesAddressee">The sender does not hear the node that this report is for.</param>
+internal sealed record HealthReport(HealthVerdict Verdict, bool MissesAddressee, HealthMeasures Measures)
+{
+    public const int Bytes = 11 + (4 * (int)HealthCause.LogStalled);
+
+    public static HealthReport Read(ref ByteReader reader)
+    {
+        HealthVerdict verdict = HealthVerdict.Read(ref reader);
+        bool missesAddressee = reader.Flag();
+        HealthMeasures measures = default;
+        foreach (HealthCause cause in HealthMeasures.Causes) measures.Set(cause, reader.U32());
+        return new HealthReport(verdict, missesAddressee, measures);
+    }
+
+    public void Write(ByteWriter writer)
+    {
+        Verdict.Write(writer);
+        writer.Flag(MissesAddressee);
+        foreach (HealthCause cause in HealthMeasures.Causes) writer.U32((uint)Measures.Of(cause));
+    }
+}
+
+/// <summary>One number for each cause, where more is worse. Cut links are counted, and all other measures are times in µs.</summary>
+[InlineArray((int)HealthCause.LogStalled + 1)]
+internal struct HealthMeasures
+{
+    /// <summary>All causes, from the mildest to the gravest.</summary>
+    public static readonly HealthCause[] Causes = Enum.GetValues<HealthCause>()[1..];
+
+    private uint _first;
+
+    public readonly long Of(HealthCause cause) => this[(int)cause];
+
+    public void Set(HealthCause cause, long measure) => this[(int)cause] = (uint)Math.Clamp(measure, 0, uint.MaxValue);
+}

@@ -1,0 +1,53 @@
+namespace RaftKv.MultiRaft.Health;
+
+/// <summary>What heartbeats show of the link to one peer, and what that peer last reported. Owned by <see cref="HealthModel"/>.</summary>
+/// <remarks>
+/// A link's delay is the part of its round trip that exceeds the shortest one of the last 30 to 60 minutes. So distance is no delay.
+/// </remarks>
+internal sealed class LinkHealth(long watchedSince, long silenceMicros)
+{
+    private const long BaselineMicros = 1_800_000_000;
+
+    private long _shortest = long.MaxValue;
+    private long _shortestBefore = long.MaxValue;
+    private long _baselineBegunAt = watchedSince;
+    private bool _wasHeard;
+
+    public long HeardAt { get; private set; } = watchedSince;
+
+    /// <summary>This is null until the peer is heard, and stays null if it runs release 1.2 or older.</summary>
+    public HealthReport? Report { get; private set; }
+
+    public RecentSamples Delays { get; } = new();
+
+    /// <summary>Release 1.0 sends heartbeats only to nodes that it shares a shard with, so its silence means nothing.</summary>
+    public bool MayBeSilent { get; set; }
+
+    public bool IsHeard(long now) => _wasHeard && !IsSilent(now);
+
+    public bool IsSilent(long now) => !MayBeSilent && now - HeardAt >= silenceMicros;
+
+    /// <summary>Whether heartbeats are lost in either direction.</summary>
+    public bool IsCut(long now) => IsSilent(now) || Report is { MissesAddressee: true };
+
+    public void OnHeartbeat(long now, HealthReport? report, long? roundTripMicros)
+    {
+        _wasHeard = true;
+        HeardAt = now;
+        Report = report;
+        if (roundTripMicros is not { } roundTrip) return;
+        if (now - _baselineBegunAt >= BaselineMicros)
+        {
+            _shortestBefore = _shortest;
+            _shortest = long.MaxValue;
+            _baselineBegunAt = now;
+        }
+
+        _shortest = Math.Min(_shortest, roundTrip);
+        long baseline = Math.Min(_shortest, _shortestBefore);
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.DistanceCountsAsDelay)) baseline = 0;
+#endif
+        Delays.Add(roundTrip - baseline);
+    }
+}

@@ -1,0 +1,26 @@
+namespace RaftKv.MultiRaft.Health;
+
+/// <summary>
+/// The time for which a node must be well before it gets leaders again. It doubles with each relapse, up to 64 times its first length, and
+/// starts afresh once the node has been healthy for that long.
+/// </summary>
+internal sealed class Probation(long firstMicros)
+{
+    private readonly long _longestMicros = 64 * firstMicros;
+    private long _lengthMicros;
+    private long _degradedAt;
+
+    public bool Lasts(long now) => now - _degradedAt < _lengthMicros;
+
+    /// <summary>Call this at every tick at which the node is degraded. A short gap between two such ticks is no relapse.</summary>
+    public void OnDegraded(long now)
+    {
+        long wellMicros = now - _degradedAt;
+        _degradedAt = now;
+        if (_lengthMicros == 0 || wellMicros > _lengthMicros + _longestMicros) _lengthMicros = firstMicros;
+        else if (wellMicros > firstMicros / 5) _lengthMicros = Math.Min(2 * _lengthMicros, _longestMicros);
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.ProbationDoesNotGrow)) _lengthMicros = firstMicros;
+#endif
+    }
+}
