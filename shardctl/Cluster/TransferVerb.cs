@@ -61,7 +61,6 @@ internal static class TransferVerb
 
     private static async Task PlanAsync(Session session, ulong id, string? node)
     {
-        if (id == 0) throw new CommandException(ExitCode.NotFound, "shard 0 is the controller, which chooses its leader by itself");
         long began = Stopwatch.GetTimestamp();
         ShardInfo shard = session.ValueOf(await session.Client.GetShardAsync(id));
         // Just after a hand-over the old leader may have reported, and the new one not yet.

@@ -88,6 +88,9 @@ public sealed partial class ClusterAgent : IRouter, IClusterKnowledge
     public void Ask(long now, Command command, long deadlineMicros, Action<CommandResult> onDone) =>
         _commands.Ask(now, _state, command, deadlineMicros, onDone);
 
+    /// <inheritdoc cref="ControlLinks.SendMoveLeader"/>
+    public void MoveLeader(LeaderMove move, Term term) => _links.SendMoveLeader(move, term);
+
     /// <summary>Whether every member that is alive has the state of this number, or a newer one. On the STEP thread.</summary>
     public bool HasSpread(long now, ulong number) => _state.Members.All(node =>
         node.Id == _options.Own.Id || !_worker.IsAlive(now, node.Id) || _stateNumbers.GetValueOrDefault(node.Id) >= number);

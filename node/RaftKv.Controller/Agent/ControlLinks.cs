@@ -111,6 +111,14 @@ internal sealed class ControlLinks(NodeId own, GroupWorker worker, IPeerLinks li
         }
     }
 
+    /// <summary>Asks a shard's leader to hand over. It does so only in that term, so a late frame moves no later leader.</summary>
+    public void SendMoveLeader(LeaderMove move, Term term) => Send([move.From], ControlKind.MoveLeader, writer =>
+    {
+        writer.U64(move.Shard.Value);
+        writer.U64(term.Value);
+        writer.U64(move.To.Value);
+    });
+
     private static ushort ProtocolOf(ControlKind kind) => kind switch
     {
         < ControlKind.RevisionRequest => Hello.ControllerProtocol,

@@ -164,12 +164,7 @@ internal sealed class ControllerLeader(
         foreach (LeaderMove move in plan.Leaders)
         {
             _book.OnLeaderAsked(now, move.Shard);
-            links.Send([move.From], ControlKind.MoveLeader, writer =>
-            {
-                writer.U64(move.Shard.Value);
-                writer.U64(view.Shards[move.Shard].Report!.Term.Value);
-                writer.U64(move.To.Value);
-            });
+            links.SendMoveLeader(move, view.Shards[move.Shard].Report!.Term);
         }
     }
 

@@ -28,6 +28,9 @@ internal sealed class ControllerClient(ClusterAgent agent, GroupWorker worker)
     /// <summary>Hands over a state that was fetched from another node. An older one changes nothing.</summary>
     public void Offer(ClusterState state) => worker.PostCompletion(state);
 
+    /// <inheritdoc cref="ClusterAgent.MoveLeader"/>
+    public void MoveLeader(LeaderMove move, Term term) => worker.PostCompletion((Action<long>)(_ => agent.MoveLeader(move, term)));
+
     /// <summary>Ends by the timeout. Every failure is a result with an error; <see cref="State"/> shows the effect of a success.</summary>
     public Task<CommandResult> AskAsync(Command command, int timeoutMillis)
     {
@@ -47,6 +50,19 @@ internal sealed class ControllerClient(ClusterAgent agent, GroupWorker worker)
         StateRead read = new(this);
         bool isPosted = worker.TryPost((Action<long>)(now => read.Begin(now, worker)), bytes: 64);
         return isPosted && await read.IsServedAsync(timeoutMillis / 5) ? null : await AskAsync(new Command(CommandKind.Look), timeoutMillis);
+    }
+
+    /// <summary>
+    /// Returns the controller's leader and its term, or no leader if none is known. A local replica of shard 0 knows them at once. Without
+    /// one this asks the controller, and a new leader answers only when the nodes have reported to it.
+    /// </summary>
+    public async Task<(NodeId? Leader, Term Term)> LeadershipAsync(int timeoutMillis)
+    {
+        var local = await worker.OnStepAsync<(NodeId?, Term)?>((_, done) =>
+            done(worker.Find(GroupId.Controller) is { } group ? (worker.LeaderNodeOf(group.Group), group.Term) : null));
+        if (local is { } known) return known;
+        CommandResult look = await AskAsync(new Command(CommandKind.Look), timeoutMillis);
+        return look.Census?.ToView().Shards[GroupId.Controller] is { Report: { } report } shard ? (shard.Leader, report.Term) : default;
     }
 
     /// <summary>Waits until the other nodes that are alive have <see cref="State"/> too, or until the timeout.</summary>

@@ -17,13 +17,15 @@ internal sealed class TransferEndpoint(Administration administration, BodyReader
     /// <summary>Throws <see cref="ApiException"/>.</summary>
     public async Task HandleAsync(HttpContext http, string id)
     {
-        ShardDescription shard = ShardOf(KvParameters.ReadShard(id));
-        KvAnswers.SetShard(new KestrelHeaders(http), shard);
+        GroupId group = new(KvParameters.ReadShard(id));
+        ShardDescription? shard = group.IsController ? null : ShardOf(group.Value);
+        if (shard is not null) KvAnswers.SetShard(new KestrelHeaders(http), shard);
         Caller caller = http.Caller(limits);
         ReadOnlyMemory<byte> body = await bodies.ReadDocumentAsync(http.Request, caller.Deadline);
         (string? to, bool isDryRun) = RequestJson.Parse(body.IsEmpty ? "{}"u8 : body.Span, RequestJson.Default.TransferRequestJson);
-        TransferJson done =
-            await (isDryRun ? administration.PlanTransferAsync(caller, new GroupId(shard.Id), to) : TransferAsync(http, caller, shard, to));
+        TransferJson done = await (isDryRun ? administration.PlanTransferAsync(caller, group, to)
+            : shard is null ? administration.TransferControllerAsync(caller, to)
+            : TransferAsync(http, caller, shard, to));
         await ApiResponse.WriteJsonAsync(http, done, ApiJson.Readable.TransferJson);
     }
 
@@ -35,7 +37,6 @@ internal sealed class TransferEndpoint(Administration administration, BodyReader
         return done!;
     }
 
-    private ShardDescription ShardOf(ulong id) => id == 0
-        ? throw new ApiException(ErrorCode.NoSuchShard, "shard 0 is the controller, which chooses its leader by itself")
-        : answers.Map.ById(id) ?? throw new ApiException(ErrorCode.NoSuchShard, $"there is no shard {id}");
+    private ShardDescription ShardOf(ulong id) =>
+        answers.Map.ById(id) ?? throw new ApiException(ErrorCode.NoSuchShard, $"there is no shard {id}");
 }

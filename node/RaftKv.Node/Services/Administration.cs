@@ -67,11 +67,20 @@ internal sealed class Administration(ControllerClient controller, RequestDispatc
         caller, ChangeText.OfTransfer(shard.Id, to, isDryRun: false), () => SubmitTransferAsync(caller, shard, to),
         errorOf: static result => result.Answer.Error);
 
+    /// <summary>Hands the controller's leadership over, and with it the sequencer.</summary>
+    /// <param name="to">Null: the node that can take over soonest.</param>
+    public Task<TransferJson> TransferControllerAsync(Caller caller, string? to) =>
+        OperateAsync(caller, ChangeText.OfTransfer(GroupId.Controller.Value, to, isDryRun: false), async () =>
+        {
+            (string leader, ulong term) = await MoveControllerLeaderAsync(caller, to);
+            return new TransferJson(GroupId.Controller.Value, leader, term, await RecordAsync(GroupId.Controller, leader, caller.Deadline));
+        });
+
     /// <summary>The dry run of a transfer. It judges by the controller's reports, and answers with the leadership as it is.</summary>
     public Task<TransferJson> PlanTransferAsync(Caller caller, GroupId id, string? to) =>
         OperateAsync(caller, ChangeText.OfTransfer(id.Value, to, isDryRun: true), () => JudgeTransferAsync(caller, id, to));
 
-    /// <summary>Hands all shards to one node. False: it is no member.</summary>
+    /// <summary>Hands all shards to one node, and the sequencer too if that node can take it. False: it is no member.</summary>
     public Task<bool> TryTransferAllAsync(Caller caller, NodeId to) => OperateAsync(
         caller, $"transfer the leadership of all shards to member {to.Value:x}", () => TrySubmitTransfersAsync(caller, to),
         errorOf: static isMember => isMember ? null : ErrorCode.NoSuchNode);
@@ -131,10 +140,36 @@ internal sealed class Administration(ControllerClient controller, RequestDispatc
         return new TransferJson(shard.Id, shard.Leader!, view.Shards[id].Report!.Term.Value, DryRun: true);
     }
 
+    /// <summary>
+    /// No key routes a request to shard 0, so this asks its leader as the scheduler would. It returns once the next leader is known. A
+    /// tenth of the caller's time is kept for the response.
+    /// </summary>
+    private async Task<(string Leader, ulong Term)> MoveControllerLeaderAsync(Caller caller, string? to)
+    {
+        TransferJson before = await JudgeTransferAsync(caller, GroupId.Controller, to);
+        if (before.Leader == to) return (before.Leader, before.Term);
+        controller.MoveLeader(new LeaderMove(GroupId.Controller, NodeOf(before.Leader), NodeOf(to)), new Term(before.Term));
+        long until = caller.Deadline - ((caller.Deadline - BootClock.NowMicros) / 10);
+        while (BootClock.NowMicros + (LookAgainMillis * 1000) < until)
+        {
+            await Task.Delay(LookAgainMillis, caller.Gone);
+            (NodeId? node, Term term) = await controller.LeadershipAsync((int)Math.Max(1, (until - BootClock.NowMicros) / 1000));
+            if (node is null || term.Value <= before.Term) continue;
+            string leader = controller.State.NameOf(node.Value);
+            if (to is null ? leader != before.Leader : leader == to) return (leader, term.Value);
+            break;
+        }
+
+        throw new ApiException(ErrorCode.TransferUnknown, $"{before.Leader} was asked to hand over, and the target was not seen to lead");
+    }
+
     private async Task<bool> TrySubmitTransfersAsync(Caller caller, NodeId to)
     {
-        if (controller.State.Members.All(node => node.Id != to)) return false;
+        ClusterState state = controller.State;
+        if (state.Members.All(node => node.Id != to)) return false;
         foreach (ShardDescription shard in map.Current.Shards) await dispatcher.AskAsync(caller, KvRequest.TransferTo(to), shard.Range.Start);
+        bool canBeSequencer = state.Since is not null && state.Shards[GroupId.Controller].VotesOn(to);
+        if (canBeSequencer) await MoveControllerLeaderAsync(caller, state.NameOf(to));
         return true;
     }
 

@@ -29,6 +29,24 @@ public sealed class HandOverTests
     }
 
     [Fact, Trait("Stage", "long")]
+    public async Task The_sequencer_goes_where_an_operator_sends_it_and_the_transfer_is_recorded()
+    {
+        // The controller is on n1, n2 and n3, so n4 has no replica of it.
+        await using TestCluster cluster = await TestCluster.StartAsync(4, shards: 4);
+        await cluster.Nodes[3].ControlledAsync();
+        foreach (var (asked, to) in ((int, string)[])[(3, "n1"), (3, "n2"), (1, "n3"), (0, "n1")])
+        {
+            var (status, answer) = await TransferAsync(cluster.Nodes[asked], 0, $$"""{"to":"{{to}}"}""");
+            Assert.True(status == HttpStatusCode.OK && answer.TryGetProperty("operation", out _), $"{answer}");
+            JsonElement controller = await Client.GetJsonAsync(cluster.Nodes[asked].Url, "/v1/admin/shards/0");
+            Assert.Equal((to, to), (answer.GetProperty("leader").GetString(), controller.GetProperty("leader").GetString()));
+        }
+
+        Assert.NotEqual("n1", (await TransferAsync(cluster.Nodes[0], 0, "")).Answer.GetProperty("leader").GetString());
+        Assert.Equal(HttpStatusCode.NotFound, (await TransferAsync(cluster.Nodes[0], 0, """{"to":"n4"}""")).Status);
+    }
+
+    [Fact, Trait("Stage", "long")]
     public async Task A_transfer_is_recorded_as_an_operation_but_needs_no_controller()
     {
         // The controller is on n1, n2 and n3; shard 2 is on n2, n3 and n4.
