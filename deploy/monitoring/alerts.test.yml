@@ -344,6 +344,24 @@ tests:
             exp_annotations:
               summary: n1 applies and reads nothing
               runbook: docs/operating/monitoring.md#when-apply-stands-still
+  - name: NodeDegraded
+    interval: 1m
+    input_series:
+      - { series: 'raftkv_node_degraded{job="raftkv",instance="n1",raftkv_cause="slow-log",peer="none"}', values: 1x12 }
+      - { series: 'raftkv_node_degraded{job="raftkv",instance="n2",raftkv_cause="cut-link",peer="n3"}', values: 1x12 }
+      - { series: 'raftkv_node_degraded{job="raftkv-well",instance="n1",raftkv_cause="none",peer="none"}', values: 0x12 }
+    alert_rule_test:
+      - alertname: NodeDegraded
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: { severity: ticket, job: raftkv, instance: n1, raftkv_cause: slow-log, peer: none }
+            exp_annotations:
+              summary: "leaders avoid n1: slow-log"
+              runbook: docs/operating/degraded-nodes.md#causes
+          - exp_labels: { severity: ticket, job: raftkv, instance: n2, raftkv_cause: cut-link, peer: n3 }
+            exp_annotations:
+              summary: "leaders avoid n2: cut-link to n3"
+              runbook: docs/operating/degraded-nodes.md#causes
   - name: AlarmRaised
     interval: 1m
     input_series:

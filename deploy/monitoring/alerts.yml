@@ -173,6 +173,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} applies and reads nothing"
           runbook: docs/operating/monitoring.md#when-apply-stands-still
+      - alert: NodeDegraded
+        expr: raftkv_node_degraded == 1
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: >-
+            leaders avoid {{ $labels.instance }}: {{ $labels.raftkv_cause }}{{ if ne $labels.peer "none" }} to {{ $labels.peer }}{{ end }}
+          runbook: docs/operating/degraded-nodes.md#causes
       - alert: AlarmRaised
         expr: max by (job) (raftkv_cluster_alarms) > 0
         labels: { severity: page }

@@ -30,6 +30,7 @@ internal static class Conditions
         MissedFloorBytes = node.Disk is { TakesPuts: false } disk ? disk.FloorBytes : null,
         IsFrozen = node.IsFrozen,
         ApplyStall = node.ApplyStall is { } stall ? new StallCondition(stall.Shard, stall.Index) : null,
+        Degradation = node.Degradation,
         WaitedMillis = node.Sequence?.WaitedMillis,
         PlainClients = node.Security?.Clients is { AllowsPlain: true } clients ? clients.PlainConnections : null,
         PlainPeers = node.Security?.Peers is { AllowsPlain: true } peers ? peers.PlainConnections : null,

@@ -52,6 +52,9 @@ public sealed record NodeCondition(
 
     public StallCondition? ApplyStall { get; init; }
 
+    /// <summary>This is null while the node is healthy.</summary>
+    public Degradation? Degradation { get; init; }
+
     /// <summary>For how long the sequencer has owed it an answer. Null unless the shards share one sequence.</summary>
     public long? WaitedMillis { get; init; }
 

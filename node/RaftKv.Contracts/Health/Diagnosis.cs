@@ -22,7 +22,7 @@ public sealed class Diagnosis(ClusterCondition cluster)
     public IReadOnlyList<Finding> Findings() =>
     [
         .. Silences(), .. ControllerWithoutMajority(), .. MissingVoters(), .. _answering.SelectMany(Faults), .. Alarms(),
-        .. (_rules?.Disputes ?? []).Select(Of),
+        .. (_rules?.Disputes ?? []).Select(Of), .. Degradations().OrderByDescending(finding => finding.Kind.IsProblem),
         .. LateNodes(), .. FullDisks(), .. FewReplicas(), .. FewControllers(), .. MixedReleases(), .. LargeOnlyShard(), .. OldBackup(),
         .. SecurityAlarms(), .. PlainText(),
     ];
@@ -121,6 +121,18 @@ public sealed class Diagnosis(ClusterCondition cluster)
         if (node.MissedFloorBytes is not null && LedBy(node) is { Length: > 0 } led)
             yield return new(FindingKind.DiskFull, $"{BelowFloor(node)}, so puts to {Named(led)} are refused");
     }
+
+    /// <summary>A stalled log or APPLY thread is left out, because <see cref="Faults"/> reports it in more detail.</summary>
+    private IEnumerable<Finding> Degradations() =>
+        from node in _answering
+        where node.Degradation is { IsRecovering: false, Cause: not ("log-stalled" or "apply-stalled") }
+        let kind = node.Degradation!.Cause switch
+        {
+            "cut-link" => FindingKind.CutLink,
+            "store-stalled" => FindingKind.StoreStalled,
+            _ => FindingKind.Degraded,
+        }
+        select new Finding(kind, $"leaders avoid {node.Node}, because {node.Degradation!.Describe()}");
 
     private IEnumerable<Finding> FullDisks() =>
         from node in _answering

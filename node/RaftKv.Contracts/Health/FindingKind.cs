@@ -28,6 +28,10 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
     public static readonly FindingKind Frozen = Problem("node-frozen", "Repeat the recovery, or abort it.", "disaster.md#recover");
     public static readonly FindingKind ApplyStalled =
         Problem("apply-stalled", "Look at the disk of the node's stores.", "monitoring.md#when-apply-stands-still");
+    public static readonly FindingKind StoreStalled =
+        Problem("store-stalled", "Look at the disk of the node's stores.", "degraded-nodes.md#causes");
+    public static readonly FindingKind CutLink =
+        Problem("link-cut", "Look at the network and the firewalls between the two nodes.", "degraded-nodes.md#causes");
     public static readonly FindingKind NoSequencer = Problem(
         "sequencer-silent", "See that the controller has a leader, and that this node reaches it.", "revisions.md#what-needs-the-controllers-leader");
     public static readonly FindingKind Stuck = Problem(
@@ -38,6 +42,8 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
 
     public static readonly FindingKind DiskLow = DiskFull with { Name = "disk-low", IsProblem = false };
     public static readonly FindingKind Late = Warning("node-late", "Look at the node's processor and network.", "monitoring.md#why-is-it-slow");
+    public static readonly FindingKind Degraded =
+        Warning("node-degraded", "Look at the node's disk, network and host.", "degraded-nodes.md#causes");
     public static readonly FindingKind FewReplicas = Warning("few-replicas", "Set replicas to 3.", "shards.md#settings");
     public static readonly FindingKind FewControllers = Warning("few-controllers", "Wait for the open operations.", "monitoring.md#what-status-finds");
     public static readonly FindingKind MixedReleases = Warning("mixed-releases", "Finish the upgrade.", "upgrade.md");

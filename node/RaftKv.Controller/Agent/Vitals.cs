@@ -1,3 +1,4 @@
+using RaftKv.Contracts.Health;
 using RaftKv.MultiRaft;
 
 namespace RaftKv.Controller;
@@ -8,6 +9,9 @@ namespace RaftKv.Controller;
 /// <param name="KnowsLeaders">Each of its voters of a shard knows a leader. A node without such a voter must hear that majority.</param>
 public sealed record Vitals(ImmutableArray<NodeId> HeardControllers, bool HearsControllerMajority, bool KnowsLeaders)
 {
+    /// <summary>Why this node is worse than its peers. It is null while the node is healthy.</summary>
+    public Degradation? Degradation { get; init; }
+
     /// <summary>Before the first tick a node has missed no other node, and knows no leader.</summary>
     internal static Vitals AtStart(ClusterState state) =>
         new([.. state.Shards[GroupId.Controller].Voters.Select(voter => voter.Node)], HearsControllerMajority: true, KnowsLeaders: false);
@@ -22,6 +26,9 @@ public sealed record Vitals(ImmutableArray<NodeId> HeardControllers, bool HearsC
         bool hearsMajority = heard.Length >= controller.Members.Incoming.Majority;
         IEnumerable<RaftGroup> voters = worker.Groups.Where(group => !group.Group.IsController
             && state.Shards.GetValueOrDefault(group.Group)?.Members.IsVoter(group.Replica) == true);
-        return new Vitals(heard, hearsMajority, voters.Any() ? voters.All(group => !group.Leader.IsNone) : hearsMajority);
+        return new Vitals(heard, hearsMajority, voters.Any() ? voters.All(group => !group.Leader.IsNone) : hearsMajority)
+        {
+            Degradation = Degradations.Of(worker.Health, state),
+        };
     }
 }

@@ -22,6 +22,13 @@ public static partial class Explanations
             $"It holds {Count(data.Length, "replica")} with {Size(data.Sum(shard => shard.Bytes))}, "
                 + $"and leads {Count(led.Length, "shard")} with {led.Sum(shard => shard.Load)} requests/s.",
         ];
+        if (node.Status.IsUp && Degradations.Of(node.Status.Report!.Health, view.State) is { } degradation)
+        {
+            lines.Add(degradation.IsRecovering
+                ? $"It gets no leaders until it has been well for longer, because it was degraded ({degradation.Cause}) a short time ago."
+                : $"It is degraded, because {degradation.Describe()}. Its leaders move to better nodes, and it gets no others.");
+        }
+
         if (NewDisk(board, node) is { } waiting) lines.Add(waiting);
         if (held.Length > data.Length) lines.Add("It also holds a replica of the controller, shard 0.");
         lines.AddRange(Activity(board, move => move.From == id || move.To == id, move => move.From == id || move.To == id));

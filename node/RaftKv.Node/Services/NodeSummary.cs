@@ -52,6 +52,7 @@ internal sealed record NodeSummary(
         MissedFloorBytes = node.Disk.TakesPuts ? null : node.Disk.FloorBytes,
         IsFrozen = node.IsFrozen == true,
         ApplyStall = node.ApplyStall is { } stall ? new StallCondition(stall.Shard, stall.Index) : null,
+        Degradation = node.Degradation,
         WaitedMillis = node.Sequence?.WaitedMillis,
         PlainClients = node.Security.Clients is { AllowsPlain: true } clients ? clients.PlainConnections : null,
         PlainPeers = node.Security.Peers is { AllowsPlain: true } peers ? peers.PlainConnections : null,

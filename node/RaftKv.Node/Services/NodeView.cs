@@ -41,7 +41,8 @@ internal sealed class NodeView(
             new SnapshotsJson(host.Snapshots.Sent, host.Snapshots.Installed, host.Snapshots.Failed, host.Snapshots.WaitForRoom),
             [.. groups.Select(group => group.Group with { Store = StoreOf(group.Machine) })], stopped,
             ProcessFacts.Read(), new RaftLogJson(logDisk.Syncs, logDisk.WrittenBytes, log.Usage.Bytes), new DiskJson(disk.FreeBytes, disk.FloorBytes, disk.TakesPuts, isDiskStalled),
-            Release.Own, Cluster(), stall, sequence, security.Describe(access.State.Settings.IsEnabled, caller.Identity.Grants), isFrozen ? true : null);
+            Release.Own, Cluster(), stall, sequence, security.Describe(access.State.Settings.IsEnabled, caller.Identity.Grants),
+            isFrozen ? true : null, controller.Vitals.Degradation);
     }
 
     /// <summary>

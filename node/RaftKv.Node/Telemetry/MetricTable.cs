@@ -177,6 +177,10 @@ internal static class MetricTable
         "raftkv.controller.has_majority", "", "1 if this node is in contact with a quorum of the controller's voters, otherwise 0",
         "If one node reports 0, it is partitioned. If all do, bring a node back: repairs, moves and splits have stopped, and so have "
         + "writes if shards share a revision sequence.");
+    public static readonly MetricName Degraded = Gauge(
+        "raftkv.node.degraded", "", "1 if this node is worse than its peers, so that leaders avoid it, otherwise 0",
+        "If this is 1, `raftkv.cause` says why, and `peer` names the other end of a bad link. `shardctl status` says the same in words.",
+        "raftkv.cause", "peer");
     public static readonly MetricName Frozen = Gauge(
         "raftkv.recovery.frozen", "", "1 if `shardctl recover` has frozen this node, otherwise 0",
         "A frozen node serves no requests. Run `shardctl recover apply` again, or cancel with `shardctl recover abort`.");
@@ -361,7 +365,7 @@ internal static class MetricTable
         new("The Raft log", [SyncTime, Syncs, LogWritten, LogSize, LogBudget]),
         new("Stores and disk", [StoreSize, StoreLive, StoreMemory, DiskFree, DiskFloor, DiskFull, DiskStalled, ReplicasStopped]),
         new("Shards and their leaders", [Groups, LeaderChanges, RoleChanges]),
-        new("The cluster, as each node sees it", [ControllerMajority, Frozen, OtherReleases]),
+        new("The cluster, as each node sees it", [ControllerMajority, Degraded, Frozen, OtherReleases]),
         new(
             "Sequencer and transactions",
             [SequenceQuestions, SequenceEntries, SequenceFills, SequenceWait, StuckTransactions, TransactionWindow, WaitingTransactions]),

@@ -120,6 +120,9 @@ internal sealed class NodeMetrics : IDisposable
     public void Watch(ControllerClient controller, Func<long> peersOfOtherRelease)
     {
         Gauge(MetricTable.ControllerMajority, () => controller.Vitals.HearsControllerMajority ? 1 : 0);
+        Gauges(MetricTable.Degraded, () => controller.Vitals.Degradation is { IsRecovering: false } degradation
+            ? [new(1, Tag("raftkv.cause", degradation.Cause), Tag("peer", degradation.Peer ?? "none"))]
+            : [new(0, Tag("raftkv.cause", "none"), Tag("peer", "none"))]);
         Gauge(MetricTable.EtcdHasLeader, () => controller.Vitals.KnowsLeaders ? 1 : 0);
         Gauge(MetricTable.OtherReleases, peersOfOtherRelease);
         Gauge(MetricTable.StuckTransactions, () => controller.Stuck.Count);

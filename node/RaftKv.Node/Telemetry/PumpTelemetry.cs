@@ -1,5 +1,7 @@
 using System.Threading.Channels;
+using RaftKv.Controller;
 using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Health;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Node.Native;
 using RaftKv.Raft;
@@ -19,6 +21,7 @@ internal sealed partial class PumpTelemetry : IPumpObserver, IAsyncDisposable
     private readonly int[] _groups = new int[5];
     private volatile bool _isDiskStalled;
     private volatile ApplyStall? _applyStall;
+    private bool _isDegraded;
 
     public PumpTelemetry(NodeMetrics metrics, ILogger<PumpTelemetry> logger)
     {
@@ -98,6 +101,14 @@ internal sealed partial class PumpTelemetry : IPumpObserver, IAsyncDisposable
     }
 
     /// <inheritdoc/>
+    public void OnHealthChanged(HealthVerdict verdict)
+    {
+        if (verdict.IsDegraded == _isDegraded) return;
+        _isDegraded = verdict.IsDegraded;
+        Later(_isDegraded ? () => Degraded(Degradations.WordOf(verdict.Cause)) : NoLongerDegraded);
+    }
+
+    /// <inheritdoc/>
     public void OnRoundTrip(NodeId node, long micros) => _metrics.RoundTrip(node, micros);
 
     /// <inheritdoc/>
@@ -146,6 +157,12 @@ internal sealed partial class PumpTelemetry : IPumpObserver, IAsyncDisposable
 
     [LoggerMessage(4, LogLevel.Warning, "The raft log's disk works again")]
     private partial void DiskRecovered();
+
+    [LoggerMessage(20, LogLevel.Warning, "This node is degraded ({Cause}), so its leaders move to better nodes")]
+    private partial void Degraded(string cause);
+
+    [LoggerMessage(21, LogLevel.Information, "This node is no longer degraded, and gets leaders again when it has stayed well")]
+    private partial void NoLongerDegraded();
 
     [LoggerMessage(5, LogLevel.Information, "Shard {Shard}: replica {Replica} has installed a snapshot from here, term {Term}, index {Index}")]
     private partial void SnapshotSent(ulong shard, ulong term, ulong index, ulong replica);

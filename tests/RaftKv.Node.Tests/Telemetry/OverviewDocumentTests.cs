@@ -57,6 +57,7 @@ public sealed class OverviewDocumentTests
             IsDiskStalled = true,
             MissedFloorBytes = 0,
             ApplyStall = new(1, 0),
+            Degradation = new("cut-link", "n2"),
             WaitedMillis = 0,
             PlainPeers = 0,
         };

@@ -41,6 +41,14 @@ public sealed class DiagnosisTests
         "problem: the disk of n2 stands still\nproblem: APPLY of n2 stands still at index 12 of shard 1",
         Findings(On("n2", node => node with { Disk = new(9, 1, true, IsStalled: true), ApplyStall = new(1, 12, 6_000) })));
 
+    [Theory]
+    [InlineData("cut-link", false, "problem: leaders avoid n2, because its link to n3 is cut")]
+    [InlineData("store-stalled", false, "problem: leaders avoid n2, because its stores take no writes")]
+    [InlineData("slow-link", false, "warning: leaders avoid n2, because its link to n3 is slow")]
+    [InlineData("cut-link", true, "")]
+    public void A_degraded_node_is_named_with_its_cause_until_the_cause_ends(string cause, bool isRecovering, string finding) =>
+        Assert.Equal(finding, Findings(On("n2", node => node with { Degradation = new(cause, "n3", isRecovering) })));
+
     [Fact]
     public void A_frozen_node_is_a_problem() =>
         Assert.StartsWith("problem: a recovery has frozen n2;", Findings(On("n2", node => node with { IsFrozen = true })), StringComparison.Ordinal);
