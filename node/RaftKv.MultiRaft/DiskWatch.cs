@@ -14,12 +14,17 @@ internal sealed class DiskWatch(HostOptions options)
     private long _syncs;
     private long _syncedAt;
     private int _lateTicks;
+    private bool _isIdle;
 
     public bool IsStalled => _lateTicks >= 2;
 
     /// <summary>What this class can tell of the node's health.</summary>
-    public LocalSigns Signs =>
-        new(Math.Max(_inFlightMicros, _writes.Median), Math.Max(_inFlightMicros, _writes.Most), IsStalled ? _inFlightMicros : 0);
+    /// <remarks>No write is typical of an idle log, or a burst of three slow writes would count until the next write.</remarks>
+    public LocalSigns Signs => new(
+        TypicalWriteMicros: Math.Max(_inFlightMicros, _isIdle ? 0 : _writes.Median),
+        SlowestWriteMicros: Math.Max(_inFlightMicros, _writes.Most),
+        StalledWriteMicros: IsStalled ? _inFlightMicros : 0,
+        IsLogIdle: _isIdle && !IsStalled);
 
     /// <summary>Returns whether <see cref="IsStalled"/> has changed. Throws <see cref="DiskFailedException"/> when it has lasted too long.</summary>
     /// <param name="writingSince">When the write under way began; 0 when there is none.</param>
@@ -27,6 +32,7 @@ internal sealed class DiskWatch(HostOptions options)
     public bool Tick(long now, long writingSince, long syncs = 0)
     {
         Sample(now, syncs);
+        _isIdle = now - _syncedAt > 2 * options.ElectionTimeoutMicros;
         _inFlightMicros = writingSince == 0 ? 0 : now - writingSince;
         bool wasStalled = IsStalled;
         _lateTicks = _inFlightMicros >= options.DiskStallMicros ? _lateTicks + 1 : 0;

@@ -18,6 +18,7 @@ internal sealed class SequenceAgent(
     /// </summary>
     private NodeId? _answerer;
     private long _adoptAt;
+    private long _transferAt;
 
     /// <summary>The sequencer of the current term, or null if this node does not lead the controller.</summary>
     private SequencerLeader? Leader => _leader = worker.Find(GroupId.Controller) is not { Role: Role.Leader } group ? null
@@ -57,6 +58,7 @@ internal sealed class SequenceAgent(
     public void OnTick(long now)
     {
         if (state().IsAdopting && now >= _adoptAt) Adopt(now);
+        if (now >= _transferAt && routing.WaitedMicros(now) >= 4 * options.RoundMicros) TransferIfCutOff(now);
     }
 
     private IEnumerable<NodeId> Addressees(bool isRepeated)
@@ -88,5 +90,20 @@ internal sealed class SequenceAgent(
             writer.U64(shard.Group.Value);
             writer.U64(shard.CommittedRevision);
         }
+    }
+
+    /// <summary>
+    /// A node that is cut off from the sequencer cannot get revisions for writes, so this method transfers its shard leaderships to other
+    /// nodes. The method does nothing if the controller has lost its quorum, because no other node could get revisions either.
+    /// </summary>
+    private void TransferIfCutOff(long now)
+    {
+        _transferAt = now + (4 * options.RoundMicros);
+        ShardRecord controller = state().Shards[GroupId.Controller];
+        int alive = controller.Voters.Count(voter => worker.IsAlive(now, voter.Node));
+        if (!routing.IsNeeded || alive < controller.Members.Incoming.Majority) return;
+        RaftGroup[] led =
+            [.. worker.Groups.Where(static group => group is { Role: Role.Leader, IsAsleep: false, Group.IsController: false })];
+        foreach (RaftGroup group in led) worker.TryTransfer(now, group.Group, default, Nobody.Instance);
     }
 }

@@ -9,7 +9,7 @@ namespace RaftKv.MultiRaft.Health;
 /// <param name="ApplyBusyMicros">How long APPLY has been working on one entry or read.</param>
 internal readonly record struct LocalSigns(
     long TypicalWriteMicros = 0, long SlowestWriteMicros = 0, long StalledWriteMicros = 0, bool IsStoreFull = false,
-    long ApplyBusyMicros = 0);
+    long ApplyBusyMicros = 0, bool IsLogIdle = false);
 
 /// <summary>
 /// Judges this node's health relative to its peers, and knows the peers' verdicts from their heartbeats. The node is degraded when it has
@@ -36,6 +36,7 @@ internal sealed class HealthModel
     private readonly bool[] _isPresent = new bool[HealthMeasures.Causes.Length + 1];
     private HealthMeasures _own;
     private HealthMeasures _reported;
+    private bool _isLogIdle;
     private long _storeFullMicros;
     private long _now;
 
@@ -62,11 +63,14 @@ internal sealed class HealthModel
     public void OnHeartbeat(long now, NodeId peer, HealthReport? report, long? roundTripMicros, bool hasRestarted = false)
     {
         if (!_links.TryGetValue(peer, out LinkHealth? link)) return;
+
+        // With a single peer, an outage may have been that peer's. It has forgotten its share of them, so this node does too.
+        if (hasRestarted && !_links.Values.Any(other => other != link && other.IsHeard(now))) _outages.Clear();
         _outages.OnHeartbeat(now, hasRestarted);
         link.OnHeartbeat(now, report, roundTripMicros);
     }
 
-    public HealthReport ReportTo(NodeId peer) => new(Verdict, _links[peer].IsSilent(_now), _reported);
+    public HealthReport ReportTo(NodeId peer) => new(Verdict, _links[peer].IsSilent(_now), _reported, _isLogIdle);
 
     /// <summary>Returns the verdict that the peer last reported. A peer that reports none counts as healthy.</summary>
     public HealthVerdict VerdictOf(NodeId peer) => _links.GetValueOrDefault(peer)?.Report?.Verdict ?? default;
@@ -115,6 +119,7 @@ internal sealed class HealthModel
 
     private void MeasureSelf(in LocalSigns signs, long elapsed)
     {
+        _isLogIdle = signs.IsLogIdle;
         _storeFullMicros = signs.IsStoreFull ? _storeFullMicros + elapsed : 0;
         Measure(HealthCause.Outages, _outages.RepeatedMicros(_now));
         Measure(HealthCause.SlowLog, signs.TypicalWriteMicros, signs.SlowestWriteMicros);
@@ -167,11 +172,15 @@ internal sealed class HealthModel
     private bool IsWorseThanPeers(HealthCause cause)
     {
         if (_own.Of(cause) < FloorOf(cause)) return false;
+
+        // An idle log looks fast whatever its disk is like, so it counts only if no peer is writing.
+        bool skipsIdle = cause is HealthCause.SlowLog or HealthCause.LogStalled
+            && _links.Values.Any(link => link.IsHeard(_now) && link.Report is { IsLogIdle: false });
         int compared = 0;
         int better = 0;
         foreach (LinkHealth link in _links.Values)
         {
-            if (MeasureOf(link, cause) is not { } theirs) continue;
+            if (MeasureOf(link, cause) is not { } theirs || (skipsIdle && link.Report is { IsLogIdle: true })) continue;
             compared++;
             if (IsClearlyWorse(cause, theirs)) better++;
         }

@@ -4,25 +4,27 @@ using RaftKv.MultiRaft.Wire;
 namespace RaftKv.MultiRaft.Health;
 
 /// <summary>The end of a heartbeat between nodes of protocol 5: the sender's verdict, and the measures that peers compare with.</summary>
-/// <remarks><code>verdict | misses the addressee u8 | a u32 for each cause, in the order of their numbers</code></remarks>
+/// <remarks><code>verdict | misses the addressee u8 | log is idle u8 | a u32 for each cause, in the order of their numbers</code></remarks>
 /// <param name="MissesAddressee">The sender does not hear the node that this report is for.</param>
-internal sealed record HealthReport(HealthVerdict Verdict, bool MissesAddressee, HealthMeasures Measures)
+internal sealed record HealthReport(HealthVerdict Verdict, bool MissesAddressee, HealthMeasures Measures, bool IsLogIdle = false)
 {
-    public const int Bytes = 11 + (4 * (int)HealthCause.LogStalled);
+    public const int Bytes = 12 + (4 * (int)HealthCause.LogStalled);
 
     public static HealthReport Read(ref ByteReader reader)
     {
         HealthVerdict verdict = HealthVerdict.Read(ref reader);
         bool missesAddressee = reader.Flag();
+        bool isLogIdle = reader.Flag();
         HealthMeasures measures = default;
         foreach (HealthCause cause in HealthMeasures.Causes) measures.Set(cause, reader.U32());
-        return new HealthReport(verdict, missesAddressee, measures);
+        return new HealthReport(verdict, missesAddressee, measures, isLogIdle);
     }
 
     public void Write(ByteWriter writer)
     {
         Verdict.Write(writer);
         writer.Flag(MissesAddressee);
+        writer.Flag(IsLogIdle);
         foreach (HealthCause cause in HealthMeasures.Causes) writer.U32((uint)Measures.Of(cause));
     }
 }

@@ -13,6 +13,8 @@ internal sealed class Outages(long silenceMicros, long memoryMicros)
         _heardAt = now;
     }
 
+    public void Clear() => _recent.Clear();
+
     /// <summary>Returns their total time without the longest, because a single outage does not predict another.</summary>
     public long RepeatedMicros(long now)
     {

@@ -14,6 +14,7 @@ internal sealed class Administration(ControllerClient controller, RequestDispatc
 {
     /// <summary>A hand-over must work without a controller, so its answer waits no longer than this for one.</summary>
     private const int RecordMillis = 2_000;
+    private const int SequencerMoveMillis = 3_000;
     private const int LookAgainMillis = 100;
     private static readonly Command s_look = new(CommandKind.Look);
 
@@ -169,7 +170,17 @@ internal sealed class Administration(ControllerClient controller, RequestDispatc
         if (state.Members.All(node => node.Id != to)) return false;
         foreach (ShardDescription shard in map.Current.Shards) await dispatcher.AskAsync(caller, KvRequest.TransferTo(to), shard.Range.Start);
         bool canBeSequencer = state.Since is not null && state.Shards[GroupId.Controller].VotesOn(to);
-        if (canBeSequencer) await MoveControllerLeaderAsync(caller, state.NameOf(to));
+        if (!canBeSequencer) return true;
+        try
+        {
+            Caller briefly = caller with { Expiry = Math.Min(caller.Expiry, BootClock.DeadlineIn(SequencerMoveMillis)) };
+            await MoveControllerLeaderAsync(briefly, state.NameOf(to));
+        }
+        catch (ApiException)
+        {
+            // The shards have moved, which is all that the call promises. The controller may be holding an election just now.
+        }
+
         return true;
     }
 

@@ -42,6 +42,31 @@ public sealed class HealthModelTests
         Assert.Equal("None None None", After(seconds: 6));
     }
 
+    [Theory]
+    [InlineData(HealthCause.SlowLog)]
+    [InlineData(HealthCause.LogStalled)]
+    public void An_idle_log_is_no_yardstick_while_another_peer_is_writing(HealthCause cause)
+    {
+        Array.Fill(_signs, SignsOf(cause));
+        _signs[0] = new LocalSigns(IsLogIdle: true);
+        Assert.Equal("None None None", After(seconds: 6));
+        _signs[1] = _signs[0];
+        Assert.Equal($"None None {cause}", After(seconds: 6));
+    }
+
+    [Fact]
+    public void A_node_forgets_the_outages_of_its_only_peer_when_that_restarts()
+    {
+        HealthModel model = _models[0];
+        model.Watch(0, Some.Node(1));
+        foreach (long now in (long[])[1, 3_000_000, 6_000_000]) model.OnHeartbeat(now, Some.Node(1), report: null, FastRoundTrip);
+        model.Tick(6_000_000, default);
+        Assert.NotEqual(0, model.ReportTo(Some.Node(1)).Measures.Of(HealthCause.Outages));
+        model.OnHeartbeat(7_000_000, Some.Node(1), report: null, FastRoundTrip, hasRestarted: true);
+        model.Tick(7_000_000, default);
+        Assert.Equal(0, model.ReportTo(Some.Node(1)).Measures.Of(HealthCause.Outages));
+    }
+
     [Fact]
     public void A_log_that_is_slower_than_others_but_fast_enough_is_healthy()
     {

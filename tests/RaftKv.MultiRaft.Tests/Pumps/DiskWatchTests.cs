@@ -61,8 +61,11 @@ public sealed class DiskWatchTests
         }
 
         Assert.Equal([0, 0, 400_000], typical);
+        _disk.Tick(3_500_000, writingSince: 0, syncs: 3);
+        Assert.Equal((0, 400_000), (_disk.Signs.TypicalWriteMicros, _disk.Signs.SlowestWriteMicros));
         _disk.Tick(13_000_000, writingSince: 0, syncs: 3);
-        Assert.Equal(default, _disk.Signs);
+        Assert.Equal(default, _disk.Signs with { IsLogIdle = false });
+        Assert.True(_disk.Signs.IsLogIdle);
     }
 
     [Fact]
