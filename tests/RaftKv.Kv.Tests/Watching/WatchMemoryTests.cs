@@ -117,6 +117,18 @@ public sealed class WatchMemoryTests : IDisposable
     }
 
     [Fact]
+    public void A_parked_watcher_ignores_the_read_that_was_begun_ahead_of_it()
+    {
+        for (int put = 0; put < 3; put++) _shard.Put("a", valueBytes: 3 * Limit);
+        WatchStream first = Watch(1);
+        Assert.Single(TakeOnce(first));
+        WatchStream parked = Watch(1);
+        Assert.Empty(TakeOnce(parked));
+        first.Close();
+        Assert.Equal(1UL, Assert.Single(TakeOnce(parked)).Revision);
+    }
+
+    [Fact]
     public void No_event_is_lost_or_repeated_however_streams_stall()
     {
         Random random = new(1);
