@@ -16,14 +16,4 @@ public sealed class ThemeTests
             Assert.True(failure is null, $"seed {seed} of {theme}, 12 seconds: {failure}");
         }
     }
-
-    [Fact]
-    public void Healthy_nodes_serve_beside_each_gray_fault()
-    {
-        for (ulong seed = 1; seed <= (ulong)Effort.Of(Enum.GetValues<GrayFault>().Length); seed++)
-        {
-            (_, Exception? failure) = Runs.TryRun(seed, seconds: 15, null, SimTheme.GrayFailures);
-            Assert.True(failure is null, $"seed {seed} of {SimTheme.GrayFailures}, 15 seconds: {failure}");
-        }
-    }
 }

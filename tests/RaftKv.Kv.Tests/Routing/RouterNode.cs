@@ -123,7 +123,7 @@ internal class RouterNode
 
     /// <summary>n2 sends a heartbeat in which everything is zero but the cause in its health report.</summary>
     public void HearFromN2(HealthCause cause) =>
-        Deliver(N2, FrameKind.NodeHeartbeat, [.. BitConverter.GetBytes(BootOf(N2)), .. new byte[61], (byte)cause, .. new byte[42]]);
+        Deliver(N2, FrameKind.NodeHeartbeat, [.. BitConverter.GetBytes(BootOf(N2)), .. new byte[61], (byte)cause, .. new byte[43]]);
 
     public void Step() => Host.Worker.RunOnce(Now);
 
