@@ -130,7 +130,7 @@ internal sealed class SimPumps(World world, SimNode node, SplitMix random)
         world.Note((ulong)pump + 1, (ulong)node.Index);
     }
 
-    /// <summary>Runs a turn of APPLY. The next turn waits until the entries of this one have been paid for, so that work queues up.</summary>
+    /// <summary>Runs a turn of APPLY. The next turn waits for the time that these entries take, so work queues up.</summary>
     private void Apply()
     {
         var before = world.Options.EntryMicros == 0 ? [] : Host.Machines.Select(static machine => (machine, machine.Applied)).ToArray();

@@ -85,7 +85,7 @@ internal enum SimTheme
     /// <summary>Only asked for: a short world with a controller, which then loses nodes for good. See <see cref="Disaster"/>.</summary>
     Disasters,
 
-    /// <summary>Only asked for: as <see cref="CrossShard"/> on eight shards, where applying takes time. See <see cref="Overload"/>.</summary>
+    /// <summary>Only asked for: eight shards share one sequence, and applying takes time. See <see cref="Overload"/>.</summary>
     Crowds,
 
     /// <summary>This is <see cref="CrossShard"/> without faults, which one in eight of its worlds is by chance.</summary>

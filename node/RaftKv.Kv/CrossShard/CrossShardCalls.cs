@@ -41,7 +41,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
     /// </summary>
     public bool HasCalls => _resolver.HasWork || _host.Window.Waiting > 0;
 
-    /// <summary>The size of the admission window in steps, and the number of transactions that wait for it. Any thread may read them.</summary>
+    /// <summary>The admission window's size in steps, and the number of waiting transactions. Any thread may read them.</summary>
     public (int Size, int Waiting) Window => (_host.Window.Size, _host.Window.Waiting);
 
     public void OnWoken(long now) => _host.OnWoken(now);

@@ -60,8 +60,8 @@ internal sealed class LockClaims(long lifeMicros)
     }
 
     /// <summary>
-    /// Returns null if a Prepare or Finish may be proposed. Otherwise the step must be refused as locked by the returned id. Its transaction
-    /// then waits if it is older than that id, and releases its locks if it is younger.
+    /// Returns null if a Prepare or Finish may be proposed. Otherwise the step must be refused as locked by the returned id. Its
+    /// transaction then waits if it is older than that id, and releases its locks if it is younger.
     /// </summary>
     public TxnId? BlockerOf(long now, KvStateMachine shard, in KvRequest step)
     {
@@ -88,7 +88,8 @@ internal sealed class LockClaims(long lifeMicros)
     {
         foreach (var (group, claims) in _byShard)
         {
-            foreach (var (claimant, _) in claims.Where(claim => now - claim.Value.RenewedAt >= lifeMicros).ToList()) Remove(group, claimant);
+            var expired = claims.Where(claim => now - claim.Value.RenewedAt >= lifeMicros).ToList();
+            foreach (var (claimant, _) in expired) Remove(group, claimant);
         }
 
         foreach (var (group, until) in _closedUntil)
@@ -96,8 +97,8 @@ internal sealed class LockClaims(long lifeMicros)
     }
 
     /// <summary>
-    /// Returns the id that decides whether a transaction may wait behind a claim. A write in one shard holds no locks, so waiting for it can
-    /// deadlock only through the transaction that the write itself waits for. Once that has ended, any transaction may wait.
+    /// Returns the id that decides whether a transaction may wait behind a claim. A write in one shard holds no locks, so waiting for it
+    /// can deadlock only through the transaction that the write itself waits for. Once that has ended, any transaction may wait.
     /// </summary>
     private static TxnId RankOf(KvStateMachine shard, TxnId claimant, Claim claim)
     {

@@ -64,7 +64,8 @@ internal sealed class SequencedNode : RouterNode, ISequencerLink
         }
 
         WatermarkUpdate update = new(new(1, _newest), Since: 0, [new Watermark(HashRange.Full, _newest)], 0);
-        Host.Worker.PostCompletion((Action<long>)(now => Router.Sequence.OnAnswer(now, new RevisionAnswer(request.Id, firstRevisions, update))));
+        RevisionAnswer answer = new(request.Id, firstRevisions, update);
+        Host.Worker.PostCompletion((Action<long>)(now => Router.Sequence.OnAnswer(now, answer)));
     }
 
     void ISequencerLink.AwaitUpdate(SequencerPosition known, bool isRepeated)

@@ -123,7 +123,8 @@ internal sealed class OverloadOracle(World world, SplitMix random)
         });
     }
 
-    private void Expect(bool holds, string failure) => Invariant.Holds(holds || world.HasHadFaults, $"no progress under overload: {failure}");
+    private void Expect(bool holds, string failure) =>
+        Invariant.Holds(holds || world.HasHadFaults, $"no progress under overload: {failure}");
 
     private void At(long seconds, Action action) => world.After((seconds * Second) - world.Now, action);
 }

@@ -42,7 +42,7 @@ internal sealed class AdmissionWindow(PlanHost host)
 #endif
         _inFlight.Count >= _size.Steps;
 
-    /// <summary>Waits until a transaction may start. The result is null then, or else an error that says that nothing was applied.</summary>
+    /// <summary>Waits until a transaction may start. The result is null then, or else an error that means "not applied".</summary>
     /// <remarks>
     /// A client's transaction gives up when three quarters of its remaining time have passed, so that those that start have time to
     /// finish. The node's own transactions wait without a time limit, but are refused if a silent shard still owes an answer.

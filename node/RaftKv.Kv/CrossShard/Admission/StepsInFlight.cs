@@ -2,7 +2,7 @@ using System.Runtime.InteropServices;
 
 namespace RaftKv.Kv;
 
-/// <summary>Counts the steps that this node has sent to each shard and that have not ended, and notices shards that do not answer.</summary>
+/// <summary>Counts the steps that this node has in flight to each shard, and notices shards that do not answer.</summary>
 internal sealed class StepsInFlight
 {
     private readonly Dictionary<ulong, ShardSteps> _byShard = [];

@@ -44,7 +44,7 @@ internal sealed class PostponedExpiries(ShardBatch shard, ShardLeases leases, Tt
         _keys.Clear();
     }
 
-    /// <summary>Forgets what is no longer due, because no further Expire may come to do that, and shows the rest to other threads.</summary>
+    /// <summary>Forgets what is no longer due, since no further Expire may come, and shows the rest to other threads.</summary>
     public void Publish()
     {
         bool hasDueKey = ttls.Deadlines.NextMillis <= shard.Meta.ShardTimeMillis;
