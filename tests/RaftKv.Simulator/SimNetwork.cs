@@ -129,7 +129,7 @@ internal sealed class SimNetwork(World world, SplitMix random)
         SimOptions options = world.Options;
         long delay = options.NetworkBaseMicros + random.Below(options.NetworkSpreadMicros) + _extraMicros[from.Index, to.Index];
         // One in a thousand is late by up to two seconds.
-        if (!world.IsQuiet && options is { IsCalm: false, GrayFault: null } && random.Chance(1_000)) delay += random.Below(2_000_000);
+        if (!world.IsQuiet && options is { IsCalm: false, HasLateFrames: true } && random.Chance(1_000)) delay += random.Below(2_000_000);
         int disksLost = _disksLost[from.Index] + _disksLost[to.Index];
         world.After(delay, () =>
         {

@@ -49,6 +49,16 @@ public sealed class AdmissionWindowTests
     }
 
     [Fact]
+    public void Expiry_leaves_half_of_the_window_to_clients_but_is_not_starved_by_them()
+    {
+        for (int i = 0; i < InitialSize; i++) Enter("expiry", client: null);
+        Assert.Equal(InitialSize / 2, _started.Count);
+        _started.Clear();
+        for (int i = 0; i < 3; i++) Enter("client", Client());
+        Assert.Equal((3, 2), (_started.Count(name => name == "client"), _started.Count(name => name == "expiry")));
+    }
+
+    [Fact]
     public void A_waiting_transaction_that_is_cancelled_or_short_of_time_never_starts()
     {
         Fill();

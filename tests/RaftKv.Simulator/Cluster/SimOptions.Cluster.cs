@@ -56,6 +56,9 @@ internal sealed partial record SimOptions
         return world with { HasBackups = true, EtcdClients = 3, Watches = world.Watches ?? DrawWatches(random), IsUpgraded = false };
     }
 
+    /// <summary>Whether the network now and then holds a single frame back for up to two seconds, unless the world is calm.</summary>
+    public bool HasLateFrames { get; private init; } = true;
+
     public Overload Overload { get; private init; }
 
     /// <summary>The time for which each entry occupies APPLY. If it is zero, a turn takes the same time for any amount of work.</summary>
@@ -70,7 +73,7 @@ internal sealed partial record SimOptions
         int nodes = Pick(random, 3, 3, 5);
 
         // A healthy connection keeps its frames in order. Otherwise "the answer is lost" could overtake the answer and fail a call.
-        if (!hasFaults) world = world with { NetworkSpreadMicros = 1, DuplicateChance = 0, ReplayChance = 0 };
+        if (!hasFaults) world = world with { NetworkSpreadMicros = 1, DuplicateChance = 0, ReplayChance = 0, HasLateFrames = false };
         return world with
         {
             Overload = Overload.Transactions + (int)(seed % 3),
@@ -109,6 +112,7 @@ internal sealed partial record SimOptions
         SimOptions world = Draw(seed, durationMicros, SimTheme.CalmSequence);
         return world with
         {
+            HasLateFrames = false,
             GrayFault = faults[seed % (ulong)faults.Length],
             IsCalm = false,
             Nodes = Pick(random, 3, 5),

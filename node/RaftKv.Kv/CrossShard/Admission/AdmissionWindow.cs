@@ -10,7 +10,8 @@ namespace RaftKv.Kv;
 /// </summary>
 /// <remarks>
 /// The node's own transactions, which end expired leases, take turns with those of clients, so each side gets at least every second place.
-/// Among clients, users take turns. Only the STEP thread may use this class, unless a member says otherwise.
+/// On their own they fill only half of the window, which leaves a place for the next client. Among clients, users take turns. Only the STEP
+/// thread may use this class, unless a member says otherwise.
 /// </remarks>
 internal sealed class AdmissionWindow(PlanHost host)
 {
@@ -42,6 +43,8 @@ internal sealed class AdmissionWindow(PlanHost host)
 #endif
         _inFlight.Count >= _size.Steps;
 
+    private bool IsHalfFull => 2 * _inFlight.Count >= _size.Steps;
+
     /// <summary>Waits until a transaction may start. The result is null then, or else an error that means "not applied".</summary>
     /// <remarks>
     /// A client's transaction gives up when three quarters of its remaining time have passed, so that those that start have time to
@@ -51,8 +54,10 @@ internal sealed class AdmissionWindow(PlanHost host)
     public Pending<KvResponse?> EnterAsync(ShardDescription[] shards, KvCall? client)
     {
         Waiter waiter = new(shards, client, host.Now);
-        if (IsFull || _clients.Count + _background.Count > 0) Enqueue(waiter);
+        bool mustWait = (client is null ? IsHalfFull : IsFull) || _clients.Count + _background.Count > 0;
+        if (mustWait) Enqueue(waiter);
         else Start(waiter);
+        if (mustWait && client is not null) StartWaiting();
         return waiter.Refusal;
     }
 
@@ -132,10 +137,14 @@ internal sealed class AdmissionWindow(PlanHost host)
 
     private Waiter? TakeNext()
     {
-        bool takesBackground = _background.Count > 0 && (_isBackgroundsTurn || _clients.Count == 0);
-        _isBackgroundsTurn = !takesBackground;
-        if (takesBackground) return _background.Dequeue();
-        return _clients.TryDequeue(out Waiter? waiter) ? waiter : null;
+        if ((_clients.Count > 0 ? _isBackgroundsTurn : !IsHalfFull) && _background.TryDequeue(out Waiter? waiter))
+        {
+            _isBackgroundsTurn = false;
+            return waiter;
+        }
+
+        _isBackgroundsTurn |= _clients.TryDequeue(out waiter);
+        return waiter;
     }
 
     private void Start(Waiter waiter)
