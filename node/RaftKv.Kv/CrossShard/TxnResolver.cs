@@ -68,7 +68,10 @@ internal sealed class TxnResolver(PlanHost host, CoordinatorState coordinator)
         foreach (KeptDecision kept in shard.Unfinished.Decisions)
         {
             Job job = Track(now, new JobKey(shard.Group, kept.Id, IsDecision: true), homeHash: null);
-            if (job.IsDue(now, TimeoutMicros)) job.Run(TxnPlan.CommitAsync(host.BackgroundCalls(job.Failures), kept, shardHash));
+
+            // While steps are slow, the coordinator's own commits are probably still in flight, and repeating them would add to the load.
+            bool isDue = job.IsDue(now, TimeoutMicros + (2 * host.Window.StepMicros));
+            if (isDue) job.Run(TxnPlan.CommitAsync(host.BackgroundCalls(job.Failures), kept, shardHash));
         }
     }
 

@@ -10,7 +10,7 @@ public sealed class AdmissionWindowTests
 {
     private const int InitialSize = 32;
 
-    private readonly PlanRig _rig = new(maxWindowSteps: 8 * InitialSize);
+    private readonly PlanRig _rig = new(maxWindowSteps: 16 * InitialSize);
     private readonly Queue<Pending<KvResponse>> _steps = [];
     private readonly List<string> _started = [];
 
@@ -78,12 +78,35 @@ public sealed class AdmissionWindowTests
     [Fact]
     public void The_window_shrinks_while_leaders_are_congested_and_grows_when_they_are_only_slow()
     {
-        for (int i = 0; i < 2_000; i++) Enter("crowd", Client());
+        for (int i = 0; i < 5_000; i++) Enter("crowd", Client());
         Answer(200, isCongested: true);
         Assert.Equal((InitialSize / 4, InitialSize / 4), (Window.Size, _steps.Count));
         _rig.Advance(400_000);
-        Answer(1_000);
-        Assert.Equal((8 * InitialSize, 8 * InitialSize), (Window.Size, _steps.Count));
+        Answer(3_000);
+        Assert.Equal((16 * InitialSize, 16 * InitialSize), (Window.Size, _steps.Count));
+    }
+
+    [Fact]
+    public void One_congested_leader_among_many_halves_the_window_once_for_each_round_trip()
+    {
+        for (int i = 0; i < 100; i++) Enter("crowd", Client());
+        Answer(20);
+        Answer(1, isCongested: true);
+        Assert.Equal(InitialSize / 2, Window.Size);
+        Answer(InitialSize - 1, isCongested: true);
+        Assert.Equal(InitialSize / 2, Window.Size);
+    }
+
+    [Fact]
+    public void A_transaction_does_not_start_with_less_time_than_its_steps_need()
+    {
+        Fill();
+        _rig.Advance(400_000);
+        for (int i = 0; i < 16; i++) Enter("filler", Client());
+        Answer(16);
+        Pending<KvResponse?> hurried = Enter("hurried", Client(timeoutMicros: 2_000_000));
+        Tick(500_000);
+        Assert.Equal(ErrorCode.Overloaded, ResultOf(hurried)!.Error);
     }
 
     [Fact]
@@ -116,7 +139,7 @@ public sealed class AdmissionWindowTests
         Assert.Equal(["elsewhere"], _started);
         Assert.Equal(ErrorCode.NoLeader, ResultOf(hurried)!.Error);
 
-        Answer(1);
+        Answer(_steps.Count);
         Tick(0);
         Assert.Equal(["elsewhere", "needs it"], _started);
     }

@@ -28,6 +28,8 @@ internal sealed partial class SimNode
     /// <summary>Null while the process is down.</summary>
     public AccessAgent? Access => IsRunning ? _agent?.Access : null;
 
+    public (int Size, int Waiting)? Window => IsRunning ? _agent?.Window : null;
+
     /// <summary>Null while no process runs.</summary>
     public SequenceRouting? Sequence { get => IsRunning ? field : null; private set; }
 

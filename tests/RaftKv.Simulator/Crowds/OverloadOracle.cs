@@ -28,17 +28,27 @@ internal sealed class OverloadOracle(World world, SplitMix random)
     private const long Second = 1_000_000;
     private const int ManyKeys = 16;
 
-    public void Start() => At(3, world.Options.Overload switch
+    public void Start()
     {
-        Overload.Transactions => SendTransactions,
-        Overload.ExpiringLeases => ExpireLeases,
-        _ => KeepHolderBusy,
-    });
+        TraceWindows();
+        At(3, world.Options.Overload switch
+        {
+            Overload.Transactions => SendTransactions,
+            Overload.ExpiringLeases => ExpireLeases,
+            _ => KeepHolderBusy,
+        });
+    }
 
     private static (KvRequest, ulong) Routed(TxnRequest txn) => (new(KvOperation.EtcdTxn, default, txn.ToByteArray()), SimCall.HashOf(txn));
 
     private static (KvRequest, ulong) Grant(LeaseName lease, long seconds) =>
         (new LeaseRequest([lease], (ulong)seconds * 1_000).As(KvOperation.Grant), lease.Home);
+
+    private void TraceWindows()
+    {
+        world.Trace(() => $"admission windows (size, waiting): {string.Join(' ', world.Nodes.Select(static node => node.Window))}");
+        if (!world.IsQuiet) world.After(Second / 2, TraceWindows);
+    }
 
     private void SendTransactions()
     {

@@ -47,7 +47,7 @@ internal sealed class AdmissionWindow(PlanHost host)
 
     /// <summary>Waits until a transaction may start. The result is null then, or else an error that means "not applied".</summary>
     /// <remarks>
-    /// A client's transaction gives up when three quarters of its remaining time have passed, so that those that start have time to
+    /// A client's transaction gives up well before its deadline. Otherwise all transactions of a long queue would start too late to
     /// finish. The node's own transactions wait without a time limit, but are refused if a silent shard still owes an answer.
     /// </remarks>
     /// <param name="client">The client's call, or null for the node's own work.</param>
@@ -69,14 +69,14 @@ internal sealed class AdmissionWindow(PlanHost host)
     {
         Pending<KvResponse> tracked = new();
         long sentAt = host.Now;
-        long round = _size.Round;
+        long shrinks = _size.Shrinks;
         _inFlight.OnSent(sentAt, shard);
         step.OnCompleted(() =>
         {
             KvResponse answer = step.GetResult();
             bool isAnswered = IsFromShard(answer);
             _inFlight.OnEnded(host.Now, shard, isAnswered);
-            _size.OnAnswer(round, answer.IsCongested || !isAnswered);
+            _size.OnAnswer(shrinks, answer.IsCongested || !isAnswered);
             if (answer.Error is null) StepMicros += (host.Now - sentAt - StepMicros) / 4;
 
             // The transaction sends its next steps first, so that they take the free place.
@@ -164,8 +164,14 @@ internal sealed class AdmissionWindow(PlanHost host)
 #if MUTANTS
         !Mutants.On(Mutant.LateTransactionStarts) &&
 #endif
-        waiter.Client is { } client
-        && (client.IsCompleted || host.Now >= client.DeadlineMicros - ((client.DeadlineMicros - waiter.Since) / 4));
+        waiter.Client is { } client && (client.IsCompleted || client.DeadlineMicros - host.Now <= ReserveOf(client, waiter.Since));
+
+    /// <summary>Returns the time that a transaction must have left when it starts: enough for its two steps, twice over.</summary>
+    private long ReserveOf(KvCall client, long since)
+    {
+        long quarter = Math.Max(0, client.DeadlineMicros - since) / 4;
+        return Math.Clamp(4 * StepMicros, quarter, 3 * quarter);
+    }
 
     private KvResponse Overloaded(Waiter waiter)
     {

@@ -2,38 +2,38 @@ namespace RaftKv.Kv;
 
 /// <summary>Decides how many steps of cross-shard transactions a node may have in flight.</summary>
 /// <remarks>
-/// A shard's leader flags its answers while work queues up on its node (<see cref="ApplyProbe"/>). The size is adjusted in rounds: it is
-/// halved if most answers of a round were flagged, and otherwise grows by half if a transaction had to wait. Latency alone is not used,
-/// because slow disks and distant nodes need a larger window, not a smaller one.
+/// A shard's leader flags its answers while work queues up on its node (<see cref="ApplyProbe"/>). One flag halves the size, because a
+/// transaction is as slow as its busiest shard. A quarter is added after a whole window of answers without a flag, if transactions had to
+/// wait or the size is below its initial value. Latency is not used, because slow disks and distant nodes need a larger window.
 /// </remarks>
-/// <param name="max">The largest size. The size starts at an eighth of it, and never falls below a thirty-second.</param>
+/// <param name="max">The largest size. The size starts at a sixteenth of it, and never falls below a sixty-fourth.</param>
 internal sealed class WindowSize(int max)
 {
-    private int _answers;
-    private int _congested;
+    private int _unflaggedAnswers;
     private bool _wasFull;
 
-    public int Steps { get; private set; } = Math.Max(1, max / 8);
+    public int Steps { get; private set; } = Math.Max(1, max / 16);
 
-    /// <summary>The number of the current round. Only steps that were sent in this round show the effect of the current size.</summary>
-    public long Round { get; private set; }
+    /// <summary>How often the size has been halved. A step that was sent before the last time cannot show the effect of that.</summary>
+    public long Shrinks { get; private set; }
 
     public void OnFull() => _wasFull = true;
 
-    public void OnAnswer(long sentInRound, bool isCongested)
+    /// <param name="shrinksWhenSent">The value of <see cref="Shrinks"/> when the step was sent.</param>
+    public void OnAnswer(long shrinksWhenSent, bool isCongested)
     {
-        if (sentInRound != Round) return;
-        if (isCongested) _congested++;
-        if (++_answers < Steps / 2) return;
-        bool mustShrink = 2 * _congested > _answers;
 #if MUTANTS
-        mustShrink &= !Raft.Mutants.On(Raft.Mutant.WindowNeverShrinks);
+        isCongested &= !Raft.Mutants.On(Raft.Mutant.WindowNeverShrinks);
 #endif
-        if (mustShrink) Steps = Math.Max(Steps / 2, Math.Max(1, max / 32));
-        else if (_wasFull) Steps = Math.Min(Steps + ((Steps + 1) / 2), max);
-        Round++;
-        _answers = 0;
-        _congested = 0;
+        if (!isCongested && ++_unflaggedAnswers < Steps) return;
+        if (!isCongested && (_wasFull || Steps < max / 16)) Steps = Math.Min(Steps + ((Steps + 3) / 4), max);
+        if (isCongested && shrinksWhenSent == Shrinks)
+        {
+            Steps = Math.Max(Steps / 2, Math.Max(1, max / 64));
+            Shrinks++;
+        }
+
+        _unflaggedAnswers = 0;
         _wasFull = false;
     }
 }
