@@ -208,7 +208,7 @@ internal static class MetricTable
         "A stuck transaction locks its keys and delays watches on the shard. `shardctl status` shows what it is waiting for.");
     public static readonly MetricName TransactionWindow = Gauge(
         "raftkv.transactions.window", "{step}", "How many steps of cross-shard transactions this node allows in flight",
-        "It shrinks, down to 32, while work queues up on the shards' leaders.");
+        "It shrinks, down to 8, while work queues up on the shards' leaders.");
     public static readonly MetricName WaitingTransactions = Gauge(
         "raftkv.transactions.waiting", "{transaction}", "Cross-shard transactions that wait for this node to start them",
         "If it stays above 0, the cluster is overloaded, many leases are expiring, or a shard does not answer.");

@@ -6,9 +6,11 @@ namespace RaftKv.Kv;
 /// transaction is as slow as its busiest shard. A quarter is added after a whole window of answers without a flag, if transactions had to
 /// wait or the size is below its initial value. Latency is not used, because slow disks and distant nodes need a larger window.
 /// </remarks>
-/// <param name="max">The largest size. The size starts at a sixteenth of it, and never falls below a sixty-fourth.</param>
+/// <param name="max">The largest size. The size starts at a sixteenth of it.</param>
 internal sealed class WindowSize(int max)
 {
+    private const int MinSteps = 8;
+
     private int _unflaggedAnswers;
     private bool _wasFull;
 
@@ -29,7 +31,7 @@ internal sealed class WindowSize(int max)
         if (!isCongested && (_wasFull || Steps < max / 16)) Steps = Math.Min(Steps + ((Steps + 3) / 4), max);
         if (isCongested && shrinksWhenSent == Shrinks)
         {
-            Steps = Math.Max(Steps / 2, Math.Max(1, max / 64));
+            Steps = Math.Max(Steps / 2, Math.Min(Steps, MinSteps));
             Shrinks++;
         }
 
