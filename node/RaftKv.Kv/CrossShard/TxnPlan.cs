@@ -146,9 +146,6 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
                 // Only the first two-phase commit waits for the window. A retry belongs to work that has begun.
                 if (await AdmitAsync(division) is { } refusal) return refusal;
                 isAdmitted = true;
-
-                // Its age counts from here. Otherwise all waiting transactions would outrank the revoke of a lease that has just expired.
-                _id = _id with { Number = coordinator.NewId(calls.Watermarks.Position.Newest).Number };
             }
 
             long startedAt = calls.Host.Now;
@@ -185,7 +182,11 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     private async Pending<KvResponse?> AdmitAsync(Division division)
     {
         AdmissionWindow window = calls.Host.Window;
+        long enteredAt = calls.Host.Now;
         if (await window.EnterAsync([division.Home, .. division.Participants], calls.Client) is { } refusal) return refusal;
+
+        // Waiting for the window earns no seniority, or all waiting transactions would outrank the revoke of a lease that has just expired.
+        if (calls.Host.Now > enteredAt) _id = _id with { Number = coordinator.NewId(calls.Watermarks.Position.Newest).Number };
 #if MUTANTS
         if (Mutants.On(Mutant.PreparedForDeadHome)) return null;
 #endif

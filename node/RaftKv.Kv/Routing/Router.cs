@@ -309,6 +309,13 @@ public sealed class Router : IRouter
         Route(now, call);
     }
 
+    /// <summary>Sends a write back to the leader, which holds it until the lock is free. Near the deadline the leader does not.</summary>
+    private void RetryLocked(long now, KvCall call)
+    {
+        if (call.DeadlineMicros - now > Options.RetryMicros && call.ImmediateRetries++ == 0) Route(now, call);
+        else PauseBriefly(now, call);
+    }
+
     private void PauseBriefly(long now, KvCall call)
     {
         call.Become(CallState.WaitingForLeader);
@@ -405,7 +412,7 @@ public sealed class Router : IRouter
         ConflictKind kind = conflict.Kind;
         if (kind == ConflictKind.Late && call.ImmediateRetries++ < MaxImmediateRetries) Route(now, call);
         else if (kind is ConflictKind.Late or ConflictKind.NoSequencer) call.Become(CallState.WaitingForLeader);
-        else if (kind == ConflictKind.Locked && call.Operation is not (KvOperation.Prepare or KvOperation.Finish)) PauseBriefly(now, call);
+        else if (kind == ConflictKind.Locked && call.Operation is not (KvOperation.Prepare or KvOperation.Finish)) RetryLocked(now, call);
         else if (call is InternalCall) call.TryComplete(response);
         else if (!Map.TryReach(response.Group, response.Epoch.Version)) call.WaitForMap(response);
         else if (!Map.HasOneSequence && kind is ConflictKind.Spread or ConflictKind.NoTicket) call.WaitForMap(response);
