@@ -109,6 +109,17 @@ public sealed class AdmissionWindowTests
         Assert.Equal(ErrorCode.Overloaded, ResultOf(hurried)!.Error);
     }
 
+    [Theory]
+    [InlineData(10_000, InitialSize)]
+    [InlineData(500_000, InitialSize / 2)]
+    public void A_step_that_times_out_shrinks_the_window_only_if_it_has_had_time(long micros, int size)
+    {
+        Enter("impatient", Client());
+        _rig.Advance(micros);
+        _steps.Dequeue().Complete(KvResponse.Fail(ErrorCode.OutcomeUnknown, "no answer"));
+        Assert.Equal(size, Window.Size);
+    }
+
     [Fact]
     public void A_window_that_nobody_waits_for_does_not_grow()
     {

@@ -76,7 +76,10 @@ internal sealed class AdmissionWindow(PlanHost host)
             KvResponse answer = step.GetResult();
             bool isAnswered = IsFromShard(answer);
             _inFlight.OnEnded(host.Now, shard, isAnswered);
-            _size.OnAnswer(shrinks, answer.IsCongested || !isAnswered);
+
+            // A short deadline says nothing about the shard, and must not let one client shrink the window of all.
+            bool isOverdue = !isAnswered && host.Now - sentAt >= host.Router.Options.RetryMicros;
+            _size.OnAnswer(shrinks, answer.IsCongested || isOverdue);
             if (answer.Error is null) StepMicros += (host.Now - sentAt - StepMicros) / 4;
 
             // The transaction sends its next steps first, so that they take the free place.
