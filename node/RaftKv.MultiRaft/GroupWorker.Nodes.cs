@@ -32,6 +32,9 @@ public sealed partial class GroupWorker
     /// <inheritdoc cref="HealthModel.IsImpaired"/>
     public bool IsImpaired(NodeId peer) => _health.IsImpaired(peer);
 
+    /// <inheritdoc cref="HealthModel.IsSilent"/>
+    public bool IsSilent(NodeId peer) => _health.IsSilent(peer);
+
     /// <inheritdoc cref="HealthModel.TakesOverQuickly"/>
     public bool TakesOverQuickly(NodeId peer) => _health.TakesOverQuickly(peer);
 

@@ -437,6 +437,9 @@ public enum Mutant
     /// <summary>A node without a replica goes on sending a shard's calls to a degraded node that once led it.</summary>
     DegradedLeaderStaysCached,
 
+    /// <summary>A node without a replica prefers a member that it has never heard to a degraded one.</summary>
+    UnheardNodeCountsAsSound,
+
     /// <summary>An election times out before voters with slow disks can answer.</summary>
     ElectionIgnoresSlowDisks,
 

@@ -79,6 +79,9 @@ internal sealed class HealthModel
     public bool IsImpaired(NodeId peer) =>
         _links.GetValueOrDefault(peer) is { Report: { } report } link && (report.Verdict.IsDegraded || link.IsCut(_now));
 
+    /// <summary>Whether the peer's heartbeats are overdue, even if none has ever arrived.</summary>
+    public bool IsSilent(NodeId peer) => _links.GetValueOrDefault(peer)?.IsSilent(_now) == true;
+
     /// <summary>Whether the peer is healthy, and its log is fast enough for an election that clients hardly notice.</summary>
     public bool TakesOverQuickly(NodeId peer) => _links.GetValueOrDefault(peer)?.Report is not { } report
         || (report.Verdict.IsHealthy && report.Measures.Of(HealthCause.SlowLog) < _unitMicros);

@@ -65,6 +65,23 @@ public sealed class LeaderSearchTests
     }
 
     [Fact]
+    public void A_degraded_leader_is_still_asked_if_the_other_member_has_never_been_heard()
+    {
+        _node.Host.Worker.Watch(RouterNode.N3);
+        MoveShard2To("n2");
+        _node.Put(shard: 2);
+        _node.Answered(RouterNode.N2, Assert.Single(_node.TakeForwards()).Number, new KvResponse { Node = "n2" });
+        MoveShard2To("n2", "n3");
+        _node.Tick();
+        _node.After(3 * RouterNode.NeverMicros);
+        _node.HearFromN2(HealthCause.SlowNetwork);
+        _node.Tick();
+        _node.Put(shard: 2);
+        _node.Put(shard: 2);
+        Assert.Equal([RouterNode.N2, RouterNode.N2], _node.TakeForwards().Select(forward => forward.To));
+    }
+
+    [Fact]
     public void Any_node_is_asked_while_the_map_names_only_this_one()
     {
         MoveShard2To("n1");

@@ -58,7 +58,10 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
     /// <summary>Tells whether this node knows a leader of the group, either from its own replica or from another node's answer.</summary>
     public bool HasLeader(GroupId group) => worker.LeaderNodeOf(group) is not null || _hints.ContainsKey(group);
 
-    /// <summary>Forgets the cached leaders on impaired nodes. Leaders leave such a node, and calls to it may be slow or lost.</summary>
+    /// <summary>
+    /// Forgets the cached leaders on impaired nodes, because leaders leave such a node, and calls to it may be slow or lost. A leader stays
+    /// cached if its shard has no sound replica to ask instead.
+    /// </summary>
     public void OnTick()
     {
         _unreachable.Clear();
@@ -66,7 +69,7 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
         if (Mutants.On(Mutant.DegradedLeaderStaysCached)) return;
 #endif
         foreach ((GroupId group, NodeId hint) in _hints)
-            if (worker.IsImpaired(hint)) _hints.Remove(group);
+            if (worker.IsImpaired(hint) && Array.Exists(MembersOf(group), IsSound)) _hints.Remove(group);
     }
 
     /// <summary>Skips an unreachable node until the next tick. Another node may have become the leader by then.</summary>
@@ -128,13 +131,12 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
     /// </summary>
     private NodeId? AnyOtherNode(GroupId group, bool hasWaitedLong)
     {
-        ShardDescription? shard = hasWaitedLong || !map.HasController ? null : map.Current.ById(group.Value);
-        NodeId[] members = [.. links.Nodes.Where(node => shard?.ReplicaOn(node.Value) is not null).Order()];
+        NodeId[] members = hasWaitedLong ? [] : MembersOf(group);
+        if (Array.FindAll(members, IsSound) is { Length: > 0 } sound) members = sound;
 
         // The shard map may list no replica on another node, for example if the shard's only replica has just moved away from this node and
         // the map is out of date. All other nodes are then candidates.
         NodeId[] others = members.Length > 0 ? members : [.. links.Nodes.Order()];
-        if (!hasWaitedLong && Array.FindAll(others, node => !worker.IsImpaired(node)) is { Length: > 0 } sound) others = sound;
         for (int i = 0; i < others.Length; i++)
         {
             NodeId node = others[(int)(_nextProbe++ % (uint)others.Length)];
@@ -143,4 +145,18 @@ internal sealed class LeaderSearch(GroupWorker worker, IPeerLinks links, LiveMap
 
         return null;
     }
+
+    /// <summary>Returns the other nodes with a replica of the shard. Without a controller, the map does not tell them.</summary>
+    private NodeId[] MembersOf(GroupId group)
+    {
+        ShardDescription? shard = map.HasController ? map.Current.ById(group.Value) : null;
+        return [.. links.Nodes.Where(node => shard?.ReplicaOn(node.Value) is not null).Order()];
+    }
+
+    /// <summary>A node that has been down since this one started has never reported its health, but is no better for that.</summary>
+    private bool IsSound(NodeId node) =>
+#if MUTANTS
+        (Mutants.On(Mutant.UnheardNodeCountsAsSound) && !worker.IsImpaired(node)) ||
+#endif
+        (!worker.IsImpaired(node) && !worker.IsSilent(node));
 }
