@@ -13,7 +13,7 @@ internal sealed class FeedReserve(Func<ChangesRequest, ChangesChunk> read)
     /// <summary>A feed that is further behind than this many reads does not keep up.</summary>
     private const int MaxReads = 8;
 
-    /// <summary>Both feeds share this limit. Each gets at least one read.</summary>
+    /// <summary>Both feeds share this limit. The shard's own feed gets at least one read.</summary>
     private const int MaxBytes = 2 * Limits.Mebi;
 
     private readonly Feed _ofShard = new();
@@ -23,10 +23,14 @@ internal sealed class FeedReserve(Func<ChangesRequest, ChangesChunk> read)
     public void OnWaiting(ChangesRequest asked) => (asked.Hashes.IsFull ? _ofAllShards : _ofShard).MoveTo(asked);
 
     /// <summary>The changes before <paramref name="compacted"/> may go now. The store holds everything written.</summary>
-    public void BeforeSweep(ulong compacted)
+    /// <param name="isOnlyShard">Whether the shard owns all hashes, so that the feed of all shards is its own.</param>
+    public void BeforeSweep(ulong compacted, bool isOnlyShard)
     {
         Keep(_ofShard, compacted, MaxBytes - _ofAllShards.Bytes);
         Keep(_ofAllShards, compacted, MaxBytes - _ofShard.Bytes);
+
+        // The feed of all shards keeps changes in every shard of the node at once, so it must not overshoot the limit in any of them.
+        if (!isOnlyShard && _ofAllShards.Bytes > MaxBytes) _ofAllShards.Kept = null;
     }
 
     /// <summary>The answer to a request for changes that are gone; null if they were not kept.</summary>
