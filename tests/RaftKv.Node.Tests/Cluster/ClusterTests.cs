@@ -154,7 +154,9 @@ public sealed class ClusterTests
         await using TestCluster cluster = await TestCluster.StartAsync(3, shards: 2);
         Assert.Equal(Outcome.Applied, await Client.PutAsync(cluster.Nodes[0].Url, "a", "kept"));
         NodeUnderTest last = cluster.Nodes[0];
-        await Wait.UntilAsync("it is applied there", async () => (await Stale()).Status == 200);
+        await Wait.UntilAsync(
+            "it is applied there, and the replica knows its age",
+            async () => await Stale() is { Status: 200 } read && read.Headers["RaftKv-Age-Ms"] != "unknown");
         foreach (NodeUnderTest other in cluster.Others(last)) await other.KillAsync();
         RawResponse linearizable = await RawHttp.OnceAsync(last.ClientPort, "GET", "/v1/kv/a", null, ("RaftKv-Timeout", "200"));
         Assert.Contains(linearizable.Status, (int[])[503, 504]); // Whether it takes another to lead still, or knows better by then.

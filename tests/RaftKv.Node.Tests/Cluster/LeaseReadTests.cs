@@ -18,8 +18,14 @@ public sealed class LeaseReadTests
                 Assert.Equal((200, node.Name, leader.Name), (read.Status, read.Text, read.Headers["RaftKv-Node"]));
                 return read.Headers["RaftKv-Consistency"] == "lease";
             });
-            RawResponse plain = await RawHttp.OnceAsync(node.ClientPort, "GET", "/v1/kv/a");
-            Assert.Equal((node.Name, "linearizable", node.Name), (plain.Text, plain.Headers["RaftKv-Consistency"], plain.Headers["RaftKv-Node"]));
+
+            // A follower serves reads itself only once a round of heartbeats has shown that it is up to date.
+            await Wait.UntilAsync("a read that the node serves itself", async () =>
+            {
+                RawResponse plain = await RawHttp.OnceAsync(node.ClientPort, "GET", "/v1/kv/a");
+                Assert.Equal((node.Name, "linearizable"), (plain.Text, plain.Headers["RaftKv-Consistency"]));
+                return plain.Headers["RaftKv-Node"] == node.Name;
+            });
         }
     }
 

@@ -112,6 +112,8 @@ internal sealed partial record SimOptions
         SimOptions world = Draw(seed, durationMicros, SimTheme.CalmSequence);
         return world with
         {
+            // A connection keeps its frames in order. Otherwise "the answer is lost" could overtake the answer and fail a call.
+            NetworkSpreadMicros = 1,
             HasLateFrames = false,
             GrayFault = faults[seed % (ulong)faults.Length],
             IsCalm = false,
