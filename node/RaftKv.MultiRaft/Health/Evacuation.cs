@@ -47,7 +47,7 @@ internal sealed class Evacuation(NodeWatch nodes, HealthModel health, Successors
     private ReplicaId SuccessorOf(long now, HostedReplica replica) => successors.Best(now, replica, voter =>
         (replica.Group.IsAsleep || replica.Group.KeepsUp(voter)) && IsBetter(replica.Id, replica.NodeOf(voter)!.Value));
 
-    /// <summary>For a shard, a full disk is worse than slowness or a cut link, but better than a stall. Shard 0 ignores it.</summary>
+    /// <summary>A full disk ranks between a cut link and a stall. Free space does not matter for the controller's leader.</summary>
     private bool IsBetter(GroupId group, NodeId peer)
     {
 #if MUTANTS

@@ -222,7 +222,8 @@ internal sealed class HealthModel
         return Math.Max(report.Measures.Of(cause), cause == HealthCause.SlowLink ? link.Delays.Most : 0);
     }
 
-    /// <summary>Of several cut links, the newest is blamed: the others probably lead to nodes that are down. Null: it has healed.</summary>
+    /// <summary>Returns the peer at the other end of the bad link, or null if that link has healed.</summary>
+    /// <remarks>If several links are cut, it blames the newest, because the others probably lead to nodes that are down.</remarks>
     private NodeId? PeerToBlame(HealthCause cause) => cause switch
     {
         HealthCause.CutLink => Worst(link => link.IsCut(_now), static link => link.HeardAt),

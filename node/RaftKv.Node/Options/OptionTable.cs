@@ -153,7 +153,7 @@ internal static class OptionTable
         + "For each step below 10, the node waits one extra election timeout before starting an election.");
     public static readonly OptionName DiskStallTimeoutMillis = OptionName.Number(
         "disk-stall-timeout", "MS", 600, 10, 20_000,
-        "If a Raft log write takes longer than this many milliseconds, the node transfers its shards to nodes with faster disks.");
+        "If a Raft log write takes longer than this many milliseconds, the node transfers leadership to nodes with faster disks.");
     public static readonly OptionName TimeScalePercent = OptionName.Number(
         "time-scale-percent", "N", 100, 10, 10_000,
         "Scales the tick, heartbeat, election and disk stall times, and related internal timeouts. Must match on all nodes. "
