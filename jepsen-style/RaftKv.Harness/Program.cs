@@ -13,7 +13,13 @@ internal static class Program
     {
         RootCommand root = new(
             "Injects faults into real RaftKv nodes and checks every response. Exit codes: 0 valid, 1 invalid, 2 usage error, 3 unknown.");
-        foreach (Command command in (Command[])[RunVerb.Create(screen), SuiteVerb.CreateTour(screen), SuiteVerb.CreateMatrix(screen), SuiteVerb.CreateSoak(screen), FailoverVerb.Create(screen), ChangesVerb.Create(screen), ListVerb.Create(screen), CheckVerb.Create(screen), ReportVerb.Create(screen), CleanVerb.Create(screen)]) root.Subcommands.Add(command);
+        Command[] commands =
+        [
+            RunVerb.Create(screen), SuiteVerb.CreateTour(screen), SuiteVerb.CreateMatrix(screen), SuiteVerb.CreateSoak(screen),
+            BadDaysVerb.Create(screen), FailoverVerb.Create(screen), ChangesVerb.Create(screen), ListVerb.Create(screen),
+            CheckVerb.Create(screen), ReportVerb.Create(screen), CleanVerb.Create(screen),
+        ];
+        foreach (Command command in commands) root.Subcommands.Add(command);
         root.SetAction(result =>
         {
             new HelpAction().Invoke(result);

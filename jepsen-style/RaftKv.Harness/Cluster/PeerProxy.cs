@@ -16,7 +16,7 @@ internal sealed class PeerProxy : IAsyncDisposable
     /// <summary>
     /// How many frames may wait between reading and sending. Beyond that a slow link makes its sender wait, as a socket would.
     /// </summary>
-    private const int MaxFrames = 256;
+    private const int MaxFrames = 2048;
     private const int KeepAliveSeconds = 2;
     private readonly Socket _listener = new(AddressFamily.InterNetwork, SocketType.Stream, ProtocolType.Tcp);
     private readonly IPEndPoint _place;

@@ -20,19 +20,20 @@ internal sealed class EtcdFailover : FailoverCluster
     private static readonly TimeSpan StopPatience = TimeSpan.FromSeconds(12);
     private readonly HttpClient _http = new(new SocketsHttpHandler { UseProxy = false }) { Timeout = TimeSpan.FromSeconds(1) };
     private readonly MadeThings _made;
-    private readonly Link[,] _links = new Link[Members, Members];
-    private readonly PeerProxy[] _proxies = new PeerProxy[Members];
-    private readonly HarnessNode[] _nodes = new HarnessNode[Members];
+    private readonly Link[,] _links;
+    private readonly PeerProxy[] _proxies;
+    private readonly HarnessNode[] _nodes;
 
-    private EtcdFailover(string program, string directory, int seed, bool hasImages, MadeThings made)
+    private EtcdFailover(string program, string directory, int seed, ClusterShape shape, MadeThings made)
     {
-        _made = made;
+        (int members, bool hasImages) = (shape.Members, shape.HasImages);
+        (_made, _links, _proxies, _nodes) = (made, new Link[members, members], new PeerProxy[members], new HarnessNode[members]);
         FreePorts ports = new();
-        int[] own = [.. Enumerable.Range(0, Members).Select(_ => ports.Next())];
-        (string Name, string Address)[] cluster = [.. Enumerable.Range(0, Members).Select(i => ($"n{i + 1}", $"127.0.0.1:{ports.Next()}"))];
-        for (int i = 0; i < Members; i++)
+        int[] own = [.. Enumerable.Range(0, members).Select(_ => ports.Next())];
+        (string Name, string Address)[] cluster = [.. Enumerable.Range(0, members).Select(i => ($"n{i + 1}", $"127.0.0.1:{ports.Next()}"))];
+        for (int i = 0; i < members; i++)
         {
-            for (int other = 0; other < Members; other++) _links[i, other] = new Link(Seeds.Of(seed, i, other));
+            for (int other = 0; other < members; other++) _links[i, other] = new Link(Seeds.Of(seed, i, other));
             ClientEndpoint client = new("127.0.0.1", ports.Next());
             string home = Path.Combine(directory, cluster[i].Name);
             string[] command = EtcdProgram.Command(program, cluster[i].Name, Path.Combine(home, hasImages ? "disk/data" : "data"), client.ToString(), $"127.0.0.1:{own[i]}", cluster);
@@ -53,17 +54,17 @@ internal sealed class EtcdFailover : FailoverCluster
 
     public override LoadPlan Load { get; }
 
-    public static async Task<FailoverCluster> StartAsync(string program, string directory, int seed, bool hasImages, CancellationToken stop)
+    public static async Task<FailoverCluster> StartAsync(string program, string directory, int seed, ClusterShape shape, CancellationToken stop)
     {
         MadeThings made = MadeThings.Begin(string.Create(CultureInfo.InvariantCulture, $"{Environment.ProcessId}-{Path.GetFileName(directory)}-{Name}"));
-        EtcdFailover cluster = new(program, Path.Combine(directory, Name), seed, hasImages, made);
+        EtcdFailover cluster = new(program, Path.Combine(directory, Name), seed, shape, made);
         try
         {
             foreach (PeerProxy proxy in cluster._proxies) proxy.Start();
             foreach (HarnessNode node in cluster._nodes)
             {
                 Directory.CreateDirectory(node.Directory);
-                if (hasImages) node.Disk = await DiskImage.CreateAsync(Path.Combine(node.Directory, "disk.img"), Path.Combine(node.Directory, "disk"), ImageBytes, made);
+                if (shape.HasImages) node.Disk = await DiskImage.CreateAsync(Path.Combine(node.Directory, "disk.img"), Path.Combine(node.Directory, "disk"), ImageBytes, made);
                 node.Start();
             }
 
@@ -78,7 +79,7 @@ internal sealed class EtcdFailover : FailoverCluster
     }
 
     /// <inheritdoc/>
-    public override IEnumerable<Link> LinksOf(HarnessNode node) => Nodes.Where(other => other != node).SelectMany(other => (Link[])[_links[node.Index, other.Index], _links[other.Index, node.Index]]);
+    public override Link LinkBetween(HarnessNode from, HarnessNode to) => _links[from.Index, to.Index];
 
     /// <inheritdoc/>
     // etcd shuts down in order after SIGTERM, and then ends itself by the same signal.
@@ -108,7 +109,11 @@ internal sealed class EtcdFailover : FailoverCluster
         double?[] leads = await AskAsync("etcd_server_is_leader", stop);
         double?[] applied = await AskAsync("etcd_server_proposals_applied_total", stop); // Despite its name, this is the applied index.
         if (leads.Count(one => one == 1) != 1 || applied[0] is not { } index || applied.Any(one => one != index)) return null;
-        return new Leadership(_nodes[Array.IndexOf(leads, 1)], [0], index.ToString(CultureInfo.InvariantCulture));
+        double?[] changes = await AskAsync("etcd_server_leader_changes_seen_total", stop);
+        return new Leadership(_nodes[Array.IndexOf(leads, 1)], [0], index.ToString(CultureInfo.InvariantCulture))
+        {
+            Terms = (long)(changes.Max() ?? 0),
+        };
     }
 
     private Task<double?[]> AskAsync(string metric, CancellationToken stop) => Task.WhenAll(_nodes.Select(node => EtcdMeter.MetricAsync(_http, node.Client, metric, stop)));

@@ -12,16 +12,26 @@ namespace RaftKv.Harness.Failover;
 /// <param name="Applied">How far all members have applied, as text. Equal texts mean that nothing was applied in between.</param>
 internal sealed record Leadership(HarnessNode Leader, ImmutableArray<int> Led, string Applied)
 {
+    /// <summary>The node that every write depends on: etcd's leader, or the leader of RaftKv's controller.</summary>
+    public HarnessNode Sequencer { get; init; } = Leader;
+
+    /// <summary>The sum of the terms of all shards. It grows with every election.</summary>
+    public long Terms { get; init; }
+
     /// <summary>Whether nothing has changed between two looks.</summary>
     public bool IsSameAs(Leadership? other) => other is not null && Leader == other.Leader && Applied == other.Applied && Led.SequenceEqual(other.Led);
 }
 
+/// <summary>How a cluster is set up. etcd ignores the shards and balancing.</summary>
+/// <param name="HasImages">Whether each member has its own disk image.</param>
+/// <param name="Balances">Whether RaftKv balances its leaders, as it does by default.</param>
+internal sealed record ClusterShape(int Members, int Shards, bool HasImages = false, bool Balances = true);
+
 /// <summary>
-/// Three servers of a system whose failover is measured. They are processes of this machine, with the harness's proxies between them.
+/// The servers of a system whose failover is measured. They are processes of this machine, with the harness's proxies between them.
 /// </summary>
 internal abstract class FailoverCluster : IAsyncDisposable
 {
-    public const int Members = 3;
     protected static readonly TimeSpan StartPatience = TimeSpan.FromSeconds(60);
     private static readonly TimeSpan LookInterval = TimeSpan.FromMilliseconds(100);
 
@@ -38,8 +48,11 @@ internal abstract class FailoverCluster : IAsyncDisposable
     /// <summary>The stream of writes. Its clients are spread over all members.</summary>
     public abstract LoadPlan Load { get; }
 
+    public abstract Link LinkBetween(HarnessNode from, HarnessNode to);
+
     /// <summary>Every direction between a member and the others.</summary>
-    public abstract IEnumerable<Link> LinksOf(HarnessNode node);
+    public IEnumerable<Link> LinksOf(HarnessNode node) =>
+        Nodes.Where(other => other != node).SelectMany(other => (Link[])[LinkBetween(node, other), LinkBetween(other, node)]);
 
     /// <summary>Whether this is how a member ends that was asked to stop.</summary>
     public abstract bool IsGracefulEnd(int exitCode);
@@ -61,6 +74,14 @@ internal abstract class FailoverCluster : IAsyncDisposable
             if (Environment.TickCount64 > deadline) throw new NodeDiedException($"{System} is not well after {StartPatience.TotalSeconds} s; see {Nodes[0].LogFile}");
             await Task.Delay(now is null ? LookInterval : SettleTime, stop);
         }
+    }
+
+    /// <summary>Stops the members and deletes their data. Their logs stay.</summary>
+    public async Task RemoveAsync()
+    {
+        string[] data = [.. Nodes.Where(node => node.Disk is null).Select(node => node.DataDirectory)];
+        await DisposeAsync();
+        foreach (string directory in data.Where(Directory.Exists)) Directory.Delete(directory, recursive: true);
     }
 
     public abstract ValueTask DisposeAsync();

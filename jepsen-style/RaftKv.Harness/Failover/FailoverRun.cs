@@ -8,16 +8,9 @@ namespace RaftKv.Harness.Failover;
 
 /// <summary>The settings of a failover benchmark.</summary>
 /// <param name="Repetitions">The number for each fault and system.</param>
-/// <param name="Etcd">The program. Null measures RaftKv alone.</param>
 /// <param name="IsHttp1">Whether clients speak HTTP/1.1 to RaftKv, and not HTTP/2 as they do to etcd.</param>
-/// <param name="Build">The build of raftkv-node.</param>
-/// <param name="Directory">Absolute, on a disk. It holds the results, and the clusters' data while they run.</param>
-internal sealed record FailoverSettings(IReadOnlyList<string> Faults, int Repetitions, int Shards, bool IsHttp1, int Seed, string NodeProgram, string Build, string? Etcd, string Directory)
-{
-    public string ResultsFile => Path.Combine(Directory, "results.jsonl");
-
-    public IReadOnlyList<string> Systems => Etcd is null ? [RaftKvFailover.Name] : [RaftKvFailover.Name, EtcdFailover.Name];
-}
+internal sealed record FailoverSettings(
+    IReadOnlyList<string> Faults, int Repetitions, int Shards, bool IsHttp1, int Seed, Comparison Comparison);
 
 /// <summary>A repetition failed at every attempt. The message says why.</summary>
 internal sealed class FailoverFailedException(string message) : Exception(message);
@@ -37,17 +30,17 @@ internal sealed class FailoverRun(FailoverSettings settings, StepProgress progre
     /// <summary>Returns all results, also those of earlier starts. Throws <see cref="FailoverFailedException"/>.</summary>
     public async Task<IReadOnlyList<FailoverResult>> RunAsync(CancellationToken stop)
     {
-        PlannedRepetition[] plan = [.. FailoverPlan.Of(settings.Faults, settings.Repetitions, settings.Systems)];
-        Dictionary<PlannedRepetition, FailoverResult> done = FailoverPlan.ReadDone(settings.ResultsFile, settings.Build, settings.Shards, settings.IsHttp1);
+        PlannedRepetition[] plan = [.. FailoverPlan.Of(settings.Faults, settings.Repetitions, settings.Comparison.Systems)];
+        Dictionary<PlannedRepetition, FailoverResult> done = FailoverPlan.ReadDone(settings.Comparison.ResultsFile, settings.Comparison.Build, settings.Shards, settings.IsHttp1);
         PlannedRepetition[] missing = [.. plan.Where(planned => !done.ContainsKey(planned))];
-        if (missing.Length < plan.Length) progress.Step($"{plan.Length - missing.Length} of {plan.Length} repetitions of build {settings.Build} were made before");
+        if (missing.Length < plan.Length) progress.Step($"{plan.Length - missing.Length} of {plan.Length} repetitions of build {settings.Comparison.Build} were made before");
         foreach (var life in missing.GroupBy(planned => (planned.Fault, Life: (planned.Number - 1) / RepetitionsPerCluster)))
         {
-            string directory = Path.Combine(settings.Directory, string.Create(CultureInfo.InvariantCulture, $"{life.Key.Fault}-{life.Key.Life + 1}"));
+            string directory = Path.Combine(settings.Comparison.Directory, string.Create(CultureInfo.InvariantCulture, $"{life.Key.Fault}-{life.Key.Life + 1}"));
             foreach (PlannedRepetition planned in life)
             {
                 FailoverResult result = await MakeAsync(planned, directory, stop);
-                FailoverPlan.Append(settings.ResultsFile, result);
+                FailoverPlan.Append(settings.Comparison.ResultsFile, result);
                 done[planned] = result;
                 _made++;
                 progress.Step(Line(result, missing.Length));
@@ -74,7 +67,7 @@ internal sealed class FailoverRun(FailoverSettings settings, StepProgress progre
                 if (measured.Bite.HasBitten)
                 {
                     return new FailoverResult(
-                        settings.Build, planned.Fault, planned.System, settings.Shards, settings.IsHttp1, planned.Number, measured.StruckAt, measured.Bite.Target, measured.LeaderAfter, measured.GapMillis, measured.GapStartMillis, measured.QuietGapMillis, measured.Acknowledged,
+                        settings.Comparison.Build, planned.Fault, planned.System, settings.Shards, settings.IsHttp1, planned.Number, measured.StruckAt, measured.Bite.Target, measured.LeaderAfter, measured.GapMillis, measured.GapStartMillis, measured.QuietGapMillis, measured.Acknowledged,
                         measured.Refused, measured.Unknown, measured.Bite.Evidence);
                 }
 
@@ -96,27 +89,16 @@ internal sealed class FailoverRun(FailoverSettings settings, StepProgress progre
     {
         if (_clusters.TryGetValue(planned.System, out FailoverCluster? running)) return running;
         progress.Step($"starting {planned.System}");
-        Directory.CreateDirectory(directory);
-        string own = Path.Combine(directory, planned.System);
-        if (Directory.Exists(own)) Directory.Delete(own, recursive: true);
-        bool hasImages = LeaderFault.NeedsImages(planned.Fault);
+        ClusterShape shape = new(Members: 3, settings.Shards, LeaderFault.NeedsImages(planned.Fault), Balances: false);
+        LoadProtocol protocol = settings.IsHttp1 ? LoadProtocol.RaftKvHttp1 : LoadProtocol.RaftKvHttp2;
         int seed = Seeds.Of(settings.Seed, planned.Number);
-        return _clusters[planned.System] = planned.System == EtcdFailover.Name
-            ? await EtcdFailover.StartAsync(settings.Etcd!, directory, seed, hasImages, stop)
-            : await RaftKvFailover.StartAsync(settings.NodeProgram, directory, settings.Shards, settings.IsHttp1 ? LoadProtocol.RaftKvHttp1 : LoadProtocol.RaftKvHttp2, seed, hasImages, stop);
+        return _clusters[planned.System] = await settings.Comparison.StartAsync(planned.System, directory, shape, protocol, seed, stop);
     }
 
     /// <summary>Keeps the logs and deletes the data.</summary>
     private async Task EndClustersAsync()
     {
-        foreach (FailoverCluster cluster in _clusters.Values)
-        {
-            string[] data = [.. cluster.Nodes.Where(node => node.Disk is null).Select(node => node.DataDirectory)];
-            await cluster.DisposeAsync();
-            foreach (string directory in data)
-                if (Directory.Exists(directory)) Directory.Delete(directory, recursive: true);
-        }
-
+        foreach (FailoverCluster cluster in _clusters.Values) await cluster.RemoveAsync();
         _clusters.Clear();
     }
 

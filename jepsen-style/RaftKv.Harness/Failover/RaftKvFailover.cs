@@ -9,25 +9,25 @@ using RaftKv.Harness.Plans;
 
 namespace RaftKv.Harness.Failover;
 
-/// <summary>RaftKv with its default settings, but without balancing: the node that is hit must still be the leader.</summary>
+/// <summary>RaftKv with its default settings. Balancing can be turned off, so that the node that is hit is still the leader.</summary>
 internal sealed class RaftKvFailover : FailoverCluster
 {
     public const string Name = "raftkv";
     private readonly TestedCluster _cluster;
     private readonly NodeClient _asker = new(TimeSpan.FromSeconds(1));
     private readonly ulong[] _shards;
-    private bool _isBalanceOff;
+    private bool _isConfigured;
 
-    private RaftKvFailover(TestedCluster cluster, int shards, LoadProtocol protocol)
+    private RaftKvFailover(TestedCluster cluster, ClusterShape shape, LoadProtocol protocol)
     {
-        _cluster = cluster;
-        ShardMap map = ShardMap.Initial([.. cluster.Nodes.Select(node => node.Name)], shards, Members);
+        (_cluster, _isConfigured) = (cluster, shape.Balances);
+        ShardMap map = ShardMap.Initial([.. cluster.Nodes.Select(node => node.Name)], shape.Shards, cluster.Replicas);
         _shards = [.. map.Shards.Select(shard => shard.Id)];
         LoadPlan load = FailoverLoad.Of(protocol, cluster.Nodes);
         ImmutableArray<ImmutableArray<int>> lanes = KeySpace.LanesOf(map, _shards, load.Keys);
         // Clients are assigned to members and to lanes in turn. The two numbers must have no common divisor, or each shard would get its
         // writes through one member only.
-        Load = load with { Lanes = shards % Members == 0 ? [.. lanes, lanes[0]] : lanes };
+        Load = load with { Lanes = shape.Shards % shape.Members == 0 ? [.. lanes, lanes[0]] : lanes };
     }
 
     public override string System => Name;
@@ -38,15 +38,18 @@ internal sealed class RaftKvFailover : FailoverCluster
 
     public override LoadPlan Load { get; }
 
-    public static async Task<FailoverCluster> StartAsync(string program, string directory, int shards, LoadProtocol protocol, int seed, bool hasImages, CancellationToken stop)
+    public static async Task<FailoverCluster> StartAsync(
+        string program, string directory, ClusterShape shape, LoadProtocol protocol, int seed, CancellationToken stop)
     {
-        RunPlan plan = RunPlan.Of("failover") with { Nodes = Members, Shards = shards, Seed = seed };
+        RunPlan plan = RunPlan.Of("failover") with { Nodes = shape.Members, Shards = shape.Shards, Seed = seed };
         MadeThings made = MadeThings.Begin(string.Create(CultureInfo.InvariantCulture, $"{Environment.ProcessId}-{Path.GetFileName(directory)}-{Name}"));
-        return new RaftKvFailover(await TestedCluster.StartAsync(plan, program, Path.Combine(directory, Name), hasImages ? FaultNeeds.Image : FaultNeeds.Nothing, made, stop), shards, protocol);
+        FaultNeeds needs = shape.HasImages ? FaultNeeds.Image : FaultNeeds.Nothing;
+        TestedCluster cluster = await TestedCluster.StartAsync(plan, program, Path.Combine(directory, Name), needs, made, stop);
+        return new RaftKvFailover(cluster, shape, protocol);
     }
 
     /// <inheritdoc/>
-    public override IEnumerable<Link> LinksOf(HarnessNode node) => Nodes.Where(other => other != node).SelectMany(other => (Link[])[_cluster.LinkBetween(node, other), _cluster.LinkBetween(other, node)]);
+    public override Link LinkBetween(HarnessNode from, HarnessNode to) => _cluster.LinkBetween(from, to);
 
     /// <inheritdoc/>
     public override bool IsGracefulEnd(int exitCode) => exitCode == 0;
@@ -63,15 +66,20 @@ internal sealed class RaftKvFailover : FailoverCluster
         try
         {
             if (!(await Task.WhenAll(Nodes.Select(node => _asker.IsReadyAsync(node.Client, stop)))).All(isReady => isReady)) return null;
-            _isBalanceOff = _isBalanceOff || await Steering.TryStopBalancingAsync(Nodes[0]);
-            if (!_isBalanceOff) return null;
+            _isConfigured = _isConfigured || await Steering.TryStopBalancingAsync(Nodes[0]);
+            if (!_isConfigured) return null;
             NodeStatus[] members = await Task.WhenAll(Nodes.Select(node => _asker.StatusAsync(node.Client, stop)));
             ILookup<ulong, GroupStatus> groups = members.SelectMany(member => member.Groups).ToLookup(group => group.Shard);
             if (!_shards.All(shard => IsInStep([.. groups[shard]]))) return null;
             NodeStatus leader = members.MaxBy(member => member.Groups.Count(group => group.IsLeader))!;
+            if ((leader.Sequence is { } sequence ? sequence.Sequencer : leader.Node) is not { } sequencer) return null;
             return new Leadership(
                 Nodes.First(node => node.Name == leader.Node), [.. leader.Groups.Where(group => group.IsLeader).Select(group => Array.IndexOf(_shards, group.Shard)).Order()],
-                string.Join(' ', _shards.Select(shard => groups[shard].First().Applied)));
+                string.Join(' ', _shards.Select(shard => groups[shard].First().Applied)))
+            {
+                Sequencer = Nodes.First(node => node.Name == sequencer),
+                Terms = _shards.Sum(shard => (long)groups[shard].First().Term),
+            };
         }
         catch (NodeUnreachableException)
         {
@@ -79,6 +87,6 @@ internal sealed class RaftKvFailover : FailoverCluster
         }
     }
 
-    private static bool IsInStep(GroupStatus[] replicas) =>
-        replicas.Length == Members && replicas.Count(replica => replica.IsLeader) == 1 && replicas.All(replica => replica.Leader == replicas[0].Leader && replica.Applied == replicas[0].Applied && replica.Term == replicas[0].Term);
+    private bool IsInStep(GroupStatus[] replicas) =>
+        replicas.Length == _cluster.Replicas && replicas.Count(replica => replica.IsLeader) == 1 && replicas.All(replica => replica.Leader == replicas[0].Leader && replica.Applied == replicas[0].Applied && replica.Term == replicas[0].Term);
 }

@@ -18,7 +18,7 @@ public enum LoadProtocol
 
 /// <summary>The load makes no sense, or could not be started. The message is one line.</summary>
 /// <param name="isUnreachable">An endpoint takes no connection.</param>
-public sealed class LoadException(string message, bool isUnreachable = false) : Exception(message)
+public sealed class LoadException(string message, bool isUnreachable = false, Exception? cause = null) : Exception(message, cause)
 {
     public bool IsUnreachable { get; } = isUnreachable;
 }

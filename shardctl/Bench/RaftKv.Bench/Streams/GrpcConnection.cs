@@ -23,11 +23,15 @@ internal sealed class GrpcConnection(ClientEndpoint server, int windowBytes = Gr
     private const int ReadBytes = 64 * 1024;
     private readonly HttpClient _http = new(HandlerOf(tls, windowBytes));
 
+    /// <summary>The timeout that each call announces to the server. The caller's token must enforce it.</summary>
+    public TimeSpan? CallTimeout { get; init; }
+
     public async Task<T> CallAsync<T>(string path, IMessage message, MessageParser<T> parser, CancellationToken end) where T : IMessage<T>
     {
         try
         {
             using HttpRequestMessage request = RequestTo(server, path, message);
+            if (CallTimeout is { } timeout) request.Headers.TryAddWithoutValidation("grpc-timeout", $"{(long)timeout.TotalMilliseconds}m");
             using HttpResponseMessage response = await _http.SendAsync(request, end);
             CheckStatus(response);
             return parser.ParseFrom(EtcdGrpc.MessageIn(await response.Content.ReadAsByteArrayAsync(end)));
@@ -35,7 +39,8 @@ internal sealed class GrpcConnection(ClientEndpoint server, int windowBytes = Gr
         catch (Exception failure) when (IsOfWire(failure))
         {
             end.ThrowIfCancellationRequested();
-            throw new LoadException($"{path} at {server} failed: {failure.Message}", isUnreachable: failure is HttpRequestException { StatusCode: null });
+            throw new LoadException(
+                $"{path} at {server} failed: {failure.Message}", isUnreachable: failure is HttpRequestException { StatusCode: null }, failure);
         }
     }
 

@@ -1,0 +1,76 @@
+using System.Collections.Immutable;
+using System.Globalization;
+using System.Text.Json;
+using System.Text.Json.Serialization;
+using RaftKv.Harness.Failover;
+
+namespace RaftKv.Harness.BadDays;
+
+/// <summary>The median figures of one case.</summary>
+/// <param name="Etcd">Null if the case did not run on etcd.</param>
+/// <param name="Missed">The names of RaftKv's figures that miss their goal.</param>
+internal sealed record BadDayRow(
+    string Case, [property: JsonPropertyName("raftkv")] IReadOnlyDictionary<string, double> Own, IReadOnlyDictionary<string, double>? Etcd,
+    ImmutableArray<string> Missed);
+
+/// <summary>The document that <c>bad-days -o json</c> writes.</summary>
+internal sealed record BadDayOutput(string Build, string? Etcd, ImmutableArray<BadDayRow> Rows);
+
+[JsonSourceGenerationOptions(PropertyNamingPolicy = JsonKnownNamingPolicy.CamelCase, WriteIndented = true, NewLine = "\n")]
+[JsonSerializable(typeof(BadDayOutput))]
+internal sealed partial class BadDayOutputJson : JsonSerializerContext;
+
+/// <summary>Shows a table for each kind of case, with RaftKv's goals.</summary>
+internal static class BadDayText
+{
+    public static BadDayOutput Summarise(Comparison comparison, BadDay[] days, IReadOnlyList<BadDayResult> results)
+    {
+        return new BadDayOutput(comparison.Build, comparison.EtcdVersion, [.. days.Select(RowOf)]);
+
+        BadDayRow RowOf(BadDay day)
+        {
+            Medians medians = new(
+                MediansOf(day.Name, RaftKvFailover.Name)!, MediansOf(day.Control, RaftKvFailover.Name), MediansOf(day.Name, EtcdFailover.Name));
+            return new BadDayRow(day.Name, medians.Own, medians.Etcd, [.. day.Misses(medians)]);
+        }
+
+        Dictionary<string, double>? MediansOf(string? name, string system) => results
+            .Where(result => result.Case == name && result.System == system)
+            .SelectMany(result => result.Observation.Figures)
+            .GroupBy(figure => figure.Key, figure => figure.Value)
+            .ToDictionary(figure => figure.Key, figure => Quantile.Of(figure, 0.5)) is { Count: > 0 } medians ? medians : null;
+    }
+
+    public static void Show(Screen screen, BadDayOutput output, string file, bool isJson)
+    {
+        if (isJson)
+        {
+            screen.Line(JsonSerializer.Serialize(output, BadDayOutputJson.Default.BadDayOutput));
+            return;
+        }
+
+        screen.Line($"raftkv {output.Build}{(output.Etcd is null ? "" : $"; in parentheses, {output.Etcd}")}");
+        foreach (IGrouping<string, BadDayRow> table in output.Rows.GroupBy(row => DayOf(row).Title))
+        {
+            IReadOnlyList<string> columns = DayOf(table.First()).Columns;
+            screen.Line();
+            screen.Line(table.Key);
+            screen.Table(["case", .. columns, "goals"], [.. table.Select(row => CellsOf(row, columns))]);
+        }
+
+        screen.Line();
+        screen.Line($"Every repetition, with the reasons of failed calls, is in {file}");
+    }
+
+    public static string Number(double number) => number.ToString(number switch { >= 100 => "0", >= 1 => "0.#", _ => "0.##" }, CultureInfo.InvariantCulture);
+
+    private static BadDay DayOf(BadDayRow row) => BadDayCatalog.All.First(day => day.Name == row.Case);
+
+    private static Cell[] CellsOf(BadDayRow row, IReadOnlyList<string> columns) =>
+    [
+        new(row.Case, "bold"),
+        .. columns.Select(name => new Cell(
+            Number(row.Own[name]) + (row.Etcd is null ? "" : $" ({Number(row.Etcd[name])})"), row.Missed.Contains(name) ? "yellow" : null)),
+        row.Missed.IsEmpty ? new Cell("met", "green") : new Cell($"MISSED: {string.Join(", ", row.Missed)}", "yellow"),
+    ];
+}

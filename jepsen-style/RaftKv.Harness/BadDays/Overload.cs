@@ -1,0 +1,91 @@
+using RaftKv.Bench.Calls;
+using RaftKv.Client;
+using RaftKv.Harness.Failover;
+
+namespace RaftKv.Harness.BadDays;
+
+/// <summary>Ten times as many clients as saturate the cluster make one kind of call, and then leave.</summary>
+internal sealed class Overload(CallKind kind) : BadDay($"crowd/{kind.ToString().ToLowerInvariant()}", new ClusterShape(Members: 3, DefaultShards))
+{
+    private const string Clients = "clients";
+    private const string Peak = "peak a second";
+    private const string Share = "share of peak";
+    private const string Afterwards = "p90 after to before";
+    private const int Factor = 10;
+    private const double LeastShare = 0.7;
+    private const double AllowedSlowdown = 3;
+
+    /// <summary>The cluster counts as saturated when four times the clients gain less than this factor.</summary>
+    private const double Gain = 1.25;
+    private static readonly int[] s_steps = [64, 256, 1024];
+    private static readonly TimeSpan WarmUp = TimeSpan.FromSeconds(4);
+    private static readonly TimeSpan Ramp = TimeSpan.FromSeconds(0.5);
+    private static readonly TimeSpan Sample = TimeSpan.FromSeconds(2);
+    private static readonly TimeSpan Crowded = TimeSpan.FromSeconds(7);
+    private static readonly TimeSpan Recovery = TimeSpan.FromSeconds(5);
+
+    public override string Title => "Ten times the clients that saturate it: 0.7 of the peak rate, and normal latency 5 s after they leave";
+
+    public override IReadOnlyList<string> Columns => [Clients, Peak, Share, Failed, Afterwards];
+
+    public override async Task<Observation> RunAsync(FailoverCluster cluster, CancellationToken stop)
+    {
+        await cluster.SettledAsync(stop);
+        ClientEndpoint[] servers = [.. cluster.Nodes.Select(node => node.Client)];
+        await Crowd.RunAsync(servers, kind, s_steps[0], WarmUp, TimeSpan.Zero, stop);
+        (int saturating, double peak) = await SaturateAsync(servers, stop);
+        double before = await LatencyAsync(servers, Ramp, stop);
+
+        // The measurement begins when the first calls may have timed out, because that is when a cluster can collapse.
+        LoggedCall[] crowded = await Crowd.RunAsync(servers, kind, Factor * saturating, EtcdCaller.Timeout, Crowded, stop);
+        double after = await LatencyAsync(servers, Recovery, stop);
+
+        // The servers are warmer now, so the first peak alone would flatter them.
+        peak = Math.Max(peak, await RateAsync(servers, saturating, stop));
+        return Observation.Of(
+            crowded, (Clients, Factor * saturating), (Peak, Math.Round(peak)), (Share, RateOf(crowded, Crowded) / Math.Max(1, peak)),
+            (Failed, FailuresIn(crowded)), (Afterwards, after / before));
+    }
+
+    public override IEnumerable<string> Misses(Medians medians)
+    {
+        if (medians.Own[Share] < LeastShare) yield return Share;
+        if (medians.Own[Afterwards] > AllowedSlowdown) yield return Afterwards;
+    }
+
+    private async Task<(int Clients, double Peak)> SaturateAsync(ClientEndpoint[] servers, CancellationToken stop)
+    {
+        (int Clients, double Peak) best = default;
+        foreach (int clients in s_steps)
+        {
+            double rate = await RateAsync(servers, clients, stop);
+            if (rate < Gain * best.Peak) return (best.Clients, Math.Max(rate, best.Peak));
+            best = (clients, rate);
+        }
+
+        return best;
+    }
+
+    private async Task<double> RateAsync(ClientEndpoint[] servers, int clients, CancellationToken stop) =>
+        RateOf(await Crowd.RunAsync(servers, kind, clients, Ramp, Sample, stop), Sample);
+
+    /// <summary>Returns the p90 of steady calls of all kinds, from <paramref name="wait"/> on. A failed call counts as a timeout.</summary>
+    private static async Task<double> LatencyAsync(ClientEndpoint[] servers, TimeSpan wait, CancellationToken stop)
+    {
+        await Task.Delay(wait - Ramp, stop);
+        try
+        {
+            await using SteadyCalls calls = await SteadyCalls.StartAsync(servers, SteadyRate, stop);
+            await Task.Delay(Ramp + Sample, stop);
+            await calls.FinishAsync();
+            LoggedCall[] all = calls.Log.BegunIn(Ramp, TimeSpan.MaxValue);
+            return all.Length > 0 && FailuresIn(all) == 0 && calls.Log.Now < Recovery ? MillisAt(0.9, all) : EtcdCaller.Timeout.TotalMilliseconds;
+        }
+        catch (Exception failure) when (failure is Bench.LoadException or OperationCanceledException && !stop.IsCancellationRequested)
+        {
+            return EtcdCaller.Timeout.TotalMilliseconds;
+        }
+    }
+
+    private static double RateOf(LoggedCall[] calls, TimeSpan time) => (calls.Length - FailuresIn(calls)) / time.TotalSeconds;
+}
