@@ -29,6 +29,9 @@ public sealed partial class GroupWorker
     /// <summary>How this node compares with its peers. On the STEP thread.</summary>
     public HealthVerdict Health => _health.Verdict;
 
+    /// <inheritdoc cref="HealthModel.RoundTripMicros"/>
+    public long RoundTripMicros => _health.RoundTripMicros;
+
     /// <inheritdoc cref="HealthModel.IsImpaired"/>
     public bool IsImpaired(NodeId peer) => _health.IsImpaired(peer);
 
@@ -63,7 +66,12 @@ public sealed partial class GroupWorker
         if (_disk.Tick(now, _logWriter.WritingSince, _logWriter.Syncs)) _options.Observer.OnDiskStalled(_disk.IsStalled);
         bool isStoreFull = false;
         foreach (HostedReplica replica in _replicas.Values) isStoreFull |= replica.Machine.IsFull;
-        LocalSigns signs = _disk.Signs with { IsStoreFull = isStoreFull, ApplyBusyMicros = _applier.Watch.BusyMicros(now) };
+        LocalSigns signs = _disk.Signs with
+        {
+            IsStoreFull = isStoreFull,
+            ApplyBusyMicros = _applier.Watch.BusyMicros(now),
+            LateMicros = now - _nextTick,
+        };
         bool hasChanged = _health.Tick(now, signs);
         if (hasChanged)
         {

@@ -9,8 +9,7 @@ namespace RaftKv.Raft;
 /// Owned by its RaftGroup. Numbers begin at random, so that no answer to an earlier life of the replica is taken for one.
 /// </remarks>
 /// <param name="patienceMicros">After so long a question is put again.</param>
-/// <param name="giveUpMicros">After so long it is given up: the leader may run a version that does not know the question.</param>
-internal sealed class ForwardedReads(ulong firstNumber, long patienceMicros, long giveUpMicros)
+internal sealed class ForwardedReads(ulong firstNumber, long patienceMicros)
 {
     private readonly List<ulong> _waiting = [];
     private readonly List<ulong> _asked = [];
@@ -26,7 +25,8 @@ internal sealed class ForwardedReads(ulong firstNumber, long patienceMicros, lon
     /// Whether the leader is to be asked now, and under which number. Reads whose question was put for long enough go to
     /// <paramref name="dropped"/>.
     /// </summary>
-    public bool TryAsk(long now, List<ulong> dropped, out ulong number)
+    /// <param name="giveUpMicros">The time after which a question is given up, because the leader may be too old to know it.</param>
+    public bool TryAsk(long now, long giveUpMicros, List<ulong> dropped, out ulong number)
     {
         if (_asked.Count > 0 && now - _firstAskedAt >= giveUpMicros)
         {

@@ -27,7 +27,7 @@ public sealed partial class RaftGroup
         Wake(now);
         _transferTo = to;
         ToldToTakeOver = ReplicaId.None;
-        _transferDeadline = _now + _options.ElectionTimeoutMicros;
+        _transferDeadline = _now + TimeoutMicros;
         HandOverIfCaughtUp();
         return true;
     }

@@ -12,18 +12,18 @@ internal enum GrayFault
     SlowDisk,
     HungFlush,
     FlappingNode,
+    StutteringNode,
     AllDisksSlow,
 
     /// <summary>One node also restarts, so its shards must elect leaders on the slow disks.</summary>
     AllDisksSlowAndRestart,
+    AllLinksSlow,
+    AllLinksSlowAndRestart,
 }
 
 /// <summary>Injects one gray fault a few seconds into a run, and keeps it until the run's load ends.</summary>
 internal sealed class GrayFailure(World world, GrayFault fault, SplitMix random)
 {
-    private const long FreezeMicros = 2_000_000;
-    private const long FreezePeriodMicros = 5_000_000;
-
     public GrayFault Fault => fault;
 
     public long BeginsAt { get; } = 3_000_000 + random.Below(1_000_000);
@@ -31,7 +31,7 @@ internal sealed class GrayFailure(World world, GrayFault fault, SplitMix random)
     /// <summary>The node whose own clients may suffer. It is null if the fault is in a link, or affects all nodes alike.</summary>
     public SimNode? SickNode { get; private set; }
 
-    public bool SlowsAllNodes => fault is GrayFault.AllDisksSlow or GrayFault.AllDisksSlowAndRestart;
+    public bool SlowsAllNodes => fault >= GrayFault.AllDisksSlow;
 
     public void Start() => world.After(BeginsAt, Begin);
 
@@ -41,7 +41,7 @@ internal sealed class GrayFailure(World world, GrayFault fault, SplitMix random)
         SimNode node = (random.Chance(500_000) ? world.LeaderOf(GroupId.Controller) : null) ?? world.AnyNode(random);
         SimNode peer = world.Nodes[(node.Index + 1 + (int)random.Below(world.Nodes.Count - 1)) % world.Nodes.Count];
         world.Trace(() => $"gray failure: {fault} at {node.Name}, with the peer {peer.Name}");
-        if (fault is GrayFault.SlowNetwork or GrayFault.SlowDisk or GrayFault.HungFlush or GrayFault.FlappingNode) SickNode = node;
+        if (fault is >= GrayFault.SlowNetwork and <= GrayFault.StutteringNode) SickNode = node;
         Inject(node, peer);
         world.After(world.Options.DurationMicros - world.Now, End);
     }
@@ -68,27 +68,32 @@ internal sealed class GrayFailure(World world, GrayFault fault, SplitMix random)
                 node.Storage.Stores.IsFull = true;
                 break;
             case GrayFault.FlappingNode:
-                Freeze(node);
+                Freeze(node, micros: 2_000_000, periodMicros: 5_000_000);
+                break;
+            case GrayFault.StutteringNode:
+                Freeze(node, micros: delayMicros + 100_000, periodMicros: delayMicros + 150_000);
+                break;
+            case GrayFault.AllDisksSlow or GrayFault.AllDisksSlowAndRestart:
+                long writeMicros = 600_000 + random.Below(300_000);
+                foreach (SimNode each in world.Nodes) each.Storage.ExtraWriteMicros = writeMicros;
                 break;
             default:
-                SlowDownAllDisks(restarted: fault == GrayFault.AllDisksSlowAndRestart ? node : null);
+                long oneWayMicros = 250_000 + random.Below(150_000);
+                foreach (SimNode one in world.Nodes)
+                    foreach (SimNode other in world.Nodes) world.Network.Delay(one, other, oneWayMicros);
                 break;
         }
+
+        if (fault is not (GrayFault.AllDisksSlowAndRestart or GrayFault.AllLinksSlowAndRestart)) return;
+        node.Crash(cutPower: false);
+        node.Start();
     }
 
-    private void SlowDownAllDisks(SimNode? restarted)
-    {
-        long micros = 600_000 + random.Below(300_000);
-        foreach (SimNode node in world.Nodes) node.Storage.ExtraWriteMicros = micros;
-        restarted?.Crash(cutPower: false);
-        restarted?.Start();
-    }
-
-    private void Freeze(SimNode node)
+    private void Freeze(SimNode node, long micros, long periodMicros)
     {
         if (world.IsQuiet) return;
-        node.Pumps.PauseFor(FreezeMicros);
-        world.After(FreezePeriodMicros, () => Freeze(node));
+        node.Pumps.PauseFor(micros);
+        world.After(periodMicros, () => Freeze(node, micros, periodMicros));
     }
 
     private void End()

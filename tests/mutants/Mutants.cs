@@ -440,8 +440,17 @@ public enum Mutant
     /// <summary>A node without a replica prefers a member that it has never heard to a degraded one.</summary>
     UnheardNodeCountsAsSound,
 
+    /// <summary>A node that is frozen most of the time, but never for a second, counts as healthy.</summary>
+    StallsAreIgnored,
+
     /// <summary>An election times out before voters with slow disks can answer.</summary>
     ElectionIgnoresSlowDisks,
+
+    /// <summary>Elections and quorum checks time out before a round trip on a slow network has ended.</summary>
+    ElectionIgnoresSlowLinks,
+
+    /// <summary>Calls wait for the sequencer's previous answer even on a slow network.</summary>
+    OneRequestOnSlowLinks,
 
     /// <summary>A shard applies numbers at or below its revision.</summary>
     LateNumberAccepted,

@@ -56,7 +56,8 @@ internal sealed class PlanHost
 #if MUTANTS
         if (Raft.Mutants.On(Raft.Mutant.RetryHasSameTimeout)) timeouts = 0;
 #endif
-        return new(this, Now + ((2 * Router.Options.LeaderlessMicros) << Math.Min(timeouts, MaxTimeoutDoublings)));
+        long firstMicros = 2 * Math.Max(Router.Options.LeaderlessMicros, Router.AttemptMicros);
+        return new(this, Now + (firstMicros << Math.Min(timeouts, MaxTimeoutDoublings)));
     }
 
     /// <summary>

@@ -107,6 +107,9 @@ public sealed class Router : IRouter
 
     internal RouterOptions Options { get; }
 
+    /// <inheritdoc cref="RouterOptions.AttemptMicros"/>
+    internal long AttemptMicros => Options.AttemptMicros(_worker.RoundTripMicros);
+
     internal KeyClock KeyClock { get; }
 
     internal ApplyProbe Probe { get; }
@@ -151,7 +154,7 @@ public sealed class Router : IRouter
         foreach (KvCall call in _active)
         {
             if (call.Group != group) continue;
-            call.Timer.ResetBackoff(Options.RetryMicros);
+            call.Timer.ResetBackoff(AttemptMicros);
             Resume(now, call);
         }
     }
@@ -169,7 +172,7 @@ public sealed class Router : IRouter
             if (call.IsCompleted || call.IsCrossShard) continue;
             call.ImmediateRetries = 0;
             if (call.State == CallState.WaitingForMap) OnAnswer(now, call, call.DeferredAnswer!);
-            else if (_deadlines.IsDue(now, call)) _deadlines.Expire(call, MustAwaitReopening(call));
+            else if (_deadlines.IsDue(now, call)) _deadlines.Expire(now, call, MustAwaitReopening(call));
             else if (Sequence.Serializable.TryGiveUp(now, call) || call.State == CallState.WaitingForLeader) Route(now, call);
             else if (call.State is CallState.Local or CallState.Forwarded && call.Timer.IsDue(now)) OnTimeout(now, call);
         }
@@ -328,14 +331,14 @@ public sealed class Router : IRouter
     {
         const string Lost = "the replica that appended the write has lost track of it";
         if (call.IsLongPoll || _local.IsInProgress(call)) return;
-        _forwarder.ForgetHint(call);
+        _forwarder.ForgetHint(now, call);
         bool mayRepeat = call.IsRepeatable;
 #if MUTANTS
         mayRepeat |= Mutants.On(Mutant.UnkeyedWriteRepeated);
 #endif
         if (mayRepeat)
         {
-            call.Timer.BackOff(_forwarder.TargetOf(call) ?? default, Options.RetryMicros);
+            call.Timer.BackOff(_forwarder.TargetOf(call) ?? default, AttemptMicros);
             Route(now, call);
             return;
         }

@@ -7,9 +7,10 @@ namespace RaftKv.MultiRaft.Health;
 /// <param name="SlowestWriteMicros">The longest of the last few writes, the one in flight included.</param>
 /// <param name="StalledWriteMicros">The age of the write in flight if it counts as stalled, and otherwise zero.</param>
 /// <param name="ApplyBusyMicros">How long APPLY has been working on one entry or read.</param>
+/// <param name="LateMicros">How long after it was due this tick has come.</param>
 internal readonly record struct LocalSigns(
     long TypicalWriteMicros = 0, long SlowestWriteMicros = 0, long StalledWriteMicros = 0, bool IsStoreFull = false,
-    long ApplyBusyMicros = 0, bool IsLogIdle = false);
+    long ApplyBusyMicros = 0, bool IsLogIdle = false, long LateMicros = 0);
 
 /// <summary>
 /// Judges this node's health relative to its peers, and knows the peers' verdicts from their heartbeats. The node is degraded when it has
@@ -25,7 +26,9 @@ internal sealed class HealthModel
     private const int Factor = 4;
 
     private readonly SortedDictionary<NodeId, LinkHealth> _links = [];
+    private readonly List<long> _roundTrips = [];
     private readonly Outages _outages;
+    private readonly Stalls _stalls;
     private readonly Probation _probation;
 
     /// <summary>All times of the model are multiples of this: the election timeout, but at least its default.</summary>
@@ -44,10 +47,17 @@ internal sealed class HealthModel
     {
         _unitMicros = Math.Max(500_000, electionTimeoutMicros);
         _outages = new Outages(SilenceMicros, memoryMicros: 240 * _unitMicros);
+        _stalls = new Stalls(windowMicros: 4 * _unitMicros);
         _probation = new Probation(firstMicros: 20 * _unitMicros);
     }
 
     public HealthVerdict Verdict { get; private set; }
+
+    /// <summary>
+    /// The typical round trip within which half of the peers that this node hears answer, up to four election timeouts. Timeouts that must
+    /// outlast a round trip follow it. One slow peer does not raise it while another is fast.
+    /// </summary>
+    public long RoundTripMicros { get; private set; }
 
     private long SilenceMicros => 2 * _unitMicros;
 
@@ -102,6 +112,7 @@ internal sealed class HealthModel
         _now = now;
         MeasureSelf(signs, elapsed);
         MeasureLinks();
+        MeasureRoundTrip();
         HealthCause gravest = HealthCause.None;
         foreach (HealthCause cause in HealthMeasures.Causes)
             if (IsPresent(cause, elapsed)) gravest = cause;
@@ -124,7 +135,12 @@ internal sealed class HealthModel
     {
         _isLogIdle = signs.IsLogIdle;
         _storeFullMicros = signs.IsStoreFull ? _storeFullMicros + elapsed : 0;
-        Measure(HealthCause.Outages, _outages.RepeatedMicros(_now));
+#if MUTANTS
+        if (!Mutants.On(Mutant.StallsAreIgnored))
+#endif
+        _stalls.OnTick(_now, signs.LateMicros);
+        long outages = _outages.RepeatedMicros(_now);
+        Measure(HealthCause.Outages, outages + (_stalls.AreSevere ? _stalls.TotalMicros : 0), outages + _stalls.TotalMicros);
         Measure(HealthCause.SlowLog, signs.TypicalWriteMicros, signs.SlowestWriteMicros);
         Measure(HealthCause.LogStalled, signs.StalledWriteMicros, signs.SlowestWriteMicros);
         Measure(HealthCause.StoreStalled, _storeFullMicros);
@@ -149,6 +165,15 @@ internal sealed class HealthModel
         Measure(HealthCause.CutLink, cut);
         Measure(HealthCause.SlowNetwork, fastest?.Least ?? 0, fastest?.Most ?? 0);
         Measure(HealthCause.SlowLink, slowest.Least, slowest.Most);
+    }
+
+    private void MeasureRoundTrip()
+    {
+        _roundTrips.Clear();
+        foreach (LinkHealth link in _links.Values)
+            if (link.IsHeard(_now)) _roundTrips.Add(link.RoundTrips.Median);
+        _roundTrips.Sort();
+        RoundTripMicros = _roundTrips.Count == 0 ? 0 : Math.Min(_roundTrips[(_roundTrips.Count - 1) / 2], 4 * _unitMicros);
     }
 
     private void Measure(HealthCause cause, long typical, long? worst = null)

@@ -8,7 +8,7 @@ public enum HealthCause : byte
 {
     None,
 
-    /// <summary>The node has lately been frozen or cut off more than once.</summary>
+    /// <summary>The node has lately been frozen or cut off again and again.</summary>
     Outages,
 
     /// <summary>Round trips to one peer take much longer than they used to.</summary>

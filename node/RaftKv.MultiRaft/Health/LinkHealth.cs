@@ -20,6 +20,8 @@ internal sealed class LinkHealth(long watchedSince, long silenceMicros)
 
     public RecentSamples Delays { get; } = new();
 
+    public RecentSamples RoundTrips { get; } = new();
+
     /// <summary>Release 1.0 sends heartbeats only to nodes that it shares a shard with, so its silence means nothing.</summary>
     public bool MayBeSilent { get; set; }
 
@@ -49,5 +51,6 @@ internal sealed class LinkHealth(long watchedSince, long silenceMicros)
         if (Raft.Mutants.On(Raft.Mutant.DistanceCountsAsDelay)) baseline = 0;
 #endif
         Delays.Add(roundTrip - baseline);
+        RoundTrips.Add(roundTrip);
     }
 }

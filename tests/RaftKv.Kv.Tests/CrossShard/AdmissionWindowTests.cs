@@ -121,6 +121,16 @@ public sealed class AdmissionWindowTests
     }
 
     [Fact]
+    public void A_step_that_times_out_sooner_than_steps_usually_end_does_not_shrink_the_window()
+    {
+        for (int i = 0; i < 9; i++) Enter("slow", Client());
+        _rig.Advance(2_000_000);
+        Answer(8);
+        _steps.Dequeue().Complete(KvResponse.Fail(ErrorCode.OutcomeUnknown, "no answer"));
+        Assert.Equal(InitialSize, Window.Size);
+    }
+
+    [Fact]
     public void A_window_that_nobody_waits_for_does_not_grow()
     {
         for (int i = 0; i < 200; i++)

@@ -15,6 +15,7 @@ public sealed class RevisionGateTests : ISequencerLink
     private readonly List<KvCall> _resumed = [];
     private RouterNode _shards;
     private RevisionGate _gate;
+    private long _roundTripMicros;
 
     public RevisionGateTests()
     {
@@ -55,6 +56,56 @@ public sealed class RevisionGateTests : ISequencerLink
         Answer(Turn(), 10);
         Assert.Equal([early, late], _resumed);
         Assert.Equal(10UL, write.Response?.Revision);
+    }
+
+    [Fact]
+    public void On_a_slow_network_a_further_request_leaves_before_the_first_is_answered()
+    {
+        _roundTripMicros = 1_000_000;
+        (Write early, KvCall earlyRead) = (Add(s_first), AddRead());
+        RevisionRequest first = Turn();
+        (Write late, KvCall lateRead) = (Add(s_first), AddRead());
+        _gate.OnTurn(Now + 49_999);
+        Assert.Empty(_sent);
+        RevisionRequest second = Turn(afterMicros: 50_000);
+
+        // The answers take two round trips. Until then the gate neither resends nor refuses anything.
+        _gate.OnTick(Now + 2_100_000);
+        Assert.Empty(_sent);
+        Answer(first, 10);
+        Assert.Equal([earlyRead], _resumed);
+        Assert.Equal((10UL, false), (early.Response?.Revision, late.IsAppended));
+        Answer(second, 11);
+        Assert.Equal([earlyRead, lateRead], _resumed);
+        Assert.Equal(11UL, late.Response?.Revision);
+    }
+
+    [Fact]
+    public void Requests_stop_once_the_network_no_longer_explains_the_silence_and_all_their_writes_are_refused()
+    {
+        _roundTripMicros = 1_000_000;
+        Write first = Add(s_first);
+        Turn();
+        Write second = Add(s_first);
+        Turn(afterMicros: 2_999_999);
+        Write third = Add(s_first);
+        _gate.OnTurn(Now + 3_100_000);
+        Assert.Empty(_sent);
+        _gate.OnTick(Now + 6_000_000);
+        Assert.All([first, second, third], write => Assert.Equal(ConflictKind.NoSequencer, write.Response?.Conflict?.Kind));
+    }
+
+    [Fact]
+    public void A_shard_writes_no_empty_entry_while_a_real_write_waits_for_its_revision()
+    {
+        _roundTripMicros = 1_000_000;
+        Add(s_first);
+        RevisionRequest request = Turn();
+        _gate.Require(_shards.Group, 10);
+        _gate.OnTurn(Now + 50_000);
+        Answer(request, 10);
+        _gate.OnTurn(Now + 50_000);
+        Assert.Equal((0, 0L, false), (_sent.Count, _gate.Counts.Fills, _gate.HasCalls));
     }
 
     [Fact]
@@ -169,7 +220,7 @@ public sealed class RevisionGateTests : ISequencerLink
 
     private RevisionGate NewGate() => new(
         _shards.Router.Options, _shards.Host.Worker, new KnownWatermarks(new LiveMap(_shards.Map), 1) { Link = this },
-        (_, read) => _resumed.Add(read));
+        () => _roundTripMicros, (_, read) => _resumed.Add(read));
 
     private Write Add(GroupId shard, uint count = 1)
     {
@@ -187,10 +238,10 @@ public sealed class RevisionGateTests : ISequencerLink
     }
 
     /// <summary>Ends a turn, and returns the one request that the gate must send in it.</summary>
-    private RevisionRequest Turn()
+    private RevisionRequest Turn(long afterMicros = 0)
     {
         _sent.Clear();
-        _gate.OnTurn(Now);
+        _gate.OnTurn(Now + afterMicros);
         RevisionRequest request = Assert.Single(_sent).Request;
         _sent.Clear();
         return request;

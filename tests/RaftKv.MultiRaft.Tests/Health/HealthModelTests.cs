@@ -198,6 +198,36 @@ public sealed class HealthModelTests
         Assert.Equal((false, true), (_models[1].IsBetter(Some.Node(2)), _models[2].IsBetter(Some.Node(1))));
     }
 
+    [Theory]
+    [InlineData(100_000, 0, "None None Outages")]
+    [InlineData(99_000, 0, "None None None")]
+    [InlineData(100_000, 100_000, "None None None")]
+    public void A_node_that_hardly_runs_is_degraded_unless_its_stalls_are_short_or_shared(long own, long others, string causes)
+    {
+        Array.Fill(_signs, new LocalSigns(LateMicros: others));
+        _signs[2] = new LocalSigns(LateMicros: own);
+        Assert.Equal(causes, After(seconds: 6));
+    }
+
+    [Fact]
+    public void One_long_stall_is_not_severe()
+    {
+        Stalls stalls = new(windowMicros: 2_000_000);
+        stalls.OnTick(now: 60_000_000, lateMicros: 50_000_000);
+        Assert.False(stalls.AreSevere);
+    }
+
+    [Fact]
+    public void Timeouts_follow_the_round_trip_only_if_all_links_are_slow_and_only_up_to_two_seconds()
+    {
+        SetLinksOfLastNode(700_000);
+        After(seconds: 1);
+        Assert.Equal([FastRoundTrip, FastRoundTrip, 700_000], _models.Select(model => model.RoundTripMicros));
+        SetLinksOfLastNode(9_000_000);
+        After(seconds: 1);
+        Assert.Equal(2_000_000, _models[2].RoundTripMicros);
+    }
+
     private static LocalSigns SignsOf(HealthCause cause) => cause switch
     {
         HealthCause.SlowLog => SlowLog,

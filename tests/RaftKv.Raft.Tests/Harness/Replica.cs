@@ -132,9 +132,12 @@ internal sealed partial class Replica
         Tick();
     }
 
+    /// <summary>The round trip that the host reports with each tick.</summary>
+    public long RoundTripMillis { get; set; }
+
     public void Tick()
     {
-        Group.Tick(_clock.Micros);
+        Group.Tick(_clock.Micros, RoundTripMillis * 1000);
         Pump();
     }
 

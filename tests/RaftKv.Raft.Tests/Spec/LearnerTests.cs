@@ -30,7 +30,7 @@ public sealed class LearnerTests
     public void A_learner_does_not_keep_a_leader_in_office()
     {
         Replica leader = Replica.LeadingOf(OneLearner);
-        for (int i = 0; i < 6; i++)
+        for (int i = 0; i < 11; i++)
         {
             leader.TickAfter(100);
             if (leader.Group.Role == Role.Leader) leader.Receive(Some.HeartbeatResponse(4, 1, 6));

@@ -146,7 +146,7 @@ public sealed class PreVoteTests
     [InlineData(3, 1)]
     [InlineData(4, 2)]
     [InlineData(5, 2)]
-    public void A_leader_that_hears_no_majority_for_an_election_timeout_steps_down(int voters, int answersNeeded)
+    public void A_leader_that_hears_no_majority_for_two_election_timeouts_steps_down(int voters, int answersNeeded)
     {
         Replica kept = Replica.Leading(voters);
         Replica lost = Replica.Leading(voters);
@@ -156,7 +156,7 @@ public sealed class PreVoteTests
             lost.TickAfter(100);
             for (int from = 2; from < 2 + answersNeeded; from++) kept.Receive(Some.HeartbeatResponse((ulong)from, 1, kept.Term));
             for (int from = 2; from < 1 + answersNeeded; from++) lost.Receive(Some.HeartbeatResponse((ulong)from, 1, lost.Term));
-            Assert.Equal(i < 4 ? Role.Leader : Role.Follower, i is < 4 or 4 ? lost.Group.Role : Role.Follower);
+            if (i <= 9) Assert.Equal(i < 9 ? Role.Leader : Role.Follower, lost.Group.Role);
         }
 
         Assert.Equal(Role.Leader, kept.Group.Role);
@@ -169,7 +169,7 @@ public sealed class PreVoteTests
     public void A_leader_that_lost_its_quorum_knows_no_leader_and_votes_for_others()
     {
         Replica replica = Replica.Leading();
-        replica.TickAfter(500);
+        replica.TickAfter(1_000);
         Assert.Equal(Role.Follower, replica.Group.Role);
         Assert.Equal(ReplicaId.None, replica.Group.Leader);
         Assert.False(Assert.Single(replica.Answer(Some.PreVote(2, 1, 2, 9, 1))).Rejected);

@@ -160,6 +160,20 @@ public sealed class ReadIndexTests
         Assert.Equal(7UL, Assert.Single(cluster[1].Grants).Context);
     }
 
+    // On a slow network a read would otherwise wait a whole round trip for the round in flight.
+    [Fact]
+    public void A_waiting_read_joins_the_next_regular_heartbeat_and_no_earlier_round()
+    {
+        Replica leader = Established();
+        leader.Read(7);
+        leader.Read(8);
+        leader.TickAfter(100);
+        leader.Receive(Some.HeartbeatResponse(2, 1, 1, round: 2));
+        Assert.Equal([7UL], leader.Grants.Select(grant => grant.Context));
+        leader.Receive(Some.HeartbeatResponse(2, 1, 1, round: 3));
+        Assert.Equal([7UL, 8UL], leader.Grants.Select(grant => grant.Context));
+    }
+
     // The old leader of a partition.
     [Fact]
     public void A_leader_without_a_quorum_grants_nothing_and_drops_its_reads_when_it_steps_down()
@@ -169,7 +183,7 @@ public sealed class ReadIndexTests
         cluster.Isolate(1);
         cluster[1].Read(7);
         cluster[1].Read(8);
-        for (int i = 0; i < 5; i++) cluster.Heartbeat(1);
+        for (int i = 0; i < 10; i++) cluster.Heartbeat(1);
         Assert.NotEqual(Role.Leader, cluster[1].Group.Role);
         Assert.Empty(cluster[1].Grants);
         Assert.Equal([7UL, 8UL], cluster[1].ReadsDropped);
@@ -195,7 +209,7 @@ public sealed class ReadIndexTests
     {
         Replica leader = Replica.Leading();
         leader.Read(7);
-        leader.TickAfter(500);
+        leader.TickAfter(1_000);
         Assert.Equal([7UL], leader.ReadsDropped);
     }
 
@@ -208,7 +222,7 @@ public sealed class ReadIndexTests
         cluster[1].Read(1);
         cluster.Deliver(message => message.Kind == MessageKind.Heartbeat);
         Message[] late = cluster.Drop(message => message.Kind == MessageKind.HeartbeatResponse);
-        cluster[1].TickAfter(500);
+        cluster[1].TickAfter(1_000);
         cluster.Drop();
         cluster.Elect(1);
         cluster[1].Read(2);

@@ -378,7 +378,7 @@ public sealed class ReplicationFlowTests
         cluster.Elect(1);
         cluster[1].Propose("x");
         cluster.Drop();
-        cluster[1].TickAfter(500);
+        cluster[1].TickAfter(1_000);
         Assert.Equal(Role.Follower, cluster[1].Group.Role);
         cluster.Elect(1);
         cluster.Heartbeat(1);

@@ -1,6 +1,6 @@
 namespace RaftKv.Raft.Tests.Spec;
 
-/// <summary>An election needs two writes in a row, the candidate's and a voter's. Together they may outlast the election timeout.</summary>
+/// <summary>An election needs two writes in a row and two round trips. Either may outlast the election timeout.</summary>
 public sealed class SlowElectionTests
 {
     [Fact]
@@ -24,6 +24,21 @@ public sealed class SlowElectionTests
         candidate.PersistAll();
         candidate.TickAfter(laterMillis);
         Assert.Equal(Role.PreCandidate, candidate.Group.Role);
+    }
+
+    [Fact]
+    public void A_candidate_waits_for_two_round_trips_of_a_slow_network()
+    {
+        Replica candidate = Replica.Of(Some.Voters(3));
+        candidate.RoundTripMillis = 1_000;
+        candidate.Campaign();
+        candidate.TickAfter(1_999);
+        candidate.Receive(Some.VoteResponse(2, 1, 6));
+        Assert.Equal(Role.Leader, candidate.Group.Role);
+        candidate.TickAfter(3_999);
+        Assert.Equal(Role.Leader, candidate.Group.Role);
+        candidate.TickAfter(1);
+        Assert.Equal(Role.Follower, candidate.Group.Role);
     }
 
     private static Replica CandidateWhoseWriteIsHeld()

@@ -27,6 +27,7 @@ internal sealed class AdmissionWindow(PlanHost host)
     private readonly Queue<Waiter> _background = [];
     private List<Waiter> _awaitingSilentShards = [];
     private bool _isBackgroundsTurn;
+    private long _averageStepMicros;
 
     /// <summary>The current size of the window, in steps. Any thread may read it.</summary>
     public int Size => _size.Steps;
@@ -34,8 +35,14 @@ internal sealed class AdmissionWindow(PlanHost host)
     /// <summary>The number of transactions that wait to start. Any thread may read it.</summary>
     public int Waiting => _clients.Count + _background.Count + _awaitingSilentShards.Count;
 
-    /// <summary>A moving average of the time that a successful step takes.</summary>
-    public long StepMicros { get; private set; }
+    /// <summary>
+    /// The time that a step is expected to take. It is a moving average of successful steps, but at least the four round trips that a step
+    /// needs, because the average lags when the network suddenly becomes slow.
+    /// </summary>
+    public long StepMicros => Math.Max(_averageStepMicros, 4 * host.Worker.RoundTripMicros);
+
+    /// <summary>The time after which a shard's answer is overdue. On slow disks, a healthy shard answers only once for each sync.</summary>
+    private long OverdueMicros => Math.Clamp(2 * StepMicros, host.Router.Options.RetryMicros, host.Router.Options.UnavailableMicros);
 
     private bool IsFull =>
 #if MUTANTS
@@ -78,9 +85,9 @@ internal sealed class AdmissionWindow(PlanHost host)
             _inFlight.OnEnded(host.Now, shard, isAnswered);
 
             // A short deadline says nothing about the shard, and must not let one client shrink the window of all.
-            bool isOverdue = !isAnswered && host.Now - sentAt >= host.Router.Options.RetryMicros;
+            bool isOverdue = !isAnswered && host.Now - sentAt >= OverdueMicros;
             _size.OnAnswer(shrinks, answer.IsCongested || isOverdue);
-            if (answer.Error is null) StepMicros += (host.Now - sentAt - StepMicros) / 4;
+            if (answer.Error is null) _averageStepMicros += (host.Now - sentAt - _averageStepMicros) / 4;
 
             // The transaction sends its next steps first, so that they take the free place.
             tracked.Complete(answer);
@@ -91,9 +98,8 @@ internal sealed class AdmissionWindow(PlanHost host)
 
     public void OnTick()
     {
-        // On slow disks, a healthy shard answers only once for each sync.
         RouterOptions options = host.Router.Options;
-        _inFlight.OnTick(host.Now, silenceMicros: Math.Max(options.RetryMicros, Math.Min(2 * StepMicros, options.UnavailableMicros)));
+        _inFlight.OnTick(host.Now, silenceMicros: OverdueMicros);
         if (Waiting == 0) return;
         List<Waiter> awaitingSilentShards = _awaitingSilentShards;
         _awaitingSilentShards = [];

@@ -6,13 +6,13 @@ internal sealed class CallDeadlines(
 {
     public bool IsDue(long now, KvCall call) => now >= call.DeadlineMicros || (call.EndsWithoutLeader && IsUnavailable(now, call));
 
-    public void Expire(KvCall call, bool isReopening)
+    public void Expire(long now, KvCall call, bool isReopening)
     {
         ExpiredCall expired = new(KindOf(call), call.Certainty.MayBeApplied, isReopening, ConflictOf(call), leaders.HasLeader(call.Group));
 #if MUTANTS
         if (Raft.Mutants.On(Raft.Mutant.DefiniteFailureAfterAppend)) expired = expired with { MayBeApplied = false };
 #endif
-        forwarder.ForgetHint(call);
+        forwarder.ForgetHint(now, call);
         call.TryComplete(DeadlineOutcome.Of(expired, options.NodeName, call.Group));
     }
 

@@ -61,7 +61,7 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
 
         _inFlight.Add(frame.Number, new InFlight(call, node, bootId));
         call.ForwardNumber = frame.Number;
-        call.Timer.Start(now, node, options.RetryMicros);
+        call.Timer.Start(now, node, options.AttemptMicros(worker.RoundTripMicros));
         call.OnSent();
         call.Become(CallState.Forwarded);
     }
@@ -88,10 +88,11 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
     /// </summary>
     /// <remarks>
     /// The router can call this repeatedly while an attempt is overdue. Each attempt removes the hint only once, because another call may
-    /// have reached the leader and restored the hint in the meantime.
+    /// have reached the leader and restored the hint in the meantime. An attempt that was too short for the network removes no hint.
     /// </remarks>
-    public void ForgetHint(KvCall call)
+    public void ForgetHint(long now, KvCall call)
     {
+        if (now - call.Timer.StartedAt < 4 * worker.RoundTripMicros) return;
         if (call.IsLongPoll || !_inFlight.TryGetValue(call.ForwardNumber, out InFlight sent) || sent.HasDroppedHint) return;
         _inFlight[call.ForwardNumber] = sent with { HasDroppedHint = true };
         leaders.Forget(call.Group, sent.Node);

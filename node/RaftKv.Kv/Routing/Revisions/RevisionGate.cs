@@ -7,25 +7,28 @@ namespace RaftKv.Kv;
 
 /// <summary>
 /// Batches this node's requests to the sequencer. Writes of the shards that this node leads wait here for their revisions, and reads wait
-/// for a read revision. The gate keeps at most one request in flight, and appends the writes when its answer arrives.
+/// for a read revision. The gate appends the writes when the answer arrives. Only on a slow network are several requests in flight.
 /// </summary>
 /// <remarks>
 /// A call that arrives while a request is in flight waits for the next request. Otherwise the call could get a revision that the sequencer
 /// chose before the call began, which would break linearizability. Only STEP uses the gate. It is on the hot path.
 /// </remarks>
 internal sealed class RevisionGate(
-    RouterOptions options, GroupWorker worker, KnownWatermarks watermarks, Action<long, KvCall> onReadRevision)
+    RouterOptions options, GroupWorker worker, KnownWatermarks watermarks, Func<long> roundTripMicros,
+    Action<long, KvCall> onReadRevision)
 {
     private static readonly byte[] s_fill = new KvRequest(KvOperation.Fill, default).Encode();
 
     private readonly Dictionary<GroupId, ShardQueue> _shards = [];
     private readonly List<ShardQueue> _waitingShards = [];
-    private readonly List<ShardQueue> _requestedShards = [];
     private List<KvCall> _waitingReads = [];
-    private List<KvCall> _requestedReads = [];
-    private RevisionRequest? _inFlight;
+
+    /// <summary>The unanswered requests, oldest first.</summary>
+    private readonly List<Batch> _inFlight = [];
+
+    /// <summary>The last batch that was answered. Reusing it spares the hot path its allocations.</summary>
+    private Batch? _spare;
     private ulong _lastId = options.BootId;
-    private long _firstSentAt;
     private long _lastSentAt;
 
     /// <summary>
@@ -40,12 +43,17 @@ internal sealed class RevisionGate(
     /// </summary>
     public bool IsStalled { get; private set; }
 
-    public bool HasCalls => _waitingShards.Count > 0 || (_inFlight is not null && (!IsStalled || _hasDemand));
+    public bool HasCalls => _waitingShards.Count > 0 || (_inFlight.Count > 0 && (!IsStalled || _hasDemand));
 
     public GateCounts Counts { get; } = new();
 
     /// <summary>Returns how long this node has been waiting for the sequencer's answer, or zero if it awaits none.</summary>
-    public long WaitedMicros(long now) => _inFlight is null ? 0 : now - _firstSentAt;
+    public long WaitedMicros(long now) => _inFlight.Count == 0 ? 0 : now - _inFlight[0].FirstSentAt;
+
+    private long ResendMicros => options.RetryMicros / 10;
+
+    /// <summary>The time that the network alone may add to a request: two round trips, and one more as a margin.</summary>
+    private long NetworkMicros => 3 * roundTripMicros();
 
     /// <summary>
     /// Queues a write that needs <paramref name="count"/> revisions. Returns false instead if the sequencer has stopped answering.
@@ -90,15 +98,15 @@ internal sealed class RevisionGate(
     {
         _hasDemand = true;
 #if MUTANTS
-        if (Mutants.On(Mutant.ReadTakesEarlierQuestion) && _inFlight is not null) _requestedReads.Add(read);
+        if (Mutants.On(Mutant.ReadTakesEarlierQuestion) && _inFlight.Count > 0) _inFlight[^1].Reads.Add(read);
 #endif
         _waitingReads.Add(read);
     }
 
-    /// <summary>Sends the sequencer one request for all waiting calls, unless the previous request is still unanswered.</summary>
+    /// <summary>Sends the sequencer one request for all waiting calls, unless they must wait for an earlier answer.</summary>
     public void OnTurn(long now)
     {
-        if (_inFlight is not null || (_waitingShards.Count == 0 && _waitingReads.Count == 0)) return;
+        if ((_waitingShards.Count == 0 && _waitingReads.Count == 0) || !MayRequest(now)) return;
 #if MUTANTS
         foreach (ShardQueue shard in _waitingShards.Where(static shard => shard is { Spare: > 0, Waiting: [{ Count: 1 }] }).ToList())
         {
@@ -108,31 +116,38 @@ internal sealed class RevisionGate(
             shard.Spare = 0;
         }
 #endif
+        Batch batch = _spare ??= new Batch();
         List<RevisionReservation> reservations = [];
-        _waitingShards.RemoveAll(shard => TryReserveFor(shard, reservations));
+        _waitingShards.RemoveAll(shard => TryReserveFor(shard, batch, reservations));
         if (reservations.Count == 0 && _waitingReads.Count == 0) return;
-        (_requestedReads, _waitingReads) = (_waitingReads, _requestedReads);
-        _inFlight = new RevisionRequest(++_lastId, watermarks.Position, reservations);
-        _firstSentAt = now;
+        _spare = null;
+        (batch.Reads, _waitingReads) = (_waitingReads, batch.Reads);
+        batch.Request = new RevisionRequest(++_lastId, watermarks.Position, reservations);
+        batch.FirstSentAt = now;
+        _inFlight.Add(batch);
         Counts.Requests++;
-        Send(now, _inFlight, isRepeated: false);
+        Send(now, batch, isRepeated: false);
     }
 
     public void OnTick(long now)
     {
         Counts.WaitedMicros = now - _lastSentAt < GateCounts.ShownMicros ? WaitedMicros(now) : 0;
-        if (_inFlight is null) return;
-        if (!IsStalled && now - _firstSentAt >= options.LeaderlessMicros) Stall();
+        if (_inFlight.Count == 0) return;
+        if (!IsStalled && WaitedMicros(now) >= Math.Max(options.LeaderlessMicros, 2 * NetworkMicros)) Stall();
         _waitingReads.RemoveAll(static read => read.IsCompleted);
-        _requestedReads.RemoveAll(static read => read.IsCompleted);
-        bool isNeeded = !IsStalled || _hasDemand || _waitingReads.Count + _requestedReads.Count > 0;
-        if (isNeeded && now - _lastSentAt >= options.RetryMicros / 10) Resend(now);
+        bool isNeeded = !IsStalled || _hasDemand || _waitingReads.Count > 0;
+        foreach (Batch batch in _inFlight)
+        {
+            batch.Reads.RemoveAll(static read => read.IsCompleted);
+            bool isOverdue = now - batch.LastSentAt >= Math.Max(ResendMicros, NetworkMicros);
+            if (isOverdue && (isNeeded || batch.Reads.Count > 0)) Send(now, batch, isRepeated: true);
+        }
     }
 
-    /// <summary>Resends the unanswered request to the sequencer, if there is one.</summary>
+    /// <summary>Resends the unanswered requests to the sequencer.</summary>
     public void Resend(long now)
     {
-        if (_inFlight is not null) Send(now, _inFlight, isRepeated: true);
+        foreach (Batch batch in _inFlight) Send(now, batch, isRepeated: true);
     }
 
     /// <summary>
@@ -141,20 +156,34 @@ internal sealed class RevisionGate(
     /// </summary>
     public void OnAnswer(long now, RevisionAnswer answer)
     {
-        if (answer.Id != _inFlight?.Id || answer.FirstRevisions.Count != _requestedShards.Count) return;
-        _inFlight = null;
+        int at = 0;
+        while (at < _inFlight.Count && _inFlight[at].Request!.Id != answer.Id) at++;
+        if (at == _inFlight.Count || answer.FirstRevisions.Count != _inFlight[at].Shards.Count) return;
+        Batch batch = _inFlight[at];
+        _inFlight.RemoveAt(at);
         IsStalled = false;
-        for (int i = 0; i < _requestedShards.Count; i++) Append(now, _requestedShards[i], answer.FirstRevisions[i]);
-        _requestedShards.Clear();
-        foreach (KvCall read in _requestedReads) onReadRevision(now, read);
-        _requestedReads.Clear();
+        for (int i = 0; i < batch.Shards.Count; i++) Append(now, batch.Shards[i].Shard, batch.Shards[i].Writes, answer.FirstRevisions[i]);
+        batch.Shards.Clear();
+        foreach (KvCall read in batch.Reads) onReadRevision(now, read);
+        batch.Reads.Clear();
+        _spare = batch;
     }
 
-    private void Send(long now, RevisionRequest request, bool isRepeated)
+    /// <summary>
+    /// Calls normally gather until the request in flight is answered. On a slow network that would cost them up to two more round trips, so
+    /// further requests follow at intervals, for as long as the network explains why the oldest one has no answer.
+    /// </summary>
+    private bool MayRequest(long now) => _inFlight.Count == 0 || (
+#if MUTANTS
+        !Mutants.On(Mutant.OneRequestOnSlowLinks) &&
+#endif
+        WaitedMicros(now) < NetworkMicros && now - _inFlight[^1].FirstSentAt >= ResendMicros);
+
+    private void Send(long now, Batch batch, bool isRepeated)
     {
-        _lastSentAt = now;
+        _lastSentAt = batch.LastSentAt = now;
         _hasDemand = false;
-        watermarks.Link!.Ask(request, isRepeated);
+        watermarks.Link!.Ask(batch.Request!, isRepeated);
     }
 
     private ShardQueue Enqueue(GroupId group)
@@ -168,12 +197,12 @@ internal sealed class RevisionGate(
     /// <summary>
     /// Adds the shard's waiting writes to the next request to the sequencer. That request must state the shard's current hash range and
     /// revision. Returns false if this node does not know them yet, because it has just become the shard's leader and has not applied an
-    /// entry of its own term.
+    /// entry of its own term. It also returns false if the shard may need no empty write, because real ones are about to get revisions.
     /// </summary>
-    private bool TryReserveFor(ShardQueue shard, List<RevisionReservation> reservations)
+    private bool TryReserveFor(ShardQueue shard, Batch batch, List<RevisionReservation> reservations)
     {
         RaftGroup? leader = worker.Find(shard.Group) is { Role: Role.Leader } group ? group : null;
-        if (leader is { IsSettledLeader: false }) return false;
+        if (leader is { IsSettledLeader: false } || shard is { Waiting.Count: 0, Requests: > 0 }) return false;
         ulong watermark = shard.RequiredWatermark;
         shard.RequiredWatermark = 0;
         shard.IsWaiting = false;
@@ -190,20 +219,19 @@ internal sealed class RevisionGate(
         }
 
         if (shard.Waiting.Count == 0) return true;
-        (shard.Requested, shard.Waiting) = (shard.Waiting, shard.Requested);
         uint count = 0;
-        foreach (WaitingWrite write in shard.Requested) count += write.Count;
+        foreach (WaitingWrite write in shard.Waiting) count += write.Count;
 #if MUTANTS
         if (Mutants.On(Mutant.LaterWriteTakesNumber)) count++;
 #endif
         reservations.Add(new RevisionReservation(machine.Members.Range, machine.CommittedRevision, count));
-        _requestedShards.Add(shard);
+        batch.Shards.Add((shard, shard.TakeWaiting()));
         return true;
     }
 
-    private void Append(long now, ShardQueue shard, ulong revision)
+    private void Append(long now, ShardQueue shard, List<WaitingWrite> writes, ulong revision)
     {
-        foreach (WaitingWrite write in shard.Requested)
+        foreach (WaitingWrite write in writes)
         {
             if (TryAppend(now, shard, write, revision)) shard.Appended = (worker.Find(shard.Group)!.Term, revision + write.Count - 1);
             revision += write.Count;
@@ -212,8 +240,8 @@ internal sealed class RevisionGate(
 #if MUTANTS
         if (Mutants.On(Mutant.LaterWriteTakesNumber)) shard.Spare = revision;
 #endif
-        Counts.Writes += shard.Requested.Count;
-        shard.Requested.Clear();
+        Counts.Writes += writes.Count;
+        shard.OnAnswered(writes);
     }
 
     private bool TryAppend(long now, ShardQueue shard, in WaitingWrite write, ulong revision)
@@ -236,7 +264,7 @@ internal sealed class RevisionGate(
     private void Stall()
     {
         IsStalled = true;
-        foreach (ShardQueue shard in _requestedShards) Refuse(shard, shard.Requested);
+        foreach (var (shard, writes) in _inFlight.SelectMany(static batch => batch.Shards)) Refuse(shard, writes);
         foreach (ShardQueue shard in _waitingShards) Refuse(shard, shard.Waiting);
 
         void Refuse(ShardQueue shard, List<WaitingWrite> writes) => Drop(
@@ -263,15 +291,32 @@ internal sealed class RevisionGate(
         public bool IsExpiry => Attempt is null && Count == KvStateMachine.ExpiryRevisions;
     }
 
+    /// <summary>A request to the sequencer, and the calls that wait for its answer.</summary>
+    private sealed class Batch
+    {
+        public RevisionRequest? Request { get; set; }
+
+        /// <summary>The writes of each of the request's reservations, in the same order.</summary>
+        public List<(ShardQueue Shard, List<WaitingWrite> Writes)> Shards { get; } = [];
+
+        public List<KvCall> Reads { get; set; } = [];
+
+        public long FirstSentAt { get; set; }
+
+        public long LastSentAt { get; set; }
+    }
+
     private sealed class ShardQueue(GroupId group)
     {
+        private List<WaitingWrite>? _emptyList;
+
         public GroupId Group => group;
 
         /// <summary>The writes for which this node has not yet asked the sequencer for revisions.</summary>
-        public List<WaitingWrite> Waiting { get; set; } = [];
+        public List<WaitingWrite> Waiting { get; private set; } = [];
 
-        /// <summary>The writes for which this node has asked the sequencer for revisions, and is waiting for the answer.</summary>
-        public List<WaitingWrite> Requested { get; set; } = [];
+        /// <summary>The number of unanswered requests that reserve revisions for this shard.</summary>
+        public int Requests { get; private set; }
 
         public bool IsWaiting { get; set; }
 
@@ -287,5 +332,20 @@ internal sealed class RevisionGate(
         public (Term Term, ulong Revision) Appended { get; set; }
 
         public bool HasAppended(Term term, ulong watermark) => Appended.Term == term && Appended.Revision >= watermark;
+
+        public List<WaitingWrite> TakeWaiting()
+        {
+            List<WaitingWrite> taken = Waiting;
+            (Waiting, _emptyList) = (_emptyList ?? [], null);
+            Requests++;
+            return taken;
+        }
+
+        public void OnAnswered(List<WaitingWrite> taken)
+        {
+            taken.Clear();
+            _emptyList = taken;
+            Requests--;
+        }
     }
 }

@@ -23,7 +23,7 @@ public sealed class SequenceRouting
         _map = map;
         _route = route;
         Watermarks = new KnownWatermarks(map, repeatMicros: options.RetryMicros / 2);
-        Gate = new RevisionGate(options, worker, Watermarks, OnReadRevision);
+        Gate = new RevisionGate(options, worker, Watermarks, () => worker.RoundTripMicros, OnReadRevision);
         CatchUp = new WatermarkCatchUp(worker, options.RetryMicros);
         Claims = new LockClaims(lifeMicros: options.RetryMicros / 2);
         Waits = new LockWaits(options, worker);

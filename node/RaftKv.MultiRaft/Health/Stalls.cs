@@ -1,0 +1,29 @@
+namespace RaftKv.MultiRaft.Health;
+
+/// <summary>The time in which this node has recently not run at all, for example on an overcommitted host. Late ticks show it.</summary>
+/// <param name="windowMicros">The length of the recent past that counts.</param>
+internal sealed class Stalls(long windowMicros)
+{
+    private readonly Queue<(long EndedAt, long Micros)> _recent = new();
+
+    public long TotalMicros { get; private set; }
+
+    /// <summary>Whether the node has lost half of its time.</summary>
+    public bool AreSevere => 2 * TotalMicros >= windowMicros;
+
+    /// <summary>
+    /// Stalls below a twentieth of the window are ignored, because the CPU limit of a busy container causes them. A single stall counts for
+    /// at most a quarter, because it does not predict another.
+    /// </summary>
+    public void OnTick(long now, long lateMicros)
+    {
+        if (lateMicros >= windowMicros / 20)
+        {
+            long counted = Math.Min(lateMicros, windowMicros / 4);
+            _recent.Enqueue((now, counted));
+            TotalMicros += counted;
+        }
+
+        while (_recent.TryPeek(out var oldest) && now - oldest.EndedAt >= windowMicros) TotalMicros -= _recent.Dequeue().Micros;
+    }
+}
