@@ -653,6 +653,9 @@ public enum Mutant
     /// <summary>Every attempt to make the key for tokens gets the same short timeout.</summary>
     RetryKeepsItsTimeout,
 
+    /// <summary>The gate refuses its writes after a fixed time, although the sequencer always needs longer.</summary>
+    GateStallsAtFixedTime,
+
     /// <summary>A user can attach a key to another's lease, and revoke it.</summary>
     LeaseOwnerIgnored,
 

@@ -58,7 +58,7 @@ internal sealed class SequenceAgent(
     public void OnTick(long now)
     {
         if (state().IsAdopting && now >= _adoptAt) Adopt(now);
-        if (now >= _transferAt && routing.WaitedMicros(now) >= 4 * options.RoundMicros) TransferIfCutOff(now);
+        if (now >= _transferAt && routing.StalledMicros(now) >= 4 * options.RoundMicros) TransferIfCutOff(now);
     }
 
     private IEnumerable<NodeId> Addressees(bool isRepeated)

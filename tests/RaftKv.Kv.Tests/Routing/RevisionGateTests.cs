@@ -148,6 +148,26 @@ public sealed class RevisionGateTests : ISequencerLink
         Assert.All([requested, waiting], write => Assert.False(write.IsAppended));
     }
 
+    [Theory]
+    [InlineData(2_000_000)]
+    [InlineData(6_000_000)]
+    public void A_sequencer_that_is_always_slow_stalls_the_gate_only_once(long micros)
+    {
+        Assert.Equal((false, micros), WriteWithAnswerAfter(micros));
+        Assert.Equal((true, 0), WriteWithAnswerAfter(micros));
+        Assert.Equal((true, 0), WriteWithAnswerAfter(micros));
+    }
+
+    [Theory]
+    [InlineData(0, 1_000_000)]
+    [InlineData(60_000_000, 8_000_000)]
+    public void The_wait_for_the_sequencer_follows_its_last_answer_within_bounds(long lastMicros, long limitMicros)
+    {
+        WriteWithAnswerAfter(3_000_000);
+        WriteWithAnswerAfter(lastMicros);
+        Assert.Equal((false, limitMicros), WriteWithAnswerAfter(limitMicros));
+    }
+
     [Fact]
     public void A_stalled_gate_resends_only_while_a_call_needs_it()
     {
@@ -228,6 +248,17 @@ public sealed class RevisionGateTests : ISequencerLink
         Write write = new(_shards.Router, put) { KnownVersion = 1 };
         Assert.True(_gate.TryAdd(shard, write, put, FeatureLevel.Newest, count));
         return write;
+    }
+
+    private (bool IsAppended, long StalledMicros) WriteWithAnswerAfter(long micros)
+    {
+        Write write = Add(s_first);
+        RevisionRequest request = Turn();
+        _shards.After(micros);
+        _gate.OnTick(Now);
+        long stalled = _gate.StalledMicros(Now);
+        Answer(request, request.Reservations[0].Revision + 10);
+        return (write.IsAppended, stalled);
     }
 
     private TestCall AddRead()

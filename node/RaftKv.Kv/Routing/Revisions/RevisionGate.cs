@@ -17,6 +17,9 @@ internal sealed class RevisionGate(
     RouterOptions options, GroupWorker worker, KnownWatermarks watermarks, Func<long> roundTripMicros,
     Action<long, KvCall> onReadRevision)
 {
+    /// <summary>The longest wait for an answer that is not overdue, as a multiple of the shortest.</summary>
+    private const int MaxPatienceFactor = 8;
+
     private static readonly byte[] s_fill = new KvRequest(KvOperation.Fill, default).Encode();
 
     private readonly Dictionary<GroupId, ShardQueue> _shards = [];
@@ -30,6 +33,12 @@ internal sealed class RevisionGate(
     private Batch? _spare;
     private ulong _lastId = options.BootId;
     private long _lastSentAt;
+
+    /// <summary>
+    /// An answer is overdue after twice the time that the previous one took. With a fixed limit, a sequencer that always needs longer would
+    /// answer only requests whose writes were already refused, and no write would ever succeed.
+    /// </summary>
+    private long _patienceMicros = options.LeaderlessMicros;
 
     /// <summary>
     /// Whether a call has arrived since this node last sent a request to the sequencer. During a sequencer outage, an idle node stops
@@ -49,6 +58,9 @@ internal sealed class RevisionGate(
 
     /// <summary>Returns how long this node has been waiting for the sequencer's answer, or zero if it awaits none.</summary>
     public long WaitedMicros(long now) => _inFlight.Count == 0 ? 0 : now - _inFlight[0].FirstSentAt;
+
+    /// <summary>Returns how long this node has been waiting for an answer that is overdue, or zero if none is.</summary>
+    public long StalledMicros(long now) => IsStalled ? WaitedMicros(now) : 0;
 
     private long ResendMicros => options.RetryMicros / 10;
 
@@ -133,7 +145,7 @@ internal sealed class RevisionGate(
     {
         Counts.WaitedMicros = now - _lastSentAt < GateCounts.ShownMicros ? WaitedMicros(now) : 0;
         if (_inFlight.Count == 0) return;
-        if (!IsStalled && WaitedMicros(now) >= Math.Max(options.LeaderlessMicros, 2 * NetworkMicros)) Stall();
+        if (!IsStalled && WaitedMicros(now) >= Math.Max(_patienceMicros, 2 * NetworkMicros)) Stall();
         _waitingReads.RemoveAll(static read => read.IsCompleted);
         bool isNeeded = !IsStalled || _hasDemand || _waitingReads.Count > 0;
         foreach (Batch batch in _inFlight)
@@ -161,6 +173,10 @@ internal sealed class RevisionGate(
         if (at == _inFlight.Count || answer.FirstRevisions.Count != _inFlight[at].Shards.Count) return;
         Batch batch = _inFlight[at];
         _inFlight.RemoveAt(at);
+#if MUTANTS
+        if (!Mutants.On(Mutant.GateStallsAtFixedTime))
+#endif
+        _patienceMicros = Math.Clamp(2 * (now - batch.FirstSentAt), options.LeaderlessMicros, MaxPatienceFactor * options.LeaderlessMicros);
         IsStalled = false;
         for (int i = 0; i < batch.Shards.Count; i++) Append(now, batch.Shards[i].Shard, batch.Shards[i].Writes, answer.FirstRevisions[i]);
         batch.Shards.Clear();

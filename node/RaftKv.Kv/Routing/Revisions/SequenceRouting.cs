@@ -64,6 +64,9 @@ public sealed class SequenceRouting
     /// <inheritdoc cref="RevisionGate.WaitedMicros"/>
     public long WaitedMicros(long now) => Gate.WaitedMicros(now);
 
+    /// <inheritdoc cref="RevisionGate.StalledMicros"/>
+    public long StalledMicros(long now) => Gate.StalledMicros(now);
+
     public void OnAnswer(long now, RevisionAnswer answer)
     {
         AnsweredAt = now;
