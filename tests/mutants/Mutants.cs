@@ -653,6 +653,9 @@ public enum Mutant
     /// <summary>Every attempt to make the key for tokens gets the same short timeout.</summary>
     RetryKeepsItsTimeout,
 
+    /// <summary>The retry of a forwarded call discards the answer to its earlier attempt.</summary>
+    LateAnswerDiscarded,
+
     /// <summary>The gate refuses its writes after a fixed time, although the sequencer always needs longer.</summary>
     GateStallsAtFixedTime,
 

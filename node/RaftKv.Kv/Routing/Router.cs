@@ -165,7 +165,6 @@ public sealed class Router : IRouter
         _leaderless.OnTick(now);
         _fromPeers.OnTick(now);
         Sequence.OnTick(now);
-        _forwarder.OnTick();
         Probe.OnTick(now);
         foreach (KvCall call in _active)
         {
@@ -178,6 +177,7 @@ public sealed class Router : IRouter
         }
 
         _active.Sweep();
+        _forwarder.OnTick();
     }
 
     public void OnWoken(long now)
@@ -339,6 +339,7 @@ public sealed class Router : IRouter
         if (mayRepeat)
         {
             call.Timer.BackOff(_forwarder.TargetOf(call) ?? default, AttemptMicros);
+            _forwarder.KeepOverdue(call);
             Route(now, call);
             return;
         }

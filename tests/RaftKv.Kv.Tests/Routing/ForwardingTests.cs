@@ -201,10 +201,23 @@ public sealed class ForwardingTests
         TestCall get = node.GetOfLeader(deadlineMicros: 1_200_000);
         for (int i = 0; i < 23; i++) node.Tick();
         Assert.Equal([1UL, 2UL], node.TakeForwards().Select(forward => forward.Number));
-        node.Answered(RouterNode.N2, 1, Done);
         Assert.Null(get.Response);
         node.Tick();
         Assert.Same(ErrorCode.Deadline, get.Ended.Error); // The leader is known, but has not answered.
+    }
+
+    [Fact]
+    public void A_late_success_of_an_earlier_attempt_completes_the_call_and_a_late_error_does_not()
+    {
+        RouterNode node = RouterNode.FollowerOfN2();
+        TestCall get = node.GetOfLeader();
+        for (int i = 0; i < 60; i++) node.Tick();
+        Assert.Equal([1UL, 2UL, 3UL], node.TakeForwards().Select(forward => forward.Number));
+        node.Answered(RouterNode.N2, 2, KvResponse.Fail(ErrorCode.Overloaded, "too much", "n2"));
+        Assert.Null(get.Response);
+        node.Answered(RouterNode.N2, 1, Done);
+        Assert.Equal(Done.Revision, get.Response?.Revision);
+        node.Answered(RouterNode.N2, 3, Done);
     }
 
     [Fact]

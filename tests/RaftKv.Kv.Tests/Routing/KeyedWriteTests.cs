@@ -24,7 +24,7 @@ public sealed class KeyedWriteTests
         SentForward second = Assert.Single(node.TakeForwards());
         Assert.Equal((1UL, 2UL), (first.Number, second.Number));
         Assert.Equal(first.Request, second.Request);
-        node.Answered(RouterNode.N2, 1, Done with { Revision = 1 }); // The first number means nothing any more.
+        node.Answered(RouterNode.N2, 1, NotLeader); // That says nothing about the second attempt.
         Assert.Null(put.Response);
         node.Answered(RouterNode.N2, 2, Done with { IsReplay = true });
         Assert.Equal((null, true, 5UL), (put.Ended.Error, put.Ended.IsReplay, put.Ended.Revision));

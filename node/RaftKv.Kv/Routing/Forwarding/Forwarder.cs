@@ -21,10 +21,19 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
 
     /// <summary>The attempts that await an answer, by <see cref="KvCall.ForwardNumber"/>. A call has at most one.</summary>
     private readonly Dictionary<ulong, InFlight> _inFlight = [];
+
+    /// <summary>The attempts that have timed out and were retried, by number. Each stays until its call is complete.</summary>
+    private readonly Dictionary<ulong, Overdue> _overdue = [];
     private ulong _lastNumber;
     private int _inquiriesThisTick;
 
-    public void OnTick() => _inquiriesThisTick = 0;
+    /// <summary>Call this after the router has removed its completed calls, because no further tick may follow.</summary>
+    public void OnTick()
+    {
+        _inquiriesThisTick = 0;
+        foreach ((ulong number, Overdue attempt) in _overdue)
+            if (attempt.Call.IsCompleted) _overdue.Remove(number);
+    }
 
     /// <summary>Returns the node whose answer the call awaits, or null if it awaits none.</summary>
     public NodeId? TargetOf(KvCall call) => call.ForwardNumber == 0 ? null : _inFlight[call.ForwardNumber].Node;
@@ -66,12 +75,27 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
         call.Become(CallState.Forwarded);
     }
 
-    /// <summary>Returns the call that awaits this answer, or null if the answer is late or a duplicate.</summary>
+    /// <summary>Returns the call that awaits this answer, or null if the answer is a duplicate or of no use any more.</summary>
     public KvCall? TakeCallOf(in AnswerFrame answer)
     {
-        if (answer.OriginBoot != options.BootId || !_inFlight.Remove(answer.Number, out InFlight sent)) return null;
+        if (answer.OriginBoot != options.BootId) return null;
+        if (_overdue.Remove(answer.Number, out Overdue late)) return late.IsEndedBy(answer.Response) ? late.Call : null;
+        if (!_inFlight.Remove(answer.Number, out InFlight sent)) return null;
         sent.Call.ForwardNumber = 0;
         return sent.Call;
+    }
+
+    /// <summary>
+    /// Lets the call's forwarded attempt, which has timed out, still complete the call. Otherwise every retry would discard an answer that
+    /// is on its way, and a call over slow links would take several times as long as one attempt.
+    /// </summary>
+    public void KeepOverdue(KvCall call)
+    {
+#if MUTANTS
+        if (Mutants.On(Mutant.LateAnswerDiscarded)) return;
+#endif
+        if (call.ForwardNumber != 0) _overdue.Add(call.ForwardNumber, new Overdue(call, call.Group, call.RoutedVersion, call.ReadRevision));
+        Forget(call);
     }
 
     /// <summary>Stops waiting for the call's forwarded attempt, if it has one. A later answer to that attempt is ignored.</summary>
@@ -166,6 +190,18 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
 
     private void Fail(KvCall call, ErrorCode error, string detail) =>
         call.TryComplete(KvResponse.Fail(error, detail, options.NodeName, call.Group));
+
+    private readonly record struct Overdue(KvCall Call, GroupId Group, ulong RoutedVersion, ulong ReadRevision)
+    {
+        /// <summary>
+        /// Only a success counts, because an error says nothing about the later attempts. The call must also still ask the same shard for
+        /// the same read revision.
+        /// </summary>
+        public bool IsEndedBy(KvResponse answer) =>
+            answer is { Error: null, Conflict: null, IsMisrouted: false } && !OwnWrites.IsTooOld(Call, answer)
+            && Call is { IsCompleted: false, State: CallState.Local or CallState.Forwarded or CallState.WaitingForLeader }
+            && (Call.Group, Call.RoutedVersion, Call.ReadRevision) == (Group, RoutedVersion, ReadRevision);
+    }
 
     /// <param name="BootId">
     /// The random id of the target node's process when the request was sent. A different id later means that the node has restarted.
