@@ -653,6 +653,9 @@ public enum Mutant
     /// <summary>Every attempt to make the key for tokens gets the same short timeout.</summary>
     RetryKeepsItsTimeout,
 
+    /// <summary>Every linearizable read of a watch gets the same timeout, although none has been enough.</summary>
+    FeedKeepsItsTimeout,
+
     /// <summary>The retry of a forwarded call discards the answer to its earlier attempt.</summary>
     LateAnswerDiscarded,
 

@@ -157,7 +157,7 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dicti
             {
                 return await SendAsync(piece, shard, readRevision);
             }
-            catch (PlanFailedException failed) when (!isRetry && ChangesRequest.HasTimedOut(failed.Answer))
+            catch (PlanFailedException failed) when (!isRetry && ChangesRequest.HasTimedOut(failed.Answer.Error))
             {
                 continue;
             }

@@ -46,7 +46,7 @@ public sealed record ChangesRequest(HashRange Hashes, EtcdRange Keys, ulong Revi
     public static ChangesRequest Head(in EtcdRange keys) => new(keys.Hashes, default, 0, 0);
 
     /// <summary>Tells whether a request for changes has failed because no replica answered before its deadline.</summary>
-    internal static bool HasTimedOut(KvResponse answer) => answer.Error == ErrorCode.Deadline || answer.Error == ErrorCode.NoLeader;
+    internal static bool HasTimedOut(ErrorCode? error) => error == ErrorCode.Deadline || error == ErrorCode.NoLeader;
 
     /// <summary>Any replica may serve a request that waits, because a change never changes. The others are linearizable.</summary>
     public KvRequest ToRequest()

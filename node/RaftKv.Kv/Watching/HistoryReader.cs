@@ -20,6 +20,7 @@ internal sealed class HistoryReader(WatchHub hub, ShardFeed feed)
         one.Query.Keys.Start.Span.SequenceCompareTo(other.Query.Keys.Start.Span) is not 0 and var order ? order : one.Number.CompareTo(other.Number));
 
     private readonly SortedDictionary<Watcher, Place> _places = new(s_byKey);
+    private readonly ReadTimeout _timeout = new(hub.Options.ConfirmMicros);
     private long _turns;
     private bool _isReading;
     private bool _isGathering;
@@ -84,8 +85,9 @@ internal sealed class HistoryReader(WatchHub hub, ShardFeed feed)
         _isReading = true;
         budget.OnReadBegun();
         hub.HistoryReads++;
-        hub.ReadRevisions(request, (error, chunk) =>
+        hub.ReadRevisions(request, _timeout.Micros, (error, chunk) =>
         {
+            _timeout.OnEnded(error);
             Place[] waiting = Array.FindAll(members, place => place.Watcher is { IsEnded: false, NeedsStore: true } && place.Watcher.Feed == feed);
 #if MUTANTS
             if (!Raft.Mutants.On(Raft.Mutant.WatcherThatWentBackKeepsRead))

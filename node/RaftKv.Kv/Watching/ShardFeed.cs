@@ -18,6 +18,7 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
     private readonly WatcherIndex _watchers = new();
     private readonly HashSet<Watcher> _awaitingProgress = [];
     private readonly WatchedKeys _keys = new();
+    private readonly ReadTimeout _timeout = new(hub.Options.ConfirmMicros);
     private bool _readsPrevious;
 
     /// <summary>The keys that stuck transaction parts may write. The feed leaves them out, so that it can pass the parts.</summary>
@@ -135,10 +136,11 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
         int chunks = shard.IsFull ? Math.Min(hub.Map.Current.Shards.Length, MaxChunksOfAllShards) : 1;
         ChangesRequest request = new(shard, _keys.Hull, Next, (uint)(chunks * hub.Options.ChunkBytes));
         if (!waits) StuckParts.OnReadBegun(() => number == _reads && !isAnswered);
-        hub.ReadRevisions(request with { Only = _only, WantsPrevious = _readsPrevious, Waits = waits }, (error, chunk) =>
+        hub.ReadRevisions(request with { Only = _only, WantsPrevious = _readsPrevious, Waits = waits }, _timeout.Micros, (error, chunk) =>
         {
             if (number != _reads) return;
             isAnswered = true;
+            if (!waits) _timeout.OnEnded(error);
             if (chunk is not null || !waits) StuckParts.OnReadEnded();
             if (chunk is not null) OnChunk(error, chunk, waits);
             else OnFailure(error!, number, waits);

@@ -98,21 +98,22 @@ public sealed class WatchHub(WatchOptions options, LiveMap map, ShardRead read, 
     /// Reads the next changes, and asks again while the last revision is not whole. Each piece of a revision has its own deadline. A later
     /// piece that times out is requested once more, linearizably, because a failure would discard all earlier pieces.
     /// </summary>
+    /// <param name="confirmMicros">The timeout of each linearizable read.</param>
     /// <param name="onDone">Gets the chunk with revision-compacted too; and with batch-too-large, where its Next is that revision.</param>
-    internal void ReadRevisions(ChangesRequest request, Action<ErrorCode?, ChangesChunk?> onDone)
+    internal void ReadRevisions(ChangesRequest request, long confirmMicros, Action<ErrorCode?, ChangesChunk?> onDone)
     {
         List<WatchEvent> events = [];
         (long bytes, bool hadOneSequence) = (0, map.HasOneSequence);
         Ask(request);
 
         void Ask(ChangesRequest asked, bool mayRetry = false) =>
-            read(asked.ToRequest(), asked.Hashes.Start, asked.Waits ? options.QuietMicros : options.ConfirmMicros, answer =>
+            read(asked.ToRequest(), asked.Hashes.Start, asked.Waits ? options.QuietMicros : confirmMicros, answer =>
             {
                 // The items of a revision are counted in one shard. All shards together answer with whole revisions.
                 bool hasSplit = asked.Item > 0 && asked.Hashes.IsFull && map.HasOneSequence != hadOneSequence;
-                if (mayRetry && ChangesRequest.HasTimedOut(answer)) Ask(asked with { Waits = false });
+                if (mayRetry && ChangesRequest.HasTimedOut(answer.Error)) Ask(asked with { Waits = false });
                 else if (answer.Error is not null) onDone(answer.Error, null);
-                else if (hasSplit) ReadRevisions(request, onDone);
+                else if (hasSplit) ReadRevisions(request, confirmMicros, onDone);
                 else Take(asked, ChangesChunk.Of(answer));
             });
 
