@@ -653,6 +653,9 @@ public enum Mutant
     /// <summary>Every attempt to make the key for tokens gets the same short timeout.</summary>
     RetryKeepsItsTimeout,
 
+    /// <summary>A node discards the controller's confirmation of its permissions if that takes more than a round.</summary>
+    ConfirmationOfRightsExpires,
+
     /// <summary>Every linearizable read of a watch gets the same timeout, although none has been enough.</summary>
     FeedKeepsItsTimeout,
 

@@ -139,8 +139,13 @@ public sealed class AccessAgent
     {
         if (!_isConfirming && (!Copy.IsKnown || Copy.IsTooOld(now, divisor: 3)))
         {
+            // The question is resent until it is answered. A deadline would only discard the answer of a slow controller.
             _isConfirming = true;
-            Refresh(now, now + RoundMicros, _ => _isConfirming = false);
+#if MUTANTS
+            if (Mutants.On(Mutant.ConfirmationOfRightsExpires)) Refresh(now, now + RoundMicros, _ => _isConfirming = false);
+            else
+#endif
+            Refresh(now, deadline: long.MaxValue, _ => _isConfirming = false);
         }
 
         Advance(now);

@@ -17,7 +17,8 @@ internal sealed class AgentNode
 
     /// <param name="saved">Makes the state that the node starts with from the initial one.</param>
     /// <param name="hasJoined">The disk has joined later, so the node does not bootstrap shard 0.</param>
-    public AgentNode(Func<ClusterState, ClusterState>? saved = null, bool hasJoined = false)
+    /// <param name="hasPermissions">The node has saved a copy of the permissions.</param>
+    public AgentNode(Func<ClusterState, ClusterState>? saved = null, bool hasJoined = false, bool hasPermissions = true)
     {
         NodeFacts own = new("n1");
         ShardMap map = ShardMap.Initial([own.Name], 1, 1);
@@ -29,6 +30,7 @@ internal sealed class AgentNode
         Host = MultiRaftHost.Start(new HostOptions { Node = own.Id, BootId = 1, Seed = 1 }, Born, Log, machines, Links, Now);
         Router router = new(new RouterOptions(own.Name, 1) { WallClock = TimeProvider.System }, map, Host.Worker, Links);
         AgentOptions options = new(own, 1) { WallClock = TimeProvider.System, Initial = hasJoined ? null : initial, OnState = _ => { } };
+        if (!hasPermissions) options = options with { Access = null };
         Agent = new ClusterAgent(options, saved?.Invoke(initial) ?? initial, router, Host.Worker, machines, Links);
         Host.Connect(Agent, Agent);
     }

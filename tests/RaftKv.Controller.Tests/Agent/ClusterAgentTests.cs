@@ -79,6 +79,18 @@ public sealed class ClusterAgentTests
         Assert.Equal((false, true), (new AccessCopy(null).IsCurrent, new AccessCopy(AccessState.Empty).IsCurrent));
 
     [Fact]
+    public void A_node_without_a_copy_of_the_permissions_takes_the_answer_of_a_slow_controller()
+    {
+        AgentNode node = new(state => state with { Version = ClusterState.BudgetVersion }, hasPermissions: false);
+        node.Pass(5_000);
+        byte[] firstId = node.Sent(ControlKind.AskNewestAccess).First();
+        Assert.False(node.Agent.Access.Copy.IsCurrent);
+        node.Host.Worker.OnFrame(AgentNode.N2, FrameKind.Control, (byte[])[(byte)ControlKind.NewestAccess, .. firstId, .. new byte[16]]);
+        node.Settle();
+        Assert.True(node.Agent.Access.Copy.IsCurrent);
+    }
+
+    [Fact]
     public void The_sequencer_answers_once_a_majority_has_confirmed_it_and_begins_at_the_durable_bound()
     {
         AgentNode node = new(state => state with { Version = ClusterState.BudgetVersion });
