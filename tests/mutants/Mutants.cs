@@ -653,6 +653,18 @@ public enum Mutant
     /// <summary>Every attempt to make the key for tokens gets the same short timeout.</summary>
     RetryKeepsItsTimeout,
 
+    /// <summary>The time to make a checkpoint counts as the follower's silence.</summary>
+    CheckpointTimeCountsAsSilence,
+
+    /// <summary>Every transfer of a snapshot is abandoned after the same pause of its sender.</summary>
+    SnapshotKeepsItsSilenceLimit,
+
+    /// <summary>A piece of a snapshot is requested again every half second, however slow the link is.</summary>
+    SlowPieceFetchedAgain,
+
+    /// <summary>A new offer replaces a snapshot that has fully arrived, because a slow disk is still preparing it.</summary>
+    CompleteSnapshotTakenOver,
+
     /// <summary>A node discards the controller's confirmation of its permissions if that takes more than a round.</summary>
     ConfirmationOfRightsExpires,
 

@@ -10,12 +10,19 @@ namespace RaftKv.MultiRaft.Snapshots;
 /// </summary>
 internal sealed class IncomingSnapshot : IDisposable
 {
+    // To ask once more costs little, so these times do not scale with those of consensus.
+    private const long FirstRetryMicros = 500_000;
+    private const long MaxRetryMicros = 2_500_000;
+
     private readonly IStagedStore _store;
     private IEnumerator<long>? _verification;
     private IStateMachine? _machine;
     private int _file;
     private long _offset;
     private long _askedAtMicros;
+
+    /// <summary>A piece that arrives twice was slow and not lost. This time then doubles, so that copies do not fill a slow link.</summary>
+    private long _retryMicros = FirstRetryMicros;
 
     public IncomingSnapshot(HostedReplica replica, NodeId source, SnapshotOffer offer, ulong generation, IStagedStore store, long now)
     {
@@ -51,21 +58,33 @@ internal sealed class IncomingSnapshot : IDisposable
     /// <summary>When to ask for the next piece, or for the same one again.</summary>
     public long FetchAtMicros { get; private set; }
 
+    /// <summary>Tells whether another offer may take over. A snapshot whose bytes have all arrived needs its sender no more.</summary>
+    public bool HasStopped(long now) =>
+#if MUTANTS
+        (Mutants.On(Mutant.CompleteSnapshotTakenOver) && !IsStaged && now - LastHeardMicros >= 2 * _retryMicros) ||
+#endif
+        (!IsComplete && now - LastHeardMicros >= 2 * _retryMicros);
+
     /// <summary>Asks for the next piece. When there is none, for nothing: the sender shall know that it is still wanted.</summary>
-    public void Fetch(IPeerLinks links, long now, long retryMicros)
+    public void Fetch(IPeerLinks links, long now)
     {
         SnapshotFetch next = IsComplete ? new SnapshotFetch(Offer.Id, _file - 1, Offer.Files[^1].Length) : new SnapshotFetch(Offer.Id, _file, _offset);
         links.SendBulk(Source, next.ToFrame());
         _askedAtMicros = now;
-        FetchAtMicros = now + retryMicros;
+        FetchAtMicros = now + _retryMicros;
     }
 
     /// <summary>
     /// Takes the piece if it is the one that comes next. The following one is due <paramref name="paceMicros"/> after this one was
     /// asked for.
     /// </summary>
-    public bool TryTake(in SnapshotChunk chunk, IPeerLinks links, long now, long paceMicros, long retryMicros)
+    public bool TryTake(in SnapshotChunk chunk, IPeerLinks links, long now, long paceMicros)
     {
+        bool isCopy = (chunk.File, chunk.Offset).CompareTo((_file, _offset)) < 0;
+#if MUTANTS
+        isCopy &= !Mutants.On(Mutant.SlowPieceFetchedAgain);
+#endif
+        if (isCopy) _retryMicros = Math.Min(2 * _retryMicros, MaxRetryMicros);
         if (IsComplete || chunk.File != _file || chunk.Offset != _offset) return false;
         CheckpointFile file = Offer.Files[_file];
         if (chunk.Bytes.IsEmpty || chunk.Bytes.Length > file.Length - _offset) return false;
@@ -75,7 +94,7 @@ internal sealed class IncomingSnapshot : IDisposable
         FetchAtMicros = _askedAtMicros + paceMicros;
 
         // Ask first, so that the next piece travels while this one is written.
-        if (_offset < file.Length && now >= FetchAtMicros) Fetch(links, now, retryMicros);
+        if (_offset < file.Length && now >= FetchAtMicros) Fetch(links, now);
         _store.Write(file, chunk.Offset, chunk.Bytes.Span);
         if (_offset == file.Length) NextFile();
         SkipEmptyFiles();

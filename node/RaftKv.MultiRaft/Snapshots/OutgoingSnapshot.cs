@@ -7,6 +7,9 @@ namespace RaftKv.MultiRaft.Snapshots;
 /// <summary>A checkpoint that a follower is to fetch. Offered until the first fetch, given up when the follower is silent for long.</summary>
 internal sealed class OutgoingSnapshot(HostedReplica replica, Member target, ulong number, ICheckpoint checkpoint, long now) : IDisposable
 {
+    /// <summary>A slow disk takes long to make a checkpoint. That is no silence of the follower, so it has a limit of its own.</summary>
+    private const long MaxMakingMicros = 120_000_000;
+
     // Both are reused. A new array for each piece would lie on the large object heap, and cause full collections.
     private readonly ByteWriter _piece = new();
     private readonly ByteWriter _frame = new();
@@ -17,7 +20,12 @@ internal sealed class OutgoingSnapshot(HostedReplica replica, Member target, ulo
 
     public SnapshotId Id { get; } = new(replica.Id, replica.Group.Replica, target.Replica, number);
 
-    public long LastHeardMicros { get; private set; } = now;
+    /// <summary>The follower's silence counts from this time, which lies in the future until the checkpoint is offered.</summary>
+    public long LastHeardMicros { get; private set; } =
+#if MUTANTS
+        Mutants.On(Mutant.CheckpointTimeCountsAsSilence) ? now :
+#endif
+        now + MaxMakingMicros;
 
     /// <summary>The follower has asked for some of it.</summary>
     public bool IsFetched { get; private set; }
@@ -35,7 +43,7 @@ internal sealed class OutgoingSnapshot(HostedReplica replica, Member target, ulo
     public void SetOffer(Term term, long now)
     {
         _offerFrame = new SnapshotOffer(Id, term, checkpoint.Files).ToFrame();
-        OfferAtMicros = now;
+        OfferAtMicros = LastHeardMicros = now;
     }
 
     public void Offer(IPeerLinks links, long now, long intervalMicros)

@@ -22,13 +22,13 @@ public sealed partial class SnapshotStreamer : IDisposable
     private const int MaxOutgoing = 4;
     private const int MaxIncoming = 2;
 
-    // No times of consensus, which scale: to ask once more costs little, however slow the cluster.
+    // To offer once more costs little, so this time does not scale with those of consensus.
     private const long OfferIntervalMicros = 500_000;
-    private const long FetchRetryMicros = 500_000;
 
     // But where a node may be slow for longer before it counts as gone, so it may here; and not for less, for files are synced in between.
     private const long MinSilenceMicros = 10_000_000;
     private const int SilentElectionTimeouts = 20;
+    private const int MaxSilenceFactor = 8;
     private const long MaxQueuedBytes = 32 * 1024 * 1024;
 
     private readonly StepInbox _step;
@@ -45,6 +45,12 @@ public sealed partial class SnapshotStreamer : IDisposable
     private readonly SortedDictionary<GroupId, long> _waiting = [];
     private readonly List<IPacedWork> _paced = [];
     private readonly long _silenceMicros;
+
+    /// <summary>
+    /// How long a sender may be silent. It serves no piece while it makes a checkpoint on a slow disk. This time therefore doubles when
+    /// a transfer has lost its progress to it, until a snapshot is installed.
+    /// </summary>
+    private long _senderSilenceMicros;
     private long _sent;
     private long _installed;
     private long _failed;
@@ -60,7 +66,7 @@ public sealed partial class SnapshotStreamer : IDisposable
         _machines = machines;
         _links = links;
         _numbers = new SplitMix(options.Seed).Fork(0x534E4150);
-        _silenceMicros = Math.Max(MinSilenceMicros, SilentElectionTimeouts * options.ElectionTimeoutMicros);
+        _senderSilenceMicros = _silenceMicros = Math.Max(MinSilenceMicros, SilentElectionTimeouts * options.ElectionTimeoutMicros);
     }
 
     public bool HasWork => _inbox.HasWork;
@@ -99,7 +105,8 @@ public sealed partial class SnapshotStreamer : IDisposable
         PassTime(now);
         _fetchers = [.. _outgoing.Where(outgoing => outgoing.IsFetched).Select(outgoing => outgoing.Fetcher)];
         NextDueAt = _outgoing.Select(outgoing => outgoing.IsSuspect ? now : Math.Min(outgoing.OfferAtMicros, outgoing.LastHeardMicros + _silenceMicros))
-            .Concat(_incoming.Values.Where(incoming => !incoming.IsStaged).Select(incoming => incoming.IsComplete ? now : Math.Min(incoming.FetchAtMicros, incoming.LastHeardMicros + _silenceMicros)))
+            .Concat(_incoming.Values.Where(incoming => !incoming.IsStaged).Select(incoming =>
+                incoming.IsComplete ? now : Math.Min(incoming.FetchAtMicros, incoming.LastHeardMicros + _senderSilenceMicros)))
             .Concat(_waiting.Values.Select(offeredAt => offeredAt + _silenceMicros))
             .Concat(_paced.Select(work => work.DueAtMicros))
             .DefaultIfEmpty(long.MaxValue).Min();
@@ -237,7 +244,7 @@ public sealed partial class SnapshotStreamer : IDisposable
         if (_incoming.TryGetValue(replica.Id, out IncomingSnapshot? current))
         {
             // One at a time; another one takes over only from one that no longer moves.
-            if (current.IsStaged || current.Offer.Id == offer.Id || now - current.LastHeardMicros < 2 * FetchRetryMicros) return;
+            if (current.Offer.Id == offer.Id || !current.HasStopped(now)) return;
             Abandon(current);
         }
 
@@ -296,7 +303,7 @@ public sealed partial class SnapshotStreamer : IDisposable
         try
         {
             long pace = chunk.Bytes.Length * 1_000_000L / _options.SnapshotBytesPerSecond;
-            if (incoming.TryTake(chunk, _links, now, pace, FetchRetryMicros) && incoming.IsComplete) Complete(now, incoming);
+            if (incoming.TryTake(chunk, _links, now, pace) && incoming.IsComplete) Complete(now, incoming);
         }
         catch (Exception failure) when (IsFailureOfFiles(failure))
         {
@@ -310,7 +317,7 @@ public sealed partial class SnapshotStreamer : IDisposable
         try
         {
             if (!incoming.PrepareNext(_machines, now)) PostStaged(incoming);
-            else if (now >= incoming.FetchAtMicros) incoming.Fetch(_links, now, FetchRetryMicros);
+            else if (now >= incoming.FetchAtMicros) incoming.Fetch(_links, now);
         }
         catch (Exception failure) when (IsFailureOfFiles(failure))
         {
@@ -342,6 +349,7 @@ public sealed partial class SnapshotStreamer : IDisposable
         if (settled.IsInstalled && staged.Id.From != staged.Id.To)
         {
             Interlocked.Increment(ref _installed);
+            _senderSilenceMicros = _silenceMicros;
             _options.Observer.OnSnapshotInstalled(staged.Replica.Id, staged.Head.Index, staged.Head.LogTerm);
         }
 
@@ -406,8 +414,8 @@ public sealed partial class SnapshotStreamer : IDisposable
         {
             if (incoming.IsStaged) continue;
             if (incoming.IsComplete) Complete(now, incoming);
-            else if (now - incoming.LastHeardMicros >= _silenceMicros) Abandon(incoming);
-            else if (now >= incoming.FetchAtMicros) incoming.Fetch(_links, now, FetchRetryMicros);
+            else if (now - incoming.LastHeardMicros >= _senderSilenceMicros) AbandonAsSilent(now, incoming);
+            else if (now >= incoming.FetchAtMicros) incoming.Fetch(_links, now);
         }
 
         foreach (GroupId group in _waiting.Where(offered => now - offered.Value >= _silenceMicros).Select(offered => offered.Key).ToArray()) ForgetWaiting(group);
@@ -439,6 +447,16 @@ public sealed partial class SnapshotStreamer : IDisposable
         TryDelete(replica.Id, replica.Point.Generation);
         ForgetWaiting(replica.Id);
         if (_replicas.GetValueOrDefault(replica.Id) == replica) _replicas.Remove(replica.Id);
+    }
+
+    private void AbandonAsSilent(long now, IncomingSnapshot incoming)
+    {
+        bool hasProgress = incoming.MissingBytes < incoming.Offer.Bytes;
+#if MUTANTS
+        hasProgress &= !Mutants.On(Mutant.SnapshotKeepsItsSilenceLimit);
+#endif
+        if (hasProgress) _senderSilenceMicros = Math.Min(2 * (now - incoming.LastHeardMicros), MaxSilenceFactor * _silenceMicros);
+        Abandon(incoming);
     }
 
     private void Abandon(IncomingSnapshot incoming)

@@ -137,6 +137,74 @@ public sealed class SnapshotStreamerTests
         Assert.Equal(30UL, two.Machine.Applied.Value);
     }
 
+    [Fact]
+    public void A_snapshot_that_has_arrived_is_not_taken_over_while_a_slow_disk_prepares_it()
+    {
+        TestNetwork network = new() { Loses = static _ => true };
+        HostUnderTest two = network.Two;
+        two.Machines.BeforeVerify = static () => 100;
+        HandedSnapshot first = new(20, 6, 6, number: 1);
+        Offer(two, first);
+        Give(two, first);
+        network.After(15_000_000);
+        Offer(two, new HandedSnapshot(30, 6, 6, number: 2));
+        Settle(two);
+        Assert.Equal(20UL, two.Machine.Applied.Value);
+    }
+
+    [Fact]
+    public void After_a_piece_has_arrived_twice_the_next_one_gets_more_time()
+    {
+        TestNetwork network = new() { Loses = static _ => true };
+        HostUnderTest two = network.Two;
+        HandedSnapshot first = new(20, 6, 6, number: 1);
+        Offer(two, first);
+        for (int copy = 0; copy < 4; copy++) Feed(two, first.Chunks.First());
+        network.After(500_000);
+        two.Snapshots();
+        Assert.Equal(network.Now + 2_500_000, two.Host.Snapshots.NextDueAt);
+
+        network.After(2_000_000);
+        Offer(two, new HandedSnapshot(30, 6, 6, number: 2));
+        Assert.Equal([(S1, 1UL), (S1, 2UL)], two.Machines.Directories);
+    }
+
+    [Fact]
+    public void A_sender_that_always_pauses_for_long_loses_only_its_first_transfer()
+    {
+        TestNetwork network = new() { Loses = static _ => true };
+        HostUnderTest two = network.Two;
+        for (ulong number = 1; number <= 2; number++)
+        {
+            HandedSnapshot snapshot = new(20, 6, 6, number: number);
+            Offer(two, snapshot);
+            Feed(two, snapshot.Chunks.First());
+            for (int second = 0; second < 15; second++)
+            {
+                network.After(1_000_000);
+                two.Snapshots();
+            }
+
+            Give(two, snapshot);
+        }
+
+        Settle(two);
+        Assert.Equal((1L, 1L), (two.Host.Snapshots.Failed, two.Host.Snapshots.Installed));
+    }
+
+    [Fact]
+    public void A_checkpoint_that_took_long_to_make_is_offered()
+    {
+        TestNetwork network = new() { Loses = static _ => true };
+        HostUnderTest one = network.One;
+        one.Host.Snapshots.Post(new SendSnapshot(Hosted(one), new Member(new ReplicaId(2), network.Two.Id)));
+        one.Snapshots();
+        network.After(15_000_000);
+        one.Snapshots();
+        Settle(one);
+        Assert.Equal((1, 0L), (network.CountSent(FrameKind.SnapshotOffer), one.Host.Snapshots.Failed));
+    }
+
     // It is between SNAPSHOT, STEP, PERSIST and APPLY: nothing may pull it from under them.
     [Fact]
     public void A_staged_snapshot_is_not_taken_over_however_long_it_waits()
