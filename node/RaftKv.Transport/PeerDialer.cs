@@ -15,13 +15,21 @@ internal static class PeerDialer
     /// </summary>
     public static async Task<PeerConnection> ConnectAsync(string host, int port, TransportOptions options, CancellationToken cancel)
     {
-        NetworkStream plain = await OpenAsync(host, port, options, cancel);
+        using CancellationTokenSource deadline = CancellationTokenSource.CreateLinkedTokenSource(cancel);
+        deadline.CancelAfter(options.ConnectTimeout);
+        NetworkStream plain = await OpenAsync(host, port, options, deadline.Token);
         string remote = $"{host}:{port}";
         if (options.Tls is not { } tls) return new PeerConnection(new StreamPipes(plain), remote, plain.Dispose);
+
+        // The handshake takes another round trip, so it gets its own time.
+#if MUTANTS
+        if (!Raft.Mutants.On(Raft.Mutant.HandshakeSharesConnectTimeout))
+#endif
+        deadline.CancelAfter(options.HelloTimeout);
         try
         {
             TaskCompletionSource outdated = new(TaskCreationOptions.RunContinuationsAsynchronously);
-            var (stream, identity) = await tls.ConnectAsync(plain, () => outdated.TrySetResult(), plain.Dispose, cancel);
+            var (stream, identity) = await tls.ConnectAsync(plain, () => outdated.TrySetResult(), plain.Dispose, deadline.Token);
             return new PeerConnection(new StreamPipes(stream), remote, plain.Dispose) { Identity = identity, Outdated = outdated.Task };
         }
         catch (IOException failure) when (tls.AllowsPlain && failure is not PeerRefusedException)

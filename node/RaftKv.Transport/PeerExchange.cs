@@ -23,8 +23,7 @@ public static class PeerExchange
         PeerConnection? connection = null;
         try
         {
-            deadline.CancelAfter(options.ConnectTimeout);
-            connection = await PeerDialer.ConnectAsync(host, port, options, deadline.Token);
+            connection = await PeerDialer.ConnectAsync(host, port, options, cancel);
             deadline.CancelAfter(options.ExchangeTimeout);
             await SendAsync(connection.Output, question, deadline.Token);
             return await ReceiveAsync(connection.Input, deadline.Token);

@@ -257,19 +257,14 @@ internal sealed class PeerLink(
         PeerConnection? connection = null;
         try
         {
-            using (CancellationTokenSource deadline = Deadline(options.ConnectTimeout, stopping))
-            {
-                connection = await PeerDialer.ConnectAsync(_peer.Host, _peer.Port, options, deadline.Token);
-            }
-
-            using (CancellationTokenSource deadline = Deadline(options.HelloTimeout, stopping))
-            {
-                if (connection.Identity?.RefusalOf(_peer.Node, _peer.Name) is { } pretence) throw new PeerRefusedException(pretence);
-                Hello hello = Handshake.HelloTo(_peer.Node, own, membership) with { Addressee = _peer.Node, Channel = channel };
-                await Handshake.SendAsync(connection.Output, hello, deadline.Token);
-                Hello answer = await Handshake.ReceiveAsync(connection.Input, deadline.Token);
-                if (Accepts(answer)) return (connection, answer);
-            }
+            connection = await PeerDialer.ConnectAsync(_peer.Host, _peer.Port, options, stopping);
+            using CancellationTokenSource deadline = CancellationTokenSource.CreateLinkedTokenSource(stopping);
+            deadline.CancelAfter(options.HelloTimeout);
+            if (connection.Identity?.RefusalOf(_peer.Node, _peer.Name) is { } pretence) throw new PeerRefusedException(pretence);
+            Hello hello = Handshake.HelloTo(_peer.Node, own, membership) with { Addressee = _peer.Node, Channel = channel };
+            await Handshake.SendAsync(connection.Output, hello, deadline.Token);
+            Hello answer = await Handshake.ReceiveAsync(connection.Input, deadline.Token);
+            if (Accepts(answer)) return (connection, answer);
         }
         catch (Exception exception) when (!stopping.IsCancellationRequested)
         {
@@ -431,12 +426,5 @@ internal sealed class PeerLink(
         {
             return CloseReason.Of(exception, connection);
         }
-    }
-
-    private static CancellationTokenSource Deadline(TimeSpan timeout, CancellationToken stopping)
-    {
-        CancellationTokenSource source = CancellationTokenSource.CreateLinkedTokenSource(stopping);
-        source.CancelAfter(timeout);
-        return source;
     }
 }

@@ -32,14 +32,14 @@ public sealed record TransportOptions
     /// <summary>A connection for snapshots is closed when it has carried nothing for this long.</summary>
     public TimeSpan BulkIdleTimeout { get; init; } = TimeSpan.FromSeconds(60);
 
-    /// <summary>How long the other side may take to send its whole Hello.</summary>
+    /// <summary>How long the other side may take for the handshake of TLS, and then again to send its whole Hello.</summary>
     public TimeSpan HelloTimeout { get; init; } = TimeSpan.FromSeconds(3);
 
     /// <summary>How long the answer to a <see cref="PeerExchange"/> may take.</summary>
     public TimeSpan ExchangeTimeout => 2 * HelloTimeout;
 
-    /// <summary>How long it may take to resolve a name and to connect, with the handshake of TLS.</summary>
-    public TimeSpan ConnectTimeout { get; init; } = TimeSpan.FromSeconds(2);
+    /// <summary>How long it may take to resolve a name and to connect. That is enough for a link of a second each way.</summary>
+    public TimeSpan ConnectTimeout { get; init; } = TimeSpan.FromSeconds(3);
 
     /// <summary>With TLS, how long a peer's new connection waits for the last frames of the one that it replaces.</summary>
     public TimeSpan HandOverTimeout { get; init; } = TimeSpan.FromMilliseconds(500);

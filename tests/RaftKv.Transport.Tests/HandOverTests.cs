@@ -32,6 +32,17 @@ public sealed class HandOverTests
     }
 
     [Fact]
+    public async Task The_handshake_of_TLS_does_not_share_the_time_for_connecting()
+    {
+        await using TestNode node = await TestNode.ListenAsync(1);
+        node.Prepare(null);
+        _tls.Handshake = new TaskCompletionSource().Task;
+        TransportOptions options = new() { Tls = _tls, ConnectTimeout = Timeout.InfiniteTimeSpan, HelloTimeout = TimeSpan.FromTicks(1) };
+        Task dialling = PeerDialer.ConnectAsync("127.0.0.1", node.Port, options, CancellationToken.None);
+        await Assert.ThrowsAnyAsync<OperationCanceledException>(() => dialling.Soon());
+    }
+
+    [Fact]
     public async Task The_old_connection_stays_in_use_while_the_new_one_is_refused()
     {
         await using TestNode first = await TestNode.ListenAsync(1), second = await TestNode.ListenAsync(2);
@@ -101,6 +112,8 @@ public sealed class HandOverTests
     {
         public bool AllowsPlain => false;
 
+        public Task Handshake { get; set; } = Task.CompletedTask;
+
         /// <summary>Of the acceptor.</summary>
         public string? Refusal { get; set; }
 
@@ -109,10 +122,12 @@ public sealed class HandOverTests
 
         public string? RefusalOf(NodeId node, string name) => null;
 
-        public Task<(Stream Stream, IPeerIdentity Identity)> ConnectAsync(Stream plain, Action replace, Action close, CancellationToken cancel)
+        public async Task<(Stream Stream, IPeerIdentity Identity)> ConnectAsync(
+            Stream plain, Action replace, Action close, CancellationToken cancel)
         {
             Replace = replace;
-            return Task.FromResult<(Stream, IPeerIdentity)>((plain, this));
+            await Handshake.WaitAsync(cancel);
+            return (plain, this);
         }
     }
 }

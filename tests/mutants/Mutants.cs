@@ -653,6 +653,9 @@ public enum Mutant
     /// <summary>Every attempt to make the key for tokens gets the same short timeout.</summary>
     RetryKeepsItsTimeout,
 
+    /// <summary>The handshake of TLS with a peer gets only the time that connecting has left.</summary>
+    HandshakeSharesConnectTimeout,
+
     /// <summary>The time to make a checkpoint counts as the follower's silence.</summary>
     CheckpointTimeCountsAsSilence,
 
