@@ -653,6 +653,12 @@ public enum Mutant
     /// <summary>Every attempt to make the key for tokens gets the same short timeout.</summary>
     RetryKeepsItsTimeout,
 
+    /// <summary>Every download of the OIDC issuer's keys gets the same timeout.</summary>
+    IssuerKeepsItsTimeout,
+
+    /// <summary>Every retry of a contender's look or withdrawal gets the same timeout.</summary>
+    LockStepKeepsItsTimeout,
+
     /// <summary>The handshake of TLS with a peer gets only the time that connecting has left.</summary>
     HandshakeSharesConnectTimeout,
 

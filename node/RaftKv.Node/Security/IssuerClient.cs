@@ -1,3 +1,4 @@
+using System.Diagnostics;
 using System.Net;
 using System.Net.Security;
 using System.Security.Authentication;
@@ -17,15 +18,27 @@ namespace RaftKv.Node.Security;
 internal sealed class IssuerClient(string? authorityFile, string? tokenFile)
 {
     private const int MaxDocumentBytes = Limits.Mebi;
-    private static readonly TimeSpan s_timeout = TimeSpan.FromSeconds(4);
+    private const int MaxTimeoutFactor = 4;
+
+    private long _lastTicks;
+
+    public TimeSpan MinTimeout { get; init; } = TimeSpan.FromSeconds(4);
+
+    /// <summary>A download gets twice the time that the previous one took, so that a slow link cannot fail every download.</summary>
+    public TimeSpan Timeout =>
+#if MUTANTS
+        Raft.Mutants.On(Raft.Mutant.IssuerKeepsItsTimeout) ? MinTimeout :
+#endif
+        new(Math.Clamp(2 * Volatile.Read(ref _lastTicks), MinTimeout.Ticks, MaxTimeoutFactor * MinTimeout.Ticks));
 
     /// <summary>Throws <see cref="IOException"/>, whose message is fit for an alarm.</summary>
     public async Task<IssuerKey[]> DownloadAsync(string issuer)
     {
+        long start = Stopwatch.GetTimestamp();
         try
         {
             bool isHttps = issuer.StartsWith(Uri.UriSchemeHttps, StringComparison.OrdinalIgnoreCase);
-            using CancellationTokenSource late = new(s_timeout);
+            using CancellationTokenSource late = new(Timeout);
             using HttpClient client = new(new SocketsHttpHandler { AllowAutoRedirect = false, SslOptions = ReadTls() });
             client.MaxResponseContentBufferSize = MaxDocumentBytes;
             if (isHttps && tokenFile is not null)
@@ -46,6 +59,10 @@ internal sealed class IssuerClient(string? authorityFile, string? tokenFile)
                 _ when cause.Message.StartsWith("IDX", StringComparison.Ordinal) => "its documents are malformed, or name a URL without https://",
                 _ => ShownCertificate.Printable(cause.Message),
             });
+        }
+        finally
+        {
+            Volatile.Write(ref _lastTicks, Stopwatch.GetElapsedTime(start).Ticks);
         }
     }
 

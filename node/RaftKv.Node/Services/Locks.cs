@@ -124,7 +124,8 @@ internal sealed class Locks(
             if (told != (holding.Holder?.ModRevision ?? 0)) yield return holding;
             told = holding.Holder?.ModRevision ?? 0;
             ByteString? leader = holding.Holder?.Key;
-            await foreach (Event change in EventsAsync([new WatchQuery(queue.Keys) { NeedsLeader = true }], holding.At.Revision, gone))
+            WatchQuery all = new(queue.Keys) { NeedsLeader = true };
+            await foreach (Event change in EventsAsync([all], holding.At.Revision, limits.DefaultDeadlineMillis, gone))
             {
                 if (change.Kv.Key != (leader ??= change.Kv.Key)) continue;
                 if (change.Type == Event.Types.EventType.Delete) break;
@@ -167,6 +168,9 @@ internal sealed class Locks(
 
     private Task<TxnResponse> RunAsync(TxnRequest txn, long deadline, Fence? fence = null, ulong user = 0) =>
         transactions.RunAsync(Caller.OfNode(deadline) with { LeaseUser = user }, txn, fence, isResolved: true);
+
+    private Task<TxnResponse> RunAsync(TxnRequest txn, Backoff backoff) =>
+        RunAsync(txn, BootClock.DeadlineIn(backoff.TimeoutMillis(limits)));
 
     private async Task<Holding> ContendAsync(Identity client, Contender contender, TimeSpan wait, long deadline, CancellationToken gone)
     {
@@ -241,8 +245,8 @@ internal sealed class Locks(
         {
             try
             {
-                if (!await TryWithdrawBehindHolderAsync(queue, own)) await RunAsync(queue.Withdraw(own), Deadline);
-                return await RunAsync(queue.Look(LockQueue.PlaceOf(own)), Deadline);
+                if (!await TryWithdrawBehindHolderAsync(queue, own, backoff)) await RunAsync(queue.Withdraw(own), backoff);
+                return await RunAsync(queue.Look(LockQueue.PlaceOf(own)), backoff);
             }
             catch (ApiException problem) when (problem.Error.Retryable)
             {
@@ -257,9 +261,10 @@ internal sealed class Locks(
         }
     }
 
-    private async Task<bool> TryWithdrawBehindHolderAsync(LockQueue queue, KeyValue own) => queue.Keys.Hash is null && shards.HasOneSequence
-        && LockQueue.KeyIn(await RunAsync(queue.Holder(), Deadline)) is { } holder && holder.CreateRevision < own.CreateRevision
-        && (await RunAsync(LockQueue.WithdrawBehind(own, holder), Deadline)).Succeeded;
+    private async Task<bool> TryWithdrawBehindHolderAsync(LockQueue queue, KeyValue own, Backoff backoff) =>
+        queue.Keys.Hash is null && shards.HasOneSequence
+        && LockQueue.KeyIn(await RunAsync(queue.Holder(), backoff)) is { } holder && holder.CreateRevision < own.CreateRevision
+        && (await RunAsync(LockQueue.WithdrawBehind(own, holder), backoff)).Succeeded;
 
     /// <summary>Returns the look that shows the lock held, or the place lost. Each contender watches only the one before it.</summary>
     private async Task<TxnResponse> AwaitTurnAsync(Identity client, LockQueue queue, Fence place, CancellationToken patience)
@@ -272,13 +277,14 @@ internal sealed class Locks(
             {
                 try
                 {
-                    TxnResponse look = await RunAsync(queue.Look(place), Deadline);
+                    // A repeated look may take long, so it ends with the client's patience. A client that does not wait needs the first.
+                    TxnResponse look = await RunAsync(queue.Look(place), backoff).WaitAsync(backoff.HasFailed ? patience : default);
                     if (LockQueue.KeyIn(look) is not { } before) return look;
                     backoff.Reset();
                     patience.ThrowIfCancellationRequested(); // A contender that does not wait needs no watcher.
                     watcher ??= watches.ReserveFor(client);
                     WatchQuery[] deletes = [DeletesOf(before.Key.Memory), DeletesOf(place.Key)];
-                    await EventsAsync(deletes, look.Header.Revision, patience).AnyAsync(patience);
+                    await EventsAsync(deletes, look.Header.Revision, backoff.TimeoutMillis(limits), patience).AnyAsync(patience);
                 }
                 catch (ApiException problem) when (IsTransient(problem.Error))
                 {
@@ -297,9 +303,10 @@ internal sealed class Locks(
     }
 
     /// <summary>The events after a revision, until a watcher is cancelled.</summary>
-    private async IAsyncEnumerable<Event> EventsAsync(WatchQuery[] queries, long revision, [EnumeratorCancellation] CancellationToken gone)
+    private async IAsyncEnumerable<Event> EventsAsync(
+        WatchQuery[] queries, long revision, int timeoutMillis, [EnumeratorCancellation] CancellationToken gone)
     {
-        Caller node = new(Identity.Node, limits.DefaultDeadlineMillis, Gone: gone);
+        Caller node = new(Identity.Node, timeoutMillis, Gone: gone);
         using Subscription subscription = watches.Subscribe(node);
         for (int id = 0; id < queries.Length; id++)
             subscription.Add(id, queries[id], (ulong)revision + 1, (await watches.HeadAsync(node, queries[id].Keys)).Head);

@@ -29,6 +29,16 @@ public sealed class IssuerKeysTests
         await Wait.UntilAsync("the key is withdrawn", () => Task.FromResult(!keys.Look(settings).Any() && old.IsWithdrawn));
     }
 
+    [Fact]
+    public async Task A_download_that_has_timed_out_gives_the_next_one_more_time()
+    {
+        using TcpListener silent = new(IPAddress.Loopback, 0);
+        silent.Start();
+        IssuerClient client = new(null, null) { MinTimeout = TimeSpan.FromMilliseconds(100) };
+        for (int i = 0; i < 3; i++) await Assert.ThrowsAsync<IOException>(() => client.DownloadAsync($"http://{silent.LocalEndpoint}"));
+        Assert.Equal(4 * client.MinTimeout, client.Timeout);
+    }
+
     [Theory]
     [InlineData("ca", "IP:127.0.0.1", null)]
     [InlineData("ca", "DNS:other.example", "is not for its host")]

@@ -4,7 +4,7 @@ using RaftKv.Node.Services;
 
 namespace RaftKv.Node.Tests.Starting;
 
-/// <summary>A restored cluster is not ready until a node has made the key for tokens, however slow the controller is.</summary>
+/// <summary>The node's own work, such as making the key for tokens, must finish however slow the cluster is.</summary>
 public sealed class GrowingTimeoutsTests
 {
     [Fact]
@@ -17,5 +17,17 @@ public sealed class GrowingTimeoutsTests
             return millis < 3_000 ? throw new ApiException(ErrorCode.NoLeader, "too slow") : Task.CompletedTask;
         });
         Assert.Equal([1_000, 2_000, 4_000], timeouts);
+    }
+
+    [Fact]
+    public void Each_retry_of_a_step_of_a_lock_gets_more_time_up_to_the_longest_deadline()
+    {
+        Backoff backoff = new();
+        foreach (int millis in (int[])[5_000, 10_000, 20_000, 40_000, 60_000, 60_000])
+        {
+            Assert.Equal(millis, backoff.TimeoutMillis(Limits.Default));
+            backoff.Next();
+            backoff.Reset();
+        }
     }
 }
