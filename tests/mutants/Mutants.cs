@@ -653,6 +653,15 @@ public enum Mutant
     /// <summary>Every attempt to make the key for tokens gets the same short timeout.</summary>
     RetryKeepsItsTimeout,
 
+    /// <summary>The changes that a shard has kept for a feed stay after the feed has ended.</summary>
+    ReserveOutlivesItsFeed,
+
+    /// <summary>Every shard keeps whatever it has read for the feed of all shards before a sweep.</summary>
+    ReserveOfAllShardsOvershoots,
+
+    /// <summary>An event from another node is a slice of that node's whole answer.</summary>
+    EventKeepsItsAnswer,
+
     /// <summary>Every download of the OIDC issuer's keys gets the same timeout.</summary>
     IssuerKeepsItsTimeout,
 

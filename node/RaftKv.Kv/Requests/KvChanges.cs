@@ -142,8 +142,17 @@ public sealed record ChangesChunk(HashRange Shard, ulong Oldest, ulong Newest, u
         ShardStanding? standing = isExact ? new(reader.U64(), reader.U64()) : null;
         ChangesChunk chunk = new(KvListRequest.ReadRange(ref reader), reader.U64(), reader.U64(), reader.U64(), reader.U32(), []) { Standing = standing };
         if (chunk.Next == NextOfLocks) return chunk with { Locked = KeyRanges.Decode(reader.Rest) };
-        while (reader.Remaining > 0) chunk.Events.Add(new(reader.U64(), reader.U8() != 0, reader.Block(), reader.Block(), (int)reader.U32()));
+        while (reader.Remaining > 0)
+            chunk.Events.Add(new(reader.U64(), reader.U8() != 0, Own(reader.Block()), Own(reader.Block()), (int)reader.U32()));
         return chunk;
+
+        // A slice would keep the whole answer alive, although the budgets of watches count only the event. Only an event that is almost
+        // the whole answer needs no copy.
+        ReadOnlyMemory<byte> Own(ReadOnlyMemory<byte> slice) =>
+#if MUTANTS
+            Mutants.On(Mutant.EventKeepsItsAnswer) ? slice :
+#endif
+            slice.Length > answer.Value.Length / 8 * 7 ? slice : slice.ToArray();
     }
 
     public void Write(ByteWriter writer)

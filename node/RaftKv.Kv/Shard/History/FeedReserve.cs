@@ -16,6 +16,9 @@ internal sealed class FeedReserve(Func<ChangesRequest, ChangesChunk> read)
     /// <summary>Both feeds share this limit. The shard's own feed gets at least one read.</summary>
     private const int MaxBytes = 2 * Limits.Mebi;
 
+    /// <summary>The feed of all shards keeps at most this much on a node. Each shard gets the share of its hashes.</summary>
+    private const int MaxBytesOfAllShards = 16 * Limits.Mebi;
+
     private readonly Feed _ofShard = new();
     private readonly Feed _ofAllShards = new();
 
@@ -23,14 +26,21 @@ internal sealed class FeedReserve(Func<ChangesRequest, ChangesChunk> read)
     public void OnWaiting(ChangesRequest asked) => (asked.Hashes.IsFull ? _ofAllShards : _ofShard).MoveTo(asked);
 
     /// <summary>The changes before <paramref name="compacted"/> may go now. The store holds everything written.</summary>
-    /// <param name="isOnlyShard">Whether the shard owns all hashes, so that the feed of all shards is its own.</param>
-    public void BeforeSweep(ulong compacted, bool isOnlyShard)
+    public void BeforeSweep(ulong compacted)
     {
+        _ofShard.DropIfOvertaken(compacted);
+        _ofAllShards.DropIfOvertaken(compacted);
         Keep(_ofShard, compacted, MaxBytes - _ofAllShards.Bytes);
         Keep(_ofAllShards, compacted, MaxBytes - _ofShard.Bytes);
 
         // The feed of all shards keeps changes in every shard of the node at once, so it must not overshoot the limit in any of them.
-        if (!isOnlyShard && _ofAllShards.Bytes > MaxBytes) _ofAllShards.Kept = null;
+        // A shard that owns all hashes is exempt, because that feed is its own.
+        if (_ofAllShards.Kept?.Chunk.Shard is not { IsFull: false } owned) return;
+#if MUTANTS
+        if (Mutants.On(Mutant.ReserveOfAllShardsOvershoots)) return;
+#endif
+        long share = (long)((owned.Last - owned.Start) / (ulong.MaxValue / MaxBytesOfAllShards));
+        if (_ofAllShards.Bytes > Math.Min(share, MaxBytes - _ofShard.Bytes)) _ofAllShards.Kept = null;
     }
 
     /// <summary>The answer to a request for changes that are gone; null if they were not kept.</summary>
@@ -68,6 +78,15 @@ internal sealed class FeedReserve(Func<ChangesRequest, ChangesChunk> read)
         {
             Volatile.Write(ref _position, position);
             if (Kept is { } kept && position.Revision >= kept.Chunk.Next) Interlocked.CompareExchange(ref _kept, null, kept);
+        }
+
+        /// <summary>Drops changes that no longer take the feed past the sweep. This frees the reserve of a feed that has ended.</summary>
+        public void DropIfOvertaken(ulong compacted)
+        {
+#if MUTANTS
+            if (Mutants.On(Mutant.ReserveOutlivesItsFeed)) return;
+#endif
+            if (Kept?.Chunk.Next < compacted) Kept = null;
         }
 
         /// <summary>Returns the feed's last request that waits, if the feed still needs changes up to this revision.</summary>
