@@ -20,6 +20,7 @@ internal static class TransferVerb
     public static Command Create()
     {
         Argument<ulong> shard = Subjects.Shard();
+        shard.Description += " Shard 0 is the controller, whose leader is the sequencer.";
         Argument<string?> node = new("node")
         {
             Description = "The new leader. By default, the voter that can take over soonest.",

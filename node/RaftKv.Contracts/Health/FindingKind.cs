@@ -31,7 +31,7 @@ public sealed record FindingKind(string Name, bool IsProblem, string Remedy, str
     public static readonly FindingKind StoreStalled =
         Problem("store-stalled", "Look at the disk of the node's stores.", "degraded-nodes.md#causes");
     public static readonly FindingKind CutLink =
-        Problem("link-cut", "Look at the network and the firewalls between the two nodes.", "degraded-nodes.md#causes");
+        Problem("cut-link", "Look at the network and the firewalls between the two nodes.", "degraded-nodes.md#causes");
     public static readonly FindingKind NoSequencer = Problem(
         "sequencer-silent", "See that the controller has a leader, and that this node reaches it.", "revisions.md#what-needs-the-controllers-leader");
     public static readonly FindingKind Stuck = Problem(

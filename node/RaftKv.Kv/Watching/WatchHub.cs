@@ -12,7 +12,7 @@ public sealed record WatchOptions
     public long RecentBytes { get; init; } = 16 * Limits.Mebi;
 
     /// <summary>Events that all streams have taken and not sent. History that they have not taken gets a quarter of this on top.</summary>
-    public long UnsentBytes { get; init; } = Limits.Default.MaxUntakenAnswerBytes / 2;
+    public long UnsentBytes { get; init; } = UnsentBytesOf(Limits.Default);
 
     /// <summary>One watcher's queue.</summary>
     public int QueueBytes { get; init; } = Limits.Mebi;
@@ -30,6 +30,9 @@ public sealed record WatchOptions
 
     /// <summary>A shard that confirms nothing for so long counts as cut off.</summary>
     public long ConfirmMicros { get; init; } = 3_000_000;
+
+    /// <summary>Watches get half of a node's budget for answers that clients have not taken.</summary>
+    public static long UnsentBytesOf(Limits limits) => limits.MaxUntakenAnswerBytes / 2;
 }
 
 /// <summary>

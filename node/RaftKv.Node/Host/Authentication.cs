@@ -8,6 +8,7 @@ using RaftKv.Node.Security;
 using RaftKv.Node.Services;
 using RaftKv.Node.Sockets;
 using RaftKv.Node.Telemetry;
+using RaftKv.Node.Web;
 
 namespace RaftKv.Node.Host;
 
@@ -29,8 +30,11 @@ internal sealed class Authentication(Access access, Logins logins)
                 if (!isShutOut && HeaderOf(http.Request.Headers) is { } header)
                 {
                     bool isEtcd = call is Call.Grpc or Call.EtcdKv or Call.EtcdJson;
-                    Credential credential = await logins.VerifyAsync(
-                        identity, header, connection.Credential, isEtcd, TimeoutMillisOf(http.Request.Headers), http.RequestAborted);
+
+                    // The endpoint rejects a malformed timeout once the client is authenticated.
+                    int millis = KvParameters.ReadTimeoutMillis(http.Request.Headers, Limits.Default, ignoresMalformed: true);
+                    Credential credential =
+                        await logins.VerifyAsync(identity, header, connection.Credential, isEtcd, millis, http.RequestAborted);
                     identity = new Identity(identity.Origin, connection.Credential = credential, identity.Address, identity.Call);
                 }
 
@@ -77,11 +81,6 @@ internal sealed class Authentication(Access access, Logins logins)
         Call.EtcdJson => path is "/v3/auth/authenticate" or "/v3/auth/status" or "/v3beta/auth/authenticate" or "/v3beta/auth/status",
         _ => false,
     };
-
-    /// <summary>A malformed timeout counts as none here. The endpoint rejects it once the client is authenticated.</summary>
-    private static int TimeoutMillisOf(IHeaderDictionary headers) => int.TryParse(headers["RaftKv-Timeout"], out int millis) && millis > 0
-        ? Math.Min(millis, Limits.Default.MaxDeadlineMillis)
-        : Limits.Default.DefaultDeadlineMillis;
 
     /// <summary>As in etcd, the header token counts first. An empty header is none.</summary>
     private static string? HeaderOf(IHeaderDictionary headers) =>

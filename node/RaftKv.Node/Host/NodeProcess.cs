@@ -340,7 +340,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
     {
         ConfirmMicros = Math.Max(new WatchOptions().ConfirmMicros, 6 * options.ScaledMicros(options.ElectionTimeoutMillis)),
         RecentBytes = options.Resources.Scaled(new WatchOptions().RecentBytes, floor: 4 * Limits.Mebi),
-        UnsentBytes = options.Limits.MaxUntakenAnswerBytes / 2,
+        UnsentBytes = WatchOptions.UnsentBytesOf(options.Limits),
     };
 
     internal static RouterOptions RouterOptionsOf(NodeOptions options, DiskIdentity identity, ulong bootId) => new(identity.Name, bootId)

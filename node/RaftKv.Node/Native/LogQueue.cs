@@ -36,6 +36,9 @@ internal sealed class LogQueue
 
     public long Dropped => Interlocked.Read(ref _dropped);
 
+    /// <summary>Counts a line that was dropped before it reached this queue.</summary>
+    public void CountDropped() => Interlocked.Increment(ref _dropped);
+
     public void Add(string line)
     {
         byte[] bytes = Encode(line);

@@ -37,11 +37,12 @@ internal sealed class Passwords(HashQueue queue, bool allowsEmpty = false)
         ? throw new AccessRefusedException(ErrorCode.BadArgument, AccessRefusal.Other, $"{EmptyRefusal}; a user without one needs --no-password")
         : password;
 
-    public Task<string> HashAsync(string password, long deadline, CancellationToken gone)
+    public async Task<string> HashAsync(string password, long deadline, CancellationToken gone)
     {
         if (Encoding.UTF8.GetByteCount(password) is var bytes and > MaxBytes)
             throw new AccessRefusedException(ErrorCode.BadArgument, AccessRefusal.Other, $"the password has {bytes} bytes, the limit is {MaxBytes}");
-        return queue.RunAsync(Administrators, $"{Guid.NewGuid()}", () => BCrypt.Net.BCrypt.HashPassword(password, Cost), deadline, gone);
+        return await queue.RunAsync(
+            Administrators, $"{Guid.NewGuid()}", () => BCrypt.Net.BCrypt.HashPassword(password, Cost), deadline, gone);
     }
 
     /// <param name="user">Null if none has the name.</param>

@@ -197,14 +197,9 @@ internal sealed class Users(
     private async Task<string> HashAsync(Caller caller, string? password)
     {
         access.Demand(caller, AccessAction.Administer);
-        try
-        {
-            return password is null ? "" : await passwords.HashAsync(password, caller.Deadline, caller.Gone);
-        }
-        catch (AccessRefusedException refused)
-        {
-            throw ApiException.Of(refused);
-        }
+        if (password is null) return "";
+        Task<string> hashed = await Task.WhenAny([passwords.HashAsync(password, caller.Deadline, caller.Gone)]);
+        return Decide(access.State, _ => hashed.GetAwaiter().GetResult());
     }
 
     private async Task<AccessChanged> ChangeAsync(Caller caller, string what, Func<AccessRules, AccessChange?> decide)

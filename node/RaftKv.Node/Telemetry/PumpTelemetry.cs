@@ -16,7 +16,9 @@ internal sealed partial class PumpTelemetry : IPumpObserver, IAsyncDisposable
 
     private readonly NodeMetrics _metrics;
     private readonly ILogger _logger;
-    private readonly Channel<Action> _lines = Channel.CreateBounded<Action>(new BoundedChannelOptions(MaxWaitingLines) { FullMode = BoundedChannelFullMode.DropWrite, SingleReader = true });
+    private readonly Channel<Action> _lines = Channel.CreateBounded<Action>(
+        new BoundedChannelOptions(MaxWaitingLines) { FullMode = BoundedChannelFullMode.DropWrite, SingleReader = true },
+        itemDropped: static _ => LogQueue.StandardOutput.CountDropped());
     private readonly Task _writing;
     private readonly int[] _groups = new int[5];
     private volatile bool _isDiskStalled;

@@ -103,11 +103,14 @@ internal static class KvParameters
         : throw new ApiException(ErrorCode.BadArgument, $"'{text}' is not the number of a shard");
 
     /// <summary>In ms. Throws <see cref="ApiException"/>.</summary>
-    public static int ReadTimeoutMillis(IHeaderDictionary headers, Limits limits)
+    /// <param name="ignoresMalformed">Whether a malformed timeout counts as none, instead of being refused.</param>
+    public static int ReadTimeoutMillis(IHeaderDictionary headers, Limits limits, bool ignoresMalformed = false)
     {
         StringValues text = headers["RaftKv-Timeout"];
         if (text.Count == 0) return limits.DefaultDeadlineMillis;
-        return TryReadNumber(text, limits.MaxDeadlineMillis, out long millis) ? (int)millis : throw NotUpTo(limits.MaxDeadlineMillis, millis, ErrorCode.BadDeadline, $"RaftKv-Timeout: {text} is not a number of ms");
+        if (TryReadNumber(text, limits.MaxDeadlineMillis, out long millis)) return (int)millis;
+        if (ignoresMalformed) return limits.DefaultDeadlineMillis;
+        throw NotUpTo(limits.MaxDeadlineMillis, millis, ErrorCode.BadDeadline, $"RaftKv-Timeout: {text} is not a number of ms");
     }
 
     private static bool IsKeyInPath(in RequestTarget target) => target.Path.Length > Path.Length;

@@ -118,6 +118,19 @@ internal class RouterNode
         foreach (NodeId node in nodes) Links.BootIds[node] = BootOf(node);
     }
 
+    /// <summary>Makes all shards, which this node must lead, take their revisions from a sequencer that answers at once.</summary>
+    public InstantSequencer AdoptSequencer()
+    {
+        foreach (ShardDescription shard in Map.Shards)
+            Host.Worker.Propose(Now, new GroupId(shard.Id), FeatureLevel.Newest, KvRequest.AdoptCommand, null);
+        Tick();
+        InstantSequencer sequencer = new(this);
+        Router.Map.Since = 0;
+        Router.Sequence.Link = sequencer;
+        _ = new CrossShardCalls(Router, Host.Worker, Limits.Default);
+        return sequencer;
+    }
+
     /// <summary>n2 says that it is alive, in its first life, with nothing else to tell.</summary>
     public void HearFromN2() => Deliver(N2, FrameKind.NodeHeartbeat, [.. BitConverter.GetBytes(BootOf(N2)), .. new byte[1 + 8 + 4]]);
 

@@ -1,47 +1,35 @@
 using RaftKv.Contracts;
-using RaftKv.MultiRaft;
-using RaftKv.Raft;
 
 namespace RaftKv.Kv.Tests.Routing;
 
 /// <summary>One node leads two shards with one sequence. Shard 1 was last written at revision 11, and shard 2 at revision 12.</summary>
-public sealed class SerializableReadTests : ISequencerLink
+public sealed class SerializableReadTests
 {
     private readonly RouterNode _node = RouterNode.Alone(shards: 2);
-    private readonly List<Watermark> _watermarks = [];
-    private ulong _newest = 10;
-    private int _requests;
-    private bool _isSilent;
+    private readonly InstantSequencer _sequencer;
 
     public SerializableReadTests()
     {
-        foreach (ShardDescription shard in _node.Map.Shards)
-            _node.Host.Worker.Propose(_node.Now, new GroupId(shard.Id), FeatureLevel.Newest, KvRequest.AdoptCommand, null);
-        _node.Tick();
-        _node.Router.Map.Since = 0;
-        _node.Router.Sequence.Link = this;
-        _ = new CrossShardCalls(_node.Router, _node.Host.Worker, Limits.Default);
+        _sequencer = _node.AdoptSequencer();
         Assert.Equal((11UL, 12UL), (_node.Put(shard: 1).Ended.Revision, _node.Put(shard: 2).Ended.Revision));
-        _requests = 0;
+        _sequencer.Requests = 0;
     }
-
-    private WatermarkUpdate Update => new(new SequencerPosition(0, _newest), Since: 0, [.. _watermarks]);
 
     [Fact]
     public void A_read_of_an_idle_shard_names_the_newest_revision_and_asks_nobody() =>
-        Assert.Equal((12UL, 0), (Read().Answer?.ShardRevision, _requests));
+        Assert.Equal((12UL, 0), (Read().Answer?.ShardRevision, _sequencer.Requests));
 
     [Fact]
     public void A_node_that_has_seen_a_revision_beyond_its_watermarks_asks_the_sequencer_once()
     {
-        _node.Router.Sequence.Serializable.OnAnswer(new KvResponse { Revision = _newest = 20 });
-        Assert.Equal((20UL, 20UL, 1), (Read().Answer?.ShardRevision, Read().Answer?.ShardRevision, _requests));
+        _node.Router.Sequence.Serializable.OnAnswer(new KvResponse { Revision = _sequencer.Newest = 20 });
+        Assert.Equal((20UL, 20UL, 1), (Read().Answer?.ShardRevision, Read().Answer?.ShardRevision, _sequencer.Requests));
     }
 
     [Fact]
     public void A_revision_beyond_the_known_watermarks_is_not_taken_for_a_future_one()
     {
-        _newest = 20;
+        _sequencer.Newest = 20;
         Assert.True(Read(revision: 20).Answer!.Existed);
         Assert.Equal(ErrorCode.BadRevision, Read(revision: 21).Answer!.Error);
     }
@@ -51,10 +39,10 @@ public sealed class SerializableReadTests : ISequencerLink
     [InlineData(false)]
     public void Without_the_sequencer_a_read_names_only_what_its_replica_has_and_the_next_one_does_not_wait(bool isBehind)
     {
-        _isSilent = true;
-        _watermarks.Add(new Watermark(_node.Map.Shards[0].Range, _newest = 20));
-        if (isBehind) _node.Router.Sequence.OnUpdate(_node.Now, Update);
-        else _node.Router.Sequence.Serializable.OnAnswer(new KvResponse { Revision = _newest });
+        _sequencer.IsSilent = true;
+        _sequencer.Watermarks.Add(new Watermark(_node.Map.Shards[0].Range, _sequencer.Newest = 20));
+        if (isBehind) _node.Router.Sequence.OnUpdate(_node.Now, _sequencer.Update);
+        else _node.Router.Sequence.Serializable.OnAnswer(new KvResponse { Revision = _sequencer.Newest });
 
         SerializableGet first = Read();
         _node.After(_node.Router.Options.RetryMicros);
@@ -62,29 +50,12 @@ public sealed class SerializableReadTests : ISequencerLink
         _node.After(_node.Router.Options.RetryMicros);
         Assert.Equal((11UL, 11UL), (first.Answer?.ShardRevision, Read().Answer?.ShardRevision));
 
-        _isSilent = false;
+        _sequencer.IsSilent = false;
         _node.After(4 * _node.Router.Options.RetryMicros);
         Read();
         _node.Tick();
-        Assert.InRange(Read().Answer?.ShardRevision ?? 0, 20UL, _newest);
+        Assert.InRange(Read().Answer?.ShardRevision ?? 0, 20UL, _sequencer.Newest);
     }
-
-    void ISequencerLink.Ask(RevisionRequest request, bool isRepeated)
-    {
-        _requests++;
-        if (_isSilent) return;
-        List<ulong> firsts = [];
-        foreach (RevisionReservation reservation in request.Reservations)
-        {
-            firsts.Add(_newest + 1);
-            _watermarks.Add(new Watermark(reservation.Hashes, _newest += reservation.Count));
-        }
-
-        RevisionAnswer answer = new(request.Id, firsts, Update);
-        _node.Host.Worker.PostCompletion((Action<long>)(now => _node.Router.Sequence.OnAnswer(now, answer)));
-    }
-
-    void ISequencerLink.AwaitUpdate(SequencerPosition known, bool isRepeated) => Assert.Fail("Only watches wait for an update.");
 
     private SerializableGet Read(ulong revision = 0)
     {

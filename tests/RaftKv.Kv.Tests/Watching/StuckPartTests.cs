@@ -4,7 +4,6 @@ using RaftKv.Kv.Tests.Routing;
 using RaftKv.Kv.Tests.StateMachine;
 using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Wire;
-using RaftKv.Raft;
 
 namespace RaftKv.Kv.Tests.Watching;
 
@@ -12,25 +11,19 @@ namespace RaftKv.Kv.Tests.Watching;
 /// A hub over the real router and two shards, on a virtual clock. The test is the sequencer, and the coordinator of transactions that it
 /// leaves undecided. Each theory runs with watchers of single keys, which use the feed of shard 1, and with watchers of prefixes.
 /// </summary>
-public sealed class StuckPartTests : ISequencerLink
+public sealed class StuckPartTests
 {
     private readonly RouterNode _node = RouterNode.Alone(shards: 2);
-    private readonly List<Watermark> _watermarks = [];
+    private readonly InstantSequencer _sequencer;
     private readonly Queue<Action> _answers = [];
     private readonly PriorityQueue<Action, long> _paused = new();
     private readonly List<WatchNote> _notes = [];
     private readonly WatchStream _stream;
-    private ulong _newest = 10;
     private int _lockReads;
 
     public StuckPartTests()
     {
-        foreach (ShardDescription shard in _node.Map.Shards)
-            _node.Host.Worker.Propose(_node.Now, new GroupId(shard.Id), FeatureLevel.Newest, KvRequest.AdoptCommand, null);
-        _node.Tick();
-        _node.Router.Map.Since = 0;
-        _node.Router.Sequence.Link = this;
-        _ = new CrossShardCalls(_node.Router, _node.Host.Worker, Limits.Default);
+        _sequencer = _node.AdoptSequencer();
         WatchHub hub = new(new WatchOptions(), _node.Router.Map, Read, then => _paused.Enqueue(then, _node.Now + 100_000));
         _stream = new WatchStream(hub, () => { });
     }
@@ -67,7 +60,7 @@ public sealed class StuckPartTests : ISequencerLink
         Watch(1, "m", isPrefix);
         ulong before = Put("m");
         TxnId id = Prepare("m");
-        ulong decided = ++_newest;
+        ulong decided = ++_sequencer.Newest;
         Put("a");
         Pass(seconds: 3);
         Watch(2, "m", isPrefix, start: before);
@@ -125,9 +118,9 @@ public sealed class StuckPartTests : ISequencerLink
     {
         Watch(0, "a", isPrefix: false);
         Watch(1, "m", isPrefix: false);
-        _newest += 100;
+        _sequencer.Newest += 100;
         TxnId id = Prepare("m");
-        (ulong prepared, ulong decided) = (_newest, ++_newest);
+        (ulong prepared, ulong decided) = (_sequencer.Newest, ++_sequencer.Newest);
         Put("a");
         Pass(seconds: 3);
         _node.Host.Worker.Propose(_node.Now, _node.Group.Group, FeatureLevel.Newest, KvRequest.CompactTo(prepared).Encode(), null);
@@ -158,23 +151,6 @@ public sealed class StuckPartTests : ISequencerLink
         }
     }
 
-    void ISequencerLink.Ask(RevisionRequest request, bool isRepeated)
-    {
-        List<ulong> firsts = [];
-        foreach (RevisionReservation reservation in request.Reservations)
-        {
-            firsts.Add(_newest + 1);
-            _watermarks.Add(new Watermark(reservation.Hashes, _newest += reservation.Count));
-        }
-
-        RevisionAnswer answer = new(request.Id, [.. firsts], new WatermarkUpdate(new(0, _newest), Since: 0, [.. _watermarks]));
-        _node.Host.Worker.PostCompletion((Action<long>)(now => _node.Router.Sequence.OnAnswer(now, answer)));
-    }
-
-    void ISequencerLink.AwaitUpdate(SequencerPosition known, bool isRepeated)
-    {
-    }
-
     /// <summary>A key of shard 1 that begins with the prefix.</summary>
     private byte[] KeyOf(string prefix) =>
         Enumerable.Range(0, 100).Select(i => Encoding.ASCII.GetBytes($"{prefix}{i}")).First(key => _node.Map.ByKey(key).Id == 1);
@@ -197,7 +173,7 @@ public sealed class StuckPartTests : ISequencerLink
     private TxnId Prepare(string prefix)
     {
         KvRequest txn = new(KvOperation.Txn, default, new KvTxn([], [new KvRequest(KvOperation.Put, KeyOf(prefix))], []).Encode());
-        TxnPart part = new(new TxnId(_newest, 1, 1, 0), 1, txn.Encode()) { Home = ulong.MaxValue };
+        TxnPart part = new(new TxnId(_sequencer.Newest, 1, 1, 0), 1, txn.Encode()) { Home = ulong.MaxValue };
         Call(part.As(KvOperation.Prepare), hash: 0);
         return part.Id;
     }
