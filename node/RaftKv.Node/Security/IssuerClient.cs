@@ -44,8 +44,11 @@ internal sealed class IssuerClient(string? authorityFile, string? tokenFile)
             if (isHttps && tokenFile is not null)
                 client.DefaultRequestHeaders.Authorization = new("Bearer", (await File.ReadAllTextAsync(tokenFile, late.Token)).Trim());
             HttpDocumentRetriever documents = new(client) { RequireHttps = isHttps };
+            string discovery = $"{issuer.TrimEnd('/')}/.well-known/openid-configuration";
+
+            // The library does not cancel a request that is in flight. Disposing the client does.
             OpenIdConnectConfiguration found =
-                await OpenIdConnectConfigurationRetriever.GetAsync($"{issuer.TrimEnd('/')}/.well-known/openid-configuration", documents, late.Token);
+                await OpenIdConnectConfigurationRetriever.GetAsync(discovery, documents, late.Token).WaitAsync(late.Token);
             if (found.Issuer != issuer) throw new IOException($"its discovery document names another issuer, {found.Issuer}");
             return [.. (found.JsonWebKeySet?.Keys ?? []).Select(KeyOf).Where(static key => key.Forms.Count > 0)];
         }
@@ -55,6 +58,7 @@ internal sealed class IssuerClient(string? authorityFile, string? tokenFile)
             throw new IOException(cause switch
             {
                 CertificateException or AuthenticationException => cause.Message,
+                OperationCanceledException => "it has not answered in time",
                 _ when cause.Data[HttpDocumentRetriever.StatusCode] is HttpStatusCode status => $"it answers with status {(int)status}",
                 _ when cause.Message.StartsWith("IDX", StringComparison.Ordinal) => "its documents are malformed, or name a URL without https://",
                 _ => ShownCertificate.Printable(cause.Message),
