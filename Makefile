@@ -11,7 +11,7 @@ export DOTNET_NOLOGO = 1
 export DOTNET_CLI_TELEMETRY_OPTOUT = 1
 
 .DEFAULT_GOAL := help
-.PHONY: help build up test test-long faults upgrade-test real-programs sim sim-scheduler etcd-diff golden mutants bench profile jepsen jepsen-all soak failover changes kill-table microbench console console-test dist dist-test image deploy-test fmt clean
+.PHONY: help build up test test-long faults upgrade-test real-programs sim sim-scheduler etcd-diff golden mutants bench profile jepsen jepsen-all soak bad-days failover changes kill-table microbench console console-test dist dist-test image deploy-test fmt clean
 
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z][a-z-]*:.*## / { printf "%-14s %s\n", $$1, $$2 } \
@@ -101,6 +101,13 @@ soak: ## Run mixed faults for two hours; MINUTES=120, SEED=1, OUT=out/soak; an i
 	@tests/deps.sh run
 	@$(MAKE) --no-print-directory build
 	@exec bin/jepsen-style soak $(if $(MINUTES),--minutes $(MINUTES)) $(if $(SEED),--seed $(SEED)) $(if $(OUT),--out $(OUT))
+
+bad-days: ## Measure sick nodes, slow disks and links, overload and mass expiry, compared with etcd; about 90 minutes, as root
+## CASES=sick/3,crowd selects cases; REPS=1, ETCD=program. An interrupted run resumes; FRESH=1 starts over
+	@tests/deps.sh test
+	@$(MAKE) --no-print-directory build
+	@RAFTKV_NODE=$$(build/build.sh release) && export RAFTKV_NODE && exec bin/jepsen-style bad-days $(if $(CASES),--cases '$(CASES)') \
+		$(if $(REPS),--reps $(REPS)) $(if $(ETCD),--etcd $(ETCD)) $(if $(FRESH),--fresh)
 
 failover: ## Measure how long writes stall when a leader fails, compared with etcd
 ## REPS=20, FAULTS=kill,pause,isolate,stop,hang. An interrupted run resumes; FRESH=1 starts over

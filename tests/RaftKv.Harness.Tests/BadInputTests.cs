@@ -30,6 +30,8 @@ public sealed class BadInputTests : IDisposable
     [InlineData("no-such.json: Could not find file", "run", "no-such.json")]
     [InlineData("no-such.jsonl: Could not find file", "check", "no-such.jsonl")]
     [InlineData("there is no fault 'sigh' of leaders; there are kill, pause, isolate, stop, hang", "failover", "--faults", "kill,sigh")]
+    [InlineData("--cases 'sick/4' matches no case; jepsen-style bad-days --list shows them", "bad-days", "--cases", "crowd,sick/4")]
+    [InlineData("--reps 0: must be from 1 to 100", "bad-days", "--reps", "0")]
     [InlineData("--faults names none", "failover", "--faults", ",")]
     [InlineData("--reps 0: must be from 1 to 10000", "failover", "--reps", "0")]
     [InlineData("--shards 999: must be from 1 to 256", "failover", "--shards", "999")]

@@ -49,8 +49,8 @@ internal abstract class BadDay(string name, ClusterShape shape)
 
     public abstract Task<Observation> RunAsync(FailoverCluster cluster, CancellationToken stop);
 
-    /// <summary>Returns the names of the figures that miss their goal.</summary>
-    public abstract IEnumerable<string> Misses(Medians medians);
+    /// <summary>Returns the names of the figures that miss their goal, or null if the goal needs a run of etcd that is missing.</summary>
+    public abstract IEnumerable<string>? Misses(Medians medians);
 
     protected static int FailuresIn(IEnumerable<LoggedCall> calls) => calls.Count(call => call.Failure is not null);
 

@@ -8,10 +8,10 @@ namespace RaftKv.Harness.BadDays;
 
 /// <summary>The median figures of one case.</summary>
 /// <param name="Etcd">Null if the case did not run on etcd.</param>
-/// <param name="Missed">The names of RaftKv's figures that miss their goal.</param>
+/// <param name="Missed">The names of RaftKv's figures that miss their goal, or null if the case was not judged.</param>
 internal sealed record BadDayRow(
     string Case, [property: JsonPropertyName("raftkv")] IReadOnlyDictionary<string, double> Own, IReadOnlyDictionary<string, double>? Etcd,
-    ImmutableArray<string> Missed);
+    IReadOnlyList<string>? Missed);
 
 /// <summary>The document that <c>bad-days -o json</c> writes.</summary>
 internal sealed record BadDayOutput(string Build, string? Etcd, ImmutableArray<BadDayRow> Rows);
@@ -31,7 +31,7 @@ internal static class BadDayText
         {
             Medians medians = new(
                 MediansOf(day.Name, RaftKvFailover.Name)!, MediansOf(day.Control, RaftKvFailover.Name), MediansOf(day.Name, EtcdFailover.Name));
-            return new BadDayRow(day.Name, medians.Own, medians.Etcd, [.. day.Misses(medians)]);
+            return new BadDayRow(day.Name, medians.Own, medians.Etcd, day.Misses(medians)?.ToList());
         }
 
         Dictionary<string, double>? MediansOf(string? name, string system) => results
@@ -69,8 +69,12 @@ internal static class BadDayText
     private static Cell[] CellsOf(BadDayRow row, IReadOnlyList<string> columns) =>
     [
         new(row.Case, "bold"),
-        .. columns.Select(name => new Cell(
-            Number(row.Own[name]) + (row.Etcd is null ? "" : $" ({Number(row.Etcd[name])})"), row.Missed.Contains(name) ? "yellow" : null)),
-        row.Missed.IsEmpty ? new Cell("met", "green") : new Cell($"MISSED: {string.Join(", ", row.Missed)}", "yellow"),
+        .. columns.Select(name => new Cell(Number(row.Own[name]) + (row.Etcd is null ? "" : $" ({Number(row.Etcd[name])})"))),
+        row.Missed switch
+        {
+            null => new Cell("not judged without etcd", "grey"),
+            [] => new Cell("met", "green"),
+            _ => new Cell($"MISSED: {string.Join(", ", row.Missed)}", "yellow"),
+        },
     ];
 }

@@ -33,7 +33,8 @@ internal sealed class SlowCluster(bool areDisks, int millis)
         return Observation.Of(slow, (Calls, slow.Length), (Failed, FailuresIn(slow)), (P50, MillisAt(0.5, slow)), (EndedLeases, calls.EndedLeases));
     }
 
-    public override IEnumerable<string> Misses(Medians medians) => medians.Own[Failed] > medians.Etcd?[Failed] ? [Failed] : [];
+    public override IEnumerable<string>? Misses(Medians medians) =>
+        medians.Etcd is null ? null : medians.Own[Failed] > medians.Etcd[Failed] ? [Failed] : [];
 
     private LeaderFault NewFault() => areDisks
         ? new SlowSyncs(TimeSpan.FromMilliseconds(millis))

@@ -16,6 +16,12 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
     /// <summary>See <see cref="ShardReport.WaitsFor"/>.</summary>
     public string WaitsFor(GroupId shard) => _runs.GetValueOrDefault(shard)?.WaitsFor ?? "";
 
+    /// <summary>
+    /// Whether a shard that has waited this long for its split refuses new transactions. It does so only half of the time, so that one
+    /// transaction that cannot end does not keep all others out. The periods grow, so that slow transactions can drain too.
+    /// </summary>
+    public static bool HoldsOffTransactions(long rounds) => rounds / (rounds < 16 ? 2 : 8) % 2 == 0;
+
     /// <summary>The scheduler's hints are not worth a slow election. Only an operator or a drain moves the controller's leader.</summary>
     public void MoveLeader(long now, GroupId shard, Term term, NodeId to)
     {
@@ -73,8 +79,7 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
 #endif
         if (mayHaveParts && group.IsSettledLeader && worker.MachineOf(split.Shard) is KvStateMachine shard)
         {
-            // Every other two rounds, so that one transaction that cannot end does not keep all others out.
-            if (tenths / 20 % 2 == 0) sequence.Close(split.Shard, now + (options.RoundMicros / 2));
+            if (HoldsOffTransactions(rounds: tenths / 10)) sequence.Close(split.Shard, now + (options.RoundMicros / 2));
             if (shard.Unfinished.HasTransactions) return "its transactions over shards to end";
         }
 

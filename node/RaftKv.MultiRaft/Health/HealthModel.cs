@@ -92,9 +92,9 @@ internal sealed class HealthModel
     /// <summary>Whether the peer's heartbeats are overdue, even if none has ever arrived.</summary>
     public bool IsSilent(NodeId peer) => _links.GetValueOrDefault(peer)?.IsSilent(_now) == true;
 
-    /// <summary>Whether the peer is healthy, and its log is fast enough for an election that clients hardly notice.</summary>
-    public bool TakesOverQuickly(NodeId peer) => _links.GetValueOrDefault(peer)?.Report is not { } report
-        || (report.Verdict.IsHealthy && report.Measures.Of(HealthCause.SlowLog) < _unitMicros);
+    /// <summary>Whether the peer is healthy, and its log and link are fast enough for an election that fails no call.</summary>
+    public bool TakesOverQuickly(NodeId peer) => _links.GetValueOrDefault(peer) is not { Report: { } report } link
+        || (report.Verdict.IsHealthy && Math.Max(report.Measures.Of(HealthCause.SlowLog), link.RoundTrips.Median) < _unitMicros);
 
     /// <summary>
     /// Whether this node is degraded, and the peer is clearly better in that respect. The peer may be degraded only by a milder cause, so

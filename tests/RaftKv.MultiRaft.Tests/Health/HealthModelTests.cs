@@ -223,6 +223,7 @@ public sealed class HealthModelTests
         SetLinksOfLastNode(700_000);
         After(seconds: 1);
         Assert.Equal([FastRoundTrip, FastRoundTrip, 700_000], _models.Select(model => model.RoundTripMicros));
+        Assert.False(_models[2].TakesOverQuickly(Some.Node(0)));
         SetLinksOfLastNode(9_000_000);
         After(seconds: 1);
         Assert.Equal(2_000_000, _models[2].RoundTripMicros);
