@@ -1,4 +1,4 @@
-namespace RaftKv.Controller.Tests.Agent;
+namespace RaftKv.Controller.Tests;
 
 public sealed class SplitDrainTests
 {
