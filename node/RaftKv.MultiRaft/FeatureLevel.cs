@@ -14,7 +14,8 @@ namespace RaftKv.MultiRaft;
 /// <item><term>2</term><description>protocol 4: an entry has a budget of bytes, and deleted keys count against no limit; the sweep waits
 /// for watches; the length of the history is a setting; a shard may take its revisions from the sequencer</description></item>
 /// <item><term>3</term><description>protocol 5: with one sequence, a lease id is unique in the cluster; a guest row names the user who
-/// caused it; a split drops the copies of leases that a half does not need</description></item>
+/// caused it; a split drops the copies of leases that a half does not need; one transaction may end many expired
+/// leases</description></item>
 /// </list>
 /// <list type="bullet">
 /// <item>An entry names the level that its leader wrote it at. A replica that applies it raises its shard's level to that, and applies

@@ -551,6 +551,42 @@ public enum Mutant
     /// <summary>A key whose expiry was postponed admits no new lock even after it has been overwritten.</summary>
     OverwrittenKeyStaysDue,
 
+    /// <summary>A batch of expired leases takes a lease whose key another transaction has locked.</summary>
+    BatchTakesLockedLease,
+
+    /// <summary>The home shard ends a lease of a batch that a participant has left out.</summary>
+    BatchEndsUnlockedLease,
+
+    /// <summary>A participant ends all leases that it has locked, also those that the home shard has kept.</summary>
+    BatchCommitsAllItLocked,
+
+    /// <summary>A batch ends a lease that is not due.</summary>
+    BatchEndsLiveLease,
+
+    /// <summary>All leases of a batch end at the same revision.</summary>
+    BatchSharesOneRevision,
+
+    /// <summary>A shard takes all leases of a batch, however many keys they have.</summary>
+    BatchOutgrowsBudget,
+
+    /// <summary>Leases end in batches while a node may still run release 1.2.</summary>
+    BatchBeforeUpgrade,
+
+    /// <summary>A batch includes leases that need a silent shard.</summary>
+    BatchNeedsSilentShard,
+
+    /// <summary>No further batch starts while one waits for a silent shard.</summary>
+    StuckBatchHoldsUpOthers,
+
+    /// <summary>A lease that a batch has left out gets no revoke of its own.</summary>
+    SkippedLeaseStaysInBatches,
+
+    /// <summary>No lease of a failed batch is tried alone.</summary>
+    FailedBatchIsOnlyRepeated,
+
+    /// <summary>A waiting write's claim on one lease keeps a whole batch from preparing.</summary>
+    ClaimHoldsUpBatch,
+
     /// <summary>A write that has met a lock is appended again at each retry.</summary>
     LockedWriteAppendedAgain,
 

@@ -1,60 +1,131 @@
 using RaftKv.Contracts;
+using RaftKv.MultiRaft;
 using RaftKv.Raft;
 
 namespace RaftKv.Kv;
 
-/// <summary>Revokes those expired leases of one shard that have keys in other shards. It runs on the node that leads the shard.</summary>
+/// <summary>Ends those expired leases of one shard that have keys in other shards. It runs on the node that leads the shard.</summary>
 /// <remarks>
-/// It visits the leases round-robin, and the <see cref="AdmissionWindow"/> refuses those that need a silent shard. An unavailable shard
-/// therefore does not hold up the expiry of unrelated leases. Only the STEP thread may use this class.
+/// It visits the leases round-robin, and ends them in one <see cref="LeaseBatch"/> at a time, so batches grow with the backlog. A lease
+/// that could hold up a batch gets a revoke of its own, which may wait for locks or for a silent shard. Only the STEP thread may use this
+/// class.
 /// </remarks>
 internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, GroupId group)
 {
     private const int MaxRevokesInFlight = 64;
-    private const int MaxLeasesPerPass = 1_024;
 
-    private readonly HashSet<long> _revoking = [];
+    /// <summary>The ids of the leases that are in a transaction or in <see cref="_leftOver"/>.</summary>
+    private readonly HashSet<long> _ending = [];
+
+    /// <summary>The leases that a batch could not end, and that wait for a revoke of their own.</summary>
+    private readonly Queue<LeaseTicket> _leftOver = [];
+
+    /// <summary>The shards that the newest batch needs, or null if that batch has ended.</summary>
+    private ShardDescription[]? _batchShards;
+    private int _revokesInFlight;
     private int _cursor;
 
-    /// <summary>How often the timeout of a revoke has been doubled since no lease was last due.</summary>
+    /// <summary>How often the timeout of a transaction has been doubled since no lease was last due.</summary>
     private int _timeouts;
 
     private bool Leads => host.Worker.Find(group) is { IsSettledLeader: true };
 
+    private bool MayRevoke => _revokesInFlight < MaxRevokesInFlight;
+
     public void StartRevokes()
     {
         if (!host.Router.Map.HasOneSequence || !Leads) return;
-        if (host.Worker.MachineOf(group) is not KvStateMachine { Unfinished.DueLeases: var expired, Members.Range: var owned }) return;
+        if (host.Worker.MachineOf(group) is not KvStateMachine { Unfinished.DueLeases: var expired } shard) return;
         if (expired.Count == 0) _timeouts = 0;
-        for (int left = Math.Min(expired.Count, MaxLeasesPerPass); left > 0 && _revoking.Count < MaxRevokesInFlight; left--)
+        while (MayRevoke && _leftOver.TryDequeue(out LeaseTicket due))
+        {
+            if (expired.Contains(due)) _ = RevokeAsync(due);
+            else _ending.Remove(due.Lease.Id);
+        }
+
+        // A batch that waits for a silent shard must not hold up the leases that do not need that shard.
+        bool isBatchRunning = _batchShards is not null && !Array.Exists(_batchShards, IsSilent);
+#if MUTANTS
+        isBatchRunning |= Mutants.On(Mutant.StuckBatchHoldsUpOthers) && _batchShards is not null;
+#endif
+        if (!isBatchRunning) VisitNext(shard, expired);
+    }
+
+    private void VisitNext(KvStateMachine shard, IReadOnlyList<LeaseTicket> expired)
+    {
+        // A shard reaches this level only after all nodes of the cluster have been upgraded, so every participant knows batches.
+        bool mayBatch = shard.FeatureLevel >= FeatureLevel.WithUniqueLeases;
+        ShardDescription[] silent = [.. host.Router.Map.Current.Shards.Where(IsSilent)];
+#if MUTANTS
+        mayBatch |= Mutants.On(Mutant.BatchBeforeUpgrade);
+        if (Mutants.On(Mutant.BatchNeedsSilentShard)) silent = [];
+#endif
+        List<LeaseTicket> batch = [];
+        for (int left = Math.Min(expired.Count, LeaseBatch.MaxLength); left > 0 && (mayBatch || MayRevoke); left--)
         {
             _cursor = (_cursor + 1) % expired.Count;
             LeaseTicket due = expired[_cursor];
-            if (owned.Contains(due.Lease.Home) && _revoking.Add(due.Lease.Id)) _ = RevokeAsync(due);
+            if (!shard.Members.Range.Contains(due.Lease.Home) || _ending.Contains(due.Lease.Id)) continue;
+            if (mayBatch && !Array.Exists(silent, other => LeaseSpread.Touches(due.Spread, other.Range))) batch.Add(due);
+            else if (MayRevoke) _ = RevokeAsync(due);
         }
+
+        if (batch.Count > 0) _ = EndBatchAsync(batch);
     }
 
-    /// <summary>
-    /// Revokes one expired lease in a cross-shard transaction, whose time starts when the window admits it. It then starts revoking further
-    /// expired leases at once, instead of waiting for the next periodic check.
-    /// </summary>
+    private async Pending<bool> EndBatchAsync(List<LeaseTicket> batch)
+    {
+        ulong spread = batch.Aggregate(0UL, static (bits, due) => bits | due.Spread);
+        ShardDescription[] shards = _batchShards = ShardsOf(spread);
+        foreach (LeaseTicket due in batch) _ending.Add(due.Lease.Id);
+        KvResponse? answer = await RunAsync(LeaseBatch.Of(batch).ToRequest(), batch[0].Lease.Home, spread);
+        if (_batchShards == shards) _batchShards = null;
+
+        // If a batch fails as a whole, some of its leases are tried alone. Leases then end even while every batch fails.
+        List<bool> hasEnded = answer is null ? [] : answer.Decision?.Path ?? [.. new bool[MaxRevokesInFlight]];
+#if MUTANTS
+        if (Mutants.On(answer?.Error is null ? Mutant.SkippedLeaseStaysInBatches : Mutant.FailedBatchIsOnlyRepeated)) hasEnded = [];
+#endif
+        foreach (var (position, due) in batch.Index())
+        {
+            if (position < hasEnded.Count && !hasEnded[position]) _leftOver.Enqueue(due);
+            else _ending.Remove(due.Lease.Id);
+        }
+
+        return ContinueAfter(answer);
+    }
+
     private async Pending<bool> RevokeAsync(LeaseTicket due)
     {
-        ShardDescription[] shards = [.. host.Router.Map.Current.Shards.Where(shard => LeaseSpread.Touches(due.Spread, shard.Range))];
-        if (await host.Window.EnterAsync(shards, client: null) is not null || !Leads)
-        {
-            _revoking.Remove(due.Lease.Id);
-            return false;
-        }
+        _ending.Add(due.Lease.Id);
+        _revokesInFlight++;
+        KvResponse? answer = await RunAsync(new LeaseRequest([due.Lease]).As(KvOperation.Revoke), due.Lease.Home, due.Spread);
+        _revokesInFlight--;
+        _ending.Remove(due.Lease.Id);
+        return ContinueAfter(answer);
+    }
 
-        byte[] revoke = new LeaseRequest([due.Lease]).As(KvOperation.Revoke).Encode();
+    /// <summary>Runs a cross-shard transaction, whose time starts when the window admits it. Returns null if it has not started.</summary>
+    private async Pending<KvResponse?> RunAsync(KvRequest request, ulong home, ulong spread)
+    {
+        if (await host.Window.EnterAsync(ShardsOf(spread), client: null) is not null || !Leads) return null;
         int timeouts = _timeouts;
         PlanCalls calls = host.BackgroundCalls(timeouts);
-        TxnPlan plan = new(calls, coordinator, revoke, due.Lease.Home) { Spread = due.Spread, IsExpiry = true };
-        KvResponse answer = await plan.RunAsync();
-        _revoking.Remove(due.Lease.Id);
+        KvResponse answer = await new TxnPlan(calls, coordinator, request.Encode(), home) { Spread = spread, IsExpiry = true }.RunAsync();
         if (answer.Error is not null && calls.MustStop) _timeouts = Math.Max(_timeouts, timeouts + 1);
-        if (answer.Error is null) StartRevokes();
-        return answer.Error is null;
+        return answer;
     }
+
+    /// <summary>After a success, further leases end at once. After a failure, they wait for the next periodic check.</summary>
+    private bool ContinueAfter(KvResponse? answer)
+    {
+        if (answer is not { Error: null }) return false;
+        StartRevokes();
+        return true;
+    }
+
+    private ShardDescription[] ShardsOf(ulong spread) =>
+        [.. host.Router.Map.Current.Shards.Where(shard => LeaseSpread.Touches(spread, shard.Range))];
+
+    private bool IsSilent(ShardDescription shard) => host.Window.IsSilent(shard.Id);
 }

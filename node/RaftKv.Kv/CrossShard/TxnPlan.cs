@@ -23,6 +23,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     private readonly KvRequest _request = KvRequest.Decode(encoded);
     private TxnRequest? _etcdTxn;
     private KvTxn? _httpTxn;
+    private LeaseBatch? _leaseBatch;
     private UsedRange[] _uses = [];
     private List<LeaseTicket> _tickets = [];
     private TxnId _id;
@@ -44,8 +45,8 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     public ulong Spread { get; set; }
 
     /// <summary>
-    /// Whether the write revokes an expired lease. The home shard then checks that the lease really has expired. The admission window must
-    /// have admitted such a write already.
+    /// Whether the write ends expired leases. The home shard then checks that they really have expired. The admission window must have
+    /// admitted such a write already.
     /// </summary>
     public bool IsExpiry { get; init; }
 
@@ -93,6 +94,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
         ParsedWrite parsed = new(_request);
         _etcdTxn = parsed.Etcd;
         _httpTxn = parsed.Txn;
+        _leaseBatch = parsed.LeaseBatch;
         _uses = parsed.Footprint.Uses.ToArray();
         _id = coordinator.NewId(calls.Watermarks.Position.Newest);
         Pending<bool> finished = new();
@@ -331,6 +333,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
     /// </summary>
     private KvRequest RequestFor(Division division, ShardDescription shard)
     {
+        if (_leaseBatch is not null) return _leaseBatch.PartOf(shard.Range).ToRequest();
         if (division.HomeHasAllKeys) return _request.Operation is KvOperation.Revoke or KvOperation.Grant ? _request : s_emptyTxn;
         byte[] part = _etcdTxn is not null ? EtcdParts.PartOf(_etcdTxn, shard.Range) : TxnReader.PartOf(_httpTxn!, shard.Range);
         return new KvRequest(_request.Operation, default, part);

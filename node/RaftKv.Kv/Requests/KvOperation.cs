@@ -102,6 +102,9 @@ public enum KvOperation : byte
     /// <summary>Lets a shard serve again after a restore or a recovery: see <see cref="Kv.Reopen"/>.</summary>
     Reopen = 35,
 
+    /// <summary>Ends the expired leases of a <see cref="LeaseBatch"/>. It occurs only inside a <see cref="TxnPart"/>.</summary>
+    EndLeases = 36,
+
     /// <summary>Replicas are compared at this entry. Its value, u64, is the id of a deep check, or 0.</summary>
     Check = 40,
 }
@@ -163,6 +166,7 @@ internal sealed record OperationInfo(OperationKind Kind, byte Level, Action<KvRe
         KvOperation.KeepHistory => new(Write, WithBudget, r => HistoryRule.Decode(r.Value)) { LeaderCommand = "a rule of history" },
         KvOperation.Adopt => new(Write, WithBudget) { LeaderCommand = "an adoption" },
         KvOperation.Reopen => new(Write, WithBudget, r => Reopen.Decode(r.Value)) { LeaderCommand = "a reopening" },
+        KvOperation.EndLeases => new(Write, WithUniqueLeases, r => LeaseBatch.Decode(r.Value)) { LeaderCommand = "a batch of leases" },
         KvOperation.Fill => new(Write, WithBudget) { LeaderCommand = "a fill", NeedsRevision = true },
         KvOperation.Check => new(Write, WithBudget, ExpectNumber) { LeaderCommand = "a check" },
         KvOperation.Admit => new(RepeatableWrite, WithBudget, r => LeaseTicket.Decode(r.Value)) { NeedsRevision = true },

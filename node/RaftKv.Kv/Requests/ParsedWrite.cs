@@ -14,12 +14,15 @@ internal sealed class ParsedWrite
         Request = request;
         if (request.Operation == KvOperation.EtcdTxn) Etcd = etcd ?? EtcdTxn.Decode(request.Value);
         if (request.Operation == KvOperation.Txn) Txn = KvTxn.Decode(request.Value);
+        if (request.Operation == KvOperation.EndLeases) LeaseBatch = LeaseBatch.Decode(request.Value);
         Footprint = Etcd is not null ? Footprint.Of(Etcd) : Txn is not null ? Footprint.Of(Txn) : Footprint.Of(request);
     }
 
     public TxnRequest? Etcd { get; }
 
     public KvTxn? Txn { get; }
+
+    public LeaseBatch? LeaseBatch { get; }
 
     /// <summary>The request of a part.</summary>
     public static ParsedWrite Of(TxnPart part) => new(KvRequest.Decode(part.Request));

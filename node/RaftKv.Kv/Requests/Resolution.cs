@@ -5,7 +5,7 @@ namespace RaftKv.Kv;
 /// <summary>Records that the home shard has committed a cross-shard transaction, at which revision and with which branches.</summary>
 /// <param name="Path">
 /// The branches that the transaction took. The list has one entry for the transaction and one for each nested transaction that ran, in
-/// execution order. An entry is true if the comparisons held.
+/// execution order. An entry is true if the comparisons held. For a <see cref="LeaseBatch"/>, an entry is true if its lease has ended.
 /// </param>
 /// <remarks><code>revision u64 | list of u8</code></remarks>
 public sealed record TxnDecision(ulong Revision, List<bool> Path)

@@ -77,7 +77,15 @@ internal sealed class LockClaims(long lifeMicros)
         // A Prepare that is repeated has its locks already, and others may be waiting for just those.
         TxnPart part = TxnPart.Decode(step.Value);
         if (shard.Unfinished.HasPart(part.Id)) return null;
-        LockSet wanted = new(ParsedWrite.Of(part), shard.Members.Range);
+
+        // A claim on one lease must not hold up a whole batch. A batch cannot starve the claimant, because it never waits for a lock.
+        ParsedWrite write = ParsedWrite.Of(part);
+        bool ignoresClaims = write.LeaseBatch is not null;
+#if MUTANTS
+        ignoresClaims &= !Mutants.On(Mutant.ClaimHoldsUpBatch);
+#endif
+        if (ignoresClaims) return null;
+        LockSet wanted = new(write, shard.Members.Range);
         if (expiries.Any(wanted.CollidesWith)) return TxnId.Oldest;
         return _byShard.GetValueOrDefault(shard.Group)?.Take(MaxComparedClaims)
             .Where(claim => claim.Key.IsOlderThan(part.Id with { Retries = 0 }) && claim.Value.Wanted?.CollidesWith(wanted) == true)

@@ -1,5 +1,6 @@
 using RaftKv.Contracts;
 using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Ports;
 
 namespace RaftKv.Kv.Tests.Routing;
 
@@ -9,12 +10,14 @@ internal sealed class SequencedNode : RouterNode, ISequencerLink
     private readonly CrossShardCalls _crossShard;
     private ulong _newest = 100;
 
-    public SequencedNode()
-        : base(ShardMap.Initial(["n1", "n2"], 2, 1))
+    /// <param name="shards">If there is a third shard, it is on n3.</param>
+    public SequencedNode(int shards = 2, IClusterKnowledge? cluster = null)
+        : base(ShardMap.Initial(["n1", "n2", "n3"], shards, 1))
     {
+        if (cluster is not null) Host.Connect(Router, cluster);
         _crossShard = new CrossShardCalls(Router, Host.Worker, Limits.Default);
         Router.Sequence.Link = this;
-        Knows(N2);
+        Knows(N2, N3);
         After(2 * NeverMicros);
         Router.Map.Since = 0;
         Host.Worker.Propose(Now, Group.Group, FeatureLevel.WithBudget, KvRequest.AdoptCommand, null);

@@ -15,7 +15,7 @@ internal enum Overload
     /// <summary>Far more clients than the cluster can serve send transactions that do not collide.</summary>
     Transactions,
 
-    /// <summary>Many leases with keys in all shards expire together.</summary>
+    /// <summary>Many leases with keys in all shards expire together, while transactions lock some of them.</summary>
     ExpiringLeases,
 
     /// <summary>Workers keep a shared lock on a key whose lease or ttl has run out.</summary>
@@ -44,6 +44,8 @@ internal sealed class OverloadOracle(World world, SplitMix random)
     private static (KvRequest, ulong) Grant(LeaseName lease, long seconds) =>
         (new LeaseRequest([lease], (ulong)seconds * 1_000).As(KvOperation.Grant), lease.Home);
 
+    private static Compare Exists(ByteString key) => new() { Key = key, Result = Compare.Types.CompareResult.Greater, Version = 0 };
+
     private void TraceWindows()
     {
         world.Trace(() => $"admission windows (size, waiting): {string.Join(' ', world.Nodes.Select(static node => node.Window))}");
@@ -71,18 +73,34 @@ internal sealed class OverloadOracle(World world, SplitMix random)
         Queue<LeaseName> ungranted = new(leases);
         Queue<LeaseName> empty = new(leases);
         new Crowd(world, random, () => ungranted.TryDequeue(out LeaseName lease) ? Grant(lease, seconds: 12) : null).Add(100);
-        Crowd filling = new(world, random, () => empty.TryDequeue(out var lease) ? Routed(Puts("leased/", ManyKeys, lease.Id)) : null);
+        List<ByteString> keys = [];
+        Crowd filling = new(world, random, () => empty.TryDequeue(out LeaseName lease) ? Fill(lease) : null);
         At(5, () => filling.Add(16));
         At(14, () =>
         {
             Expect(filling.Succeeded > 200, $"only {filling.Succeeded} leases have got their keys");
             Crowd bystanders = new Crowd(world, random, () => Routed(Puts("other/", count: 2))).Add(2);
+            Crowd contenders = new Crowd(world, random, () => keys.Count > 0 ? Contend() : null).Add(8);
             At(28, () => Count("leased/", (left, _) =>
             {
                 bystanders.Leave();
+                contenders.Leave();
                 Expect(left == 0, $"{left} keys are left 13 s after their leases have expired");
                 Expect(bystanders.LastError is null, $"another call has failed while leases expired: {bystanders.LastError}");
             }));
+        });
+
+        (KvRequest, ulong) Fill(LeaseName lease)
+        {
+            TxnRequest puts = Puts("leased/", ManyKeys, lease.Id);
+            keys.AddRange(puts.Success.Select(static put => put.RequestPut.Key));
+            return Routed(puts);
+        }
+
+        // A contender locks a key of one lease and attaches a new key to another, so batches must leave leases out and spreads grow.
+        (KvRequest, ulong) Contend() => Routed(new TxnRequest(Puts("leased/", count: 1, leases[random.Below(leases.Length)].Id))
+        {
+            Compare = { Exists(keys[(int)random.Below(keys.Count)]) },
         });
     }
 
@@ -96,7 +114,7 @@ internal sealed class OverloadOracle(World world, SplitMix random)
         Queue<(KvRequest, ulong)> setUp = new([Grant(lease, seconds: 3), (put, hash)]);
         Crowd leader = new Crowd(world, random, () => setUp.TryDequeue(out var request) ? request : null).Add(1);
 
-        Compare isHeld = new() { Key = ByteString.CopyFrom(holder), Result = Compare.Types.CompareResult.Greater, Version = 0 };
+        Compare isHeld = Exists(ByteString.CopyFrom(holder));
         Crowd workers = new(world, random, () => Routed(new TxnRequest(Puts("work/", count: 1)) { Compare = { isHeld } }));
         At(4, () => workers.Add(48));
         At(12, () => Count("{holder}", (left, _) =>

@@ -71,6 +71,9 @@ internal sealed class AdmissionWindow(PlanHost host)
     /// <inheritdoc cref="StepsInFlight.HasTimedOut"/>
     public bool HasTimedOut(ulong shard) => _inFlight.HasTimedOut(shard);
 
+    /// <summary>Tells whether an answer of the shard is overdue, or a step has timed out since the shard last answered.</summary>
+    public bool IsSilent(ulong shard) => _inFlight.StuckAt(shard) > 0 || _inFlight.HasTimedOut(shard);
+
     /// <summary>Counts a step that has just been sent to the shard until it ends, and passes its answer on.</summary>
     public Pending<KvResponse> Track(ulong shard, Pending<KvResponse> step)
     {

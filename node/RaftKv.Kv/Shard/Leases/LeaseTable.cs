@@ -22,7 +22,7 @@ internal sealed class LeaseTable : ILeaseCounts
 
     // One entry ends this many leases, or fewer with this many keys, and the next one follows after the pause.
     public const int MaxEndedLeases = 250;
-    private const int MaxEndedKeys = 2_500;
+    public const int MaxEndedKeys = 2_500;
     private const ulong PauseMillis = 100;
 
     /// <summary>A table of this many rows or more grows by a quarter instead of doubling, and gives back the space that it does not use.</summary>

@@ -242,6 +242,9 @@ internal sealed class ShardLeases(ShardBatch shard, VersionStore versions)
     /// <summary>What the end of the lease reads and writes at most, as far as its row has counted that.</summary>
     public long EndBytesOf(long id) => _table.Find(id)?.EndBytes ?? 0;
 
+    /// <summary>Returns the number of keys that are attached to the lease in this shard.</summary>
+    public long KeyCountOf(long id) => _table.Find(id)?.Keys ?? 0;
+
     /// <summary>Voids the tickets that were given for the lease before this revision.</summary>
     public void OnEnded(long id, ulong revision)
     {

@@ -3,14 +3,14 @@ using RaftKv.Contracts;
 namespace RaftKv.Kv;
 
 /// <summary>
-/// What a write needs in one shard. It needs the keys that it may write, and a lease that it ends or grants, for itself. It shares the keys
-/// that it only reads, and the leases that it attaches keys to.
+/// What a write needs in one shard. It needs the keys that it may write, and the leases that it ends or grants, for itself. It shares the
+/// keys that it only reads, and the leases that it attaches keys to.
 /// </summary>
 internal sealed class LockSet
 {
     private readonly KeyRanges? _written;
     private readonly KeyRanges? _all;
-    private readonly long _ownLease;
+    private readonly HashSet<long>? _ownLeases;
     private readonly HashSet<long>? _sharedLeases;
 
     /// <param name="owned">What concerns other hashes is left out.</param>
@@ -18,14 +18,15 @@ internal sealed class LockSet
     public LockSet(ParsedWrite write, HashRange owned, Func<long, IEnumerable<byte[]>>? keysOf = null)
     {
         KvOperation operation = write.Request.Operation;
-        _ownLease = operation is KvOperation.Revoke or KvOperation.Grant ? write.Footprint.Leases[0].Id : 0;
+        if (operation is KvOperation.Revoke or KvOperation.Grant) _ownLeases = [write.Footprint.Leases[0].Id];
+        else if (write.LeaseBatch is { } batch) _ownLeases = [.. batch.Leases.Select(static lease => lease.Name.Id)];
         List<UsedRange> uses = [.. write.Footprint.Uses];
         if (write.Request.Fence is { Key.IsEmpty: false } fence) uses.Add(new(new EtcdRange(fence.Key, null), KeyUse.Read));
 #if MUTANTS
         if (Mutants.On(Mutant.EndOfLeaseLocksNoKeys)) keysOf = null;
 #endif
-        if (operation == KvOperation.Revoke && keysOf is not null)
-            uses.AddRange(keysOf(_ownLease).Select(static key => new UsedRange(new EtcdRange(key, null), KeyUse.Delete)));
+        if (operation != KvOperation.Grant && _ownLeases is not null && keysOf is not null)
+            uses.AddRange(_ownLeases.SelectMany(keysOf).Select(static key => new UsedRange(new EtcdRange(key, null), KeyUse.Delete)));
         (List<EtcdRange> written, List<EtcdRange> all) = ([], []);
         foreach (UsedRange used in uses)
         {
@@ -56,7 +57,7 @@ internal sealed class LockSet
         HashSet<ulong> hashes = [];
         foreach (EtcdRange key in keys) hashes.Add(XxHash64.Hash(key.Start.Span));
         foreach (long lease in _sharedLeases ?? []) hashes.Add((ulong)lease);
-        if (_ownLease != 0) hashes.Add((ulong)_ownLease);
+        foreach (long lease in _ownLeases ?? []) hashes.Add((ulong)lease);
         return [.. hashes];
     }
 
@@ -65,6 +66,8 @@ internal sealed class LockSet
 #if MUTANTS
         if (Mutants.On(Mutant.EndingLeaseTakesKeys)) return _written?.Overlaps(other._all) == true;
 #endif
-        return _written?.Overlaps(other._all) == true || (_ownLease != 0 && (other._ownLease == _ownLease || other._sharedLeases?.Contains(_ownLease) == true));
+        return _written?.Overlaps(other._all) == true || OwnsAny(other._ownLeases) || OwnsAny(other._sharedLeases);
     }
+
+    private bool OwnsAny(HashSet<long>? leases) => leases is not null && _ownLeases?.Overlaps(leases) == true;
 }

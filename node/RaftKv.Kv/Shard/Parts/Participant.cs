@@ -21,6 +21,8 @@ internal sealed class Participant(
     ShardBatch shard, VersionStore versions, ShardLeases leases, KeyWriter writer, IdempotencyTable idempotency, ShardTransactions transactions,
     Parts parts, Decisions decisions, WriteGuard guard, ApplyAlone applyAlone)
 {
+    private readonly LeaseBatches _batches = new(shard, leases, writer, parts);
+
     public object? Prepare(in KvRequest request, bool wantsResult)
     {
         // A copy, or the part would keep the whole frame in memory that its entry came in.
@@ -33,10 +35,16 @@ internal sealed class Participant(
             if (parts.IsFull) return guard.Refuse(ConflictKind.Locked);
             if (inner.Request.Operation == KvOperation.Grant && leases.RefusalOfReservation(inner.Footprint.Leases[0]) is { } taken)
                 return shard.Answer(taken);
-            parts.Add(prepared = new PreparedPart(shard.Revisions.Last, part, parts.LocksOf(inner)), encoded);
+            prepared = inner.LeaseBatch is { } batch ? AddBatch(part, batch) : Add(part, parts.LocksOf(inner), encoded);
         }
 
-        return wantsResult ? new StepApplied(shard.Answer(null), Value: prepared.Vote ??= VoteOn(inner, withOperations: true).Encode()) : null;
+        if (!wantsResult) return null;
+
+        // The vote on a batch comes from the stored part, because a repeated Prepare must report the leases that the first one has locked.
+        prepared.Vote ??= inner.LeaseBatch is null
+            ? VoteOn(inner, withOperations: true).Encode()
+            : _batches.VoteOn(ParsedWrite.Of(prepared.Part).LeaseBatch!).Encode();
+        return new StepApplied(shard.Answer(null), Value: prepared.Vote.Value);
     }
 
     public object Finish(in Entry entry, in KvRequest request)
@@ -47,7 +55,8 @@ internal sealed class Participant(
         if (votes.Count > 0 && !decisions.Floor.IsOlderThan(part.Id)) return guard.Refuse(ConflictKind.Aborted, decisions.Floor);
         if (RefusalOf(part, inner, [shard.Meta.Range, .. votes.Select(static vote => vote.Hashes)]) is { } refusal) return refusal;
 
-        var (result, path) = part.IsWhole ? FinishWhole(entry, part, inner.Request, votes)
+        var (result, path) = inner.LeaseBatch is { } batch ? (shard.Answer(null), _batches.Finish(batch, votes))
+            : part.IsWhole ? FinishWhole(entry, part, inner.Request, votes)
             : inner.Txn is not null ? FinishTxn(entry, request, part, inner, votes) : FinishEtcd(inner, votes);
         if (path is null) return result;
         TxnDecision decision = new(shard.Revisions.Last, path);
@@ -87,11 +96,26 @@ internal sealed class Participant(
         }
     }
 
+    private PreparedPart Add(TxnPart part, LockSet locks, ReadOnlySpan<byte> encoded)
+    {
+        PreparedPart prepared = new(shard.Revisions.Last, part, locks);
+        parts.Add(prepared, encoded);
+        return prepared;
+    }
+
+    /// <summary>Stores a part with only those leases that the shard can lock, so that a restart restores the same locks.</summary>
+    private PreparedPart AddBatch(TxnPart part, LeaseBatch batch)
+    {
+        (batch, LockSet locks) = _batches.Narrow(batch);
+        part = part with { Request = batch.ToRequest().Encode() };
+        return Add(part, locks, part.As(KvOperation.Prepare).Value.Span);
+    }
+
     private object? RefusalOf(TxnPart part, ParsedWrite inner, IEnumerable<HashRange>? covered)
     {
         if (part.Version != shard.Meta.Epoch.Version) return shard.Answer(new(ErrorCode.WrongShard));
         (leases.Tickets, leases.User) = (part.Tickets, inner.Request.User);
-        return guard.ConflictOf(inner, part.Id, part.Tickets, covered);
+        return inner.LeaseBatch is null ? guard.ConflictOf(inner, part.Id, part.Tickets, covered) : null;
     }
 
     /// <returns>The path is null unless the other shards are to commit.</returns>
@@ -176,9 +200,8 @@ internal sealed class Participant(
             return;
         }
 
-        LeaseName lease = inner.Footprint.Leases[0];
-        if (inner.Request.Operation == KvOperation.Grant) leases.Reserve(lease);
-        else if (leases.RowOf(lease) is not null) writer.EndLease(lease.Id, revision);
-        else leases.OnEnded(lease.Id, revision);
+        if (inner.LeaseBatch is { } batch) _batches.Commit(batch, path, revision);
+        else if (inner.Request.Operation == KvOperation.Grant) leases.Reserve(inner.Footprint.Leases[0]);
+        else writer.CommitEndOf(inner.Footprint.Leases[0], revision);
     }
 }

@@ -95,6 +95,13 @@ internal sealed class KeyWriter(ShardBatch shard, VersionStore versions, TtlInde
         leases.OnEnded(id, decided != 0 ? decided : shard.Meta.Revision);
     }
 
+    /// <summary>Applies the end of a lease that a cross-shard transaction has decided. The shard may have no row of the lease.</summary>
+    public void CommitEndOf(LeaseName lease, ulong revision)
+    {
+        if (leases.RowOf(lease) is not null) EndLease(lease.Id, revision);
+        else leases.OnEnded(lease.Id, revision);
+    }
+
     /// <summary>Deletes keys whose ttl has passed, each at a revision of its own. No rows of earlier entries may be held.</summary>
     /// <param name="isLocked">Such a key is left for later. Null: none is.</param>
     public void ExpireKeys(Func<byte[], bool>? isLocked = null)

@@ -1,0 +1,97 @@
+namespace RaftKv.Kv;
+
+/// <summary>Runs a shard's side of a transaction that ends a <see cref="LeaseBatch"/>.</summary>
+/// <remarks>
+/// A batch never waits for a lock. Each shard leaves out the leases that it cannot lock, and the home shard ends only those leases that
+/// every shard of their spread has locked. No rows of earlier entries may be held. Only the APPLY thread may use this class.
+/// </remarks>
+internal sealed class LeaseBatches(ShardBatch shard, ShardLeases leases, KeyWriter writer, Parts parts)
+{
+    /// <summary>
+    /// Returns the vote for a part that <see cref="Narrow"/> has produced. A comparison holds at the position of each locked lease. One
+    /// comparison fails, at the first position that the shard has not looked at.
+    /// </summary>
+    public Vote VoteOn(LeaseBatch locked)
+    {
+        Vote vote = new(shard.Meta.Range) { Compares = { [locked.Length] = false } };
+        foreach (BatchedLease lease in locked.Leases) vote.Compares[lease.Position] = true;
+        return vote;
+    }
+
+    /// <summary>Cuts the batch to what one entry may delete, and drops the leases that conflict with another transaction's locks.</summary>
+    public (LeaseBatch Batch, LockSet Locks) Narrow(LeaseBatch batch)
+    {
+        batch = CutToBudget(batch);
+        LockSet locks = LocksOf(batch);
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.BatchTakesLockedLease)) return (batch, locks);
+#endif
+        if (parts.HolderOf(locks) is null) return (batch, locks);
+        batch = batch with { Leases = batch.Leases.FindAll(lease => parts.HolderOf(LocksOf(batch with { Leases = [lease] })) is null) };
+        return (batch, LocksOf(batch));
+    }
+
+    /// <summary>
+    /// Decides in the home shard which leases end, and ends them here. The returned path says for each position whether its lease has
+    /// ended. It stops at the first position that some shard had no budget for.
+    /// </summary>
+    public List<bool> Finish(LeaseBatch batch, List<Vote> votes)
+    {
+        var compares = votes.SelectMany(static vote => vote.Compares, static (vote, compare) => (compare.Key, compare.Value, vote.Hashes));
+        int length = compares.Where(static one => !one.Value).Select(static one => one.Key).Append(batch.Length).Min();
+        var lockedIn = compares.Where(static one => one.Value).ToLookup(static one => one.Key, static one => one.Hashes);
+        LeaseBatch ending = Narrow(new LeaseBatch(length, batch.Leases.FindAll(lease => lease.Position < length && MayEnd(lease)))).Batch;
+
+        List<bool> path = [.. new bool[ending.Length]];
+        foreach (BatchedLease lease in ending.Leases) path[lease.Position] = true;
+        Commit(ending, path, shard.Revisions.Last);
+        return path;
+
+        bool MayEnd(BatchedLease lease)
+        {
+            if (leases.Find(lease.Name) is not { } row) return false;
+            bool isLockedEverywhere = LeaseSpread.IsWithin(leases.SpreadOf(row), lockedIn[lease.Position].Append(shard.Meta.Range));
+#if MUTANTS
+            isLockedEverywhere |= Raft.Mutants.On(Raft.Mutant.BatchEndsUnlockedLease);
+            if (Raft.Mutants.On(Raft.Mutant.BatchEndsLiveLease)) return isLockedEverywhere;
+#endif
+            return row.IsDue && isLockedEverywhere;
+        }
+    }
+
+    /// <summary>Ends the leases that the path names. As in a single shard, each lease gets a revision of its own.</summary>
+    /// <param name="lastRevision">The revision of the path's last position.</param>
+    public void Commit(LeaseBatch locked, List<bool> path, ulong lastRevision)
+    {
+        foreach (var (position, lease, _) in locked.Leases)
+        {
+            bool hasEnded = position < path.Count && path[position];
+            ulong revision = lastRevision + 1 + (ulong)position - (ulong)path.Count;
+#if MUTANTS
+            hasEnded |= Raft.Mutants.On(Raft.Mutant.BatchCommitsAllItLocked);
+            if (Raft.Mutants.On(Raft.Mutant.BatchSharesOneRevision)) revision = lastRevision;
+#endif
+            if (hasEnded) writer.CommitEndOf(lease, revision);
+        }
+    }
+
+    private LockSet LocksOf(LeaseBatch batch) => parts.LocksOf(new ParsedWrite(batch.ToRequest()));
+
+    /// <summary>Applies the same limits as an Expire entry. The first lease always fits, so every batch makes progress.</summary>
+    private LeaseBatch CutToBudget(LeaseBatch batch)
+    {
+        (long keys, long bytes) = (0, 0);
+        foreach (var (i, lease) in batch.Leases.Index())
+        {
+            bytes += leases.EndBytesOf(lease.Name.Id);
+            bool fits = i == 0 || (keys < LeaseTable.MaxEndedKeys && bytes <= shard.Limits.MaxEntryBytes / 2);
+#if MUTANTS
+            fits |= Raft.Mutants.On(Raft.Mutant.BatchOutgrowsBudget);
+#endif
+            if (!fits) return new LeaseBatch(lease.Position, batch.Leases[..i]);
+            keys += leases.KeyCountOf(lease.Name.Id);
+        }
+
+        return batch;
+    }
+}
