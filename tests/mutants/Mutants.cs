@@ -587,6 +587,9 @@ public enum Mutant
     /// <summary>A waiting write's claim on one lease keeps a whole batch from preparing.</summary>
     ClaimHoldsUpBatch,
 
+    /// <summary>A restore spreads every lease over all hashes, however many leases there are.</summary>
+    RestoredLeaseSpansAll,
+
     /// <summary>A write that has met a lock is appended again at each retry.</summary>
     LockedWriteAppendedAgain,
 

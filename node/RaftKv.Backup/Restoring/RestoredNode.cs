@@ -13,6 +13,9 @@ public sealed record RestoredNode(DiskIdentity Identity, ClusterState State, Acc
     /// <summary>So many stores are filled by one pass over the source. Each has files open.</summary>
     private const int ShardsAtOnce = 64;
 
+    /// <summary>Up to this many leases are cheap to end in all shards, so their spreads are not worth a second read.</summary>
+    private const int MaxLeasesWithoutSpreads = 1_000;
+
     /// <summary>
     /// Makes the stores of a node of the new cluster, and then one batch of its empty log that names them. Throws what the source and the
     /// disks throw, and <see cref="MultiRaft.Wire.MalformedException"/> for versions that no cluster can have had.
@@ -29,6 +32,12 @@ public sealed record RestoredNode(DiskIdentity Identity, ClusterState State, Acc
         AccessState access = source.Cluster.Access.Reopened(source.Cluster.Access.Number + 1);
         ShardDescription[] own = [.. map.Shards.Where(shard => shard.ReplicaOn(identity.Node.Value) is not null)];
 
+        bool needsSpreads = map is { Revisions: RevisionScope.Cluster, Shards.Length: > 1 }
+            && source.Leases.Count > MaxLeasesWithoutSpreads;
+#if MUTANTS
+        needsSpreads &= !Mutants.On(Mutant.RestoredLeaseSpansAll);
+#endif
+        Dictionary<long, ulong>? spreads = needsSpreads ? ReadSpreads(source, openScratch) : null;
         long keys = own.Chunk(ShardsAtOnce).Sum(some => Fill(some));
         if (state.Shards[GroupId.Controller].IsOn(identity.Node))
         {
@@ -54,7 +63,8 @@ public sealed record RestoredNode(DiskIdentity Identity, ClusterState State, Acc
                 foreach (ShardDescription shard in shards)
                 {
                     open.Add(stores.Create(new GroupId(shard.Id), NodeBirth.FirstGeneration));
-                    builders[shard.Id] = new(open[^1], ShardMeta.AtBirth(shard, map), source.Revision, cluster.Continues ? source.CompactRevision : null, leases)
+                    ulong? compactRevision = cluster.Continues ? source.CompactRevision : null;
+                    builders[shard.Id] = new(open[^1], ShardMeta.AtBirth(shard, map), source.Revision, compactRevision, leases, spreads)
                     {
                         PutOff = (key, value) => putOff.Add(new KeyRecord(key, value, Revision: shard.Id, 0, 0)),
                     };
@@ -77,5 +87,18 @@ public sealed record RestoredNode(DiskIdentity Identity, ClusterState State, Acc
                 foreach (IOrderedStore store in open) store.Dispose();
             }
         }
+    }
+
+    /// <summary>
+    /// Returns the <see cref="LeaseSpread"/> of each lease that has keys. It reads the keys of all shards, also those that this node does
+    /// not store, because all replicas of a shard must get the same rows. An old version of a key only makes a spread wider than needed.
+    /// </summary>
+    private static Dictionary<long, ulong> ReadSpreads(IRestoreSource source, Func<Stream> openScratch)
+    {
+        using KeySorter versions = new(openScratch) { WantsOnlyLeased = true };
+        source.AddTo(versions, [HashRange.Full]);
+        return versions.Sorted().Where(static one => one.Lease != 0)
+            .AggregateBy(static one => one.Lease, 0UL, static (bits, one) => bits | LeaseSpread.BitOf(KeyHash.Of(one.Key.Span)))
+            .ToDictionary();
     }
 }

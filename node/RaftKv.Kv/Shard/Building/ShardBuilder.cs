@@ -39,7 +39,10 @@ public sealed class ShardBuilder
     /// <param name="revision">No version is later.</param>
     /// <param name="compactRevision">The history is complete from here on. Null: only each key's newest version is kept.</param>
     /// <param name="leases">Of the whole cluster, by id. A shard has one row for an id, so of several in its range the longest stays.</param>
-    public ShardBuilder(IOrderedStore store, ShardMeta birth, ulong revision, ulong? compactRevision, ILookup<long, LeaseRecord> leases)
+    /// <param name="spreads">The <see cref="LeaseSpread"/> of each lease that has keys. If it is null, all leases span all hashes.</param>
+    public ShardBuilder(
+        IOrderedStore store, ShardMeta birth, ulong revision, ulong? compactRevision, ILookup<long, LeaseRecord> leases,
+        IReadOnlyDictionary<long, ulong>? spreads = null)
     {
         (_store, _known, _hasHistory) = (store, leases, compactRevision is not null);
         ulong compacted = compactRevision ?? revision;
@@ -54,8 +57,7 @@ public sealed class ShardBuilder
         IEnumerable<LeaseRecord> own = leases.SelectMany(static same => same).Where(lease => birth.Range.Contains(lease.Home));
         foreach (LeaseRecord lease in own.OrderBy(static lease => lease.TtlMillis))
         {
-            // Keys in other shards are not seen here.
-            ulong spread = birth.IsSequenced && !birth.Range.IsFull ? ulong.MaxValue : 0;
+            ulong spread = birth.IsSequenced && !birth.Range.IsFull ? spreads?.GetValueOrDefault(lease.Id) ?? ulong.MaxValue : 0;
             _leases[lease.Id] = new LeaseRow(lease.Home, lease.TtlMillis, lease.TtlMillis, 0, false) { Owner = lease.Owner, Spread = spread };
         }
     }
