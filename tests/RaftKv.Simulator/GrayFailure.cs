@@ -78,7 +78,8 @@ internal sealed class GrayFailure(World world, GrayFault fault, SplitMix random)
                 foreach (SimNode each in world.Nodes) each.Storage.ExtraWriteMicros = writeMicros;
                 break;
             default:
-                long oneWayMicros = 250_000 + random.Below(150_000);
+                // A round trip outlasts the election timeout. A list needs up to seven of them, which must fit into its deadline.
+                long oneWayMicros = 260_000 + random.Below(80_000);
                 foreach (SimNode one in world.Nodes)
                     foreach (SimNode other in world.Nodes) world.Network.Delay(one, other, oneWayMicros);
                 break;

@@ -19,6 +19,7 @@ internal sealed class SimNetwork(World world, SplitMix random)
     private readonly List<(SimNode From, SimNode To, byte[] Frame)> _old = [];
     private readonly int[] _disksLost = new int[world.Options.Nodes];
     private readonly long[,] _extraMicros = new long[world.Options.Nodes, world.Options.Nodes];
+    private readonly long[,] _lastArrival = new long[world.Options.Nodes, world.Options.Nodes];
     private bool[,] _cut = new bool[0, 0];
 
     public long Delivered { get; private set; }
@@ -130,6 +131,10 @@ internal sealed class SimNetwork(World world, SplitMix random)
         long delay = options.NetworkBaseMicros + random.Below(options.NetworkSpreadMicros) + _extraMicros[from.Index, to.Index];
         // One in a thousand is late by up to two seconds.
         if (!world.IsQuiet && options is { IsCalm: false, HasLateFrames: true } && random.Chance(1_000)) delay += random.Below(2_000_000);
+
+        // Events of the same moment run in random order, so a world that keeps frames in order lets no two arrive together.
+        if (options is { NetworkSpreadMicros: 1, HasLateFrames: false })
+            delay = (_lastArrival[from.Index, to.Index] = Math.Max(world.Now + delay, _lastArrival[from.Index, to.Index] + 1)) - world.Now;
         int disksLost = _disksLost[from.Index] + _disksLost[to.Index];
         world.After(delay, () =>
         {
