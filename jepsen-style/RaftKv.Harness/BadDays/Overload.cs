@@ -1,3 +1,4 @@
+using RaftKv.Bench;
 using RaftKv.Bench.Calls;
 using RaftKv.Client;
 using RaftKv.Harness.Failover;
@@ -17,7 +18,7 @@ internal sealed class Overload(CallKind kind) : BadDay($"crowd/{kind.ToString().
 
     /// <summary>The cluster counts as saturated when four times the clients gain less than this factor.</summary>
     private const double Gain = 1.25;
-    private static readonly int[] s_steps = [64, 256, 1024];
+    private static readonly int[] s_steps = [64, 250, 1000];
     private static readonly TimeSpan WarmUp = TimeSpan.FromSeconds(4);
     private static readonly TimeSpan Ramp = TimeSpan.FromSeconds(0.5);
     private static readonly TimeSpan Sample = TimeSpan.FromSeconds(2);
@@ -32,19 +33,19 @@ internal sealed class Overload(CallKind kind) : BadDay($"crowd/{kind.ToString().
     {
         await cluster.SettledAsync(stop);
         ClientEndpoint[] servers = [.. cluster.Nodes.Select(node => node.Client)];
-        await Crowd.RunAsync(servers, kind, s_steps[0], WarmUp, TimeSpan.Zero, stop);
+        await CrowdAsync(servers, s_steps[0], Ramp, WarmUp, stop);
         (int saturating, double peak) = await SaturateAsync(servers, stop);
         double before = await LatencyAsync(servers, Ramp, stop);
 
-        // The measurement begins when the first calls may have timed out, because that is when a cluster can collapse.
-        LoggedCall[] crowded = await Crowd.RunAsync(servers, kind, Factor * saturating, EtcdCaller.Timeout, Crowded, stop);
+        int clients = Factor * saturating;
+        (double rate, long failed, LoggedCall[] calls) = await CrowdAsync(servers, clients, EtcdCaller.Timeout, Crowded, stop);
         double after = await LatencyAsync(servers, Recovery, stop);
 
         // The servers are warmer now, so the first peak alone would flatter them.
         peak = Math.Max(peak, await RateAsync(servers, saturating, stop));
         return Observation.Of(
-            crowded, (Clients, Factor * saturating), (Peak, Math.Round(peak)), (Share, RateOf(crowded, Crowded) / Math.Max(1, peak)),
-            (Failed, FailuresIn(crowded)), (Afterwards, after / before));
+            calls, (Clients, clients), (Peak, Math.Round(peak)), (Share, rate / Math.Max(1, peak)), (Failed, failed),
+            (Afterwards, after / before));
     }
 
     public override IEnumerable<string> Misses(Medians medians)
@@ -67,7 +68,34 @@ internal sealed class Overload(CallKind kind) : BadDay($"crowd/{kind.ToString().
     }
 
     private async Task<double> RateAsync(ClientEndpoint[] servers, int clients, CancellationToken stop) =>
-        RateOf(await Crowd.RunAsync(servers, kind, clients, Ramp, Sample, stop), Sample);
+        (await CrowdAsync(servers, clients, Ramp, Sample, stop)).Rate;
+
+    /// <summary>Returns the successes per second. Puts and gets use the benchmarks' generator, because HttpClient cannot keep up.</summary>
+    private async Task<(double Rate, long Failed, LoggedCall[] Calls)> CrowdAsync(
+        ClientEndpoint[] servers, int clients, TimeSpan warmUp, TimeSpan measured, CancellationToken stop)
+    {
+        if (kind is not (CallKind.Put or CallKind.Get))
+        {
+            LoggedCall[] calls = await Crowd.RunAsync(servers, kind, clients, warmUp, measured, stop);
+            return ((calls.Length - FailuresIn(calls)) / measured.TotalSeconds, FailuresIn(calls), calls);
+        }
+
+        Tally tally = new();
+        await using Load load = Load.Start(new LoadPlan
+        {
+            Protocol = LoadProtocol.EtcdGrpc,
+            Endpoints = [.. servers],
+            Clients = clients,
+            Connections = Crowd.ConnectionsOf(clients, servers.Length),
+            ReadShare = kind == CallKind.Get ? 1 : 0,
+            RequestTimeout = EtcdCaller.Timeout,
+        });
+        await load.WaitAsync(warmUp, _ => { }, stop);
+        load.CountInto(tally);
+        await load.WaitAsync(measured, _ => { }, stop);
+        await load.StopAsync();
+        return (tally.Operations / measured.TotalSeconds, tally.Failures, []);
+    }
 
     /// <summary>Returns the p90 of steady calls of all kinds, from <paramref name="wait"/> on. A failed call counts as a timeout.</summary>
     private static async Task<double> LatencyAsync(ClientEndpoint[] servers, TimeSpan wait, CancellationToken stop)
@@ -81,11 +109,9 @@ internal sealed class Overload(CallKind kind) : BadDay($"crowd/{kind.ToString().
             LoggedCall[] all = calls.Log.BegunIn(Ramp, TimeSpan.MaxValue);
             return all.Length > 0 && FailuresIn(all) == 0 && calls.Log.Now < Recovery ? MillisAt(0.9, all) : EtcdCaller.Timeout.TotalMilliseconds;
         }
-        catch (Exception failure) when (failure is Bench.LoadException or OperationCanceledException && !stop.IsCancellationRequested)
+        catch (Exception failure) when (failure is LoadException or OperationCanceledException && !stop.IsCancellationRequested)
         {
             return EtcdCaller.Timeout.TotalMilliseconds;
         }
     }
-
-    private static double RateOf(LoggedCall[] calls, TimeSpan time) => (calls.Length - FailuresIn(calls)) / time.TotalSeconds;
 }

@@ -107,8 +107,8 @@ public sealed class Router : IRouter
 
     internal RouterOptions Options { get; }
 
-    /// <inheritdoc cref="RouterOptions.AttemptMicros"/>
-    internal long AttemptMicros => Options.AttemptMicros(_worker.RoundTripMicros);
+    /// <summary>The timeout of an attempt: <see cref="RouterOptions.RetryMicros"/>, or longer on a slow network.</summary>
+    internal long AttemptMicros => Math.Max(Options.RetryMicros, NetworkMicros);
 
     internal KeyClock KeyClock { get; }
 
@@ -116,6 +116,9 @@ public sealed class Router : IRouter
 
     /// <summary>A scratch buffer in which the APPLY thread collects the rows for one page of an etcd range response.</summary>
     internal ByteWriter EtcdRows { get; } = new();
+
+    /// <summary>The time that the network alone may add to an attempt. A forwarded write takes four round trips, and this adds two.</summary>
+    private long NetworkMicros => 6 * _worker.RoundTripMicros;
 
     public void OnPosted(long now, object work)
     {
@@ -331,6 +334,9 @@ public sealed class Router : IRouter
     {
         const string Lost = "the replica that appended the write has lost track of it";
         if (call.IsLongPoll || _local.IsInProgress(call)) return;
+
+        // The network may have become slow since the attempt began.
+        if (call.State == CallState.Forwarded && now - call.Timer.StartedAt < NetworkMicros) return;
         _forwarder.ForgetHint(now, call);
         bool mayRepeat = call.IsRepeatable;
 #if MUTANTS

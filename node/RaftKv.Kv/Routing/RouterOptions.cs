@@ -33,9 +33,6 @@ public sealed record RouterOptions(string NodeName, ulong BootId)
     /// <summary>The time for which a call waits for the local replica to learn of a leader, before the router tries other nodes.</summary>
     public long LeaderlessMicros { get; init; } = 1_000_000;
 
-    /// <summary>Returns <see cref="RetryMicros"/>, or six round trips if that is longer. A forwarded write takes four.</summary>
-    internal long AttemptMicros(long roundTripMicros) => Math.Max(RetryMicros, 6 * roundTripMicros);
-
     /// <summary>A shard that has had no leader for this long counts as unavailable. The time allows for one failed election.</summary>
     internal long UnavailableMicros => 5 * LeaderlessMicros;
 }

@@ -70,7 +70,7 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
 
         _inFlight.Add(frame.Number, new InFlight(call, node, bootId));
         call.ForwardNumber = frame.Number;
-        call.Timer.Start(now, node, options.AttemptMicros(worker.RoundTripMicros));
+        call.Timer.Start(now, node, options.RetryMicros);
         call.OnSent();
         call.Become(CallState.Forwarded);
     }
@@ -87,14 +87,16 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
 
     /// <summary>
     /// Lets the call's forwarded attempt, which has timed out, still complete the call. Otherwise every retry would discard an answer that
-    /// is on its way, and a call over slow links would take several times as long as one attempt.
+    /// is on its way, and a call over slow links would take several times as long as one attempt. A Prepare waits for its last attempt,
+    /// or the transaction's abort could overtake that attempt and leave its keys locked.
     /// </summary>
     public void KeepOverdue(KvCall call)
     {
 #if MUTANTS
         if (Mutants.On(Mutant.LateAnswerDiscarded)) return;
 #endif
-        if (call.ForwardNumber != 0) _overdue.Add(call.ForwardNumber, new Overdue(call, call.Group, call.RoutedVersion, call.ReadRevision));
+        if (call is { ForwardNumber: not 0, Operation: not KvOperation.Prepare })
+            _overdue.Add(call.ForwardNumber, new Overdue(call, call.Group, call.RoutedVersion, call.ReadRevision));
         Forget(call);
     }
 

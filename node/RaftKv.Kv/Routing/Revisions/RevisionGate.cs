@@ -151,9 +151,11 @@ internal sealed class RevisionGate(
         foreach (Batch batch in _inFlight)
         {
             batch.Reads.RemoveAll(static read => read.IsCompleted);
-            bool isOverdue = now - batch.LastSentAt >= Math.Max(ResendMicros, NetworkMicros);
-            if (isOverdue && (isNeeded || batch.Reads.Count > 0)) Send(now, batch, isRepeated: true);
+            isNeeded |= batch.Reads.Count > 0;
         }
+
+        // The sequencer recognizes only a repetition of the last request that it has received, so requests are resent one at a time.
+        if (isNeeded && now - _inFlight[0].LastSentAt >= Math.Max(ResendMicros, NetworkMicros)) Send(now, _inFlight[0], isRepeated: true);
     }
 
     /// <summary>Resends the unanswered requests to the sequencer.</summary>
