@@ -19,7 +19,7 @@ internal sealed class Overload(CallKind kind) : BadDay($"crowd/{kind.ToString().
     /// <summary>The cluster counts as saturated when four times the clients gain less than this factor.</summary>
     private const double Gain = 1.25;
     private static readonly int[] s_steps = [64, 250, 1000];
-    private static readonly TimeSpan WarmUp = TimeSpan.FromSeconds(4);
+    private static readonly TimeSpan WarmUp = TimeSpan.FromSeconds(10);
     private static readonly TimeSpan Ramp = TimeSpan.FromSeconds(0.5);
     private static readonly TimeSpan Sample = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan Crowded = TimeSpan.FromSeconds(7);

@@ -16,6 +16,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
     private readonly PlanHost _host;
     private readonly CoordinatorState _coordinator;
     private readonly TxnResolver _resolver;
+    private readonly ReadAdmission _reads;
     private readonly Dictionary<ulong, ShardStanding> _standings = [];
 
     /// <summary>
@@ -29,6 +30,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
         _host = new PlanHost(router, worker, limits);
         _coordinator = new CoordinatorState(_host);
         _resolver = new TxnResolver(_host, _coordinator);
+        _reads = new ReadAdmission(_host);
         router.Sequence.CrossShard = this;
     }
 
@@ -37,9 +39,9 @@ public sealed class CrossShardCalls : ICrossShardCalls
 
     /// <summary>
     /// Whether <see cref="OnTick"/> may need to send calls to finish a cross-shard transaction. This is true while a shard that this node
-    /// leads is waiting for a commit decision, or for participants to confirm one, and while transactions wait to start.
+    /// leads is waiting for a commit decision, or for participants to confirm one, and while transactions or reads wait to start.
     /// </summary>
-    public bool HasCalls => _resolver.HasWork || _host.Window.Waiting > 0;
+    public bool HasCalls => _resolver.HasWork || _host.Window.Waiting > 0 || _reads.HasWaiting;
 
     /// <summary>The admission window's size in steps, and the number of waiting transactions. Any thread may read them.</summary>
     public (int Size, int Waiting) Window => (_host.Window.Size, _host.Window.Waiting);
@@ -50,6 +52,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
     {
         _host.Now = now;
         _host.Window.OnTick();
+        _reads.OnTick();
         if (_host.Router.Map.IsAdopted) _resolver.OnTick(now);
     }
 
@@ -127,6 +130,9 @@ public sealed class CrossShardCalls : ICrossShardCalls
         _runningBytes += BytesOf(call);
         try
         {
+            bool needsPlace = call.Operation is KvOperation.EtcdList or KvOperation.EtcdRead or KvOperation.ReadTxn;
+            if (needsPlace && !_reads.TryEnter(call) && !await _reads.WaitAsync(call))
+                throw calls.Failure(ErrorCode.Overloaded, "the deadline has passed while the read waited for other cross-shard reads");
             answer = await (call.Operation switch
             {
                 KvOperation.EtcdList => new RangePlan(calls, KvListRequest.Decode(request.Value)).RunAsync(isStale),
@@ -144,6 +150,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
         }
 
         _runningBytes -= BytesOf(call);
+        _reads.Leave(call);
         bool hasTxnItems = answer.Items.Length > 0 && request.Operation is KvOperation.Txn or KvOperation.ReadTxn;
         call.TryComplete(hasTxnItems ? WithItemShards(answer, KvTxn.Decode(request.Value)) : answer);
         return true;

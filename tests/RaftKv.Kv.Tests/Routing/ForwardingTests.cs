@@ -221,6 +221,20 @@ public sealed class ForwardingTests
     }
 
     [Fact]
+    public void A_Prepare_waits_for_its_last_attempt_so_that_no_abort_overtakes_that()
+    {
+        RouterNode node = RouterNode.FollowerOfN2();
+        TxnPart part = new(default, 1, new KvRequest(KvOperation.EtcdTxn, default).Encode());
+        TestCall prepare = node.Call(part.As(KvOperation.Prepare));
+        for (int i = 0; i < 15; i++) node.Tick();
+        Assert.Equal([1UL, 2UL], node.TakeForwards().Select(forward => forward.Number));
+        node.Answered(RouterNode.N2, 1, Done);
+        Assert.Null(prepare.Response);
+        node.Answered(RouterNode.N2, 2, Done);
+        Assert.NotNull(prepare.Response);
+    }
+
+    [Fact]
     public void Nothing_is_forwarded_while_no_leader_or_no_way_to_it_is_known()
     {
         RouterNode leaderless = new(ShardMap.Initial(["n1", "n2", "n3"], 1, 3));

@@ -9,7 +9,7 @@ public static class Crowd
     private const int LeaseSeconds = 600;
 
     /// <summary>The pause after a failure, which is that of etcd's Go client.</summary>
-    private static readonly TimeSpan Backoff = TimeSpan.FromMilliseconds(25);
+    internal static readonly TimeSpan Backoff = TimeSpan.FromMilliseconds(25);
 
     /// <summary>Every server gets the same number of connections, and none of them has more than 64 clients.</summary>
     public static int ConnectionsOf(int clients, int servers) => servers * (1 + ((clients - 1) / (servers * ClientsOfConnection)));

@@ -8,7 +8,7 @@ using RaftKv.Contracts.Etcd;
 
 namespace RaftKv.Bench.Calls;
 
-/// <summary>Makes calls of every <see cref="CallKind"/> on one connection to one server. It never retries. Thread-safe.</summary>
+/// <summary>Makes calls of every <see cref="CallKind"/> on one connection to one server. Thread-safe.</summary>
 public sealed class EtcdCaller(ClientEndpoint server) : IAsyncDisposable
 {
     /// <summary>The deadline of each request, which is etcdctl's default.</summary>
@@ -132,8 +132,22 @@ public sealed class EtcdCaller(ClientEndpoint server) : IAsyncDisposable
     private async Task<long> GrantAsync(int ttlSeconds, CancellationToken stop) =>
         (await SendAsync(Lease + "LeaseGrant", new LeaseGrantRequest { TTL = ttlSeconds }, LeaseGrantResponse.Parser, stop)).ID;
 
-    private Task<LeaseRevokeResponse> RevokeAsync(long lease, CancellationToken stop) =>
-        SendAsync(Lease + "LeaseRevoke", new LeaseRevokeRequest { ID = lease }, LeaseRevokeResponse.Parser, stop);
+    /// <summary>This is the only request that is retried, and only if it was refused as overloaded. No application leaks its leases.</summary>
+    private async Task RevokeAsync(long lease, CancellationToken stop)
+    {
+        while (true)
+        {
+            try
+            {
+                await SendAsync(Lease + "LeaseRevoke", new LeaseRevokeRequest { ID = lease }, LeaseRevokeResponse.Parser, stop);
+                return;
+            }
+            catch (LoadException refusal) when (refusal.Message.EndsWith("too many requests", StringComparison.Ordinal))
+            {
+                await Task.Delay(Crowd.Backoff, stop);
+            }
+        }
+    }
 
     private Task<PutResponse> PutAsync(ByteString key, long lease, CancellationToken stop) =>
         SendAsync(Kv + "Put", new PutRequest { Key = key, Value = Value, Lease = lease }, PutResponse.Parser, stop);
