@@ -12,7 +12,7 @@ internal static class BadDayCatalog
         .. SickNodes(members: 5),
         .. from areDisks in (bool[])[true, false] from millis in (int[])[250, 500, 1000] select new SlowCluster(areDisks, millis),
         .. Enum.GetValues<CallKind>().Select(kind => new Overload(kind)),
-        .. from keys in (int[])[1, 20, 400, MassExpiry.Keys] from shards in (int[])[1, 8, 32] select new MassExpiry(keys, shards),
+        .. from keys in (int[])[1, 20, 400, 100_000] from shards in (int[])[1, 8, 32] select new MassExpiry(keys, shards),
         new FullLoad(),
     ];
 

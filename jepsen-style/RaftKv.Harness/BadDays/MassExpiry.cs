@@ -7,7 +7,7 @@ namespace RaftKv.Harness.BadDays;
 /// <summary>200,000 keys expire at once, while a few steady calls go on.</summary>
 internal sealed class MassExpiry(int keysOfLease, int shards) : BadDay(NameOf(keysOfLease, shards), new ClusterShape(Members: 3, shards))
 {
-    public const int Keys = 200_000;
+    private const int Keys = 200_000;
     private const string Left = "keys left";
     private const string Seconds = "seconds";
     private const string Cpu = "CPU seconds";
