@@ -446,6 +446,9 @@ public enum Mutant
     /// <summary>Any number of cross-shard reads run at once.</summary>
     ReadsStartUnadmitted,
 
+    /// <summary>The large batches of expired leases of all shards that a node leads run at once.</summary>
+    LargeBatchesRunTogether,
+
     /// <summary>An election times out before voters with slow disks can answer.</summary>
     ElectionIgnoresSlowDisks,
 

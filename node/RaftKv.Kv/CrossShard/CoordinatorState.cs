@@ -18,6 +18,9 @@ internal sealed class CoordinatorState(PlanHost host)
 
     public KeyQueues Queues { get; } = new(host);
 
+    /// <summary>This completes when the node's next large batch of expired leases may start.</summary>
+    public Pending<bool>? NewestLargeBatch { get; set; }
+
     /// <summary>
     /// Remembers the highest revision that any shard's answer has carried. New transaction ids start with this revision, and the lower id
     /// wins a lock conflict. A node that did not keep the revision current would create low ids, and unfairly win every conflict.

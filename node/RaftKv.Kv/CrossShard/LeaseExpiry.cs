@@ -14,6 +14,9 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
 {
     private const int MaxRevokesInFlight = 64;
 
+    /// <summary>A batch of this many leases is large. The large batches of a node take turns.</summary>
+    private const int LargeBatch = 16;
+
     /// <summary>The ids of the leases that are in a transaction or in <see cref="_leftOver"/>.</summary>
     private readonly HashSet<long> _ending = [];
 
@@ -78,11 +81,17 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
         ulong spread = batch.Aggregate(0UL, static (bits, due) => bits | due.Spread);
         ShardDescription[] shards = _batchShards = ShardsOf(spread);
         foreach (LeaseTicket due in batch) _ending.Add(due.Lease.Id);
+        Pending<bool> hasRun = new();
+#if MUTANTS
+        if (!Mutants.On(Mutant.LargeBatchesRunTogether))
+#endif
+        if (batch.Count >= LargeBatch) await AwaitTurnAsync(hasRun);
         KvResponse? answer = await RunAsync(LeaseBatch.Of(batch).ToRequest(), batch[0].Lease.Home, spread);
+        hasRun.Complete(true);
         if (_batchShards == shards) _batchShards = null;
 
-        // If a batch fails as a whole, some of its leases are tried alone. Leases then end even while every batch fails.
-        List<bool> hasEnded = answer is null ? [] : answer.Decision?.Path ?? [.. new bool[MaxRevokesInFlight]];
+        // If a batch fails as a whole, one of its leases is tried alone. Leases then end even while every batch fails.
+        List<bool> hasEnded = answer is null ? [] : answer.Decision?.Path ?? [false];
 #if MUTANTS
         if (Mutants.On(answer?.Error is null ? Mutant.SkippedLeaseStaysInBatches : Mutant.FailedBatchIsOnlyRepeated)) hasEnded = [];
 #endif
@@ -93,6 +102,19 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
         }
 
         return ContinueAfter(answer);
+    }
+
+    /// <summary>
+    /// Waits until the node's previous large batch has ended, or has run for a second. The admission window counts steps and not keys, so it
+    /// would let the batches of all shards run at once, and all of them would time out.
+    /// </summary>
+    private async Pending<bool> AwaitTurnAsync(Pending<bool> hasRun)
+    {
+        Pending<bool>? previous = coordinator.NewestLargeBatch;
+        coordinator.NewestLargeBatch = hasRun;
+        if (previous is not null) await previous;
+        host.Schedule(host.Now + host.Router.Options.LeaderlessMicros, () => hasRun.Complete(false));
+        return true;
     }
 
     private async Pending<bool> RevokeAsync(LeaseTicket due)

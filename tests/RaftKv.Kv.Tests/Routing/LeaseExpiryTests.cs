@@ -47,13 +47,25 @@ public sealed class LeaseExpiryTests
     }
 
     [Fact]
-    public void The_leases_of_a_batch_that_a_shard_refuses_are_tried_alone()
+    public void One_lease_of_a_batch_that_a_shard_refuses_is_tried_alone()
     {
         Grant(s_inShard2);
         Grant(s_inShard2);
         SentForward batch = Assert.Single(AwaitPrepares());
         _node.Answered(batch.To, batch.Number, KvResponse.Fail(ErrorCode.Overloaded, "the part is too large"));
-        Assert.Equal([KvOperation.Revoke, KvOperation.Revoke], AwaitPrepares().Select(static sent => WriteOf(sent).Request.Operation));
+        Assert.Equal([KvOperation.Revoke, KvOperation.EndLeases], AwaitPrepares().Select(static sent => WriteOf(sent).Request.Operation));
+    }
+
+    [Fact]
+    public void A_large_batch_waits_for_the_previous_one_but_only_for_a_second()
+    {
+        for (int i = 0; i < 16; i++) Grant(s_inShard2);
+        for (int i = 0; i < 16; i++) Grant(s_inShard3, ttlMillis: 1_500);
+        AwaitPrepares();
+        _node.Pass(900_000);
+        Assert.DoesNotContain(_node.TakeForwards(), static sent => sent.Group == 3);
+        _node.Pass(200_000);
+        Assert.Equal(16, LeasesOf(Assert.Single(_node.TakeForwards(), static sent => sent.Group == 3)).Count());
     }
 
     [Fact]
