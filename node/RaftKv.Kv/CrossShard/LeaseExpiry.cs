@@ -69,8 +69,10 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
             _cursor = (_cursor + 1) % expired.Count;
             LeaseTicket due = expired[_cursor];
             if (!shard.Members.Range.Contains(due.Lease.Home) || _ending.Contains(due.Lease.Id)) continue;
+
+            // A silent shard may only be busy. One revoke finds out when it answers again, and the other leases wait for a batch.
             if (mayBatch && !Array.Exists(silent, other => LeaseSpread.Touches(due.Spread, other.Range))) batch.Add(due);
-            else if (MayRevoke) _ = RevokeAsync(due);
+            else if (mayBatch ? _revokesInFlight == 0 : MayRevoke) _ = RevokeAsync(due);
         }
 
         if (batch.Count > 0) _ = EndBatchAsync(batch);

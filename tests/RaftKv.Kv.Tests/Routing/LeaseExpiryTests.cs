@@ -80,6 +80,15 @@ public sealed class LeaseExpiryTests
     }
 
     [Fact]
+    public void Only_one_of_the_leases_that_need_a_silent_shard_is_tried_alone()
+    {
+        for (int i = 0; i < 5; i++) Grant(s_inShard2);
+        SentForward batch = Assert.Single(AwaitPrepares());
+        _node.Answered(batch.To, batch.Number, KvResponse.Fail(ErrorCode.Deadline, "no answer"));
+        Assert.Equal(KvOperation.Revoke, WriteOf(Assert.Single(AwaitPrepares())).Request.Operation);
+    }
+
+    [Fact]
     public void A_put_that_waits_for_a_lock_does_not_keep_a_batch_with_its_lease_from_preparing()
     {
         LeaseName lease = Grant(s_inShard2, ttlMillis: 60_000);

@@ -52,6 +52,7 @@ internal sealed class SequencedNode : RouterNode, ISequencerLink
     {
         for (long end = Now + micros; Now < end;)
         {
+            _crossShard.OnWoken(Now);
             _crossShard.OnTick(Now);
             After(10_000);
         }

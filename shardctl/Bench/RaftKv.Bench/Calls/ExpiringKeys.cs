@@ -14,7 +14,7 @@ public sealed class ExpiringKeys(ClientEndpoint server, int keys, int keysOfLeas
     private const string Prefix = "expiring/";
     private const string Kv = "/etcdserverpb.KV/";
     private const int PutsOfTransaction = 100;
-    private const int CallsAtOnce = 100;
+    private const int CallsAtOnce = 250;
     private const int Samples = 50;
     private readonly GrpcConnection _connection = new(server);
 
@@ -27,7 +27,8 @@ public sealed class ExpiringKeys(ClientEndpoint server, int keys, int keysOfLeas
     /// <summary>Writes the keys, renews all leases a last time, and returns when the first lease is about to expire.</summary>
     public async Task FillAsync()
     {
-        int puts = Math.Min(keysOfLease, PutsOfTransaction);
+        // A small transaction over many shards is slower than its puts one by one.
+        int puts = keysOfLease < PutsOfTransaction ? 1 : PutsOfTransaction;
         Task filling = GrantAndPutAsync(puts);
         while (await Task.WhenAny(filling, Task.Delay(Ttl / 3, stop)) != filling) await RenewAsync();
         await filling;
