@@ -32,7 +32,8 @@ public sealed class BadDayTests
     public void A_slow_cluster_is_judged_against_etcd_or_not_at_all(int? failedOnEtcd, string? missed)
     {
         BadDayResult own = Result("slow/links/250", ("failed", 7));
-        Assert.Equal(missed, failedOnEtcd is { } count ? MissesOf(own, Result(own.Case, ("failed", count)) with { System = "etcd" }) : MissesOf(own));
+        BadDayResult[] etcd = failedOnEtcd is { } count ? [Result(own.Case, ("failed", count)) with { System = "etcd" }] : [];
+        Assert.Equal(missed, MissesOf([own, .. etcd]));
     }
 
     [Fact]
@@ -57,7 +58,8 @@ public sealed class BadDayTests
     {
         DirectoryInfo directory = Directory.CreateDirectory(Path.Combine(AppContext.BaseDirectory, $"bad-days-{Guid.NewGuid():N}"));
         (int exitCode, string output, string error) = await JepsenStyle.RunAsync(
-            "bad-days", "--cases", "sick/3/cut-link/leader,sick/3/stutter/leader", "--peer", "none", "--out", directory.FullName, "-o", "json");
+            "bad-days", "--cases", "sick/3/cut-link/leader,sick/3/stutter/leader", "--peer", "none",
+            "--out", directory.FullName, "-o", "json");
         Assert.True(exitCode == 0, error);
         JsonArray rows = JsonNode.Parse(output)!["rows"]!.AsArray();
         Assert.Equal(3, rows.Count);

@@ -16,7 +16,7 @@ internal static class BadDayCatalog
         new FullLoad(),
     ];
 
-    /// <summary>Returns the cases that match, with their controls. Throws <see cref="CommandException"/> if a pattern matches none.</summary>
+    /// <summary>Returns the cases that match, with their controls. A pattern that matches none is a usage error.</summary>
     public static BadDay[] Select(string patterns)
     {
         HashSet<string?> names = [];

@@ -1,4 +1,3 @@
-using System.Globalization;
 using System.Text.Json.Serialization;
 using RaftKv.Bench;
 using RaftKv.Harness.Cluster;
@@ -52,7 +51,7 @@ internal sealed class BadDayRun(Comparison comparison, StepProgress progress)
 
     private async Task<Observation> ObserveAsync(BadDay day, string system, int number, CancellationToken stop)
     {
-        string directory = Path.Combine(comparison.Directory, string.Create(CultureInfo.InvariantCulture, $"{day.Name.Replace('/', '-')}-{number}"));
+        string directory = Path.Combine(comparison.Directory, $"{day.Name.Replace('/', '-')}-{number}");
         FailoverCluster? cluster = null;
         try
         {
@@ -63,8 +62,8 @@ internal sealed class BadDayRun(Comparison comparison, StepProgress progress)
                 ? throw new NodeDiedException(surprise)
                 : observation;
         }
-        catch (Exception failure) when (!stop.IsCancellationRequested
-            && failure is NodeDiedException or ToolFailedException or LoadException or OperationCanceledException or FailoverFailedException)
+        catch (Exception failure) when (!stop.IsCancellationRequested && failure is
+            NodeDiedException or ToolFailedException or LoadException or OperationCanceledException or FailoverFailedException)
         {
             throw new FailoverFailedException($"{day.Name} on {system}: {failure.Message}; the logs are in {directory}");
         }

@@ -29,8 +29,8 @@ internal static class BadDayText
 
         BadDayRow RowOf(BadDay day)
         {
-            Medians medians = new(
-                MediansOf(day.Name, RaftKvFailover.Name)!, MediansOf(day.Control, RaftKvFailover.Name), MediansOf(day.Name, EtcdFailover.Name));
+            const string Own = RaftKvFailover.Name;
+            Medians medians = new(MediansOf(day.Name, Own)!, MediansOf(day.Control, Own), MediansOf(day.Name, EtcdFailover.Name));
             return new BadDayRow(day.Name, medians.Own, medians.Etcd, day.Misses(medians)?.ToList());
         }
 
@@ -62,7 +62,8 @@ internal static class BadDayText
         screen.Line($"Every repetition, with the reasons of failed calls, is in {file}");
     }
 
-    public static string Number(double number) => number.ToString(number switch { >= 100 => "0", >= 1 => "0.#", _ => "0.##" }, CultureInfo.InvariantCulture);
+    public static string Number(double number) =>
+        number.ToString(number switch { >= 100 => "0", >= 1 => "0.#", _ => "0.##" }, CultureInfo.InvariantCulture);
 
     private static BadDay DayOf(BadDayRow row) => BadDayCatalog.All.First(day => day.Name == row.Case);
 

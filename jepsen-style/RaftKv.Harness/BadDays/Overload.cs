@@ -6,7 +6,8 @@ using RaftKv.Harness.Failover;
 namespace RaftKv.Harness.BadDays;
 
 /// <summary>Ten times as many clients as saturate the cluster make one kind of call, and then leave.</summary>
-internal sealed class Overload(CallKind kind) : BadDay($"crowd/{kind.ToString().ToLowerInvariant()}", new ClusterShape(Members: 3, DefaultShards))
+internal sealed class Overload(CallKind kind)
+    : BadDay($"crowd/{kind.ToString().ToLowerInvariant()}", new ClusterShape(Members: 3, DefaultShards))
 {
     private const string Clients = "clients";
     private const string Peak = "peak a second";
@@ -107,7 +108,10 @@ internal sealed class Overload(CallKind kind) : BadDay($"crowd/{kind.ToString().
             await Task.Delay(Ramp + Sample, stop);
             await calls.FinishAsync();
             LoggedCall[] all = calls.Log.BegunIn(Ramp, TimeSpan.MaxValue);
-            return all.Length > 0 && FailuresIn(all) == 0 && calls.Log.Now < Recovery ? MillisAt(0.9, all) : EtcdCaller.Timeout.TotalMilliseconds;
+
+            // A slow start, in which the leases are granted, must not give the cluster more time to recover.
+            bool isWell = FailuresIn(all) == 0 && calls.Log.Now < Ramp + (2 * Sample);
+            return isWell ? MillisAt(0.9, all) : EtcdCaller.Timeout.TotalMilliseconds;
         }
         catch (Exception failure) when (failure is LoadException or OperationCanceledException && !stop.IsCancellationRequested)
         {

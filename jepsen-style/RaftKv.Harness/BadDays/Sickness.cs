@@ -92,8 +92,8 @@ internal sealed class SlowSyncs(TimeSpan delay) : LeaderFault
         if (strace is null) return FaultBite.Missed(leader.Name);
         Signals.SendTerminate(strace.Id);
         await strace.WaitForExitAsync();
-        string log = LogOf(leader);
-        return FaultBite.Of(leader.Name, File.Exists(log) && File.ReadLines(log).Any(line => line.Contains("(DELAYED", StringComparison.Ordinal)));
+        IEnumerable<string> syncs = File.Exists(LogOf(leader)) ? File.ReadLines(LogOf(leader)) : [];
+        return FaultBite.Of(leader.Name, syncs.Any(line => line.Contains("(DELAYED", StringComparison.Ordinal)));
     }
 
     private static string LogOf(HarnessNode node) => Path.Combine(node.Directory, "strace.log");

@@ -30,7 +30,8 @@ internal sealed class SlowCluster(bool areDisks, int millis)
         TimeSpan struck = calls.Log.Now;
         await Sickness.EndureAsync(cluster, [.. cluster.Nodes.Select(node => (node, NewFault()))], calls, Measured, stop);
         LoggedCall[] slow = calls.Log.BegunIn(struck, struck + Measured);
-        return Observation.Of(slow, (Calls, slow.Length), (Failed, FailuresIn(slow)), (P50, MillisAt(0.5, slow)), (EndedLeases, calls.EndedLeases));
+        return Observation.Of(
+            slow, (Calls, slow.Length), (Failed, FailuresIn(slow)), (P50, MillisAt(0.5, slow)), (EndedLeases, calls.EndedLeases));
     }
 
     public override IEnumerable<string>? Misses(Medians medians) =>

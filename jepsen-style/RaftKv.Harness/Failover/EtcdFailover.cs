@@ -54,7 +54,8 @@ internal sealed class EtcdFailover : FailoverCluster
 
     public override LoadPlan Load { get; }
 
-    public static async Task<FailoverCluster> StartAsync(string program, string directory, int seed, ClusterShape shape, CancellationToken stop)
+    public static async Task<FailoverCluster> StartAsync(
+        string program, string directory, int seed, ClusterShape shape, CancellationToken stop)
     {
         MadeThings made = MadeThings.Begin(string.Create(CultureInfo.InvariantCulture, $"{Environment.ProcessId}-{Path.GetFileName(directory)}-{Name}"));
         EtcdFailover cluster = new(program, Path.Combine(directory, Name), seed, shape, made);
@@ -64,7 +65,12 @@ internal sealed class EtcdFailover : FailoverCluster
             foreach (HarnessNode node in cluster._nodes)
             {
                 Directory.CreateDirectory(node.Directory);
-                if (shape.HasImages) node.Disk = await DiskImage.CreateAsync(Path.Combine(node.Directory, "disk.img"), Path.Combine(node.Directory, "disk"), ImageBytes, made);
+                if (shape.HasImages)
+                {
+                    node.Disk = await DiskImage.CreateAsync(
+                        Path.Combine(node.Directory, "disk.img"), Path.Combine(node.Directory, "disk"), ImageBytes, made);
+                }
+
                 node.Start();
             }
 

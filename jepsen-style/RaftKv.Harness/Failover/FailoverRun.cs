@@ -31,12 +31,14 @@ internal sealed class FailoverRun(FailoverSettings settings, StepProgress progre
     public async Task<IReadOnlyList<FailoverResult>> RunAsync(CancellationToken stop)
     {
         PlannedRepetition[] plan = [.. FailoverPlan.Of(settings.Faults, settings.Repetitions, settings.Comparison.Systems)];
-        Dictionary<PlannedRepetition, FailoverResult> done = FailoverPlan.ReadDone(settings.Comparison.ResultsFile, settings.Comparison.Build, settings.Shards, settings.IsHttp1);
+        string build = settings.Comparison.Build;
+        var done = FailoverPlan.ReadDone(settings.Comparison.ResultsFile, build, settings.Shards, settings.IsHttp1);
         PlannedRepetition[] missing = [.. plan.Where(planned => !done.ContainsKey(planned))];
-        if (missing.Length < plan.Length) progress.Step($"{plan.Length - missing.Length} of {plan.Length} repetitions of build {settings.Comparison.Build} were made before");
+        if (missing.Length < plan.Length)
+            progress.Step($"{plan.Length - missing.Length} of {plan.Length} repetitions of build {build} were made before");
         foreach (var life in missing.GroupBy(planned => (planned.Fault, Life: (planned.Number - 1) / RepetitionsPerCluster)))
         {
-            string directory = Path.Combine(settings.Comparison.Directory, string.Create(CultureInfo.InvariantCulture, $"{life.Key.Fault}-{life.Key.Life + 1}"));
+            string directory = Path.Combine(settings.Comparison.Directory, $"{life.Key.Fault}-{life.Key.Life + 1}");
             foreach (PlannedRepetition planned in life)
             {
                 FailoverResult result = await MakeAsync(planned, directory, stop);
@@ -67,8 +69,9 @@ internal sealed class FailoverRun(FailoverSettings settings, StepProgress progre
                 if (measured.Bite.HasBitten)
                 {
                     return new FailoverResult(
-                        settings.Comparison.Build, planned.Fault, planned.System, settings.Shards, settings.IsHttp1, planned.Number, measured.StruckAt, measured.Bite.Target, measured.LeaderAfter, measured.GapMillis, measured.GapStartMillis, measured.QuietGapMillis, measured.Acknowledged,
-                        measured.Refused, measured.Unknown, measured.Bite.Evidence);
+                        settings.Comparison.Build, planned.Fault, planned.System, settings.Shards, settings.IsHttp1, planned.Number,
+                        measured.StruckAt, measured.Bite.Target, measured.LeaderAfter, measured.GapMillis, measured.GapStartMillis,
+                        measured.QuietGapMillis, measured.Acknowledged, measured.Refused, measured.Unknown, measured.Bite.Evidence);
                 }
 
                 why = $"it did not bite {leader}: {string.Join(", ", measured.Bite.Evidence.Select(count => $"{count.Key} {count.Value}"))}";

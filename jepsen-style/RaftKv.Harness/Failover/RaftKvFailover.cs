@@ -88,5 +88,6 @@ internal sealed class RaftKvFailover : FailoverCluster
     }
 
     private bool IsInStep(GroupStatus[] replicas) =>
-        replicas.Length == _cluster.Replicas && replicas.Count(replica => replica.IsLeader) == 1 && replicas.All(replica => replica.Leader == replicas[0].Leader && replica.Applied == replicas[0].Applied && replica.Term == replicas[0].Term);
+        replicas.Length == _cluster.Replicas && replicas.Count(replica => replica.IsLeader) == 1
+        && replicas.DistinctBy(replica => (replica.Leader, replica.Applied, replica.Term)).Count() == 1;
 }

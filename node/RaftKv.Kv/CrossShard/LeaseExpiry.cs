@@ -107,8 +107,8 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
     }
 
     /// <summary>
-    /// Waits until the node's previous large batch has ended, or has run for a second. The admission window counts steps and not keys, so it
-    /// would let the batches of all shards run at once, and all of them would time out.
+    /// Waits until the node's previous large batch has ended, or has run for a second. The admission window counts steps and not keys, so
+    /// it would let the batches of all shards run at once, and all of them would time out.
     /// </summary>
     private async Pending<bool> AwaitTurnAsync(Pending<bool> hasRun)
     {

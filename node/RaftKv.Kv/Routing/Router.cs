@@ -117,7 +117,7 @@ public sealed class Router : IRouter
     /// <summary>A scratch buffer in which the APPLY thread collects the rows for one page of an etcd range response.</summary>
     internal ByteWriter EtcdRows { get; } = new();
 
-    /// <summary>The time that the network alone may add to an attempt. A forwarded write takes four round trips, and this adds two.</summary>
+    /// <summary>The time that the network may add to an attempt: the four round trips of a forwarded write, and two more.</summary>
     private long NetworkMicros => 6 * _worker.RoundTripMicros;
 
     public void OnPosted(long now, object work)

@@ -36,7 +36,8 @@ public sealed class EtcdCaller(ClientEndpoint server) : IAsyncDisposable
     public async Task WatchAsync(CancellationToken stop)
     {
         Channel<IMessage> requests = Channel.CreateUnbounded<IMessage>();
-        requests.Writer.TryWrite(new WatchRequest { CreateRequest = new() { Key = KeyOf(_watched), RangeEnd = EtcdStore.EndOf(_watched) } });
+        WatchCreateRequest create = new() { Key = KeyOf(_watched), RangeEnd = EtcdStore.EndOf(_watched) };
+        requests.Writer.TryWrite(new WatchRequest { CreateRequest = create });
         TaskCompletionSource created = new(TaskCreationOptions.RunContinuationsAsynchronously);
         _watching = _connection.StreamAsync("/etcdserverpb.Watch/Watch", requests, Read, _end.Token);
         await await Task.WhenAny(created.Task, _watching).WaitAsync(stop);
@@ -111,7 +112,8 @@ public sealed class EtcdCaller(ClientEndpoint server) : IAsyncDisposable
         if (deleted != 1) throw new LoadException($"{deleted} keys were deleted instead of 1");
     }
 
-    private async Task GrantAndRevokeAsync(CancellationToken stop) => await RevokeAsync(await GrantWithKeyAsync(ShortLeaseSeconds, stop), stop);
+    private async Task GrantAndRevokeAsync(CancellationToken stop) =>
+        await RevokeAsync(await GrantWithKeyAsync(ShortLeaseSeconds, stop), stop);
 
     private async Task LockAndUnlockAsync(CancellationToken stop)
     {
@@ -132,7 +134,7 @@ public sealed class EtcdCaller(ClientEndpoint server) : IAsyncDisposable
     private async Task<long> GrantAsync(int ttlSeconds, CancellationToken stop) =>
         (await SendAsync(Lease + "LeaseGrant", new LeaseGrantRequest { TTL = ttlSeconds }, LeaseGrantResponse.Parser, stop)).ID;
 
-    /// <summary>This is the only request that is retried, and only if it was refused as overloaded. No application leaks its leases.</summary>
+    /// <summary>Repeats a revoke that is refused as overloaded, as an application would. No other request is retried.</summary>
     private async Task RevokeAsync(long lease, CancellationToken stop)
     {
         while (true)
@@ -171,7 +173,8 @@ public sealed class EtcdCaller(ClientEndpoint server) : IAsyncDisposable
     {
         Success =
         {
-            Enumerable.Range(0, KeysOfTransaction).Select(i => new RequestOp { RequestPut = new() { Key = KeyOf(prefix + i), Value = Value } }),
+            Enumerable.Range(0, KeysOfTransaction)
+                .Select(i => new RequestOp { RequestPut = new() { Key = KeyOf(prefix + i), Value = Value } }),
         },
     };
 

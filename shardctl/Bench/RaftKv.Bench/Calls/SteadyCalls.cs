@@ -61,6 +61,7 @@ public sealed class SteadyCalls : IAsyncDisposable
         await Task.WhenAll(_callers.Select(caller => caller.GrantLeasesAsync(leasesOfCaller, LeaseSeconds, stop)));
         _starting = FixedRate.RunAsync(perSecond, long.MaxValue, Start, _finish.Token);
 
-        void Start(long step) => _calls.Add(Log.CallAsync(_callers[step / Kinds.Length % _callers.Length], Kinds[step % Kinds.Length], stop));
+        void Start(long step) =>
+            _calls.Add(Log.CallAsync(_callers[step / Kinds.Length % _callers.Length], Kinds[step % Kinds.Length], stop));
     }
 }

@@ -39,8 +39,8 @@ internal sealed class GrpcConnection(ClientEndpoint server, int windowBytes = Gr
         catch (Exception failure) when (IsOfWire(failure))
         {
             end.ThrowIfCancellationRequested();
-            throw new LoadException(
-                $"{path} at {server} failed: {failure.Message}", isUnreachable: failure is HttpRequestException { StatusCode: null }, failure);
+            bool isUnreachable = failure is HttpRequestException { StatusCode: null };
+            throw new LoadException($"{path} at {server} failed: {failure.Message}", isUnreachable, failure);
         }
     }
 
