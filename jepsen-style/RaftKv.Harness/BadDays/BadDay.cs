@@ -29,7 +29,7 @@ internal abstract class BadDay(string name, ClusterShape shape)
     protected const string Failed = "failed";
 
     /// <summary>The usual rate of <see cref="SteadyCalls"/>, per second.</summary>
-    protected const int SteadyRate = 240;
+    protected const int SteadyRate = 120;
 
     public string Name => name;
 
