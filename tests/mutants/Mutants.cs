@@ -446,6 +446,15 @@ public enum Mutant
     /// <summary>Any number of cross-shard reads run at once.</summary>
     ReadsStartUnadmitted,
 
+    /// <summary>A cross-shard read starts however little time it has left.</summary>
+    LateReadStarts,
+
+    /// <summary>The same expired lease is tried again and again, so only its silent shards are asked.</summary>
+    SameLeaseProbesSilentShards,
+
+    /// <summary>Every lost request to the sequencer must be answered before a new one leaves.</summary>
+    LostRequestsResentInTurn,
+
     /// <summary>The large batches of expired leases of all shards that a node leads run at once.</summary>
     LargeBatchesRunTogether,
 

@@ -30,7 +30,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
         _host = new PlanHost(router, worker, limits);
         _coordinator = new CoordinatorState(_host);
         _resolver = new TxnResolver(_host, _coordinator);
-        _reads = new ReadAdmission(_host);
+        _reads = new ReadAdmission(_host, () => worker.RoundTripMicros);
         router.Sequence.CrossShard = this;
     }
 
@@ -132,7 +132,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
         {
             bool needsPlace = call.Operation is KvOperation.EtcdList or KvOperation.EtcdRead or KvOperation.ReadTxn;
             if (needsPlace && !_reads.TryEnter(call) && !await _reads.WaitAsync(call))
-                throw calls.Failure(ErrorCode.Overloaded, "the deadline has passed while the read waited for other cross-shard reads");
+                throw calls.Failure(ErrorCode.Overloaded, "the read has waited too long for other cross-shard reads");
             answer = await (call.Operation switch
             {
                 KvOperation.EtcdList => new RangePlan(calls, KvListRequest.Decode(request.Value)).RunAsync(isStale),

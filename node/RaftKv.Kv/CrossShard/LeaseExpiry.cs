@@ -64,6 +64,7 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
         if (Mutants.On(Mutant.BatchNeedsSilentShard)) silent = [];
 #endif
         List<LeaseTicket> batch = [];
+        int? lastRevoked = null;
         for (int left = Math.Min(expired.Count, LeaseBatch.MaxLength); left > 0 && (mayBatch || MayRevoke); left--)
         {
             _cursor = (_cursor + 1) % expired.Count;
@@ -71,10 +72,22 @@ internal sealed class LeaseExpiry(PlanHost host, CoordinatorState coordinator, G
             if (!shard.Members.Range.Contains(due.Lease.Home) || _ending.Contains(due.Lease.Id)) continue;
 
             // A silent shard may only be busy. One revoke finds out when it answers again, and the other leases wait for a batch.
-            if (mayBatch && !Array.Exists(silent, other => LeaseSpread.Touches(due.Spread, other.Range))) batch.Add(due);
-            else if (mayBatch ? _revokesInFlight == 0 : MayRevoke) _ = RevokeAsync(due);
+            if (mayBatch && !Array.Exists(silent, other => LeaseSpread.Touches(due.Spread, other.Range)))
+            {
+                batch.Add(due);
+            }
+            else if (mayBatch ? _revokesInFlight == 0 : MayRevoke)
+            {
+                lastRevoked = _cursor;
+                _ = RevokeAsync(due);
+            }
         }
 
+        // The next revoke goes to the next lease, which may need another silent shard.
+#if MUTANTS
+        if (!Mutants.On(Mutant.SameLeaseProbesSilentShards))
+#endif
+        _cursor = lastRevoked ?? _cursor;
         if (batch.Count > 0) _ = EndBatchAsync(batch);
     }
 

@@ -8,11 +8,12 @@ public sealed class ReadAdmissionTests
     private readonly PlanRig _rig = new();
     private readonly ReadAdmission _reads;
     private readonly TestCall[] _running;
+    private long _roundTripMicros;
 
     public ReadAdmissionTests()
     {
-        _reads = new ReadAdmission(_rig.Host);
-        _running = [.. Enumerable.Range(0, ReadAdmission.MaxRunning).Select(_ => Read())];
+        _reads = new ReadAdmission(_rig.Host, () => _roundTripMicros);
+        _running = [.. Enumerable.Range(0, ReadAdmission.Places).Select(_ => Read())];
         Assert.All(_running, read => Assert.True(_reads.TryEnter(read)));
     }
 
@@ -38,11 +39,40 @@ public sealed class ReadAdmissionTests
     }
 
     [Fact]
-    public void A_read_whose_deadline_passes_while_it_waits_never_starts()
+    public void A_read_that_has_only_a_quarter_of_its_time_left_never_starts()
     {
-        Pending<bool> waiting = _reads.WaitAsync(Read(timeoutMicros: 50_000));
-        Tick(50_000);
-        Assert.Equal((false, false), (waiting.GetResult(), _reads.HasWaiting));
+        Pending<bool> waiting = _reads.WaitAsync(Read(timeoutMicros: 80_000));
+        Tick(59_999);
+        Assert.False(waiting.IsCompleted);
+        Tick(1);
+        Assert.Equal((true, false, false), (waiting.IsCompleted, waiting.GetResult(), _reads.HasWaiting));
+    }
+
+    [Theory]
+    [InlineData(9_999, 0)]
+    [InlineData(20_000, 256)]
+    [InlineData(2_000_000, 1_280)]
+    public void A_slow_network_adds_places(long roundTripMicros, int added)
+    {
+        _roundTripMicros = roundTripMicros;
+        Assert.Equal(added, Enumerable.Range(0, 2_000).Count(_ => _reads.TryEnter(Read())));
+    }
+
+    [Fact]
+    public void Reads_that_end_as_soon_as_they_start_do_not_nest()
+    {
+        List<int> ended = [];
+        foreach (var (number, read) in ((TestCall[])[Read(), Read(), Read()]).Index())
+        {
+            _reads.WaitAsync(read).OnCompleted(() =>
+            {
+                _reads.Leave(read);
+                ended.Add(number);
+            });
+        }
+
+        _reads.Leave(_running[0]);
+        Assert.Equal([0, 1, 2], ended);
     }
 
     private TestCall Read(ulong user = 0, long timeoutMicros = 5_000_000) =>

@@ -89,6 +89,24 @@ public sealed class LeaseExpiryTests
     }
 
     [Fact]
+    public void Leases_take_turns_at_being_tried_alone_so_that_each_silent_shard_is_asked()
+    {
+        Grant(s_inShard2);
+        Grant(s_inShard3);
+        List<ulong> asked = [];
+        for (int round = 0; round < 7; round++)
+        {
+            foreach (SentForward prepare in AwaitPrepares())
+            {
+                asked.Add(prepare.Group);
+                _node.Answered(prepare.To, prepare.Number, KvResponse.Fail(ErrorCode.Deadline, "no answer"));
+            }
+        }
+
+        Assert.Equal([2UL, 3UL], asked[^2..].Order());
+    }
+
+    [Fact]
     public void A_put_that_waits_for_a_lock_does_not_keep_a_batch_with_its_lease_from_preparing()
     {
         LeaseName lease = Grant(s_inShard2, ttlMillis: 60_000);

@@ -96,6 +96,22 @@ public sealed class RevisionGateTests : ISequencerLink
     }
 
     [Fact]
+    public void After_several_requests_are_lost_only_the_oldest_must_be_answered_before_new_ones_leave()
+    {
+        _roundTripMicros = 1_000_000;
+        AddRead();
+        RevisionRequest oldest = Turn();
+        Add(s_first);
+        KvCall read = AddRead();
+        Turn(afterMicros: 50_000);
+        _gate.OnTick(Now + 6_000_000);
+        Answer(oldest);
+        _gate.Require(_shards.Group, 10);
+        Answer(Turn(afterMicros: 6_000_000), 11);
+        Assert.Equal((read, 1L, false), (_resumed[^1], _gate.Counts.Fills, _gate.HasCalls));
+    }
+
+    [Fact]
     public void A_shard_writes_no_empty_entry_while_a_real_write_waits_for_its_revision()
     {
         _roundTripMicros = 1_000_000;

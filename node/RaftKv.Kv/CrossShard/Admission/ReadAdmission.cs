@@ -5,19 +5,24 @@ namespace RaftKv.Kv;
 /// garbage collection and halve the node's speed, whereas a waiting read costs almost nothing. Users take turns.
 /// </summary>
 /// <remarks>
-/// A read stops counting after 100 ms, so that reads that wait for a lock, a dead shard or a slow network do not hold up the others. Only
-/// the STEP thread may use this class.
+/// A read stops counting after 100 ms, so that reads that wait for a lock or a dead shard do not block the others for long. Only the STEP
+/// thread may use this class.
 /// </remarks>
-internal sealed class ReadAdmission(PlanHost host)
+internal sealed class ReadAdmission(PlanHost host, Func<long> roundTripMicros)
 {
-    public const int MaxRunning = 128;
+    /// <summary>The number of reads that run at once on a fast network.</summary>
+    public const int Places = 128;
     private const long CountedMicros = 100_000;
 
     /// <summary>The reads that count, with the times at which they started.</summary>
     private readonly Dictionary<KvCall, long> _running = [];
-    private readonly FairQueue<(KvCall Call, Pending<bool> MayStart)> _waiting = new();
+    private readonly FairQueue<Waiter> _waiting = new();
+    private bool _isStarting;
 
     public bool HasWaiting => _waiting.Count > 0;
+
+    /// <summary>Every 10 ms of the round trip add as many places again, because reads that wait for the network need no CPU.</summary>
+    private bool HasPlace => _running.Count < Places * (1 + (10 * Math.Min(roundTripMicros(), CountedMicros) / CountedMicros));
 
     /// <summary>Takes a free place if there is one. The read must call <see cref="Leave"/> when it ends.</summary>
     public bool TryEnter(KvCall read)
@@ -25,15 +30,20 @@ internal sealed class ReadAdmission(PlanHost host)
 #if MUTANTS
         if (Raft.Mutants.On(Raft.Mutant.ReadsStartUnadmitted)) return true;
 #endif
-        return _running.Count < MaxRunning && _running.TryAdd(read, host.Now);
+        return HasPlace && _running.TryAdd(read, host.Now);
     }
 
-    /// <summary>Waits for a place. The result is false if the read was cancelled, or its deadline passed, before it got one.</summary>
+    /// <summary>Waits for a place. The result is false if the read was cancelled, or has only a quarter of its time left.</summary>
+    /// <remarks>Without that reserve, all reads of a long queue would start too late to finish.</remarks>
     public Pending<bool> WaitAsync(KvCall read)
     {
-        Pending<bool> mayStart = new();
-        _waiting.Enqueue(read.UserId, (read, mayStart));
-        return mayStart;
+        long reserveMicros = (read.DeadlineMicros - host.Now) / 4;
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.LateReadStarts)) reserveMicros = 0;
+#endif
+        Waiter waiter = new(read, read.DeadlineMicros - reserveMicros, new Pending<bool>());
+        _waiting.Enqueue(read.UserId, waiter);
+        return waiter.MayStart;
     }
 
     public void Leave(KvCall read)
@@ -46,15 +56,20 @@ internal sealed class ReadAdmission(PlanHost host)
         foreach ((KvCall read, long startedAt) in _running)
             if (host.Now - startedAt >= CountedMicros) _running.Remove(read);
         if (!HasWaiting) return;
-        foreach (var (_, mayStart) in _waiting.TakeAll(waiter => HasGivenUp(waiter.Call))) mayStart.Complete(false);
+        foreach (Waiter waiter in _waiting.TakeAll(HasGivenUp)) waiter.MayStart.Complete(false);
         StartWaiting();
     }
 
     private void StartWaiting()
     {
-        while (_running.Count < MaxRunning && _waiting.TryDequeue(out var next))
-            next.MayStart.Complete(!HasGivenUp(next.Call) && TryEnter(next.Call));
+        // A read may end as soon as it starts. A long queue of those would otherwise overflow the stack.
+        if (_isStarting) return;
+        _isStarting = true;
+        while (HasPlace && _waiting.TryDequeue(out Waiter next)) next.MayStart.Complete(!HasGivenUp(next) && TryEnter(next.Call));
+        _isStarting = false;
     }
 
-    private bool HasGivenUp(KvCall read) => read.IsCompleted || host.Now >= read.DeadlineMicros;
+    private bool HasGivenUp(Waiter waiter) => waiter.Call.IsCompleted || host.Now >= waiter.GivesUpAt;
+
+    private readonly record struct Waiter(KvCall Call, long GivesUpAt, Pending<bool> MayStart);
 }

@@ -114,11 +114,10 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
     /// </summary>
     /// <remarks>
     /// The router can call this repeatedly while an attempt is overdue. Each attempt removes the hint only once, because another call may
-    /// have reached the leader and restored the hint in the meantime. An attempt that was too short for the network removes no hint.
+    /// have reached the leader and restored the hint in the meantime.
     /// </remarks>
-    public void ForgetHint(long now, KvCall call)
+    public void ForgetHint(KvCall call)
     {
-        if (now - call.Timer.StartedAt < 4 * worker.RoundTripMicros) return;
         if (call.IsLongPoll || !_inFlight.TryGetValue(call.ForwardNumber, out InFlight sent) || sent.HasDroppedHint) return;
         _inFlight[call.ForwardNumber] = sent with { HasDroppedHint = true };
         leaders.Forget(call.Group, sent.Node);

@@ -284,6 +284,18 @@ internal sealed class RevisionGate(
         IsStalled = true;
         foreach (var (shard, writes) in _inFlight.SelectMany(static batch => batch.Shards)) Refuse(shard, writes);
         foreach (ShardQueue shard in _waitingShards) Refuse(shard, shard.Waiting);
+#if MUTANTS
+        if (Mutants.On(Mutant.LostRequestsResentInTurn)) return;
+#endif
+
+        // Resending the later requests one at a time would block new ones for long. Their reads join the next request instead.
+        foreach (Batch later in _inFlight.Skip(1))
+        {
+            foreach (var (shard, writes) in later.Shards) shard.OnAnswered(writes);
+            _waitingReads.AddRange(later.Reads);
+        }
+
+        _inFlight.RemoveRange(1, _inFlight.Count - 1);
 
         void Refuse(ShardQueue shard, List<WaitingWrite> writes) => Drop(
             shard, writes, attempt => attempt.Refuse(new Conflict(ConflictKind.NoSequencer).ToResponse(options.NodeName, shard.Group)));
