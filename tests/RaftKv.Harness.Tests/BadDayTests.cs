@@ -36,12 +36,13 @@ public sealed class BadDayTests
         Assert.Equal(missed, MissesOf([own, .. etcd]));
     }
 
-    [Fact]
-    public void The_median_of_the_repetitions_counts_and_not_the_best()
+    [Theory]
+    [InlineData("share of peak", 0.9, 0.6, 0.5)]
+    [InlineData("", 0.9, 0.6)]
+    public void The_median_of_the_repetitions_counts_and_not_the_best(string missed, params double[] shares)
     {
-        double[] shares = [0.9, 0.6, 0.5];
         BadDayResult[] results = [.. shares.Select(share => Result("crowd/txn", ("share of peak", share), ("p90 after to before", 1)))];
-        Assert.Equal("share of peak", MissesOf(results));
+        Assert.Equal(missed, MissesOf(results));
     }
 
     [Theory]

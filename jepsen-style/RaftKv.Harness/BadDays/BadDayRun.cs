@@ -1,5 +1,6 @@
 using System.Text.Json.Serialization;
 using RaftKv.Bench;
+using RaftKv.Bench.Calls;
 using RaftKv.Harness.Cluster;
 using RaftKv.Harness.Failover;
 using RaftKv.Harness.Runs;
@@ -7,7 +8,7 @@ using RaftKv.Harness.Runs;
 namespace RaftKv.Harness.BadDays;
 
 /// <summary>One repetition of a case on one system. The results file has a line of JSON for each.</summary>
-/// <param name="Build">The build of raftkv-node, or etcd's version.</param>
+/// <param name="Build">The build of raftkv-node or etcd's version, and the build of the harness.</param>
 /// <param name="Number">The number of the repetition, from 1.</param>
 internal sealed record BadDayResult(string Case, string System, string Build, int Number, Observation Observation);
 
@@ -18,6 +19,10 @@ internal sealed partial class BadDayJson : JsonSerializerContext;
 /// <summary>Runs the repetitions that the results file lacks, each on a new cluster.</summary>
 internal sealed class BadDayRun(Comparison comparison, StepProgress progress)
 {
+    /// <summary>Another build of the harness may make other calls, so its results are not reused.</summary>
+    private static readonly string s_harnessBuild =
+        string.Concat(((Type[])[typeof(BadDay), typeof(Crowd)]).Select(type => type.Module.ModuleVersionId.ToString("N")[..4]));
+
     /// <summary>Returns all results, including those of earlier runs. Throws <see cref="FailoverFailedException"/>.</summary>
     public async Task<IReadOnlyList<BadDayResult>> RunAsync(BadDay[] days, int repetitions, CancellationToken stop)
     {
@@ -33,7 +38,7 @@ internal sealed class BadDayRun(Comparison comparison, StepProgress progress)
         List<BadDayResult> results = [];
         foreach ((int number, BadDay day, string system) in plan)
         {
-            string build = system == RaftKvFailover.Name ? comparison.Build : comparison.EtcdVersion!;
+            string build = $"{(system == RaftKvFailover.Name ? comparison.Build : comparison.EtcdVersion)}, harness {s_harnessBuild}";
             BadDayResult? result = earlier.FirstOrDefault(old => (old.Case, old.Build, old.Number) == (day.Name, build, number));
             if (result is null)
             {

@@ -38,7 +38,7 @@ internal static class BadDayText
             .Where(result => result.Case == name && result.System == system)
             .SelectMany(result => result.Observation.Figures)
             .GroupBy(figure => figure.Key, figure => figure.Value)
-            .ToDictionary(figure => figure.Key, figure => Quantile.Of(figure, 0.5)) is { Count: > 0 } medians ? medians : null;
+            .ToDictionary(figure => figure.Key, figure => Quantile.Median(figure)) is { Count: > 0 } medians ? medians : null;
     }
 
     public static void Show(Screen screen, BadDayOutput output, string file, bool isJson)

@@ -1,5 +1,6 @@
 using RaftKv.Bench.Calls;
 using RaftKv.Bench.Native;
+using RaftKv.Client;
 using RaftKv.Harness.Failover;
 
 namespace RaftKv.Harness.BadDays;
@@ -8,6 +9,7 @@ namespace RaftKv.Harness.BadDays;
 internal sealed class MassExpiry(int keysOfLease, int shards) : BadDay(NameOf(keysOfLease, shards), new ClusterShape(Members: 3, shards))
 {
     private const int Keys = 200_000;
+    private const int WarmingKeys = 10_000;
     private const string Left = "keys left";
     private const string Seconds = "seconds";
     private const string Cpu = "CPU seconds";
@@ -26,24 +28,23 @@ internal sealed class MassExpiry(int keysOfLease, int shards) : BadDay(NameOf(ke
 
     public override async Task<Observation> RunAsync(FailoverCluster cluster, CancellationToken stop)
     {
-        using ExpiringKeys keys = new((await cluster.SettledAsync(stop)).Sequencer.Client, Keys, keysOfLease, stop);
+        ClientEndpoint server = (await cluster.SettledAsync(stop)).Sequencer.Client;
         await using SteadyCalls calls = await SteadyCalls.StartAsync(cluster.Nodes.Select(node => node.Client), Rate, stop);
-        await keys.FillAsync();
-        (TimeSpan due, TimeSpan cpuBefore) = (calls.Log.Now, CpuOf(cluster));
-        TimeSpan took;
-        TimeSpan cpu;
-        long left;
-        do
-        {
-            while (calls.Log.Now - due < Patience && !await keys.SeemGoneAsync()) await Task.Delay(LookInterval, stop);
-            (took, cpu) = (calls.Log.Now - due, CpuOf(cluster) - cpuBefore);
-            left = await keys.CountAsync();
-        }
-        while (left > 0 && took < Patience);
-
+        await cluster.WarmUpAsync(() => ExpireAsync(WarmingKeys, Math.Min(keysOfLease, WarmingKeys / 50)), stop);
+        (TimeSpan due, long left, TimeSpan took, TimeSpan cpu) = await ExpireAsync(Keys, keysOfLease);
         await calls.FinishAsync();
         LoggedCall[] beside = calls.Log.BegunIn(due, TimeSpan.MaxValue);
         return Observation.Of(beside, (Left, left), (Seconds, took.TotalSeconds), (Cpu, cpu.TotalSeconds), (Failed, FailuresIn(beside)));
+
+        async Task<(TimeSpan Due, long Left, TimeSpan Took, TimeSpan Cpu)> ExpireAsync(int count, int keysOfEach)
+        {
+            using ExpiringKeys keys = new(server, count, keysOfEach, stop);
+            await keys.FillAsync();
+            (TimeSpan due, TimeSpan cpuBefore) = (calls.Log.Now, CpuOf(cluster));
+            while (calls.Log.Now - due < Patience && !await keys.AreGoneAsync()) await Task.Delay(LookInterval, stop);
+            (TimeSpan took, TimeSpan cpu) = (calls.Log.Now - due, CpuOf(cluster) - cpuBefore);
+            return (due, await keys.CountAsync(), took, cpu);
+        }
     }
 
     public override IEnumerable<string> Misses(Medians medians)

@@ -14,13 +14,16 @@ internal sealed class Overload(CallKind kind)
     private const string Share = "share of peak";
     private const string Afterwards = "p90 after to before";
     private const int Factor = 10;
+
+    /// <summary>So few clients leave most of the CPU to the nodes' compilers.</summary>
+    private const int WarmingClients = 6;
     private const double LeastShare = 0.7;
     private const double AllowedSlowdown = 3;
 
     /// <summary>The cluster counts as saturated when four times the clients gain less than this factor.</summary>
     private const double Gain = 1.25;
     private static readonly int[] s_steps = [64, 250, 1000];
-    private static readonly TimeSpan WarmUp = TimeSpan.FromSeconds(10);
+    private static readonly TimeSpan WarmUp = TimeSpan.FromSeconds(3);
     private static readonly TimeSpan Ramp = TimeSpan.FromSeconds(0.5);
     private static readonly TimeSpan Sample = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan Crowded = TimeSpan.FromSeconds(7);
@@ -34,13 +37,15 @@ internal sealed class Overload(CallKind kind)
     {
         await cluster.SettledAsync(stop);
         ClientEndpoint[] servers = [.. cluster.Nodes.Select(node => node.Client)];
-        await CrowdAsync(servers, s_steps[0], Ramp, WarmUp, stop);
+        await using (await SteadyCalls.StartAsync(servers, SteadyRate, stop))
+            await cluster.WarmUpAsync(() => CrowdAsync(servers, WarmingClients, Ramp, WarmUp, stop), stop);
         (int saturating, double peak) = await SaturateAsync(servers, stop);
-        double before = await LatencyAsync(servers, Ramp, stop);
+        double before = await LatencyAsync(servers, stop)
+            ?? throw new FailoverFailedException("steady calls fail even before the crowd arrives, so there is nothing to compare with");
 
         int clients = Factor * saturating;
         (double rate, long failed, LoggedCall[] calls) = await CrowdAsync(servers, clients, EtcdCaller.Timeout, Crowded, stop);
-        double after = await LatencyAsync(servers, Recovery, stop);
+        double after = await LatencyAsync(servers, stop) ?? EtcdCaller.Timeout.TotalMilliseconds;
 
         // The servers are warmer now, so the first peak alone would flatter them.
         peak = Math.Max(peak, await RateAsync(servers, saturating, stop));
@@ -98,10 +103,10 @@ internal sealed class Overload(CallKind kind)
         return (tally.Operations / measured.TotalSeconds, tally.Failures, []);
     }
 
-    /// <summary>Returns the p90 of steady calls of all kinds, from <paramref name="wait"/> on. A failed call counts as a timeout.</summary>
-    private static async Task<double> LatencyAsync(ClientEndpoint[] servers, TimeSpan wait, CancellationToken stop)
+    /// <summary>Returns the p90 of steady calls of all kinds, once the cluster has had its time to recover, or null if any fails.</summary>
+    private static async Task<double?> LatencyAsync(ClientEndpoint[] servers, CancellationToken stop)
     {
-        await Task.Delay(wait - Ramp, stop);
+        await Task.Delay(Recovery - Ramp, stop);
         try
         {
             await using SteadyCalls calls = await SteadyCalls.StartAsync(servers, SteadyRate, stop);
@@ -111,11 +116,11 @@ internal sealed class Overload(CallKind kind)
 
             // A slow start, in which the leases are granted, must not give the cluster more time to recover.
             bool isWell = FailuresIn(all) == 0 && calls.Log.Now < Ramp + (2 * Sample);
-            return isWell ? MillisAt(0.9, all) : EtcdCaller.Timeout.TotalMilliseconds;
+            return isWell ? MillisAt(0.9, all) : null;
         }
         catch (Exception failure) when (failure is LoadException or OperationCanceledException && !stop.IsCancellationRequested)
         {
-            return EtcdCaller.Timeout.TotalMilliseconds;
+            return null;
         }
     }
 }

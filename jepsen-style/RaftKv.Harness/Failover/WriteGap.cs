@@ -37,4 +37,11 @@ internal static class Quantile
         double[] sorted = [.. values.Order()];
         return sorted[Math.Max(1, (int)Math.Ceiling(share * sorted.Length)) - 1];
     }
+
+    /// <summary>The middle value, or the mean of the two middle values.</summary>
+    public static double Median(IEnumerable<double> values)
+    {
+        double[] sorted = [.. values.Order()];
+        return (sorted[(sorted.Length - 1) / 2] + sorted[sorted.Length / 2]) / 2;
+    }
 }

@@ -40,12 +40,14 @@ public sealed class ExpiringKeys(ClientEndpoint server, int keys, int keysOfLeas
         await Task.Delay(Ttl - Stopwatch.GetElapsedTime(renewing), stop);
     }
 
-    /// <summary>Whether a sample of the keys is gone. This costs the server far less than <see cref="CountAsync()"/>.</summary>
-    public async Task<bool> SeemGoneAsync()
+    /// <summary>Whether a sample of the keys and all leases are gone. This costs far less than <see cref="CountAsync()"/>.</summary>
+    public async Task<bool> AreGoneAsync()
     {
         for (int key = keys - 1; key >= 0; key -= Math.Max(1, keys / Samples))
             if (await CountAsync(new RangeRequest { Key = EtcdStore.KeyOf(Prefix, key) }) > 0) return false;
-        return true;
+        LeaseLeasesResponse listed =
+            await _connection.CallAsync("/etcdserverpb.Lease/LeaseLeases", new LeaseLeasesRequest(), LeaseLeasesResponse.Parser, stop);
+        return !listed.Leases.Select(lease => lease.ID).ToHashSet().Overlaps(_leases);
     }
 
     public Task<long> CountAsync() =>
