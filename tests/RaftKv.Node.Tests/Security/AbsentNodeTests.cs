@@ -36,7 +36,10 @@ public sealed class AbsentNodeTests(GuardedTrio trio) : IAsyncLifetime
             var status => status == 403,
         });
         Assert.Equal("", trio.KeysBelow("mi/"));
-        await Wait.UntilAsync("the alarm has ended", () => Task.FromResult(trio.Alarms().Length == 0), () => string.Join('\n', trio.Alarms()));
+
+        // The failed logins of an earlier test may still raise an alarm of their own.
+        bool HasEnded() => !trio.Alarms().Any(alarm => alarm.StartsWith("rights-unconfirmed", StringComparison.Ordinal));
+        await Wait.UntilAsync("the alarm has ended", () => Task.FromResult(HasEnded()), () => string.Join('\n', trio.Alarms()));
     }
 
     [Fact]
