@@ -27,7 +27,11 @@ internal sealed class AccessPeers(AgentOptions options, GroupWorker worker, Cont
         if (Saved == 0 || now < _tellAt) return;
         _tellAt = now + (options.RoundMicros / 10);
         foreach (NodeRecord node in cluster.Members)
-            if (node.Id != options.Own.Id && PeerOf(node.Id).KnowsOwn < Saved && worker.IsConnected(node.Id)) Send(node.Id, isAnswer: false);
+        {
+            // Heartbeats count too, because STEP ignores the notice of a connection from a node that it does not watch yet.
+            bool isReachable = worker.IsConnected(node.Id) || worker.IsAlive(now, node.Id);
+            if (node.Id != options.Own.Id && PeerOf(node.Id).KnowsOwn < Saved && isReachable) Send(node.Id, isAnswer: false);
+        }
     }
 
     /// <summary>Returns the sender's number.</summary>

@@ -181,6 +181,24 @@ public sealed class ClusterAgentTests
         Assert.NotEmpty(node.Sent(ControlKind.HasAccess));
     }
 
+    [Fact]
+    public void A_node_announces_new_permissions_to_a_peer_that_it_knows_only_from_heartbeats()
+    {
+        AgentNode node = Serving();
+        node.Agent.Access.OnSaved(node.Now, 7);
+        node.Pass(500);
+        Assert.Empty(node.Sent(ControlKind.HasAccess));
+
+        // The shortest heartbeat has a boot id, a condition and a count of stopped replicas.
+        ByteWriter heartbeat = new();
+        heartbeat.U64(2);
+        heartbeat.U8(0);
+        heartbeat.U64(0);
+        node.Host.Worker.OnFrame(AgentNode.N2, FrameKind.NodeHeartbeat, heartbeat.ToArray());
+        node.Pass(500);
+        Assert.NotEmpty(node.Sent(ControlKind.HasAccess));
+    }
+
     /// <summary>Returns a node that leads shard 1 and has applied a write.</summary>
     private static AgentNode Serving()
     {
