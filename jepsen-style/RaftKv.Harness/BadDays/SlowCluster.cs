@@ -10,15 +10,15 @@ internal sealed class SlowCluster(bool areDisks, int millis)
     : BadDay($"slow/{(areDisks ? "disks" : "links")}/{millis}", new ClusterShape(Members: 3, DefaultShards))
 {
     private const string Calls = "calls";
-    private const string P50 = "p50 ms";
     private const string EndedLeases = "leases ended";
     private const int Rate = 60;
+    private static readonly CallKind[] s_timed = [CallKind.Put, CallKind.Txn, CallKind.Watch];
     private static readonly TimeSpan WarmUp = TimeSpan.FromSeconds(2);
     private static readonly TimeSpan Measured = TimeSpan.FromSeconds(20);
 
     public override string Title => "All disks or all links are slow for 20 s, by this many ms: no more failed calls than etcd";
 
-    public override IReadOnlyList<string> Columns => [Calls, Failed, P50, EndedLeases];
+    public override IReadOnlyList<string> Columns => [Calls, Failed, .. s_timed.Select(P50Of), EndedLeases];
 
     public override FaultNeeds Needs => areDisks ? FaultNeeds.Root | FaultNeeds.Strace : FaultNeeds.Nothing;
 
@@ -30,12 +30,14 @@ internal sealed class SlowCluster(bool areDisks, int millis)
         TimeSpan struck = calls.Log.Now;
         await Sickness.EndureAsync(cluster, [.. cluster.Nodes.Select(node => (node, NewFault()))], calls, Measured, stop);
         LoggedCall[] slow = calls.Log.BegunIn(struck, struck + Measured);
-        return Observation.Of(
-            slow, (Calls, slow.Length), (Failed, FailuresIn(slow)), (P50, MillisAt(0.5, slow)), (EndedLeases, calls.EndedLeases));
+        var medians = s_timed.Select(kind => (P50Of(kind), MillisAt(0.5, slow.Where(call => call.Kind == kind))));
+        return Observation.Of(slow, [(Calls, slow.Length), (Failed, FailuresIn(slow)), .. medians, (EndedLeases, calls.EndedLeases)]);
     }
 
     public override IEnumerable<string>? Misses(Medians medians) =>
         medians.Etcd is null ? null : medians.Own[Failed] > medians.Etcd[Failed] ? [Failed] : [];
+
+    private static string P50Of(CallKind kind) => $"{kind.ToString().ToLowerInvariant()} p50 ms";
 
     private LeaderFault NewFault() => areDisks
         ? new SlowSyncs(TimeSpan.FromMilliseconds(millis))
