@@ -449,6 +449,9 @@ public enum Mutant
     /// <summary>A cross-shard read starts however little time it has left.</summary>
     LateReadStarts,
 
+    /// <summary>A move adds a node that runs an older release than the shard needs.</summary>
+    MoveAddsOlderRelease,
+
     /// <summary>The same expired lease is tried again and again, so only its silent shards are asked.</summary>
     SameLeaseProbesSilentShards,
 

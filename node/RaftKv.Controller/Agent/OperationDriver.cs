@@ -107,8 +107,14 @@ internal sealed class OperationDriver(AgentOptions options, GroupWorker worker, 
         if (move.State == OperationState.Cancelling) return Propose(now, move, stage == MoveStage.Swap ? [MemberChange.Remove(target)] : []);
         if (stage == MoveStage.AddLearner)
         {
-            bool isReachable = worker.IsAlive(now, move.To) && links.Understands(move.To);
-            return isReachable ? Propose(now, move, MemberChange.AddLearner(move.To)) : $"node {state.NameOf(move.To)} to answer";
+            if (!worker.IsAlive(now, move.To) || !links.Understands(move.To)) return $"node {state.NameOf(move.To)} to answer";
+
+            // The cluster's version does not wait for a node that is down, and that node may then be heard on its old connection.
+#if MUTANTS
+            if (!Mutants.On(Mutant.MoveAddsOlderRelease))
+#endif
+            if (!worker.MayJoin(move.Shard, move.To)) return $"node {state.NameOf(move.To)} to be upgraded";
+            return Propose(now, move, MemberChange.AddLearner(move.To));
         }
 
         if (stage == MoveStage.Swap && !group.KeepsUp(target)) return $"the new replica on {state.NameOf(move.To)} to catch up";

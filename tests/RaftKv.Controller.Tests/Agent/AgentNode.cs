@@ -90,6 +90,16 @@ internal sealed class AgentNode
         return call;
     }
 
+    /// <summary>Delivers the shortest heartbeat of n2: its boot id, its condition and its count of stopped replicas.</summary>
+    public void HearFromN2()
+    {
+        ByteWriter heartbeat = new();
+        heartbeat.U64(2);
+        heartbeat.U8(0);
+        heartbeat.U64(0);
+        Host.Worker.OnFrame(N2, FrameKind.NodeHeartbeat, heartbeat.ToArray());
+    }
+
     /// <summary>Lets n2 grant every vote, and acknowledge every entry and heartbeat, that was sent to it since the last look.</summary>
     public void AcknowledgeAsN2()
     {

@@ -75,6 +75,20 @@ public sealed class ClusterAgentTests
     }
 
     [Fact]
+    public void A_move_to_a_node_that_has_missed_the_upgrade_waits_until_it_is_upgraded()
+    {
+        AgentNode node = Serving();
+        node.Links.OlderProtocols[AgentNode.N2] = Hello.ControllerProtocol;
+        ShardRecord shard = node.Agent.State.Shards[AgentNode.Shard];
+        node.Learn(node.Agent.State with { Open = [ClusterOperation.Move(shard, from: default, AgentNode.N2, OperationReason.Operator)] });
+        node.Pass(500, node.HearFromN2);
+        Assert.Single(node.Host.Worker.Find(shard.Id)!.Configuration.Members);
+        node.Links.OlderProtocols.Clear();
+        node.Pass(500, node.HearFromN2);
+        Assert.Equal(2, node.Host.Worker.Find(shard.Id)!.Configuration.Members.Length);
+    }
+
+    [Fact]
     public void A_node_without_a_copy_of_the_permissions_does_not_count_as_current() =>
         Assert.Equal((false, true), (new AccessCopy(null).IsCurrent, new AccessCopy(AccessState.Empty).IsCurrent));
 
@@ -188,13 +202,7 @@ public sealed class ClusterAgentTests
         node.Agent.Access.OnSaved(node.Now, 7);
         node.Pass(500);
         Assert.Empty(node.Sent(ControlKind.HasAccess));
-
-        // The shortest heartbeat has a boot id, a condition and a count of stopped replicas.
-        ByteWriter heartbeat = new();
-        heartbeat.U64(2);
-        heartbeat.U8(0);
-        heartbeat.U64(0);
-        node.Host.Worker.OnFrame(AgentNode.N2, FrameKind.NodeHeartbeat, heartbeat.ToArray());
+        node.HearFromN2();
         node.Pass(500);
         Assert.NotEmpty(node.Sent(ControlKind.HasAccess));
     }
