@@ -337,7 +337,7 @@ public sealed class Router : IRouter
 
         // The network may have become slow since the attempt began.
         if (call.State == CallState.Forwarded && now - call.Timer.StartedAt < NetworkMicros) return;
-        _forwarder.ForgetHint(call);
+        _forwarder.ForgetHint(now, call);
         bool mayRepeat = call.IsRepeatable;
 #if MUTANTS
         mayRepeat |= Mutants.On(Mutant.UnkeyedWriteRepeated);

@@ -12,7 +12,7 @@ internal sealed class CallDeadlines(
 #if MUTANTS
         if (Raft.Mutants.On(Raft.Mutant.DefiniteFailureAfterAppend)) expired = expired with { MayBeApplied = false };
 #endif
-        forwarder.ForgetHint(call);
+        forwarder.ForgetHint(now, call);
         call.TryComplete(DeadlineOutcome.Of(expired, options.NodeName, call.Group));
     }
 

@@ -114,10 +114,11 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
     /// </summary>
     /// <remarks>
     /// The router can call this repeatedly while an attempt is overdue. Each attempt removes the hint only once, because another call may
-    /// have reached the leader and restored the hint in the meantime.
+    /// have reached the leader and restored the hint in the meantime. An attempt that was too short for the network removes no hint.
     /// </remarks>
-    public void ForgetHint(KvCall call)
+    public void ForgetHint(long now, KvCall call)
     {
+        if (now - call.Timer.StartedAt < 4 * worker.RoundTripMicros) return;
         if (call.IsLongPoll || !_inFlight.TryGetValue(call.ForwardNumber, out InFlight sent) || sent.HasDroppedHint) return;
         _inFlight[call.ForwardNumber] = sent with { HasDroppedHint = true };
         leaders.Forget(call.Group, sent.Node);
