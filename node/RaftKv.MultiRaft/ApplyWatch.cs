@@ -28,9 +28,6 @@ internal sealed class ApplyWatch(long timeoutMicros)
     /// <summary>Null while APPLY moves, or has nothing to do.</summary>
     public ApplyStall? Stall { get; private set; }
 
-    /// <summary>How long APPLY has been at its present entry or read. Call this after <see cref="Tick"/>.</summary>
-    public long BusyMicros(long now) => now - _seenAt;
-
     /// <summary>APPLY begins a piece of work.</summary>
     public void OnStep(GroupId group, LogIndex index)
     {

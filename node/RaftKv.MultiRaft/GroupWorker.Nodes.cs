@@ -69,7 +69,7 @@ public sealed partial class GroupWorker
         LocalSigns signs = _disk.Signs with
         {
             IsStoreFull = isStoreFull,
-            ApplyBusyMicros = _applier.Watch.BusyMicros(now),
+            ApplyLagMicros = _applier.Lag.Tick(now),
             LateMicros = now - _nextTick,
         };
         bool hasChanged = _health.Tick(now, signs);

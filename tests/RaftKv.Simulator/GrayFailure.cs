@@ -10,6 +10,7 @@ internal enum GrayFault
     SlowLink,
     SlowNetwork,
     SlowDisk,
+    SlowApply,
     HungFlush,
     FlappingNode,
     StutteringNode,
@@ -64,6 +65,9 @@ internal sealed class GrayFailure(World world, GrayFault fault, SplitMix random)
             case GrayFault.SlowDisk:
                 node.Storage.ExtraWriteMicros = 200_000 + random.Below(700_000);
                 break;
+            case GrayFault.SlowApply:
+                node.Pumps.SlowApplyDown(delayMicros);
+                break;
             case GrayFault.HungFlush:
                 node.Storage.Stores.IsFull = true;
                 break;
@@ -100,6 +104,7 @@ internal sealed class GrayFailure(World world, GrayFault fault, SplitMix random)
     private void End()
     {
         world.Network.Heal();
+        if (fault == GrayFault.SlowApply) SickNode!.Pumps.SpeedApplyUp();
         foreach (SimNode node in world.Nodes)
         {
             node.Storage.ExtraWriteMicros = 0;

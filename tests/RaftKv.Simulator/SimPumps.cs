@@ -12,6 +12,7 @@ internal sealed class SimPumps(World world, SimNode node, SplitMix random)
     private readonly bool[] _isScheduled = new bool[4];
     private long _pausedUntil;
     private long _applyBusyUntil;
+    private long _extraEntryMicros;
     private long _tickScheduledFor;
     private long _snapshotsScheduledFor;
 
@@ -50,6 +51,15 @@ internal sealed class SimPumps(World world, SimNode node, SplitMix random)
     {
         world.Trace(() => $"{node.Name} is paused for {micros} µs");
         _pausedUntil = Math.Max(_pausedUntil, world.Now + micros);
+    }
+
+    public void SlowApplyDown(long entryMicros) => _extraEntryMicros = entryMicros;
+
+    /// <summary>Ends <see cref="SlowApplyDown"/>, also for the entries that APPLY is working on.</summary>
+    public void SpeedApplyUp()
+    {
+        (_extraEntryMicros, _applyBusyUntil) = (0, 0);
+        RunAfter(1, Pump.Apply);
     }
 
     private void Schedule(Pump pump)
@@ -133,10 +143,11 @@ internal sealed class SimPumps(World world, SimNode node, SplitMix random)
     /// <summary>Runs a turn of APPLY. The next turn waits for the time that these entries take, so work queues up.</summary>
     private void Apply()
     {
-        var before = world.Options.EntryMicros == 0 ? [] : Host.Machines.Select(static machine => (machine, machine.Applied)).ToArray();
+        long entryMicros = world.Options.EntryMicros + _extraEntryMicros;
+        var before = entryMicros == 0 ? [] : Host.Machines.Select(static machine => (machine, machine.Applied)).ToArray();
         Host.Applier.RunOnce();
         long entries = before.Sum(static one => (long)(one.machine.Applied.Value - one.Applied.Value));
-        _applyBusyUntil = world.Now + (entries * world.Options.EntryMicros);
+        _applyBusyUntil = world.Now + (entries * entryMicros);
     }
 
     private void CheckFeatureLevels()

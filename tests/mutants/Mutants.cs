@@ -443,6 +443,9 @@ public enum Mutant
     /// <summary>A node that is frozen most of the time, but never for a second, counts as healthy.</summary>
     StallsAreIgnored,
 
+    /// <summary>A node that falls behind in applying entries counts as healthy.</summary>
+    ApplyLagIsIgnored,
+
     /// <summary>Any number of cross-shard reads run at once.</summary>
     ReadsStartUnadmitted,
 

@@ -125,7 +125,8 @@ public sealed class Diagnosis(ClusterCondition cluster)
     /// <summary>A stalled log or APPLY thread is left out, because <see cref="Faults"/> reports it in more detail.</summary>
     private IEnumerable<Finding> Degradations() =>
         from node in _answering
-        where node.Degradation is { IsRecovering: false, Cause: not ("log-stalled" or "apply-stalled") }
+        where node.Degradation is { IsRecovering: false, Cause: not "log-stalled" }
+        where node.ApplyStall is null || node.Degradation!.Cause != "slow-apply"
         let kind = node.Degradation!.Cause switch
         {
             "cut-link" => FindingKind.CutLink,

@@ -6,11 +6,11 @@ namespace RaftKv.MultiRaft.Health;
 /// <param name="TypicalWriteMicros">How long writes of the log usually take.</param>
 /// <param name="SlowestWriteMicros">The longest of the last few writes, the one in flight included.</param>
 /// <param name="StalledWriteMicros">The age of the write in flight if it counts as stalled, and otherwise zero.</param>
-/// <param name="ApplyBusyMicros">How long APPLY has been working on one entry or read.</param>
+/// <param name="ApplyLagMicros">The age of the oldest entry or read that APPLY has not finished.</param>
 /// <param name="LateMicros">How long after it was due this tick has come.</param>
 internal readonly record struct LocalSigns(
     long TypicalWriteMicros = 0, long SlowestWriteMicros = 0, long StalledWriteMicros = 0, bool IsStoreFull = false,
-    long ApplyBusyMicros = 0, bool IsLogIdle = false, long LateMicros = 0);
+    long ApplyLagMicros = 0, bool IsLogIdle = false, long LateMicros = 0);
 
 /// <summary>
 /// Judges this node's health relative to its peers, and knows the peers' verdicts from their heartbeats. The node is degraded when it has
@@ -144,7 +144,7 @@ internal sealed class HealthModel
         Measure(HealthCause.SlowLog, signs.TypicalWriteMicros, signs.SlowestWriteMicros);
         Measure(HealthCause.LogStalled, signs.StalledWriteMicros, signs.SlowestWriteMicros);
         Measure(HealthCause.StoreStalled, _storeFullMicros);
-        Measure(HealthCause.ApplyStalled, signs.ApplyBusyMicros);
+        Measure(HealthCause.SlowApply, signs.ApplyLagMicros);
     }
 
     /// <summary>A peer that is down or slow gives all other nodes the same bad link, so it makes none of them worse.</summary>
@@ -229,9 +229,11 @@ internal sealed class HealthModel
     {
 #if MUTANTS
         HealthCause.CutLink when Mutants.On(Mutant.CutLinkIsIgnored) => long.MaxValue,
+        HealthCause.SlowApply when Mutants.On(Mutant.ApplyLagIsIgnored) => long.MaxValue,
 #endif
         HealthCause.SlowLink or HealthCause.SlowNetwork or HealthCause.SlowLog => _unitMicros / 5,
-        HealthCause.StoreStalled or HealthCause.ApplyStalled => 6 * _unitMicros,
+        HealthCause.SlowApply => _unitMicros,
+        HealthCause.StoreStalled => 6 * _unitMicros,
         _ => 1,
     };
 

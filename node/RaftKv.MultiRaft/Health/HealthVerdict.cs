@@ -21,9 +21,11 @@ public enum HealthCause : byte
     /// <summary>The node does not hear a peer, or that peer does not hear the node.</summary>
     CutLink,
 
+    /// <summary>Entries and reads wait long for APPLY, because it is slow or stalled.</summary>
+    SlowApply,
+
     /// <summary>A store takes no writes, because its flushes or compactions do not finish.</summary>
     StoreStalled,
-    ApplyStalled,
     LogStalled,
 }
 

@@ -21,7 +21,7 @@ public sealed class HealthModelTests
     [Theory]
     [InlineData(HealthCause.SlowLog)]
     [InlineData(HealthCause.StoreStalled)]
-    [InlineData(HealthCause.ApplyStalled)]
+    [InlineData(HealthCause.SlowApply)]
     [InlineData(HealthCause.LogStalled)]
     public void A_node_is_degraded_by_a_fault_that_only_it_has(HealthCause cause)
     {
@@ -34,7 +34,7 @@ public sealed class HealthModelTests
     [Theory]
     [InlineData(HealthCause.SlowLog)]
     [InlineData(HealthCause.StoreStalled)]
-    [InlineData(HealthCause.ApplyStalled)]
+    [InlineData(HealthCause.SlowApply)]
     [InlineData(HealthCause.LogStalled)]
     public void A_fault_that_all_nodes_share_degrades_none(HealthCause cause)
     {
@@ -233,7 +233,7 @@ public sealed class HealthModelTests
     {
         HealthCause.SlowLog => SlowLog,
         HealthCause.StoreStalled => new(IsStoreFull: true),
-        HealthCause.ApplyStalled => new(ApplyBusyMicros: 3_000_000),
+        HealthCause.SlowApply => new(ApplyLagMicros: 500_000),
         _ => new(700_000, 700_000, StalledWriteMicros: 700_000),
     };
 

@@ -1,0 +1,31 @@
+namespace RaftKv.MultiRaft.Health;
+
+/// <summary>Measures how long the oldest work that APPLY has not finished has been waiting, to the precision of a tick.</summary>
+/// <remarks>APPLY only counts what it finishes, without a clock or a lock. STEP owns the rest.</remarks>
+internal sealed class ApplyLag
+{
+    /// <summary>For each tick that found new work: how much had been queued by then.</summary>
+    private readonly Queue<(long Queued, long At)> _ticks = new();
+    private long _queued;
+    private long _queuedAtLastTick;
+    private long _finished;
+
+    public void OnQueued() => _queued++;
+
+    public void OnFinished() => Volatile.Write(ref _finished, _finished + 1);
+
+    /// <summary>Returns the lag in µs.</summary>
+    public long Tick(long now)
+    {
+        if (_queued != _queuedAtLastTick) _ticks.Enqueue((_queued, now));
+        _queuedAtLastTick = _queued;
+        long finished = Volatile.Read(ref _finished);
+        while (_ticks.TryPeek(out var oldest))
+        {
+            if (oldest.Queued > finished) return now - oldest.At;
+            _ticks.Dequeue();
+        }
+
+        return 0;
+    }
+}
