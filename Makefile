@@ -29,7 +29,7 @@ build: ## Build everything in Release mode; the programs are in bin/
 test: ## Build, check formatting, and run all but the long tests, plus SIM_SEEDS=16 simulations
 	@tests/run.sh
 
-test-long: ## Run the long stages: searches, simulator, clusters, faults, upgrade-test, real-programs,
+test-long: ## Run the long stages: searches, simulator, native, clusters, faults, upgrade-test, real-programs,
 ## console, io-searches, mutants, dist-test
 ## ONLY=clusters selects one stage. An interrupted run resumes; FRESH=1 starts over
 	@tests/run.sh --long $(ONLY)

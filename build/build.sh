@@ -3,7 +3,7 @@
 #
 #   build/build.sh programs   raftkv-node and shardctl, as fast as possible: what make up starts
 #   build/build.sh all        the whole solution, with every check of the compiler
-#   build/build.sh release    raftkv-node as in a release, compiled ahead of time; prints its file. make bench measures it
+#   build/build.sh release    the native raftkv-node of a release; prints its file. make bench measures it, and make test-long tests it
 #   build/build.sh release-shardctl   the same for shardctl, which the benches of backups measure
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -51,8 +51,9 @@ all() {
 release() {
   local project=$1 name=${1##*/} platform
   platform=linux-$(uname -m | sed 's/x86_64/x64/; s/aarch64/arm64/')
+  tests/deps.sh release >&2
   dotnet publish "$project" --configuration Release --verbosity quiet --property:ReleaseFor="$platform" >&2
-  ls "$PWD/artifacts/release/$platform/publish/$name"/release*/"$name"
+  echo "$PWD/artifacts/release/$platform/publish/$name/$name"
 }
 
 case "${1:-}" in

@@ -6,10 +6,11 @@
 #   adapters  the same with RaftKv.Caching, and with RaftKv.DistributedLock
 #   web       the first application of the client's page, trimmed
 #   tool      the .NET tool shardctl reads from the nodes, and what a stopped one has left
-#   foreign   the other platform's archive has the same files, compiled for that platform
+#   foreign   the other platform's archive has the same files, compiled for that platform; under qemu-user its node takes a put
+#   libraries both archives need no newer glibc than 2.34, and no further library; the symbols belong to the programs
 #   clone     a clone by URL builds what make up starts
 #
-#   build/dist-test.sh [archive|client|adapters|web|tool|foreign|clone]...     all of them, or those named
+#   build/dist-test.sh [archive|client|adapters|web|tool|foreign|libraries|clone]...     all of them, or those named
 #
 # The last line is "N passed, N failed".
 set -euo pipefail
@@ -23,8 +24,8 @@ cluster=
 export NUGET_PACKAGES=$place/packages DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1
 
 case $(uname -m) in
-  x86_64) platform=linux-x64 foreign=linux-arm64 foreign_machine=183 ;;
-  *) platform=linux-arm64 foreign=linux-x64 foreign_machine=62 ;;
+  x86_64) platform=linux-x64 foreign=linux-arm64 foreign_processor=aarch64 ;;
+  *) platform=linux-arm64 foreign=linux-x64 foreign_processor=x86_64 ;;
 esac
 readonly root=$place/raftkv-$version-$platform
 
@@ -136,16 +137,47 @@ tool() {
   expect 'all good' tools/shardctl verify data/n1
 }
 
-machine_of() { od --address-radix=n --format=u2 --skip-bytes=18 --read-bytes=2 "$1" | tr -d ' '; }
+files_of() { (cd "$place/raftkv-$version-$1" && find . ! -name '*.dbg' | LC_ALL=C sort); }
 
-files_of() { (cd "$place/raftkv-$version-$1" && find . | LC_ALL=C sort); }
+# Debian's cross compiler brings the other platform's C library along, but not its OpenSSL.
+fetch_foreign_libssl() (
+  mkdir -p "$place"/apt/lists/partial
+  cd "$place/apt"
+  local architecture=${foreign#linux-}
+  local options=(-qq -o Dir::State="$PWD" -o Dir::State::Status=/dev/null -o Dir::Cache="$PWD" -o APT::Sandbox::User="$(id -un)"
+    -o APT::Architecture="${architecture/x64/amd64}" -o APT::Architectures="${architecture/x64/amd64}")
+  apt-get "${options[@]}" update && apt-get "${options[@]}" download '?name(^libssl3(t64)?$)' && dpkg-deb --extract libssl3*.deb .
+)
 
 foreign() {
-  local file
-  unpack "$foreign"
+  local bin=$place/raftkv-$version-$foreign/bin address=127.0.0.1:$((port + 60))
+  local emulated=("qemu-$foreign_processor" -L "/usr/$foreign_processor-linux-gnu" -E "LD_LIBRARY_PATH=$place/apt/usr/lib/$foreign_processor-linux-gnu")
+  "$checkout/tests/deps.sh" dist && fetch_foreign_libssl && unpack "$foreign" || return 1
   diff <(files_of "$platform") <(files_of "$foreign") || return 1
-  for file in "$place/raftkv-$version-$foreign"/lib/{raftkv-node,shardctl,jepsen-style,*.so}; do
-    [ "$(machine_of "$file")" = "$foreign_machine" ] || { echo "$file is not for $foreign"; return 1; }
+  "${emulated[@]}" "$bin/raftkv-node" --name n1 --data-dir "$place/foreign" --listen-client "$address" \
+    --listen-peer "127.0.0.1:$((port + 61))" --initial-cluster "n1=127.0.0.1:$((port + 61))" &
+  trap 'kill $!' EXIT
+  curl --silent --fail --retry 60 --retry-delay 1 --retry-all-errors "http://$address/readyz" &&
+    expect revision "${emulated[@]}" "$bin/shardctl" put greeting emulated --endpoints "$address" &&
+    expect emulated "$root/bin/shardctl" get greeting --endpoints "$address" &&
+    expect "$version" "${emulated[@]}" "$bin/jepsen-style" --version
+}
+
+build_id() { readelf --notes "$1" 2>/dev/null | grep 'Build ID'; }
+
+# The RocksDB of release 1.2 needed glibc 2.34 already.
+libraries() {
+  local each file newest symbols
+  for each in "$platform" "$foreign"; do
+    unpack "$each" && unpack "$each-symbols" || return 1
+    cd "$place/raftkv-$version-$each/lib"
+    for file in raftkv-node shardctl jepsen-style librocksdb.so; do
+      newest=$( (readelf --version-info "$file" | grep -oE 'GLIBC_[0-9.]+' && echo GLIBC_2.34) | sort --version-sort | tail -n 1)
+      [ "$newest" = GLIBC_2.34 ] || { echo "$file of $each needs $newest"; return 1; }
+      if readelf --dynamic "$file" | grep NEEDED | grep -vE '\[(lib(c|m|gcc_s)|ld-linux-.*)\.so'; then return 1; fi
+      symbols=${file/raftkv-node/RaftKv.Node}.dbg
+      [ "$file" = librocksdb.so ] || diff <(build_id "$file" || echo none) <(build_id "$symbols") || return 1
+    done
   done
 }
 
@@ -158,7 +190,7 @@ clone() {
 
 passed=0
 failed=0
-[ $# -gt 0 ] || set -- archive client adapters web tool foreign clone
+[ $# -gt 0 ] || set -- archive client adapters web tool foreign libraries clone
 for part in "$@"; do
   began=$SECONDS
   if start_cluster && ("$part") >"$place/$part.log" 2>&1; then

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Makes what people install, in dist/:
 #
-#   raftkv-VERSION-linux-x64.tar.gz, -linux-arm64.tar.gz   raftkv-node, shardctl and jepsen-style, with the .NET runtime
+#   raftkv-VERSION-linux-x64.tar.gz, -linux-arm64.tar.gz   raftkv-node, shardctl and jepsen-style as native programs
+#   raftkv-VERSION-linux-x64-symbols.tar.gz, …             their symbols, for perf and gdb; unpack them over the programs
 #   RaftKv.Client.VERSION.nupkg                            the client library
 #   RaftKv.Extensions.VERSION.nupkg                        the client in ASP.NET Core and other hosts
 #   RaftKv.Caching.VERSION.nupkg                           an IDistributedCache on it
@@ -19,12 +20,6 @@ export DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1
 # property NAME [PLATFORM]: of the node's project; where packages lie is known once it has been published for the platform.
 property() { dotnet msbuild node/RaftKv.Node "-getProperty:$1" "-property:ReleaseFor=${2:-}"; }
 
-# publish PROJECT PLATFORM: prints the folder. What it builds goes to standard error.
-publish() {
-  dotnet publish "$1" --configuration Release --verbosity quiet --property:ReleaseFor="$2" >&2
-  echo artifacts/release/"$2"/publish/"$(basename "$1")"/release*
-}
-
 # The licences of everything that an archive contains; those of .NET as its packages have them.
 notices() {
   local platform=$1 packages runtime
@@ -32,27 +27,32 @@ notices() {
   runtime=$(property BundledNETCoreAppPackageVersion "$platform")
   cat build/third-party-notices.txt
   printf '\n========================================\nParts of .NET and ASP.NET Core\n\n'
-  cat "$packages"/microsoft.{netcore,aspnetcore}.app.runtime."$platform"/"$runtime"/THIRD-PARTY-NOTICES.TXT
+  cat "$packages"/microsoft.{netcore.app.runtime.nativeaot,aspnetcore.app.runtime}."$platform"/"$runtime"/THIRD-PARTY-NOTICES.TXT
 }
 
-# The three programs lie in one folder and share one .NET runtime: that of the node, which is compiled together with it.
+# pack FILE OPTION...
+pack() { tar --create --gzip --file "dist/$1.tar.gz" --directory artifacts/release --owner=0 --group=0 --numeric-owner --sort=name "${@:2}"; }
+
+# The three programs lie in one folder with RocksDB's library.
 archive() {
-  local platform=$1 name=raftkv-$version-$1 root program folder
+  local platform=$1 name=raftkv-$version-$1 root program published=artifacts/release/$1/publish
   root=artifacts/release/$name
-  echo "making $name.tar.gz; compiling it ahead of time takes some minutes"
+  echo "making $name.tar.gz; compiling its programs takes some minutes"
+  if [ "$platform" = "$(property ThisPlatform)" ]; then tests/deps.sh release; else tests/deps.sh dist; fi
   rm -rf "$root"
   mkdir -p "$root/bin" "$root/lib"
   for program in node/RaftKv.Node shardctl jepsen-style/RaftKv.Harness; do
-    folder=$(publish "$program" "$platform")
-    cp --recursive --no-clobber "$folder"/. "$root/lib"
+    dotnet publish "$program" --configuration Release --verbosity quiet --property:ReleaseFor="$platform"
   done
+  cp "$published"/{RaftKv.Node/RaftKv.Node,shardctl/shardctl,RaftKv.Harness/jepsen-style}{,.dbg} "$published/RaftKv.Node/librocksdb.so" "$root/lib"
   mv "$root/lib/RaftKv.Node" "$root/lib/raftkv-node"
   for program in raftkv-node shardctl jepsen-style; do ln -s "../lib/$program" "$root/bin/$program"; done
   cp LICENSE deploy/raftkv-{node,backup}.service "$root"
   cp deploy/archive-readme.txt "$root/README.txt"
   notices "$platform" >"$root/third-party-notices.txt"
   chmod --recursive u=rwX,go=rX "$root"
-  tar --create --gzip --file "dist/$name.tar.gz" --directory artifacts/release --owner=0 --group=0 --numeric-owner --sort=name "$name"
+  pack "$name" --exclude '*.dbg' "$name"
+  pack "$name-symbols" "$name"/lib/{RaftKv.Node,shardctl,jepsen-style}.dbg
 }
 
 packages() {

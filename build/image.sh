@@ -11,12 +11,11 @@
 set -euo pipefail
 shopt -s inherit_errexit
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-export DOTNET_NOLOGO=1 DOTNET_CLI_TELEMETRY_OPTOUT=1
 umask 022
 
 readonly debian=bookworm mirror=${DEBIAN_MIRROR:-http://deb.debian.org} keyring=/usr/share/keyrings/debian-archive-keyring.gpg
-readonly packages=(libc6 libgcc-s1 libstdc++6 gcc-12-base libssl3 ca-certificates base-files)
-readonly libraries='ld-linux-.*|lib(c|m|dl|rt|pthread|gcc_s|stdc\+\+|ssl|crypto)\.so\..*'
+readonly packages=(libc6 libgcc-s1 gcc-12-base libssl3 ca-certificates base-files)
+readonly libraries='ld-linux-.*|lib(c|m|dl|rt|pthread|gcc_s|ssl|crypto)\.so\..*'
 readonly user=10001
 # A new volume gets the owner of the directory that it is mounted on. deploy/compose writes certificates to those below certs/.
 readonly directories_of_the_user=(var/lib/raftkv etc/raftkv/tls certs certs/{n1,n2,n3,root,prometheus})
@@ -65,17 +64,12 @@ assemble_system() {
   pack "$work/context/system.tar" "$root" --append --owner=$user --group=$user --no-recursion "${directories_of_the_user[@]/#/./}"
 }
 
-# The archive without the harness, .NET's debugger, tracer and other collectors, and the assemblies that neither program can load.
+# The archive without the harness and the files for systemd.
 assemble_programs() {
-  local root=$work/programs/opt/raftkv loadable file
+  local root=$work/programs/opt/raftkv
   mkdir -p "$root"
   tar --extract --gzip --no-same-owner --file "$archive" --directory "$root" --strip-components 1
-  loadable=$("$finder" "$root/lib" RaftKv.Node.dll shardctl.dll)
-  for file in "$root"/lib/*.dll; do
-    [[ $file == *.r2r.dll ]] || grep -qxF "${file##*/}" <<<"$loadable" || rm -f "$file" "${file%.dll}.pdb"
-  done
-  rm "$root"/{bin,lib}/jepsen-style* "$root"/lib/{createdump,libmscordaccore.so,libmscordbi.so,libcoreclrtraceptprovider.so,libclrgc*.so}
-  rm "$root"/*.service "$root/README.txt" "$root/lib/shardctl.pdb"
+  rm "$root"/{bin,lib}/jepsen-style "$root"/*.service "$root/README.txt"
   pack "$work/context/raftkv.tar" "$work/programs" --create --owner=0 --group=0 .
 }
 
@@ -92,7 +86,7 @@ image() {
   fetch_debian
   assemble_system
   assemble_programs
-  revision=$(grep -aoP -m 1 "\Q$version\E\+\K[0-9a-f]{40}" "$work/programs/opt/raftkv/lib/RaftKv.Node.dll") || revision=unknown
+  revision=$(grep -aoP -m 1 "\Q$version\E\+\K[0-9a-f]{40}" "$work/programs/opt/raftkv/lib/raftkv-node") || revision=unknown
   [ "$platform" != "$this_platform" ] || options+=(--tag "raftkv:$version")
   [[ $engine != *podman ]] || options+=(--format docker) # OCI's format has no health check.
   cp deploy/image/Containerfile "$work/context/Dockerfile"
@@ -105,12 +99,10 @@ declare -rA architectures=([linux-x64]=amd64 [linux-arm64]=arm64)
 this_platform=linux-$(uname -m | sed 's/x86_64/x64/; s/aarch64/arm64/')
 version=$(sed -n 's:.*<Version>\(.*\)</Version>.*:\1:p' Directory.Build.props)
 engine=${ENGINE:-$(command -v podman >/dev/null && echo podman || echo docker)}
-readonly finder=artifacts/bin/LoadableAssemblies/release/LoadableAssemblies
 
 [ $# -gt 0 ] || set -- "$this_platform"
 for platform in "$@"; do [ -n "${architectures[$platform]:-}" ] || fail "there is no platform '$platform'; name linux-x64 or linux-arm64"; done
 command -v "$engine" >/dev/null || fail "$engine is missing: install podman or docker"
 command -v apt-get >/dev/null || fail "apt-get is missing: the image is made on Debian or Ubuntu"
 [ -f "$keyring" ] || fail "$keyring is missing: install debian-archive-keyring"
-[ "$finder" -nt build/LoadableAssemblies/Program.cs ] || dotnet build build/LoadableAssemblies --configuration Release --verbosity quiet
 for platform in "$@"; do image "$platform"; done

@@ -2,8 +2,10 @@
 # Makes sure that what RaftKv needs from the system is there.
 #
 #   tests/deps.sh run     to build and run: the .NET SDK, no package of the system
-#   tests/deps.sh test    also the tools that tests use: Debian's packages, and clients of etcd from npm
-#   tests/deps.sh long    also what only make test-long uses: Prometheus
+#   tests/deps.sh release to build the native programs for this machine: gcc, which links them
+#   tests/deps.sh dist    also for the other platform: its gcc, and qemu-user to try them
+#   tests/deps.sh test    the tools that tests use: Debian's packages, and clients of etcd from npm
+#   tests/deps.sh long    also what only make test-long uses: Prometheus, and all of the above
 #
 # It installs what it can: Debian's packages as root, npm's for any user, into artifacts/. If something is still missing then, it prints
 # the command that installs it and exits with 2. When nothing is missing it says nothing and touches neither apt nor the network.
@@ -14,6 +16,18 @@ have_command() { command -v "$1" >/dev/null 2>&1 || [ -x "/usr/sbin/$1" ] || [ -
 have_faketime() { compgen -G '/usr/lib/*/faketime/libfaketime.so.1' >/dev/null; }
 
 missing_packages() {
+  local other=aarch64 architecture=arm64
+  [ "$(uname -m)" = x86_64 ] || other=x86_64 architecture=amd64
+  if [ "$what" != test ]; then
+    have_command gcc || echo gcc
+    compgen -G '/usr/lib*/*/crt1.o' >/dev/null || [ -e /usr/lib64/crt1.o ] || echo libc6-dev
+  fi
+  if [ "$what" = dist ] || [ "$what" = long ]; then
+    have_command "$other-linux-gnu-gcc" || echo "gcc-${other/_/-}-linux-gnu"
+    [ -e "/usr/$other-linux-gnu/lib/crt1.o" ] || echo "libc6-dev-$architecture-cross"
+    have_command "qemu-$other" || echo qemu-user
+  fi
+  [ "$what" = test ] || [ "$what" = long ] || return 0
   have_command strace || echo strace
   have_command etcd || echo etcd-server
   have_command etcdctl || echo etcd-client
@@ -36,8 +50,8 @@ missing_packages() {
 main() {
   local what=${1:-} packages status=0
   case "$what" in
-    run | test | long) ;;
-    *) echo "usage: tests/deps.sh run|test|long" >&2; exit 2 ;;
+    run | release | dist | test | long) ;;
+    *) echo "usage: tests/deps.sh run|release|dist|test|long" >&2; exit 2 ;;
   esac
 
   if ! have_command dotnet; then
@@ -55,7 +69,7 @@ main() {
     echo "missing: ${packages[*]}; install with: sudo apt-get update && sudo apt-get install -y ${packages[*]}" >&2
     status=2
   fi
-  if have_command npm && ! install_node_clients; then
+  if [[ $what =~ test|long ]] && have_command npm && ! install_node_clients; then
     echo "missing: the clients of etcd for Node.js, because npm ci failed; try again with: tests/deps.sh test" >&2
     status=2
   fi

@@ -17,7 +17,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 readonly results=artifacts/test-results
 # The idle stages run at the lowest priority beside the others. Those that wait on real nodes come first, because they leave the most over.
 readonly idle_stages=(searches simulator)
-readonly node_stages=(clusters faults upgrade-test real-programs)
+readonly node_stages=(native clusters faults upgrade-test real-programs)
 readonly long_stages=("${idle_stages[@]}" "${node_stages[@]}" console io-searches mutants dist-test)
 readonly long_trait=Stage=long
 readonly cores_are_taken=$results/cores-are-taken
@@ -238,6 +238,13 @@ compile_node() { sdk publish node/RaftKv.Node --configuration Release --verbosit
 
 use_compiled_node() { export RAFTKV_NODE=$PWD/artifacts/release/tests/publish/RaftKv.Node; }
 
+compile_native() { build/build.sh release >"$results/node.path" && build/build.sh release-shardctl >"$results/shardctl.path"; }
+
+use_native_programs() {
+  RAFTKV_NODE=$(<"$results/node.path") RAFTKV_SHARDCTL=$(<"$results/shardctl.path")
+  export RAFTKV_NODE RAFTKV_SHARDCTL
+}
+
 # For suites that start processes. Most of those live for seconds, and would spend a quarter of their CPU time on optimizing code that they
 # hardly run again. So a method is optimized after 4,096 calls (the variable is hexadecimal), and without profiling.
 readonly with_processes=(env DOTNET_TieredPGO=0 DOTNET_TC_CallCountThreshold=1000)
@@ -353,7 +360,7 @@ run_long() {
     check build build RaftKv.sln || return 0
     touch "$cores_are_taken"
     for stage in "${due[@]}"; do if is_among "$stage" "${idle_stages[@]}"; then lane run_stage "$stage" "$sources"; fi; done
-    [ "$needs_node" = false ] || check compile-node compile_node || return 0
+    [ "$needs_node" = false ] || check compile-native compile_native || return 0
     for stage in "${due[@]}"; do if ! is_among "$stage" "${idle_stages[@]}"; then run_stage "$stage" "$sources"; fi; done
     rm "$cores_are_taken"
     wait
@@ -397,12 +404,18 @@ has_searches() { grep -rqF -e 'Effort.Of(' -e 'Mutations.ForAll' --include '*.cs
 
 # node_tests NAME SUITE FILTER...
 node_tests() {
-  use_compiled_node
+  use_native_programs
   run_tests "$1" "${with_processes[@]}" "$(program_of "$2")" "${@:3}"
   add_suite "$1"
 }
 
 explicit_tests() { node_tests "$@" -explicit only -showLiveOutput; }
+
+# What make test runs on the ordinary build: every API, TLS, OIDC, OTLP and every verb. A native program may lack what only reflection finds.
+long_native() {
+  local name
+  for name in RaftKv.Node.Tests shardctl.Tests; do node_tests "native-$name" "$name" -trait- "$long_trait"; done
+}
 
 # The tests that make test leaves out by their trait, run as it runs the others.
 long_clusters() {

@@ -27,6 +27,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     private readonly RocksEnvironment _environment;
     private readonly RocksDatabaseHandle _database;
     private readonly Garbage _garbage;
+    private volatile Task _reclaimed = Task.CompletedTask;
     private readonly Reclaim _reclaim;
     private readonly MemtableBudget.Account? _memory;
     private readonly int _fullAtMebibytes;
@@ -138,7 +139,17 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     }
 
     /// <inheritdoc/>
-    public void BeginReclaim() => _ = _reclaim.Begin(new Compaction(Keys: null, RewritesAll: false));
+    public void BeginReclaim()
+    {
+        _reclaimed = _reclaim.Begin(new Compaction(Keys: null, RewritesAll: false));
+        _garbage.IsDeferred = false;
+    }
+
+    /// <inheritdoc/>
+    public void DeferReclaim() => _garbage.IsDeferred = true;
+
+    /// <inheritdoc/>
+    public bool IsReclaiming => !_reclaimed.IsCompleted;
 
     /// <summary>Rewrites the store without what is deleted, beside reads and writes. False: it could not, as on a full disk.</summary>
     /// <remarks>A store that is closed meanwhile, or only read, has nothing to do.</remarks>

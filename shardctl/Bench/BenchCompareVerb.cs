@@ -24,8 +24,10 @@ internal static class BenchCompareVerb
         new(MemorySuite.Name, "resident memory with many keys vs. etcd", HasPeer: true, MemorySuite.RunAsync),
         new(ShardsSuite.Name, "puts to 64 shards vs. one", HasPeer: false, ShardsSuite.RunAsync),
         new(SequenceSuite.Name, "cost of a shared revision sequence on 8 and 64 shards", HasPeer: false, SequenceSuite.RunAsync),
-        new(GrpcSuite.OnShards, "puts and gets over gRPC on 8 shards vs. etcd", HasPeer: true, GrpcSuite.RunOnShardsAsync),
-        new(KubernetesSuite.Name, "conditional puts, watches and lists on 8 shards vs. etcd", HasPeer: true, KubernetesSuite.RunAsync),
+        new(GrpcSuite.OnShards, "puts and gets over gRPC on 8 shards vs. etcd", HasPeer: true,
+            (settings, progress, stop) => GrpcSuite.RunOnShardsAsync(settings, progress, isSecure: false, stop)),
+        new(KubernetesSuite.Name, "conditional puts, watches and lists on 8 shards vs. etcd", HasPeer: true,
+            (settings, progress, stop) => KubernetesSuite.RunAsync(settings, progress, isSecure: false, stop)),
         new(PagesSuite.Name, "paginated list of many keys vs. a tenth as many", HasPeer: false, PagesSuite.RunAsync),
         new(KillsSuite.OfSequencer, "how long writes stop after kill -9 of the sequencer", HasPeer: false, KillsSuite.RunSequencerAsync),
         new(IdleSuite.Name, "CPU and memory of clusters without clients vs. --peer", HasPeer: true, IdleSuite.RunAsync),
@@ -48,6 +50,10 @@ internal static class BenchCompareVerb
             HasPeer: false, LargeSuite.RunAsync, IsUsual: false),
         new(SecureSuite.Name, "puts and gets with TLS and tokens, vs. etcd and vs. plaintext; needs etcd 3.5, and runs only if named",
             HasPeer: true, SecureSuite.RunAsync, IsUsual: false),
+        new(GrpcSuite.SecureOnShards, "like grpc-shards, with TLS and tokens; needs etcd 3.5, and runs only if named", HasPeer: true,
+            (settings, progress, stop) => GrpcSuite.RunOnShardsAsync(settings, progress, isSecure: true, stop), IsUsual: false),
+        new(KubernetesSuite.Secure, "like kubernetes, with TLS and tokens; needs etcd 3.5, and runs only if named", HasPeer: true,
+            (settings, progress, stop) => KubernetesSuite.RunAsync(settings, progress, isSecure: true, stop), IsUsual: false),
         new(BackupSuite.Name, "size of a backup, and time to save it and restore it vs. etcd; needs etcd 3.5, and runs only if named",
             HasPeer: true, BackupSuite.RunAsync, IsUsual: false),
         new(BackupSuite.OfOrdered, "like backup, but with keys written in sorted order, which suits etcd best; runs only if named",
@@ -116,7 +122,7 @@ internal static class BenchCompareVerb
     private static readonly Option<double> s_firstWarmUp =
         BenchVerb.Seconds(
             "--first-warm-up",
-            "Warm-up time before a cluster's first throughput round. It is extended while the nodes are still JIT-compiling.", 10);
+            "Warm-up time before a cluster's first throughput round.", 10);
 
     private static readonly Option<string> s_clients =
         new("--clients")

@@ -1,5 +1,4 @@
 using System.Collections.Immutable;
-using System.Diagnostics;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
 using RaftKv.Shardctl.Bench.Servers;
@@ -15,11 +14,6 @@ internal sealed class BenchRounds(CompareSettings settings, StepProgress progres
     /// <summary>A run is repeated when leadership moved during it, but at most this often.</summary>
     private const int MaxRepeats = 3;
 
-    /// <summary>Nodes that compile for less than this share of the time, all together, are warm.</summary>
-    private const double WarmCompilingShare = 0.05;
-
-    /// <summary>A load is repeated for at most so many times the first warm-up.</summary>
-    private const int MaxWarmUps = 9;
     private readonly HashSet<BenchServer> _warm = [];
     private BenchCluster? _running;
 
@@ -36,12 +30,13 @@ internal sealed class BenchRounds(CompareSettings settings, StepProgress progres
     }
 
     /// <summary>Writes every key of the plan, through the leader of the cluster.</summary>
-    public async Task FillAsync(BenchCluster cluster, LoadPlan plan)
+    public async Task FillAsync(BenchCluster cluster, LoadPlan plan, BenchUser? user = null)
     {
         progress.Step($"writing the keys of {cluster.Name}");
         await SwitchToAsync(cluster);
         BenchServer leader = await cluster.LeaderAsync(cancellation);
-        await LoadRun.FillAsync(plan with { Endpoints = [leader.EndpointFor(plan.Protocol)], Seed = settings.Seed }, progress.Detail, cancellation);
+        plan = plan with { Endpoints = [leader.EndpointFor(plan.Protocol)], Seed = settings.Seed };
+        await LoadRun.FillAsync(user is null ? plan : await user.LoginAsync(cluster, plan), progress.Detail, cancellation);
     }
 
     /// <summary>Runs every case once in each round.</summary>
@@ -76,31 +71,6 @@ internal sealed class BenchRounds(CompareSettings settings, StepProgress progres
     /// <summary>Runs a plan of the load generator, and counts what the servers use.</summary>
     public Task<LoadResult> RunAsync(BenchCluster cluster, LoadPlan plan) =>
         LoadRun.RunAsync(plan, cluster.Meter, BlockDevice.Under(settings.Directory), progress.Detail, cancellation);
-
-    /// <summary>Gives each cluster its first warm-up now, in place of before its first round.</summary>
-    public async Task WarmUpAsync(IReadOnlyList<BenchCase> cases)
-    {
-        foreach (BenchCluster cluster in cases.Select(one => one.Cluster).Distinct())
-        {
-            progress.Step($"warming up {cluster.Name}");
-            await SwitchToAsync(cluster);
-            await WarmUpOnceAsync(cluster, await cluster.LeaderAsync(cancellation), cases);
-        }
-    }
-
-    /// <summary>Runs a load once, and again for as long as it makes RaftKv's nodes compile.</summary>
-    public async Task RepeatUntilWarmAsync(BenchCluster cluster, Func<Task> load)
-    {
-        for (long start = Stopwatch.GetTimestamp(); Stopwatch.GetElapsedTime(start) < MaxWarmUps * settings.FirstWarmUp;)
-        {
-            (double? before, long begun) = (await CompiledSecondsAsync(), Stopwatch.GetTimestamp());
-            await load();
-            if (!(await CompiledSecondsAsync() - before > WarmCompilingShare * Stopwatch.GetElapsedTime(begun).TotalSeconds)) return;
-        }
-
-        async Task<double?> CompiledSecondsAsync() =>
-            cluster is RaftKvCluster own ? await own.CounterAsync("dotnet_jit_compilation_time_seconds_total", cancellation) : null;
-    }
 
     internal static CaseOutput Summarise(BenchCase one, IReadOnlyDictionary<BenchCase, List<LoadOutput>> rounds)
     {
@@ -160,7 +130,7 @@ internal sealed class BenchRounds(CompareSettings settings, StepProgress progres
                 WarmUp = TimeSpan.Zero,
                 Duration = settings.FirstWarmUp / own.Length,
             };
-            await RepeatUntilWarmAsync(cluster, () => one.Run?.Invoke(plan) ?? RunAsync(cluster, plan));
+            await (one.Run?.Invoke(plan) ?? RunAsync(cluster, plan));
         }
     }
 

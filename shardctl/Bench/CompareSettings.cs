@@ -46,4 +46,21 @@ internal sealed record CompareSettings(
     /// <summary>Null unless the peer is etcd.</summary>
     public BenchCluster? NewEtcd(int members = BenchCluster.Members) =>
         ForEtcdApi().Peer is { } etcd ? new EtcdCluster(etcd.Name, etcd.Settings, Path.Combine(Directory, etcd.Name), members) : null;
+
+    /// <summary>With TLS on both ports.</summary>
+    public RaftKvCluster NewSecureRaftKv(int shards)
+    {
+        string directory = Path.Combine(Directory, RaftKv);
+        return new(RaftKv, NodeProgram, directory, shards, root: BenchCluster.Certify(directory));
+    }
+
+    /// <summary>With TLS on both ports. Null unless the peer is etcd.</summary>
+    public BenchCluster? NewSecureEtcd()
+    {
+        if (ForEtcdApi().Peer is not { } etcd) return null;
+        if (Version.TryParse(etcd.Version.Split(' ')[^1], out Version? version) && version < new Version(3, 5))
+            throw new CommandException(ExitCode.Usage, $"--etcd {etcd.Settings} is etcd {version}: the benches with TLS need 3.5 or later");
+        string directory = Path.Combine(Directory, etcd.Name);
+        return new EtcdCluster(etcd.Name, etcd.Settings, directory, root: BenchCluster.Certify(directory));
+    }
 }

@@ -20,7 +20,7 @@ internal sealed class GrayFailureOracle(World world, GrayFailure failure, SplitM
 
     private static readonly KvRequest s_list = new(
         KvOperation.EtcdList, default,
-        new KvListRequest(HashRange.Full, "gray/"u8.ToArray(), "gray0"u8.ToArray(), 0, 1, 0, CountOnly: true).Encode());
+        new KvListRequest(HashRange.Full, "gray/"u8.ToArray(), "gray0"u8.ToArray(), 0, uint.MaxValue, 0, CountOnly: true).Encode());
 
     public void Start() => world.After(random.Below(400_000), () =>
     {

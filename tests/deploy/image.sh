@@ -19,14 +19,14 @@ is_small() {
   local bytes
   bytes=$(podman image inspect --format '{{.Size}}' "$image")
   echo "$bytes bytes"
-  [ "$bytes" -lt 150000000 ]
+  [ "$bytes" -lt 100000000 ]
 }
 
 holds_what_it_should() {
   local root
   root=$(podman image mount "$image")
   expect '^raftkv-node shardctl$' xargs <<<"$(ls "$root/opt/raftkv/bin")"
-  ls "$root"/opt/raftkv/{LICENSE,third-party-notices.txt} "$root"/usr/share/doc/{libc6,libssl3,libstdc++6}/copyright
+  ls "$root"/opt/raftkv/{LICENSE,third-party-notices.txt} "$root"/usr/share/doc/{libc6,libssl3}/copyright
   [ "$(grep -c 'BEGIN CERTIFICATE' "$root/etc/ssl/certs/ca-certificates.crt")" -gt 100 ]
   podman image unmount "$image"
   expect "^10001:10001 $version\$" podman image inspect --format '{{.Config.User}} {{index .Labels "org.opencontainers.image.version"}}' "$image"
@@ -95,7 +95,7 @@ stops_cleanly() {
   expect 'all good' podman run --rm "${confined[@]}" --volume data:/var/lib/raftkv --entrypoint shardctl "$image" verify /var/lib/raftkv
 }
 
-check "it has less than 150 MB" is_small
+check "it has less than 100 MB" is_small
 check "it has both programs, their licences, the public CAs, a user and labels" holds_what_it_should
 check_or_stop "a node starts with TLS in 512 MiB, and its health check passes" starts_with_tls
 start_issuer

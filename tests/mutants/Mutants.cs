@@ -446,6 +446,24 @@ public enum Mutant
     /// <summary>A node that falls behind in applying entries counts as healthy.</summary>
     ApplyLagIsIgnored,
 
+    /// <summary>A large shard is split while its nodes still clean up after another split.</summary>
+    SchedulerIgnoresPurge,
+
+    /// <summary>A feed that shrinks its keys also takes keys for which it has no recent events.</summary>
+    ShrunkFeedGainsKeys,
+
+    /// <summary>APPLY serves all waiting scans before it turns to entries again.</summary>
+    ScansHoldUpEntries,
+
+    /// <summary>After a split, counts still include the keys of the other half.</summary>
+    BlocksSurviveSplit,
+
+    /// <summary>A part that commits late lowers the revision from which the count of a block holds.</summary>
+    LateCommitMakesBlockOlder,
+
+    /// <summary>A count of the past uses a block in which keys have come or gone since.</summary>
+    CountIgnoresLaterChanges,
+
     /// <summary>Any number of cross-shard reads run at once.</summary>
     ReadsStartUnadmitted,
 

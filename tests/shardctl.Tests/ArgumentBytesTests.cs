@@ -12,7 +12,7 @@ public sealed class ArgumentBytesTests
     [InlineData("put $'xa\\xef\\xbf\\xbd' one", ExitCode.CannotConnect, "cannot connect to")]
     public async Task Bytes_that_are_no_text_are_refused(string command, int exitCode, string text)
     {
-        using Process shell = Process.Start(new ProcessStartInfo("/bin/bash", ["-c", $"exec \"$0\" {command} --endpoints {FakeNode.Nobody()}", Path.Combine(AppContext.BaseDirectory, "shardctl")])
+        using Process shell = Process.Start(new ProcessStartInfo("/bin/bash", ["-c", $"exec \"$0\" {command} --endpoints {FakeNode.Nobody()}", ShardctlUnderTest.Program])
         {
             RedirectStandardOutput = true,
             RedirectStandardError = true,

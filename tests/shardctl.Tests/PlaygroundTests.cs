@@ -198,7 +198,7 @@ public sealed class PlaygroundTests : IDisposable
     /// inherit it.
     /// </summary>
     private Job Playground(params string[] arguments) =>
-        Job.Start("env", ["--default-signal=INT", Path.Combine(AppContext.BaseDirectory, "../../shardctl/release/shardctl"), "playground", "--data-dir", _directory, .. arguments]);
+        Job.Start("env", ["--default-signal=INT", ShardctlUnderTest.Program, "playground", "--data-dir", _directory, .. arguments]);
 
     private static Job Shell(string script) => Job.Start("/bin/sh", ["-c", script]);
 

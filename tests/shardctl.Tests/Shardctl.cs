@@ -1,10 +1,11 @@
+using System.Diagnostics;
 using System.Text;
 using RaftKv.Shardctl.Playground;
 using Spectre.Console;
 
 namespace RaftKv.Shardctl.Tests;
 
-/// <summary>Runs a command in this process, in a pipe: what it writes and what it ends with.</summary>
+/// <summary>Runs a command in a pipe: what it writes and what it ends with. It runs in this process, unless another shardctl is named.</summary>
 internal static class Shardctl
 {
     internal sealed record Ended(int ExitCode, string Out, string Error);
@@ -14,6 +15,7 @@ internal static class Shardctl
     /// <param name="typed">The answers to its prompts. Without any, standard input is no terminal.</param>
     public static async Task<Ended> RunAsync(string input, string[] arguments, string[]? typed = null)
     {
+        if (typed is null && ShardctlUnderTest.Named is { } program) return await RunProgramAsync(program, input, arguments);
         Queue<string> answers = new(typed ?? []);
         using MemoryStream output = new();
         using MemoryStream error = new();
@@ -43,5 +45,21 @@ internal static class Shardctl
         Assert.StartsWith("shardctl: ", ended.Error, StringComparison.Ordinal);
         Assert.Contains(text, ended.Error, StringComparison.Ordinal);
         Assert.Equal(ended.Error.Length - 1, ended.Error.IndexOf('\n', StringComparison.Ordinal));
+    }
+
+    private static async Task<Ended> RunProgramAsync(string program, string input, string[] arguments)
+    {
+        ProcessStartInfo how = new(program, arguments) { RedirectStandardInput = true, RedirectStandardOutput = true, RedirectStandardError = true };
+        using Process process = Process.Start(how)!;
+        (Task<string> output, Task<string> error) = (process.StandardOutput.ReadToEndAsync(), process.StandardError.ReadToEndAsync());
+
+        // A command that refuses its arguments ends without reading its input.
+        await Record.ExceptionAsync(async () =>
+        {
+            await using StreamWriter writer = process.StandardInput;
+            await writer.WriteAsync(input);
+        });
+        await process.WaitForExitAsync();
+        return new Ended(process.ExitCode, await output, await error);
     }
 }

@@ -30,7 +30,7 @@ internal sealed class MassExpiry(int keysOfLease, int shards) : BadDay(NameOf(ke
     {
         ClientEndpoint server = (await cluster.SettledAsync(stop)).Sequencer.Client;
         await using SteadyCalls calls = await SteadyCalls.StartAsync(cluster.Nodes.Select(node => node.Client), Rate, stop);
-        await cluster.WarmUpAsync(() => ExpireAsync(WarmingKeys, Math.Min(keysOfLease, WarmingKeys / 50)), stop);
+        await ExpireAsync(WarmingKeys, Math.Min(keysOfLease, WarmingKeys / 50));
         (TimeSpan due, long left, TimeSpan took, TimeSpan cpu) = await ExpireAsync(Keys, keysOfLease);
         await calls.FinishAsync();
         LoggedCall[] beside = calls.Log.BegunIn(due, TimeSpan.MaxValue);

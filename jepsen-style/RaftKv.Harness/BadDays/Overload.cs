@@ -14,9 +14,6 @@ internal sealed class Overload(CallKind kind)
     private const string Share = "share of peak";
     private const string Afterwards = "p90 after to before";
     private const int Factor = 10;
-
-    /// <summary>So few clients leave most of the CPU to the nodes' compilers.</summary>
-    private const int WarmingClients = 6;
     private const double LeastShare = 0.7;
     private const double AllowedSlowdown = 3;
 
@@ -37,8 +34,7 @@ internal sealed class Overload(CallKind kind)
     {
         await cluster.SettledAsync(stop);
         ClientEndpoint[] servers = [.. cluster.Nodes.Select(node => node.Client)];
-        await using (await SteadyCalls.StartAsync(servers, SteadyRate, stop))
-            await cluster.WarmUpAsync(() => CrowdAsync(servers, WarmingClients, Ramp, WarmUp, stop), stop);
+        await CrowdAsync(servers, s_steps[0], Ramp, WarmUp, stop);
         (int saturating, double peak) = await SaturateAsync(servers, stop);
         double before = await LatencyAsync(servers, stop)
             ?? throw new FailoverFailedException("steady calls fail even before the crowd arrives, so there is nothing to compare with");

@@ -76,9 +76,6 @@ internal abstract class FailoverCluster : IAsyncDisposable
         }
     }
 
-    /// <summary>Runs a load until the members have reached their full speed for it.</summary>
-    public virtual Task WarmUpAsync(Func<Task> load, CancellationToken stop) => load();
-
     /// <summary>Stops the members and deletes their data. Their logs stay.</summary>
     public async Task RemoveAsync()
     {

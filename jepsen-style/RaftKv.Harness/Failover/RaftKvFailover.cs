@@ -1,8 +1,6 @@
 using System.Collections.Immutable;
-using System.Diagnostics;
 using System.Globalization;
 using RaftKv.Bench;
-using RaftKv.Bench.Meters;
 using RaftKv.Client;
 using RaftKv.Contracts;
 using RaftKv.Harness.Cluster;
@@ -55,22 +53,6 @@ internal sealed class RaftKvFailover : FailoverCluster
 
     /// <inheritdoc/>
     public override bool IsGracefulEnd(int exitCode) => exitCode == 0;
-
-    /// <summary>Repeats the load for as long as the nodes compile. The compiler takes a third of two cores for half a minute.</summary>
-    public override async Task WarmUpAsync(Func<Task> load, CancellationToken stop)
-    {
-        const double WarmShare = 0.15;
-        using HttpClient http = new(new SocketsHttpHandler { UseProxy = false });
-        for (Stopwatch total = Stopwatch.StartNew(); total.Elapsed < 2 * StartPatience;)
-        {
-            (double before, TimeSpan begun) = (await CompilingSecondsAsync(), total.Elapsed);
-            await load();
-            if (await CompilingSecondsAsync() - before <= WarmShare * (total.Elapsed - begun).TotalSeconds) return;
-        }
-
-        async Task<double> CompilingSecondsAsync() => (await Task.WhenAll(Nodes.Select(
-            node => EtcdMeter.MetricAsync(http, node.Client, "dotnet_jit_compilation_time_seconds_total", stop)))).Sum() ?? 0;
-    }
 
     public override async ValueTask DisposeAsync()
     {

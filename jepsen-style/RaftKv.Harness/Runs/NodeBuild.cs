@@ -11,7 +11,7 @@ internal static class NodeBuild
     private const int HashChars = 8;
 
     /// <summary>
-    /// The version and commit that the program reports, and a hash over our assemblies next to it. The hash tells apart builds with
+    /// The version and commit that the program reports, and a hash of its code. The hash tells apart builds with
     /// uncommitted changes.
     /// </summary>
     public static async Task<string> OfAsync(string program)
@@ -21,14 +21,15 @@ internal static class NodeBuild
         using Process process = Process.Start(new ProcessStartInfo(program, ["--version"]) { RedirectStandardOutput = true })!;
         string version = await process.StandardOutput.ReadToEndAsync();
         await process.WaitForExitAsync();
-        return $"{version.Trim()}-{HashOfAssemblies(program)}";
+        return $"{version.Trim()}-{HashOfCode(program)}";
     }
 
-    /// <summary>Hashes their module ids, which a deterministic build derives from what was compiled.</summary>
-    private static string HashOfAssemblies(string program)
+    /// <summary>Hashes the program, and the module ids of our assemblies beside it. A native program has none.</summary>
+    private static string HashOfCode(string program)
     {
         string file = File.ResolveLinkTarget(program, returnFinalTarget: true)?.FullName ?? Path.GetFullPath(program);
         using IncrementalHash hash = IncrementalHash.CreateHash(HashAlgorithmName.SHA256);
+        hash.AppendData(File.ReadAllBytes(file));
         foreach (string assembly in Directory.EnumerateFiles(Path.GetDirectoryName(file)!, "RaftKv.*.dll").Order(StringComparer.Ordinal))
         {
             using PEReader reader = new(File.OpenRead(assembly));

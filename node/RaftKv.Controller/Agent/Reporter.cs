@@ -60,6 +60,7 @@ internal sealed class Reporter(
         Sequence = ++_sequence,
         BootId = options.BootId,
         HasClosed = router.IsClosed && !router.HasCalls,
+        IsPurging = worker.Groups.Any(group => worker.MachineOf(group.Group) is KvStateMachine { IsShrinking: true }),
         Health = state.Version >= ClusterState.UniqueLeasesVersion ? worker.Health : default,
         Led = [.. worker.Groups.Where(group => group.IsSettledLeader).Select(group => Describe(group, state))],
         Loads = _loads,

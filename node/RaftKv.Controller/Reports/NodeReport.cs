@@ -15,6 +15,9 @@ public sealed record NodeReport(NodeFacts Facts, long RoomBytes)
     /// <summary>It is ready to be removed: it takes no calls of clients, and has none under way.</summary>
     public bool HasClosed { get; init; }
 
+    /// <summary>One of its stores is still getting rid of the other half of a split.</summary>
+    public bool IsPurging { get; init; }
+
     /// <summary>How it compares with its peers. Nodes report this from cluster version 4 on.</summary>
     public HealthVerdict Health { get; init; }
 

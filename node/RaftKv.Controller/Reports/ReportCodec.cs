@@ -16,7 +16,7 @@ namespace RaftKv.Controller;
 ///         | only with flag 4: list of (shard u64 | replica u64 | index u64 | hash u64 | is old u8) | deep, optional
 /// deep:   id u64 | replica u64 | index u64 | bytes u64 | expected bytes u64 | hash (optional u64)
 /// flags:  1 closed; 4 has checks, from cluster version 3 on; 2 has stuck transactions, which only a cluster with one sequence can have;
-///         8 is not healthy, from cluster version 4 on
+///         8 is not healthy, from cluster version 4 on; 16 is purging, which older releases ignore
 /// shard:  id u64 | term u64 | epoch | configuration | bytes u64 | live bytes u64 | middle hash u64 | list of (node u64 | lag u64) | text
 /// load:   shard u64 | reads u64 | writes u64 | list of (hash u64 | key (block) | reads u64 | writes u64)
 /// </code>
@@ -27,6 +27,7 @@ internal static class ReportCodec
     private const byte StuckFlag = 2;
     private const byte ChecksFlag = 4;
     private const byte HealthFlag = 8;
+    private const byte PurgingFlag = 16;
 
     public static void Write(ByteWriter writer, Census census)
     {
@@ -54,7 +55,7 @@ internal static class ReportCodec
         Numbers(writer, (ulong)report.RoomBytes, report.Sequence, report.BootId);
         bool hasChecks = report.Checks.Count > 0 || report.Deep is not null;
         int flags = (report.HasClosed ? ClosedFlag : 0) | (report.Stuck.Count > 0 ? StuckFlag : 0) | (hasChecks ? ChecksFlag : 0);
-        writer.U8((byte)(flags | (report.Health.IsHealthy ? 0 : HealthFlag)));
+        writer.U8((byte)(flags | (report.Health.IsHealthy ? 0 : HealthFlag) | (report.IsPurging ? PurgingFlag : 0)));
         writer.List(report.Led, Write);
         writer.List(report.Loads, Write);
         writer.List(report.Missed, static (to, node) => to.U64(node.Value));
@@ -83,6 +84,7 @@ internal static class ReportCodec
         return head with
         {
             HasClosed = (flags & ClosedFlag) != 0,
+            IsPurging = (flags & PurgingFlag) != 0,
             Led = reader.List(ReadShard),
             Loads = reader.List(ReadLoad),
             Missed = reader.List(Fields.Node),

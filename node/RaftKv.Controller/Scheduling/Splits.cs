@@ -3,6 +3,9 @@ namespace RaftKv.Controller;
 /// <summary>Splits by size and by load.</summary>
 internal static class Splits
 {
+    /// <summary>The split of a larger shard takes enough disk and CPU that a node works on only one at a time.</summary>
+    private const long SmallShardBytes = 32 * Limits.Mebi;
+
     public static void Plan(Board board)
     {
         // The few hot shards go first. Many large ones could keep them waiting for long.
@@ -21,6 +24,9 @@ internal static class Splits
             return No($"one of its nodes has reached the limit of {BoardNode.MaxReplicas} replicas");
         if (shard.Voters.Any(voter => voter.Splits >= BoardNode.MaxSplits)) return No("one of its nodes is busy with other splits");
 
+        bool takesTurns = shard.LiveBytes > SmallShardBytes && !IsHot(board, shard);
+        if (takesTurns && Array.Find(shard.Voters, IsSplitting) is { } busy) return No($"{busy.Name} is still cleaning up after another split");
+
         ulong middle = shard.Status.Report!.MiddleHash;
         if (IsLarge(board, shard) && shard.Record.CanCutAt(middle)) return new Cut(middle, OperationReason.Size);
         if (!IsHot(board, shard)) return No("nearly all of its bytes have one hash");
@@ -28,6 +34,12 @@ internal static class Splits
         if (!CanShareLoad(board, shard)) return No("no other node has room to lead one half");
         return new Cut(cut.At, cut.IsolatesHotKey ? OperationReason.HotKey : OperationReason.Load);
     }
+
+    private static bool IsSplitting(BoardNode node) =>
+#if MUTANTS
+        !Raft.Mutants.On(Raft.Mutant.SchedulerIgnoresPurge) &&
+#endif
+        (node.Splits > 0 || node.Status is { IsUp: true, Report.IsPurging: true });
 
     private static bool IsLarge(Board board, BoardShard shard) => shard.LiveBytes > board.Settings.MaxShardBytes;
 

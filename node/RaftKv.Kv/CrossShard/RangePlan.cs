@@ -12,6 +12,8 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
 {
     private const uint MinBytesPerShard = 16 * Limits.Kibi;
 
+    private const int MaxCountRounds = 32;
+
     private readonly List<ReadOnlyMemory<byte>> _rented = [];
     private KvResponse _firstAnswer = null!;
     private ulong _readRevision;
@@ -37,7 +39,7 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
             while (page is null)
             {
                 ShardDescription[] shards = [.. calls.Map.Shards];
-                page = await (request.CountOnly ? CountAsync(shards) : ReadRowsAsync(shards));
+                page = await (request.CountOnly ? CountAsync(shards, end: null) : ReadRowsAsync(shards));
             }
 
             // The revisions in a node's response headers must never go backwards. A stale read at an explicit revision may have skipped the
@@ -76,12 +78,14 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
     /// much it scans per request, so the shards may stop at different keys. The page ends at the highest of those keys, and the other
     /// shards are asked to count up to it. Returns null if a shard has split meanwhile.
     /// </summary>
-    private async Pending<EtcdPiece?> CountAsync(ShardDescription[] shards)
+    /// <param name="end">Where the page must end, or null if the shards decide.</param>
+    private async Pending<EtcdPiece?> CountAsync(ShardDescription[] all, ReadOnlyMemory<byte>? end)
     {
-        if (await ReadPagesAsync(shards.Select(shard => (request, shard))) is not { } pages) return null;
-        ReadOnlyMemory<byte>? pageEnd = HighestNextKey(pages);
-        ulong count = 0;
-        while (true)
+        KvListRequest first = request with { End = end ?? request.End };
+        if (await ReadPagesAsync(all.Select(shard => (first, shard))) is not { } pages) return null;
+        ReadOnlyMemory<byte>? pageEnd = end ?? HighestNextKey(pages);
+        (ShardDescription[] shards, ulong count) = (all, 0);
+        for (int round = 1; ; round++)
         {
             List<(KvListRequest List, ShardDescription Shard)> remaining = [];
             foreach (var (page, shard) in pages.Zip(shards))
@@ -92,6 +96,9 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
             }
 
             if (remaining.Count == 0) return new EtcdPiece(new KvListChunk(HashRange.Full, _readRevision, pageEnd, count, []), default);
+
+            // One shard knows its count and another must scan for long. The page ends where that one stands, or it would miss its deadline.
+            if (round == MaxCountRounds && end is null) return await CountAsync(all, LowestNextKey(pages));
             shards = [.. remaining.Select(static read => read.Shard)];
             pages = await ReadPagesAsync(remaining);
             if (pages is null) return null;

@@ -70,6 +70,9 @@ public sealed class KeyRanges
 
     public bool Contains(ReadOnlySpan<byte> key) => _ranges[LastFrom(key)].Contains(key);
 
+    /// <summary>Tells whether a single one of these ranges has all keys of the other.</summary>
+    public bool Contains(in EtcdRange other) => _ranges[LastFrom(other.Start.Span)].Contains(other);
+
     /// <summary>Two ranges overlap if one has the start of the other.</summary>
     public bool Overlaps(in EtcdRange other)
     {

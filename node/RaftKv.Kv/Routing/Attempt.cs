@@ -31,6 +31,8 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
     /// <summary>Whether the request is a step of a cross-shard transaction, whose answer must say if this node is congested.</summary>
     public bool IsTxnStep { get; set; }
 
+    public bool IsScan { get; set; }
+
     /// <summary>Whether the call still waits for this attempt, and has not started a later one. Only STEP may read this.</summary>
     public virtual bool IsCurrent => true;
 

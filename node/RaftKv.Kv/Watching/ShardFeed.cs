@@ -15,11 +15,15 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
     /// <summary>A round over all shards takes longer than a read of one. With one chunk for all, the feed would fall behind busy writers.</summary>
     private const int MaxChunksOfAllShards = 16;
 
+    /// <summary>Shrinking the keys looks at every watcher. It pays when so many bytes for each of them were read in vain.</summary>
+    private const int UnwatchedBytesPerWatcher = 256;
+
     private readonly WatcherIndex _watchers = new();
     private readonly HashSet<Watcher> _awaitingProgress = [];
     private readonly WatchedKeys _keys = new();
     private readonly ReadTimeout _timeout = new(hub.Options.ConfirmMicros);
     private bool _readsPrevious;
+    private long _unwatchedBytes;
 
     /// <summary>The keys that stuck transaction parts may write. The feed leaves them out, so that it can pass the parts.</summary>
     private KeyRanges? _locked;
@@ -125,8 +129,19 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
     /// <summary>Replaces the read in flight, because the keys to read have changed.</summary>
     private void ReadOtherKeys()
     {
-        _only = _locked is null ? _keys.Only : WithoutLocked(_keys.Only ?? KeyRanges.Of([_keys.Hull])!);
+        ChooseKeys();
         Read(waits: !IsCutOff);
+    }
+
+    private void ChooseKeys() => _only = _locked is null ? _keys.Only : WithoutLocked(_keys.Only ?? KeyRanges.Of([_keys.Hull])!);
+
+    /// <summary>Call this only when the feed has caught up, because <see cref="FeedReserve"/> keeps changes for the keys as they were.</summary>
+    private void DropUnwatchedKeys()
+    {
+        if (_unwatchedBytes < (hub.Options.ChunkBytes / 4) + ((long)hub.Watchers * UnwatchedBytesPerWatcher)) return;
+        _unwatchedBytes = 0;
+        _keys.ShrinkTo(_watchers.ToArray().Select(static watcher => watcher.Query.Keys));
+        ChooseKeys();
     }
 
     private void Read(bool waits)
@@ -179,6 +194,7 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
         else SkipTo(error == ErrorCode.RevisionCompacted ? chunk.Oldest : chunk.Next + 1);
         foreach (Watcher watcher in _awaitingProgress) watcher.Wake();
         _awaitingProgress.Clear();
+        if (Next > chunk.Newest) DropUnwatchedKeys();
         Read(waits: (hasWaited || Next > chunk.Newest) && Next > _goal);
         if (!shard.IsFull || _hasSeenSplit || !hub.Map.HasOneSequence) return;
         _hasSeenSplit = true;
@@ -190,7 +206,7 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
         foreach (WatchEvent change in chunk.Events)
         {
             Recent.Add(change);
-            _watchers.Offer(change, Recent.End - 1);
+            if (!_watchers.Offer(change, Recent.End - 1)) _unwatchedBytes += change.Bytes;
         }
 
         Next = chunk.Next;

@@ -30,14 +30,22 @@ internal sealed class WatcherIndex
         if (--_lengths[prefix.Length] == 0) _lengths.Remove(prefix.Length);
     }
 
+    /// <summary>Returns whether anybody watches the key.</summary>
     /// <param name="number">Of the event among the recent ones.</param>
-    public void Offer(WatchEvent change, long number)
+    public bool Offer(WatchEvent change, long number)
     {
+        bool isWatched = false;
         ReadOnlySpan<byte> key = change.Key.Span;
         for (int i = 0; i < _lengths.Count && _lengths.GetKeyAtIndex(i) <= key.Length; i++)
         {
             if (!_byPrefix.TryGetValue(key[.._lengths.GetKeyAtIndex(i)], out LinkedList<Watcher>? watchers)) continue;
-            foreach (Watcher watcher in watchers) watcher.Offer(change, number);
+            foreach (Watcher watcher in watchers)
+            {
+                isWatched = isWatched || watcher.Query.Keys.Contains(key);
+                watcher.Offer(change, number);
+            }
         }
+
+        return isWatched;
     }
 }

@@ -51,6 +51,14 @@ public interface IOrderedStore : IDisposable
     {
     }
 
+    /// <summary>Many rows are about to be deleted in steps. Until <see cref="BeginReclaim"/>, the store is not rewritten for them.</summary>
+    void DeferReclaim()
+    {
+    }
+
+    /// <summary>Whether the work of <see cref="BeginReclaim"/> is still going on. Any thread may ask.</summary>
+    bool IsReclaiming => false;
+
     /// <summary>
     /// The store does not keep up with flushing or compacting what is written. A write never waits for that; so until this is false again,
     /// nobody should be promised another one. Any thread may ask, as often as it likes.

@@ -208,7 +208,8 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         NodeOptions options, DescriptorPlan files, BoundPorts ports, DataDirectory directory, Joiner? joiner,
         AuditLog? auditLog, SecurityAlarms alarms, ILoggerFactory loggers, LogSwitch levels)
     {
-        RocksEnvironment rocks = new(options.Resources.BlockCacheBytes, options.Resources.MemtableBytes) { PacksIndexes = options.Resources.IsScarce };
+        ResourcePlan plan = options.Resources;
+        RocksEnvironment rocks = new(plan.BlockCacheBytes, plan.MemtableBytes, plan.CompactionThreads) { PacksIndexes = plan.IsScarce };
         RocksShardStores stores = new(directory.Shards, rocks, RocksStoreOptions.Default with { MaxOpenFiles = files.TableFilesPerStore }, options.Limits);
         NewShards newShards = new(new RocksShardStores(directory.Recovering, rocks, RocksStoreOptions.Default, options.Limits), Limits.Default);
         BootedNode node = await NodeBoot.RunAsync(options, ports, directory, stores, newShards, joiner);

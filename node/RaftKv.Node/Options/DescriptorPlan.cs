@@ -87,7 +87,10 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
             throw new OptionException($"this process may open {limit} files and needs {least}: {OfProcess} for itself, {ofLog} for the raft log, {ofStores} for {stores} stores, {ofPeers} for peers, {clients} for clients; raise its limit (ulimit -n)");
 
         long spare = Math.Max(0, limit - least - MoreOfLog(segmentBytes));
-        int more = (int)Math.Min(RocksStoreOptions.Default.MaxOpenFiles - LeastTableFiles, spare / 2 / open);
+
+        // A table file holds 16 MiB. A high limit lets a large store keep more of them open, and still leaves room for about 1,000 stores.
+        long mostTableFiles = Math.Clamp(limit / 1_024, RocksStoreOptions.Default.MaxOpenFiles, 1_024);
+        int more = (int)Math.Min(mostTableFiles - LeastTableFiles, spare / 2 / open);
         unused = spare - ((long)more * open);
         return new DescriptorPlan(limit, LeastTableFiles + more, (int)Math.Min(maxConnections, clients + unused));
     }

@@ -1,4 +1,6 @@
+using System.Diagnostics.CodeAnalysis;
 using System.Reflection;
+using System.Runtime.CompilerServices;
 
 namespace RaftKv.Node.Options;
 
@@ -9,8 +11,10 @@ internal static class ProgramFiles
     /// Opens all of them: 161 files in 30 ms. .NET opens each when it first needs it, and if that fails it never tries again. A node
     /// without a free file descriptor at its first request would then answer none until it is restarted.
     /// </summary>
+    [UnconditionalSuppressMessage("Trimming", "IL2026", Justification = "Only the native program is trimmed, and that is a single file.")]
     public static void OpenAll()
     {
+        if (!RuntimeFeature.IsDynamicCodeSupported) return;
         HashSet<string> met = [];
         Queue<Assembly> open = new([typeof(ProgramFiles).Assembly]);
         while (open.TryDequeue(out Assembly? assembly))

@@ -4,7 +4,8 @@ namespace RaftKv.Node.Options;
 
 /// <summary>
 /// How a node sizes its caches, budgets and threads by its memory and processors. From <see cref="PlentyBytes"/> on, everything has its
-/// full size. Below that, each size shrinks in proportion, down to a floor at which the largest request still passes an idle node. Pure.
+/// full size, and only caches grow further. Below that, each size shrinks in proportion, down to a floor at which the largest request still
+/// passes an idle node. Pure.
 /// </summary>
 /// <remarks>
 /// Nothing here decides what an entry does: nodes of one cluster may have different plans. The figures are measured by the tests that
@@ -48,19 +49,25 @@ internal sealed record ResourcePlan(long? MemoryBytes, int Processors)
         long more => Math.Max(more / 2, more - Limits.Gibi), // The rows of the largest request lie both in the heap and in a memtable.
     };
 
-    public long BlockCacheBytes => Scaled(64 * Mebi, floor: 8 * Mebi);
+    /// <summary>Without a limit the cache stays small, because the memory may be meant for others. The kernel then caches the files.</summary>
+    public long BlockCacheBytes => Scaled(64 * Mebi, floor: 8 * Mebi) + (SpareBytes / 8);
 
     /// <summary>A smaller budget would flush files so small that compactions do not keep up.</summary>
     public long MemtableBytes => Scaled(64 * Mebi, floor: 16 * Mebi);
 
-    /// <summary>For all shards together, in equal shares. The full size holds a million short keys.</summary>
-    public long VersionCacheBytes => Scaled(64 * Mebi, floor: 4 * Mebi);
+    /// <summary>For all shards together, in equal shares. 64 MiB hold a million short keys. Large stores take a multiple.</summary>
+    public long VersionCacheBytes => Scaled(64 * Mebi, floor: 4 * Mebi) + Math.Min(SpareBytes / 128, 128 * Mebi);
+
+    public int CompactionThreads => Math.Clamp(Processors / 4, 1, 8);
 
     /// <summary>The other half of the cores is for the pumps and the stores.</summary>
     public int SocketLoops => Math.Clamp(Processors / 2, 1, 8);
 
     /// <summary>For the client port. The peer port has one.</summary>
     public int HandshakeThreads => Math.Clamp(Processors / 4, 1, 4);
+
+    /// <summary>What the limit allows beyond <see cref="PlentyBytes"/>.</summary>
+    private long SpareBytes => Math.Max(0, Math.Min(MemoryBytes ?? 0, MachineBytes) - PlentyBytes);
 
     /// <summary>A size for this node: <paramref name="full"/> at most, and otherwise <paramref name="floor"/> at least.</summary>
     public long Scaled(long full, long floor) =>

@@ -29,7 +29,14 @@ internal static partial class Perf
     public static async Task<List<StackSample>> ReadAsync(string file, IEnumerable<int> processIds, CancellationToken cancellation)
     {
         Dictionary<int, ManagedNames> names = [];
-        foreach (int id in processIds) names[id] = new ManagedNames(await PerfMap.ReadAsync(id), Mapping.OfProcess(id));
+        foreach (int id in processIds)
+        {
+            // A native program has no perf map. perf finds its names in the file of symbols beside it.
+            Mapping[] mappings = Mapping.OfProcess(id);
+            bool isNative = !Array.Exists(mappings, static mapping => Path.GetFileName(mapping.File) == "libcoreclr.so");
+            if (!isNative) names[id] = new ManagedNames(await PerfMap.ReadAsync(id), mappings);
+        }
+
         return Parse(await Program.RunAsync(["script", $"--input={file}", "--fields=pid,ip,sym,dso", "--no-inline"], cancellation), names);
     }
 
@@ -60,7 +67,7 @@ internal static partial class Perf
         if (FrameLine().Match(line) is not { Success: true, Groups: var fields }) return null;
         (ulong place, string symbol, string file) = (Convert.ToUInt64(fields[1].Value, 16), fields[2].Value, fields[3].Value);
         string library = Path.GetFileName(file).Trim('[', ']');
-        string name = names?.At(file, place) ?? (symbol == Unknown ? $"[{library}]" : symbol);
+        string name = names?.At(file, place) ?? (symbol == Unknown ? $"[{library}]" : ManagedNames.OfNativeSymbol(symbol));
         return new Frame(name, library, IsKernel: place >> 48 == 0xFFFF);
     }
 

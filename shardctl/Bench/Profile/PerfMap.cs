@@ -9,8 +9,7 @@ internal sealed record MethodCode(ulong Start, ulong End, string Signature);
 
 /// <summary>Asks a running .NET process where the code of its methods is.</summary>
 /// <remarks>
-/// A perf map lacks the code that was compiled ahead of time, but hot methods are compiled again under load. A jitdump would have both,
-/// but the runtime fails to write one for a release's composite image.
+/// A perf map lacks the code that was compiled ahead of time, but hot methods are compiled again under load.
 /// </remarks>
 internal static class PerfMap
 {

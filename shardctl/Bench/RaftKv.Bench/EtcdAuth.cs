@@ -1,4 +1,6 @@
+using System.Text;
 using Google.Protobuf;
+using RaftKv.Bench.Costs;
 using RaftKv.Bench.Streams;
 using RaftKv.Client;
 using RaftKv.Contracts.Etcd;
@@ -11,19 +13,22 @@ public sealed class EtcdAuth(ClientEndpoint server, ClientTls? tls, TimeSpan tim
     private const string Root = "root";
     private readonly GrpcConnection _connection = new(server, tls: tls);
 
-    /// <summary>Adds a user who may read and write only the keys of a load, adds root, and turns authentication on.</summary>
+    /// <summary>Adds a user who may read and write only the keys of the loads, adds root, and turns authentication on.</summary>
     public async Task EnableAsync(string user, string password)
     {
-        byte[] end = KeySpace.Prefix.ToArray();
-        end[^1]++;
-        Permission keys = new()
-        {
-            PermType = Permission.Types.Type.Readwrite,
-            Key = ByteString.CopyFrom(KeySpace.Prefix),
-            RangeEnd = ByteString.CopyFrom(end),
-        };
         await CallAsync("RoleAdd", new AuthRoleAddRequest { Name = user }, AuthRoleAddResponse.Parser);
-        await CallAsync("RoleGrantPermission", new AuthRoleGrantPermissionRequest { Name = user, Perm = keys }, AuthRoleGrantPermissionResponse.Parser);
+        foreach (string prefix in (string[])[Encoding.ASCII.GetString(KeySpace.Prefix), KubernetesLoad.Prefix])
+        {
+            Permission keys = new()
+            {
+                PermType = Permission.Types.Type.Readwrite,
+                Key = ByteString.CopyFromUtf8(prefix),
+                RangeEnd = EtcdStore.EndOf(prefix),
+            };
+            AuthRoleGrantPermissionRequest grant = new() { Name = user, Perm = keys };
+            await CallAsync("RoleGrantPermission", grant, AuthRoleGrantPermissionResponse.Parser);
+        }
+
         await AddAsync(new AuthUserAddRequest { Name = user, Password = password });
         await AddAsync(new AuthUserAddRequest { Name = Root, Options = new UserAddOptions { NoPassword = true } });
         await CallAsync("AuthEnable", new AuthEnableRequest(), AuthEnableResponse.Parser);

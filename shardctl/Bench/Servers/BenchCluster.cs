@@ -35,7 +35,7 @@ internal abstract class BenchCluster(string name, string directory, ClientTls? r
     public virtual LoadProtocol SharedProtocol => LoadProtocol.RaftKvHttp2;
 
     /// <summary>Whether a server compiles its hot code while it runs, and so is slow when it first leads.</summary>
-    public virtual bool CompilesUnderLoad => true;
+    public virtual bool CompilesUnderLoad => false;
 
     public abstract IReadOnlyList<BenchServer> Servers { get; }
 
@@ -76,7 +76,7 @@ internal abstract class BenchCluster(string name, string directory, ClientTls? r
         _isPaused = false;
         BenchServer? before = _leader;
         await WaitReadyAsync(cancellation);
-        // A pause often ends in an election. Only the old leader has compiled what a leader does.
+        // A pause often ends in an election. All rounds should have the same leader, whose caches are warm.
         if (before is not null && await TryMakeLeaderAsync(before, cancellation)) _leader = before;
     }
 

@@ -17,6 +17,8 @@ internal sealed class DotNextCluster : BenchCluster
         Servers = [.. nodes.Select(node => new BenchServer(node.Name, node.Client, node.LogFile, () => Start(program, node, nodes, isDurable), new ClientEndpoint(PlaygroundNode.Host, node.PeerPort + 1)))];
     }
 
+    public override bool CompilesUnderLoad => true;
+
     public override IReadOnlyList<BenchServer> Servers { get; }
 
     public override IServerMeter Meter => new ProcessMeter([.. Servers.Select(server => server.ProcessId)]);

@@ -25,8 +25,6 @@ internal sealed class EtcdCluster : BenchCluster
 
     public override LoadProtocol SharedProtocol => LoadProtocol.EtcdGrpc;
 
-    public override bool CompilesUnderLoad => false;
-
     public override IReadOnlyList<BenchServer> Servers { get; }
 
     public override IServerMeter Meter { get; }

@@ -10,6 +10,7 @@ internal static class GrpcSuite
     public const string Puts = "grpc-puts";
     public const string Gets = "grpc-gets";
     public const string OnShards = "grpc-shards";
+    public const string SecureOnShards = "secure-shards";
     private const int Shards = 8;
     private const double OwnGoalOnShards = 2.5;
     private const double SharedGoalOnShards = 3.5;
@@ -23,11 +24,14 @@ internal static class GrpcSuite
     public static Task<BenchOutput> RunGetsAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation) =>
         RunAsync(Gets, "linearizable ranges of one key", readShare: 1, settings, progress, cancellation);
 
-    public static async Task<BenchOutput> RunOnShardsAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
+    public static async Task<BenchOutput> RunOnShardsAsync(
+        CompareSettings settings, StepProgress progress, bool isSecure, CancellationToken cancellation)
     {
-        ImmutableArray<CaseOutput> cases = await SideBySide.RunAsync(settings.ForEtcdApi(), PutsAndGets, progress, cancellation, Shards);
-        string title = $"puts and linearizable gets over gRPC, {Shards} shards, clients at all nodes; etcd's at its leader";
-        return new BenchOutput(OnShards, title, [.. cases.Where(one => one.ComparedWith is not null).Select(JudgeOnShards)], cases);
+        var cases = await SideBySide.RunAsync(settings.ForEtcdApi(), PutsAndGets, progress, cancellation, Shards, isSecure);
+        string security = isSecure ? " with TLS and a user" : "";
+        string title = $"puts and linearizable gets over gRPC{security}, {Shards} shards, clients at all nodes; etcd's at its leader";
+        IEnumerable<FindingOutput> findings = cases.Where(one => one.ComparedWith is not null).Select(JudgeOnShards);
+        return new BenchOutput(isSecure ? SecureOnShards : OnShards, title, [.. findings], cases);
 
         IEnumerable<BenchCase> PutsAndGets(BenchCluster cluster) => Loads.Spread(cluster, settings.Choice.Shapes(256))
             .SelectMany(one => new[] { one.OverGrpc("puts"), one.OverGrpc("gets", readShare: 1) });

@@ -36,8 +36,7 @@ internal static class IdleSuite
         ProcessMeter processes = new([.. cluster.Servers.Select(server => server.ProcessId)]);
         (IReadOnlyList<ServerUse> uses, _) = await WatchAsync(processes, settings, cancellation);
         double cpuMicros = uses.Sum(use => use.CpuMicros ?? 0);
-        // Ask what they allocate only now, because a server that answers is not idle. Compiling the code that answers costs it some 300
-        // ms of CPU, and the end of the connection a minute later some 200 ms.
+        // Ask what they allocate only now, because a server that answers is not idle.
         progress.Step($"{cluster.Name}: asking what it allocates in {settings.IdleTime.TotalSeconds} s");
         (uses, string? gc) = await WatchAsync(cluster.Meter, settings, cancellation);
         return new IdleOutput(

@@ -9,15 +9,17 @@ namespace RaftKv.Shardctl.Bench.Suites;
 internal static class KubernetesSuite
 {
     public const string Name = "kubernetes";
+    public const string Secure = "secure-kubernetes";
     private const int Shards = 8;
     private const int Clients = 256;
-    private const double Goal = 2.5;
+    private const double Goal = 3;
 
-    public static async Task<BenchOutput> RunAsync(CompareSettings settings, StepProgress progress, CancellationToken cancellation)
+    public static async Task<BenchOutput> RunAsync(
+        CompareSettings settings, StepProgress progress, bool isSecure, CancellationToken cancellation)
     {
         int objects = settings.Scaled(1_000);
         Dictionary<int, KubernetesResult> bySeed = [];
-        ImmutableArray<CaseOutput> cases = await SideBySide.RunAsync(settings.ForEtcdApi(), CasesOf, progress, cancellation, Shards);
+        ImmutableArray<CaseOutput> cases = await SideBySide.RunAsync(settings.ForEtcdApi(), CasesOf, progress, cancellation, Shards, isSecure);
         List<FigureOutput> figures = [];
         List<FindingOutput> findings = [];
         foreach (CaseOutput own in cases.Where(one => one.System == CompareSettings.RaftKv))
@@ -36,8 +38,8 @@ internal static class KubernetesSuite
         }
 
         string title = $"guarded puts of 2 to 8 KiB to {KubernetesLoad.Kinds} watched prefixes of {objects} keys, and a list a second; " +
-            $"{Shards} shards, clients at all nodes; etcd's at its leader";
-        return new BenchOutput(Name, title, [.. findings], cases, Figures: [.. figures]);
+            $"{Shards} shards{(isSecure ? " with TLS and a user" : "")}, clients at all nodes; etcd's at its leader";
+        return new BenchOutput(isSecure ? Secure : Name, title, [.. findings], cases, Figures: [.. figures]);
 
         IEnumerable<BenchCase> CasesOf(BenchCluster cluster)
         {

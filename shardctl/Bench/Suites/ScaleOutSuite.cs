@@ -35,8 +35,6 @@ internal static class ScaleOutSuite
             BenchRounds rounds = new(settings, progress, cancellation);
             await rounds.StartAsync(many, few);
             BenchCase[] all = SideBySide.Pair(CasesOf(few), CasesOf(many));
-            // Within its share, a node would compile for minutes.
-            await rounds.WarmUpAsync(all);
             foreach ((ControlGroup group, BenchServer server) in groups)
             {
                 group.LimitCpu(settings.NodePercent, PeriodMicros);

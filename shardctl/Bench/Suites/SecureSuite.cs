@@ -1,9 +1,7 @@
 using System.Collections.Immutable;
 using System.Globalization;
-using System.Security.Cryptography;
 using RaftKv.Bench;
 using RaftKv.Bench.Meters;
-using RaftKv.Client;
 using RaftKv.Shardctl.Bench.Servers;
 
 namespace RaftKv.Shardctl.Bench.Suites;
@@ -13,15 +11,13 @@ internal sealed class SecureSuite(CompareSettings settings, StepProgress progres
 {
     public const string Name = "secure";
     public const string Plain = "raftkv plain";
-    private const string User = "bench";
     private const double OwnGoalToEtcd = 3, SharedGoalToEtcd = 4, TailGoalToEtcd = 0.5, OwnGoalToPlain = 0.6, SharedGoalToPlain = 0.8;
 
     /// <summary>A connection's first request never takes the direct path, and that weighs more in the slower run.</summary>
     private const double DirectGoal = 0.99;
-    private static readonly TimeSpan s_authTimeout = TimeSpan.FromSeconds(30);
 
     private readonly BenchRounds _rounds = new(settings, progress, cancellation);
-    private readonly string _password = RandomNumberGenerator.GetHexString(32);
+    private readonly BenchUser _user = new(cancellation);
 
     /// <summary>The share of requests on the direct path, by the seed of the run.</summary>
     private readonly Dictionary<int, double?> _direct = [];
@@ -68,10 +64,9 @@ internal sealed class SecureSuite(CompareSettings settings, StepProgress progres
 
     private async Task<BenchOutput> RunAsync()
     {
-        await using BenchCluster? etcd = NewEtcd();
+        await using BenchCluster? etcd = settings.NewSecureEtcd();
         await using RaftKvCluster plain = settings.NewRaftKv(shards: 1, Plain);
-        string directory = Path.Combine(settings.Directory, CompareSettings.RaftKv);
-        await using RaftKvCluster secure = new(CompareSettings.RaftKv, settings.NodeProgram, directory, shards: 1, root: BenchCluster.Certify(directory));
+        await using RaftKvCluster secure = settings.NewSecureRaftKv(shards: 1);
         foreach (BenchCluster cluster in new[] { plain, secure, etcd }.OfType<BenchCluster>()) await PrepareAsync(cluster);
 
         // A change of cluster takes seconds, so each has all its loads in a row. The secure one runs between those it is compared with.
@@ -80,42 +75,19 @@ internal sealed class SecureSuite(CompareSettings settings, StepProgress progres
         return Report(await _rounds.RunAsync([.. others, .. own, .. CasesOf(plain)]), load => _direct[load.Seed]);
     }
 
-    private EtcdCluster? NewEtcd()
-    {
-        if (settings.Peer is not { } peer) return null;
-        if (Version.TryParse(peer.Version.Split(' ')[^1], out Version? version) && version < new Version(3, 5))
-            throw new CommandException(ExitCode.Usage, $"--etcd {peer.Settings} is etcd {version}: the bench {Name} needs 3.5 or later");
-        string directory = Path.Combine(settings.Directory, peer.Name);
-        return new EtcdCluster(peer.Name, peer.Settings, directory, root: BenchCluster.Certify(directory));
-    }
-
     private async Task PrepareAsync(BenchCluster cluster)
     {
         await _rounds.StartAsync(cluster);
-        ClientEndpoint leader = (await cluster.LeaderAsync(cancellation)).Endpoint;
-        if (cluster.Root is not null)
-        {
-            using EtcdAuth auth = new(leader, cluster.Root, s_authTimeout, cancellation);
-            await auth.EnableAsync(User, _password);
-        }
-
-        await _rounds.FillAsync(cluster, await LoginAsync(cluster, Loads.Shared(LoadProtocol.EtcdGrpc, clients: 256) with { Endpoints = [leader] }));
+        await _user.EnableAsync(cluster);
+        await _rounds.FillAsync(cluster, Loads.Shared(LoadProtocol.EtcdGrpc, clients: 256), _user);
     }
 
     private BenchCase[] CasesOf(BenchCluster cluster) =>
     [
         .. from shape in Loads.Of(cluster, settings.Choice.Shapes(64, 256))
            from one in new[] { shape.OverGrpc("puts"), shape.OverGrpc("gets", readShare: 1) }
-           select one with { Run = async plan => await MeasureAsync(cluster, await LoginAsync(cluster, plan)) },
+           select one with { Run = async plan => await MeasureAsync(cluster, await _user.LoginAsync(cluster, plan)) },
     ];
-
-    /// <summary>Each run has a login of its own, because etcd forgets a token that was not used for five minutes.</summary>
-    private async Task<LoadPlan> LoginAsync(BenchCluster cluster, LoadPlan plan)
-    {
-        if (cluster.Guest is not { } tls) return plan;
-        using EtcdAuth auth = new(plan.Endpoints[0], tls, s_authTimeout, cancellation);
-        return plan with { Tls = tls, Token = await auth.LoginAsync(User, _password) };
-    }
 
     private async Task<LoadResult> MeasureAsync(BenchCluster cluster, LoadPlan plan)
     {

@@ -108,7 +108,7 @@ internal sealed class SequenceSuite(CompareSettings settings, BenchRounds rounds
     {
         string load = $"{settings.Watchers} watchers of a prefix";
         await rounds.SwitchToAsync(cluster);
-        await rounds.RepeatUntilWarmAsync(cluster, FanOutAsync);
+        await FanOutAsync();
         List<WatchResult> results = (await rounds.TurnsAsync(load, [cluster], _ => FanOutAsync()))[0];
         _figures.Add(new FigureOutput($"{load}: p99 ms", cluster.Name, SpreadOutput.Of(results, round => round.Delays.PercentileMicros(0.99) / 1e3)));
         _findings.Add(Findings.None($"{load}: events missing or out of order", results.Sum(round => round.Wrong)));

@@ -8,18 +8,30 @@ internal static class SideBySide
 {
     /// <summary>Starts both clusters, writes the keys if a load reads them, and runs the rounds.</summary>
     /// <param name="loads">Makes the cases of one cluster.</param>
+    /// <param name="isSecure">Whether both systems use TLS, and the clients a user's token.</param>
     public static async Task<ImmutableArray<CaseOutput>> RunAsync(
         CompareSettings settings, Func<BenchCluster, IEnumerable<BenchCase>> loads, StepProgress progress, CancellationToken cancellation,
-        int shards = 1)
+        int shards = 1, bool isSecure = false)
     {
-        await using BenchCluster? peer = settings.NewPeer();
-        await using RaftKvCluster raftKv = settings.NewRaftKv(shards);
+        await using BenchCluster? peer = isSecure ? settings.NewSecureEtcd() : settings.NewPeer();
+        await using RaftKvCluster raftKv = isSecure ? settings.NewSecureRaftKv(shards) : settings.NewRaftKv(shards);
         BenchRounds rounds = new(settings, progress, cancellation);
-        await rounds.StartAsync(peer is null ? [raftKv] : [peer, raftKv]);
-        BenchCase[] cases = Pair(peer is null ? null : loads(peer), loads(raftKv));
+        BenchUser user = new(cancellation);
+        foreach (BenchCluster cluster in new[] { peer, raftKv }.OfType<BenchCluster>())
+        {
+            await rounds.StartAsync(cluster);
+            await user.EnableAsync(cluster);
+        }
+
+        BenchCase[] cases = Pair(peer is null ? null : loads(peer).Select(WithLogin), loads(raftKv).Select(WithLogin));
         foreach (BenchCase one in cases.Reverse().Where(one => one.Plan.ReadShare > 0).DistinctBy(one => one.Cluster))
-            await rounds.FillAsync(one.Cluster, Loads.Shared(one.Cluster.SharedProtocol, clients: 256) with { Keys = one.Plan.Keys });
+            await rounds.FillAsync(one.Cluster, Loads.Shared(one.Cluster.SharedProtocol, clients: 256) with { Keys = one.Plan.Keys }, user);
         return await rounds.RunAsync(cases);
+
+        BenchCase WithLogin(BenchCase one) => !isSecure ? one : one with
+        {
+            Run = async plan => await (one.Run ?? (known => rounds.RunAsync(one.Cluster, known)))(await user.LoginAsync(one.Cluster, plan)),
+        };
     }
 
     /// <summary>Measures RaftKv and then the peer, if there is one. Each cluster is disposed as soon as it is measured.</summary>

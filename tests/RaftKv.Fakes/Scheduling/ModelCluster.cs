@@ -78,6 +78,7 @@ public sealed class ModelCluster(int replicas, ulong seed)
                 Damaged = node.Damaged,
                 HasClosed = true,
                 Health = node.Health,
+                IsPurging = node.IsPurging,
             };
             view.Nodes.Add(record.Id, new NodeStatus(record, health, silent ?? 0, report));
         }

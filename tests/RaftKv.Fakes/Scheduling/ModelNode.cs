@@ -13,6 +13,8 @@ public sealed class ModelNode(NodeFacts facts)
     /// <summary>Only the controller misses it.</summary>
     public bool IsHeardByPeers { get; set; }
 
+    public bool IsPurging { get; set; }
+
     public MultiRaft.Health.HealthVerdict Health { get; set; }
 
     public long RoomBytes { get; set; } = long.MaxValue;

@@ -48,11 +48,11 @@ public sealed class ListTests : IDisposable
     }
 
     [Fact]
-    public void A_chunk_that_counts_looks_at_5000_keys()
+    public void A_chunk_that_counts_ends_with_the_block_that_passes_2000_keys()
     {
         Apply(Enumerable.Range(0, 12_000).Select(i => Entries.Bytes($"k{i:d5}")).Where(key => Entries.Half.Contains(KeyHash.Of(key))).Select(key => new KvRequest(KvOperation.Put, key, default)));
         KvListChunk chunk = _machine.List(new KvListRequest(HashRange.Full, default, default, 0, uint.MaxValue, 0, CountOnly: true))!;
-        Assert.Equal((5_000UL, true), (chunk.Count, chunk.Next is not null));
+        Assert.Equal((2_048UL, true), (chunk.Count, chunk.Next is not null));
     }
 
     [Fact]

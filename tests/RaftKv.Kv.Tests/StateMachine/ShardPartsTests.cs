@@ -206,6 +206,20 @@ public sealed class ShardPartsTests : IDisposable
     }
 
     [Fact]
+    public void A_long_purge_pauses_between_its_steps_only_while_the_shard_is_written()
+    {
+        SplitPurge purge = new(_shard, Versions);
+        for (int i = 0; i < 35_000; i++) Put($"k{i}");
+        purge.Split(new ShardSplit(_shard.Meta.Epoch, Entries.Half.End, new GroupId(2)));
+        _shard.Write();
+        for (int step = 0; step < 32; step++) purge.Step();
+        Assert.Equal(_shard.Meta.ShardTimeMillis, purge.NextMillis);
+        _shard.Meta.WrittenBytes++;
+        purge.Step();
+        Assert.Equal(_shard.Meta.ShardTimeMillis + 100, purge.NextMillis);
+    }
+
+    [Fact]
     public void Each_check_names_a_row_of_its_kind_that_points_to_nothing()
     {
         CheckedShard shard = new(_store, _shard.Meta, static problem => Assert.Fail(problem.What));

@@ -268,6 +268,30 @@ public sealed class WatchHubTests : IDisposable
     }
 
     [Fact]
+    public void A_feed_stops_reading_keys_whose_watchers_have_left_and_a_new_watcher_still_gets_their_events()
+    {
+        WatchStream quiet = Watch(One("a"));
+        Watch(One("z")).Close();
+        for (int put = 0; put < 100; put++)
+        {
+            _shard.Put("z");
+            Assert.Empty(Drain(quiet));
+        }
+
+        Assert.InRange(_eventsRead, 1, 10);
+        Assert.Equal(100, Drain(Watch(One("z"))).Sum(note => note.Events.Count));
+    }
+
+    [Fact]
+    public void Keys_that_shrink_never_gain_a_key_by_joining_neighbours()
+    {
+        WatchedKeys keys = new();
+        foreach (string prefix in (string[])["a", "z"]) keys.TryAdd(EtcdRange.OfPrefix(Entries.Bytes(prefix)));
+        keys.ShrinkTo([One(new string('a', 3_000)).Keys, One(new string('z', 3_000)).Keys]);
+        Assert.True(keys.TryAdd(One("m").Keys));
+    }
+
+    [Fact]
     public void A_revision_that_is_larger_than_a_chunk_comes_in_one_note()
     {
         WatchStream stream = Watch(s_all);

@@ -20,6 +20,8 @@ internal sealed class FakeMachine(GroupId group, LogIndex applied, Trace trace) 
     /// <summary>Nothing is ever flushed but what a test says, and what the machine began with.</summary>
     public LogIndex FlushedApplied { get; set; } = applied;
 
+    public long ScannedKeys { get; set; }
+
     public Term FlushedTerm { get; set; } = new(5);
 
     /// <summary>How often it was asked to begin a flush.</summary>

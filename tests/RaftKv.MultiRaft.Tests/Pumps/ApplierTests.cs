@@ -166,6 +166,30 @@ public sealed class ApplierTests : IDisposable
     }
 
     [Fact]
+    public void Entries_and_gets_overtake_scans_and_wait_for_a_few_of_them_at_most()
+    {
+        foreach (string name in (string[])["a", "b", "c"]) Scan(name);
+        Serve("get", 10);
+        _applier.RunOnce();
+        Assert.Equal(["get served by s1 at 10/t5", "a scanned", "b scanned"], _trace.Take());
+        Assert.True(_applier.HasWork);
+        Add([Some.Entry(11)]);
+        _applier.RunOnce();
+        Assert.Equal(["s1 applied 11..11", "c scanned"], _trace.Take());
+    }
+
+    [Fact]
+    public void A_scan_that_has_waited_does_not_touch_a_replica_that_was_removed_meanwhile()
+    {
+        foreach (string name in (string[])["a", "b", "c"]) Scan(name);
+        _applier.RunOnce();
+        _replica.IsRemoved = true;
+        Assert.True(_applier.RunOnce());
+        Assert.Equal(["a scanned", "b scanned"], _trace.Take());
+        Assert.True(_step.HasWork);
+    }
+
+    [Fact]
     public void It_is_full_once_the_bytes_that_wait_reach_the_bound()
     {
         SnapshotStreamer snapshots = new(HostFixture.Options, _step, new FakeMachines(_trace), new FakeLinks(_trace));
@@ -183,5 +207,22 @@ public sealed class ApplierTests : IDisposable
     private void Add(Entry[] entries, params PendingProposal[] waiting) =>
         _applier.Add(new ApplyEntries(_replica, entries[0].Index, entries[^1].Index, EntryCopies.Of(entries), waiting.Length == 0 ? null : [.. waiting]), 1);
 
+    private void Scan(string name) => _applier.Add(new ServeRead(_replica, new GrantedRead(default, default, new Scanner(name, _trace))), 0);
+
     private void Serve(string name, ulong index) => _applier.Add(new ServeRead(_replica, new GrantedRead(new LogIndex(index), new Term(5), new FakeReader(name, _trace))), 0);
+
+    private sealed class Scanner(string name, Trace trace) : IReadOwner
+    {
+        public bool IsWanted => true;
+
+        public bool IsScan => true;
+
+        public void Serve(IStateMachine machine, GroupId group, Term term, bool isByLease)
+        {
+            ((FakeMachine)machine).ScannedKeys += 1_500;
+            trace.Add($"{name} scanned");
+        }
+
+        public void OnDropped() => trace.Add($"{name} dropped");
+    }
 }

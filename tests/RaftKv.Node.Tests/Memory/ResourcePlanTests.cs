@@ -15,7 +15,6 @@ public sealed class ResourcePlanTests
     [Theory]
     [InlineData(null)]
     [InlineData(ResourcePlan.PlentyBytes)]
-    [InlineData(long.MaxValue)]
     public void Without_a_limit_or_with_plenty_everything_has_its_full_size(long? bytes)
     {
         ResourcePlan plan = new(bytes, 2);
@@ -24,6 +23,18 @@ public sealed class ResourcePlanTests
         Assert.Equal(ClientBudgets.MaxStreams, new ClientBudgets(Limits.Default, plan).Streams.Limit);
         HostOptions host = HostOf(plan);
         Assert.Equal(new HostOptions { Node = host.Node, BootId = host.BootId, Seed = host.Seed, Clock = host.Clock }, host);
+    }
+
+    [Theory]
+    [InlineData(8, 4, 576, 96, 1)]
+    [InlineData(64, 16, 7_744, 192, 4)]
+    [InlineData(1_000, 96, 15_936, 192, 8)]
+    public void Caches_and_compactions_follow_a_large_limit_up_to_the_size_of_the_machine(
+        long gibibytes, int processors, long blockMebibytes, long versionMebibytes, int threads)
+    {
+        ResourcePlan plan = new(gibibytes * Limits.Gibi, processors) { MachineBytes = 128L * Limits.Gibi };
+        Assert.Equal(
+            (blockMebibytes, versionMebibytes, threads), (plan.BlockCacheBytes / Mebi, plan.VersionCacheBytes / Mebi, plan.CompactionThreads));
     }
 
     [Theory]

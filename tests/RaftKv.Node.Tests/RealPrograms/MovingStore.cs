@@ -13,7 +13,7 @@ internal sealed class MovingStore(Scenario scenario, KubeadmFiles tls)
 
     public string Url => $"https://{_client}";
 
-    private static string Shardctl => Path.GetFullPath("../../shardctl/release/shardctl", AppContext.BaseDirectory);
+    private static string Shardctl => ShardctlUnderTest.Program;
 
     private static string Etcdctl => Prerequisites.Program("etcdctl", "etcd-client");
 

@@ -9,7 +9,7 @@ public sealed class DescriptorPlanTests
 
     [Fact]
     public void With_plenty_everybody_has_what_it_can_use() =>
-        Assert.Equal(new DescriptorPlan(1 << 20, TableFilesPerStore: 128, Connections: 10_000), DescriptorPlan.Share(1 << 20, stores: 8, members: 3, Segment, maxConnections: 10_000));
+        Assert.Equal(new DescriptorPlan(1 << 20, TableFilesPerStore: 1_024, Connections: 10_000), DescriptorPlan.Share(1 << 20, stores: 8, members: 3, Segment, maxConnections: 10_000));
 
     [Fact]
     public void With_just_enough_everybody_has_the_least() =>

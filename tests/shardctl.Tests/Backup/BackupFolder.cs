@@ -16,8 +16,6 @@ internal sealed class BackupFolder : IDisposable
 
     public Dictionary<string, string> Variables { get; } = [];
 
-    public static string Program { get; } = Path.GetFullPath(Path.Combine(AppContext.BaseDirectory, "../../shardctl/release/shardctl"));
-
     public string this[string name] => Path.Combine(Root, name);
 
     /// <summary>Opens a backup as <c>restore plan</c> would with these options.</summary>
@@ -45,7 +43,7 @@ internal sealed class BackupFolder : IDisposable
     {
         ProcessStartInfo how = new("bash", ["-c", $"exec 2>&1; exec {commandLine}"]) { WorkingDirectory = Root, RedirectStandardOutput = true };
         foreach (var (name, value) in Variables) how.Environment[name] = value;
-        how.Environment["PATH"] = $"{Path.GetDirectoryName(Program)}:{how.Environment["PATH"]}";
+        how.Environment["PATH"] = $"{Path.GetDirectoryName(ShardctlUnderTest.Program)}:{how.Environment["PATH"]}";
         _started.Add(Process.Start(how)!);
         return _started[^1];
     }

@@ -66,7 +66,7 @@ public sealed class ComparisonTests : IDisposable
     /// Started through env, because a test program in the background of a script ignores SIGINT, and its children inherit that.
     /// </summary>
     private Process Start(params string[] arguments) => Process.Start(new ProcessStartInfo(
-        "env", ["--default-signal=INT", Path.Combine(AppContext.BaseDirectory, "../../shardctl/release/shardctl"), "bench", "compare", "--dir", _directory, .. arguments])
+        "env", ["--default-signal=INT", ShardctlUnderTest.Program, "bench", "compare", "--dir", _directory, .. arguments])
     {
         RedirectStandardOutput = true,
         RedirectStandardError = true,

@@ -36,6 +36,14 @@ public sealed class ProfileTests
         Assert.Equal([frames[0]], frames.Where(frame => frame.IsKernel));
     }
 
+    [Theory]
+    [InlineData("RaftKv_MultiRaft_RaftKv_MultiRaft_Applier__RunOnce", "RaftKv.MultiRaft.Applier.RunOnce")]
+    [InlineData("S_P_CoreLib_System_Collections_Generic_List_1<System___Canon>__Add", "System.Collections.Generic.List.1.Add")]
+    [InlineData("System_Net_Sockets_System_Net_Sockets_Socket__Send_0", "System.Net.Sockets.Socket.Send_0")]
+    [InlineData("__memmove_avx_unaligned_erms", "__memmove_avx_unaligned_erms")]
+    public void The_symbols_of_a_native_program_are_named_like_methods(string symbol, string name) =>
+        Assert.Equal(name, ManagedNames.OfNativeSymbol(symbol));
+
     [Fact]
     public void Samples_without_the_kernel_are_refused() => Assert.Matches(
         "perf_event_paranoid",

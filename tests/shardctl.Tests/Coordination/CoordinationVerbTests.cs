@@ -95,7 +95,7 @@ public sealed class CoordinationVerbTests(ShardedNode node)
     private Process Lock(string name, string script)
     {
         string[] arguments = ["lock", name, "--endpoints", node.Endpoint, "--ttl", "20", "--", "sh", "-c", script];
-        string program = Path.Combine(AppContext.BaseDirectory, "shardctl");
+        string program = ShardctlUnderTest.Program;
         return Process.Start(new ProcessStartInfo(program, arguments) { RedirectStandardOutput = true, RedirectStandardError = true })!;
     }
 }

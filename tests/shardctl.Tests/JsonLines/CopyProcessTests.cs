@@ -81,7 +81,7 @@ public sealed class CopyProcessTests
     /// <param name="before">A program that runs it, with its arguments.</param>
     private static Process Start(string verb, string file, FakeNode node, params string[] before)
     {
-        string program = Path.Combine(AppContext.BaseDirectory, "../../shardctl/release/shardctl");
+        string program = ShardctlUnderTest.Program;
         string[] command = [.. before, program, verb, file, "--endpoints", node.Endpoint.ToString()];
         return Process.Start(new ProcessStartInfo(command[0], command[1..])
         {

@@ -117,7 +117,7 @@ internal sealed class Workshop : IAsyncDisposable
         string folder = PathOf("bin");
         if (System.IO.Directory.Exists(folder)) return folder;
         System.IO.Directory.CreateDirectory(folder);
-        File.CreateSymbolicLink(Path.Combine(folder, "shardctl"), Path.GetFullPath("../../shardctl/release/shardctl", AppContext.BaseDirectory));
+        File.CreateSymbolicLink(Path.Combine(folder, "shardctl"), ShardctlUnderTest.Program);
         File.CreateSymbolicLink(Path.Combine(folder, "raftkv-node"), NodeUnderTest.Program);
         return folder;
     }

@@ -47,7 +47,7 @@ public sealed class CertVerbTests : IDisposable
         string[] arguments =
         [
             "-f", "--seccomp-bpf", "-qq", "-o", $"{Certs}.trace", "-P", $"{key}.new", "-e", "trace=fsync", "-e", "inject=fsync:error=EIO",
-            Path.Combine(AppContext.BaseDirectory, "../../shardctl/release/shardctl"), "cert", "add-ca", Certs,
+            ShardctlUnderTest.Program, "cert", "add-ca", Certs,
         ];
         using Process add = Process.Start(new ProcessStartInfo(strace, arguments) { RedirectStandardOutput = true, RedirectStandardError = true })!;
         Assert.Contains("ca.key.new: fsync failed: Input/output error", await add.StandardError.ReadToEndAsync(), StringComparison.Ordinal);

@@ -204,7 +204,7 @@ public sealed partial class UserVerbTests(GuardedNode node) : IClassFixture<Guar
     /// <summary>Runs the program itself, because variables belong to a whole process.</summary>
     private async Task<string> RunProgramAsync(string line, params (string Name, string Value)[] variables)
     {
-        ProcessStartInfo start = new(Path.Combine(AppContext.BaseDirectory, "../../shardctl/release/shardctl"), line.Split(' ')) { RedirectStandardOutput = true };
+        ProcessStartInfo start = new(ShardctlUnderTest.Program, line.Split(' ')) { RedirectStandardOutput = true };
         foreach (var (name, value) in variables) start.Environment[name] = value;
         (start.Environment["SHARDCTL_TLS_DIR"], start.Environment["SHARDCTL_ENDPOINTS"]) = (node.Bare, $"https://{node.Secure.Endpoints[0].Address}");
         using Process process = Process.Start(start)!;

@@ -36,10 +36,10 @@ internal readonly ref struct ChangeRow(ReadOnlySpan<byte> rowKey, ReadOnlySpan<b
 
     public bool HasVersion => _rowKey.Length == RevisionEnd;
 
-    public ReadOnlySpan<byte> Key => HasVersion ? KeyBlock.Slice(4, KeyLength) : _rowValue;
+    public ReadOnlySpan<byte> Key => HasVersion ? KeyField.Slice(4, KeyLength) : _rowValue;
 
     /// <summary>Only if <see cref="HasVersion"/>.</summary>
-    public ReadOnlySpan<byte> Version => KeyBlock[(4 + KeyLength)..];
+    public ReadOnlySpan<byte> Version => KeyField[(4 + KeyLength)..];
 
     /// <summary>Null in a row of an old format.</summary>
     public Change? Change => _rowKey.Length == ItemEnd ? null : Read(HasVersion ? _rowValue : _rowKey[ItemEnd..]);
@@ -47,16 +47,16 @@ internal readonly ref struct ChangeRow(ReadOnlySpan<byte> rowKey, ReadOnlySpan<b
     public bool Parses => _rowKey.Length switch
     {
         RevisionEnd => _rowValue.Length > FlagsAt && _rowValue[FlagsAt] is 0 or RunFlag or RunFlag + ContinuesFlag
-            && _rowValue.Length >= LengthOf(_rowValue) + 4 && (uint)KeyLength <= KeyBlock.Length - 4
+            && _rowValue.Length >= LengthOf(_rowValue) + 4 && (uint)KeyLength <= KeyField.Length - 4
             && RowLayout.IsVersionValue(Version) && RowLayout.ReadVersion(1, Version) is { IsDelete: false, IsInRun: false },
         ItemEnd => true,
         > ItemEnd + FlagsAt => _rowKey[ItemEnd + FlagsAt] < ContinuesFlag && _rowKey.Length == ItemEnd + LengthOf(_rowKey[ItemEnd..]),
         _ => false,
     };
 
-    private ReadOnlySpan<byte> KeyBlock => _rowValue[LengthOf(_rowValue)..];
+    private ReadOnlySpan<byte> KeyField => _rowValue[LengthOf(_rowValue)..];
 
-    private int KeyLength => BinaryPrimitives.ReadInt32LittleEndian(KeyBlock);
+    private int KeyLength => BinaryPrimitives.ReadInt32LittleEndian(KeyField);
 
     /// <summary>Where the changes from a revision and item on begin. For item 0 it is the key of the third form.</summary>
     public static ReadOnlySpan<byte> StartKey(ByteWriter scratch, ulong revision, uint item = 0)

@@ -14,14 +14,19 @@ internal sealed class SplitPurge(ShardBatch shard, VersionStore versions)
 {
     private const ulong PauseMillis = 100;
 
+    /// <summary>After this many steps the purge is a long one, and pauses between its steps only while clients write to the shard.</summary>
+    private const int LongSteps = 32;
+
     private readonly ByteWriter _key = new();
 
     /// <summary>The version row at which the purge resumes; null when none is under way.</summary>
     private byte[]? _from = shard.Store.Get(RowLayout.PurgeKey);
-    private ulong _steppedAtMillis;
+    private ulong _nextMillis;
+    private ulong _writtenBytes;
+    private long _steps;
 
     /// <summary>When the next step is due, in shard time; null when no purge is under way.</summary>
-    public ulong? NextMillis => _from is null ? null : _steppedAtMillis + PauseMillis;
+    public ulong? NextMillis => _from is null ? null : _nextMillis;
 
     public bool IsDue(in ShardSplit split) =>
 #if MUTANTS
@@ -47,6 +52,10 @@ internal sealed class SplitPurge(ShardBatch shard, VersionStore versions)
     {
         shard.Meta.Range = range;
         versions.AgeIndexes.Clear();
+#if MUTANTS
+        if (!Mutants.On(Mutant.BlocksSurviveSplit))
+#endif
+        versions.Blocks.Clear();
         ResumeAt([RowLayout.VersionTag]);
     }
 
@@ -71,7 +80,9 @@ internal sealed class SplitPurge(ShardBatch shard, VersionStore versions)
 
     private void ResumeAt(byte[]? from)
     {
-        (_from, _steppedAtMillis) = (from, shard.Meta.ShardTimeMillis);
+        _steps = from is null ? 0 : _steps + 1;
+        bool pauses = _steps <= LongSteps || shard.Meta.WrittenBytes != _writtenBytes;
+        (_from, _nextMillis, _writtenBytes) = (from, shard.Meta.ShardTimeMillis + (pauses ? PauseMillis : 0), shard.Meta.WrittenBytes);
         if (from is null) shard.Rows.Delete(RowLayout.PurgeKey);
         else shard.Rows.Put(RowLayout.PurgeKey, from);
     }

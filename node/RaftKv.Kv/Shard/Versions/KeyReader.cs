@@ -19,11 +19,10 @@ internal sealed class KeyReader(ShardBatch shard, VersionStore versions)
     /// <summary>The most keys that one chunk looks at. Deleted and foreign keys cost time too, while other requests wait.</summary>
     public const int MaxListSteps = 2_000;
 
-    /// <summary>The most keys that one chunk counts. A key costs half as much, and fewer chunks end a count sooner.</summary>
-    private const int MaxCountSteps = 5_000;
-
     /// <summary>A chunk that only measures ends at so many times its bytes. At a past revision it may have to read the values.</summary>
     private const int MeasuredChunks = 8;
+
+    private readonly KeyCounter _counter = new(shard, versions);
 
     /// <summary>The key's newest version, or unless <paramref name="revision"/> is 0 the newest at or below that.</summary>
     public KvRead Get(ReadOnlySpan<byte> key, ulong revision)
@@ -54,16 +53,30 @@ internal sealed class KeyReader(ShardBatch shard, VersionStore versions)
         if (Mutants.On(Mutant.ListChunksOfDifferentStates)) revision = shard.Meta.Revision;
 #endif
         shard.WriteHeld();
+
+        // The blocks count all keys of the shard, so they are of no use if some hashes in the range are not wanted.
+        bool wantsAll = covered == shard.Meta.Range || (new EtcdRange(asked.Start, asked.End).Hash is { } hash && covered.Contains(hash));
+        bool countsToEnd = asked.CountsRest || asked is { CountOnly: true, MaxRows: uint.MaxValue };
+        if (!wantsAll || !countsToEnd) return Scan(asked, covered, revision, etcdRows);
+        KvListChunk chunk = asked.CountOnly
+            ? new(covered, revision, asked.Start, 0, [])
+            : Scan(asked with { CountsRest = false }, covered, revision, etcdRows);
+        if (chunk.Next is not { } start || (!asked.CountOnly && chunk.Count < asked.MaxRows)) return chunk;
+        (ulong count, byte[]? next) = _counter.Count(start.ToArray(), asked.End.ToArray(), revision, MaxListSteps);
+        return chunk with { Count = chunk.Count + count, Next = next is null ? default(ReadOnlyMemory<byte>?) : next };
+    }
+
+    private KvListChunk Scan(KvListRequest asked, HashRange covered, ulong revision, ByteWriter? etcdRows)
+    {
         List<KvRow> rows = [];
         ulong count = 0;
         long bytes = 0;
-        int maxSteps = asked.CountOnly ? MaxCountSteps : MaxListSteps;
         using KeyScan scan = versions.Scan.Open(asked.Start.Span, asked.End, revision);
         for (int steps = 0; scan.MoveNext(); steps++)
         {
             bool isRest = count >= asked.MaxRows;
             bool isFull = asked.MeasureOnly ? bytes > (long)MeasuredChunks * asked.MaxBytes : etcdRows?.Length > asked.MaxBytes;
-            if (steps >= maxSteps || (isRest ? !asked.CountsRest : isFull)) return Chunk(scan.AfterLast.ToArray());
+            if (steps >= MaxListSteps || (isRest ? !asked.CountsRest : isFull)) return Chunk(scan.AfterLast.ToArray());
 
             // First the hash: of a key of the other half of a split, some rows may be gone.
             bool isCovered = covered.IsFull || covered.Contains(KeyHash.Of(scan.Key));

@@ -12,6 +12,9 @@ internal sealed class KeyScan(IOrderedStore store, EmptyRanges empty, Runs runs)
     /// <summary>Versions of one key that are stepped over before the rest is jumped. A seek costs as much as ten steps.</summary>
     private const int MaxVersionSteps = 8;
 
+    /// <summary>Opening a cursor costs about as much as this many steps.</summary>
+    private const int StepsToOpen = 8;
+
     /// <summary>What the rows of the current key begin with.</summary>
     private readonly ByteWriter _prefix = new();
     private readonly ByteWriter _seek = new();
@@ -33,6 +36,12 @@ internal sealed class KeyScan(IOrderedStore store, EmptyRanges empty, Runs runs)
     /// <summary>The current key's newest row is of a later revision than the scan's.</summary>
     public bool IsNewer { get; private set; }
 
+    /// <summary>The current key's newest version, whatever the scan's revision. Read this before <see cref="Find"/>.</summary>
+    public KeyVersion Newest => RowLayout.ReadVersion(_cursor!.Key, _cursor.Value);
+
+    /// <summary>The work of all scans so far, in keys passed.</summary>
+    public long Steps { get; private set; }
+
     /// <summary>The key before the current one, and a zero.</summary>
     public ReadOnlySpan<byte> AfterLast => _afterLast.Written;
 
@@ -46,6 +55,7 @@ internal sealed class KeyScan(IOrderedStore store, EmptyRanges empty, Runs runs)
         _after.Clear();
         _after.Raw(start);
         _prefix.Clear();
+        Steps += StepsToOpen;
         (_end, _revision, _deleted, _ahead) = (end, revision, null, jumps ? empty.From(start) : null);
         _cursor = store.OpenCursor(end.IsEmpty ? [RowLayout.VersionTag + 1] : RowsOf(end.Span));
         return this;
@@ -61,6 +71,7 @@ internal sealed class KeyScan(IOrderedStore store, EmptyRanges empty, Runs runs)
             return false;
         }
 
+        Steps++;
         ReadOnlySpan<byte> row = cursor.Key;
         IsNewer = RowLayout.RevisionOf(row) > _revision;
         bool isDeleted = RowLayout.IsDeleteValue(cursor.Value);

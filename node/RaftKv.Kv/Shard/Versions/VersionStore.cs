@@ -30,12 +30,15 @@ internal sealed class VersionStore : IDisposable
         _runs = new Runs(shard.Store, shard.Group, cacheBytes);
         _emptyRanges = new EmptyRanges(shortcutKeys);
         AgeIndexes = new AgeIndexes(cacheBytes, shortcutKeys);
+        Blocks = new KeyBlocks(cacheBytes, shortcutKeys);
         Scan = new KeyScan(shard.Store, _emptyRanges, _runs);
         shard.Writing += Rest;
         shard.Writing += _held.Clear;
     }
 
     public AgeIndexes AgeIndexes { get; }
+
+    public KeyBlocks Blocks { get; }
 
     public KeyScan Scan { get; }
 
@@ -49,6 +52,7 @@ internal sealed class VersionStore : IDisposable
         _newest.Resize(cacheBytes);
         _runs.Resize(cacheBytes);
         AgeIndexes.Resize(cacheBytes);
+        Blocks.Resize(cacheBytes);
     }
 
     /// <summary>Call this now and then while the store grows.</summary>
@@ -85,6 +89,7 @@ internal sealed class VersionStore : IDisposable
         if (item == 0 && _shard.Meta.IsSequenced) _shard.Meta.NumberedWrites++;
         if (continuesRun) _runs.Link(version.Revision, replaced.Revision);
         if (!replaced.HasValue) _emptyRanges.OnCreated(key);
+        if (replaced.HasValue != version.HasValue) Blocks.OnChanged(key, version.HasValue, version.Revision);
         AgeIndexes.OnWritten(key, version, value.Length);
 #if MUTANTS
         if (Mutants.On(Mutant.DeleteLeavesCachedVersion) && version.IsDelete) return;

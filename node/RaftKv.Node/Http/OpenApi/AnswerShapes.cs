@@ -1,4 +1,5 @@
 using System.ComponentModel.DataAnnotations;
+using System.Text.Json.Serialization;
 using RaftKv.Node.Services;
 
 namespace RaftKv.Node.Http;
@@ -47,3 +48,18 @@ internal sealed record Holder(
     string? Key, string? KeyBase64, string? Value, string? ValueBase64, string? Lease, ulong Token, string Fence, long? Waiting);
 
 internal sealed record VacantEvent;
+
+[JsonSourceGenerationOptions(GenerationMode = JsonSourceGenerationMode.Metadata)]
+[JsonSerializable(typeof(ListPage))]
+[JsonSerializable(typeof(ListEnd))]
+[JsonSerializable(typeof(BatchAnswer))]
+[JsonSerializable(typeof(TxnAnswer))]
+[JsonSerializable(typeof(PutAnswer))]
+[JsonSerializable(typeof(RevisionEvent))]
+[JsonSerializable(typeof(ChangeEvent))]
+[JsonSerializable(typeof(CanceledEvent))]
+[JsonSerializable(typeof(VacantEvent))]
+[JsonSerializable(typeof(Holder))]
+[JsonSerializable(typeof(LeaseInfo))]
+[JsonSerializable(typeof(LeaseList))]
+internal sealed partial class AnswerShapes : JsonSerializerContext;

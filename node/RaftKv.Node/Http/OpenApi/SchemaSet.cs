@@ -1,8 +1,8 @@
 using System.ComponentModel.DataAnnotations;
-using System.Reflection;
 using System.Text.Json;
 using System.Text.Json.Nodes;
-using System.Text.Json.Serialization;
+using System.Text.Json.Serialization.Metadata;
+using RaftKv.Node.Services;
 
 namespace RaftKv.Node.Http;
 
@@ -12,7 +12,12 @@ namespace RaftKv.Node.Http;
 /// </summary>
 internal sealed class SchemaSet
 {
-    private readonly NullabilityInfoContext _nullability = new();
+    /// <summary>The generated metadata describes the members, because a native program cannot list them by reflection.</summary>
+    private readonly JsonSerializerOptions _types = new()
+    {
+        PropertyNamingPolicy = JsonNamingPolicy.CamelCase,
+        TypeInfoResolver = JsonTypeInfoResolver.Combine(AnswerShapes.Default, RequestJson.Default, ApiJson.Default, AdminJson.Default),
+    };
 
     /// <summary>Every record that <see cref="Of"/> has referred to.</summary>
     public JsonObject Named { get; } = [];
@@ -37,6 +42,9 @@ internal sealed class SchemaSet
         return new() { ["$ref"] = "#/components/schemas/" + name };
     }
 
+    private static T? AttributeOf<T>(JsonPropertyInfo property) =>
+        property.AttributeProvider!.GetCustomAttributes(inherit: false).OfType<T>().FirstOrDefault();
+
     private JsonObject OfItem(Type type, bool isRequest)
     {
         JsonObject schema = Of(type, isRequest);
@@ -48,12 +56,10 @@ internal sealed class SchemaSet
     {
         JsonObject members = [];
         JsonArray required = [];
-        foreach (PropertyInfo property in type.GetProperties(BindingFlags.Public | BindingFlags.Instance))
+        foreach (JsonPropertyInfo property in _types.GetTypeInfo(type).Properties.Where(static property => property.Get is not null))
         {
-            if (property.GetCustomAttribute<JsonIgnoreAttribute>()?.Condition == JsonIgnoreCondition.Always) continue;
-            string name = JsonNamingPolicy.CamelCase.ConvertName(property.Name);
-            bool isOptional =
-                _nullability.Create(property).ReadState == NullabilityState.Nullable && !property.IsDefined(typeof(RequiredAttribute));
+            string name = property.Name;
+            bool isOptional = property.IsGetNullable && AttributeOf<RequiredAttribute>(property) is null;
             members[name] = OfMember(property, isOptional, isRequest);
             if (!isOptional && !(isRequest && property.PropertyType == typeof(bool))) required.Add((JsonNode)name);
         }
@@ -64,11 +70,11 @@ internal sealed class SchemaSet
         return schema;
     }
 
-    private JsonObject OfMember(PropertyInfo property, bool isOptional, bool isRequest)
+    private JsonObject OfMember(JsonPropertyInfo property, bool isOptional, bool isRequest)
     {
         JsonObject schema = Of(property.PropertyType, isRequest);
         if (property.Name.EndsWith("Base64", StringComparison.Ordinal)) schema["contentEncoding"] = "base64";
-        if (property.GetCustomAttribute<AllowedValuesAttribute>() is { } allowed)
+        if (AttributeOf<AllowedValuesAttribute>(property) is { } allowed)
             schema["enum"] = new JsonArray([.. allowed.Values.Select(word => (JsonNode?)(string?)word)]);
         else if (isOptional && (string?)schema["type"] is { } kind)
             schema["type"] = new JsonArray(kind, "null");

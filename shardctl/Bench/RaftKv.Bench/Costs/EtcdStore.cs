@@ -11,7 +11,8 @@ namespace RaftKv.Bench.Costs;
 /// Fills one server over etcd's API, and makes the calls whose cost depends on what it holds. Keys are a prefix and a number. Every answer
 /// is checked, and a wrong one is a <see cref="LoadException"/>.
 /// </summary>
-public sealed class EtcdStore(ClientEndpoint server, CancellationToken cancellation) : IDisposable
+/// <param name="login">The plan whose TLS settings and token the calls use.</param>
+public sealed class EtcdStore(ClientEndpoint server, CancellationToken cancellation, LoadPlan? login = null) : IDisposable
 {
     public const int KeysOfPage = 500;
     private const string Kv = "/etcdserverpb.KV/";
@@ -22,7 +23,7 @@ public sealed class EtcdStore(ClientEndpoint server, CancellationToken cancellat
     private const int KeysOfDelete = 10_000;
     private const int PutsAtOnce = 100;
     private static readonly TimeSpan CatchUpPatience = TimeSpan.FromMinutes(10);
-    private readonly GrpcConnection _connection = new(server);
+    private readonly GrpcConnection _connection = new(server, tls: login?.Tls) { Token = login?.Token };
 
     /// <summary>Puts random values in random order, each in a revision of its own. Returns the revision after that.</summary>
     public async Task<long> PutEachAsync(string prefix, int keys, int valueBytes)

@@ -26,6 +26,15 @@ internal sealed class GrpcConnection(ClientEndpoint server, int windowBytes = Gr
     /// <summary>The timeout that each call announces to the server. The caller's token must enforce it.</summary>
     public TimeSpan? CallTimeout { get; init; }
 
+    /// <summary>The token of the user who makes the calls, or null.</summary>
+    public string? Token
+    {
+        init
+        {
+            if (value is not null) _http.DefaultRequestHeaders.TryAddWithoutValidation("token", value);
+        }
+    }
+
     public async Task<T> CallAsync<T>(string path, IMessage message, MessageParser<T> parser, CancellationToken end) where T : IMessage<T>
     {
         try

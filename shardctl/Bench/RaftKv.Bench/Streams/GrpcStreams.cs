@@ -6,7 +6,9 @@ using RaftKv.Client;
 namespace RaftKv.Bench.Streams;
 
 /// <summary>The streams of one load. Each has a connection of its own, and stands for one process with etcd's Go client.</summary>
-internal sealed class GrpcStreams(ClientEndpoint server, string path, CancellationToken cancellation) : IAsyncDisposable
+/// <param name="login">The plan whose TLS settings and token the streams use.</param>
+internal sealed class GrpcStreams(ClientEndpoint server, string path, CancellationToken cancellation, LoadPlan? login = null)
+    : IAsyncDisposable
 {
     public const int Clients = 10;
 
@@ -29,7 +31,7 @@ internal sealed class GrpcStreams(ClientEndpoint server, string path, Cancellati
 
         async Task RunAsync()
         {
-            using GrpcConnection connection = new(at ?? server, windowBytes);
+            using GrpcConnection connection = new(at ?? server, windowBytes, login?.Tls) { Token = login?.Token };
             await connection.StreamAsync(path, requests, reader, End);
         }
     }

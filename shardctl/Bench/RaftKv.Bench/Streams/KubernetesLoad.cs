@@ -16,6 +16,7 @@ public sealed record KubernetesResult(LoadResult Writes, LatencyHistogram Delays
 public sealed class KubernetesLoad(int objects, IServerMeter meter, BlockDevice device, Action<string> say, CancellationToken cancellation)
 {
     public const int Kinds = 20;
+    internal const string Prefix = "/registry/";
     private static readonly TimeSpan ListInterval = TimeSpan.FromSeconds(1);
     private static readonly TimeSpan Patience = TimeSpan.FromSeconds(120);
     private readonly long[] _revisions = new long[Kinds * objects];
@@ -28,7 +29,7 @@ public sealed class KubernetesLoad(int objects, IServerMeter meter, BlockDevice 
         GuardedWorkload creates = new(plan, _keys, _revisions, onlyCreates: true);
         if (!creates.IsExhausted) await LoadRun.FillAsync(plan with { Keys = _keys.Length }, creates, say, cancellation);
 
-        await using GrpcStreams streams = new(plan.Endpoints[0], "/etcdserverpb.Watch/Watch", cancellation);
+        await using GrpcStreams streams = new(plan.Endpoints[0], "/etcdserverpb.Watch/Watch", cancellation, login: plan);
         long warmUpEnd = Stopwatch.GetTimestamp() + (long)(plan.WarmUp.TotalSeconds * Stopwatch.Frequency);
         WatchTally[] tallies = [.. Enumerable.Range(0, Kinds).Select(_ => new WatchTally(1, warmUpPuts: 0, isOfPrefix: true, warmUpEnd))];
         foreach ((int kind, WatchTally tally) in tallies.Index())
@@ -55,7 +56,7 @@ public sealed class KubernetesLoad(int objects, IServerMeter meter, BlockDevice 
     /// <summary>Lists one kind after the other at a fixed pace, so that the faster store is not given more to do.</summary>
     private async Task<LatencyHistogram> ListAsync(LoadPlan plan, Task end)
     {
-        using EtcdStore store = new(plan.Endpoints[0], cancellation);
+        using EtcdStore store = new(plan.Endpoints[0], cancellation, login: plan);
         LatencyHistogram lists = new();
         for (int kind = 0; !end.IsCompleted; kind = (kind + 1) % Kinds)
         {
@@ -67,5 +68,5 @@ public sealed class KubernetesLoad(int objects, IServerMeter meter, BlockDevice 
         return lists;
     }
 
-    private static string PrefixOf(int kind) => $"/registry/kind{kind:00}/";
+    private static string PrefixOf(int kind) => $"{Prefix}kind{kind:00}/";
 }

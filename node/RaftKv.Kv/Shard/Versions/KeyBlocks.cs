@@ -1,0 +1,168 @@
+using RaftKv.Contracts;
+
+namespace RaftKv.Kv;
+
+/// <summary>The number of keys from <paramref name="Start"/> up to <paramref name="End"/> that have a value now.</summary>
+/// <param name="End">Exclusive. It is empty if the block has no end.</param>
+/// <param name="Changed">No later revision has created or deleted a key in the block, so the count holds from this revision on.</param>
+internal readonly record struct KeyBlock(byte[] Start, byte[] End, long Count, ulong Changed);
+
+/// <summary>
+/// Remembers how many keys the stretches have that counts have scanned, and keeps those numbers current. A later count adds them up
+/// instead of scanning. This is a cache: it changes no result, and each replica has its own.
+/// </summary>
+/// <remarks>Invariant: the blocks ascend and do not overlap. Owned by APPLY.</remarks>
+/// <param name="cacheBytes">The shard's share of the caches. The blocks take up to as much in addition.</param>
+/// <param name="minKeys">A scan of fewer keys is not worth a block of its own.</param>
+internal sealed class KeyBlocks(long cacheBytes, int minKeys)
+{
+    private const int BlockBytes = 96;
+
+    /// <summary>To save memory, blocks are joined up to this multiple of <see cref="MaxKeys"/>.</summary>
+    private const int MaxGrowth = 64;
+
+    private readonly List<KeyBlock> _blocks = [];
+    private long _cacheBytes = cacheBytes;
+    private long _bytes;
+
+    /// <summary>A scan makes a block of at most this many keys. A count that begins or ends within a block scans a part of it.</summary>
+    public long MaxKeys => 16L * minKeys;
+
+    private long MaxBytes => Math.Min(Volatile.Read(ref _cacheBytes), 4 * Limits.Mebi);
+
+    /// <summary>Whether the key is before an exclusive end, which is empty if there is none.</summary>
+    public static bool IsBefore(ReadOnlySpan<byte> key, ReadOnlySpan<byte> end) => end.IsEmpty || key.SequenceCompareTo(end) < 0;
+
+    /// <summary>Any thread may call this.</summary>
+    public void Resize(long bytes) => Volatile.Write(ref _cacheBytes, bytes);
+
+    /// <summary>
+    /// Adds up the consecutive blocks from <paramref name="start"/> on that lie within the range and hold at the revision. Returns null if
+    /// there is none. It joins small neighbours as it passes them.
+    /// </summary>
+    public KeyBlock? Sum(byte[] start, byte[] end, ulong revision)
+    {
+        int first = IndexFrom(start);
+        int next = first;
+        KeyBlock sum = new(start, start, 0, revision);
+        for (; next < _blocks.Count && _blocks[next] is var block && AreEqual(block.Start, sum.End); next++)
+        {
+            bool holds = block.Changed <= revision;
+#if MUTANTS
+            holds |= Mutants.On(Mutant.CountIgnoresLaterChanges);
+#endif
+            if (!holds || EndsAfter(block, end)) break;
+            sum = sum with { End = block.End, Count = sum.Count + block.Count };
+        }
+
+        Join(first, next, maxKeys: 2L * minKeys);
+        return next == first ? null : sum;
+    }
+
+    /// <summary>Returns where a scan from <paramref name="start"/> must end, so that it stays within one block or between two.</summary>
+    public byte[] EndOfScan(byte[] start, byte[] end)
+    {
+        int at = IndexFrom(start);
+        if (at == _blocks.Count) return end;
+        byte[] bound = Contains(at, start) ? _blocks[at].End : _blocks[at].Start;
+        return bound.Length > 0 && IsBefore(bound, end) ? bound : end;
+    }
+
+    /// <summary>Remembers the result of a scan that has not passed <see cref="EndOfScan"/>.</summary>
+    /// <param name="steps">The number of keys that the scan has passed, including deleted ones.</param>
+    public void Add(KeyBlock scanned, long steps)
+    {
+        int at = IndexFrom(scanned.Start);
+        if (Contains(at, scanned.Start)) Cut(at, scanned, steps);
+        else if (steps >= minKeys || (at > 0 && AreEqual(_blocks[at - 1].End, scanned.Start)) || Precedes(scanned, at)) Replace(at, 0, scanned);
+        if (_bytes > MaxBytes) Shrink();
+    }
+
+    /// <summary>A key is created or deleted. Hot path.</summary>
+    /// <param name="revision">It may be below earlier ones, because the part of a cross-shard transaction commits late.</param>
+    public void OnChanged(ReadOnlySpan<byte> key, bool isCreated, ulong revision)
+    {
+        int at = IndexFrom(key);
+        if (!Contains(at, key)) return;
+        KeyBlock block = _blocks[at];
+#if MUTANTS
+        if (Mutants.On(Mutant.LateCommitMakesBlockOlder)) block = block with { Changed = 0 };
+#endif
+        _blocks[at] = block with { Count = block.Count + (isCreated ? 1 : -1), Changed = Math.Max(block.Changed, revision) };
+    }
+
+    public void Clear() => Replace(0, _blocks.Count);
+
+    private static bool AreEqual(ReadOnlySpan<byte> one, ReadOnlySpan<byte> other) => one.SequenceEqual(other);
+
+    private static bool EndsAfter(in KeyBlock block, ReadOnlySpan<byte> end) => !end.IsEmpty && IsBefore(end, block.End);
+
+    private static long BytesOf(in KeyBlock block) => BlockBytes + block.Start.Length + block.End.Length;
+
+    private bool Contains(int at, ReadOnlySpan<byte> key) => at < _blocks.Count && key.SequenceCompareTo(_blocks[at].Start) >= 0;
+
+    private bool Precedes(in KeyBlock block, int at) => at < _blocks.Count && AreEqual(block.End, _blocks[at].Start);
+
+    /// <summary>Divides the block that has the scanned keys, so that the next count of the same range need not scan.</summary>
+    private void Cut(int at, KeyBlock scanned, long steps)
+    {
+        KeyBlock whole = _blocks[at];
+        (bool isHead, bool isTail) = (AreEqual(whole.Start, scanned.Start), AreEqual(whole.End, scanned.End));
+        KeyBlock rest = whole with { Count = whole.Count - scanned.Count };
+
+        // A scan in the middle does not tell how the other keys divide. It replaces only a block that has grown too large.
+        if (isHead ? isTail : !isTail && steps >= MaxKeys) Replace(at, 1, scanned);
+        else if (isHead && steps >= minKeys) Replace(at, 1, scanned, rest with { Start = scanned.End });
+        else if (isTail && steps >= minKeys) Replace(at, 1, rest with { End = scanned.Start }, scanned);
+    }
+
+    private void Shrink()
+    {
+        long goal = MaxBytes / 4 * 3;
+        for (long keys = 2 * MaxKeys; _bytes > goal && keys <= MaxGrowth * MaxKeys; keys *= 2) Join(0, _blocks.Count, keys);
+        if (_bytes > goal) Clear();
+    }
+
+    /// <summary>Joins the neighbours between two positions that touch, and have at most so many keys together.</summary>
+    private void Join(int start, int end, long maxKeys)
+    {
+        if (start == end) return;
+        int last = start;
+        for (int next = start + 1; next < end; next++)
+        {
+            (KeyBlock left, KeyBlock right) = (_blocks[last], _blocks[next]);
+            if (left.Count + right.Count > maxKeys || !Precedes(left, next))
+            {
+                _blocks[++last] = right;
+                continue;
+            }
+
+            _blocks[last] = new KeyBlock(left.Start, right.End, left.Count + right.Count, Math.Max(left.Changed, right.Changed));
+            _bytes += BytesOf(_blocks[last]) - BytesOf(left) - BytesOf(right);
+        }
+
+        _blocks.RemoveRange(last + 1, end - last - 1);
+    }
+
+    private void Replace(int at, int count, params ReadOnlySpan<KeyBlock> blocks)
+    {
+        for (int i = at; i < at + count; i++) _bytes -= BytesOf(_blocks[i]);
+        foreach (KeyBlock block in blocks) _bytes += BytesOf(block);
+        _blocks.RemoveRange(at, count);
+        _blocks.InsertRange(at, blocks);
+    }
+
+    /// <summary>Returns the position of the first block that ends after the key.</summary>
+    private int IndexFrom(ReadOnlySpan<byte> key)
+    {
+        int start = 0;
+        for (int end = _blocks.Count; start < end;)
+        {
+            int middle = (start + end) >>> 1;
+            if (IsBefore(key, _blocks[middle].End)) end = middle;
+            else start = middle + 1;
+        }
+
+        return start;
+    }
+}
