@@ -446,6 +446,12 @@ public enum Mutant
     /// <summary>A node that falls behind in applying entries counts as healthy.</summary>
     ApplyLagIsIgnored,
 
+    /// <summary>A node gathers decisions to forget although the home shard may have a member of release 1.2.</summary>
+    ListOfDecisionsBeforeUpgrade,
+
+    /// <summary>A new key's folders do not enter the filter, so ranges miss the key.</summary>
+    NewKeyMissesFilter,
+
     /// <summary>A large shard is split while its nodes still clean up after another split.</summary>
     SchedulerIgnoresPurge,
 

@@ -60,6 +60,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
     {
         bool isSingleKey = call.Operation is KvOperation.Put or KvOperation.Delete or KvOperation.Get;
         if (isSingleKey && !KvRequest.HasLeaseOrFence(call.Request)) return false;
+        if (call.Operation == KvOperation.Revoke) conflict ??= ForeseeSpread(KvRequest.Decode(call.Request));
         if (conflict is null && !SpansShards(KvRequest.Decode(call.Request), _host.Router.Map.Current)) return false;
 
         _host.Now = now;
@@ -110,6 +111,13 @@ public sealed class CrossShardCalls : ICrossShardCalls
         }
 
         return false;
+    }
+
+    /// <summary>Returns the home shard's refusal of a revoke, if this node can foresee it. That spares a log entry.</summary>
+    private Conflict? ForeseeSpread(in KvRequest revoke)
+    {
+        ulong spread = _coordinator.Tickets.TakeSpreadOf(LeaseRequest.Decode(revoke).Leases[0], revoke.User);
+        return spread == 0 ? null : new Conflict(ConflictKind.Spread, Spread: spread);
     }
 
     private KvResponse? RefusalOf(KvCall call)

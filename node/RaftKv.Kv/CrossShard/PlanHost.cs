@@ -19,6 +19,7 @@ internal sealed class PlanHost
         Worker = worker;
         Limits = limits;
         Window = new AdmissionWindow(this);
+        Confirmed = new ConfirmedDecisions(this);
     }
 
     public Router Router { get; }
@@ -28,6 +29,8 @@ internal sealed class PlanHost
     public Limits Limits { get; }
 
     public AdmissionWindow Window { get; }
+
+    public ConfirmedDecisions Confirmed { get; }
 
     /// <summary>The monotonic time of the current event, in microseconds. It must be set before a plan is started or resumed.</summary>
     public long Now { get; set; }

@@ -85,7 +85,7 @@ internal sealed class TxnPlan(PlanCalls calls, CoordinatorState coordinator, byt
 #if MUTANTS
         isConfirmed |= Mutants.On(Mutant.DecisionForgottenEarly);
 #endif
-        if (isConfirmed) _ = calls.Send(new Resolution(ResolutionKind.Forget, kept.Id, homeHash));
+        if (isConfirmed) calls.Host.Confirmed.Add(kept.Id, homeHash);
         return isConfirmed;
     }
 

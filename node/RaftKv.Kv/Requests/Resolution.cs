@@ -45,9 +45,12 @@ public enum ResolutionKind : byte
 /// payload of a <see cref="KvOperation.Resolve"/> request. Shards tolerate messages that arrive twice or late.
 /// </summary>
 /// <param name="Hash">A key hash in the target shard's range. The request is routed by this hash, and any other shard refuses it.</param>
-/// <remarks><code>kind u8 | id | hash u64 | decision (optional; only a commit has one)</code></remarks>
+/// <remarks><code>kind u8 | id | hash u64 | decision (optional; only a commit has one) | if there are any: list of further ids</code></remarks>
 public sealed record Resolution(ResolutionKind Kind, TxnId Id, ulong Hash, TxnDecision? Decision = null)
 {
+    /// <summary>Further transactions whose decisions a <see cref="ResolutionKind.Forget"/> deletes, from feature level 3 on.</summary>
+    public List<TxnId>? FurtherIds { get; init => field = value is [] ? null : value; }
+
     public KvRequest ToRequest()
     {
         ByteWriter writer = new(64);
@@ -55,6 +58,7 @@ public sealed record Resolution(ResolutionKind Kind, TxnId Id, ulong Hash, TxnDe
         Id.Write(writer);
         writer.U64(Hash);
         writer.Optional(Decision, TxnDecision.Write);
+        if (FurtherIds is not null) writer.List(FurtherIds, static (to, id) => id.Write(to));
         return new KvRequest(KvOperation.Resolve, default, writer.WrittenMemory);
     }
 
@@ -63,6 +67,7 @@ public sealed record Resolution(ResolutionKind Kind, TxnId Id, ulong Hash, TxnDe
     {
         ByteReader reader = new(bytes);
         Resolution read = new(reader.OneOf<ResolutionKind>(), TxnId.Read(ref reader), reader.U64(), reader.Optional(TxnDecision.Read));
+        if (read.Kind == ResolutionKind.Forget && reader.Remaining > 0) read = read with { FurtherIds = reader.List(TxnId.Read) };
         reader.ExpectEnd();
         bool isCommit = read.Kind == ResolutionKind.Commit;
         bool hasDecision = read.Decision is not null;

@@ -34,9 +34,12 @@ internal sealed class LocalCalls(Router router, GroupWorker worker, RequestRunne
     /// Tells whether the local replica can still be expected to answer a call whose attempt has timed out. For example, a stale read may
     /// just be waiting in the APPLY thread's queue. The router does not retry such a call, because a retry would only add load.
     /// </summary>
-    public bool IsInProgress(KvCall call)
+    public bool IsInProgress(long now, KvCall call)
     {
         if (call.State != CallState.Local || call.Read.HasWaitedInReplica || worker.Find(call.Group) is not { } replica) return false;
+
+        // A follower's short timeout is meant for a replica that lags. This read only waits in APPLY's queue.
+        if (call.HasReadRevision && now - call.Timer.StartedAt < _retryMicros) return true;
         return call.IsStaleRead ? replica.Applied >= call.Read.MinIndex : replica.Role == Role.Leader && !call.Proposal.IsLost(worker);
     }
 

@@ -333,7 +333,7 @@ public sealed class Router : IRouter
     private void OnTimeout(long now, KvCall call)
     {
         const string Lost = "the replica that appended the write has lost track of it";
-        if (call.IsLongPoll || _local.IsInProgress(call)) return;
+        if (call.IsLongPoll || _local.IsInProgress(now, call)) return;
 
         // The network may have become slow since the attempt began.
         if (call.State == CallState.Forwarded && now - call.Timer.StartedAt < NetworkMicros) return;

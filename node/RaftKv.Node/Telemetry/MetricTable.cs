@@ -330,10 +330,10 @@ internal static class MetricTable
             "dotnet.gc.pause.time", "s", "Total time paused for garbage collection",
             "Pauses delay requests. If they exceed a few percent of the time, give the node more memory."),
         Counter(
-            "dotnet.jit.compiled_il.size", "By", "Bytes of code compiled by the JIT", "This should grow only in the first few minutes."),
+            "dotnet.jit.compiled_il.size", "By", "Bytes of code compiled by the JIT", "A release is native, so this stays zero there."),
         Counter(
-            "dotnet.jit.compiled_methods", "{method}", "Methods compiled by the JIT", "This should grow only in the first few minutes."),
-        Counter("dotnet.jit.compilation.time", "s", "Time spent in JIT compilation", "This should grow only in the first few minutes."),
+            "dotnet.jit.compiled_methods", "{method}", "Methods compiled by the JIT", "A release is native, so this stays zero there."),
+        Counter("dotnet.jit.compilation.time", "s", "Time spent in JIT compilation", "A release is native, so this stays zero there."),
         Counter(
             "dotnet.monitor.lock_contentions", "{contention}", "How often a thread had to wait for a lock",
             "Mainly useful to RaftKv developers."),

@@ -55,6 +55,19 @@ public sealed class RangePlanTests
     }
 
     [Fact]
+    public void A_count_ends_its_page_at_a_shard_that_must_scan_for_long_while_another_knows_its_count()
+    {
+        Pending<KvResponse> plan = Start(s_range with { CountOnly = true });
+        AnswerBoth(Page("b y"), Page("c", next: "d"));
+        for (int round = 2; round <= 32; round++) _rig.Expect(KvOperation.EtcdList, 2).Succeed(Page("", next: $"d{round:d2}"));
+        SentCall[] again = _rig.ExpectAll(KvOperation.EtcdList, 1, 2);
+        Assert.All(again, read => Assert.Equal(("a", "d32"), BoundsOf(read)));
+        again[0].Succeed(Page("b"));
+        again[1].Succeed(Page("c"));
+        Assert.Equal((("", "d32"), 2UL), (PageOf(plan), EtcdPiece.Decode(ResultOf(plan).Value).Chunk.Count));
+    }
+
+    [Fact]
     public void After_a_split_all_shards_are_read_again_at_the_same_revision()
     {
         Start(s_range);

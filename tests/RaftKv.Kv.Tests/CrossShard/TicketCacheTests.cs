@@ -44,6 +44,18 @@ public sealed class TicketCacheTests
         Assert.Equal(ErrorCode.PermissionDenied, Assert.Throws<PlanFailedException>(() => ResultOf(tickets)).Answer.Error);
     }
 
+    [Theory]
+    [InlineData(Owner, true)]
+    [InlineData(Owner + 1, false)]
+    public void A_ticket_tells_the_owners_revoke_which_shards_it_needs(ulong user, bool isTold)
+    {
+        Get(KeyIn(2));
+        Admit(revision: 20);
+        ulong spread = isTold ? LeaseSpread.BitOf(KeyHash.Of(Entries.Bytes(KeyIn(2)))) : 0;
+        Assert.Equal(spread, _rig.Coordinator.Tickets.TakeSpreadOf(LeaseName.Of(LeaseInShard1), user));
+        Assert.Equal(0UL, _rig.Coordinator.Tickets.TakeSpreadOf(LeaseName.Of(LeaseInShard1), Owner));
+    }
+
     [Fact]
     public void An_unknown_admit_is_reported_as_a_write_that_was_not_applied()
     {

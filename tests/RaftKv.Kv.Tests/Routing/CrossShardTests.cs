@@ -32,6 +32,18 @@ public sealed class CrossShardTests
     }
 
     [Fact]
+    public void A_read_that_only_waits_in_the_queue_of_a_follower_goes_to_the_leader_late()
+    {
+        RouterNode node = RouterNode.FollowerOfN2();
+        KvRequest get = new(KvOperation.Get, node.KeyIn(1));
+        new InternalCall(node.Host.Worker, get, hash: 0, node.Now + 5_000_000, static (_, _) => { }) { ReadRevision = 5 }.Post();
+        long start = node.Now;
+        long now = start;
+        for (; node.TakeForwards().Length == 0 && now < start + 1_000_000; now += RouterNode.TickMicros) node.Host.Worker.RunOnce(now);
+        Assert.InRange(now - start, node.Router.Options.RetryMicros, 2 * node.Router.Options.RetryMicros - 1);
+    }
+
+    [Fact]
     public void A_node_that_has_missed_the_adoption_repeats_a_read_at_the_revision_of_the_cluster()
     {
         _node.Router.Map.Since = null;

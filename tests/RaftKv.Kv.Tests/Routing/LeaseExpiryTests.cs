@@ -35,6 +35,24 @@ public sealed class LeaseExpiryTests
     }
 
     [Fact]
+    public void One_entry_forgets_all_decisions_that_were_confirmed_in_a_short_period()
+    {
+        LeaseName[] leases = [Grant(s_inShard2, ttlMillis: 60_000), Grant(s_inShard2, ttlMillis: 60_000)];
+        foreach (LeaseName lease in leases)
+        {
+            _node.Host.Worker.PostCompletion(new TestCall(new LeaseRequest([lease]).As(KvOperation.Revoke), _node.Now + 5_000_000, lease.Home));
+            SentForward prepare = Assert.Single(AwaitPrepares());
+            _node.Answered(prepare.To, prepare.Number, new KvResponse { Value = new Vote(_node.Map.Shards[1].Range).Encode() });
+            SentForward commit = Assert.Single(_node.TakeForwards());
+            _node.Answered(commit.To, commit.Number, new KvResponse());
+        }
+
+        (int kept, LogIndex applied) = (_node.Shard.Unfinished.Decisions.Count, _node.Shard.Applied);
+        _node.Pass(300_000);
+        Assert.Equal((2, 0, applied.Next), (kept, _node.Shard.Unfinished.Decisions.Count, _node.Shard.Applied));
+    }
+
+    [Fact]
     public void A_lease_that_a_shard_could_not_lock_gets_a_revoke_of_its_own()
     {
         Grant(s_inShard2);

@@ -284,7 +284,8 @@ internal class RouterNode
 }
 
 /// <summary>A client's call; completing it twice fails the test.</summary>
-internal sealed class TestCall(KvRequest request, long deadlineMicros) : KvCall(request.Encode(), request.Operation, KeyHash.Of(request.Key.Span), deadlineMicros)
+internal sealed class TestCall(KvRequest request, long deadlineMicros, ulong? hash = null)
+    : KvCall(request.Encode(), request.Operation, hash ?? KeyHash.Of(request.Key.Span), deadlineMicros)
 {
     public KvResponse? Response { get; private set; }
 

@@ -66,11 +66,13 @@ internal sealed class Participant(
 
     public object Resolve(in KvRequest request)
     {
-        var (kind, id, hash, decision) = Resolution.Decode(request.Value);
+        Resolution resolution = Resolution.Decode(request.Value);
+        var (kind, id, hash, decision) = resolution;
         if (!shard.Meta.Range.Contains(hash)) return shard.Answer(new(ErrorCode.WrongShard));
         if (kind == ResolutionKind.Outcome) return new StepApplied(shard.Answer(null), decisions.OutcomeOf(id));
         if (kind == ResolutionKind.Forget) decisions.Forget(id);
         else if (parts.Find(id) is { } prepared) End(prepared, decision);
+        resolution.FurtherIds?.ForEach(decisions.Forget);
         return shard.Answer(null);
     }
 

@@ -2,7 +2,7 @@ namespace RaftKv.Kv;
 
 /// <summary>No key from <paramref name="Start"/> up to <paramref name="End"/> has a value, at any revision from <paramref name="Since"/> on.</summary>
 /// <param name="Cuts">How often new keys have cut it since a scan last saw it.</param>
-internal sealed record EmptyRange(byte[] Start, byte[] End, ulong Since, int Cuts = 0);
+internal sealed record EmptyRange(byte[] Start, byte[] End, ulong Since, int Cuts = 0) : IKeyStretch;
 
 /// <summary>
 /// The ranges in which scans have found only deleted keys, so that later scans can jump over them. A queue or a lock leaves one such key
@@ -21,13 +21,13 @@ internal sealed class EmptyRanges(int minKeys)
     private int _evicted;
 
     /// <summary>The first range that ends after the key; null if there is none.</summary>
-    public EmptyRange? From(ReadOnlySpan<byte> key) => IndexFrom(key) is var at && at < _ranges.Count ? _ranges[at] : null;
+    public EmptyRange? From(ReadOnlySpan<byte> key) => _ranges.IndexFrom(key) is var at && at < _ranges.Count ? _ranges[at] : null;
 
     /// <summary>A scan has found no value from <paramref name="start"/> up to <paramref name="end"/>.</summary>
     /// <param name="keys">How many deleted keys it has stepped over, and <paramref name="since"/> the revision of the newest delete.</param>
     public void Add(ReadOnlySpan<byte> start, ReadOnlySpan<byte> end, int keys, ulong since)
     {
-        int first = IndexFrom(start);
+        int first = _ranges.IndexFrom(start);
         if (first > 0 && start.SequenceEqual(_ranges[first - 1].End)) first--;
         int last = first;
         for (; last < _ranges.Count && end.SequenceCompareTo(_ranges[last].Start) >= 0; last++)
@@ -49,7 +49,7 @@ internal sealed class EmptyRanges(int minKeys)
 #if MUTANTS
         if (Mutants.On(Mutant.EmptyRangeHidesNewKey)) return;
 #endif
-        int at = IndexFrom(key);
+        int at = _ranges.IndexFrom(key);
         if (at == _ranges.Count || key.SequenceCompareTo(_ranges[at].Start) < 0) return;
         EmptyRange cut = _ranges[at] with { Cuts = _ranges[at].Cuts + 1 };
         _ranges.RemoveAt(at);
@@ -57,18 +57,5 @@ internal sealed class EmptyRanges(int minKeys)
         byte[] after = [.. key, 0];
         if (!key.SequenceEqual(cut.Start)) _ranges.Insert(at++, cut with { End = key.ToArray() });
         if (after.AsSpan().SequenceCompareTo(cut.End) < 0 && _ranges.Count < MaxRanges) _ranges.Insert(at, cut with { Start = after });
-    }
-
-    private int IndexFrom(ReadOnlySpan<byte> key)
-    {
-        int start = 0;
-        for (int end = _ranges.Count; start < end;)
-        {
-            int middle = (start + end) >>> 1;
-            if (key.SequenceCompareTo(_ranges[middle].End) >= 0) start = middle + 1;
-            else end = middle;
-        }
-
-        return start;
     }
 }

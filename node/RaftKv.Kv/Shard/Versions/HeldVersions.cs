@@ -13,6 +13,8 @@ internal sealed class HeldVersions(WriteBatch batch)
     private readonly Dictionary<Range, int> _newest = new(new KeysInBatch(batch));
     private int _indexed;
 
+    public bool IsEmpty => _all.Count == 0;
+
     /// <summary>The ranges are in the batch: of the user's key and value.</summary>
     public void Add(Range key, in KeyVersion version, Range value) => _all.Add((key, version, value));
 

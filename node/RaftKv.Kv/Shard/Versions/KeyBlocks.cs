@@ -5,7 +5,7 @@ namespace RaftKv.Kv;
 /// <summary>The number of keys from <paramref name="Start"/> up to <paramref name="End"/> that have a value now.</summary>
 /// <param name="End">Exclusive. It is empty if the block has no end.</param>
 /// <param name="Changed">No later revision has created or deleted a key in the block, so the count holds from this revision on.</param>
-internal readonly record struct KeyBlock(byte[] Start, byte[] End, long Count, ulong Changed);
+internal readonly record struct KeyBlock(byte[] Start, byte[] End, long Count, ulong Changed) : IKeyStretch;
 
 /// <summary>
 /// Remembers how many keys the stretches have that counts have scanned, and keeps those numbers current. A later count adds them up
@@ -30,9 +30,6 @@ internal sealed class KeyBlocks(long cacheBytes, int minKeys)
 
     private long MaxBytes => Math.Min(Volatile.Read(ref _cacheBytes), 4 * Limits.Mebi);
 
-    /// <summary>Whether the key is before an exclusive end, which is empty if there is none.</summary>
-    public static bool IsBefore(ReadOnlySpan<byte> key, ReadOnlySpan<byte> end) => end.IsEmpty || key.SequenceCompareTo(end) < 0;
-
     /// <summary>Any thread may call this.</summary>
     public void Resize(long bytes) => Volatile.Write(ref _cacheBytes, bytes);
 
@@ -42,7 +39,7 @@ internal sealed class KeyBlocks(long cacheBytes, int minKeys)
     /// </summary>
     public KeyBlock? Sum(byte[] start, byte[] end, ulong revision)
     {
-        int first = IndexFrom(start);
+        int first = _blocks.IndexFrom(start);
         int next = first;
         KeyBlock sum = new(start, start, 0, revision);
         for (; next < _blocks.Count && _blocks[next] is var block && AreEqual(block.Start, sum.End); next++)
@@ -62,17 +59,17 @@ internal sealed class KeyBlocks(long cacheBytes, int minKeys)
     /// <summary>Returns where a scan from <paramref name="start"/> must end, so that it stays within one block or between two.</summary>
     public byte[] EndOfScan(byte[] start, byte[] end)
     {
-        int at = IndexFrom(start);
+        int at = _blocks.IndexFrom(start);
         if (at == _blocks.Count) return end;
         byte[] bound = Contains(at, start) ? _blocks[at].End : _blocks[at].Start;
-        return bound.Length > 0 && IsBefore(bound, end) ? bound : end;
+        return bound.Length > 0 && KeyStretches.IsBefore(bound, end) ? bound : end;
     }
 
     /// <summary>Remembers the result of a scan that has not passed <see cref="EndOfScan"/>.</summary>
     /// <param name="steps">The number of keys that the scan has passed, including deleted ones.</param>
     public void Add(KeyBlock scanned, long steps)
     {
-        int at = IndexFrom(scanned.Start);
+        int at = _blocks.IndexFrom(scanned.Start);
         if (Contains(at, scanned.Start)) Cut(at, scanned, steps);
         else if (steps >= minKeys || (at > 0 && AreEqual(_blocks[at - 1].End, scanned.Start)) || Precedes(scanned, at)) Replace(at, 0, scanned);
         if (_bytes > MaxBytes) Shrink();
@@ -82,7 +79,7 @@ internal sealed class KeyBlocks(long cacheBytes, int minKeys)
     /// <param name="revision">It may be below earlier ones, because the part of a cross-shard transaction commits late.</param>
     public void OnChanged(ReadOnlySpan<byte> key, bool isCreated, ulong revision)
     {
-        int at = IndexFrom(key);
+        int at = _blocks.IndexFrom(key);
         if (!Contains(at, key)) return;
         KeyBlock block = _blocks[at];
 #if MUTANTS
@@ -95,7 +92,7 @@ internal sealed class KeyBlocks(long cacheBytes, int minKeys)
 
     private static bool AreEqual(ReadOnlySpan<byte> one, ReadOnlySpan<byte> other) => one.SequenceEqual(other);
 
-    private static bool EndsAfter(in KeyBlock block, ReadOnlySpan<byte> end) => !end.IsEmpty && IsBefore(end, block.End);
+    private static bool EndsAfter(in KeyBlock block, ReadOnlySpan<byte> end) => !end.IsEmpty && KeyStretches.IsBefore(end, block.End);
 
     private static long BytesOf(in KeyBlock block) => BlockBytes + block.Start.Length + block.End.Length;
 
@@ -150,19 +147,5 @@ internal sealed class KeyBlocks(long cacheBytes, int minKeys)
         foreach (KeyBlock block in blocks) _bytes += BytesOf(block);
         _blocks.RemoveRange(at, count);
         _blocks.InsertRange(at, blocks);
-    }
-
-    /// <summary>Returns the position of the first block that ends after the key.</summary>
-    private int IndexFrom(ReadOnlySpan<byte> key)
-    {
-        int start = 0;
-        for (int end = _blocks.Count; start < end;)
-        {
-            int middle = (start + end) >>> 1;
-            if (IsBefore(key, _blocks[middle].End)) end = middle;
-            else start = middle + 1;
-        }
-
-        return start;
     }
 }

@@ -7,7 +7,7 @@ internal sealed class KeyCounter(ShardBatch shard, VersionStore versions)
     /// <param name="end">Exclusive. It is empty if the range has no end.</param>
     public (ulong Count, byte[]? Next) Count(byte[] start, byte[] end, ulong revision, int maxSteps)
     {
-        if (!KeyBlocks.IsBefore(start, end)) return (0, null);
+        if (!KeyStretches.IsBefore(start, end)) return (0, null);
         ulong count = 0;
         for (long lastStep = versions.Scan.Steps + maxSteps; versions.Scan.Steps < lastStep;)
         {

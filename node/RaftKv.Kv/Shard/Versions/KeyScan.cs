@@ -5,9 +5,10 @@ namespace RaftKv.Kv;
 
 /// <summary>
 /// Goes over the keys of a range in order, as of a revision. It jumps over the <see cref="EmptyRanges"/> that are known, and adds those
-/// that it finds. One scan at a time, over a store that holds everything written. Owned by APPLY. Hot path.
+/// that it finds. It opens no cursor for a range that <see cref="FolderFilters"/> excludes. One scan at a time, over
+/// a store that holds everything written. Owned by APPLY. Hot path.
 /// </summary>
-internal sealed class KeyScan(IOrderedStore store, EmptyRanges empty, Runs runs) : IDisposable
+internal sealed class KeyScan(IOrderedStore store, EmptyRanges empty, FolderFilters folders, Runs runs) : IDisposable
 {
     /// <summary>Versions of one key that are stepped over before the rest is jumped. A seek costs as much as ten steps.</summary>
     private const int MaxVersionSteps = 8;
@@ -55,8 +56,9 @@ internal sealed class KeyScan(IOrderedStore store, EmptyRanges empty, Runs runs)
         _after.Clear();
         _after.Raw(start);
         _prefix.Clear();
-        Steps += StepsToOpen;
         (_end, _revision, _deleted, _ahead) = (end, revision, null, jumps ? empty.From(start) : null);
+        if (folders.Excludes(new EtcdRange(_after.WrittenMemory, end))) return this;
+        Steps += StepsToOpen;
         _cursor = store.OpenCursor(end.IsEmpty ? [RowLayout.VersionTag + 1] : RowsOf(end.Span));
         return this;
     }
@@ -64,14 +66,16 @@ internal sealed class KeyScan(IOrderedStore store, EmptyRanges empty, Runs runs)
     /// <summary>To the next key that has rows, which may have no value at the revision.</summary>
     public bool MoveNext()
     {
-        IOrderedCursor cursor = _cursor!;
+        if (_cursor is not { } cursor) return false;
         if (!TryPassKey(cursor) || !cursor.IsValid)
         {
+            if (_prefix.Length == 0 && _deleted is null) Steps += folders.OnMiss(new EtcdRange(_after.WrittenMemory, _end));
             EndEmpty(_end.IsEmpty ? _after.Written : _end.Span);
             return false;
         }
 
         Steps++;
+        if (_prefix.Length == 0) folders.OnHit();
         ReadOnlySpan<byte> row = cursor.Key;
         IsNewer = RowLayout.RevisionOf(row) > _revision;
         bool isDeleted = RowLayout.IsDeleteValue(cursor.Value);

@@ -14,6 +14,7 @@ internal sealed class VersionStore : IDisposable
     private readonly KnownKeys _known;
     private readonly Runs _runs;
     private readonly EmptyRanges _emptyRanges;
+    private readonly FolderFilters _folders;
     private readonly ByteWriter _key = new();
 
     /// <summary>Only what stands before a user's value, or each shard would keep room for its largest one.</summary>
@@ -31,7 +32,8 @@ internal sealed class VersionStore : IDisposable
         _emptyRanges = new EmptyRanges(shortcutKeys);
         AgeIndexes = new AgeIndexes(cacheBytes, shortcutKeys);
         Blocks = new KeyBlocks(cacheBytes, shortcutKeys);
-        Scan = new KeyScan(shard.Store, _emptyRanges, _runs);
+        _folders = new FolderFilters(shard.Store, _held, cacheBytes, shortcutKeys);
+        Scan = new KeyScan(shard.Store, _emptyRanges, _folders, _runs);
         shard.Writing += Rest;
         shard.Writing += _held.Clear;
     }
@@ -53,6 +55,7 @@ internal sealed class VersionStore : IDisposable
         _runs.Resize(cacheBytes);
         AgeIndexes.Resize(cacheBytes);
         Blocks.Resize(cacheBytes);
+        _folders.Resize(cacheBytes);
     }
 
     /// <summary>Call this now and then while the store grows.</summary>
@@ -88,7 +91,12 @@ internal sealed class VersionStore : IDisposable
         _shard.LastWritten = Math.Max(_shard.LastWritten, version.Revision);
         if (item == 0 && _shard.Meta.IsSequenced) _shard.Meta.NumberedWrites++;
         if (continuesRun) _runs.Link(version.Revision, replaced.Revision);
-        if (!replaced.HasValue) _emptyRanges.OnCreated(key);
+        if (!replaced.HasValue)
+        {
+            _emptyRanges.OnCreated(key);
+            _folders.OnCreated(key);
+        }
+
         if (replaced.HasValue != version.HasValue) Blocks.OnChanged(key, version.HasValue, version.Revision);
         AgeIndexes.OnWritten(key, version, value.Length);
 #if MUTANTS

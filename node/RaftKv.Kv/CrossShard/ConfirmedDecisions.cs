@@ -1,0 +1,49 @@
+using RaftKv.MultiRaft;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Tells home shards to delete the decisions that all participants have confirmed. Nobody waits for that, so one log entry names all
+/// decisions of a short period. If this node fails meanwhile, <see cref="TxnResolver"/> repeats the commits and then gets here too.
+/// </summary>
+/// <remarks>Only the STEP thread may use this class.</remarks>
+internal sealed class ConfirmedDecisions(PlanHost host)
+{
+    private const int MaxPerEntry = 1_000;
+
+    private readonly Dictionary<ulong, List<TxnId>> _byHome = [];
+
+    public void Add(TxnId id, ulong homeHash)
+    {
+        if (!_byHome.TryGetValue(homeHash, out List<TxnId>? ids))
+        {
+            if (!TakesLists(homeHash))
+            {
+                Forget([id], homeHash);
+                return;
+            }
+
+            _byHome[homeHash] = ids = [];
+            host.Schedule(host.Now + (host.Router.Options.LeaderlessMicros / 5), () => Flush(homeHash));
+        }
+
+        ids.Add(id);
+    }
+
+    /// <summary>Only a replica on this node can tell that every member of the home shard knows such entries.</summary>
+    private bool TakesLists(ulong homeHash) =>
+#if MUTANTS
+        Mutants.On(Mutant.ListOfDecisionsBeforeUpgrade) ||
+#endif
+        host.Worker.MachineOf(new GroupId(host.Router.Map.Current.ByHash(homeHash).Id))?.FeatureLevel >= FeatureLevel.WithUniqueLeases;
+
+    private void Flush(ulong homeHash)
+    {
+        _byHome.Remove(homeHash, out List<TxnId>? ids);
+        foreach (TxnId[] some in ids!.Chunk(MaxPerEntry)) Forget(some, homeHash);
+    }
+
+    private void Forget(TxnId[] ids, ulong homeHash) =>
+        _ = host.BackgroundCalls().Send(new Resolution(ResolutionKind.Forget, ids[0], homeHash) { FurtherIds = [.. ids[1..]] });
+}
