@@ -60,9 +60,6 @@ internal sealed class Garbage(IStoredRows files, long leastBytes)
     /// <summary>The last estimate may be worth a compaction, and none has been made.</summary>
     private bool _isPending = true;
 
-    /// <summary>While this is set, no compaction is begun to free disk space, because more rows are about to go.</summary>
-    public bool IsDeferred { get => Volatile.Read(ref field); set => Volatile.Write(ref field, value); }
-
     public long ShrunkBytes
     {
         get { lock (_gate) return _shrunkBytes; }
@@ -90,7 +87,8 @@ internal sealed class Garbage(IStoredRows files, long leastBytes)
     }
 
     /// <summary>About once a second, unless a compaction runs. Returns the compaction to begin, if any.</summary>
-    public Compaction? Look(Memtable table) => (IsDeferred ? null : ForDisk(table)) ?? ForScans();
+    /// <param name="isDeferred">Whether to leave the deleted rows on the disk for now, because more are about to go.</param>
+    public Compaction? Look(Memtable table, bool isDeferred = false) => (isDeferred ? null : ForDisk(table)) ?? ForScans();
 
     /// <summary>Estimates when deletes have just ended, and after each period.</summary>
     private Compaction? ForDisk(Memtable table)

@@ -27,7 +27,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     private readonly RocksEnvironment _environment;
     private readonly RocksDatabaseHandle _database;
     private readonly Garbage _garbage;
-    private volatile Task _reclaimed = Task.CompletedTask;
+    private readonly Func<long> _roomBytes;
     private readonly Reclaim _reclaim;
     private readonly MemtableBudget.Account? _memory;
     private readonly int _fullAtMebibytes;
@@ -43,6 +43,8 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
 
     /// <summary>Of a flush. Later rows must not become durable without those, so the store takes no more.</summary>
     private volatile StoreFailedException? _failure;
+    private volatile Task _reclaimed = Task.CompletedTask;
+    private volatile bool _isReclaimDeferred;
     private bool _isFlushAsked;
     private bool _hasManyFiles;
 
@@ -55,6 +57,7 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
         _memory = options is null ? null : environment.Memtables.Open(AskForFlushUnlessClosed, options.WriteBufferBytes);
         options ??= RocksStoreOptions.Default;
         _fullAtMebibytes = options.FullAtMebibytes;
+        _roomBytes = options.RoomBytes;
         _garbage = new Garbage(new StoredRows(database, () => FileBytes), options.LeastGarbageBytes);
         _reclaim = new Reclaim(database, _garbage, FlushUnlessFailed, () => BackgroundFailures, options.ReclaimAfterBytes);
         environment.Add(this);
@@ -142,11 +145,11 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
     public void BeginReclaim()
     {
         _reclaimed = _reclaim.Begin(new Compaction(Keys: null, RewritesAll: false));
-        _garbage.IsDeferred = false;
+        _isReclaimDeferred = false;
     }
 
     /// <inheritdoc/>
-    public void DeferReclaim() => _garbage.IsDeferred = true;
+    public void DeferReclaim() => _isReclaimDeferred = true;
 
     /// <inheritdoc/>
     public bool IsReclaiming => !_reclaimed.IsCompleted;
@@ -158,13 +161,19 @@ public sealed unsafe class RocksOrderedStore : IOrderedStore
         : _reclaim.Begin(new Compaction(Keys: null, RewritesAll: true))
             .ContinueWith(done => done.Result && _failure is null, TaskScheduler.Default);
 
+    internal bool IsCompactingForGarbage => !_reclaim.IsIdle;
+
     /// <summary>On the <see cref="FlushThread"/>, about once a second. Begins a compaction if the deleted rows are worth one.</summary>
     internal void LookForGarbage()
     {
-        if (_memory is null || !_reclaim.IsIdle || !_flush.TryEnter()) return;
+        if (_memory is null || IsCompactingForGarbage || !_flush.TryEnter()) return;
         try
         {
-            if (_failure is null && _tables is [var table] && _garbage.Look(table) is { } wanted) _ = _reclaim.Begin(wanted);
+            if (_failure is not null || _tables is not [var table]) return;
+
+            // On a disk that is nearly full, deletes must give their space back at once.
+            bool isDeferred = _isReclaimDeferred && _roomBytes() > FileBytes;
+            if (_garbage.Look(table, isDeferred) is { } wanted) _ = _reclaim.Begin(wanted);
         }
         finally
         {

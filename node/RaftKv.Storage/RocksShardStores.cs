@@ -19,6 +19,8 @@ public sealed class RocksShardStores(string directory, RocksEnvironment environm
     /// <inheritdoc/>
     public long RoomBytes => _disk.AvailableFreeSpace - limits.FreeDiskFloorBytes(_disk.TotalSize);
 
+    private RocksStoreOptions Options => options with { RoomBytes = () => RoomBytes };
+
     /// <inheritdoc/>
     public IOrderedStore Create(GroupId group, ulong generation)
     {
@@ -26,13 +28,13 @@ public sealed class RocksShardStores(string directory, RocksEnvironment environm
         if (Directory.Exists(path)) throw new StoreFailedException($"store {path}: exists already");
         Directory.CreateDirectory(path);
         NoteChange(group);
-        return RocksOrderedStore.Open(environment, path, options with { CreateIfMissing = true });
+        return RocksOrderedStore.Open(environment, path, Options with { CreateIfMissing = true });
     }
 
     /// <inheritdoc/>
     public IOrderedStore Open(GroupId group, ulong generation) => Quarantine.ReasonOf(_directories.Of(group, generation)) is { } reason
         ? throw new StoreDamagedException(reason)
-        : RocksOrderedStore.Open(environment, _directories.Of(group, generation), options);
+        : RocksOrderedStore.Open(environment, _directories.Of(group, generation), Options);
 
     /// <inheritdoc/>
     public void SetAside(GroupId group, ulong generation, string reason) => Quarantine.Mark(_directories.Of(group, generation), reason);

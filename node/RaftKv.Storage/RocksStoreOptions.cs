@@ -25,6 +25,9 @@ public sealed record RocksStoreOptions
     /// <summary>Fewer bytes of deleted rows are not worth a compaction.</summary>
     internal long LeastGarbageBytes { get; init; } = 1024 * 1024;
 
+    /// <summary>Tells how many bytes the disk can take before it reaches its floor.</summary>
+    internal Func<long> RoomBytes { get; init; } = static () => long.MaxValue;
+
     /// <summary>Table files kept open, besides a handful of others. RocksDB takes no fewer than 20.</summary>
     public int MaxOpenFiles { get; init; } = 128;
 

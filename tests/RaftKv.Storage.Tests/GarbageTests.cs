@@ -28,6 +28,22 @@ public sealed class GarbageTests : IDisposable
     }
 
     [Fact]
+    public void Deleted_rows_stay_during_a_purge_until_the_disk_is_nearly_full()
+    {
+        long room = long.MaxValue;
+        using RocksOrderedStore store = _stores.Open(options: new() { CreateIfMissing = true, RoomBytes = () => room });
+        store.Write(Puts(0, 2_000, 1_900));
+        store.Flush();
+        long full = store.Size.FileBytes;
+        store.DeferReclaim();
+        store.Write(Deletes(0, 2_000));
+        for (int look = 0; look < 3 * Garbage.PeriodLooks; look++) store.LookForGarbage();
+        Assert.Equal((false, full), (store.IsCompactingForGarbage, store.Size.FileBytes));
+        room = 0;
+        LookUntil(store, () => store.Size.FileBytes < full / 5);
+    }
+
+    [Fact]
     public void A_few_large_rows_among_many_small_deletes_give_their_disk_back()
     {
         using RocksOrderedStore store = _stores.Open();

@@ -24,7 +24,8 @@ internal static class Splits
             return No($"one of its nodes has reached the limit of {BoardNode.MaxReplicas} replicas");
         if (shard.Voters.Any(voter => voter.Splits >= BoardNode.MaxSplits)) return No("one of its nodes is busy with other splits");
 
-        bool takesTurns = shard.LiveBytes > SmallShardBytes && !IsHot(board, shard);
+        // A shard of twice the limit has waited long enough: its nodes purge more slowly than clients write.
+        bool takesTurns = shard.LiveBytes > SmallShardBytes && shard.LiveBytes / 2 <= board.Settings.MaxShardBytes && !IsHot(board, shard);
         if (takesTurns && Array.Find(shard.Voters, IsSplitting) is { } busy) return No($"{busy.Name} is still cleaning up after another split");
 
         ulong middle = shard.Status.Report!.MiddleHash;

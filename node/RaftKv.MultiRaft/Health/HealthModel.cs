@@ -41,6 +41,7 @@ internal sealed class HealthModel
     private HealthMeasures _reported;
     private bool _isLogIdle;
     private long _storeFullMicros;
+    private long _peakApplyLagMicros;
     private long _now;
 
     public HealthModel(long electionTimeoutMicros)
@@ -144,7 +145,11 @@ internal sealed class HealthModel
         Measure(HealthCause.SlowLog, signs.TypicalWriteMicros, signs.SlowestWriteMicros);
         Measure(HealthCause.LogStalled, signs.StalledWriteMicros, signs.SlowestWriteMicros);
         Measure(HealthCause.StoreStalled, _storeFullMicros);
-        Measure(HealthCause.SlowApply, signs.ApplyLagMicros);
+
+        // The lag rises and falls with each batch, so peers compare themselves with a peak that fades.
+        long lag = signs.ApplyLagMicros;
+        _peakApplyLagMicros = Math.Clamp(_peakApplyLagMicros - elapsed, lag, lag + (4 * _unitMicros));
+        Measure(HealthCause.SlowApply, lag, _peakApplyLagMicros);
     }
 
     /// <summary>A peer that is down or slow gives all other nodes the same bad link, so it makes none of them worse.</summary>

@@ -26,6 +26,9 @@ internal sealed record ResourcePlan(long? MemoryBytes, int Processors)
 
     public const long PlentyBytes = 4 * Limits.Gibi;
 
+    /// <summary>A larger limit grows no cache. Some tools write a huge number to say that there is none.</summary>
+    private const long MaxCachedBytes = 256L * Limits.Gibi;
+
     private const long Mebi = Limits.Mebi;
 
     /// <summary>A lease takes up to 256 bytes of the heap, so all leases together get a sixteenth of the node's memory.</summary>
@@ -67,7 +70,7 @@ internal sealed record ResourcePlan(long? MemoryBytes, int Processors)
     public int HandshakeThreads => Math.Clamp(Processors / 4, 1, 4);
 
     /// <summary>What the limit allows beyond <see cref="PlentyBytes"/>.</summary>
-    private long SpareBytes => Math.Max(0, Math.Min(MemoryBytes ?? 0, MachineBytes) - PlentyBytes);
+    private long SpareBytes => Math.Max(0, Math.Min(MemoryBytes ?? 0, MaxCachedBytes) - PlentyBytes);
 
     /// <summary>A size for this node: <paramref name="full"/> at most, and otherwise <paramref name="floor"/> at least.</summary>
     public long Scaled(long full, long floor) =>

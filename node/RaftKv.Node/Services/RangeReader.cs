@@ -147,10 +147,11 @@ internal sealed class RangeReader(RequestDispatcher dispatcher, ShardResolver sh
     {
         while (_next is not null && _count < enough)
         {
+            long wanted = enough - _count;
             EtcdPiece piece = await AskAsync(NextList() with { End = end, MaxRows = uint.MaxValue, CountOnly = true, CountsRest = false });
 
             // The user pays for each piece, or a count that is cancelled before its end would be free.
-            if (asked.CountOnly) _caller.Identity.Usage?.OnServed(bytes: 0, (long)piece.Chunk.Count);
+            if (asked.CountOnly) _caller.Identity.Usage?.OnServed(bytes: 0, Math.Min((long)piece.Chunk.Count, wanted));
         }
     }
 

@@ -16,6 +16,14 @@ public sealed class PurgingNodeTests
     }
 
     [Fact]
+    public void A_shard_of_more_than_twice_the_limit_does_not_wait_for_a_purge()
+    {
+        Script script = new("nodes a b c; shards abc abc bca cab; shard 2 size 2100");
+        script.Cluster.Nodes[Script.Id("c")].IsPurging = true;
+        Assert.StartsWith("split s2", Assert.Single(script.Run("plan")), StringComparison.Ordinal);
+    }
+
+    [Fact]
     public void A_report_says_whether_the_node_is_purging()
     {
         ByteReader reader = new(Samples.Bytes(Samples.Report with { IsPurging = true }, ReportCodec.Write));

@@ -31,16 +31,19 @@ public sealed class CrossShardTests
         Assert.Equal(60UL, BarrierOf(Assert.Single(_node.TakeForwards())).At);
     }
 
-    [Fact]
-    public void A_read_that_only_waits_in_the_queue_of_a_follower_goes_to_the_leader_late()
+    [Theory]
+    [InlineData(false, 50_000)]
+    [InlineData(true, 500_000)]
+    public void A_get_that_waits_in_the_queue_of_a_follower_soon_goes_to_the_leader_and_a_scan_later(bool isScan, long micros)
     {
         RouterNode node = RouterNode.FollowerOfN2();
-        KvRequest get = new(KvOperation.Get, node.KeyIn(1));
-        new InternalCall(node.Host.Worker, get, hash: 0, node.Now + 5_000_000, static (_, _) => { }) { ReadRevision = 5 }.Post();
+        KvListRequest list = new(HashRange.Full, default, default, 0, 1, 1);
+        KvRequest read = isScan ? new(KvOperation.EtcdList, default, list.Encode()) : new(KvOperation.Get, node.KeyIn(1));
+        new InternalCall(node.Host.Worker, read, hash: 0, node.Now + 5_000_000, static (_, _) => { }) { ReadRevision = 5 }.Post();
         long start = node.Now;
         long now = start;
         for (; node.TakeForwards().Length == 0 && now < start + 1_000_000; now += RouterNode.TickMicros) node.Host.Worker.RunOnce(now);
-        Assert.InRange(now - start, node.Router.Options.RetryMicros, 2 * node.Router.Options.RetryMicros - 1);
+        Assert.InRange(now - start, micros, micros + (2 * RouterNode.TickMicros));
     }
 
     [Fact]

@@ -28,11 +28,11 @@ public sealed class ResourcePlanTests
     [Theory]
     [InlineData(8, 4, 576, 96, 1)]
     [InlineData(64, 16, 7_744, 192, 4)]
-    [InlineData(1_000, 96, 15_936, 192, 8)]
-    public void Caches_and_compactions_follow_a_large_limit_up_to_the_size_of_the_machine(
+    [InlineData(1_000, 96, 32_320, 192, 8)]
+    public void Caches_and_compactions_follow_a_large_limit(
         long gibibytes, int processors, long blockMebibytes, long versionMebibytes, int threads)
     {
-        ResourcePlan plan = new(gibibytes * Limits.Gibi, processors) { MachineBytes = 128L * Limits.Gibi };
+        ResourcePlan plan = new(gibibytes * Limits.Gibi, processors);
         Assert.Equal(
             (blockMebibytes, versionMebibytes, threads), (plan.BlockCacheBytes / Mebi, plan.VersionCacheBytes / Mebi, plan.CompactionThreads));
     }

@@ -53,7 +53,7 @@ internal sealed class FolderFilters(IOrderedStore store, HeldVersions held, long
     /// <summary>A scan has found a row.</summary>
     public void OnHit() => _misses = Math.Max(0, _misses - 1);
 
-    /// <summary>A scan has found no row in the range. Returns the number of rows that were read for a new filter.</summary>
+    /// <summary>A scan has found no row in the range. Returns the work of making a new filter, as a number of small rows.</summary>
     public int OnMiss(in EtcdRange range)
     {
         if (FolderOf(range.Prefix.Span) is not { IsEmpty: false } folder || ++_misses < minKeys / 8 || !held.IsEmpty) return 0;
@@ -115,8 +115,8 @@ internal sealed class FolderFilters(IOrderedStore store, HeldVersions held, long
         Filter filter = new(start) { End = end };
         using IOrderedCursor cursor = store.OpenCursor(end.Length == 0 ? [RowLayout.VersionTag + 1] : RowLayout.KeyPrefix(_key, end));
         cursor.Seek(RowLayout.KeyPrefix(_key, start));
-        int rows = 0;
-        for (int bytes = 0; cursor.IsValid; cursor.Next())
+        (int rows, int bytes) = (0, 0);
+        for (; cursor.IsValid; cursor.Next())
         {
             _key.Clear();
             RowLayout.WriteKeyOf(_key, cursor.Key);
@@ -127,7 +127,7 @@ internal sealed class FolderFilters(IOrderedStore store, HeldVersions held, long
             break;
         }
 
-        return (filter, rows);
+        return (filter, rows + (bytes / Limits.Kibi));
     }
 
     private sealed class Filter(byte[] start) : IKeyStretch
