@@ -21,9 +21,10 @@ internal sealed class CostRounds(CompareSettings settings, StepProgress progress
     private readonly List<CostOutput> _costs = [];
 
     /// <summary>Starts the servers, lets <paramref name="steps"/> prepare and measure, and ends the servers.</summary>
-    public async Task<BenchOutput> RunAsync(string name, string title, Func<Task> steps)
+    /// <returns>The costs of this run and of all earlier ones.</returns>
+    public async Task<BenchOutput> RunAsync(string name, string title, Func<Task> steps, int shards = 1)
     {
-        await using BenchCluster raftKv = settings.NewRaftKv(shards: 1, members: Members);
+        await using BenchCluster raftKv = settings.NewRaftKv(shards, members: Members);
         await using BenchCluster? etcd = settings.NewEtcd(Members);
         try
         {
@@ -40,6 +41,7 @@ internal sealed class CostRounds(CompareSettings settings, StepProgress progress
         finally
         {
             foreach ((_, EtcdStore store) in _systems) store.Dispose();
+            _systems.Clear();
         }
     }
 
@@ -55,16 +57,18 @@ internal sealed class CostRounds(CompareSettings settings, StepProgress progress
     }
 
     /// <param name="goal">The highest ratio to etcd's processor time that is good.</param>
-    public async Task MeasureAsync(string load, double goal, Func<EtcdStore, Task> call)
+    /// <param name="atOnce">How many calls are made at the same time.</param>
+    public async Task MeasureAsync(string load, double goal, Func<EtcdStore, Task> call, int atOnce = 1)
     {
+        Task WaveAsync(EtcdStore store) => Task.WhenAll(Enumerable.Range(0, atOnce).Select(_ => call(store)));
         progress.Step(load);
-        await Task.WhenAll(_systems.Select(system => RepeatAsync(() => call(system.Store), settings.WarmUp)));
+        await Task.WhenAll(_systems.Select(system => RepeatAsync(() => WaveAsync(system.Store), settings.WarmUp)));
         List<double>[] micros = [.. _systems.Select(_ => new List<double>())];
         foreach ((_, (int at, (BenchServer server, EtcdStore store))) in settings.Turns(_systems.Index()))
         {
             TimeSpan before = ProcessClock.Read(server.ProcessId);
-            int calls = await RepeatAsync(() => call(store), settings.Duration < LongestRound ? settings.Duration : LongestRound);
-            micros[at].Add((ProcessClock.Read(server.ProcessId) - before).TotalMicroseconds / calls);
+            int waves = await RepeatAsync(() => WaveAsync(store), settings.Duration < LongestRound ? settings.Duration : LongestRound);
+            micros[at].Add((ProcessClock.Read(server.ProcessId) - before).TotalMicroseconds / waves / atOnce);
         }
 
         _costs.Add(Summarise(load, goal, micros[0], micros.ElementAtOrDefault(1)));

@@ -15,6 +15,7 @@ namespace RaftKv.Bench.Costs;
 public sealed class EtcdStore(ClientEndpoint server, CancellationToken cancellation, LoadPlan? login = null) : IDisposable
 {
     public const int KeysOfPage = 500;
+    public const int KeysOfFolder = 10;
     private const string Kv = "/etcdserverpb.KV/";
     private const string Lease = "/etcdserverpb.Lease/";
 
@@ -41,6 +42,23 @@ public sealed class EtcdStore(ClientEndpoint server, CancellationToken cancellat
         return ManyAsync(chunks.Length, atOnce: 8, at => CallAsync(
             Kv + "Txn", new TxnRequest { Success = { chunks[at].Select(key => new RequestOp { RequestPut = Put(prefix, key, valueBytes) }) } },
             TxnResponse.Parser));
+    }
+
+    /// <summary>Puts <see cref="KeysOfFolder"/> keys into each of so many folders below the prefix.</summary>
+    public Task PutFoldersAsync(string prefix, int folders, int valueBytes) => ManyAsync(folders * KeysOfFolder, PutsAtOnce, at =>
+        CallAsync(Kv + "Put", Put(FolderOf(prefix, at / KeysOfFolder), at % KeysOfFolder, valueBytes), PutResponse.Parser));
+
+    /// <summary>Returns the prefix of one of the folders of <see cref="PutFoldersAsync"/>.</summary>
+    public static string FolderOf(string prefix, int number) => $"{prefix}{number:x8}/";
+
+    /// <summary>Counts the keys with the prefix, and reads up to <paramref name="rows"/> of them.</summary>
+    public async Task CountAsync(string prefix, int keys, int rows)
+    {
+        RangeRequest request = Range(prefix, limit: rows);
+        request.CountOnly = rows == 0;
+        RangeResponse answer = await CallAsync(Kv + "Range", request, RangeResponse.Parser);
+        Expect("keys counted", keys, answer.Count);
+        Expect("keys", Math.Min(keys, rows), answer.Kvs.Count);
     }
 
     /// <summary>Writes the keys with the numbers below <paramref name="keys"/>, and deletes them.</summary>
