@@ -446,6 +446,9 @@ public enum Mutant
     /// <summary>A node that falls behind in applying entries counts as healthy.</summary>
     ApplyLagIsIgnored,
 
+    /// <summary>A put fetches its lease's ticket although the admission window is full.</summary>
+    TicketsFetchedUnadmitted,
+
     /// <summary>A node gathers decisions to forget although the home shard may have a member of release 1.2.</summary>
     ListOfDecisionsBeforeUpgrade,
 

@@ -14,6 +14,7 @@ internal sealed class Overload(CallKind kind)
     private const string Share = "share of peak";
     private const string Afterwards = "p90 after to before";
     private const int Factor = 10;
+    private const int Waves = 4;
     private const double LeastShare = 0.7;
     private const double AllowedSlowdown = 3;
 
@@ -40,7 +41,10 @@ internal sealed class Overload(CallKind kind)
             ?? throw new FailoverFailedException("steady calls fail even before the crowd arrives, so there is nothing to compare with");
 
         int clients = Factor * saturating;
-        (double rate, long failed, LoggedCall[] calls) = await CrowdAsync(servers, clients, EtcdCaller.Timeout, Crowded, stop);
+
+        // A call of several requests passes through them in waves. Its rate shows only when each client has made several calls.
+        TimeSpan measured = TimeSpan.FromSeconds(Math.Clamp(Waves * clients / Math.Max(1, peak), Crowded.TotalSeconds, 60));
+        (double rate, long failed, LoggedCall[] calls) = await CrowdAsync(servers, clients, EtcdCaller.Timeout, measured, stop);
         double after = await LatencyAsync(servers, stop) ?? EtcdCaller.Timeout.TotalMilliseconds;
 
         // The servers are warmer now, so the first peak alone would flatter them.

@@ -31,7 +31,7 @@ internal sealed class TicketCache
 
     /// <summary>
     /// Returns a ticket (proof that a lease exists) for each lease that these puts use from another shard. Tickets that are not cached are
-    /// fetched from the shards that store the leases.
+    /// fetched from the shards that store the leases, once the admission window has room.
     /// </summary>
     /// <param name="mustRefresh">Whether to fetch every ticket again, because a shard has reported one as missing or outdated.</param>
     /// <param name="user">
@@ -39,7 +39,7 @@ internal sealed class TicketCache
     /// </param>
     public async Pending<List<LeaseTicket>> GetAsync(PlanCalls calls, IEnumerable<UsedRange> puts, bool mustRefresh, ulong user)
     {
-        List<Pending<LeaseTicket>> fetches = [];
+        List<LeaseTicket> missing = [];
         List<LeaseTicket> tickets = [];
         foreach (IGrouping<long, UsedRange> lease in puts.Where(put => HasRemoteLease(put, calls.Map)).GroupBy(static put => put.Lease))
         {
@@ -57,9 +57,20 @@ internal sealed class TicketCache
             // this, so the first attempt goes without a ticket.
             bool mayBeLocal = !isCached && lease.All(static put => KeyHash.IsTagged(put.Keys.Start.Span));
             if (isUsable && !mustRefresh) tickets.Add(cached.Ticket);
-            else if (mustRefresh || !mayBeLocal) fetches.Add(FetchAsync(calls, lease.Key, spread, user));
+            else if (mustRefresh || !mayBeLocal) missing.Add(new LeaseTicket(LeaseName.Of(lease.Key), 0, spread));
         }
 
+        if (missing.Count == 0) return tickets;
+
+        // A crowd of new leases, as locks cause it, would otherwise congest the leaders and leave no room for the revokes that end them.
+        ShardDescription[] homes = [.. missing.Select(ticket => calls.Map.ByHash(ticket.Lease.Home))];
+        KvResponse? refusal =
+#if MUTANTS
+            Mutants.On(Mutant.TicketsFetchedUnadmitted) ? null :
+#endif
+            await calls.Host.Window.EnterAsync(homes, calls.Client);
+        if (refusal is not null) throw new PlanFailedException(refusal);
+        Pending<LeaseTicket>[] fetches = [.. missing.Select(ticket => FetchAsync(calls, ticket, user))];
         foreach (Pending<LeaseTicket> fetch in fetches) tickets.Add(await fetch);
         return tickets;
     }
@@ -69,10 +80,10 @@ internal sealed class TicketCache
     /// the method returns a ticket that says so instead of failing. The transaction may still succeed, because it may use the lease only in
     /// a branch that does not run.
     /// </summary>
-    private async Pending<LeaseTicket> FetchAsync(PlanCalls calls, long leaseId, ulong spread, ulong user)
+    private async Pending<LeaseTicket> FetchAsync(PlanCalls calls, LeaseTicket ticket, ulong user)
     {
-        LeaseTicket ticket = new(LeaseName.Of(leaseId), 0, spread);
-        KvResponse answer = await calls.Send(ticket.ToAdmit(), ticket.Lease.Home);
+        (long leaseId, ulong home) = (ticket.Lease.Id, ticket.Lease.Home);
+        KvResponse answer = await calls.Host.Window.Track(calls.Map.ByHash(home).Id, calls.Send(ticket.ToAdmit(), home));
         _byLease.Remove(leaseId);
         if (answer.Error == ErrorCode.LeaseNotFound) return ticket;
         if (answer.Error is not null) throw new PlanFailedException(TxnPlan.AsNotApplied(answer));

@@ -28,8 +28,11 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
     /// </summary>
     public bool MayHaveClaim { get; set; }
 
-    /// <summary>Whether the request is a step of a cross-shard transaction, whose answer must say if this node is congested.</summary>
+    /// <summary>Whether the request is a step of a cross-shard transaction.</summary>
     public bool IsTxnStep { get; set; }
+
+    /// <summary>Whether the answer must say if this node is congested, because the request counts in its sender's window.</summary>
+    public bool ReportsCongestion { get; set; }
 
     public bool IsScan { get; set; }
 
@@ -85,7 +88,7 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
         if (result is Conflicted { Conflict.Kind: ConflictKind.Locked } locked) AddClaim(group, locked);
         else if (MayHaveClaim && result is not Conflicted) RemoveClaim(group);
         KvResponse response = AnswersOf(group, term).Describe(index, result);
-        Complete(IsTxnStep && Router.Probe.IsCongested ? response with { IsCongested = true } : response);
+        Complete(ReportsCongestion && Router.Probe.IsCongested ? response with { IsCongested = true } : response);
     }
 
     public void OnEnded(GroupId group, TransferResult result) => Complete(AnswersOf(group, result.Term).Describe(result));

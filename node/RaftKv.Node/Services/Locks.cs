@@ -231,7 +231,9 @@ internal sealed class Locks(
             catch (ApiException problem) when (problem.Error.Retryable && problem.Error != ErrorCode.OutOfSpace)
             {
                 if (problem.Error == ErrorCode.OutcomeUnknown) unknown = PlaceMayRemain();
-                if (BootClock.NowMicros >= deadline) throw unknown ?? problem;
+
+                // An overloaded node has let the call wait for most of its time, so another attempt would start too late to finish.
+                if (problem.Error == ErrorCode.Overloaded || BootClock.NowMicros >= deadline) throw unknown ?? problem;
                 await backoff.PauseAsync(gone);
             }
         }

@@ -64,6 +64,16 @@ public sealed class TicketCacheTests
         Assert.Equal(ErrorCode.Deadline, Assert.Throws<PlanFailedException>(() => ResultOf(tickets)).Answer.Error);
     }
 
+    [Fact]
+    public void A_ticket_is_fetched_only_when_the_admission_window_has_room()
+    {
+        PlanRig rig = new(maxWindowSteps: 1);
+        foreach (long lease in (long[])[LeaseInShard1, LeaseInShard1 + 1])
+            rig.Offer(new KvRequest(KvOperation.Put, Entries.Bytes(KeyIn(2))) { Lease = lease });
+        rig.Expect(KvOperation.Admit, 1).Fail(ErrorCode.NoLeader);
+        rig.Expect(KvOperation.Admit, 1);
+    }
+
     private Pending<List<LeaseTicket>> Get(string key, bool mustRefresh = false, ulong user = Owner)
     {
         UsedRange put = new(new EtcdRange(Entries.Bytes(key), null), KeyUse.Put, LeaseInShard1);

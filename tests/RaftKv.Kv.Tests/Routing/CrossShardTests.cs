@@ -79,18 +79,22 @@ public sealed class CrossShardTests
         Assert.InRange(node.TakeForwards()[^1].RemainingMicros, 3_000_000UL, 4_000_000UL);
     }
 
-    [Fact]
-    public void A_leader_flags_its_answers_to_steps_only_while_work_waits_long_for_apply()
+    [Theory]
+    [InlineData(KvOperation.Resolve)]
+    [InlineData(KvOperation.Admit)]
+    public void A_leader_flags_its_answers_to_steps_only_while_work_waits_long_for_apply(KvOperation operation)
     {
         SequencedNode node = new();
-        KvRequest abort = new Resolution(ResolutionKind.Abort, new TxnId(5, 1, 1, 0), Hash: 0).ToRequest();
-        node.Host.Worker.OnFrame(RouterNode.N2, FrameKind.Forward, RouterNode.ForwardBody(1, abort));
+        KvRequest step = operation == KvOperation.Admit
+            ? new LeaseTicket(LeaseName.Of(7), 0, Spread: 1).ToAdmit()
+            : new Resolution(ResolutionKind.Abort, new TxnId(5, 1, 1, 0), Hash: 0).ToRequest();
+        node.Host.Worker.OnFrame(RouterNode.N2, FrameKind.Forward, RouterNode.ForwardBody(1, step));
         node.Step();
         node.After(150_000);
         Assert.True(Assert.Single(node.TakeAnswers()).Response.IsCongested);
 
         node.Tick();
-        node.Forwarded(2, abort);
+        node.Forwarded(2, step);
         Assert.False(Assert.Single(node.TakeAnswers()).Response.IsCongested);
     }
 
