@@ -5,7 +5,9 @@ using Spectre.Console;
 
 namespace RaftKv.Shardctl.Tests;
 
-/// <summary>Runs a command in a pipe: what it writes and what it ends with. It runs in this process, unless another shardctl is named.</summary>
+/// <summary>
+/// Runs a command in a pipe: what it writes and what it ends with. It runs in this process, unless another shardctl is named.
+/// </summary>
 internal static class Shardctl
 {
     internal sealed record Ended(int ExitCode, string Out, string Error);

@@ -26,7 +26,8 @@ internal static class Splits
 
         // A shard of twice the limit has waited long enough: its nodes purge more slowly than clients write.
         bool takesTurns = shard.LiveBytes > SmallShardBytes && shard.LiveBytes / 2 <= board.Settings.MaxShardBytes && !IsHot(board, shard);
-        if (takesTurns && Array.Find(shard.Voters, IsSplitting) is { } busy) return No($"{busy.Name} is still cleaning up after another split");
+        if (takesTurns && Array.Find(shard.Voters, IsSplitting) is { } busy)
+            return No($"{busy.Name} is still cleaning up after another split");
 
         ulong middle = shard.Status.Report!.MiddleHash;
         if (IsLarge(board, shard) && shard.Record.CanCutAt(middle)) return new Cut(middle, OperationReason.Size);

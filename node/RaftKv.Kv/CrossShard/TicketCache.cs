@@ -21,8 +21,8 @@ internal sealed class TicketCache
         put.Lease != 0 && map.ByHash(LeaseName.Of(put.Lease).Home).Id != map.ByKey(put.Keys.Start.Span).Id;
 
     /// <summary>
-    /// Forgets a lease that is being revoked, and returns the hashes that its keys may have, as a <see cref="LeaseSpread"/>. Returns zero if
-    /// they are not known here, or if the lease is another user's.
+    /// Forgets a lease that is being revoked, and returns the hashes that its keys may have, as a <see cref="LeaseSpread"/>. Returns zero
+    /// if they are not known here, or if the lease is another user's.
     /// </summary>
     public ulong TakeSpreadOf(LeaseName lease, ulong user) =>
         _byLease.Remove(lease.Id, out var cached) && cached.Ticket.Lease == lease && !LeaseState.Excludes(cached.Owner, user)

@@ -45,7 +45,9 @@ public enum ResolutionKind : byte
 /// payload of a <see cref="KvOperation.Resolve"/> request. Shards tolerate messages that arrive twice or late.
 /// </summary>
 /// <param name="Hash">A key hash in the target shard's range. The request is routed by this hash, and any other shard refuses it.</param>
-/// <remarks><code>kind u8 | id | hash u64 | decision (optional; only a commit has one) | if there are any: list of further ids</code></remarks>
+/// <remarks>
+/// <code>kind u8 | id | hash u64 | decision (optional; only a commit has one) | if there are any: list of further ids</code>
+/// </remarks>
 public sealed record Resolution(ResolutionKind Kind, TxnId Id, ulong Hash, TxnDecision? Decision = null)
 {
     /// <summary>Further transactions whose decisions a <see cref="ResolutionKind.Forget"/> deletes, from feature level 3 on.</summary>

@@ -135,7 +135,9 @@ internal sealed class ShardFeed(WatchHub hub, HashRange shard, ulong next)
 
     private void ChooseKeys() => _only = _locked is null ? _keys.Only : WithoutLocked(_keys.Only ?? KeyRanges.Of([_keys.Hull])!);
 
-    /// <summary>Call this only when the feed has caught up, because <see cref="FeedReserve"/> keeps changes for the keys as they were.</summary>
+    /// <summary>
+    /// Call this only when the feed has caught up, because <see cref="FeedReserve"/> keeps changes for the keys as they were.
+    /// </summary>
     private void DropUnwatchedKeys()
     {
         if (_unwatchedBytes < (hub.Options.ChunkBytes / 4) + ((long)hub.Watchers * UnwatchedBytesPerWatcher)) return;

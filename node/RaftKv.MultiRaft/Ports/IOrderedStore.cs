@@ -51,7 +51,9 @@ public interface IOrderedStore : IDisposable
     {
     }
 
-    /// <summary>Many rows are about to be deleted in steps. Until <see cref="BeginReclaim"/>, only a full disk is worth a rewrite.</summary>
+    /// <summary>
+    /// Many rows are about to be deleted in steps. Until <see cref="BeginReclaim"/>, only a full disk is worth a rewrite.
+    /// </summary>
     void DeferReclaim()
     {
     }

@@ -52,7 +52,9 @@ internal sealed record ResourcePlan(long? MemoryBytes, int Processors)
         long more => Math.Max(more / 2, more - Limits.Gibi), // The rows of the largest request lie both in the heap and in a memtable.
     };
 
-    /// <summary>Without a limit the cache stays small, because the memory may be meant for others. The kernel then caches the files.</summary>
+    /// <summary>
+    /// Without a limit the cache stays small, because the memory may be meant for others. The kernel then caches the files.
+    /// </summary>
     public long BlockCacheBytes => Scaled(64 * Mebi, floor: 8 * Mebi) + (SpareBytes / 8);
 
     /// <summary>A smaller budget would flush files so small that compactions do not keep up.</summary>

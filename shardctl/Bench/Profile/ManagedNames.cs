@@ -31,7 +31,9 @@ internal sealed partial class ManagedNames
         return index >= 0 && address < _methods[index].End ? Shorten(_methods[index].Signature) : null;
     }
 
-    /// <summary>Keeps type and method of <c>Assembly_Namespace_Type_1&lt;Argument&gt;__Method</c>, and leaves other symbols alone.</summary>
+    /// <summary>
+    /// Keeps type and method of <c>Assembly_Namespace_Type_1&lt;Argument&gt;__Method</c>, and leaves other symbols alone.
+    /// </summary>
     public static string OfNativeSymbol(string symbol) => NativeSymbol().Match(symbol) is { Success: true, Groups: var parts }
         ? $"{parts["type"].Value.Replace('_', '.')}.{parts["method"]}"
         : symbol;

@@ -19,7 +19,8 @@ internal static class KubernetesSuite
     {
         int objects = settings.Scaled(1_000);
         Dictionary<int, KubernetesResult> bySeed = [];
-        ImmutableArray<CaseOutput> cases = await SideBySide.RunAsync(settings.ForEtcdApi(), CasesOf, progress, cancellation, Shards, isSecure);
+        ImmutableArray<CaseOutput> cases =
+            await SideBySide.RunAsync(settings.ForEtcdApi(), CasesOf, progress, cancellation, Shards, isSecure);
         List<FigureOutput> figures = [];
         List<FindingOutput> findings = [];
         foreach (CaseOutput own in cases.Where(one => one.System == CompareSettings.RaftKv))

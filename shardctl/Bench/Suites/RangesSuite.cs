@@ -3,7 +3,9 @@ using RaftKv.Bench.Costs;
 
 namespace RaftKv.Shardctl.Bench.Suites;
 
-/// <summary>What a range costs over overwritten and over large values, and what counts, small ranges and locks cost on many shards.</summary>
+/// <summary>
+/// What a range costs over overwritten and over large values, and what counts, small ranges and locks cost on many shards.
+/// </summary>
 internal static class RangesSuite
 {
     public const string Name = "ranges";
@@ -32,12 +34,14 @@ internal static class RangesSuite
 
         async Task MeasureAsync()
         {
-            await rounds.PrepareAsync($"writing keys to {shards} shards", store => store.PutFoldersAsync(Folders, folders, FolderValueBytes));
+            int keys = Few * folders;
+            await rounds.PrepareAsync($"filling {shards} shards", store => store.PutFoldersAsync(Folders, folders, FolderValueBytes));
             foreach ((string call, int rows) in ((string, int)[])[("count", 0), ("first key", 1), ("first page", EtcdStore.KeysOfPage)])
-                await rounds.MeasureAsync($"{shards} shards: {call} of {Few * folders}", 0.5, store => store.CountAsync(Folders, Few * folders, rows));
+                await rounds.MeasureAsync($"{shards} shards: {call} of {keys}", 0.5, store => store.CountAsync(Folders, keys, rows));
             await rounds.MeasureAsync(
                 $"{shards} shards: {Few} keys", smallGoal,
-                store => store.ReadAllAsync(EtcdStore.FolderOf(Folders, Random.Shared.Next(folders)), Few, FolderValueBytes), SmallCallsAtOnce);
+                store => store.ReadAllAsync(EtcdStore.FolderOf(Folders, Random.Shared.Next(folders)), Few, FolderValueBytes),
+                SmallCallsAtOnce);
             await rounds.MeasureAsync(
                 $"{shards} shards: lock cycle", smallGoal,
                 store => store.CycleLockAsync(EtcdStore.FolderOf("locks/", Random.Shared.Next())), SmallCallsAtOnce);

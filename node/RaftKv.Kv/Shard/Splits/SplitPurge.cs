@@ -14,7 +14,9 @@ internal sealed class SplitPurge(ShardBatch shard, VersionStore versions)
 {
     private const ulong PauseMillis = 100;
 
-    /// <summary>After this many steps the purge is a long one, and pauses between its steps only while clients write to the shard.</summary>
+    /// <summary>
+    /// After this many steps the purge is a long one, and pauses between its steps only while clients write to the shard.
+    /// </summary>
     private const int LongSteps = 32;
 
     private readonly ByteWriter _key = new();

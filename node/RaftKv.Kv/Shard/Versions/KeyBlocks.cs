@@ -71,7 +71,8 @@ internal sealed class KeyBlocks(long cacheBytes, int minKeys)
     {
         int at = _blocks.IndexFrom(scanned.Start);
         if (Contains(at, scanned.Start)) Cut(at, scanned, steps);
-        else if (steps >= minKeys || (at > 0 && AreEqual(_blocks[at - 1].End, scanned.Start)) || Precedes(scanned, at)) Replace(at, 0, scanned);
+        else if (steps >= minKeys || (at > 0 && AreEqual(_blocks[at - 1].End, scanned.Start)) || Precedes(scanned, at))
+            Replace(at, 0, scanned);
         if (_bytes > MaxBytes) Shrink();
     }
 

@@ -11,7 +11,8 @@ internal sealed class KeyCounter(ShardBatch shard, VersionStore versions)
         ulong count = 0;
         for (long lastStep = versions.Scan.Steps + maxSteps; versions.Scan.Steps < lastStep;)
         {
-            (long keys, start) = versions.Blocks.Sum(start, end, revision) is { } known ? (known.Count, known.End) : Scan(start, end, revision);
+            (long keys, start) =
+                versions.Blocks.Sum(start, end, revision) is { } known ? (known.Count, known.End) : Scan(start, end, revision);
             count += (ulong)keys;
             if (start.AsSpan().SequenceEqual(end)) return (count, null);
         }
