@@ -54,7 +54,7 @@ start_cluster() {
   while is_taken "$port"; do port=$((port + 100)); done
   env -i PATH=/usr/bin:/bin "$root/bin/shardctl" playground --data-dir "$place/data" --client-port "$port" >"$place/cluster.log" 2>&1 &
   cluster=$!
-  until grep -q 'ready after' "$place/cluster.log"; do
+  until grep -qs 'ready after' "$place/cluster.log"; do
     kill -0 "$cluster" || { cat "$place/cluster.log"; return 1; }
     sleep 0.2
   done
@@ -146,7 +146,7 @@ fetch_foreign_libssl() (
   local architecture=${foreign#linux-}
   local options=(-qq -o Dir::State="$PWD" -o Dir::State::Status=/dev/null -o Dir::Cache="$PWD" -o APT::Sandbox::User="$(id -un)"
     -o APT::Architecture="${architecture/x64/amd64}" -o APT::Architectures="${architecture/x64/amd64}")
-  apt-get "${options[@]}" update && apt-get "${options[@]}" download '?name(^libssl3(t64)?$)' && dpkg-deb --extract libssl3*.deb .
+  apt-get "${options[@]}" update && apt-get "${options[@]}" download '?name(^libssl3)' && dpkg-deb --extract libssl3*.deb .
 )
 
 foreign() {
