@@ -205,6 +205,9 @@ internal sealed class Locks(
     {
         var (queue, lease, value, fence) = contender;
         Backoff backoff = new();
+
+        // The admission window refuses a call after at least a quarter of its time. Queueing again would start it too late to finish.
+        long overloadDeadline = deadline - (3 * (deadline - BootClock.NowMicros) / 4);
         for (ApiException? unknown = null; ;)
         {
             try
@@ -231,9 +234,7 @@ internal sealed class Locks(
             catch (ApiException problem) when (problem.Error.Retryable && problem.Error != ErrorCode.OutOfSpace)
             {
                 if (problem.Error == ErrorCode.OutcomeUnknown) unknown = PlaceMayRemain();
-
-                // An overloaded node has let the call wait for most of its time, so another attempt would start too late to finish.
-                if (problem.Error == ErrorCode.Overloaded || BootClock.NowMicros >= deadline) throw unknown ?? problem;
+                if (BootClock.NowMicros >= (problem.Error == ErrorCode.Overloaded ? overloadDeadline : deadline)) throw unknown ?? problem;
                 await backoff.PauseAsync(gone);
             }
         }
