@@ -36,6 +36,9 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
 
     public bool IsScan { get; set; }
 
+    /// <summary>Tells whether the operation is a read that may pass many keys.</summary>
+    public static bool Scans(KvOperation operation) => operation is KvOperation.List or KvOperation.EtcdList;
+
     /// <summary>Whether the call still waits for this attempt, and has not started a later one. Only STEP may read this.</summary>
     public virtual bool IsCurrent => true;
 

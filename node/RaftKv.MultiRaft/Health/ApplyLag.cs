@@ -4,7 +4,7 @@ namespace RaftKv.MultiRaft.Health;
 /// <remarks>APPLY only counts what it finishes, without a clock or a lock. STEP owns the rest.</remarks>
 internal sealed class ApplyLag
 {
-    /// <summary>For each tick that found new work: how much had been queued by then.</summary>
+    /// <summary>Each entry records the time of a tick that found new work, and the total queued by then.</summary>
     private readonly Queue<(long Queued, long At)> _ticks = new();
     private long _queued;
     private long _queuedAtLastTick;

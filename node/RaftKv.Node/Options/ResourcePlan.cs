@@ -60,7 +60,7 @@ internal sealed record ResourcePlan(long? MemoryBytes, int Processors)
     /// <summary>A smaller budget would flush files so small that compactions do not keep up.</summary>
     public long MemtableBytes => Scaled(64 * Mebi, floor: 16 * Mebi);
 
-    /// <summary>For all shards together, in equal shares. 64 MiB hold a million short keys. Large stores take a multiple.</summary>
+    /// <summary>The shards share this cache equally. 64 MiB hold a million short keys, and a large limit allows more.</summary>
     public long VersionCacheBytes => Scaled(64 * Mebi, floor: 4 * Mebi) + Math.Min(SpareBytes / 128, 128 * Mebi);
 
     public int CompactionThreads => Math.Clamp(Processors / 4, 1, 8);
