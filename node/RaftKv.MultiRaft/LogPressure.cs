@@ -31,7 +31,7 @@ internal sealed class LogPressure(IRaftLog log)
     {
         LogUsage usage = log.Usage;
         _pinning = usage.Bytes > usage.BudgetBytes / 2 ? log.PinningOldest : [];
-        _givesWay = usage.Bytes > usage.MaxHeldBytes ? WhoGivesWay(replicas, usage.MaxHeldBytes) : null;
+        _givesWay = usage.Bytes > usage.MaxHeldBytes(snapshotBytes: 0) ? WhoGivesWay(replicas, usage) : null;
     }
 
     /// <summary>The group's old entries keep the node's log from being freed.</summary>
@@ -40,8 +40,13 @@ internal sealed class LogPressure(IRaftLog log)
     /// <summary>The group must cut its log although a follower needs it.</summary>
     public bool MustGiveWay(HostedReplica replica) => replica == _givesWay;
 
-    private static HostedReplica? WhoGivesWay(IEnumerable<HostedReplica> replicas, long maxHeldBytes)
+    private static HostedReplica? WhoGivesWay(IEnumerable<HostedReplica> replicas, LogUsage usage)
     {
+        long snapshotBytes = replicas.Sum(static replica => replica.Compaction.SnapshotBytes);
+#if MUTANTS
+        if (Mutants.On(Mutant.LargeSnapshotGetsNoLogRoom)) snapshotBytes = 0;
+#endif
+        long maxHeldBytes = usage.MaxHeldBytes(snapshotBytes);
         long sum = 0;
         HostedReplica? first = null;
         (long GaveWayAt, long Held) highest = default;

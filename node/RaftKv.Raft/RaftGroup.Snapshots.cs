@@ -12,6 +12,8 @@ public sealed partial class RaftGroup
     /// <summary>Whether the store that covers the log's start is not the one applied to yet.</summary>
     public bool IsInstalling => _installing > LogIndex.Zero;
 
+    public bool IsSendingSnapshot => _progress.Exists(static progress => progress.State == ProgressState.Snapshot);
+
     /// <summary>
     /// The highest index that the log can be cut to without costing a follower a snapshot: behind it lies what a follower in contact still
     /// lacks, or what follows the snapshot on its way to one. The last index if nobody lacks anything, and on a replica that does not lead.

@@ -25,6 +25,9 @@ public sealed record RaftLogOptions
     /// </summary>
     public long BudgetBytes { get; init; } = 1024L * 1024 * 1024;
 
+    /// <summary>The size up to which the process has file descriptors for the segments. Followers may not make the log larger.</summary>
+    public long MaxBytes { get; init; } = long.MaxValue;
+
     /// <summary>
     /// Zeros written ahead of the end of a new file, so that most syncs overwrite allocated blocks and need no journal commit: that takes
     /// half the time. A recycled file has its blocks already. The batch that comes to the end of the zeros waits until new ones are on the

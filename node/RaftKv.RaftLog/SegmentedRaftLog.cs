@@ -53,7 +53,7 @@ public sealed class SegmentedRaftLog : IRaftLog
     public ulong LastBatch => _nextBatch - 1;
 
     /// <inheritdoc/>
-    public LogUsage Usage => new(_segments.Bytes, _options.BudgetBytes) { FreeBytes = _segments.FreeBytes };
+    public LogUsage Usage => new(_segments.Bytes, _options.BudgetBytes) { FreeBytes = _segments.FreeBytes, MaxBytes = _options.MaxBytes };
 
     /// <inheritdoc/>
     public IReadOnlyList<GroupId> PinningOldest => _live.WithEntriesIn(_segments.Oldest);

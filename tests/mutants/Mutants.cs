@@ -446,6 +446,9 @@ public enum Mutant
     /// <summary>A node that falls behind in applying entries counts as healthy.</summary>
     ApplyLagIsIgnored,
 
+    /// <summary>The log keeps no more for a follower with a large snapshot than for one with a small snapshot.</summary>
+    LargeSnapshotGetsNoLogRoom,
+
     /// <summary>A put fetches its lease's ticket although the admission window is full.</summary>
     TicketsFetchedUnadmitted,
 

@@ -70,12 +70,16 @@ public readonly record struct LogUsage(long Bytes, long BudgetBytes)
     /// <summary>What the log's disk had free when the newest segment was begun.</summary>
     public long FreeBytes { get; init; } = long.MaxValue;
 
+    /// <summary>The size up to which the process has file descriptors for the log's segments.</summary>
+    public long MaxBytes { get; init; } = long.MaxValue;
+
     /// <summary>
-    /// So many bytes of entries may stay only because followers need them. The log takes up to twice of that, since what counts is carried
-    /// forward only once as much does not. That is four times the budget, unless the disk has little room: then at most about half of what
-    /// there was, though never less than the budget.
+    /// How many bytes of entries may stay only because followers need them: twice the budget, plus the size of the snapshots that those
+    /// followers got. So a follower catches up whenever its snapshot travels faster than clients write. The log takes up to twice this
+    /// limit, but stays within <see cref="MaxBytes"/> and about half of the disk's free space. It may always take its budget.
     /// </summary>
-    public long MaxHeldBytes => Math.Clamp(FreeBytes / 2, BudgetBytes / 2, 2 * BudgetBytes);
+    public long MaxHeldBytes(long snapshotBytes) =>
+        Math.Clamp(Math.Min(FreeBytes, MaxBytes) / 2, BudgetBytes / 2, (2 * BudgetBytes) + snapshotBytes);
 }
 
 /// <summary>Who this data directory belongs to.</summary>

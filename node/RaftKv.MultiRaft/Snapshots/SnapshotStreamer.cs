@@ -212,7 +212,7 @@ public sealed partial class SnapshotStreamer : IDisposable
             OutgoingSnapshot outgoing = new(replica, send.To, _numbers.Next(), checkpoint, now);
             _outgoing.Add(outgoing);
             // Only now: the term must be at or above the one in which the checkpoint's last entry was committed.
-            _step.PostCheckpointMade(replica, new MadeCheckpoint(outgoing.Id, covered));
+            _step.PostCheckpointMade(replica, new MadeCheckpoint(outgoing.Id, covered, checkpoint.Files.Sum(file => file.Length)));
         }
         catch (Exception failure) when (IsFailureOfFiles(failure))
         {
@@ -519,7 +519,7 @@ internal sealed record FrameArrived(NodeId From, FrameKind Kind, byte[] Body) : 
 internal sealed record SendSnapshot(HostedReplica Replica, Member To) : SnapshotWork;
 
 /// <summary>The checkpoint of that transfer covers the log up to <paramref name="Index"/>, and perhaps more.</summary>
-internal sealed record MadeCheckpoint(SnapshotId Id, LogIndex Index);
+internal sealed record MadeCheckpoint(SnapshotId Id, LogIndex Index, long Bytes);
 
 /// <summary>The checkpoint of that transfer was made at or before this term.</summary>
 internal sealed record OfferSnapshot(SnapshotId Id, Term Term) : SnapshotWork;

@@ -33,7 +33,8 @@ internal static class NodeBoot
     /// InvariantViolatedException, and what <see cref="Joiner"/> and <see cref="FounderMeeting"/> throw.
     /// </summary>
     public static async Task<BootedNode> RunAsync(
-        NodeOptions options, BoundPorts ports, DataDirectory directory, RocksShardStores stores, NewShards newShards, Joiner? joiner)
+        NodeOptions options, DescriptorPlan files, BoundPorts ports, DataDirectory directory, RocksShardStores stores, NewShards newShards,
+        Joiner? joiner)
     {
         DataDirectory.RefuseIfRestoring(directory.Path); // Again, now that the directory is locked.
         directory.MoveIn();
@@ -43,7 +44,8 @@ internal static class NodeBoot
         if (disk.List().Count == 0 && stores.List() is { Count: > 0 } orphans)
             throw new StartRefusedException($"{directory.Shards} holds {orphans.Count} stores, but {directory.Log} holds no segment: the raft log was lost");
 
-        RaftLogOptions logOptions = RaftLogOptions.ForSegmentsOf(options.SegmentBytes);
+        RaftLogOptions logOptions =
+            RaftLogOptions.ForSegmentsOf(options.SegmentBytes) with { MaxBytes = files.MaxLogBytes(options.SegmentBytes) };
         RecoveryNote note = directory.ReadRecovery();
         if (note is { Stage: RecoveryStage.Ordered, Order: { } order })
         {
@@ -70,7 +72,7 @@ internal static class NodeBoot
                 log.Dispose();
                 directory.Erase();
                 await ports.Wait.PauseAsync("to join again", "this node was removed from its cluster, and has emptied its data directory");
-                return await RunAsync(options, ports, directory, stores, newShards, joiner);
+                return await RunAsync(options, files, ports, directory, stores, newShards, joiner);
             }
 
             directory.ForgetFoundingDisk();

@@ -212,7 +212,7 @@ internal sealed partial class NodeProcess : IAsyncDisposable
         RocksEnvironment rocks = new(plan.BlockCacheBytes, plan.MemtableBytes, plan.CompactionThreads) { PacksIndexes = plan.IsScarce };
         RocksShardStores stores = new(directory.Shards, rocks, RocksStoreOptions.Default with { MaxOpenFiles = files.TableFilesPerStore }, options.Limits);
         NewShards newShards = new(new RocksShardStores(directory.Recovering, rocks, RocksStoreOptions.Default, options.Limits), Limits.Default);
-        BootedNode node = await NodeBoot.RunAsync(options, ports, directory, stores, newShards, joiner);
+        BootedNode node = await NodeBoot.RunAsync(options, files, ports, directory, stores, newShards, joiner);
         NodeProcess process = new(options, files, ports, directory, rocks, node, stores, newShards, auditLog, alarms, loggers, levels);
         process._pumps.Start();
         process._links.Start();

@@ -41,9 +41,13 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
     /// </summary>
     private const int OfPeer = 6;
     private const int LeastConnections = 64;
+    private const int SpareSegments = 8;
 
     /// <summary>How many stores the plan has room for, those that moves and splits may bring included.</summary>
     public int Stores { get; init; }
+
+    /// <summary>The size up to which the raft log has file descriptors.</summary>
+    public long MaxLogBytes(long segmentBytes) => (OfLog(segmentBytes) - SpareSegments + MoreOfLog(Limit, segmentBytes)) * segmentBytes;
 
     /// <summary>
     /// Raises the process's limit as far as it may, and shares it out. Throws <see cref="OptionException"/> if the limit is too low for the
@@ -86,7 +90,7 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
         if (limit < least)
             throw new OptionException($"this process may open {limit} files and needs {least}: {OfProcess} for itself, {ofLog} for the raft log, {ofStores} for {stores} stores, {ofPeers} for peers, {clients} for clients; raise its limit (ulimit -n)");
 
-        long spare = Math.Max(0, limit - least - MoreOfLog(segmentBytes));
+        long spare = Math.Max(0, limit - least - MoreOfLog(limit, segmentBytes));
 
         // A table file holds 16 MiB. A high limit lets a large store keep more of them open, and still leaves room for about 1,000 stores.
         long mostTableFiles = Math.Clamp(limit / 1_024, RocksStoreOptions.Default.MaxOpenFiles, 1_024);
@@ -96,10 +100,15 @@ internal sealed record DescriptorPlan(long Limit, int TableFilesPerStore, int Co
     }
 
     /// <summary>Twice its budget, for it grows on beyond that rather than refuse a write; and spare files.</summary>
-    private static long OfLog(long segmentBytes) => 2 * (RaftLogOptions.ForSegmentsOf(segmentBytes).BudgetBytes / segmentBytes) + 8;
+    private static long OfLog(long segmentBytes) =>
+        2 * (RaftLogOptions.ForSegmentsOf(segmentBytes).BudgetBytes / segmentBytes) + SpareSegments;
 
-    /// <summary>While followers need what is in it, the log may take four times its budget.</summary>
-    private static long MoreOfLog(long segmentBytes) => 2 * (RaftLogOptions.ForSegmentsOf(segmentBytes).BudgetBytes / segmentBytes);
+    /// <summary>
+    /// While followers need what is in it, the log may take four times its budget. A high limit lets it grow further while a large shard
+    /// is on the move.
+    /// </summary>
+    private static long MoreOfLog(long limit, long segmentBytes) =>
+        Math.Max(2 * (RaftLogOptions.ForSegmentsOf(segmentBytes).BudgetBytes / segmentBytes), Math.Min(limit / 512, 1_024));
 
     private static int StoresOf(NodeOptions options, NodeLayout layout)
     {

@@ -51,6 +51,9 @@ internal sealed class FakeMachine(GroupId group, LogIndex applied, Trace trace) 
     /// <summary>Runs when a checkpoint is made; may throw.</summary>
     public Action BeforeCheckpoint { get; set; } = static () => { };
 
+    /// <summary>The size of a checkpoint's file of rows.</summary>
+    public int RowBytes { get; set; } = FakeCheckpoint.UsualRowBytes;
+
     /// <summary>The checkpoints made, the disposed ones too.</summary>
     public List<FakeCheckpoint> Checkpoints { get; } = [];
 
@@ -89,7 +92,7 @@ internal sealed class FakeMachine(GroupId group, LogIndex applied, Trace trace) 
     {
         ObjectDisposedException.ThrowIf(IsDisposed, this);
         BeforeCheckpoint();
-        FakeCheckpoint checkpoint = new(FlushedApplied, FlushedTerm);
+        FakeCheckpoint checkpoint = new(FlushedApplied, FlushedTerm, RowBytes);
         Checkpoints.Add(checkpoint);
         return checkpoint;
     }
@@ -106,9 +109,11 @@ internal sealed class FakeMachine(GroupId group, LogIndex applied, Trace trace) 
 }
 
 /// <summary>The state after an index: that and its term in one file, bytes drawn from them in another, and empty files around.</summary>
-internal sealed class FakeCheckpoint(LogIndex index, Term term) : ICheckpoint
+internal sealed class FakeCheckpoint(LogIndex index, Term term, int rowBytes) : ICheckpoint
 {
-    private readonly SortedDictionary<string, byte[]> _files = FilesOf(index, term);
+    public const int UsualRowBytes = 40;
+
+    private readonly SortedDictionary<string, byte[]> _files = FilesOf(index, term, rowBytes);
 
     public LogIndex Index => index;
 
@@ -119,9 +124,9 @@ internal sealed class FakeCheckpoint(LogIndex index, Term term) : ICheckpoint
     /// <summary>Runs before each read; may throw.</summary>
     public Action BeforeRead { get; set; } = static () => { };
 
-    public static SortedDictionary<string, byte[]> FilesOf(LogIndex index, Term term)
+    public static SortedDictionary<string, byte[]> FilesOf(LogIndex index, Term term, int rowBytes = UsualRowBytes)
     {
-        byte[] rows = new byte[40];
+        byte[] rows = new byte[rowBytes];
         new Random((int)index.Value).NextBytes(rows);
         return new SortedDictionary<string, byte[]>(StringComparer.Ordinal)
         {
@@ -181,7 +186,8 @@ internal sealed class FakeStagedStore(FakeMachines machines, GroupId group, ulon
         machines.BeforeFinish();
         byte[] head = _files["d-index"].ToArray();
         (LogIndex Index, Term Term) at = (new LogIndex(BitConverter.ToUInt64(head)), new Term(BitConverter.ToUInt64(head, 8)));
-        Assert.Equal(FakeCheckpoint.FilesOf(at.Index, at.Term), _files.ToDictionary(file => file.Key, file => file.Value.ToArray()));
+        var expected = FakeCheckpoint.FilesOf(at.Index, at.Term, _files["b-rows"].Length);
+        Assert.Equal(expected, _files.ToDictionary(file => file.Key, file => file.Value.ToArray()));
         machines.Finished(group, generation, at);
     }
 

@@ -1,4 +1,3 @@
-using RaftKv.MultiRaft.Ports;
 using RaftKv.MultiRaft.Wire;
 using RaftKv.Raft;
 
@@ -90,6 +89,23 @@ public sealed class CatchingUpTests
         network.Until(() => AreTogether(network, 1));
     }
 
+    /// <summary>The same writes and budget, but the snapshot is as large as 60 entries, and so travels faster than clients write.</summary>
+    [Theory]
+    [InlineData(1_000, 1_000, true)]
+    [InlineData(60, 1_000, false)]
+    [InlineData(1_000, 60, false)]
+    public void A_large_snapshot_gets_as_much_log_as_its_own_size(int freeEntries, int maxEntries, bool hasRoom)
+    {
+        int rowBytes = 60 * s_entryBytes;
+        HostOptions options = TestNetwork.Options with { SnapshotChunkBytes = rowBytes / 4, SnapshotBytesPerSecond = rowBytes / 2 };
+        TestNetwork network = TestNetwork.Behind(options);
+        network.One.Machine.RowBytes = rowBytes;
+        network.One.Log.Usage = network.One.Log.Usage with { FreeBytes = freeEntries * s_entryBytes, MaxBytes = maxEntries * s_entryBytes };
+        Write(network, 1, ticks: 200, budget: 15);
+        Assert.Equal(hasRoom, AreTogether(network, 1));
+        Assert.Equal(hasRoom, network.Two.Host.Snapshots.Installed == 1);
+    }
+
     /// <summary>Each needs 40 entries, together they may have 100. If all gave way, all would begin anew, for ever.</summary>
     [Fact]
     public void Of_several_that_need_too_much_together_one_gives_way_until_the_others_have_caught_up()
@@ -125,7 +141,8 @@ public sealed class CatchingUpTests
                 entries += network.One.GroupOf(group).LastIndex.Value - network.One.GroupOf(group).SnapshotIndex.Value;
             }
 
-            network.One.Log.Usage = new LogUsage((long)entries * s_entryBytes, (long)budget * s_entryBytes);
+            network.One.Log.Usage =
+                network.One.Log.Usage with { Bytes = (long)entries * s_entryBytes, BudgetBytes = (long)budget * s_entryBytes };
             network.One.Log.PinningOldest = [.. Enumerable.Range(1, groups).Select(group => new GroupId((ulong)group))];
             network.Pass(Tick);
         }

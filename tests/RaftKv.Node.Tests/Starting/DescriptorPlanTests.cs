@@ -36,6 +36,13 @@ public sealed class DescriptorPlanTests
     }
 
     [Theory]
+    [InlineData(796, 4)]
+    [InlineData(65_536, 10)]
+    [InlineData(1 << 20, 66)]
+    public void A_high_limit_lets_the_log_grow_for_followers(long limit, long gibibytes) => Assert.Equal(
+        gibibytes << 30, DescriptorPlan.Share(limit, stores: 8, members: 3, Segment, maxConnections: 10_000).MaxLogBytes(Segment));
+
+    [Theory]
     [InlineData(0, 1, 65_536)]
     [InlineData(1, 3, 65_536)]
     [InlineData(64, 3, 1_048_576)]
