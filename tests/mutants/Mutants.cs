@@ -446,6 +446,21 @@ public enum Mutant
     /// <summary>A node that falls behind in applying entries counts as healthy.</summary>
     ApplyLagIsIgnored,
 
+    /// <summary>The feed of all shards makes a round for every write, although nobody watches the written keys.</summary>
+    QuietFeedNeverPauses,
+
+    /// <summary>A shard that has split since the plan looked it up is piggybacked with the watermark of one half.</summary>
+    PiggybackOfOutdatedShard,
+
+    /// <summary>A piggybacked shard is read before its replica has reached the watermark.</summary>
+    PiggybackIgnoresWatermark,
+
+    /// <summary>A piggybacked shard is read at a revision that it has compacted.</summary>
+    PiggybackIgnoresCompaction,
+
+    /// <summary>A piggybacked shard is read although it has split, so the keys that have moved are missing.</summary>
+    PiggybackIgnoresSplit,
+
     /// <summary>The log keeps no more for a follower with a large snapshot than for one with a small snapshot.</summary>
     LargeSnapshotGetsNoLogRoom,
 

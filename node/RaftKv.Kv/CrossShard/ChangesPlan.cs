@@ -7,11 +7,7 @@ namespace RaftKv.Kv;
 /// Fetches the next events for a cross-shard watch. It reads the changes of all shards up to one read revision, and merges them into the
 /// <see cref="ChangesChunk"/> that a single shard with all keys would return.
 /// </summary>
-/// <param name="standings">
-/// A cache of two revisions from each shard's last answer, by shard id: the revision that the shard had reached, and the revision of its
-/// last write. The plans of a node share this cache to skip shards that have no new events.
-/// </param>
-internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dictionary<ulong, ShardStanding> standings)
+internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, FeedRounds rounds)
 {
     private const uint MinBytesPerShard = 16 * Limits.Kibi;
 
@@ -21,6 +17,7 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dicti
     public async Pending<KvResponse> RunAsync()
     {
         if (request.Waits) ReportPosition();
+        if (request.Waits && calls.Host.Now < rounds.PausedUntil) await calls.Host.TimeoutAt(rounds.PausedUntil);
         ulong readRevision = await calls.NewestRevisionAsync(request.Waits ? request.Revision : 0);
         ulong oldest = calls.Watermarks.Since ?? 0;
 
@@ -39,6 +36,7 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dicti
         }
         while (chunks.Contains(null));
 
+        if (request.Waits) rounds.OnRound(calls.Host.Now, isEmpty: chunks.All(chunk => chunk!.Events.Count == 0 && chunk.Next >= next));
         ChangesChunk empty = new(HashRange.Full, oldest, readRevision, next, 0, [])
         {
             Locked = KeyRanges.Union(chunks.Select(static chunk => chunk!.Locked), ChangesChunk.MaxLockedBytes),
@@ -103,7 +101,7 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dicti
 #endif
         // A low watermark alone does not prove that the shard has no new events. A participant in a cross-shard transaction applies the
         // transaction's writes without raising its own watermark.
-        if (!standings.TryGetValue(shard.Id, out ShardStanding last)) return false;
+        if (!rounds.Standings.TryGetValue(shard.Id, out ShardStanding last)) return false;
         bool isUpToDate = last.Settled >= Math.Min(readRevision, calls.Watermarks.WatermarkOf(shard));
         return isUpToDate && (last.LastWritten < request.Revision || request.AsksForLocks);
     }
@@ -122,7 +120,7 @@ internal sealed class ChangesPlan(PlanCalls calls, ChangesRequest request, Dicti
             var read = next.Item == 0 ? SendAsync(next, shard, readRevision) : ContinueAsync(next, shard, readRevision);
             if (await read is not [var answer]) return null;
             ChangesChunk chunk = ChangesChunk.Of(answer, isExact: true);
-            standings[shard.Id] = chunk.Standing!.Value;
+            rounds.Standings[shard.Id] = chunk.Standing!.Value;
             _term = answer.Term;
             if (chunk.Next == 0 && first != 0 && request.Waits && next is { Waits: false, Item: 0 })
             {

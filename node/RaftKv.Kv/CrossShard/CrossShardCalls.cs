@@ -17,7 +17,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
     private readonly CoordinatorState _coordinator;
     private readonly TxnResolver _resolver;
     private readonly ReadAdmission _reads;
-    private readonly Dictionary<ulong, ShardStanding> _standings = [];
+    private readonly FeedRounds _feedRounds = new();
 
     /// <summary>
     /// The estimated memory use of all running plans. A new plan is refused if the total would exceed the router's <c>MaxCallBytes</c>
@@ -144,7 +144,7 @@ public sealed class CrossShardCalls : ICrossShardCalls
             answer = await (call.Operation switch
             {
                 KvOperation.EtcdList => new RangePlan(calls, KvListRequest.Decode(request.Value)).RunAsync(isStale),
-                KvOperation.Changes => new ChangesPlan(calls, ChangesRequest.Decode(request.Value), _standings).RunAsync(),
+                KvOperation.Changes => new ChangesPlan(calls, ChangesRequest.Decode(request.Value), _feedRounds).RunAsync(),
                 KvOperation.ReadLease => ReadLeaseAsync(calls, request, call.Hash),
                 KvOperation.Grant => new GrantPlan(calls, _coordinator, request).RunAsync(),
                 KvOperation.Compact => CompactAsync(calls, call.Request),

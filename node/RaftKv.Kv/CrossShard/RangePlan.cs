@@ -14,8 +14,7 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
 
     private const int MaxCountRounds = 32;
 
-    private readonly List<ReadOnlyMemory<byte>> _rented = [];
-    private KvResponse _firstAnswer = null!;
+    private ShardPages _pages = null!;
     private ulong _readRevision;
 
     /// <param name="isStale">
@@ -33,6 +32,7 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
 #if MUTANTS
         if (Mutants.On(Mutant.PastReadMissesCompaction)) calls.Horizon = 0;
 #endif
+        _pages = new ShardPages(calls, _readRevision);
         try
         {
             EtcdPiece? page = null;
@@ -47,8 +47,8 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
             // this node has seen.
             Router router = calls.Host.Router;
             ulong header = isStaleAtRevision ? Math.Max(newest, router.Sequence.Serializable.NewestSeen) : newest;
-            KvResponse answer = new() { Node = router.NodeName, Term = _firstAnswer.Term, Revision = header, Value = page.Encode() };
-            _rented.ForEach(EtcdPiece.Return);
+            KvResponse answer = new() { Node = router.NodeName, Term = _pages.Term!.Value, Revision = header, Value = page.Encode() };
+            _pages.Return();
             return answer;
         }
         catch (PlanFailedException failed)
@@ -82,7 +82,7 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
     private async Pending<EtcdPiece?> CountAsync(ShardDescription[] all, ReadOnlyMemory<byte>? end)
     {
         KvListRequest first = request with { End = end ?? request.End };
-        if (await ReadPagesAsync(all.Select(shard => (first, shard))) is not { } pages) return null;
+        if (await _pages.ReadAllAsync(first, all) is not { } pages) return null;
         ReadOnlyMemory<byte>? pageEnd = end ?? HighestNextKey(pages);
         (ShardDescription[] shards, ulong count) = (all, 0);
         for (int round = 1; ; round++)
@@ -100,7 +100,7 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
             // One shard knows its count and another must scan for long. The page ends where that one stands, or it would miss its deadline.
             if (round == MaxCountRounds && end is null) return await CountAsync(all, LowestNextKey(pages));
             shards = [.. remaining.Select(static read => read.Shard)];
-            pages = await ReadPagesAsync(remaining);
+            pages = await _pages.ReadEachAsync(remaining);
             if (pages is null) return null;
         }
     }
@@ -120,7 +120,7 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
             MaxBytes = Math.Max(MinBytesPerShard, request.MaxBytes / (uint)shards.Length),
             IsStrict = true,
         };
-        if (await ReadPagesAsync(shards.Select(shard => (share, shard))) is not { } pages) return null;
+        if (await _pages.ReadAllAsync(share, shards) is not { } pages) return null;
         EtcdPiece merged = Merge(pages);
         if (merged.Chunk is not { Count: 0, Next: { } next }) return merged;
 
@@ -129,7 +129,7 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
         // reads that one key separately.
         ShardDescription slowest = shards[Array.FindIndex(pages, page => Compare(page.Chunk.Next, next) == 0)];
         byte[] afterNext = [.. next.Span, 0];
-        if (await ReadPagesAsync([(request with { Start = next, End = afterNext }, slowest)]) is not [var single]) return null;
+        if (await _pages.ReadEachAsync([(request with { Start = next, End = afterNext }, slowest)]) is not [var single]) return null;
         bool hasAdvanced = !next.Span.SequenceEqual(request.Start.Span);
         if (single.Chunk.Count == 0 && hasAdvanced) return merged;
         return single with { Chunk = merged.Chunk with { Next = afterNext, Count = single.Chunk.Count } };
@@ -170,20 +170,5 @@ internal sealed class RangePlan(PlanCalls calls, KvListRequest request)
         {
             if (!rest.IsEmpty) byFirstKey.Enqueue(rest, EtcdWire.FirstRowOf(rest).Key);
         }
-    }
-
-    private async Pending<EtcdPiece[]?> ReadPagesAsync(IEnumerable<(KvListRequest List, ShardDescription Shard)> reads)
-    {
-        var requests = reads.Select(read => (RequestFor(read.List, read.Shard), read.Shard));
-        if (await calls.ReadShardsAsync(requests, _readRevision) is not { } answers) return null;
-        _firstAnswer ??= answers[0];
-        _rented.AddRange(answers.Select(static answer => answer.Value));
-        return Array.ConvertAll(answers, static answer => EtcdPiece.Decode(answer.Value));
-    }
-
-    private KvRequest RequestFor(KvListRequest list, ShardDescription shard)
-    {
-        KvListRequest forShard = list with { Range = shard.Range, Revision = _readRevision, CountsRest = false, MeasureOnly = false };
-        return new KvRequest(KvOperation.EtcdList, default, forShard.Encode());
     }
 }

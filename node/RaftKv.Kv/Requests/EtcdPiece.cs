@@ -26,6 +26,14 @@ public sealed record EtcdPiece(KvListChunk Chunk, ReadOnlyMemory<byte> Rows)
         return bytes;
     }
 
+    /// <summary>Copies bytes into an array that <see cref="Return"/> takes back.</summary>
+    public static ReadOnlyMemory<byte> CopyToRented(ReadOnlySpan<byte> bytes)
+    {
+        Memory<byte> copy = ArrayPool<byte>.Shared.Rent(bytes.Length).AsMemory(0, bytes.Length);
+        bytes.CopyTo(copy.Span);
+        return copy;
+    }
+
     /// <summary>Whoever got a piece may give it back, once, when nothing reads it any more.</summary>
     /// <remarks>One that came over a link lies within its frame, which is not rented. The name of the answering node does not tell that.</remarks>
     public static void Return(ReadOnlyMemory<byte> encoded)

@@ -17,8 +17,10 @@ namespace RaftKv.Kv;
 /// <remarks>
 /// <code>
 /// flags u8 | range start u64 | range end u64 | revision u64 | max rows u32 | max bytes u32 | start (block) | end (block)
+/// | with flag 64: count u32 | Piggyback…
 ///
 /// flags: 1 no values, 2 only count; since protocol 4: 4 counts the rest, 8 only measure, 16 strict, 32 wants ttls
+///        since protocol 5: 64 has piggybacks
 /// </code>
 /// </remarks>
 public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, ReadOnlyMemory<byte> End, ulong Revision, uint MaxRows, uint MaxBytes, bool KeysOnly = false, bool CountOnly = false)
@@ -29,6 +31,7 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
     private const byte MeasureOnlyFlag = 8;
     private const byte StrictFlag = 16;
     private const byte TtlFlag = 32;
+    private const byte PiggybacksFlag = 64;
 
     /// <summary>The keys after <see cref="MaxRows"/> are counted. A node before protocol 4 is asked without this, and stops there.</summary>
     public bool CountsRest { get; init; }
@@ -49,19 +52,22 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
     /// <summary>etcd's rows get the field <see cref="EtcdWire.TtlField"/>. Only from cluster version 3 on.</summary>
     public bool WantsTtl { get; init; }
 
+    /// <summary>Further shards to read for an <see cref="KvOperation.EtcdList"/> at an exact read revision.</summary>
+    public ImmutableArray<Piggyback> Piggybacks { get; init; } = [];
+
     /// <summary>An encoded <see cref="KvOperation.EtcdList"/>, which must parse, as a node before protocol 4 reads it.</summary>
-    public static byte[] ForOlderNode(ReadOnlyMemory<byte> encoded)
-    {
-        KvRequest request = KvRequest.Decode(encoded);
-        return (request with { Value = (Decode(request.Value) with { CountsRest = false, MeasureOnly = false }).Encode() }).Encode();
-    }
+    public static byte[] ForOlderNode(ReadOnlyMemory<byte> encoded) =>
+        Rewrite(encoded, static list => list with { CountsRest = false, MeasureOnly = false });
+
+    /// <summary>An encoded <see cref="KvOperation.EtcdList"/>, which must parse, as a node before protocol 5 reads it.</summary>
+    public static byte[] WithoutPiggybacks(ReadOnlyMemory<byte> encoded) => Rewrite(encoded, static list => list with { Piggybacks = [] });
 
     public byte[] Encode()
     {
-        ByteWriter writer = new(41 + Start.Length + End.Length);
+        ByteWriter writer = new(45 + Start.Length + End.Length + (Piggybacks.Length * Piggyback.Bytes));
         writer.U8((byte)((KeysOnly ? KeysOnlyFlag : 0) | (CountOnly ? CountOnlyFlag : 0)
             | (CountsRest ? CountsRestFlag : 0) | (MeasureOnly ? MeasureOnlyFlag : 0) | (IsStrict ? StrictFlag : 0)
-            | (WantsTtl ? TtlFlag : 0)));
+            | (WantsTtl ? TtlFlag : 0) | (Piggybacks.IsEmpty ? 0 : PiggybacksFlag)));
         writer.U64(Range.Start);
         writer.U64(Range.End);
         writer.U64(Revision);
@@ -69,6 +75,8 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
         writer.U32(MaxBytes);
         writer.Block(Start.Span);
         writer.Block(End.Span);
+        if (!Piggybacks.IsEmpty) writer.U32((uint)Piggybacks.Length);
+        foreach (Piggyback shard in Piggybacks) shard.Write(writer);
         return writer.ToArray();
     }
 
@@ -77,7 +85,7 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
     {
         ByteReader reader = new(bytes);
         byte flags = reader.U8();
-        if (flags >= 2 * TtlFlag) throw new MalformedException($"list flags {flags:x2}");
+        if (flags >= 2 * PiggybacksFlag) throw new MalformedException($"list flags {flags:x2}");
         HashRange range = ReadRange(ref reader);
         ulong revision = reader.U64();
         uint maxRows = reader.U32();
@@ -89,6 +97,7 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
             MeasureOnly = (flags & MeasureOnlyFlag) != 0,
             IsStrict = (flags & StrictFlag) != 0,
             WantsTtl = (flags & TtlFlag) != 0,
+            Piggybacks = (flags & PiggybacksFlag) == 0 ? [] : ReadPiggybacks(ref reader),
         };
         reader.ExpectEnd();
         return request;
@@ -100,6 +109,20 @@ public sealed record KvListRequest(HashRange Range, ReadOnlyMemory<byte> Start, 
         ulong end = reader.U64();
         if (end != 0 && start >= end) throw new MalformedException($"hash range from {start:x16} to {end:x16}");
         return new HashRange(start, end);
+    }
+
+    private static ImmutableArray<Piggyback> ReadPiggybacks(ref ByteReader reader)
+    {
+        Piggyback[] shards = new Piggyback[reader.Count(Piggyback.Bytes)];
+        if (shards.Length == 0) throw new MalformedException("an empty list of piggybacked shards");
+        for (int i = 0; i < shards.Length; i++) shards[i] = Piggyback.Read(ref reader);
+        return ImmutableCollectionsMarshal.AsImmutableArray(shards);
+    }
+
+    private static byte[] Rewrite(ReadOnlyMemory<byte> encoded, Func<KvListRequest, KvListRequest> change)
+    {
+        KvRequest request = KvRequest.Decode(encoded);
+        return (request with { Value = change(Decode(request.Value)).Encode() }).Encode();
     }
 }
 

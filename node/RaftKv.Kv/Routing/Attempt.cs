@@ -1,3 +1,4 @@
+using RaftKv.MultiRaft;
 using RaftKv.MultiRaft.Ports;
 using RaftKv.Raft;
 
@@ -11,6 +12,7 @@ namespace RaftKv.Kv;
 internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : IProposalOwner, IReadOwner, ITransferOwner
 {
     private ReadPoint _point;
+    private PiggybackedReads? _piggybacks;
 
     /// <summary>
     /// The shard's version according to the node that routed the request. Each split increments the version, so a replica with a higher one
@@ -35,6 +37,8 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
     public bool ReportsCongestion { get; set; }
 
     public bool IsScan { get; set; }
+
+    public long KeysScannedElsewhere => _piggybacks?.ScannedKeys ?? 0;
 
     /// <summary>Tells whether the operation is a read that may pass many keys.</summary>
     public static bool Scans(KvOperation operation) => operation is KvOperation.List or KvOperation.EtcdList;
@@ -75,6 +79,9 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
 
     protected int RequestBytes => request.Length;
 
+    /// <summary>Lets a range read at an exact revision also read the further shards that its request names.</summary>
+    public void BeginPiggybacks(long now, GroupWorker worker) => _piggybacks = PiggybackedReads.Begin(now, Router, worker, request);
+
     /// <summary>Ends the attempt with an error instead of running it.</summary>
     public void Refuse(KvResponse refusal)
     {
@@ -98,7 +105,9 @@ internal abstract class Attempt(Router router, ReadOnlyMemory<byte> request) : I
 
     public void Serve(IStateMachine machine, GroupId group, Term term, bool isByLease)
     {
-        KvResponse? response = ServeOrWait((KvStateMachine)machine, group, term, KvRequest.Decode(request));
+        KvRequest read = KvRequest.Decode(request);
+        KvResponse? response = ServeOrWait((KvStateMachine)machine, group, term, read);
+        if (response is { Error: null } && _piggybacks is not null) response = _piggybacks.AddTo(response, read, Barrier!.Value.At);
         if (response is not null) Complete(isByLease ? response with { IsByLease = true } : response);
     }
 

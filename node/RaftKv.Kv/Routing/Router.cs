@@ -117,6 +117,9 @@ public sealed class Router : IRouter
     /// <summary>A scratch buffer in which the APPLY thread collects the rows for one page of an etcd range response.</summary>
     internal ByteWriter EtcdRows { get; } = new();
 
+    /// <summary>A scratch buffer in which the APPLY thread collects the answers of <see cref="PiggybackedReads"/>.</summary>
+    internal ByteWriter PiggybackedPages { get; } = new();
+
     /// <summary>The time that the network may add to an attempt: the four round trips of a forwarded write, and two more.</summary>
     private long NetworkMicros => 6 * _worker.RoundTripMicros;
 

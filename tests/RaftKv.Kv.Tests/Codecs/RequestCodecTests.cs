@@ -254,7 +254,7 @@ public sealed class RequestCodecTests
         for (int length = 0; length < bytes.Length; length++) Assert.Throws<MalformedException>(() => KvListChunk.Decode(bytes.AsMemory(0, length)));
         Assert.Throws<MalformedException>(() => KvListChunk.Decode((byte[])[.. bytes, 0]));
         Assert.Throws<MalformedException>(() => KvListRequest.Decode((List with { MaxRows = 0 }).Encode()));
-        Assert.Throws<MalformedException>(() => KvListRequest.Decode((byte[])[64, .. List.Encode()[1..]]));
+        Assert.Throws<MalformedException>(() => KvListRequest.Decode((byte[])[128, .. List.Encode()[1..]]));
     }
 
     [Fact]

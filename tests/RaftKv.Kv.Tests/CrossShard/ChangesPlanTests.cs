@@ -7,7 +7,7 @@ namespace RaftKv.Kv.Tests.CrossShard;
 public sealed class ChangesPlanTests
 {
     private readonly PlanRig _rig = new(Limits.Default with { MaxWatchRevisionBytes = 250 });
-    private readonly Dictionary<ulong, ShardStanding> _standings = [];
+    private readonly FeedRounds _rounds = new();
 
     [Fact]
     public void Events_are_merged_up_to_the_slowest_shard_and_sorted_by_key_only_where_shards_share_a_revision()
@@ -119,6 +119,21 @@ public sealed class ChangesPlanTests
         _rig.ExpectAll(KvOperation.Changes, 1, 2, 3);
     }
 
+    [Fact]
+    public void A_feed_that_keeps_finding_nothing_pauses_between_rounds_until_it_finds_an_event()
+    {
+        for (int round = 0; round < FeedRounds.EmptyRoundsBeforePause; round++) Round(Chunk(next: 51), pauses: false);
+        Round(Chunk(next: 51), pauses: true);
+        Round(Chunk(next: 51, (20, "a")), pauses: true);
+        Round(Chunk(next: 51), pauses: false);
+    }
+
+    [Fact]
+    public void A_feed_that_is_behind_does_not_pause()
+    {
+        for (int round = 0; round < 2 * FeedRounds.EmptyRoundsBeforePause; round++) Round(Chunk(next: 30), pauses: false);
+    }
+
     private static ChangesChunk Chunk(ulong next, params (ulong Revision, string Key)[] puts)
     {
         var events = puts.Select(put => new WatchEvent(put.Revision, IsDelete: false, Encoding.UTF8.GetBytes(put.Key), default, 0));
@@ -131,6 +146,17 @@ public sealed class ChangesPlanTests
     {
         ChangesChunk chunk = ChangesChunk.Of(ResultOf(plan).Merged());
         return (string.Join(' ', chunk.Events.Select(change => Encoding.UTF8.GetString(change.Key.Span))), chunk.Next, chunk.NextItem);
+    }
+
+    /// <summary>Runs one round of the feed, in which both shards give this answer.</summary>
+    private void Round(ChangesChunk answer, bool pauses)
+    {
+        ChangesRequest request = new(HashRange.Full, EtcdRange.OfPrefix(default), 20, Limits.Mebi) { Waits = true };
+        _rig.LearnNewest(50);
+        new ChangesPlan(_rig.NewCalls(), request, _rounds).RunAsync();
+        if (pauses) _rig.ExpectNothing();
+        if (pauses) _rig.Advance(FeedRounds.PauseMicros);
+        foreach (SentCall read in _rig.ExpectAll(KvOperation.Changes, 1, 2)) Answer(read, answer);
     }
 
     /// <summary>Starts a plan that has read the first event of revision 20, and returns its request for the rest.</summary>
@@ -147,7 +173,7 @@ public sealed class ChangesPlanTests
     private Pending<KvResponse> Start()
     {
         ChangesRequest request = new(HashRange.Full, EtcdRange.OfPrefix(default), 20, Limits.Mebi);
-        Pending<KvResponse> plan = new ChangesPlan(_rig.NewCalls(), request, _standings).RunAsync();
+        Pending<KvResponse> plan = new ChangesPlan(_rig.NewCalls(), request, _rounds).RunAsync();
         _rig.AnswerNewest(50);
         return plan;
     }

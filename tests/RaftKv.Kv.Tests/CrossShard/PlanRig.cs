@@ -105,6 +105,9 @@ internal sealed class PlanRig : IRouter
         Expect(KvOperation.NewestRevision, 1).Answer(new KvResponse { Revision = revision });
     }
 
+    public void LearnNewest(ulong revision) =>
+        Host.Router.Sequence.OnUpdate(Host.Now, new WatermarkUpdate(new(1, revision), Since, [new Watermark(HashRange.Full, revision)]));
+
     /// <summary>Gives the upper half of shard 2's hashes to a new shard 3.</summary>
     public void SplitShard2()
     {
@@ -145,9 +148,6 @@ internal sealed class PlanRig : IRouter
     void IRouter.OnPeerFrame(long now, NodeId from, FrameKind kind, ReadOnlyMemory<byte> body) => throw new NotSupportedException();
 
     byte[]? IRouter.RefusalOf(FrameKind kind, ReadOnlyMemory<byte> body) => throw new NotSupportedException();
-
-    private void LearnNewest(ulong revision) =>
-        Host.Router.Sequence.OnUpdate(Host.Now, new WatermarkUpdate(new(1, revision), Since, [new Watermark(HashRange.Full, revision)]));
 }
 
 /// <summary>A call that a plan has sent to a shard. Answering it runs the plan until it waits again.</summary>

@@ -75,7 +75,9 @@ public sealed class RangePlanTests
         _rig.SplitShard2();
         reads[0].Succeed(Page("b"));
         reads[1].Fail(ErrorCode.WrongShard);
-        Assert.All(_rig.ExpectAll(KvOperation.EtcdList, 1, 2, 3), read => Assert.Equal(50UL, read.Call.ReadRevision));
+        reads = _rig.ExpectAll(KvOperation.EtcdList, 1, 2);
+        Assert.All(reads, read => Assert.Equal(50UL, read.Call.ReadRevision));
+        Assert.Equal(3UL, Assert.Single(KvListRequest.Decode(reads[1].Request.Value).Piggybacks).Group.Value);
     }
 
     [Fact]

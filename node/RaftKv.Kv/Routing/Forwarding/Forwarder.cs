@@ -49,7 +49,10 @@ internal sealed class Forwarder(RouterOptions options, GroupWorker worker, IPeer
             return;
         }
 
-        ReadOnlyMemory<byte> request = barrier?.Wrap(call.Request) ?? call.Request;
+        ReadOnlyMemory<byte> request = call.Request;
+        bool mayPiggyback = call is { Operation: KvOperation.EtcdList, IsExact: true };
+        if (mayPiggyback && links.ProtocolOf(node) < Hello.UniqueLeasesProtocol) request = KvListRequest.WithoutPiggybacks(request);
+        request = barrier?.Wrap(request) ?? request;
         if (AdaptToReleaseOf(node, call, ref request) is { } refusal)
         {
             call.TryComplete(refusal);

@@ -119,12 +119,12 @@ public sealed class SequenceRouting
     }
 
     /// <summary>Returns how far a replica must have applied to serve the call, or null if the call has no read revision.</summary>
-    internal ReadBarrier? BarrierFor(KvCall call, ShardDescription shard)
-    {
-        if (!call.HasReadRevision) return null;
-        ulong watermark = Math.Min(Math.Max(call.ReadRevision, call.Horizon), Watermarks.WatermarkOf(shard));
-        return new ReadBarrier(watermark, call.ReadRevision, call.IsExact);
-    }
+    internal ReadBarrier? BarrierFor(KvCall call, ShardDescription shard) =>
+        call.HasReadRevision ? new(WatermarkFor(shard, call.ReadRevision, call.Horizon), call.ReadRevision, call.IsExact) : null;
+
+    /// <summary>Returns the revision that a replica must have applied to serve a read with this <see cref="KvCall.Horizon"/>.</summary>
+    internal ulong WatermarkFor(ShardDescription shard, ulong readRevision, ulong horizon) =>
+        Math.Min(Math.Max(readRevision, horizon), Watermarks.WatermarkOf(shard));
 
     /// <summary>
     /// Some reads are sent to a shard without asking the sequencer first. Returns true if the shard's response shows that the read did need

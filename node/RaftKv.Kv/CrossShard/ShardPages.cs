@@ -1,0 +1,108 @@
+using RaftKv.Contracts;
+using RaftKv.MultiRaft.Wire;
+using RaftKv.Raft;
+
+namespace RaftKv.Kv;
+
+/// <summary>
+/// Fetches pages of a key range from several shards at one revision. Shards that one node can serve share a request: it is addressed to
+/// the first of them, and names the others as <see cref="Piggyback"/> shards.
+/// </summary>
+/// <remarks>Every method that reads returns null if a shard has split, and the caller must then start over with the new shards.</remarks>
+internal sealed class ShardPages(PlanCalls calls, ulong readRevision)
+{
+    private readonly List<ReadOnlyMemory<byte>> _rented = [];
+
+    /// <summary>The Raft term of the first shard that answered.</summary>
+    public Term? Term { get; private set; }
+
+    /// <summary>Sends the same request to all of these shards, and returns their pages in the same order.</summary>
+    public async Pending<EtcdPiece[]?> ReadAllAsync(KvListRequest list, ShardDescription[] shards)
+    {
+        List<List<int>> groups = GroupByNode(shards);
+        var requests = groups.Select(group => (RequestFor(list, shards, group), shards[group[0]]));
+        if (await SendAsync(requests) is not { } answers) return null;
+        EtcdPiece?[] pages = new EtcdPiece?[shards.Length];
+        for (int i = 0; i < answers.Length; i++) Distribute(answers[i], groups[i], pages);
+        if (Array.TrueForAll(pages, static page => page is not null)) return pages!;
+
+        int[] missing = [.. Enumerable.Range(0, pages.Length).Where(i => pages[i] is null)];
+        if (await ReadEachAsync(missing.Select(i => (list, shards[i]))) is not { } rest) return null;
+        for (int i = 0; i < missing.Length; i++) pages[missing[i]] = rest[i];
+        return pages!;
+    }
+
+    /// <summary>Sends each shard a request of its own.</summary>
+    public async Pending<EtcdPiece[]?> ReadEachAsync(IEnumerable<(KvListRequest List, ShardDescription Shard)> reads)
+    {
+        KvResponse[]? answers = await SendAsync(reads.Select(read => (read.List with { Range = read.Shard.Range }, read.Shard)));
+        return answers is null ? null : Array.ConvertAll(answers, static answer => EtcdPiece.Decode(answer.Value));
+    }
+
+    /// <summary>Returns the memory of all pages to the pool. Nothing may read them afterwards.</summary>
+    public void Return() => _rented.ForEach(EtcdPiece.Return);
+
+    private void Distribute(KvResponse answer, List<int> group, EtcdPiece?[] pages)
+    {
+        pages[group[0]] = EtcdPiece.Decode(answer.Value);
+        if (answer.Items is not [var piggybacked]) return;
+        _rented.Add(piggybacked.Value);
+        ByteReader reader = new(piggybacked.Value);
+        for (int i = 1; i < group.Count; i++) pages[group[i]] = Piggyback.ReadAnswer(ref reader);
+    }
+
+    /// <summary>Divides the shards, given by their positions, into groups that the same node will probably serve at once.</summary>
+    private List<List<int>> GroupByNode(ShardDescription[] shards)
+    {
+        List<List<int>> groups = [];
+        Dictionary<ulong, List<int>> byPlace = [];
+        for (int i = 0; i < shards.Length; i++)
+        {
+            ulong? place = PlaceOf(shards[i]);
+            if (place is null || !byPlace.TryGetValue(place.Value, out List<int>? group)) groups.Add(group = []);
+            if (place is not null && group.Count == 0) byPlace.Add(place.Value, group);
+            group.Add(i);
+        }
+
+        return groups;
+    }
+
+    /// <summary>
+    /// Returns a number that is the same for shards whose requests go to the same node, or null if the shard needs its own request. A
+    /// wrong guess only costs a second request.
+    /// </summary>
+    private ulong? PlaceOf(ShardDescription shard)
+    {
+        // The watermark of a shard that has split since the plan looked it up does not cover the keys that have moved.
+        bool hasSplit = calls.Map.ById(shard.Id)?.Epoch.Version != shard.Epoch.Version;
+#if MUTANTS
+        hasSplit &= !Mutants.On(Mutant.PiggybackOfOutdatedShard);
+#endif
+        if (hasSplit) return null;
+
+        // A request of its own makes a lagging replica catch up.
+        GroupId group = new(shard.Id);
+        if (calls.Host.Worker.MachineOf(group) is KvStateMachine local) return local.CommittedRevision >= WatermarkOf(shard) ? 0 : null;
+        if (calls.Host.Router.LeaderHintOf(group) is { } leader) return leader.Value;
+        return shard.Replicas.Aggregate(0UL, static (nodes, replica) => nodes ^ replica.NodeId);
+    }
+
+    private ulong WatermarkOf(ShardDescription shard) => calls.Host.Router.Sequence.WatermarkFor(shard, readRevision, calls.Horizon);
+
+    private KvListRequest RequestFor(KvListRequest list, ShardDescription[] shards, List<int> group) => list with
+    {
+        Range = group.Count == 1 ? shards[group[0]].Range : HashRange.Full,
+        Piggybacks = [.. group.Skip(1).Select(i => new Piggyback(new(shards[i].Id), shards[i].Epoch.Version, WatermarkOf(shards[i])))],
+    };
+
+    private async Pending<KvResponse[]?> SendAsync(IEnumerable<(KvListRequest List, ShardDescription Shard)> reads)
+    {
+        if (await calls.ReadShardsAsync(reads.Select(read => (Encode(read.List), read.Shard)), readRevision) is not { } answers) return null;
+        Term ??= answers[0].Term;
+        _rented.AddRange(answers.Select(static answer => answer.Value));
+        return answers;
+    }
+
+    private KvRequest Encode(KvListRequest list) =>
+        new(KvOperation.EtcdList, default, (list with { Revision = readRevision, CountsRest = false, MeasureOnly = false }).Encode());
+}

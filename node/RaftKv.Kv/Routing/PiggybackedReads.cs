@@ -1,0 +1,87 @@
+using System.Collections.Immutable;
+using RaftKv.MultiRaft;
+using RaftKv.MultiRaft.Ports;
+using RaftKv.MultiRaft.Wire;
+
+namespace RaftKv.Kv;
+
+/// <summary>Reads the <see cref="Piggyback"/> shards of one range request. STEP creates it, and APPLY serves it.</summary>
+internal sealed class PiggybackedReads
+{
+    /// <summary>No further shard is read after this many keys or bytes, so that one request cannot hold up writes for long.</summary>
+    private const int MaxScannedKeys = 2_000;
+    private const int MaxBytes = 256 * Contracts.Limits.Kibi;
+
+    private readonly Router _router;
+    private readonly KvListRequest _list;
+    private readonly ReplicaStore[] _stores;
+
+    private PiggybackedReads(Router router, KvListRequest list, ReplicaStore[] stores) => (_router, _list, _stores) = (router, list, stores);
+
+    public long ScannedKeys { get; private set; }
+
+    /// <summary>Finds this node's replicas of the request's piggybacked shards. Returns null if the request names none.</summary>
+    public static PiggybackedReads? Begin(long now, Router router, GroupWorker worker, ReadOnlyMemory<byte> request)
+    {
+        KvListRequest list = KvListRequest.Decode(KvRequest.Decode(request).Value);
+        ImmutableArray<Piggyback> shards = list.Piggybacks;
+        if (shards.IsEmpty) return null;
+        ReplicaStore[] stores = new ReplicaStore[shards.Length];
+        for (int i = 0; i < stores.Length; i++)
+        {
+            if (!RequestRunner.HasState(worker.Find(shards[i].Group))) continue;
+            stores[i] = worker.StoreToRead(now, shards[i].Group);
+            router.Load.Count(shards[i].Group, KvOperation.EtcdList, request);
+        }
+
+        return new PiggybackedReads(router, list, stores);
+    }
+
+    /// <summary>Adds the pages of the piggybacked shards to the response of the shard that the request was addressed to.</summary>
+    public KvResponse AddTo(KvResponse response, in KvRequest read, ulong readRevision)
+    {
+        ByteWriter answers = _router.PiggybackedPages;
+        answers.Clear();
+        for (int i = 0; i < _stores.Length && ScannedKeys < MaxScannedKeys && answers.Length < MaxBytes; i++)
+        {
+            _router.EtcdRows.Clear();
+            KvListChunk? chunk = TryRead(_stores[i], _list.Piggybacks[i], read, readRevision);
+            Piggyback.WriteAnswer(answers, chunk, _router.EtcdRows.Written);
+        }
+
+        return response with { Items = [new KvResponse { Value = EtcdPiece.CopyToRented(answers.Written) }] };
+    }
+
+    /// <summary>
+    /// Returns null wherever a request of its own would wait or fail. The sender then makes that request, and learns the reason.
+    /// </summary>
+    private KvListChunk? TryRead(ReplicaStore store, Piggyback shard, in KvRequest read, ulong readRevision)
+    {
+        if (store.Machine is not KvStateMachine state) return null;
+        bool hasSplit = state.Meta.Epoch.Version > shard.Version;
+        bool isCompacted = readRevision < state.Meta.CompactRevision;
+        ReadBarrier barrier = new(shard.Watermark, readRevision, IsExact: true);
+#if MUTANTS
+        hasSplit &= !Raft.Mutants.On(Raft.Mutant.PiggybackIgnoresSplit);
+        isCompacted &= !Raft.Mutants.On(Raft.Mutant.PiggybackIgnoresCompaction);
+        if (Raft.Mutants.On(Raft.Mutant.PiggybackIgnoresWatermark)) barrier = barrier with { Watermark = 0 };
+#endif
+        if (hasSplit || isCompacted) return null;
+        long before = state.ScannedKeys;
+        try
+        {
+            ReadPoint point = default;
+            return state.TryBeginRead(ref point, read, barrier, shard.Version, out _) ? state.List(_list, _router.EtcdRows) : null;
+        }
+        catch (StoreDamagedException damage)
+        {
+            store.OnDamaged(damage);
+            return null;
+        }
+        finally
+        {
+            state.EndRead();
+            ScannedKeys += 1 + state.ScannedKeys - before;
+        }
+    }
+}
