@@ -446,6 +446,9 @@ public enum Mutant
     /// <summary>A node that falls behind in applying entries counts as healthy.</summary>
     ApplyLagIsIgnored,
 
+    /// <summary>A lock request that the admission window has refused queues again, too late to finish.</summary>
+    RefusedLockQueuesAgain,
+
     /// <summary>The feed of all shards makes a round for every write, although nobody watches the written keys.</summary>
     QuietFeedNeverPauses,
 

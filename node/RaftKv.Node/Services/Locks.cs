@@ -205,9 +205,7 @@ internal sealed class Locks(
     {
         var (queue, lease, value, fence) = contender;
         Backoff backoff = new();
-
-        // The admission window refuses a call after at least a quarter of its time. Queueing again would start it too late to finish.
-        long overloadDeadline = deadline - (3 * (deadline - BootClock.NowMicros) / 4);
+        RetryDeadline retries = new(BootClock.NowMicros, deadline);
         for (ApiException? unknown = null; ;)
         {
             try
@@ -234,7 +232,7 @@ internal sealed class Locks(
             catch (ApiException problem) when (problem.Error.Retryable && problem.Error != ErrorCode.OutOfSpace)
             {
                 if (problem.Error == ErrorCode.OutcomeUnknown) unknown = PlaceMayRemain();
-                if (BootClock.NowMicros >= (problem.Error == ErrorCode.Overloaded ? overloadDeadline : deadline)) throw unknown ?? problem;
+                if (!retries.AllowsRetry(BootClock.NowMicros, problem.Error)) throw unknown ?? problem;
                 await backoff.PauseAsync(gone);
             }
         }

@@ -81,6 +81,25 @@ public sealed class LeaderSearchTests
         Assert.Equal([RouterNode.N2, RouterNode.N2], _node.TakeForwards().Select(forward => forward.To));
     }
 
+    [Theory]
+    [InlineData(1_000, false)]
+    [InlineData(60_000, true)]
+    public void A_call_whose_deadline_is_too_short_for_the_network_leaves_the_leader_cached(long roundTripMicros, bool staysCached)
+    {
+        MoveShard2To("n2");
+        _node.Put(shard: 2);
+        _node.Answered(RouterNode.N2, Assert.Single(_node.TakeForwards()).Number, new KvResponse { Node = "n2" });
+        for (int tick = 0; tick < 40; tick++)
+        {
+            _node.HearFromN2(roundTripMicros);
+            _node.Tick();
+        }
+
+        TestCall get = _node.Get(deadlineMicros: RouterNode.TickMicros, shard: 2);
+        while (get.Response is null) _node.Tick();
+        Assert.Equal(staysCached, _node.Router.LeaderHintOf(new GroupId(2)) is not null);
+    }
+
     [Fact]
     public void Any_node_is_asked_while_the_map_names_only_this_one()
     {

@@ -138,6 +138,13 @@ internal class RouterNode
     public void HearFromN2(HealthCause cause) =>
         Deliver(N2, FrameKind.NodeHeartbeat, [.. BitConverter.GetBytes(BootOf(N2)), .. new byte[61], (byte)cause, .. new byte[43]]);
 
+    /// <summary>n2 sends a heartbeat that echoes the clock of this node from so long ago.</summary>
+    public void HearFromN2(long roundTripMicros) => Deliver(N2, FrameKind.NodeHeartbeat,
+    [
+        .. BitConverter.GetBytes(BootOf(N2)), .. new byte[21], .. BitConverter.GetBytes(Now),
+        .. BitConverter.GetBytes(Now - roundTripMicros),
+    ]);
+
     public void Step() => Host.Worker.RunOnce(Now);
 
     /// <summary>Runs the pumps until none has work. The clock stands still.</summary>
