@@ -74,6 +74,11 @@ public sealed record HostOptions
     /// <summary>Bytes in a group's log beyond which it is compacted.</summary>
     public long SnapshotBytes { get; init; } = 64 * 1024 * 1024;
 
+    /// <summary>
+    /// A log with more entries gets no extra room for large snapshots. Its index takes 48 bytes of memory for each entry.
+    /// </summary>
+    public long MaxEntriesBehindSnapshots { get; init; } = 4_000_000;
+
     /// <summary>Applied entries that a compaction leaves for followers a little behind; at most half of those there are.</summary>
     public ulong CatchUpEntries { get; init; } = 10_000;
 

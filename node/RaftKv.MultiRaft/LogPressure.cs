@@ -16,7 +16,7 @@ namespace RaftKv.MultiRaft;
 /// have the room to themselves until they have caught up.
 /// </para>
 /// </remarks>
-internal sealed class LogPressure(IRaftLog log)
+internal sealed class LogPressure(IRaftLog log, HostOptions options)
 {
     /// <summary>
     /// A group that holds less than this part of what may be held is not the trouble: it gives way only after all that hold more.
@@ -25,6 +25,9 @@ internal sealed class LogPressure(IRaftLog log)
 
     private IReadOnlyList<GroupId> _pinning = [];
     private HostedReplica? _givesWay;
+
+    /// <summary>What the disk can take before the node refuses puts.</summary>
+    public long RoomBytes { get; set; } = long.MaxValue;
 
     /// <summary>Looks at the log and decides for this tick.</summary>
     public void Look(IEnumerable<HostedReplica> replicas)
@@ -40,13 +43,20 @@ internal sealed class LogPressure(IRaftLog log)
     /// <summary>The group must cut its log although a follower needs it.</summary>
     public bool MustGiveWay(HostedReplica replica) => replica == _givesWay;
 
-    private static HostedReplica? WhoGivesWay(IEnumerable<HostedReplica> replicas, LogUsage usage)
+    /// <summary>Snapshots earn no extra log that would fill the disk, or whose index would take much memory.</summary>
+    private long ExtraBytesFor(IEnumerable<HostedReplica> replicas)
     {
-        long snapshotBytes = replicas.Sum(static replica => replica.Compaction.SnapshotBytes);
 #if MUTANTS
-        if (Mutants.On(Mutant.LargeSnapshotGetsNoLogRoom)) snapshotBytes = 0;
+        if (Mutants.On(Mutant.LargeSnapshotGetsNoLogRoom)) return 0;
 #endif
-        long maxHeldBytes = usage.MaxHeldBytes(snapshotBytes);
+        long entries = replicas.Sum(static replica => (long)(replica.Group.LastIndex.Value - replica.Group.SnapshotIndex.Value));
+        if (entries > options.MaxEntriesBehindSnapshots) return 0;
+        return Math.Clamp(RoomBytes, 0, replicas.Sum(static replica => replica.Compaction.SnapshotBytes));
+    }
+
+    private HostedReplica? WhoGivesWay(IEnumerable<HostedReplica> replicas, LogUsage usage)
+    {
+        long maxHeldBytes = usage.MaxHeldBytes(ExtraBytesFor(replicas));
         long sum = 0;
         HostedReplica? first = null;
         (long GaveWayAt, long Held) highest = default;

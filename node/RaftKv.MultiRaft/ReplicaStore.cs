@@ -7,11 +7,17 @@ public readonly struct ReplicaStore
 {
     private readonly HostedReplica? _replica;
     private readonly StepInbox _step;
+    private readonly ApplyWatch _watch;
 
-    internal ReplicaStore(HostedReplica replica, StepInbox step) => (_replica, _step) = (replica, step);
+    internal ReplicaStore(HostedReplica replica, StepInbox step, ApplyWatch watch) => (_replica, _step, _watch) = (replica, step, watch);
 
-    /// <summary>The replica's state machine, or null if there is no replica, or if it was removed or stopped.</summary>
-    public IStateMachine? Machine => _replica is { IsRemoved: false, IsStopped: false } ? _replica.Machine : null;
+    /// <summary>Returns the replica's state machine, or null if there is no replica, or if it was removed or stopped.</summary>
+    public IStateMachine? BeginRead()
+    {
+        if (_replica is not { IsRemoved: false, IsStopped: false }) return null;
+        _watch.OnStep(_replica.Id, _replica.Machine.Applied);
+        return _replica.Machine;
+    }
 
     /// <summary>Stops the replica, because a read has found its store damaged.</summary>
     public void OnDamaged(StoreDamagedException damage) => _step.PostDamage(_replica!, damage);

@@ -37,6 +37,9 @@ internal sealed class GroupLog(GroupId group, ulong writeSequence = 0)
 
     public RecordPlace? TombstonePlace { get; private set; }
 
+    /// <summary>No entry below this index lies in this segment. Carrying resumes there, so that it need not search a long log.</summary>
+    public (ulong Segment, LogIndex Index) Carried { get; set; }
+
     public LogIndex First => CommitPoint is null ? LogIndex.Zero : CommitPoint.Index.Next;
 
     public LogIndex Last => new(First.Value + (ulong)_entries.Count - 1);

@@ -95,11 +95,12 @@ internal sealed class SegmentFreeing(SegmentSet segments, LiveRecords live, Raft
             if (log.HardStatePlace is { } hardState && !TryCarry(ref step, new(RecordKind.HardState, log, default, hardState, batch.Length))) return step.Bytes;
             if (log.CommitPointPlace is { } point && !TryCarry(ref step, new(RecordKind.CommitPoint, log, default, point, batch.Length))) return step.Bytes;
             if (log.TombstonePlace is { } tombstone && !TryCarry(ref step, new(RecordKind.Tombstone, log, default, tombstone, batch.Length))) return step.Bytes;
-            LogIndex index = log.First;
+            LogIndex index = log.Carried.Segment == segment.Sequence ? LogIndex.Max(log.First, log.Carried.Index) : log.First;
             for (int left = log.EntriesIn(segment); left > 0; index = index.Next)
             {
                 RecordPlace place = log.PlaceOf(index).Record;
                 if (place.Segment != segment) continue;
+                if (left == log.EntriesIn(segment)) log.Carried = (segment.Sequence, index);
                 if (!TryCarry(ref step, new(RecordKind.Entry, log, index, place, batch.Length))) return step.Bytes;
                 left--;
             }

@@ -57,7 +57,7 @@ internal sealed class PiggybackedReads
     /// </summary>
     private KvListChunk? TryRead(ReplicaStore store, Piggyback shard, in KvRequest read, ulong readRevision)
     {
-        if (store.Machine is not KvStateMachine state) return null;
+        if (store.BeginRead() is not KvStateMachine state) return null;
         bool hasSplit = state.Meta.Epoch.Version > shard.Version;
         bool isCompacted = readRevision < state.Meta.CompactRevision;
         ReadBarrier barrier = new(shard.Watermark, readRevision, IsExact: true);

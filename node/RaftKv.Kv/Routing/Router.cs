@@ -133,6 +133,7 @@ public sealed class Router : IRouter
             case DiskSpace space:
                 _runner.Space = space;
                 _worker.SetDiskFull(now, !space.TakesPuts);
+                _worker.SetDiskRoom(space.FreeBytes - space.FloorBytes);
                 break;
             case Action<long> action:
                 action(now);

@@ -91,19 +91,28 @@ public sealed class CatchingUpTests
 
     /// <summary>The same writes and budget, but the snapshot is as large as 60 entries, and so travels faster than clients write.</summary>
     [Theory]
-    [InlineData(1_000, 1_000, true)]
-    [InlineData(60, 1_000, false)]
-    [InlineData(1_000, 60, false)]
-    public void A_large_snapshot_gets_as_much_log_as_its_own_size(int freeEntries, int maxEntries, bool hasRoom)
+    [InlineData("nothing")]
+    [InlineData("free space")]
+    [InlineData("floor")]
+    [InlineData("descriptors")]
+    [InlineData("memory")]
+    public void A_large_snapshot_gets_as_much_log_as_its_own_size(string unlessShortOf)
     {
         int rowBytes = 60 * s_entryBytes;
-        HostOptions options = TestNetwork.Options with { SnapshotChunkBytes = rowBytes / 4, SnapshotBytesPerSecond = rowBytes / 2 };
-        TestNetwork network = TestNetwork.Behind(options);
+        TestNetwork network = TestNetwork.Behind(TestNetwork.Options with
+        {
+            SnapshotChunkBytes = rowBytes / 4,
+            SnapshotBytesPerSecond = rowBytes / 2,
+            MaxEntriesBehindSnapshots = unlessShortOf == "memory" ? 30 : 1_000,
+        });
         network.One.Machine.RowBytes = rowBytes;
-        network.One.Log.Usage = network.One.Log.Usage with { FreeBytes = freeEntries * s_entryBytes, MaxBytes = maxEntries * s_entryBytes };
+        network.One.Log.Usage = network.One.Log.Usage with { FreeBytes = BytesOf("free space"), MaxBytes = BytesOf("descriptors") };
+        if (unlessShortOf == "floor") network.One.Host.Worker.SetDiskRoom(0);
         Write(network, 1, ticks: 200, budget: 15);
-        Assert.Equal(hasRoom, AreTogether(network, 1));
-        Assert.Equal(hasRoom, network.Two.Host.Snapshots.Installed == 1);
+        Assert.Equal(unlessShortOf == "nothing", AreTogether(network, 1));
+        Assert.Equal(unlessShortOf == "nothing", network.Two.Host.Snapshots.Installed == 1);
+
+        long BytesOf(string resource) => unlessShortOf == resource ? 60 * s_entryBytes : long.MaxValue;
     }
 
     /// <summary>Each needs 40 entries, together they may have 100. If all gave way, all would begin anew, for ever.</summary>
