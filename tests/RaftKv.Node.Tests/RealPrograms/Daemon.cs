@@ -31,6 +31,16 @@ internal sealed class Daemon : IAsyncDisposable
 
     public bool HasEndedByItself => !WasKilled && _process.HasExited;
 
+    /// <summary>The most memory that it has had resident.</summary>
+    public long PeakResidentBytes
+    {
+        get
+        {
+            _process.Refresh();
+            return _process.PeakWorkingSet64;
+        }
+    }
+
     /// <summary>The last lines of its output.</summary>
     public string Tail => $"--- {Name}\n{string.Join('\n', File.Exists(_log) ? File.ReadLines(_log).TakeLast(20) : [])}";
 

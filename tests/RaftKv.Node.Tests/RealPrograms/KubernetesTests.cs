@@ -1,7 +1,4 @@
 using System.Net;
-using System.Net.Http.Headers;
-using System.Security.Cryptography;
-using System.Security.Cryptography.X509Certificates;
 using System.Text.Json.Nodes;
 using RaftKv.Contracts.Etcd;
 using RaftKv.Node.Tests.Etcd;
@@ -22,20 +19,13 @@ public sealed class KubernetesTests : RealProgramTest
          "template":{"metadata":{"labels":{"app":"web"}},"spec":{"containers":[{"name":"web","image":"web"}]}}}}
         """;
 
-    private readonly int _port = FreePorts.Next();
-    private readonly string _token = Guid.NewGuid().ToString("N");
-    private Daemon? _apiServer;
-
     [Fact(Explicit = true)]
     public async Task The_API_server_and_its_controllers_lose_nothing_when_the_leader_of_the_store_dies()
     {
-        string apiServer = Scenario.CondaProgram("kube-apiserver", "kubernetes-server");
-        string controllerManager = Scenario.CondaProgram("kube-controller-manager", "kubernetes-server");
+        ControlPlane kubernetes = new(Scenario);
         var (store, tls) = await StartStoreAsync(onCompactKey: Permission.Types.Type.Readwrite);
-        using HttpClient api = StartApiServer(apiServer, store.Urls, tls, compactEvery: "10s");
-        await Scenario.UntilAsync("the API server is ready", () => api.IsOkAsync("GET /readyz"));
-        StartControllerManager(controllerManager);
-        await Scenario.UntilAsync("the default namespace is there", () => api.IsOkAsync("GET /api/v1/namespaces/default"));
+        using HttpClient api = await kubernetes.StartApiServerAsync(store.Urls, tls, compactEvery: "10s");
+        kubernetes.StartControllerManager();
         await api.JsonAsync($"POST {Deployments}", Deployment);
         await HasPodsAsync(api, 3);
 
@@ -55,8 +45,9 @@ public sealed class KubernetesTests : RealProgramTest
         long counted = long.Parse((string)counter["metadata"]!["resourceVersion"]!);
         if (!Store.IsEtcd)
         {
-            await Scenario.UntilAsync("a compaction is refused", () => Task.FromResult(_apiServer!.LinesWith(Denied).Length > 0));
-            Assert.All(_apiServer!.LinesWith(Denied), line => Assert.Contains("compact", line, StringComparison.OrdinalIgnoreCase));
+            Daemon apiServer = kubernetes.ApiServer;
+            await Scenario.UntilAsync("a compaction is refused", () => Task.FromResult(apiServer.LinesWith(Denied).Length > 0));
+            Assert.All(apiServer.LinesWith(Denied), line => Assert.Contains("compact", line, StringComparison.OrdinalIgnoreCase));
             Assert.False(await store.IsCompactedAsync(counted));
         }
 
@@ -71,11 +62,9 @@ public sealed class KubernetesTests : RealProgramTest
     [Fact(Explicit = true)]
     public async Task The_API_server_lists_nothing_again_when_a_shard_splits()
     {
-        string apiServer = Scenario.CondaProgram("kube-apiserver", "kubernetes-server");
+        ControlPlane kubernetes = new(Scenario);
         var (store, tls) = await StartStoreAsync(onCompactKey: Permission.Types.Type.Read);
-        using HttpClient api = StartApiServer(apiServer, store.Urls, tls, compactEvery: "0");
-        await Scenario.UntilAsync("the API server is ready", () => api.IsOkAsync("GET /readyz"));
-        await Scenario.UntilAsync("the default namespace is there", () => api.IsOkAsync("GET /api/v1/namespaces/default"));
+        using HttpClient api = await kubernetes.StartApiServerAsync(store.Urls, tls, compactEvery: "0");
         JsonNode counter = await api.JsonAsync($"POST {ConfigMaps}", """{"metadata":{"name":"counter"},"data":{"n":"0"}}""");
         Task<List<int>> watched = WatchAsync(api, (string)counter["metadata"]!["resourceVersion"]!);
         string[] before = await CacheFillsAsync(api);
@@ -87,19 +76,17 @@ public sealed class KubernetesTests : RealProgramTest
         await api.JsonAsync($"GET {Pods}"); // A cache that has seen no event must still learn how far the store has come.
         Assert.NotEmpty(before);
         Assert.Subset((await CacheFillsAsync(api)).ToHashSet(), before.ToHashSet());
-        Assert.Empty(_apiServer!.LinesWith(Denied));
+        Assert.Empty(kubernetes.ApiServer.LinesWith(Denied));
     }
 
     [Fact(Explicit = true)]
     public async Task The_API_server_moves_from_etcd_without_a_new_list_and_back_with_one()
     {
-        string apiServer = Scenario.CondaProgram("kube-apiserver", "kubernetes-server");
+        ControlPlane kubernetes = new(Scenario);
         KubeadmFiles tls = await KubeadmFiles.MakeAsync(Scenario);
         MovingStore store = new(Scenario, tls);
         await store.StartEtcdAsync();
-        using HttpClient api = StartApiServer(apiServer, [store.Url], tls, compactEvery: "0");
-        await Scenario.UntilAsync("the API server is ready", () => api.IsOkAsync("GET /readyz"));
-        await Scenario.UntilAsync("the default namespace is there", () => api.IsOkAsync("GET /api/v1/namespaces/default"));
+        using HttpClient api = await kubernetes.StartApiServerAsync([store.Url], tls, compactEvery: "0");
         JsonNode counter = await api.JsonAsync($"POST {ConfigMaps}", """{"metadata":{"name":"counter"},"data":{"n":"0"}}""");
         Task<List<int>> watched = WatchAsync(api, (string)counter["metadata"]!["resourceVersion"]!);
         await CountToAsync(api, LastCount / 2);
@@ -192,46 +179,4 @@ public sealed class KubernetesTests : RealProgramTest
     }
 
     private static int CountOf(JsonNode counter) => int.Parse((string)counter["data"]!["n"]!);
-
-    private HttpClient StartApiServer(string program, string[] storeUrls, KubeadmFiles tls, string compactEvery)
-    {
-        using RSA key = RSA.Create(2048);
-        CertificateRequest request = new("CN=kubernetes", key, HashAlgorithmName.SHA256, RSASignaturePadding.Pkcs1);
-        SubjectAlternativeNameBuilder names = new();
-        names.AddIpAddress(IPAddress.Loopback);
-        request.CertificateExtensions.Add(names.Build());
-        using X509Certificate2 certificate = request.CreateSelfSigned(DateTimeOffset.UtcNow.AddDays(-1), DateTimeOffset.UtcNow.AddDays(1));
-        string keyFile = Scenario.Write("server.key", key.ExportRSAPrivateKeyPem());
-        _apiServer = Scenario.Start("kube-apiserver",
-        [
-            program, $"--etcd-servers={string.Join(',', storeUrls)}", $"--etcd-compaction-interval={compactEvery}", .. tls.ApiServerOptions,
-            "--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", "--endpoint-reconciler-type=none", $"--secure-port={_port}",
-            $"--tls-cert-file={Scenario.Write("server.crt", certificate.ExportCertificatePem())}", $"--tls-private-key-file={keyFile}",
-            $"--token-auth-file={Scenario.Write("tokens.csv", $"{_token},admin,1,system:masters")}", "--authorization-mode=RBAC",
-            $"--service-account-key-file={keyFile}", $"--service-account-signing-key-file={keyFile}",
-            "--service-account-issuer=https://kubernetes.test", "--service-cluster-ip-range=192.0.2.0/24",
-        ]);
-
-        string expected = certificate.GetCertHashString();
-        SocketsHttpHandler handler = new() { UseProxy = false };
-        handler.SslOptions.RemoteCertificateValidationCallback = (_, shown, _, _) => shown?.GetCertHashString() == expected;
-        HttpClient api = new(handler) { BaseAddress = new Uri($"https://127.0.0.1:{_port}") };
-        api.DefaultRequestHeaders.Authorization = new AuthenticationHeaderValue("Bearer", _token);
-        return api;
-    }
-
-    /// <summary>It ends, and so fails the test, if it cannot renew its leadership for ten seconds.</summary>
-    private void StartControllerManager(string program)
-    {
-        string configuration = Scenario.Write("kubeconfig", $$"""
-            apiVersion: v1
-            kind: Config
-            current-context: test
-            contexts: [{ name: test, context: { cluster: test, user: admin } }]
-            clusters: [{ name: test, cluster: { server: "https://127.0.0.1:{{_port}}", certificate-authority: server.crt } }]
-            users: [{ name: admin, user: { token: "{{_token}}" } }]
-            """);
-        Scenario.Start(
-            "kube-controller-manager", [program, $"--kubeconfig={configuration}", "--secure-port=0", "--flex-volume-plugin-dir=plugins"]);
-    }
 }

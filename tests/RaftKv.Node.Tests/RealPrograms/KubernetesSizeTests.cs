@@ -1,0 +1,143 @@
+using System.Diagnostics;
+using System.Globalization;
+using System.Security.Cryptography;
+using System.Text.Json.Nodes;
+using RaftKv.Contracts.Etcd;
+using RaftKv.Node.Tests.Etcd;
+
+namespace RaftKv.Node.Tests.RealPrograms;
+
+/// <summary>
+/// Kubernetes' API server keeps <c>GIB</c> (default 0.25) of secrets on one node with eight shards. Its watch cache is off for secrets, so
+/// every list and watch reaches the store. No call is retried, and the API server ends a call that takes a minute.
+/// </summary>
+public sealed class KubernetesSizeTests : RealProgramTest
+{
+    private const string Secrets = "/api/v1/namespaces/default/secrets";
+    private const string OnlyMetadata = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
+    private const int SecretBytes = 256 * 1024;
+    private const int Writers = 4;
+    private const long Mebi = 1024 * 1024;
+
+    private readonly string _client = $"127.0.0.1:{FreePorts.Next()}", _peer = $"127.0.0.1:{FreePorts.Next()}";
+
+    private static int Count =>
+        (int)(double.Parse(Environment.GetEnvironmentVariable("GIB") ?? "0.25", CultureInfo.InvariantCulture) * 1024 * Mebi / SecretBytes);
+
+    [Fact(Explicit = true)]
+    public async Task The_API_server_creates_pages_watches_and_compacts_and_the_node_stays_small()
+    {
+        ControlPlane kubernetes = new(Scenario);
+        KubeadmFiles tls = await KubeadmFiles.MakeAsync(Scenario);
+        Daemon node = await StartNodeAsync(tls);
+        using HttpClient api =
+            await kubernetes.StartApiServerAsync([$"https://{_client}"], tls, compactEvery: "20s", "--watch-cache-sizes=secrets#0");
+
+        string first = await CreateAsync(api, "first");
+        await MeasureAsync($"{Count} secrets are created", () => CreateAllAsync(api));
+        await Scenario.UntilAsync("the store is compacted", async () =>
+            (await ReadAsync(tls, long.Parse(first, CultureInfo.InvariantCulture))).EndsWith("compacted", StringComparison.Ordinal));
+
+        string version = "";
+        await MeasureAsync("the first page is listed", async () => version = (await ListAsync(api, "")).Version);
+        await MeasureAsync("a watch has delivered a new secret", () => WatchAsync(api, version, "watched"));
+        await MeasureAsync("all pages are listed", async () => Assert.Equal(Count + 2, await CountAsync(api)));
+        CheckMemory(node);
+
+        await node.KillAsync();
+        await MeasureAsync("the node serves again after a kill", async () => node = await StartNodeAsync(tls));
+        await Scenario.UntilAsync("the API server reads again", () => api.IsOkAsync($"GET {Secrets}/watched"));
+        Assert.Equal(Count + 2, (await ListAsync(api, "")).Total);
+        CheckMemory(node);
+    }
+
+    private static void Report(string line) => TestContext.Current.TestOutputHelper?.WriteLine(line);
+
+    private static async Task MeasureAsync(string what, Func<Task> step)
+    {
+        Stopwatch watch = Stopwatch.StartNew();
+        await step();
+        Report($"{what} ({watch.Elapsed.TotalSeconds:F1} s)");
+    }
+
+    private static void CheckMemory(Daemon node)
+    {
+        Report($"the node's peak of resident memory is {node.PeakResidentBytes / Mebi} MiB");
+        Assert.InRange(node.PeakResidentBytes, Mebi, 2048 * Mebi);
+    }
+
+    /// <summary>Returns the new secret's resource version. Its data is random, so the store cannot compress it.</summary>
+    private static async Task<string> CreateAsync(HttpClient api, string name)
+    {
+        string data = Convert.ToBase64String(RandomNumberGenerator.GetBytes(SecretBytes));
+        JsonNode created = await api.JsonAsync($"POST {Secrets}", $$$"""{"metadata":{"name":"{{{name}}}"},"data":{"d":"{{{data}}}"}}""");
+        return (string)created["metadata"]!["resourceVersion"]!;
+    }
+
+    private static Task CreateAllAsync(HttpClient api) =>
+        Parallel.ForAsync(1, Count + 1, new ParallelOptions { MaxDegreeOfParallelism = Writers }, async (number, _) =>
+        {
+            await CreateAsync(api, Guid.NewGuid().ToString("N"));
+            if (number % (1024 * Mebi / SecretBytes) == 0) Report($"{number} of {Count} secrets are created");
+        });
+
+    private static async Task WatchAsync(HttpClient api, string version, string name)
+    {
+        using StreamReader events = new(await api.GetStreamAsync($"{Secrets}?watch=true&timeoutSeconds=60&resourceVersion={version}"));
+        await CreateAsync(api, name);
+        Assert.Equal(name, (string?)JsonNode.Parse((await events.ReadLineAsync())!)!["object"]!["metadata"]!["name"]);
+    }
+
+    /// <summary>Lists 500 secrets, as kubectl does. The API server reads their data, but leaves it out of its answer.</summary>
+    private static async Task<Page> ListAsync(HttpClient api, string next)
+    {
+        using HttpRequestMessage request = new(HttpMethod.Get, $"{Secrets}?limit=500&continue={Uri.EscapeDataString(next)}");
+        request.Headers.TryAddWithoutValidation("Accept", OnlyMetadata);
+        using HttpResponseMessage response = await api.SendAsync(request);
+        JsonNode page = JsonNode.Parse(await response.Content.ReadAsStringAsync())!;
+        JsonNode metadata = page["metadata"]!;
+
+        // After a compaction, the error carries a token that continues the list at the newest revision.
+        if (response.StatusCode == System.Net.HttpStatusCode.Gone) return await ListAsync(api, (string)metadata["continue"]!);
+        Assert.True(response.IsSuccessStatusCode, $"{response.StatusCode}: {page["message"]}");
+        int count = page["items"]!.AsArray().Count;
+        int total = count + ((int?)metadata["remainingItemCount"] ?? 0);
+        return new Page(count, total, (string)metadata["resourceVersion"]!, (string?)metadata["continue"] ?? "");
+    }
+
+    private static async Task<int> CountAsync(HttpClient api)
+    {
+        Page page = await ListAsync(api, "");
+        int count = page.Count;
+        for (; page.Next.Length > 0; count += page.Count) page = await ListAsync(api, page.Next);
+        return count;
+    }
+
+    private async Task<string> ReadAsync(KubeadmFiles tls, long revision)
+    {
+        using EtcdClient client = new(new Uri($"https://{_client}"), tls.ClientOptions());
+        return await client.CallAsync(new RangeRequest { Key = EtcdClient.Bytes("any"), Revision = revision });
+    }
+
+    private async Task<Daemon> StartNodeAsync(KubeadmFiles tls)
+    {
+        Daemon node = Scenario.Start("n1",
+        [
+            NodeUnderTest.Program, "--name", "n1", "--data-dir", "n1", "--initial-shards", "8", "--initial-cluster", $"n1={_peer}",
+            "--listen-client", _client, "--listen-peer", _peer, .. tls.StoreOptions,
+        ]);
+
+        // A range needs every shard.
+        RangeRequest range = new() { Key = EtcdClient.Bytes("/"), RangeEnd = EtcdClient.Bytes("/0") };
+        await Scenario.UntilAsync("the node serves", async () =>
+        {
+            using EtcdClient client = new(new Uri($"https://{_client}"), tls.ClientOptions());
+            await client.CallAsync<RangeRequest, RangeResponse>("KV", "Range", range);
+            return true;
+        });
+        return node;
+    }
+
+    /// <param name="Total">The secrets of this page and of all later ones.</param>
+    private sealed record Page(int Count, int Total, string Version, string Next);
+}
