@@ -3,6 +3,7 @@ using System.Globalization;
 using System.Text.Json;
 using System.Text.Json.Nodes;
 using RaftKv.Client;
+using RaftKv.Contracts;
 
 namespace RaftKv.Shardctl;
 
@@ -39,10 +40,10 @@ internal static class DebugVerb
         bool isJson = GlobalOptions.IsJson(result);
         using NodeClient client = await GlobalOptions.NodeClientOfAsync(result);
         IReadOnlyList<EndpointAnswer> answers = await ClusterReport.AskAsync(client, GlobalOptions.EndpointsOf(result), cancellation);
-        string[] holders = HoldersOf(answers, shard);
-        if (holders.Length == 0) throw new CommandException(ExitCode.NotFound, $"there is no shard {shard}");
+        var asked = CandidatesOf(answers, shard).Select(node => AskAsync(client, node, shard, answers, cancellation));
+        DebugNodeOutput[] nodes = [.. (await Task.WhenAll(asked)).OfType<DebugNodeOutput>()];
+        if (nodes.Length == 0) throw new CommandException(ExitCode.NotFound, $"there is no shard {shard}");
 
-        DebugNodeOutput[] nodes = await Task.WhenAll(holders.Select(node => AskAsync(client, node, shard, answers, cancellation)));
         if (isJson) screen.Line(OutputJson.Write(new DebugGroupOutput(shard, [.. nodes]), OutputJson.OfCluster.DebugGroupOutput));
         else Show(screen, nodes);
         string[] problems = [.. nodes.Select(node => node.Problem).OfType<string>()];
@@ -50,23 +51,35 @@ internal static class DebugVerb
         return ExitCode.Ok;
     }
 
-    /// <summary>The nodes that hold the shard, by the map or by their own word. Sorted by name.</summary>
-    private static string[] HoldersOf(IReadOnlyList<EndpointAnswer> answers, ulong shard)
+    /// <summary>
+    /// The nodes that hold the shard, by the map or by their own word, sorted by name. Neither source lists the controller's replicas, so
+    /// for shard 0 these are all nodes that answer.
+    /// </summary>
+    private static string[] CandidatesOf(IReadOnlyList<EndpointAnswer> answers, ulong shard)
     {
         IEnumerable<string> mapped = answers.SelectMany(answer => answer.Shards?.Shards ?? []).Where(entry => entry.Id == shard).SelectMany(entry => entry.Replicas).Select(replica => replica.Node);
-        IEnumerable<string> saying = answers.Select(answer => answer.Status).OfType<NodeStatus>().Where(status => status.Groups.Any(group => group.Shard == shard)).Select(status => status.Node);
+        IEnumerable<string> saying = answers.Select(answer => answer.Status).OfType<NodeStatus>()
+            .Where(status => MayHold(status, shard)).Select(status => status.Node);
         return [.. mapped.Concat(saying).Distinct().Order(StringComparer.Ordinal)];
     }
 
-    private static async Task<DebugNodeOutput> AskAsync(NodeClient client, string node, ulong shard, IReadOnlyList<EndpointAnswer> answers, CancellationToken cancellation)
+    private static bool MayHold(NodeStatus status, ulong shard) => shard == 0 || status.Groups.Any(group => group.Shard == shard);
+
+    /// <summary>Returns null for a node without a replica of shard 0.</summary>
+    private static async Task<DebugNodeOutput?> AskAsync(
+        NodeClient client, string node, ulong shard, IReadOnlyList<EndpointAnswer> answers, CancellationToken cancellation)
     {
         if (answers.FirstOrDefault(answer => answer.Status?.Node == node) is not { } known) return new DebugNodeOutput(node, null, $"{node} does not answer, or is not among the endpoints");
-        if (known.Status!.Groups.All(group => group.Shard != shard)) return new DebugNodeOutput(node, null, $"{node} holds no replica of shard {shard}");
+        if (!MayHold(known.Status!, shard)) return new DebugNodeOutput(node, null, $"{node} holds no replica of shard {shard}");
         try
         {
             JsonObject group = await client.GroupAsync(known.Endpoint, shard, cancellation);
             NodeClient.Parse(group);
             return new DebugNodeOutput(node, group, null);
+        }
+        catch (NodeUnreachableException exception) when (shard == 0 && exception.Code == ErrorCode.NoSuchShard.Code)
+        {
+            return null;
         }
         catch (NodeUnreachableException exception)
         {

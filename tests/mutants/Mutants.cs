@@ -446,6 +446,9 @@ public enum Mutant
     /// <summary>A node that falls behind in applying entries counts as healthy.</summary>
     ApplyLagIsIgnored,
 
+    /// <summary>Each freeze of a node that is already degraded doubles its probation.</summary>
+    FreezeCountsAsRelapse,
+
     /// <summary>A lock request that the admission window has refused queues again, too late to finish.</summary>
     RefusedLockQueuesAgain,
 

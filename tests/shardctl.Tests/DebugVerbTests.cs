@@ -54,6 +54,17 @@ public sealed class DebugVerbTests
     }
 
     [Fact]
+    public async Task Shard_0_shows_the_nodes_that_have_a_replica_of_the_controller()
+    {
+        await using FakeNode n1 = Node("n1", Leader), n2 = Node("n2", Follower("n2")), n3 = Node("n3", Follower("n3"));
+        string endpoints = $"{n1.Endpoint},{n2.Endpoint},{n3.Endpoint}";
+        Shardctl.Ended ended = await Shardctl.RunAsync("debug", "group", "0", "-o", "json", "--endpoints", endpoints);
+        JsonElement nodes = JsonDocument.Parse(ended.Out).RootElement.GetProperty("nodes");
+        Assert.Equal(["n1", "n2"], nodes.EnumerateArray().Select(node => node.GetProperty("node").GetString()));
+        Assert.Equal((ExitCode.Ok, ""), (ended.ExitCode, ended.Error));
+    }
+
+    [Fact]
     public async Task The_json_is_what_each_node_says_as_it_is()
     {
         await using FakeNode n1 = Node("n1", Leader), n2 = Node("n2", Follower("n2"));
@@ -101,12 +112,13 @@ public sealed class DebugVerbTests
     {
         string role = name == "n1" ? "leader" : "follower";
         string status = $$"""{"node":"{{name}}","nodeId":"0","clusterId":"c","clientUrl":"http://{{name}}/","peerAddress":"h:0","uptimeMillis":1,"groups":[{"shard":1,"replicaId":"1","role":"{{role}}","term":7,"commit":20,"applied":20,"last":20,"durable":20,"revision":5}]}""";
-        return new FakeNode(request => new FakeReply(200, request.Target switch
+        FakeReply noReplica = new(404, """{"error":"no-such-shard","code":"no-such-shard","detail":"no replica"}""");
+        return new FakeNode(request => (name, request.Target) is ("n3", "/debug/groups/0") ? noReplica : new(200, request.Target switch
         {
             "/v1/status" => status,
             "/v1/nodes" => Nodes,
             "/v1/shards" => Shards,
-            "/debug/groups/1" => group,
+            "/debug/groups/0" or "/debug/groups/1" => group,
             _ => throw new InvalidOperationException(request.Target),
         }));
     }

@@ -9,13 +9,20 @@ internal sealed class Probation(long firstMicros)
     private readonly long _longestMicros = 64 * firstMicros;
     private long _lengthMicros;
     private long _degradedAt;
+    private long _wellAt;
 
     public bool Lasts(long now) => now - _degradedAt < _lengthMicros;
 
-    /// <summary>Call this at every tick at which the node is degraded. A short gap between two such ticks is no relapse.</summary>
+    /// <summary>Call this at every tick at which the node is well. The time of a freeze, which has no ticks, does not count.</summary>
+    public void OnWell(long now) => _wellAt = now;
+
+    /// <summary>Call this at every tick at which the node is degraded. After only a short time of being well, that is no relapse.</summary>
     public void OnDegraded(long now)
     {
-        long wellMicros = now - _degradedAt;
+        long wellMicros = _wellAt - _degradedAt;
+#if MUTANTS
+        if (Raft.Mutants.On(Raft.Mutant.FreezeCountsAsRelapse)) wellMicros = now - _degradedAt;
+#endif
         _degradedAt = now;
         if (_lengthMicros == 0 || wellMicros > _lengthMicros + _longestMicros) _lengthMicros = firstMicros;
         else if (wellMicros > firstMicros / 5) _lengthMicros = Math.Min(2 * _lengthMicros, _longestMicros);
